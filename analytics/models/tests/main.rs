@@ -7,3 +7,4 @@ mod files;
 mod relations;
 mod skab;
 mod training;
+mod turbines;

@@ -26,17 +26,17 @@ fn fan(rows: Range<i64>, top: f64) -> Vec<TimedRow> {
     all.collect()
 }
 
-fn one(name: &str, rows: Vec<TimedRow>) -> Fleet {
+pub fn one(name: &str, rows: Vec<TimedRow>) -> Fleet {
     Fleet::from([(name.to_owned(), rows)])
 }
 
-fn fit(fleet: &Fleet, base: Option<&Relations>) -> Relations {
+pub fn fit(fleet: &Fleet, base: Option<&Relations>) -> Relations {
     let options = FitOptions { epochs: 5, ..FitOptions::default() };
     Relations::fit(fleet, base, &options, &mut |_| {}).unwrap()
 }
 
 /// The indexes of the rows in which the model alone has a field in alarm.
-fn alarms(model: &Relations, series: &str, rows: &[TimedRow], per_day: f64) -> Vec<usize> {
+pub fn alarms(model: &Relations, series: &str, rows: &[TimedRow], per_day: f64) -> Vec<usize> {
     let (_, mut residuals) = model.start(series, rows[0].0, per_day);
     let deviations = residuals.push_all(model, rows).unwrap();
     (0..rows.len()).filter(|row| deviations[*row].iter().any(|it| it.score >= 1.0)).collect()

@@ -4,7 +4,8 @@ use std::ops::Range;
 
 use super::limits::HEALTHY_SHARE;
 use super::matrix::Matrix;
-use super::signals::{ExampleReader, MAX_STANDARD, Signal, example_width};
+use super::reader::{ExampleReader, MAX_STANDARD, example_width};
+use super::signals::FleetSignals;
 use super::{Fleet, KIND};
 use crate::ModelError;
 
@@ -17,6 +18,8 @@ const RUN_ROWS: usize = 500;
 /// The examples of all series.
 pub struct Examples {
     pub inputs: Matrix,
+    /// The time of each example.
+    pub times: Vec<i64>,
     /// For each example and field, whether the row had a value.
     is_present: Vec<bool>,
     /// The examples of each series.
@@ -28,19 +31,27 @@ pub struct Examples {
 impl Examples {
     fn new(fields: usize) -> Self {
         let inputs = Matrix::zeros(0, example_width(fields));
-        Self { inputs, is_present: Vec::new(), ranges: Vec::new(), rows_per_day: 0.0 }
+        Self {
+            inputs,
+            times: Vec::new(),
+            is_present: Vec::new(),
+            ranges: Vec::new(),
+            rows_per_day: 0.0,
+        }
     }
 
-    pub fn of(fleet: &Fleet, signals: &[Signal]) -> Result<Self, ModelError> {
+    pub fn of(fleet: &Fleet, signals: &FleetSignals) -> Result<Self, ModelError> {
         let stride = fleet.values().map(Vec::len).sum::<usize>().div_ceil(MAX_EXAMPLES);
-        let mut all = Self::new(signals.len());
-        for rows in fleet.values() {
+        let mut all = Self::new(signals.usual.len());
+        for (series, rows) in fleet.values().enumerate() {
+            let signals = signals.of_series(series);
             let start = all.inputs.height();
             let mut reader = ExampleReader::new(signals.len());
             for (at, example) in rows.iter().filter_map(|row| reader.read(signals, row)).enumerate()
             {
                 if (at / RUN_ROWS).is_multiple_of(stride) {
                     all.inputs.values.extend(example.inputs);
+                    all.times.push(example.time);
                     all.is_present.extend(example.actual.iter().map(|value| !value.is_nan()));
                 }
             }
@@ -70,6 +81,15 @@ impl Examples {
         if count > 0 && is_rare { self.without(&has_glitch) } else { self }
     }
 
+    pub fn fields(&self) -> usize {
+        self.inputs.width / 2
+    }
+
+    /// The standardised signal of a field in an example.
+    pub fn value(&self, example: usize, field: usize) -> f64 {
+        self.inputs.row(example)[field].into()
+    }
+
     /// The distance between the two values of a field that has no others, such as a switch.
     pub fn flag_step(&self, field: usize) -> Option<f32> {
         let mut values = self.inputs.column(field);
@@ -80,13 +100,13 @@ impl Examples {
 
     /// Those of some examples whose rows had a value of a field.
     pub fn with_value(&self, field: usize, rows: Range<usize>) -> impl Iterator<Item = usize> + '_ {
-        let fields = self.inputs.width / 2;
+        let fields = self.fields();
         rows.filter(move |row| self.is_present[row * fields + field])
     }
 
     /// For each series, the mean of each standardised signal.
     pub fn means(&self) -> Vec<Vec<f32>> {
-        let fields = self.inputs.width / 2;
+        let fields = self.fields();
         let means_of = |rows: &Range<usize>| {
             (0..fields).map(|field| self.inputs.mean_of(field, rows.clone())).collect()
         };
@@ -95,19 +115,20 @@ impl Examples {
 
     /// The deviation of each standardised signal within a series.
     pub fn spreads(&self) -> Vec<f32> {
-        let fields = self.inputs.width / 2;
+        let fields = self.fields();
         let within_series = self.inputs.clone().centred(&self.ranges, fields);
         (0..fields).map(|field| within_series.rms(field)).collect()
     }
 
     /// The examples that are not marked.
     pub fn without(&self, is_marked: &[bool]) -> Self {
-        let fields = self.inputs.width / 2;
+        let fields = self.fields();
         let mut kept = Self { rows_per_day: self.rows_per_day, ..Self::new(fields) };
         for range in &self.ranges {
             let start = kept.inputs.height();
             for row in range.clone().filter(|row| !is_marked[*row]) {
                 kept.inputs.values.extend(self.inputs.row(row));
+                kept.times.push(self.times[row]);
                 kept.is_present.extend(&self.is_present[row * fields..][..fields]);
             }
             kept.ranges.push(start..kept.inputs.height());

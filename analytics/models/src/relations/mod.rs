@@ -1,6 +1,6 @@
 //! The default model: it predicts each field from the others, and watches the residuals.
 //!
-//! `signals` turns rows into examples. A `predictor` is a `ridge` regression, and a `network` that learns what that leaves. `limits`
+//! `reader` turns rows into examples. A `predictor` is a `ridge` regression, and a `network` that learns what that leaves. `limits`
 //! says how large healthy residuals get, and [`Residuals`] scores a series against them. The model runs beside the detector without
 //! training, which starts with the model's `experience`. `docs/decisions/0041-model-of-relations.md` has the reasons.
 //!
@@ -20,6 +20,8 @@
 //! # Ok::<(), tidewire_models::ModelError>(())
 //! ```
 
+mod candidate;
+mod directions;
 mod examples;
 mod experience;
 mod fit;
@@ -29,9 +31,12 @@ mod network;
 mod outages;
 mod predictor;
 mod rare_loads;
+mod reader;
 mod residuals;
 mod ridge;
 mod signals;
+mod sizes;
+mod stops;
 mod trial;
 
 use std::collections::BTreeMap;
@@ -47,7 +52,7 @@ use limits::Limits;
 pub use outages::Outages;
 use predictor::Predictor;
 pub use residuals::{Deviation, Residuals};
-use signals::{Signal, Treatment};
+use signals::{Signal, Treatment, turns};
 pub use trial::{FalseAlarms, Trial};
 
 /// The name of this kind of model.
@@ -55,6 +60,8 @@ pub const KIND: &str = "relations";
 
 /// A field follows the others if they explain this share of its variance.
 const MIN_EXPLAINED: f32 = 0.25;
+/// The deviation of a direction that may point anywhere, in turns.
+const DIRECTION_SPREAD: f64 = 0.289;
 const BATCH_ROWS: usize = 256;
 
 /// A time in ns, and a value for each field. NaN is a missing value.
@@ -85,6 +92,7 @@ impl Relations {
     pub fn start(&self, series: &str, first: i64, per_day: f64) -> (Watch, Residuals) {
         let mut watch =
             Watch::new(self.signals.len(), FieldOptions::default()).with_alarms(per_day);
+        watch.expect_directions(&turns(&self.signals));
         if let Some(experience) = self.series.get(series) {
             experience.teach(&mut watch, first);
         }
@@ -96,6 +104,9 @@ impl Relations {
     pub fn take_over(&self, series: &str, watch: &mut Watch, per_day: f64) -> Residuals {
         let experience = self.series.get(series);
         watch.tolerate(self.tolerance);
+        watch.expect_directions(&turns(&self.signals));
+        let predicted = (0..self.signals.len()).map(|field| self.explained(field).is_some());
+        watch.expect_predictions(&Vec::from_iter(predicted));
         watch.expect_curves(self.predictors[0].has_curves());
         for (field, bands) in experience.iter().flat_map(|it| &it.bands) {
             watch.set_bands(*field, bands.clone());
@@ -142,19 +153,40 @@ impl Relations {
 
     /// The share of a field's variance that the other fields explain, if it follows them.
     pub fn explained(&self, field: usize) -> Option<f32> {
-        let share = 1.0 - (self.limits[field].unit() / self.spreads[field]).powi(2);
-        let varies = self.signals[field].treatment != Treatment::Constant;
+        let signal = &self.signals[field];
+        let spread = match signal.alignment.and(signal.treatment.turn()) {
+            Some(turn) => (DIRECTION_SPREAD * turn / signal.scale) as f32,
+            None => self.spreads[field],
+        };
+        let share = 1.0 - (self.limits[field].unit() / spread).powi(2);
+        let varies = signal.treatment != Treatment::Constant;
         (varies && share >= MIN_EXPLAINED).then_some(share)
     }
 
     /// The few fields that a field mostly follows, the strongest first. It is empty if they are many.
     pub fn leaders(&self, field: usize) -> Vec<usize> {
-        self.predictors[0].leaders(field)
+        match self.signals[field].alignment {
+            Some(alignment) => vec![alignment.field],
+            None => self.predictors[0].leaders(field),
+        }
     }
 
     /// Whether the rate of a field is predicted in place of its value.
     pub fn is_counter(&self, field: usize) -> bool {
         self.signals[field].treatment == Treatment::Counter
+    }
+
+    /// Whether only the changes of a field are predicted, since it drifts or is a direction.
+    #[doc(hidden)]
+    pub fn predicts_changes(&self, field: usize) -> bool {
+        self.signals[field].is_change()
+    }
+
+    /// The series whose machines are much larger or smaller than the others, and are scaled to match.
+    #[doc(hidden)]
+    pub fn resized_series(&self) -> impl Iterator<Item = &str> {
+        let resized = self.series.iter().filter(|(_, series)| series.signals.is_some());
+        resized.map(|(name, _)| name.as_str())
     }
 
     /// Whether it was trained on a series. It takes the first rows of another one for healthy.
@@ -181,6 +213,8 @@ impl Relations {
     pub(crate) fn fits(&self, fields: usize) -> bool {
         fields > 0
             && self.signals.len() == fields
+            && self.signals.iter().flat_map(|it| it.alignment).all(|it| it.field < fields)
+            && self.series.values().flat_map(|it| &it.signals).all(|own| own.len() == fields)
             && self.spreads.len() == fields
             && self.outages.is_none_or(|outages| outages.field < fields)
             && self.limits.len() == self.predictors.len() * fields

@@ -9,8 +9,8 @@ use rand::rngs::StdRng;
 use serde::{Deserialize, Serialize};
 
 use super::matrix::Matrix;
+use super::reader::example_width;
 use super::ridge::OwnPast;
-use super::signals::example_width;
 use crate::ModelError;
 use crate::network::adam::Adam;
 

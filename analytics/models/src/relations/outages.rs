@@ -2,10 +2,14 @@
 //!
 //! Months of a real machine always have some. If they were learned, the limits would cover them, and the model would miss the next.
 
+use std::ops::{Range, RangeInclusive};
+
 use serde::{Deserialize, Serialize};
 
 use super::examples::Examples;
 use super::matrix::Matrix;
+use super::signals::{FleetSignals, Treatment};
+use super::stops::{MAX_STOPPED_SHARE, find_stops};
 use crate::numeric::quantile;
 
 /// In a shorter history a fault cannot be told from a load that was rare by chance.
@@ -35,30 +39,89 @@ pub struct Outages {
     pub field: usize,
 }
 
-impl Outages {
-    /// Returns them with the other examples, unless they are too few to widen the limits.
-    pub(super) fn find(examples: &Examples, residuals: &Matrix) -> Option<(Self, Examples)> {
-        let count = residuals.height();
-        if count < MIN_EXAMPLES {
-            return None;
+/// The examples of a history without its outages.
+pub struct HealthyExamples {
+    pub examples: Examples,
+    pub outages: Option<Outages>,
+    /// For each series, the times that were left out.
+    pub left_out: Vec<Vec<RangeInclusive<i64>>>,
+    is_long: bool,
+}
+
+impl HealthyExamples {
+    pub fn without_stops(examples: Examples, signals: &FleetSignals) -> Self {
+        let count = examples.inputs.height();
+        let left_out = vec![Vec::new(); examples.ranges.len()];
+        let mut all = Self { examples, outages: None, left_out, is_long: count >= MIN_EXAMPLES };
+        if !all.is_long {
+            return all;
         }
-        let signals = examples.inputs.clone().centred(&examples.ranges, residuals.width);
         let mut is_outage = vec![false; count];
+        let mut severities = vec![0.0; signals.usual.len()];
+        for (field, signal) in signals.usual.iter().enumerate() {
+            if !matches!(signal.treatment, Treatment::Value | Treatment::Counter) {
+                continue;
+            }
+            for series in &all.examples.ranges {
+                for stop in find_stops(&all.examples, series, field) {
+                    severities[field] += stop.len() as f64;
+                    mark(&mut is_outage, stop);
+                }
+            }
+        }
+        all.leave_out(&is_outage, &severities, MAX_STOPPED_SHARE);
+        all
+    }
+
+    /// Leaves out the examples that break a close relation, unless they are too few to widen the limits. Returns whether it did.
+    pub fn leave_out_faults(&mut self, residuals: &Matrix) -> bool {
+        if !self.is_long {
+            return false;
+        }
+        let signals = self.examples.inputs.clone().centred(&self.examples.ranges, residuals.width);
+        let mut is_outage = vec![false; residuals.height()];
         let severities: Vec<f64> = (0..residuals.width)
             .map(|field| mark_outages(&signals, residuals, field, &mut is_outage))
             .collect();
-
-        let rows = is_outage.iter().filter(|is_outage| **is_outage).count();
-        let share = rows as f64 / count as f64;
-        // Where many relations break in turn, the machine does more than the model can learn.
-        if rows == 0 || share > 1.0 - USUAL_SHARE {
-            return None;
-        }
-        let periods = is_outage.chunk_by(bool::eq).filter(|run| run[0]).count();
-        let field = (0..residuals.width)
-            .max_by(|one, other| severities[*one].total_cmp(&severities[*other]))?;
-        Some((Self { periods, rows, field }, examples.without(&is_outage)))
+        self.leave_out(&is_outage, &severities, 1.0 - USUAL_SHARE)
     }
+
+    /// `severities` says how much each field has to do with the marked examples.
+    fn leave_out(&mut self, is_outage: &[bool], severities: &[f64], max_share: f64) -> bool {
+        let rows = is_outage.iter().filter(|is_outage| **is_outage).count();
+        // Where many relations break in turn, the machine does more than the model can learn.
+        if rows == 0 || rows as f64 > max_share * is_outage.len() as f64 {
+            return false;
+        }
+        let field = (0..severities.len())
+            .max_by(|one, other| severities[*one].total_cmp(&severities[*other]))
+            .unwrap_or_default();
+        let outages = self.outages.get_or_insert(Outages { periods: 0, rows: 0, field });
+        outages.rows += rows;
+        let times = &self.examples.times;
+        for (left_out, series) in self.left_out.iter_mut().zip(&self.examples.ranges) {
+            let marked: Vec<usize> = series.clone().filter(|row| is_outage[*row]).collect();
+            for period in marked.chunk_by(|one, next| one + 1 == *next) {
+                left_out.push(times[period[0]]..=times[period[period.len() - 1]]);
+            }
+            join_overlapping(left_out);
+        }
+        outages.periods = self.left_out.iter().map(Vec::len).sum();
+        self.examples = self.examples.without(is_outage);
+        true
+    }
+}
+
+/// A fault may surround a stop that was left out before.
+fn join_overlapping(periods: &mut Vec<RangeInclusive<i64>>) {
+    periods.sort_by_key(|period| *period.start());
+    periods.dedup_by(|later, earlier| later.end() <= earlier.end());
+}
+
+/// An outage begins within the row before, and the example after it has its last row among the inputs.
+fn mark(is_outage: &mut [bool], outage: Range<usize>) {
+    let last = outage.end.min(is_outage.len() - 1);
+    is_outage[outage.start.saturating_sub(1)..=last].fill(true);
 }
 
 /// Marks the rows in which a field breaks a close relation, and returns the sum of their residuals over the size that an outage has.
@@ -78,9 +141,7 @@ fn mark_outages(signals: &Matrix, residuals: &Matrix, field: usize, is_outage: &
     for run in errors.chunk_by(|one, next| (*one > fringe) == (*next > fringe)) {
         let end = start + run.len();
         if run.iter().filter(|error| **error > bound).count() >= MIN_OUTAGE_ROWS {
-            // It begins within the row before, and the example after it has its last row among the inputs.
-            let last = end.min(is_outage.len() - 1);
-            is_outage[start.saturating_sub(1)..=last].fill(true);
+            mark(is_outage, start..end);
             severity += run.iter().sum::<f64>() / bound;
         }
         start = end;

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::matrix::Matrix;
 use super::network::{Learner, MAX_GROUPS, MaskedNetwork};
+use super::reader::example_width;
 use super::ridge::{self, OwnPast};
-use super::signals::example_width;
 use crate::{FitOptions, ModelError};
 
 /// With fewer examples a network learns only their noise.

@@ -25,12 +25,13 @@ impl UsualLoad {
         Self { centre: share_between_machines * mean, spread }
     }
 
-    /// Scales the residual of a signal down to what it would be at a usual load, where healthy residuals have the size `unit`.
-    pub fn scale(self, signal: f32, residual: f32, unit: f32) -> f32 {
+    /// Scales the residual of a signal down to what it would be at a usual load, where healthy residuals have the size `unit`. Those
+    /// of this machine are `stretch` times as large.
+    pub fn scale(self, signal: f32, residual: f32, unit: f32, stretch: f32) -> f32 {
         let predicted = signal - residual;
         let distance = (predicted - self.centre).abs().min(MAX_DEVIATIONS * self.spread);
         let beyond_usual = (distance - USUAL_DEVIATIONS * self.spread).max(0.0);
-        let expected_error = unit.hypot(ERROR_PER_DEVIATION * beyond_usual);
+        let expected_error = (stretch * unit).hypot(ERROR_PER_DEVIATION * beyond_usual);
         residual * (unit / expected_error)
     }
 }

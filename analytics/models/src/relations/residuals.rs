@@ -6,7 +6,9 @@ use super::experience::Experience;
 use super::limits::{Excess, Limits, MIN_DEVIATIONS, RecentResiduals};
 use super::matrix::Matrix;
 use super::rare_loads::UsualLoad;
-use super::signals::{Example, ExampleReader, example_width};
+use super::reader::{Example, ExampleReader, example_width};
+use super::signals::Signal;
+use super::sizes::Calibration;
 use super::{Relations, TimedRow};
 use crate::ModelError;
 
@@ -69,6 +71,7 @@ struct Judgement {
 struct Track {
     /// Their mean in the training rows of this series.
     offset: f32,
+    calibration: Calibration,
     recent: RecentResiduals,
     /// A second kind of residuals that is normal for this series.
     accepted: Option<Accepted>,
@@ -93,7 +96,9 @@ impl Track {
         residual: f32,
         limits: &Limits,
     ) -> (Excess, f32) {
-        let scaled = load.scale(signal, residual - self.offset, limits.unit());
+        let centred = residual - self.offset;
+        let bias = self.calibration.bias_at(signal - centred);
+        let scaled = load.scale(signal, centred - bias, limits.unit(), self.calibration.stretch);
         self.recent.push(self.offset + scaled);
         let mut statistics = self.recent.statistics(self.offset);
         let recent_score = limits.score_of_last_few(&statistics);
@@ -113,10 +118,10 @@ impl Track {
             let mut other = limits.excess(&self.recent.statistics(offset));
             other.score /= stretch;
             if other.score < excess.score {
-                return (other, offset);
+                return (other, offset + bias);
             }
         }
-        (excess, self.offset)
+        (excess, self.offset + bias)
     }
 
     fn accept_recent(&mut self, limits: &Limits) {
@@ -140,6 +145,8 @@ struct Alarm {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Residuals {
     reader: ExampleReader,
+    /// Those of the model, or of a machine of this size.
+    signals: Vec<Signal>,
     /// In the order of the model's limits.
     tracks: Vec<Track>,
     /// The mean of each standardised signal in training. It is empty for a series that is new to the model.
@@ -171,8 +178,20 @@ impl Residuals {
         for (track, offset) in tracks.iter_mut().zip(offsets) {
             track.offset = *offset;
         }
+        let calibrations = experience.iter().flat_map(|it| &it.calibrations);
+        for (track, calibration) in tracks.iter_mut().zip(calibrations) {
+            track.calibration = *calibration;
+        }
+        if experience.is_none() {
+            let spreads = model.spreads.iter().cycle();
+            for ((track, limits), spread) in tracks.iter_mut().zip(&model.limits).zip(spreads) {
+                track.calibration = Calibration::of_unknown_machine(limits.unit(), *spread);
+            }
+        }
+        let resized = experience.and_then(|it| it.signals.as_ref());
         Self {
             reader: ExampleReader::new(model.signals.len()),
+            signals: resized.unwrap_or(&model.signals).clone(),
             tracks,
             means: experience.map(|it| it.means.clone()).unwrap_or_default(),
             alarms: vec![None; model.signals.len()],
@@ -209,7 +228,7 @@ impl Residuals {
         let mut inputs = Matrix::zeros(0, example_width(fields));
         let mut examples = Vec::with_capacity(rows.len());
         for (at, row) in rows.iter().enumerate() {
-            if let Some(example) = self.reader.read(&model.signals, row) {
+            if let Some(example) = self.reader.read(&self.signals, row) {
                 inputs.values.extend_from_slice(&example.inputs);
                 examples.push((at, example, self.threshold()));
             }
@@ -262,7 +281,7 @@ impl Residuals {
         residuals: [f32; 2],
         threshold: f64,
     ) -> Judgement {
-        let scale = model.signals[field].scale;
+        let scale = self.signals[field].scale;
         let mean = self.means.get(field).copied().unwrap_or_default();
         let load = UsualLoad::of(mean, model.spreads[field]);
         let judgements = [0, 1].map(|predictor| {
@@ -271,11 +290,12 @@ impl Residuals {
             let (excess, offset) =
                 self.tracks[track].push(load, signal, residuals[predictor], &model.limits[track]);
             let predicted = signal - residuals[predictor] + offset;
+            let stretch = self.tracks[track].calibration.stretch;
             let deviation = Deviation {
                 score: f64::from(excess.score) / threshold,
                 actual: example.actual[field],
                 expected: example.origins[field] + scale * f64::from(predicted),
-                scatter: excess.scatter.map(|size| scale * f64::from(size)),
+                scatter: excess.scatter.map(|size| scale * f64::from(stretch * size)),
                 is_sudden: predictor == 1,
             };
             Judgement { deviation, is_fading: excess.is_fading }

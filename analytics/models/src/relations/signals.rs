@@ -1,11 +1,14 @@
-//! Turns the rows of a series into examples: the standardised signals of a row, those of the row before it, and a 1.
+//! Decides what is predicted of each field, and how that is standardised.
 
+use std::collections::BTreeMap;
 use std::f64::consts::TAU;
-use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
-use tidewire_novelty::{Cadence, Counter};
+use tidewire_novelty::Counter;
 
+use super::directions::{Alignment, goes_round};
+use super::reader::FieldReader;
+use super::sizes::Span;
 use super::{Fleet, TimedRow};
 use crate::numeric::{mean_std, quantile};
 
@@ -14,20 +17,7 @@ const WANDER_SHARE: f64 = 0.3;
 /// It has modes instead if it crosses this share of its range within two of so many parts of its history.
 const STEP_SHARE: f64 = 0.7;
 const STEP_PARTS: usize = 40;
-/// The weight of a value in the recent level of a field that wanders.
-const LEVEL_WEIGHT: f64 = 0.18;
-/// A direction jumps by this share of a turn when it passes north. A field is taken for one if it does so this often.
-const WRAP_SHARE: f64 = 0.9;
-const MIN_WRAPS: usize = 2;
-/// Sensors round a direction, so its range may exceed a turn a little.
-const MAX_TURNS: f64 = 1.01;
-const HALF_TURN: Range<f64> = 0.35..0.65;
 const DEGREES_PER_TURN: f64 = 360.0;
-/// Standardised signals are clipped to this, so that one wild value decides no fit.
-pub const MAX_STANDARD: f64 = 30.0;
-/// Larger values count as missing, since their squares would overflow.
-const MAX_MAGNITUDE: f64 = 1e100;
-const SECONDS_PER_DAY: f64 = 86_400.0;
 
 /// What is predicted of a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,42 +36,163 @@ pub enum Treatment {
     Radians,
 }
 
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub struct Signal {
-    pub treatment: Treatment,
-    centre: f64,
-    pub scale: f64,
-}
-
-impl Signal {
-    pub fn fit(fleet: &Fleet, field: usize) -> Self {
-        let mut treatment = Treatment::Value;
-        let columns: Vec<Vec<f64>> =
-            fleet.values().map(|rows| treated(rows, field, treatment)).collect();
+impl Treatment {
+    fn fit(fleet: &Fleet, field: usize) -> Self {
+        let plain = Signal::unscaled(Self::Value);
+        let columns: Vec<Vec<f64>> = fleet.values().map(|rows| plain.values(rows, field)).collect();
         let is_common = |test: fn(&[f64]) -> bool| {
             2 * columns.iter().filter(|it| test(it)).count() >= columns.len()
         };
         if is_common(counts) {
-            treatment = Treatment::Counter;
+            Self::Counter
         } else if is_common(|values| goes_round(values, DEGREES_PER_TURN)) {
-            treatment = Treatment::Degrees;
+            Self::Degrees
         } else if is_common(|values| goes_round(values, TAU)) {
-            treatment = Treatment::Radians;
+            Self::Radians
         } else if is_common(wanders) {
-            treatment = Treatment::Wanderer;
+            Self::Wanderer
+        } else {
+            Self::Value
         }
+    }
 
-        let mut values: Vec<f64> =
-            fleet.values().flat_map(|rows| treated(rows, field, treatment)).collect();
+    /// The full circle, if the field is a direction.
+    pub fn turn(self) -> Option<f64> {
+        match self {
+            Self::Degrees => Some(DEGREES_PER_TURN),
+            Self::Radians => Some(TAU),
+            _ => None,
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Signal {
+    pub treatment: Treatment,
+    /// A direction that follows another is taken against that, and not against its own recent level.
+    #[serde(default)]
+    pub alignment: Option<Alignment>,
+    pub centre: f64,
+    pub scale: f64,
+    /// The span that a machine of the usual size has.
+    #[serde(default)]
+    span: Span,
+}
+
+impl Signal {
+    fn unscaled(treatment: Treatment) -> Self {
+        Self { treatment, alignment: None, centre: 0.0, scale: 1.0, span: Span::default() }
+    }
+
+    /// `earlier` has the signals of the fields before this one.
+    fn fit(fleet: &Fleet, earlier: &[Self]) -> Self {
+        let field = earlier.len();
+        let mut signal = Self::unscaled(Treatment::fit(fleet, field));
+        if let Some(turn) = signal.treatment.turn() {
+            let mut alike =
+                (0..field).filter(|other| earlier[*other].treatment == signal.treatment);
+            signal.alignment = alike.find_map(|other| Alignment::find(fleet, field, other, turn));
+        } else {
+            let spans = fleet.values().map(|rows| Span::of(signal.values(rows, field)));
+            signal.span = Span::typical(&Vec::from_iter(spans));
+        }
+        signal.standardising(fleet.values().flat_map(|rows| signal.values(rows, field)).collect())
+    }
+
+    /// The same with the centre and the scale of these values.
+    fn standardising(mut self, mut values: Vec<f64>) -> Self {
         clip_glitches(&mut values);
-        let (centre, mut scale) = mean_std(&values);
-        if scale <= 1e-9 * centre.abs() {
-            scale = if centre == 0.0 { 1.0 } else { centre.abs() };
-            if treatment == Treatment::Value {
-                treatment = Treatment::Constant;
+        (self.centre, self.scale) = mean_std(&values);
+        if self.scale <= 1e-9 * self.centre.abs() {
+            self.scale = if self.centre == 0.0 { 1.0 } else { self.centre.abs() };
+            if self.treatment == Treatment::Value {
+                self.treatment = Treatment::Constant;
             }
         }
-        Self { treatment, centre, scale }
+        self
+    }
+
+    /// Whether it is the distance of its field from that field's recent level.
+    pub fn is_change(&self) -> bool {
+        let has_level = self.treatment == Treatment::Wanderer || self.treatment.turn().is_some();
+        has_level && self.alignment.is_none()
+    }
+
+    /// Its values in some rows before they are standardised, without the missing ones.
+    fn values(&self, rows: &[TimedRow], field: usize) -> Vec<f64> {
+        let mut reader = FieldReader::new();
+        let readings = rows.iter().filter_map(|row| reader.read(self, row, field));
+        readings.map(|reading| reading.value - reading.level).collect()
+    }
+
+    /// The same as a machine of the usual size would have them.
+    fn values_at_usual_size(&self, rows: &[TimedRow], field: usize) -> Vec<f64> {
+        let mut values = self.values(rows, field);
+        let own = Span::of(values.clone());
+        if own.differs_from(self.span) {
+            values.iter_mut().for_each(|value| *value = own.map_to(self.span, *value));
+        }
+        values
+    }
+
+    /// The signal for the machine of these rows. `None` if that has the usual size.
+    fn resized(&self, rows: &[TimedRow], field: usize) -> Option<Self> {
+        let span = Span::of(self.values(rows, field));
+        span.differs_from(self.span).then(|| Self {
+            centre: self.span.map_to(span, self.centre),
+            scale: self.scale * span.width() / self.span.width(),
+            span,
+            ..*self
+        })
+    }
+}
+
+/// The signals of all machines.
+pub struct FleetSignals {
+    /// Those of a machine of the usual size.
+    pub usual: Vec<Signal>,
+    /// Those of the other machines, by the index of their series.
+    pub resized: BTreeMap<usize, Vec<Signal>>,
+}
+
+impl FleetSignals {
+    /// Takes all machines to have one size.
+    pub fn fit(fleet: &Fleet, fields: usize) -> Self {
+        let mut usual = Vec::with_capacity(fields);
+        for _ in 0..fields {
+            usual.push(Signal::fit(fleet, &usual));
+        }
+        Self::of_one_size(usual)
+    }
+
+    pub fn of_one_size(usual: Vec<Signal>) -> Self {
+        Self { usual, resized: BTreeMap::new() }
+    }
+
+    /// Gives each machine of another size signals of its own. `None` if there is no such machine.
+    pub fn of_several_sizes(usual: Vec<Signal>, fleet: &Fleet) -> Option<Self> {
+        let mut resized = BTreeMap::new();
+        for (series, rows) in fleet.values().enumerate() {
+            for (field, signal) in usual.iter().enumerate() {
+                if let Some(own) = signal.resized(rows, field) {
+                    resized.entry(series).or_insert_with(|| usual.clone())[field] = own;
+                }
+            }
+        }
+        (!resized.is_empty()).then_some(Self { usual, resized })
+    }
+
+    /// The usual signals, scaled as if all machines had the usual size.
+    pub fn at_usual_size(&self, fleet: &Fleet) -> Vec<Signal> {
+        let signals = self.usual.iter().enumerate().map(|(field, signal)| {
+            let values = fleet.values().flat_map(|rows| signal.values_at_usual_size(rows, field));
+            signal.standardising(values.collect())
+        });
+        signals.collect()
+    }
+
+    pub fn of_series(&self, series: usize) -> &[Signal] {
+        self.resized.get(&series).unwrap_or(&self.usual)
     }
 }
 
@@ -95,45 +206,12 @@ fn clip_glitches(values: &mut [f64]) {
     }
 }
 
-/// The signal of one field, without the missing values.
-fn treated(rows: &[TimedRow], field: usize, treatment: Treatment) -> Vec<f64> {
-    let mut reader = FieldReader::new();
-    let readings = rows.iter().filter_map(|(time, row)| reader.read(treatment, *time, row[field]));
-    readings.map(|reading| reading.value - reading.level).collect()
-}
-
 fn counts(values: &[f64]) -> bool {
     let mut counter = Counter::default();
     for value in values {
         counter.push(*value, 1.0);
     }
     counter.is_counter()
-}
-
-/// Whether the values are directions, of which `turn` is the full circle.
-fn goes_round(values: &[f64], turn: f64) -> bool {
-    let lowest = quantile(values, 0.0);
-    let turns: Vec<f64> = values.iter().map(|value| (value - lowest) / turn).collect();
-    let steps: Vec<f64> = turns.windows(2).map(|pair| (pair[1] - pair[0]).abs()).collect();
-    let wraps: Vec<f64> = steps.iter().copied().filter(|step| *step >= WRAP_SHARE).collect();
-    if wraps.len() < MIN_WRAPS || turns.iter().any(|turns| *turns >= MAX_TURNS) {
-        return false;
-    }
-    // Noise jumps as far now and then, but far more often by half of its range.
-    let is_smooth = count_within(&steps, HALF_TURN) < wraps.len();
-    // A valve that opens and closes does too, but rests in between. A direction takes steps like those over north everywhere.
-    let step_over_north = (1.0 - quantile(&wraps, 0.5)).abs();
-    let keeps_turning = count_within(&steps, step_over_north..HALF_TURN.start) > wraps.len();
-    is_smooth && keeps_turning
-}
-
-fn count_within(values: &[f64], range: Range<f64>) -> usize {
-    values.iter().filter(|value| range.contains(value)).count()
-}
-
-/// The direction that equals `direction`, and is within half a turn of `near`.
-fn nearest_equal(direction: f64, near: f64, turn: f64) -> f64 {
-    direction + turn * ((near - direction) / turn).round()
 }
 
 fn wanders(values: &[f64]) -> bool {
@@ -152,123 +230,7 @@ fn means_of_parts(values: &[f64], parts: usize) -> Vec<f64> {
     values.chunks_exact(values.len() / parts).map(|part| mean_std(part).0).collect()
 }
 
-struct Reading {
-    /// The value of a field, or the rate of a counter.
-    value: f64,
-    /// What is subtracted from it.
-    level: f64,
-}
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-struct FieldReader {
-    cadence: Cadence,
-    counter: Counter,
-    level: Option<f64>,
-    /// The last standardised signal, which holds while values are missing.
-    held: Option<f32>,
-}
-
-impl FieldReader {
-    fn new() -> Self {
-        Self { cadence: Cadence::default(), counter: Counter::known(), level: None, held: None }
-    }
-
-    fn read(&mut self, treatment: Treatment, time: i64, value: f64) -> Option<Reading> {
-        if value.is_nan() || value.abs() > MAX_MAGNITUDE {
-            return None;
-        }
-        let interval = self.cadence.push(time);
-        match treatment {
-            Treatment::Value | Treatment::Constant => Some(Reading { value, level: 0.0 }),
-            Treatment::Counter => {
-                let rate = self.counter.push(value, interval.length)?;
-                // The mean rate over a gap has nothing to do with the other fields of this row.
-                let is_current = !interval.is_gap && !interval.is_zero;
-                (self.counter.is_counter() && is_current)
-                    .then_some(Reading { value: rate, level: 0.0 })
-            }
-            Treatment::Wanderer | Treatment::Degrees | Treatment::Radians => {
-                let before = if interval.is_gap { value } else { self.level.unwrap_or(value) };
-                let before = match treatment {
-                    Treatment::Degrees => nearest_equal(before, value, DEGREES_PER_TURN),
-                    Treatment::Radians => nearest_equal(before, value, TAU),
-                    _ => before,
-                };
-                let level = before + LEVEL_WEIGHT * (value - before);
-                self.level = Some(level);
-                Some(Reading { value, level })
-            }
-        }
-    }
-}
-
-/// The number of columns of an example.
-pub fn example_width(fields: usize) -> usize {
-    2 * fields + 1
-}
-
-pub struct Example {
-    pub inputs: Vec<f32>,
-    /// For each field its value or rate, or NaN if the row has none.
-    pub actual: Vec<f64>,
-    /// For each field the value that a standardised signal of 0 stands for.
-    pub origins: Vec<f64>,
-}
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct ExampleReader {
-    cadence: Cadence,
-    fields: Vec<FieldReader>,
-    previous: Option<Vec<f32>>,
-}
-
-impl ExampleReader {
-    pub fn new(fields: usize) -> Self {
-        Self {
-            cadence: Cadence::default(),
-            fields: vec![FieldReader::new(); fields],
-            previous: None,
-        }
-    }
-
-    /// Until the rate is known, it is taken to be a row a second.
-    pub fn rows_per_day(&self) -> f64 {
-        SECONDS_PER_DAY * self.cadence.rate().unwrap_or(1.0)
-    }
-
-    /// Records that rows before the next one were lost.
-    pub fn splice(&mut self) {
-        self.previous = None;
-        for field in &mut self.fields {
-            field.counter.splice();
-            field.level = None;
-        }
-    }
-
-    /// `None` for a row that follows no other, and until each field has had a value.
-    pub fn read(&mut self, signals: &[Signal], (time, row): &TimedRow) -> Option<Example> {
-        if self.cadence.push(*time).is_gap {
-            self.previous = None;
-        }
-        let mut actual = vec![f64::NAN; signals.len()];
-        let mut origins = actual.clone();
-        for (at, ((field, signal), value)) in
-            self.fields.iter_mut().zip(signals).zip(row).enumerate()
-        {
-            if let Some(reading) = field.read(signal.treatment, *time, *value) {
-                actual[at] = reading.value;
-                origins[at] = reading.level + signal.centre;
-                let standard = (actual[at] - origins[at]) / signal.scale;
-                field.held = Some(standard.clamp(-MAX_STANDARD, MAX_STANDARD) as f32);
-            } else if signal.treatment == Treatment::Counter && value.is_finite() {
-                // Its last rate may be far from the one that is unknown now.
-                field.held = if field.counter.is_counter() { None } else { Some(0.0) };
-            } else if signal.treatment == Treatment::Constant {
-                field.held.get_or_insert(0.0);
-            }
-        }
-        let current: Option<Vec<f32>> = self.fields.iter().map(|field| field.held).collect();
-        let previous = std::mem::replace(&mut self.previous, current.clone());
-        Some(Example { inputs: [current?, previous?, vec![1.0]].concat(), actual, origins })
-    }
+/// The full circle of each field that is a direction.
+pub fn turns(signals: &[Signal]) -> Vec<Option<f64>> {
+    signals.iter().map(|signal| signal.treatment.turn()).collect()
 }
