@@ -19,7 +19,11 @@ const PARTS: usize = 25;
 const HELD_BACK_EVERY: usize = 5;
 /// The network is judged on at most so many examples.
 const MAX_JUDGED_EXAMPLES: usize = 3000;
-const DEFAULT_PASSES: usize = 12;
+/// Many fields take more passes to learn, which a long history allows without overfitting.
+const MIN_PASSES: usize = 12;
+const MAX_PASSES: usize = 80;
+const PASSES_PER_FIELD: usize = 2;
+const EXAMPLES_PER_PASS: usize = 120;
 const STEPS_PER_PASS: usize = 100;
 /// A network that has improved no field after so many passes is given up.
 const TRIAL_PASSES: usize = 3;
@@ -162,7 +166,7 @@ impl Predictor {
         let mut random = StdRng::seed_from_u64(options.seed);
         let mut learner =
             Learner::new(MaskedNetwork::new(self.groups(), own_past, &mut random), random);
-        let passes = if options.epochs == 0 { DEFAULT_PASSES } else { options.epochs };
+        let passes = if options.epochs == 0 { default_passes(&targets) } else { options.epochs };
         let mut best = None;
         let mut best_gain = 0.0;
         for pass in 0..passes {
@@ -190,6 +194,11 @@ impl Predictor {
         }
         Ok(best)
     }
+}
+
+fn default_passes(targets: &Matrix) -> usize {
+    let needed = PASSES_PER_FIELD * targets.width;
+    needed.min(targets.height() / EXAMPLES_PER_PASS).clamp(MIN_PASSES, MAX_PASSES)
 }
 
 /// The examples that the network learns, and those that it is judged on.
