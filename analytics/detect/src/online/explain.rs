@@ -47,8 +47,9 @@ pub(super) fn deviations(
         }
         if deviation.score >= 1.0 {
             let insight = if deviation.is_sudden { Insight::Jump } else { Insight::Relation };
-            explanation
-                .offer(insight, deviation.score, || sentence(context, model, field, deviation));
+            // A change shows at both ends of a fault, and the first tells what happened.
+            let rank = if model.predicts_changes(field) { 1.0 } else { deviation.score };
+            explanation.offer(insight, rank, || sentence(context, model, field, deviation));
         }
     }
 }
@@ -75,6 +76,10 @@ fn sentence(
     };
     match deviation.scatter {
         Some(_) => format!("{subject} swings by {amount} around {reference}"),
+        None if model.predicts_changes(field) => {
+            let verb = if difference < 0.0 { "fallen" } else { "risen" };
+            format!("{subject} has {verb} by {amount} against {reference}")
+        }
         None if difference < 0.0 => format!("{subject} is {amount} below {reference}"),
         None => format!("{subject} is {amount} above {reference}"),
     }

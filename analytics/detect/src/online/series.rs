@@ -120,7 +120,7 @@ impl Series {
             tracing::warn!(
                 topic = context.topic,
                 series = context.series(),
-                "the model was not trained on this machine, and takes its first rows for healthy"
+                "the model was not trained on this machine, and takes its first rows for healthy: `tidewire train --base` fits it to the machine's own history"
             );
         }
         let trained =
