@@ -23,7 +23,9 @@ pub fn run(args: &Args, from: &Path, json: bool) -> anyhow::Result<()> {
         .with_context(|| format!("cannot write a model to {}", args.output.display()))?;
     let failed = || format!("cannot train on {}", args.dir.display());
     let stats = Arc::new(DetectStats::default());
-    let series = read(args, &stats, json).with_context(failed)?;
+    let recording = args.machines.recording(&args.dir, json).with_context(failed)?;
+    let topic = args.topic_in(&recording)?;
+    let series = read(args, &recording, &topic, &stats).with_context(failed)?;
     let values: Vec<&[f64]> = series.iter().map(|it| it.values.as_slice()).collect();
 
     let mut options = TuneOptions { seed: args.seed, ..TuneOptions::default() };
@@ -51,7 +53,8 @@ pub fn run(args: &Args, from: &Path, json: bool) -> anyhow::Result<()> {
         let result = json!({ "file": dir, "bytes": bytes, "model": model, "kept": kept, "fine_tuning": report });
         output::json(&result)?;
     } else {
-        let (from, topic, used) = (&report.from, &args.topic, report.series);
+        let from = &report.from;
+        let used = report.series;
         output::say(&match (kept, has_model) {
             (true, _) => {
                 format!(
@@ -80,9 +83,14 @@ pub fn run(args: &Args, from: &Path, json: bool) -> anyhow::Result<()> {
 }
 
 /// The chosen series, on the time grid that `forecast -d` uses.
-fn read(args: &Args, stats: &Arc<DetectStats>, json: bool) -> anyhow::Result<Vec<GridSeries>> {
+fn read(
+    args: &Args,
+    dir: &Path,
+    topic: &str,
+    stats: &Arc<DetectStats>,
+) -> anyhow::Result<Vec<GridSeries>> {
     let mut options = ForecastNodeOptions {
-        topics: vec![args.topic.clone()],
+        topics: vec![topic.to_owned()],
         fields: args.field.clone(),
         ..ForecastNodeOptions::default()
     };
@@ -90,9 +98,7 @@ fn read(args: &Args, stats: &Arc<DetectStats>, json: bool) -> anyhow::Result<Vec
     let (start, end) = args.times()?;
     let part = (start, end, &args.point[..]);
     let types = crate::base::bus::registry(&args.types)?;
-    let dir = args.machines.recording(&args.dir, json)?;
-    let series = tidewire_detect::recorded_series(&dir, &types, &options, part, stats)?;
-    let topic = &args.topic;
+    let series = tidewire_detect::recorded_series(dir, &types, &options, part, stats)?;
     anyhow::ensure!(
         !series.is_empty(),
         "{topic} has no rows there: check --point, --from and --to"

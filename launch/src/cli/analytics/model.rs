@@ -8,6 +8,7 @@ use serde_json::json;
 use tidewire_models::Model;
 use tidewire_models::bolt::{Bolt, Cache, Checkpoint, Description, Hub, Name};
 
+use super::training_report::TrainingReport;
 use crate::base::{Progress, Usage, output};
 
 #[derive(Debug, Subcommand)]
@@ -152,6 +153,9 @@ fn show(files: &[PathBuf], json: bool) -> anyhow::Result<()> {
         (!forecasters.is_empty()).then(|| forecaster_table(&forecasters)),
     ];
     output::print(&tables.into_iter().flatten().collect::<Vec<_>>().join("\n"));
+    if let [(_, model)] = &detectors[..] {
+        TrainingReport::of(model, None).iter().for_each(TrainingReport::print_learned);
+    }
     Ok(())
 }
 

@@ -11,7 +11,7 @@ use tidewire_models::{Kind, Model, relations};
 use super::training_report::TrainingReport;
 use crate::base::time::{Range, instant, millis};
 use crate::base::{Progress, Usage, error, output};
-use crate::cli::analytics::machines::MachineColumns;
+use crate::cli::analytics::machines::{MachineColumns, table_of_file};
 
 #[derive(Debug, clap::Args)]
 #[command(
@@ -25,9 +25,9 @@ pub struct Args {
     /// Folder of the recording, or a file that can be imported
     #[arg(short, long, value_name = "DIR")]
     pub dir: PathBuf,
-    /// Topic or table to learn
+    /// Topic or table to learn [default: the only table of a file]
     #[arg(short, long)]
-    pub topic: String,
+    topic: Option<String>,
     /// Model file to write; a folder for a forecaster
     #[arg(short, long, value_name = "FILE")]
     pub output: PathBuf,
@@ -73,7 +73,7 @@ pub struct Args {
     /// For a forecaster: average the rows over intervals of this length, as `forecast` does [default: 1s]
     #[arg(long = "every", value_name = "TIME", value_parser = millis)]
     pub every_ms: Option<i64>,
-    /// Passes over the windows, 0: about 1,500 steps in all, or 12 passes for a forecaster
+    /// Passes of training; 0 chooses them from the kind of model and the amount of data
     #[arg(long, default_value_t = 0)]
     pub epochs: usize,
     /// Seed of weights and shuffling
@@ -111,6 +111,12 @@ impl Args {
             (_, start) => start,
         };
         Range { from, to: self.to }.times()
+    }
+
+    /// The topic or table to learn. `recording` is the folder that has the rows of `--dir`.
+    pub(super) fn topic_in(&self, recording: &Path) -> Result<String, Usage> {
+        let topic = self.topic.clone().or_else(|| table_of_file(&self.dir, recording));
+        topic.ok_or_else(|| Usage("name the topic or table to learn with --topic".into()))
     }
 
     /// The model to fine-tune.
@@ -167,8 +173,10 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         return Err(Usage(what.into()).into());
     }
     let window_kind = args.window_kind(base)?;
+    let types = crate::base::bus::registry(&args.types)?;
+    let dir = args.machines.recording(&args.dir, json)?;
     let mut options = TrainOptions {
-        topic: args.topic.clone(),
+        topic: args.topic_in(&dir)?,
         id: args.id.clone().unwrap_or_default(),
         fields: args.field.clone(),
         points: args.point.clone(),
@@ -183,8 +191,6 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     };
     options.fit.epochs = args.epochs;
     options.fit.seed = args.seed;
-    let types = crate::base::bus::registry(&args.types)?;
-    let dir = args.machines.recording(&args.dir, json)?;
     let mut line = Progress::new(json);
     let trained = if let Some(kind) = window_kind {
         let trained =
@@ -195,7 +201,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             });
         trained.map(|trained| (trained, None)).map_err(Into::into)
     } else {
-        line.show(|| format!("reading {}", args.topic));
+        line.show(|| format!("reading {}", options.topic));
         let trained = tidewire_detect::learn_relations(&dir, &types, &options, &mut |done| {
             line.show(|| format!("training: {:.0} %", 100.0 * done));
         });

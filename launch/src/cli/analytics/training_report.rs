@@ -15,6 +15,8 @@ pub struct TrainingReport<'a> {
     /// The fields whose spectrum it knows.
     spectra: Vec<&'a str>,
     outages: Option<Outages<'a>>,
+    /// The machines that are much larger or smaller than the others.
+    other_sizes: Vec<&'a str>,
     held_back: Option<Trial>,
     adds_nothing: bool,
 }
@@ -61,10 +63,12 @@ impl<'a> TrainingReport<'a> {
             rows: found.rows,
             field: &fields[found.field],
         });
-        Some(Self { relations, spectra, outages, held_back, adds_nothing })
+        let other_sizes = learned.resized_series().collect();
+        Some(Self { relations, spectra, outages, other_sizes, held_back, adds_nothing })
     }
 
-    pub fn print(&self) {
+    /// Prints what the model has learned.
+    pub fn print_learned(&self) {
         if !self.relations.is_empty() {
             let rows = self.relations.iter().take(MAX_SHOWN_RELATIONS).map(Relation::cells);
             output::print(&format!(
@@ -82,6 +86,15 @@ impl<'a> TrainingReport<'a> {
             ));
         }
         self.outages.iter().for_each(Outages::print);
+        if !self.other_sizes.is_empty() {
+            let names = self.other_sizes.join(", ");
+            let machines = output::plain(&names);
+            output::say(&format!("scaled to the size of the other machines: {machines}"));
+        }
+    }
+
+    pub fn print(&self) {
+        self.print_learned();
         match &self.held_back {
             Some(trial) => {
                 print_trial(trial);

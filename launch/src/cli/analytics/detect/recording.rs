@@ -8,12 +8,11 @@ use anyhow::Context;
 use tidewire_detect::incident::Notice;
 use tidewire_detect::{DetectOptions, DetectStats, ModelRef, Phase};
 use tidewire_models::Model;
-use tidewire_store::StoreReader;
 
 use super::{Args, results};
 use crate::base::error;
 use crate::base::output::{self, count};
-use crate::cli::analytics::machines::only_table;
+use crate::cli::analytics::machines::table_of_file;
 use crate::cli::analytics::series::is_table;
 
 pub fn run(args: &Args, input: &Path, json: bool) -> anyhow::Result<()> {
@@ -71,12 +70,4 @@ pub fn run(args: &Args, input: &Path, json: bool) -> anyhow::Result<()> {
         output::json(&all.collect::<Vec<_>>())?;
     }
     error::left_out(s.damaged, dir)
-}
-
-/// The table of an imported file is called after the file, so a model runs on it whatever its training file was called.
-fn table_of_file(input: &Path, recording: &Path) -> Option<String> {
-    if !input.is_file() {
-        return None;
-    }
-    Some(only_table(&StoreReader::open(recording).ok()?)?.to_string())
 }

@@ -8,11 +8,12 @@ use std::path::{Path, PathBuf};
 use tidewire_csv::{Options, Reading};
 use tidewire_files::rows::Kind;
 use tidewire_models::Model;
+use tidewire_store::StoreReader;
 use tidewire_types::line::read_tags;
 
 use crate::base::{Progress, Usage, output};
 use crate::cli::recording::import_cache;
-pub use rows::only_table;
+use rows::only_table;
 use survey::Survey;
 
 /// The option that names the columns of a file's machines.
@@ -73,6 +74,14 @@ impl MachineColumns {
         }
         Err(Usage("--tag is for a file: topics and recordings have their own keys and tags".into()))
     }
+}
+
+/// The table of an imported file is called after the file, so a model runs on it whatever its training file was called.
+pub fn table_of_file(input: &Path, recording: &Path) -> Option<String> {
+    if !input.is_file() {
+        return None;
+    }
+    Some(only_table(&StoreReader::open(recording).ok()?)?.to_string())
 }
 
 pub fn note(columns: &[String]) -> String {
