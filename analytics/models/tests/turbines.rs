@@ -67,9 +67,16 @@ fn stops_on_a_schedule_or_by_a_switch_are_modes() {
     let mut switched = turbine(0..3000, 2000.0);
     stop(&mut switched[1000..1600]);
     switched.iter_mut().for_each(|(_, row)| row.push(f64::from(row[SPEED] > 1.0)));
-    for history in [nightly, switched] {
+    // This one rests on two days of each week, so its intervals differ.
+    let mut weekly = turbine(0..4032, 2000.0);
+    for week in weekly.chunks_mut(1008) {
+        stop(&mut week[..144]);
+        stop(&mut week[288..432]);
+    }
+    weekly.truncate(3300);
+    for history in [nightly, switched, weekly] {
         let model = fit(&one("a", history.clone()), None);
-        // Both have 600 rows of stops.
+        // Each has at least 600 rows of stops.
         let found = alarms(&model, "a", &history, 0.3);
         assert!(found.len() < 30, "{found:?}");
     }
@@ -108,6 +115,34 @@ fn a_model_serves_new_machines_that_differ_from_its_own() {
     let adapted = fit(&one("large", turbine(5000..5400, 7000.0)), Some(&base));
     assert_eq!(Vec::from_iter(adapted.resized_series()), ["large"]);
     assert_finds_a_loss(&adapted, "large", 7000.0);
+}
+
+#[test]
+fn a_loss_of_both_power_and_current_shows_in_the_power() {
+    let with_current = |mut rows: Vec<TimedRow>| {
+        rows.iter_mut().for_each(|(_, row)| row.push(row[POWER] / 1.2));
+        rows
+    };
+    let model = fit(&one("a", with_current(turbine(0..3000, 2000.0))), None);
+    let healthy = turbine(3000..3060, 2000.0);
+    let mut later = healthy.clone();
+    scale(&mut later, POWER, 0.6);
+    let (_, mut residuals) = model.start("a", later[0].0, 0.3);
+    let last = residuals.push_all(&model, &with_current(later)).unwrap().pop().unwrap();
+    assert!(last[POWER].score > 3.0, "{last:?}");
+    assert!((last[POWER].expected / healthy[59].1[POWER] - 1.0).abs() < 0.1, "{last:?}");
+}
+
+#[test]
+fn any_wind_is_healthy_at_full_power() {
+    let with_gales = |mut rows: Vec<TimedRow>, factor: f64| {
+        rows.iter_mut().for_each(|(_, row)| row[0] += factor * (row[0] - 12.0).max(0.0));
+        rows
+    };
+    let model = fit(&one("a", with_gales(turbine(0..3000, 2000.0), 4.0)), None);
+    assert_eq!(model.outages(), None);
+    let later = with_gales(turbine(3000..4000, 2000.0), 5.0);
+    assert_eq!(alarms(&model, "a", &later, 0.3), [0usize; 0]);
 }
 
 /// The direction of the wind, which turns slowly, and that of the nacelle.

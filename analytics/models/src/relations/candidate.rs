@@ -3,6 +3,7 @@
 use super::examples::{Examples, MIN_ROWS};
 use super::limits::{HEALTHY_SHARE, Limits, statistics_of, unit_of};
 use super::matrix::Matrix;
+use super::noise::NoiseProfile;
 use super::outages::HealthyExamples;
 use super::predictor::Predictor;
 use super::rare_loads::UsualLoad;
@@ -23,6 +24,7 @@ pub struct Candidate {
     pub spreads: Vec<f32>,
     pub predictors: [Predictor; 2],
     pub limits: Vec<Limits>,
+    pub noise: Vec<NoiseProfile>,
     /// There is one for each series.
     pub machines: Vec<MachineFit>,
     pub history: HealthyExamples,
@@ -57,8 +59,7 @@ impl Candidate {
         let mut finished = 0.0;
         let mut fit = |examples: &Examples, own_past| {
             let mut report = |done| progress((finished + done) / MAX_FITS);
-            let fitted =
-                Predictor::fit(&examples.inputs, &examples.ranges, own_past, options, &mut report);
+            let fitted = Predictor::fit(examples, own_past, options, &mut report);
             finished += 1.0;
             fitted
         };
@@ -89,6 +90,7 @@ impl Candidate {
         let mut candidate =
             Self::new(signals, base.spreads.clone(), base.predictors.clone(), history);
         candidate.calibrate(&residuals, Teacher::OtherMachines)?;
+        candidate.noise.clone_from(&base.noise);
         for (own, of_base) in candidate.limits.iter_mut().zip(&base.limits) {
             own.adapt_to(*of_base);
         }
@@ -108,7 +110,15 @@ impl Candidate {
             ..MachineFit::default()
         });
         let machines = machines.collect();
-        Self { signals, spreads, predictors, limits: Vec::new(), machines, history }
+        Self {
+            signals,
+            spreads,
+            predictors,
+            limits: Vec::new(),
+            noise: Vec::new(),
+            machines,
+            history,
+        }
     }
 
     /// Sets the limits from each predictor's residuals of unseen examples.
@@ -176,6 +186,8 @@ impl Candidate {
         for (machine, track) in self.machines.iter_mut().zip(&tracks) {
             machine.calibrations.push(track.calibration);
         }
+        let predictions: Vec<f32> = tracks.iter().flat_map(MachineResiduals::predictions).collect();
+        self.noise.push(NoiseProfile::fit(&predictions, &pooled));
         let unit = unit_of(&pooled);
         tracks.iter().flat_map(|track| track.at_usual_load(unit)).collect()
     }
@@ -212,18 +224,22 @@ struct MachineResiduals {
 }
 
 impl MachineResiduals {
+    fn predictions(&self) -> impl Iterator<Item = f32> {
+        self.signals.iter().zip(&self.residuals).map(|(signal, residual)| signal - residual)
+    }
+
     fn remove_slope(&mut self, spread: f32) {
-        let pairs = self.signals.iter().zip(&self.residuals);
-        let predictions: Vec<f32> = pairs.map(|(signal, residual)| signal - residual).collect();
+        let predictions: Vec<f32> = self.predictions().collect();
         self.calibration = Calibration::fit(&predictions, &self.residuals, spread);
         for (residual, prediction) in self.residuals.iter_mut().zip(predictions) {
             *residual -= self.calibration.bias_at(prediction);
         }
     }
 
-    fn at_usual_load(&self, unit: f32) -> impl Iterator<Item = f32> + '_ {
-        let stretch = self.calibration.stretch;
-        let pairs = self.signals.iter().zip(&self.residuals);
-        pairs.map(move |(signal, residual)| self.load.scale(*signal, *residual, unit, stretch))
+    fn at_usual_load(&self, unit: f32) -> impl Iterator<Item = f32> {
+        self.signals.iter().zip(&self.residuals).map(move |(signal, residual)| {
+            let stretch = self.calibration.stretch;
+            self.load.scale(*signal, *residual, unit, stretch)
+        })
     }
 }

@@ -115,9 +115,13 @@ impl Examples {
 
     /// The deviation of each standardised signal within a series.
     pub fn spreads(&self) -> Vec<f32> {
-        let fields = self.fields();
-        let within_series = self.inputs.clone().centred(&self.ranges, fields);
-        (0..fields).map(|field| within_series.rms(field)).collect()
+        let within_series = self.within_series();
+        (0..self.fields()).map(|field| within_series.rms(field)).collect()
+    }
+
+    /// The inputs less the means of their series. That one machine is both warmer and faster than another is no relation of its fields.
+    pub fn within_series(&self) -> Matrix {
+        self.inputs.clone().centred(&self.ranges, 2 * self.fields())
     }
 
     /// The examples that are not marked.

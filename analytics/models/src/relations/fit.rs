@@ -82,7 +82,8 @@ impl Relations {
             start = Some(Start { from_other, error, own_error });
         }
 
-        let Candidate { mut signals, spreads, predictors, limits, machines, history } = chosen;
+        let Candidate { mut signals, spreads, predictors, limits, noise, machines, history } =
+            chosen;
         let kept_rows = MAX_KEPT_VALUES / (fields * fleet.len());
         let mut series = BTreeMap::new();
         for (at, ((name, rows), machine)) in fleet.iter().zip(machines).enumerate() {
@@ -105,6 +106,7 @@ impl Relations {
             spreads,
             predictors,
             limits,
+            noise,
             tolerance,
             series,
             start,

@@ -30,6 +30,12 @@ impl Matrix {
         Tensor::from_data(TensorData::new(self.values.clone(), [self.height(), self.width]), device)
     }
 
+    /// For each pair of columns, the sum of their products.
+    pub fn products(&self) -> Result<Self, ModelError> {
+        let tensor = self.tensor(&Device::flex());
+        Self::of(tensor.clone().transpose().matmul(tensor))
+    }
+
     pub fn height(&self) -> usize {
         self.values.len() / self.width
     }

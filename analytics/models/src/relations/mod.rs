@@ -25,9 +25,11 @@ mod directions;
 mod examples;
 mod experience;
 mod fit;
+mod habits;
 mod limits;
 mod matrix;
 mod network;
+mod noise;
 mod outages;
 mod predictor;
 mod rare_loads;
@@ -38,6 +40,7 @@ mod signals;
 mod sizes;
 mod stops;
 mod trial;
+mod twins;
 
 use std::collections::BTreeMap;
 
@@ -49,6 +52,7 @@ pub use examples::MIN_ROWS;
 use experience::Experience;
 pub use fit::MAX_FIELDS;
 use limits::Limits;
+use noise::NoiseProfile;
 pub use outages::Outages;
 use predictor::Predictor;
 pub use residuals::{Deviation, Residuals};
@@ -80,6 +84,9 @@ pub struct Relations {
     predictors: [Predictor; 2],
     /// For each predictor, those of each field.
     limits: Vec<Limits>,
+    /// They are in the order of the limits.
+    #[serde(default)]
+    noise: Vec<NoiseProfile>,
     tolerance: Tolerance,
     series: BTreeMap<String, Experience>,
     start: Option<Start>,

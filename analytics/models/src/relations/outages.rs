@@ -7,9 +7,10 @@ use std::ops::{Range, RangeInclusive};
 use serde::{Deserialize, Serialize};
 
 use super::examples::Examples;
+use super::habits::MAX_STOPPED_SHARE;
 use super::matrix::Matrix;
 use super::signals::{FleetSignals, Treatment};
-use super::stops::{MAX_STOPPED_SHARE, find_stops};
+use super::stops::find_stops;
 use crate::numeric::quantile;
 
 /// In a shorter history a fault cannot be told from a load that was rare by chance.
@@ -27,6 +28,8 @@ const OUTAGE_DEVIATIONS: f64 = 0.25;
 const FRINGE_SHARE: f64 = 0.4;
 /// A load is rare if it is this many times the field's usual deviation from its mean.
 const RARE_DEVIATIONS: f64 = 2.0;
+/// This share of the predictions counts as their top.
+const SATURATED_SHARE: f64 = 0.2;
 /// Shorter deviations are rather the switches that a machine makes in its usual work.
 const MIN_OUTAGE_ROWS: usize = 3;
 
@@ -78,7 +81,7 @@ impl HealthyExamples {
         if !self.is_long {
             return false;
         }
-        let signals = self.examples.inputs.clone().centred(&self.examples.ranges, residuals.width);
+        let signals = self.examples.within_series();
         let mut is_outage = vec![false; residuals.height()];
         let severities: Vec<f64> = (0..residuals.width)
             .map(|field| mark_outages(&signals, residuals, field, &mut is_outage))
@@ -129,6 +132,7 @@ fn mark_outages(signals: &Matrix, residuals: &Matrix, field: usize, is_outage: &
     let usual_deviation = quantile(&distances(signals, field), USUAL_SHARE);
     let mut errors = distances(residuals, field);
     forgive_rare_loads(signals, residuals, field, usual_deviation, &mut errors);
+    forgive_saturation(signals, residuals, field, &mut errors);
     let usual_error = quantile(&errors, USUAL_SHARE);
     let is_close = usual_error < MAX_CLOSE_RESIDUAL * usual_deviation;
     let bound = f64::max(OUTAGE_RESIDUALS * usual_error, OUTAGE_DEVIATIONS * usual_deviation);
@@ -164,6 +168,20 @@ fn forgive_rare_loads(
     for (error, (signal, residual)) in errors.iter_mut().zip(rows) {
         let predicted = signal - residual;
         if signal.min(predicted) > rare || signal.max(predicted) < -rare {
+            *error = 0.0;
+        }
+    }
+}
+
+/// Clears the errors of rows in which the prediction is at its top and the value is above it.
+///
+/// The other fields have then reached their limit, as a turbine's power has in a storm.
+fn forgive_saturation(signals: &Matrix, residuals: &Matrix, field: usize, errors: &mut [f64]) {
+    let rows = || signals.column(field).zip(residuals.column(field));
+    let predictions = rows().map(|(signal, residual)| f64::from(signal - residual));
+    let top = quantile(&Vec::from_iter(predictions), 1.0 - SATURATED_SHARE);
+    for (error, (signal, residual)) in errors.iter_mut().zip(rows()) {
+        if residual > 0.0 && f64::from(signal - residual) >= top {
             *error = 0.0;
         }
     }

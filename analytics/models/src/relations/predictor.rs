@@ -1,15 +1,15 @@
 //! Predicts each field by a ridge regression, and corrects that by a network where this is better on held-back examples.
 
-use std::ops::Range;
-
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use serde::{Deserialize, Serialize};
 
+use super::examples::Examples;
 use super::matrix::Matrix;
 use super::network::{Learner, MAX_GROUPS, MaskedNetwork};
 use super::reader::example_width;
 use super::ridge::{self, OwnPast};
+use super::twins::Twins;
 use crate::{FitOptions, ModelError};
 
 /// With fewer examples a network learns only their noise.
@@ -52,17 +52,20 @@ struct Correction {
 impl Predictor {
     /// Also returns the residuals of the examples, as large as those of unseen ones. `progress` gets the share that is done.
     pub fn fit(
-        examples: &Matrix,
-        series: &[Range<usize>],
+        all: &Examples,
         own_past: OwnPast,
         options: &FitOptions,
         progress: &mut dyn FnMut(f64),
     ) -> Result<(Self, Matrix), ModelError> {
-        // That one machine is both warmer and faster than another is no relation of its fields.
-        let within_series = examples.clone().centred(series, examples.width - 1);
+        let Examples { inputs: examples, ranges: series, .. } = all;
+        let twins = match own_past {
+            OwnPast::Hidden => Twins::find(all)?,
+            OwnPast::Seen => Twins::default(),
+        };
+        let within_series = all.within_series();
         let mut predictor =
-            Self { weights: ridge::fit(&within_series, own_past)?, correction: None };
-        let mut unseen = ridge::cross_validate(&within_series, own_past)?;
+            Self { weights: ridge::fit(&within_series, own_past, &twins)?, correction: None };
+        let mut unseen = ridge::cross_validate(&within_series, own_past, &twins)?;
         let has_inputs = predictor.weights.width > 1 || own_past == OwnPast::Seen;
         if examples.height() < MIN_NETWORK_EXAMPLES || !has_inputs {
             return Ok((predictor, unseen));
@@ -70,7 +73,7 @@ impl Predictor {
 
         let split = Split::of(examples.height());
         predictor.correction =
-            predictor.learn_correction(examples, series, &split, own_past, options, progress)?;
+            predictor.learn_correction(all, &split, own_past, &twins, options, progress)?;
         if let Some(correction) = &predictor.correction {
             let corrected = predictor.residuals(examples)?.centred(series, unseen.width);
             let held_back = corrected.select(split.held_back.iter().copied());
@@ -127,10 +130,15 @@ impl Predictor {
         (self.weights.row(of)[on] + self.weights.row(self.weights.width + of)[on]).abs()
     }
 
-    /// Puts fields that depend on each other into different groups, so that one is seen while the other is hidden.
-    fn groups(&self) -> Vec<usize> {
-        let mut groups = Vec::new();
+    /// Puts fields that depend on each other into different groups, so that one is seen while the other is hidden. Twins are hidden
+    /// together.
+    fn groups(&self, twins: &Twins) -> Vec<usize> {
+        let mut groups: Vec<usize> = Vec::new();
         for field in 0..self.weights.width {
+            if let Some(first) = twins.first_of(field) {
+                groups.push(groups[first]);
+                continue;
+            }
             let mut conflicts = [0.0f32; MAX_GROUPS];
             for (other, group) in groups.iter().enumerate() {
                 conflicts[*group] +=
@@ -145,13 +153,14 @@ impl Predictor {
 
     fn learn_correction(
         &self,
-        examples: &Matrix,
-        series: &[Range<usize>],
+        all: &Examples,
         split: &Split,
         own_past: OwnPast,
+        twins: &Twins,
         options: &FitOptions,
         progress: &mut dyn FnMut(f64),
     ) -> Result<Option<Correction>, ModelError> {
+        let Examples { inputs: examples, ranges: series, .. } = all;
         let mut targets = self.residuals(examples)?.centred(series, self.weights.width);
         let units: Vec<f32> =
             (0..targets.width).map(|field| targets.rms(field) + MIN_UNIT).collect();
@@ -165,7 +174,7 @@ impl Predictor {
 
         let mut random = StdRng::seed_from_u64(options.seed);
         let mut learner =
-            Learner::new(MaskedNetwork::new(self.groups(), own_past, &mut random), random);
+            Learner::new(MaskedNetwork::new(self.groups(twins), own_past, &mut random), random);
         let passes = if options.epochs == 0 { default_passes(&targets) } else { options.epochs };
         let mut best = None;
         let mut best_gain = 0.0;

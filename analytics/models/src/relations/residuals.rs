@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::experience::Experience;
 use super::limits::{Excess, Limits, MIN_DEVIATIONS, RecentResiduals};
 use super::matrix::Matrix;
+use super::noise::NoiseProfile;
 use super::rare_loads::UsualLoad;
 use super::reader::{Example, ExampleReader, example_width};
 use super::signals::Signal;
@@ -95,10 +96,14 @@ impl Track {
         signal: f32,
         residual: f32,
         limits: &Limits,
+        noise: Option<&NoiseProfile>,
     ) -> (Excess, f32) {
         let centred = residual - self.offset;
         let bias = self.calibration.bias_at(signal - centred);
-        let scaled = load.scale(signal, centred - bias, limits.unit(), self.calibration.stretch);
+        let error = centred - bias;
+        let stretch =
+            self.calibration.stretch * noise.map_or(1.0, |it| it.stretch_at(signal - error));
+        let scaled = load.scale(signal, error, limits.unit(), stretch);
         self.recent.push(self.offset + scaled);
         let mut statistics = self.recent.statistics(self.offset);
         let recent_score = limits.score_of_last_few(&statistics);
@@ -287,8 +292,13 @@ impl Residuals {
         let judgements = [0, 1].map(|predictor| {
             let track = predictor * model.signals.len() + field;
             let signal = example.inputs[field];
-            let (excess, offset) =
-                self.tracks[track].push(load, signal, residuals[predictor], &model.limits[track]);
+            let (excess, offset) = self.tracks[track].push(
+                load,
+                signal,
+                residuals[predictor],
+                &model.limits[track],
+                model.noise.get(track),
+            );
             let predicted = signal - residuals[predictor] + offset;
             let stretch = self.tracks[track].calibration.stretch;
             let deviation = Deviation {

@@ -4,6 +4,7 @@ use burn::tensor::Device;
 use tidewire_novelty::invert;
 
 use super::matrix::Matrix;
+use super::twins::Twins;
 use crate::ModelError;
 
 /// The penalty is this times the inputs per example, but at least the second number.
@@ -22,30 +23,41 @@ pub enum OwnPast {
 }
 
 /// The weights that turn an example into the residual of each field.
-pub fn fit(examples: &Matrix, own_past: OwnPast) -> Result<Matrix, ModelError> {
+pub fn fit(examples: &Matrix, own_past: OwnPast, twins: &Twins) -> Result<Matrix, ModelError> {
     let precision = precision(examples)?;
     let fields = examples.width / 2;
     let mut weights = Matrix::zeros(examples.width, fields);
     for field in 0..fields {
-        let now = &precision[field];
-        let before = &precision[fields + field];
-        // One step of Gaussian elimination takes an input out of a precision matrix.
-        let eliminated = match own_past {
-            OwnPast::Hidden => now[fields + field] / before[fields + field],
-            OwnPast::Seen => 0.0,
-        };
-        let own = now[field] - eliminated * before[field];
-        for (input, (now, before)) in now.iter().zip(before).enumerate() {
-            weights.row_mut(input)[field] = ((now - eliminated * before) / own) as f32;
+        let twins = twins.hidden_from(field).iter();
+        let mut hidden: Vec<usize> = twins.flat_map(|twin| [*twin, fields + twin]).collect();
+        if own_past == OwnPast::Hidden {
+            hidden.push(fields + field);
+        }
+        let row = row_without(&precision, field, &hidden);
+        for (input, weight) in row.iter().enumerate() {
+            weights.row_mut(input)[field] = (weight / row[field]) as f32;
         }
     }
     Ok(weights)
 }
 
+/// A field's row of a precision matrix as it is without some inputs. One step of Gaussian elimination takes out each.
+fn row_without(precision: &[Vec<f64>], field: usize, hidden: &[usize]) -> Vec<f64> {
+    let mut own = precision[field].clone();
+    let mut pivots: Vec<_> =
+        hidden.iter().map(|input| (*input, precision[*input].clone())).collect();
+    while let Some((input, pivot)) = pivots.pop() {
+        for row in pivots.iter_mut().map(|(_, row)| row).chain([&mut own]) {
+            let factor = row[input] / pivot[input];
+            row.iter_mut().zip(&pivot).for_each(|(value, by)| *value -= factor * by);
+        }
+    }
+    own
+}
+
 fn precision(examples: &Matrix) -> Result<Vec<Vec<f64>>, ModelError> {
     let count = examples.height() as f64;
-    let tensor = examples.tensor(&Device::flex());
-    let products = Matrix::of(tensor.clone().transpose().matmul(tensor))?;
+    let products = examples.products()?;
     let penalty = MIN_PENALTY.max(PENALTY * examples.width as f64 / count);
     let mut moments = Vec::with_capacity(examples.width);
     for input in 0..examples.width {
@@ -63,13 +75,19 @@ pub fn residuals(weights: &Matrix, examples: &Matrix) -> Result<Matrix, ModelErr
 }
 
 /// The residuals of all examples, each from a fit that has not seen it.
-pub fn cross_validate(examples: &Matrix, own_past: OwnPast) -> Result<Matrix, ModelError> {
+pub fn cross_validate(
+    examples: &Matrix,
+    own_past: OwnPast,
+    twins: &Twins,
+) -> Result<Matrix, ModelError> {
     let count = examples.height();
     let mut all = Matrix::zeros(0, examples.width / 2);
     for fold in 0..FOLDS {
         let held_back = fold * count / FOLDS..(fold + 1) * count / FOLDS;
         let others = examples.select((0..count).filter(|row| !held_back.contains(row)));
-        all.values.extend(residuals(&fit(&others, own_past)?, &examples.select(held_back))?.values);
+        all.values.extend(
+            residuals(&fit(&others, own_past, twins)?, &examples.select(held_back))?.values,
+        );
     }
     Ok(all)
 }

@@ -6,6 +6,7 @@
 use std::ops::Range;
 
 use super::examples::Examples;
+use super::habits::{is_habit, row_count};
 use super::sizes::Span;
 use crate::numeric::quantile;
 
@@ -13,7 +14,7 @@ use crate::numeric::quantile;
 const REST_SHARE: f64 = 0.02;
 /// It has stopped if its curve is higher by this share of its span.
 const DEMAND_SHARE: f64 = 0.08;
-/// In some rows of a stop, the curve must have risen by this share of its own span.
+/// A stop is clear if the curve has risen by this share of its own span.
 const LOADED_SHARE: f64 = 0.25;
 /// A curve is close if it misses nine in ten of the running rows by less than this share of the span.
 const MAX_ERROR_SHARE: f64 = 0.12;
@@ -23,13 +24,6 @@ const MAX_ERROR_LEFT: f64 = 0.35;
 /// A curve has so many points, and is drawn from at most so many rows.
 const CURVE_POINTS: usize = 32;
 const MAX_CURVE_ROWS: usize = 1600;
-/// A machine that stands still for more of its time does so on purpose.
-pub const MAX_STOPPED_SHARE: f64 = 0.35;
-/// So does one that stops more often than once in so many rows,
-const MIN_ROWS_PER_STOP: usize = 100;
-/// or at intervals that mostly differ by less than this share.
-const SCHEDULE_TOLERANCE: f64 = 0.05;
-const MIN_SCHEDULED_STOPS: usize = 3;
 /// Shorter rests are rather the delays of a start.
 const MIN_STOP_ROWS: usize = 3;
 /// A flag commands a field if it tells the stops from the running rows in this share of each.
@@ -45,11 +39,11 @@ pub fn find_stops(examples: &Examples, series: &Range<usize>, field: usize) -> V
     let others = (0..examples.fields()).filter(|other| *other != field);
     let stops = others.map(|driver| history.stops_against(driver)).max_by_key(|it| row_count(it));
     let stops = stops.unwrap_or_default();
-    if is_habit(&stops, series.len()) || history.is_commanded(&stops) { Vec::new() } else { stops }
-}
-
-fn row_count(periods: &[Range<usize>]) -> usize {
-    periods.iter().map(Range::len).sum()
+    if is_habit(examples, series, &stops) || history.is_commanded(&stops) {
+        Vec::new()
+    } else {
+        stops
+    }
 }
 
 /// One field in the examples of one series.
@@ -77,25 +71,30 @@ impl<'a> FieldHistory<'a> {
 
     fn has_rests(&self) -> bool {
         self.running.len() >= CURVE_POINTS * MIN_STOP_ROWS
-            && lasting_runs(&self.resting).count() > 0
+            && lasting_runs(&self.resting).next().is_some()
     }
 
     fn stops_against(&self, driver: usize) -> Vec<Range<usize>> {
         let Some(curve) = self.close_curve(driver) else { return Vec::new() };
         let demand = self.span.low + DEMAND_SHARE * self.span.width();
         let mut stops = Vec::new();
+        let mut clear_stops = Vec::new();
         for rest in lasting_runs(&self.resting) {
             // A calm before or after the stop is healthy.
             let is_asked = |row: &usize| curve.asks_for(self.examples.value(*row, driver), demand);
             let asked: Vec<usize> = rest.iter().copied().filter(is_asked).collect();
-            // In a calm the wind rests and the power does too, which says nothing about how low the wind should be.
-            let clearly_asked =
-                asked.iter().filter(|row| curve.is_loaded(self.examples.value(**row, driver)));
-            if clearly_asked.count() >= MIN_STOP_ROWS {
-                stops.push(asked[0]..asked[asked.len() - 1] + 1);
+            if asked.len() < MIN_STOP_ROWS {
+                continue;
             }
+            let stop = asked[0]..asked[asked.len() - 1] + 1;
+            if asked.iter().any(|row| curve.is_loaded(self.examples.value(*row, driver))) {
+                clear_stops.push(stop.clone());
+            }
+            stops.push(stop);
         }
-        stops
+        // In a calm the wind rests and the power does too, which says nothing about how low the wind should be. So stops at a low
+        // load count only for a field that mostly has clear ones.
+        if 2 * row_count(&clear_stops) > row_count(&stops) { stops } else { clear_stops }
     }
 
     /// The curve of the running field over another, if it follows that closely.
@@ -133,21 +132,6 @@ impl<'a> FieldHistory<'a> {
 
 fn lasting_runs(rows: &[usize]) -> impl Iterator<Item = &[usize]> {
     rows.chunk_by(|one, next| one + 1 == *next).filter(|run| run.len() >= MIN_STOP_ROWS)
-}
-
-/// Whether the stops in so many rows are part of the machine's work.
-fn is_habit(stops: &[Range<usize>], rows: usize) -> bool {
-    let is_long = row_count(stops) as f64 > MAX_STOPPED_SHARE * rows as f64;
-    let is_frequent = stops.len() * MIN_ROWS_PER_STOP > rows;
-    is_long || is_frequent || is_scheduled(stops)
-}
-
-fn is_scheduled(stops: &[Range<usize>]) -> bool {
-    let intervals: Vec<f64> =
-        stops.windows(2).map(|pair| (pair[1].start - pair[0].start) as f64).collect();
-    let usual = quantile(&intervals, 0.5);
-    let on_time = intervals.iter().filter(|it| (*it - usual).abs() <= SCHEDULE_TOLERANCE * usual);
-    stops.len() >= MIN_SCHEDULED_STOPS && 2 * on_time.count() > intervals.len()
 }
 
 fn usual_error(points: &[CurvePoint], predict: impl Fn(f64) -> f64) -> f64 {

@@ -1,0 +1,45 @@
+//! Allows for predictions that are less exact in a part of their range.
+//!
+//! At full power a turbine's other fields no longer tell how strong the wind is. The limits widen there. They do not narrow elsewhere,
+//! since that raised more false alarms on real turbines as the seasons changed.
+
+use serde::{Deserialize, Serialize};
+
+use super::limits::unit_of;
+
+/// The predictions are divided into so many bands, each with the same number of examples.
+const BANDS: usize = 16;
+/// Fewer examples would not show how far the residuals of a band go.
+const MIN_EXAMPLES: usize = 2000;
+
+/// The size of a field's residuals by their prediction. It is empty if that is not known.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct NoiseProfile(Vec<NoiseBand>);
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+struct NoiseBand {
+    lowest_prediction: f32,
+    /// Its residuals are this many times as large as those of all bands together, but the factor is never below 1.
+    stretch: f32,
+}
+
+impl NoiseProfile {
+    pub fn fit(predictions: &[f32], residuals: &[f32]) -> Self {
+        if predictions.len() < MIN_EXAMPLES {
+            return Self::default();
+        }
+        let unit = unit_of(residuals);
+        let mut examples: Vec<usize> = (0..predictions.len()).collect();
+        examples.sort_by(|one, other| predictions[*one].total_cmp(&predictions[*other]));
+        let bands = examples.chunks(examples.len().div_ceil(BANDS)).map(|band| {
+            let own = unit_of(&Vec::from_iter(band.iter().map(|example| residuals[*example])));
+            NoiseBand { lowest_prediction: predictions[band[0]], stretch: (own / unit).max(1.0) }
+        });
+        Self(bands.collect())
+    }
+
+    pub fn stretch_at(&self, prediction: f32) -> f32 {
+        let above = self.0.partition_point(|band| band.lowest_prediction <= prediction);
+        self.0.get(above.saturating_sub(1)).map_or(1.0, |band| band.stretch)
+    }
+}
