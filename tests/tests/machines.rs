@@ -62,6 +62,7 @@ fn a_model_of_the_fleet_finds_the_leak_in_another_file_of_one_pump() {
     let february = dir.path().join("february.csv");
     let model = dir.path().join("pumps.twm");
     write_pumps(&january, 0..450);
+    cli(&["train", "-d", text(&january), "-o", text(&january)]).fails_with(2, &["another name"]);
     cli(&["train", "-d", text(&january), "-o", text(&model)]).succeeds();
     assert!(cli(&["model", "show", text(&model)]).succeeds().out.contains("FOLLOWS"));
 

@@ -113,6 +113,15 @@ impl Args {
         Range { from, to: self.to }.times()
     }
 
+    fn check_output(&self) -> Result<(), Usage> {
+        let Ok(output) = self.output.canonicalize() else { return Ok(()) };
+        if self.dir.canonicalize().is_ok_and(|input| input == output) {
+            let what = "has the data to train on: give -o another name, such as model.twm";
+            return Err(Usage(format!("{} {what}", self.output.display())));
+        }
+        Ok(())
+    }
+
     /// The topic or table to learn. `recording` is the folder that has the rows of `--dir`.
     pub(super) fn topic_in(&self, recording: &Path) -> Result<String, Usage> {
         let topic = self.topic.clone().or_else(|| table_of_file(&self.dir, recording));
@@ -168,6 +177,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     if let Some(base) = base.filter(|base| Checkpoint::is_meant_by(base)) {
         return super::fine_tune::run(args, base, json);
     }
+    args.check_output()?;
     if args.every_ms.is_some() {
         let what = "--every is for fine-tuning a forecaster with --base: for an anomaly model use --decimate";
         return Err(Usage(what.into()).into());

@@ -87,7 +87,8 @@ impl<'a> TrainingReport<'a> {
         }
         self.outages.iter().for_each(Outages::print);
         if !self.other_sizes.is_empty() {
-            let names = self.other_sizes.join(", ");
+            let names = self.other_sizes.iter().map(|series| machine_name(series));
+            let names = Vec::from_iter(names).join(", ");
             let machines = output::plain(&names);
             output::say(&format!("scaled to the size of the other machines: {machines}"));
         }
@@ -107,6 +108,10 @@ impl<'a> TrainingReport<'a> {
         if self.adds_nothing {
             output::say(
                 "no field follows the others: the model adds nothing to `tidewire detect` but a start without warm-up",
+            );
+        } else if self.relations.is_empty() && self.spectra.is_empty() {
+            output::say(
+                "no field follows the others: the model adds nothing to `tidewire detect` but fewer false alarms",
             );
         }
     }
@@ -139,6 +144,14 @@ impl Relation<'_> {
         let follows =
             if self.follows.is_empty() { "the others".to_owned() } else { self.follows.join(", ") };
         vec![self.field.to_owned(), follows, format!("{:.1} %", 100.0 * self.explained)]
+    }
+}
+
+/// The series of a file have no collection point before their tags, and its only machine has no name.
+fn machine_name(series: &str) -> &str {
+    match series.trim_start_matches('/') {
+        "" => "this one",
+        name => name,
     }
 }
 
