@@ -112,6 +112,7 @@ fn a_wildcard_equals_the_list_of_all_columns() {
 fn bundles_pass_through_all_operators() {
     let (_dir, engine) = wide_tables();
     assert!(!has_bundles(&engine, &without_bundles("SELECT * FROM scans")));
+    let listed = Vec::from_iter((0..FIELD_COUNT).map(|it| format!("v{it:03}"))).join(", ");
     let backwards: Vec<String> = (0..FIELD_COUNT).rev().map(|it| format!("v{it:03}")).collect();
     for sql in [
         "SELECT * EXCLUDE (v100, line) FROM scans ORDER BY v200 DESC, time LIMIT 3",
@@ -125,9 +126,9 @@ fn bundles_pass_through_all_operators() {
         "SELECT * FROM scans UNION ALL SELECT * FROM alarms ORDER BY time, v001",
         "SELECT * FROM scans UNION SELECT * FROM alarms ORDER BY time, v001",
         "SELECT * FROM scans EXCEPT SELECT * FROM alarms ORDER BY time",
-        "SELECT * FROM scans INTERSECT ALL SELECT * FROM alarms",
         "SELECT DISTINCT s.* FROM lines l LEFT JOIN scans s ON s.line = l.line ORDER BY s.time",
         "SELECT *, unnest([1, 2]) AS copy FROM scans ORDER BY time, copy",
+        &format!("SELECT * FROM (SELECT time, {listed} FROM scans) ORDER BY time"),
         &format!("SELECT {} FROM scans WHERE v100 > 0 ORDER BY 3, time", backwards.join(", ")),
         &format!(
             "SELECT l.line, s.{} FROM scans s, lines l ORDER BY 1, s.time",
@@ -137,6 +138,14 @@ fn bundles_pass_through_all_operators() {
         assert!(has_bundles(&engine, sql), "{sql}");
         assert_same_without_bundles(&engine, sql);
     }
+
+    // Without bundles, planning this would take most of a minute.
+    let sql = format!(
+        "SELECT {listed} FROM scans EXCEPT ALL SELECT {listed} FROM alarms WHERE v001 <> 2"
+    );
+    assert!(has_bundles(&engine, &sql));
+    let only_row = format!("SELECT {listed} FROM scans WHERE v001 = 2");
+    assert_eq!(csv(&engine, &sql), csv(&engine, &without_bundles(&only_row)));
 }
 
 #[test]

@@ -21,17 +21,18 @@ impl Bundle {
     pub(super) fn of(table: &Schema, members: &[usize]) -> Self {
         let mut fields: Vec<FieldRef> =
             members.iter().map(|at| Arc::clone(&table.fields()[*at])).collect();
-        let name = name_for(&fields);
+        let name = bundle_name(fields.iter().map(|field| field.name()));
         Arc::make_mut(&mut fields[0]).metadata_mut().insert(BUNDLE_MARK.to_owned(), name.clone());
         Self { members: members.into(), field: Arc::new(Field::new_struct(name, fields, false)) }
     }
 }
 
 /// Two bundles have the same name if all their members do. The planner then numbers the second, as it would each of its members.
-fn name_for(members: &[FieldRef]) -> String {
+pub(super) fn bundle_name<'a>(members: impl ExactSizeIterator<Item = &'a String>) -> String {
+    let count = members.len();
     let mut hasher = DefaultHasher::new();
-    members.iter().for_each(|member| member.name().hash(&mut hasher));
-    format!("{} columns #{:016x}", members.len(), hasher.finish())
+    members.for_each(|member| member.hash(&mut hasher));
+    format!("{count} columns #{:016x}", hasher.finish())
 }
 
 /// A column of a table as the planner sees it.

@@ -11,6 +11,8 @@ mod bundle;
 mod check;
 mod choice;
 mod packing;
+mod select_lists;
+mod usage;
 
 pub(crate) use bundle::{Bundle, ScanColumn, is_bundle, unbundled_schema};
 pub(crate) use check::keeps_meaning;
