@@ -96,9 +96,7 @@ pub(crate) fn unbounded(function: &ScalarUDF) -> &ScalarUDF {
 }
 
 fn check(name: &str, bytes: f64) -> Result<()> {
-    if Cancellation::is_requested() {
-        return exec_err!("the query was cancelled");
-    }
+    Cancellation::check()?;
     if bytes > MAX_RESULT_BYTES {
         return exec_err!(
             "{name} would make {:.0} MiB at once, and the limit is {:.0} MiB: make shorter values",

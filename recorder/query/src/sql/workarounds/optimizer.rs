@@ -21,6 +21,7 @@ use super::{
     constant_groups, constant_join_keys, equal_calls, false_keys, null_safe_joins, pruned_columns,
     pushed_filters, widened_sums,
 };
+use crate::sql::limits::Cancellation;
 
 type SharedRule = Arc<dyn OptimizerRule + Send + Sync>;
 
@@ -95,6 +96,8 @@ impl OptimizerRule for GuardedRule {
         plan: LogicalPlan,
         config: &dyn OptimizerConfig,
     ) -> Result<Transformed<LogicalPlan>> {
+        // On thousands of columns the rules take seconds, and they never yield.
+        Cancellation::check()?;
         match (self.guard)(&plan)? {
             Decision::Apply => self.rule.rewrite(plan, config),
             Decision::ApplyTo(other) => self.rule.rewrite(*other, config),
