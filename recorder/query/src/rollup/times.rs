@@ -4,15 +4,19 @@ use std::fmt;
 
 use super::choice::gcd;
 
-/// More runs are merged into one, which then also covers times without a row.
+/// Beyond this, runs are joined. They then also cover times without a row.
 const MAX_RUNS: usize = 8;
 
-/// Runs of evenly spaced times, in ns from the start of the window.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Times(Vec<Run>, IsJoined);
+/// Among uneven times, a gap is a hole if it is more than this many times as long as the usual one.
+const HOLE_FACTOR: i64 = 2;
 
-/// Whether the runs were merged.
-type IsJoined = bool;
+/// Runs of evenly spaced times, in ns from the start of the window. Of uneven times it keeps the longest holes, which late rows fill.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Times {
+    runs: Vec<Run>,
+    /// A time that follows the last one within this many ns joins its run. It is 0 while the runs are exact.
+    longest_joined: i64,
+}
 
 #[derive(Clone, Copy, Debug)]
 struct Run {
@@ -22,6 +26,15 @@ struct Run {
     step: i64,
 }
 
+impl Run {
+    fn join(&mut self, later: Self) {
+        if self.step != 1 {
+            self.step = gcd(gcd(self.step, later.step), later.first - self.first);
+        }
+        self.last = self.last.max(later.last);
+    }
+}
+
 impl Times {
     /// Reads `first:last:step` of each run, with spaces between them.
     pub(super) fn parse(text: &str) -> Option<Self> {
@@ -29,58 +42,78 @@ impl Times {
             let mut numbers = text.split(':').map(|it| it.parse().ok().filter(|it| *it >= 0));
             Some(Run { first: numbers.next()??, last: numbers.next()??, step: numbers.next()?? })
         };
-        text.split(' ').map(run).collect::<Option<_>>().map(|runs| Self(runs, false))
+        text.split(' ').map(run).collect::<Option<_>>().map(|runs| Self { runs, longest_joined: 0 })
     }
 
     pub(super) fn contains(&self, time: i64) -> bool {
-        self.0.iter().any(|run| {
+        self.runs.iter().any(|run| {
             (run.first..=run.last).contains(&time) && (time - run.first) % run.step.max(1) == 0
         })
     }
 
     pub(super) fn ends(&self) -> Option<(i64, i64)> {
-        self.0.iter().map(|run| (run.first, run.last)).reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)))
+        self.runs
+            .iter()
+            .map(|run| (run.first, run.last))
+            .reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)))
     }
 
     /// Appends ascending times, in a window that begins at `start`.
     pub(super) fn extend(&mut self, start: i64, times: &[i64]) {
-        // Every time between the ends of such a run is in it.
-        let is_dense = |all: &Self| matches!(all.0[..], [Run { step: 1, .. }]) && all.1;
-        for time in times {
-            if let (true, Some(last)) = (is_dense(self), times.last()) {
-                self.0[0].last = last - start;
-                return;
-            }
-            self.push(time - start);
-        }
+        times.iter().for_each(|time| self.push(time - start));
     }
 
     fn push(&mut self, time: i64) {
-        match self.0.last_mut() {
-            Some(run) if run.last == time => {}
-            Some(run) if run.step == 0 || run.step == time - run.last => {
-                (run.step, run.last) = (time - run.last, time)
+        let single = Run { first: time, last: time, step: 0 };
+        match self.runs.last_mut() {
+            Some(run) if run.step == time - run.last => run.last = time,
+            Some(run) if run.step == 0 || time - run.last <= self.longest_joined => {
+                run.join(single)
             }
-            _ => self.add(&[Run { first: time, last: time, step: 0 }]),
+            _ => {
+                self.runs.push(single);
+                if self.runs.len() > MAX_RUNS {
+                    self.join_uneven();
+                }
+            }
         }
     }
 
     pub(super) fn merge(&mut self, other: &Self) {
-        self.add(&other.0);
+        self.runs.extend(&other.runs);
+        self.runs.sort_by_key(|run| run.first);
+        while self.runs.len() > MAX_RUNS {
+            self.join_gaps(self.gaps().min().unwrap_or_default());
+        }
     }
 
-    fn add(&mut self, runs: &[Run]) {
-        self.0.extend(runs);
-        if let Some((first, last)) = self.ends().filter(|_| self.0.len() > MAX_RUNS) {
-            let step = self.0.iter().flat_map(|run| [run.first - first, run.step]).fold(0, gcd);
-            *self = Self(vec![Run { first, last, step }], true);
-        }
+    fn gaps(&self) -> impl Iterator<Item = i64> {
+        self.runs.windows(2).map(|pair| pair[1].first - pair[0].last)
+    }
+
+    fn join_uneven(&mut self) {
+        let shortest = self.gaps().min().unwrap_or_default();
+        let is_first_time = self.longest_joined == 0;
+        self.longest_joined =
+            if is_first_time { shortest.saturating_mul(HOLE_FACTOR) } else { shortest };
+        self.join_gaps(self.longest_joined);
+    }
+
+    fn join_gaps(&mut self, longest: i64) {
+        self.runs.dedup_by(|later, run| {
+            let is_near = later.first - run.last <= longest;
+            if is_near {
+                run.join(*later);
+            }
+            is_near
+        });
     }
 }
 
 impl fmt::Display for Times {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let runs = self.0.iter().map(|Run { first, last, step }| format!("{first}:{last}:{step}"));
+        let runs =
+            self.runs.iter().map(|Run { first, last, step }| format!("{first}:{last}:{step}"));
         f.write_str(&runs.collect::<Vec<_>>().join(" "))
     }
 }
