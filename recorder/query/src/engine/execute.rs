@@ -103,7 +103,7 @@ impl Shared {
         scope: &ReadScope,
         attempt: &Arc<Attempt>,
     ) -> Result<Outcome, QueryError> {
-        let Plan { context, logical, catalog, tables, used, known, mut notes, has_lists } =
+        let Plan { context, logical, aliases, catalog, tables, used, known, mut notes, has_lists } =
             match self.plan(sql, scope, attempt, Columns::Bundled).await? {
                 Planned::Table(table) => return Ok(Outcome::Table(table)),
                 Planned::Plan(plan) => *plan,
@@ -130,6 +130,7 @@ impl Shared {
         let plan = plan.and_then(asof::join).map_err(failed)?;
         let planned = Arc::clone(plan.schema());
         let columns = wide::unbundled_schema(&planned).map_err(failed)?;
+        let columns = aliases.restore(columns).map_err(failed)?;
         let names = column_names(&columns, &used, &tables);
         let restart = Restart::allow(&context);
         let is_explain = matches!(plan, LogicalPlan::Explain(_));

@@ -19,7 +19,7 @@ use crate::source::shards::Attempt;
 use crate::source::{Catalog, ReadScope, TableSource};
 use crate::sql::names::{Resolved, TableColumns};
 use crate::sql::pattern::PatternTable;
-use crate::sql::wide::{self, Bundles};
+use crate::sql::wide::{self, Aliases, Bundles};
 use crate::sql::{limits, lists, names, rewrite, show_tables, syntax, temporal};
 
 /// How a plan has the columns of wide tables.
@@ -40,6 +40,8 @@ pub(super) enum Planned {
 pub(super) struct Plan {
     pub context: SessionContext,
     pub logical: LogicalPlan,
+    /// The names that its result has yet to get.
+    pub aliases: Aliases,
     pub catalog: Arc<Catalog>,
     /// The tables that it reads, and the names and patterns by which it does.
     pub tables: Vec<Arc<dyn TableSource>>,
@@ -162,8 +164,9 @@ impl Shared {
             wants_lists,
         };
         let mut bundled = None;
+        let mut aliases = Aliases::default();
         if columns == Columns::Bundled
-            && let Some((bundles, narrow)) = wide::choose_bundles(&statement, &tables)
+            && let Some((bundles, narrow, set_aside)) = wide::choose_bundles(&statement, &tables)
         {
             let mut own = sessions.start_in(&listed_schema, scope.time_range()).map_err(failed)?;
             // An error comes again below, where it cannot mention a bundle.
@@ -171,12 +174,16 @@ impl Shared {
             bundled = planned.ok().filter(wide::keeps_meaning);
             if bundled.is_some() {
                 state = own;
+                if !matches!(bundled, Some(LogicalPlan::Explain(_) | LogicalPlan::Analyze(_))) {
+                    aliases = set_aside;
+                }
             }
         }
         let logical = match bundled {
             Some(logical) => logical,
             None => planner.plan(&mut state, statement, &Bundles::default()).await?,
         };
+        notes.extend(wide::note_on_width(&logical));
         let context = SessionContext::new_with_state(state);
         if catalog.has_rollups() {
             context.add_optimizer_rule(Arc::new(UseRollups(catalog.clone())));
@@ -184,6 +191,7 @@ impl Shared {
         Ok(Planned::Plan(Box::new(Plan {
             context,
             logical,
+            aliases,
             catalog,
             tables,
             used,

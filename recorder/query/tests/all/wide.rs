@@ -163,6 +163,41 @@ fn a_statement_that_depends_on_unnamed_columns_keeps_its_meaning() {
 }
 
 #[test]
+fn columns_with_aliases_are_bundled() {
+    let (_dir, engine) = wide_tables();
+    let list = |table: &str, prefix: &str| {
+        let items = (0..FIELD_COUNT).map(|it| format!("{table}.v{it:03} AS \"{prefix}v{it:03}\""));
+        Vec::from_iter(items).join(", ")
+    };
+    for sql in [
+        format!("SELECT time, {} FROM scans s ORDER BY \"S_v003\", time", list("s", "S_")),
+        format!(
+            "SELECT {}, v009 + 1 AS more FROM scans s WHERE v004 > 0 ORDER BY 2, time",
+            list("s", "")
+        ),
+        format!(
+            "SELECT {}, {} FROM scans s LEFT JOIN scans t ON s.time < t.time ORDER BY s.time, t.time",
+            list("s", "s_"),
+            list("t", "t_")
+        ),
+    ] {
+        assert!(has_bundles(&engine, &sql), "{sql}");
+        assert_same_without_bundles(&engine, &sql);
+    }
+}
+
+#[test]
+fn thousands_of_columns_outside_of_bundles_get_a_note() {
+    let (_dir, engine) = uniform_table(2100, &[1.0]);
+    let notes = |sql: &str| engine.sql_blocking(sql).unwrap().notes().join("\n");
+    assert_eq!(notes("SELECT * FROM scans"), "");
+    assert!(
+        notes(&without_bundles("SELECT * FROM scans"))
+            .contains("2102 columns were planned one by one")
+    );
+}
+
+#[test]
 fn the_zeros_in_a_bundle_are_equal() {
     let (_dir, engine) = uniform_table(FIELD_COUNT, &[0.0, -0.0, 1.0]);
     let sql = "SELECT DISTINCT * EXCLUDE (time) FROM scans";

@@ -17,6 +17,22 @@ pub(crate) fn keeps_meaning(plan: &LogicalPlan) -> bool {
     matches!(search, Ok(TreeNodeRecursion::Continue))
 }
 
+/// Tells why planning is slow, if a plan has very many columns outside of bundles.
+pub(crate) fn note_on_width(plan: &LogicalPlan) -> Option<String> {
+    let mut widest = 0;
+    let search = plan.apply_with_subqueries(|node| {
+        if matches!(node, LogicalPlan::Projection(_) | LogicalPlan::Aggregate(_)) {
+            widest = widest.max(node.schema().fields().len());
+        }
+        Ok(TreeNodeRecursion::Continue)
+    });
+    (search.is_ok() && widest > MAX_COMPUTED_COLUMNS).then(|| {
+        format!(
+            "{widest} columns were planned one by one, which takes quadratic time: select fewer, or only pass them on, without sorting, grouping or matching by them"
+        )
+    })
+}
+
 fn takes_bundles(node: &LogicalPlan) -> Result<bool> {
     if let LogicalPlan::DescribeTable(_) = node {
         return Ok(false);

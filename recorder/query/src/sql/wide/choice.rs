@@ -6,6 +6,7 @@ use std::sync::Arc;
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast;
 
+use super::aliases::Aliases;
 use super::bundle::Bundle;
 use super::select_lists::bundle_listed;
 use super::usage::{ColumnUsage, MIN_MEMBERS, MIN_WIDE_COLUMNS, can_be_member};
@@ -22,16 +23,18 @@ impl Bundles {
     }
 }
 
-/// Returns the bundles, and the statement to plan with them. `None` if there are none. The statement's names must be resolved.
+/// Returns the bundles, the statement to plan with them, and the aliases that it lacks. `None` if there are none. The statement's names must be resolved.
 pub(crate) fn choose_bundles(
     statement: &Statement,
     tables: &[Arc<dyn TableSource>],
-) -> Option<(Bundles, Statement)> {
+) -> Option<(Bundles, Statement, Aliases)> {
     if !tables.iter().any(|table| is_wide(&**table)) {
         return None;
     }
     let mut statement = statement.clone();
     let ast::Statement::Query(query) = names::inner(&mut statement)? else { return None };
+    let with_aliases = ColumnUsage::of(query)?;
+    let aliases = Aliases::take(query, &with_aliases);
     let usage = ColumnUsage::of(query)?;
     let mut by_table = HashMap::new();
     for (table, mut bundles) in tables.iter().zip(bundle_listed(query, tables, &usage)) {
@@ -42,7 +45,7 @@ pub(crate) fn choose_bundles(
             by_table.insert(table.name().to_owned(), bundles);
         }
     }
-    (!by_table.is_empty()).then_some((Bundles(by_table), statement))
+    (!by_table.is_empty()).then_some((Bundles(by_table), statement, aliases))
 }
 
 fn is_wide(table: &dyn TableSource) -> bool {

@@ -7,6 +7,7 @@
 //! `choice` picks the bundles from the syntax tree, and `check` proves on the plan that they do not change its meaning. `packing` builds
 //! them in the scan, and takes them apart in the result. `docs/decisions/0043-bundles.md` has the reasons.
 
+mod aliases;
 mod bundle;
 mod check;
 mod choice;
@@ -14,7 +15,8 @@ mod packing;
 mod select_lists;
 mod usage;
 
+pub(crate) use aliases::Aliases;
 pub(crate) use bundle::{Bundle, ScanColumn, is_bundle, unbundled_schema};
-pub(crate) use check::keeps_meaning;
+pub(crate) use check::{keeps_meaning, note_on_width};
 pub(crate) use choice::{Bundles, choose_bundles};
 pub(crate) use packing::{Packing, map_members, unpack};
