@@ -97,9 +97,10 @@ def from_rollups(context: Context) -> Query:
 
 def time_weighted(context: Context) -> Query:
     source = stored(context.dice.pick(WITH_CLOCK), "t")
-    held = "epoch_ms(lead(time) OVER (PARTITION BY venue ORDER BY time, id)) - epoch_ms(time)"
-    rows = f"(SELECT venue, time, x, {held} AS held FROM {source.sql} WHERE x IS NOT NULL)"
-    groups = "GROUP BY venue HAVING min(time) < max(time)"
+    held = "epoch_ms(lead(time) OVER (PARTITION BY sym, venue ORDER BY time, id)) - epoch_ms(time)"
+    rows = f"(SELECT sym, venue, time, x, {held} AS held FROM {source.sql} WHERE x IS NOT NULL)"
+    # With more times than series, some series has a duration.
+    groups = "GROUP BY venue HAVING count(DISTINCT time) > count(DISTINCT sym)"
     ours = f"SELECT venue, time_weighted_avg(x) FROM {source.sql} WHERE x IS NOT NULL {groups}"
     return Query(either(ours, f"SELECT venue, sum(x * held) / sum(held) FROM {rows} {groups}"), [Type.TEXT, Type.ROUNDED])
 

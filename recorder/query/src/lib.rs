@@ -65,6 +65,8 @@ pub use engine::{Engine, Listing, Running, ShardWorker, TableHandle, check_influ
 pub use engine::{FieldSchema, TableSchema, TagSearch, TagValue};
 pub use error::QueryError;
 pub use output::{Encoder, Encoding, Format, Table};
+#[doc(hidden)]
+pub use source::OpenEnds;
 pub use source::{Live, LiveRows, ROLLUP, ReadScope, TimeRange};
 #[doc(hidden)]
 pub use sql::{Shortcut, bind_parameters, parameter_names, spill_directory};

@@ -11,8 +11,9 @@ use super::plan::{Columns, Plan, Planned};
 use super::shared::Shared;
 use crate::error::QueryError;
 use crate::output::Table;
+use crate::rollup::UseRollups;
 use crate::source::shards::Attempt;
-use crate::source::{Diagnostics, ReadScope, Role, TableSource};
+use crate::source::{Diagnostics, OpenEnds, ReadScope, Role, TableSource};
 use crate::sql::limits::Restart;
 use crate::sql::{
     asof, batch_bytes, buffer_start, column_names, decimals, events, limits, lists, series, wide,
@@ -49,7 +50,10 @@ impl Execution {
 
     /// The notes that are known only after the last row.
     pub fn last_notes(&self) -> Vec<String> {
-        self.tables.iter().filter_map(|table| table.warning()).collect()
+        let mut notes = self.diagnostics.warnings();
+        notes.retain(|note| !self.notes.contains(note));
+        notes.extend(self.tables.iter().filter_map(|table| table.warning()));
+        notes
     }
 
     pub fn error(&self, error: DataFusionError, sql: &str) -> QueryError {
@@ -60,8 +64,16 @@ impl Execution {
 impl Shared {
     /// Runs a statement and collects its result.
     pub(super) async fn collect(&self, sql: &str, scope: &ReadScope) -> Result<Table, QueryError> {
+        Ok(self.collect_with_open_ends(sql, scope).await?.0)
+    }
+
+    pub(super) async fn collect_with_open_ends(
+        &self,
+        sql: &str,
+        scope: &ReadScope,
+    ) -> Result<(Table, OpenEnds), QueryError> {
         let mut running = match self.run(sql, scope).await? {
-            Outcome::Table(table) => return Ok(table),
+            Outcome::Table(table) => return Ok((table, OpenEnds::default())),
             Outcome::Running(running) => running,
         };
         let schema = running.stream.schema();
@@ -80,8 +92,9 @@ impl Shared {
             }
         }
         let notes = [running.notes.clone(), running.last_notes()].concat();
-        Ok(Table::new(schema, batches, running.names, notes)
-            .with_damaged(running.diagnostics.damaged()))
+        let table = Table::new(schema, batches, running.names, notes);
+        let open_ends = running.diagnostics.open_ends().clone();
+        Ok((table.with_damaged(running.diagnostics.damaged()), open_ends))
     }
 
     /// Runs a statement. It retries if a remote file became unavailable, since other recorders have replicas.
@@ -122,8 +135,16 @@ impl Shared {
             Some(range) => continuous::narrow(logical, range).map_err(failed)?,
             None => logical,
         };
-        let plan = series::fill(plan, &mut notes)
-            .and_then(|plan| if has_lists { lists::plan(plan) } else { Ok(plan) });
+        let plan = series::fill(
+            plan,
+            &series::PlanContext {
+                session: &context,
+                diagnostics: &catalog.diagnostics,
+                expired: &UseRollups(catalog.clone()),
+                is_continuous: scope.time_range().is_some(),
+            },
+        );
+        let plan = plan.and_then(|plan| if has_lists { lists::plan(plan) } else { Ok(plan) });
         let plan = plan.map_err(failed)?;
         let has_events = tables.iter().any(|table| table.arrival_column().is_some());
         let plan = if has_events { events::order_ties(plan) } else { Ok(plan) };

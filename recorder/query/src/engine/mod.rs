@@ -41,7 +41,7 @@ use crate::error::QueryError;
 use crate::influxql::Stop;
 use crate::output::{Encoder, Encoding, Format, Table};
 use crate::source::shards::Attempt;
-use crate::source::{ReadScope, ReaderPool, TimeRange};
+use crate::source::{OpenEnds, ReadScope, ReaderPool, TimeRange};
 use crate::sql::limits::Cancellation;
 use crate::sql::{MemoryBudget, Shortcut, column_names, default_memory, numbered, parameter_names};
 use crate::{distributed, influxql};
@@ -400,9 +400,33 @@ impl Engine {
         until: i64,
         back: i64,
     ) -> Result<Vec<TimedRow>, QueryError> {
-        let range = TimeRange { from, until, back, table: query.table.clone() };
-        let result = self.sql_for(&query.sql, &ReadScope::all().during(range))?.whole()?;
-        Ok(query.rows(&result))
+        let (mut rows, _) = self.run_continuous_with_open_ends(query, from, until, back)?;
+        // A value holds until the range ends, but a window begins only once the table's time has reached it.
+        let table = tidewire_text::quote_identifier(&query.table);
+        let newest =
+            self.sql_blocking(&format!("SELECT CAST(max(time) AS BIGINT) AS newest FROM {table}"))?;
+        if let Some(newest) = newest.value(0, "newest").and_then(|time| time.as_i64()) {
+            rows.retain(|row| query.size == 0 || row.time <= newest);
+        }
+        Ok(rows)
+    }
+
+    /// As [`Self::run_continuous`], with the readings whose successors will change its totals. Its windows may go beyond the last row.
+    #[doc(hidden)]
+    pub fn run_continuous_with_open_ends(
+        &self,
+        query: &ContinuousQuery,
+        from: i64,
+        until: i64,
+        back: i64,
+    ) -> Result<(Vec<TimedRow>, OpenEnds), QueryError> {
+        let scope =
+            ReadScope::all().during(TimeRange { from, until, back, table: query.table.clone() });
+        let shared = self.shared.clone();
+        let sql = query.sql.clone();
+        let (result, open_ends) =
+            self.block_on(async move { shared.collect_with_open_ends(&sql, &scope).await })?;
+        Ok((query.rows(&result.whole()?), open_ends))
     }
 
     /// Runs a task on the engine's threads and waits for it. The caller may be on a worker of another runtime.

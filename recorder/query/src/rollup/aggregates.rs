@@ -58,17 +58,7 @@ fn orders_by_arrival(call: &AggregateFunction) -> bool {
 
 impl RollupAggregate {
     pub(super) fn of(expr: &Expr, kind: DataType, input: &DFSchema) -> Option<Self> {
-        let call = match expr {
-            Expr::AggregateFunction(call) => call,
-            // It has kept its name when the arrival numbers were added to its order.
-            Expr::Alias(alias)
-                if let Expr::AggregateFunction(call) = &*alias.expr
-                    && orders_by_arrival(call) =>
-            {
-                call
-            }
-            _ => return None,
-        };
+        let call = crate::sql::series::function(expr)?;
         let params = &call.params;
         if params.distinct || params.filter.is_some() {
             return None;

@@ -117,6 +117,7 @@ impl Builder {
         let store = self.open.store.clone();
         if self.marked.is_none() {
             store.configure_rollups(&patterns(&self.specs), None)?;
+            self.mark_untraced()?;
         }
         let now = store.now();
         if now < MIN_VALID_CLOCK {
@@ -157,6 +158,24 @@ impl Builder {
             store.set_rollups(after)?;
         }
         Ok(count)
+    }
+
+    /// Rollups of an earlier release have no traces. Their windows are built again, as far as they still have their rows.
+    fn mark_untraced(&self) -> Result<(), StoreError> {
+        let tables = self.open.store.tables();
+        let mut untraced = Vec::new();
+        for (source, rolled) in tables.marks() {
+            for &every in rolled.rollups.keys() {
+                let Some(table) = tables.table(&Rollup::new("", every).table(source)) else {
+                    continue;
+                };
+                if !table.schema.read().columns().iter().any(|it| it.name.starts_with("trace_")) {
+                    let due = Ranges::all().minus(&rolled.gone());
+                    untraced.push((source.clone(), Built { every, due, ..Built::default() }));
+                }
+            }
+        }
+        self.open.store.finish_rollups(&untraced)
     }
 
     fn advance(

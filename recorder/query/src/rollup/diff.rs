@@ -8,7 +8,7 @@ use tidewire_store::rollups::Ranges;
 use tidewire_store::{Batch, TableName};
 
 use super::series::{tagged, value};
-use super::window::{Row, Window, columns, is_same, window_at};
+use super::window::{QualityFields, Row, Window, columns, is_same, window_at};
 use crate::source::Catalog;
 
 /// The inputs, all from one snapshot.
@@ -64,13 +64,16 @@ impl RollupDiff<'_> {
             let fields = rollup.fields().iter().enumerate();
             places.extend(fields.filter_map(|(at, field)| Some((at, *all.get(&*field.name)?))));
         }
+        let qualities = QualityFields::of_each(rows.fields());
         let mut found = DiffResult::default();
         for (tags, [of_rows, of_rollup]) in series {
             let mut old = match rollup.as_deref().zip(of_rollup) {
                 Some((rollup, series)) => self.stored(rollup, series, &places, columns.len())?,
                 None => BTreeMap::new(),
             };
-            let new = of_rows.map(|series| self.computed(series, &old, &mut found)).transpose()?;
+            let new = of_rows
+                .map(|series| self.computed(series, &old, &qualities, &mut found))
+                .transpose()?;
             self.catalog.diagnostics.check()?;
             if let Some(damage) = self.catalog.diagnostics.damaged().pop() {
                 return Err(damage.into());
@@ -156,11 +159,12 @@ impl RollupDiff<'_> {
         &self,
         series: usize,
         old: &BTreeMap<i64, Row>,
+        qualities: &[QualityFields],
         found: &mut DiffResult,
     ) -> Result<Vec<(i64, Row)>, SourceError> {
         let fields: Vec<usize> = (0..self.rows.fields().len()).collect();
-        // For each window: its start, the stored aggregates if rows have expired, and the raw rows at known and at new times.
-        let mut windows: Vec<(i64, Option<Window>, [Window; 2])> = Vec::new();
+        let mut windows = Vec::new();
+        let mut open: Option<OpenWindow> = None;
         let mut part = 0..0;
         self.rows.scan(&self.scan(&[series], &fields), &mut |_, chunk| {
             let mut from = 0;
@@ -169,13 +173,11 @@ impl RollupDiff<'_> {
                     part = self.part_at(*time, old);
                 }
                 let start = part.start;
-                if windows.last().is_none_or(|last| last.0 != start) {
-                    let kept = old.get(&start).filter(|_| self.is_expired(start));
-                    let known = Window::new(if kept.is_some() { fields.len() } else { 0 });
-                    let kept = kept.map(|row| Window::of(start, row));
-                    windows.push((start, kept, [known, Window::new(fields.len())]));
+                if let Some(ended) = open.take_if(|window| window.start != start) {
+                    windows.push(self.finish(ended, found));
                 }
-                let Some((_, kept, [known, late])) = windows.last_mut() else { break };
+                let OpenWindow { kept, known, late, .. } =
+                    open.get_or_insert_with(|| self.open(start, old));
                 let rest = &chunk.times[from..];
                 let mut count = rest.partition_point(|time| *time < part.end).max(1);
                 let is_known = kept.as_ref().is_some_and(|kept| kept.may_have(time - start));
@@ -185,24 +187,53 @@ impl RollupDiff<'_> {
                         .take_while(|time| kept.may_have(**time - start) == is_known)
                         .count();
                 }
-                if is_known { known } else { late }.push(start, chunk, from..from + count);
+                if is_known { known } else { late }.push(
+                    start,
+                    chunk,
+                    from..from + count,
+                    qualities,
+                );
                 from += count;
             }
             ControlFlow::Continue(())
         })?;
-        let finish = |(start, kept, [known, late]): (i64, Option<Window>, [Window; 2])| {
-            let whole = window_at(start, self.every);
-            *found.counts.entry(whole.start).or_default() += known.rows + late.rows;
-            let window = match kept {
-                Some(kept) => kept.updated(known, late),
-                None => late,
-            };
-            let (row, is_exact) = window.finish();
-            found.inexact.extend((!is_exact).then_some(whole));
-            (start, row)
-        };
-        Ok(windows.into_iter().map(finish).collect())
+        windows.extend(open.map(|last| self.finish(last, found)));
+        Ok(windows)
     }
+
+    fn open(&self, start: i64, old: &BTreeMap<i64, Row>) -> OpenWindow {
+        let fields = self.rows.fields().len();
+        let stored = if self.is_expired(start) { old.get(&start) } else { None };
+        OpenWindow {
+            start,
+            kept: stored.map(|row| Window::of(start, self.every, row)),
+            known: Window::new(if stored.is_some() { fields } else { 0 }, self.every),
+            late: Window::new(fields, self.every),
+        }
+    }
+
+    fn finish(&self, window: OpenWindow, found: &mut DiffResult) -> (i64, Row) {
+        let OpenWindow { start, kept, known, late } = window;
+        let whole = window_at(start, self.every);
+        *found.counts.entry(whole.start).or_default() += known.rows + late.rows;
+        let window = match kept {
+            Some(kept) => kept.updated(known, late),
+            None => late,
+        };
+        let (row, is_exact) = window.finish();
+        found.inexact.extend((!is_exact).then_some(whole));
+        (start, row)
+    }
+}
+
+/// The window whose rows are being read.
+struct OpenWindow {
+    start: i64,
+    /// The stored aggregates, if rows have expired.
+    kept: Option<Window>,
+    /// The rows at times that `kept` may have, and all others.
+    known: Window,
+    late: Window,
 }
 
 fn set(rows: &mut tidewire_store::Rows, name: &str, value: &Value) {

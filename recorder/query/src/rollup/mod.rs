@@ -9,6 +9,7 @@ mod percentile;
 mod rewrite;
 mod series;
 mod times;
+mod traces;
 mod warnings;
 mod window;
 

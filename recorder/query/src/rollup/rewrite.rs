@@ -4,7 +4,6 @@ use std::collections::HashMap;
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
-use datafusion::arrow::datatypes::DataType;
 use datafusion::catalog::TableProvider;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{Column, Result, ScalarValue, TableReference};
@@ -14,16 +13,18 @@ use datafusion::functions::datetime::date_bin;
 use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::logical_plan::Aggregate;
 use datafusion::logical_expr::utils::split_conjunction;
-use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, TableScan, cast, lit, when};
+use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, TableScan, cast, lit};
 use datafusion::optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule};
 use tidewire_store::rollups::{Coverage, Ranges};
 
 use super::aggregates::{Input, RollupAggregate};
 use super::choice::{add_clean, coverage, expired, for_expired};
-use super::warnings::{approximate, beginnings, cut, missing, uncounted, unknown};
+use super::warnings::{approximate, beginnings, cut, uncounted, unknown};
 use crate::source::lists::list_type;
 use crate::source::{Catalog, Filter, Role, TableSource, depends_only_on, time_literal, time_type};
-use crate::sql::series::looks_outside;
+use crate::sql::series::{
+    ExpiredRows, RollupPart, Share, looks_for_expired, looks_outside, restore_key, source_of,
+};
 use crate::sql::{Provider, SECOND, interval, unit};
 
 const DAY: i64 = 86_400 * SECOND;
@@ -62,6 +63,7 @@ impl OptimizerRule for UseRollups {
         let groups = whole.as_ref().unwrap_or(groups);
         Ok(match self.rewritten(groups)? {
             Some(rewritten) => Transformed::yes(rewritten),
+            None if looks_for_expired(groups) => Transformed::no(plan),
             None => {
                 self.warn_of_expired(groups)?;
                 Transformed::no(plan)
@@ -150,8 +152,7 @@ impl UseRollups {
                 && source.schema().field_with_name(name).is_ok_and(|it| it.data_type().is_numeric())
         };
         for one in &coverage {
-            let whole = self.0.rollup(&one.table);
-            let rollup = source.rollup_share(&one.table, whole.name()).unwrap_or(whole);
+            let rollup = self.table_of(source, one);
             let has = |name: &str| rollup.role(name).is_some();
             if functions
                 .iter()
@@ -215,7 +216,17 @@ impl UseRollups {
         chosen
     }
 
-    fn coverage(&self, table: &dyn TableSource) -> Result<Vec<Coverage>> {
+    /// The table of a rollup, in the same groups as its source.
+    pub(super) fn table_of(
+        &self,
+        source: &dyn TableSource,
+        rollup: &Coverage,
+    ) -> Arc<dyn TableSource> {
+        let whole = self.0.rollup(&rollup.table);
+        source.rollup_share(&rollup.table, whole.name()).unwrap_or(whole)
+    }
+
+    pub(super) fn coverage(&self, table: &dyn TableSource) -> Result<Vec<Coverage>> {
         coverage(table, &self.0).map_err(|error| DataFusionError::External(Box::new(error)))
     }
 
@@ -223,12 +234,10 @@ impl UseRollups {
     fn warn_of_expired(&self, groups: &Aggregate) -> Result<()> {
         let Some(scan) = scanned(&groups.input) else { return Ok(()) };
         let Some(source) = source_of(scan) else { return Ok(()) };
-        let (times, mut coverage) = (Filter::all_exact(&scan.filters).times(), Vec::new());
-        for share in source.shares(&scan.filters)?.unwrap_or_else(|| vec![source]) {
-            coverage.extend(self.coverage(&*share)?);
-        }
-        if let Some(expired) = expired(&coverage.iter().collect::<Vec<_>>(), &times).hull() {
-            self.0.diagnostics.warn(missing(expired.end));
+        if let Some(end) =
+            self.end(&source, &scan.filters, &Filter::all_exact(&scan.filters).times())?
+        {
+            self.warn_of_missing(end);
         }
         Ok(())
     }
@@ -250,10 +259,6 @@ fn direct_scan(mut plan: &LogicalPlan) -> Option<(&TableScan, TableReference, Ve
     }
     let LogicalPlan::TableScan(scan) = plan else { return None };
     Some((scan, alias.unwrap_or_else(|| scan.table_name.clone()), residual))
-}
-
-fn source_of(scan: &TableScan) -> Option<Arc<dyn TableSource>> {
-    Some(source_as_provider(&scan.source).ok()?.downcast_ref::<Provider>()?.table.clone())
 }
 
 /// The scan below an aggregate.
@@ -361,19 +366,6 @@ struct Rewrite<'a> {
     shares: Vec<Share>,
 }
 
-/// A table, or the part of it that one group has.
-struct Share {
-    table: Arc<dyn TableSource>,
-    rollups: Vec<RollupPart>,
-}
-
-struct RollupPart {
-    /// The window length in ns.
-    every: i64,
-    table: Arc<dyn TableSource>,
-    times: Ranges,
-}
-
 impl Rewrite<'_> {
     /// The branches of the union that read one share.
     fn parts(&self, share: &Share, times: RangeInclusive<i64>) -> Result<Vec<LogicalPlanBuilder>> {
@@ -441,20 +433,11 @@ impl Rewrite<'_> {
         Expr::Column(Column::new(Some(self.scan.table_name.clone()), name))
     }
 
-    /// Converts the tags of a rollup back into the columns of its source, where those can be empty strings or are no strings.
+    /// Restates an expression on the tags of a source for those of its rollup.
     fn restore_keys(&self, expr: Expr) -> Result<Expr> {
-        let schema = self.source.schema();
         let restored = expr.transform_up(|expr| {
             let Expr::Column(column) = &expr else { return Ok(Transformed::no(expr)) };
-            let field = schema.field_with_name(&column.name)?;
-            let is_key = self.source.role(&column.name) == Some(Role::Key);
-            Ok(match field.data_type() {
-                DataType::Utf8 if is_key || !field.is_nullable() => {
-                    Transformed::yes(when(expr.clone().is_null(), lit("")).otherwise(expr)?)
-                }
-                other if is_key => Transformed::yes(cast(expr, other.clone())),
-                _ => Transformed::no(expr),
-            })
+            restore_key(self.source, &column.name, expr.clone()).map(Transformed::yes)
         });
         restored.map(|it| it.data)
     }

@@ -1,16 +1,19 @@
 //! The aggregates of one window of one series, to and from a row of the rollup.
 
 use std::cmp::Ordering;
+use std::collections::HashMap;
 use std::ops::Range;
 
-use tidewire_influxql::{Chunk, Field, Totals, Value};
+use tidewire_influxql::{Cells, Chunk, Field, Totals, Value};
 use tidewire_store::rollups::ROWS;
 
-use super::series::sketch_of;
+use super::series::{sketch_of, value};
 use super::times::Times;
+use crate::sql::series::{Trace, quality};
 
 /// The aggregates that a rollup stores for each field, in columns such as `min_celsius`.
-const AGGREGATES: [&str; 8] = ["count", "min", "max", "mean", "sum", "first", "last", "sketch"];
+const AGGREGATES: [&str; 9] =
+    ["count", "min", "max", "mean", "sum", "first", "last", "sketch", "trace"];
 
 /// The column with the [`Times`] of a window's rows.
 const TIMES_COLUMN: &str = "_times";
@@ -29,6 +32,31 @@ pub(super) fn columns(fields: &[Field]) -> Vec<String> {
     [ROWS, TIMES_COLUMN].map(str::to_owned).into_iter().chain(of_fields).collect()
 }
 
+/// The positions of the fields that have the status and the rejected readings of another.
+#[derive(Clone, Copy)]
+pub(super) struct QualityFields {
+    status: Option<usize>,
+    rejected: Option<usize>,
+}
+
+impl QualityFields {
+    pub(super) fn of_each(fields: &[Field]) -> Vec<Self> {
+        let positions: HashMap<&str, usize> = fields.iter().map(|it| &*it.name).zip(0..).collect();
+        let all = fields.iter().map(|field| Self {
+            status: positions.get(&*quality::status_field(&field.name)).copied(),
+            rejected: positions.get(&*quality::rejected_field(&field.name)).copied(),
+        });
+        all.collect()
+    }
+
+    fn has_failure(self, chunk: &Chunk<'_>, row: usize) -> bool {
+        let Some(Value::Text(status)) = self.status.map(|at| value(&chunk.columns[at], row)) else {
+            return false;
+        };
+        quality::is_failure(&status, self.rejected.is_some_and(|at| chunk.columns[at].has(row)))
+    }
+}
+
 #[derive(Clone, Default)]
 pub(super) struct Window {
     /// 0 also if an earlier release did not count them.
@@ -36,6 +64,7 @@ pub(super) struct Window {
     /// `None` if an earlier release did not store them.
     times: Option<Times>,
     fields: Vec<Totals>,
+    traces: Vec<Trace>,
 }
 
 /// Whether two cells are equal. The stored column may have been widened to floats.
@@ -43,8 +72,8 @@ pub(super) fn is_same(a: &Value, b: &Value) -> bool {
     a == b || Totals::order(a, b) == Some(Ordering::Equal)
 }
 
-/// In the order of [`AGGREGATES`], and whether they are exact.
-fn cells(totals: Totals) -> ([Value; AGGREGATES.len()], bool) {
+/// The [`AGGREGATES`] before the trace, and whether they are exact.
+fn cells(totals: Totals) -> ([Value; AGGREGATES.len() - 1], bool) {
     if totals.count == 0 {
         return (Default::default(), !totals.has_nan);
     }
@@ -83,21 +112,22 @@ fn cells(totals: Totals) -> ([Value; AGGREGATES.len()], bool) {
 }
 
 impl Window {
-    pub(super) fn new(fields: usize) -> Self {
+    pub(super) fn new(fields: usize, every: i64) -> Self {
         Self {
             times: Some(Times::default()),
             fields: vec![Totals::default(); fields],
+            traces: vec![Trace::new(every); fields],
             ..Self::default()
         }
     }
 
     /// Reads a row of the rollup.
-    pub(super) fn of(start: i64, row: &Row) -> Self {
+    pub(super) fn of(start: i64, every: i64, row: &Row) -> Self {
         let count = |value: &Value| value.as_f64().unwrap_or_default() as u64;
         let times = if let Value::Text(text) = &row[1] { Times::parse(text) } else { None };
         let (from, to) = times.as_ref().and_then(Times::ends).unwrap_or_default();
         let summary = |cells: &[Value; AGGREGATES.len()]| {
-            let [values, min, max, _, sum, first, last, sketch] = cells.clone();
+            let [values, min, max, _, sum, first, last, sketch, _] = cells.clone();
             let mut totals = Totals::default();
             totals.sketch = sketch_of(&sketch, &min, &max).unwrap_or_default();
             (totals.count, totals.min, totals.max) = (count(&values), min, max);
@@ -110,8 +140,11 @@ impl Window {
             }
             totals
         };
-        let fields = row[2..].as_chunks().0.iter().map(summary).collect();
-        Self { rows: count(&row[0]), times, fields }
+        let cells = row[2..].as_chunks().0;
+        let fields = cells.iter().map(summary).collect();
+        let traces =
+            cells.iter().map(|[values, .., trace]| Trace::of_cell(trace, every, count(values) > 0));
+        Self { rows: count(&row[0]), times, fields, traces: traces.collect() }
     }
 
     /// Whether a row at this time may be in it.
@@ -120,13 +153,30 @@ impl Window {
     }
 
     /// Appends rows. The window begins at `start`.
-    pub(super) fn push(&mut self, start: i64, chunk: &Chunk<'_>, rows: Range<usize>) {
+    pub(super) fn push(
+        &mut self,
+        start: i64,
+        chunk: &Chunk<'_>,
+        rows: Range<usize>,
+        qualities: &[QualityFields],
+    ) {
         self.rows += rows.len() as u64;
         if let Some(times) = &mut self.times {
             times.extend(start, &chunk.times[rows.clone()]);
         }
         for (totals, column) in self.fields.iter_mut().zip(chunk.columns) {
             totals.add(column, chunk.times, rows.clone());
+        }
+        for ((trace, column), quality) in self.traces.iter_mut().zip(chunk.columns).zip(qualities) {
+            if matches!(column.cells, Cells::Nothing) && quality.status.is_none() {
+                continue;
+            }
+            for row in rows.clone() {
+                let reading = value(column, row);
+                if !reading.is_null() || quality.has_failure(chunk, row) {
+                    trace.push(chunk.times[row] - start, reading);
+                }
+            }
         }
     }
 
@@ -138,14 +188,19 @@ impl Window {
         if has_all {
             self = known;
         } else {
-            let fields = self.fields.iter_mut().zip(known.fields);
-            fields.filter(|(old, _)| old.count == 0).for_each(|(old, new)| *old = new);
+            for (at, (totals, trace)) in known.fields.into_iter().zip(known.traces).enumerate() {
+                if self.fields[at].count == 0 {
+                    self.fields[at] = totals;
+                    self.traces[at].merge(trace);
+                }
+            }
         }
         self.rows += late.rows;
         if let (Some(times), Some(late)) = (&mut self.times, &late.times) {
             times.merge(late);
         }
         self.fields.iter_mut().zip(late.fields).for_each(|(own, late)| own.merge(late));
+        self.traces.iter_mut().zip(late.traces).for_each(|(own, late)| own.merge(late));
         self
     }
 
@@ -155,8 +210,9 @@ impl Window {
             .times
             .map(|times| [Value::Integer(self.rows as i64), Value::Text(times.to_string().into())]);
         let (mut row, mut is_exact) = (times.unwrap_or_default().to_vec(), true);
-        for (cells, is) in self.fields.into_iter().map(cells) {
+        for ((cells, is), trace) in self.fields.into_iter().map(cells).zip(self.traces) {
             row.extend(cells);
+            row.push(trace.into_cell());
             is_exact &= is;
         }
         (row, is_exact)

@@ -5,17 +5,20 @@ use std::fmt::Display;
 use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use datafusion::error::DataFusionError;
 use tidewire_store::StoreError;
 use tidewire_table::TableError;
+
+use super::open_ends::OpenEnds;
 
 #[derive(Debug, Default)]
 pub(crate) struct Diagnostics {
     damaged: Mutex<BTreeSet<String>>,
 
     warnings: Mutex<BTreeSet<String>>,
+    open_ends: Mutex<OpenEnds>,
     /// Damage is an error.
     strict: bool,
     /// A file whose recorder or tier cannot be reached, and why. The query must be retried.
@@ -63,6 +66,10 @@ impl Diagnostics {
 
     pub(crate) fn warnings(&self) -> Vec<String> {
         self.warnings.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect()
+    }
+
+    pub(crate) fn open_ends(&self) -> MutexGuard<'_, OpenEnds> {
+        self.open_ends.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Fails if the result so far is not acceptable.

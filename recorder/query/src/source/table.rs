@@ -42,6 +42,11 @@ pub(crate) trait TableSource: Send + Sync {
     /// The role of the column at this index of [`Self::scan_schema`].
     fn role_at(&self, column: usize) -> Role;
 
+    /// Whether that column is a tag or a key member, even one that cannot have [`Role::Key`].
+    fn identifies_series(&self, column: usize) -> bool {
+        self.role_at(column) == Role::Tag
+    }
+
     /// How much of a filter [`Self::scan`] applies.
     ///
     /// IMPORTANT: a filter may become `Exact` only if all releases in a cluster apply it. The coordinator drops exact filters from

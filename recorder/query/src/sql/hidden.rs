@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, Field};
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
-use datafusion::common::{Column, DFSchema, Result, ScalarValue};
+use datafusion::common::{Column, DFSchema, Result, ScalarValue, TableReference};
 use datafusion::datasource::{provider_as_source, source_as_provider};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{
@@ -17,6 +17,9 @@ use crate::source::TableSource;
 /// The name of the hidden column that belongs to a column of a table.
 pub(super) type Companion = fn(&dyn TableSource, &Field) -> Option<String>;
 
+/// An expression on the rows of a table, given the name of its scan.
+pub(super) type Computation = fn(&dyn TableSource, &TableReference) -> Expr;
+
 /// Widens the input of one operator.
 pub(super) struct HiddenColumns<'a> {
     input: LogicalPlan,
@@ -26,6 +29,8 @@ pub(super) struct HiddenColumns<'a> {
     found: Vec<(Column, Column)>,
     /// A companion belongs to the row, and so also to what is computed from its column.
     follows_expressions: bool,
+    /// What stands in for a stored companion.
+    computation: Option<Computation>,
 }
 
 impl<'a> HiddenColumns<'a> {
@@ -40,6 +45,19 @@ impl<'a> HiddenColumns<'a> {
             names,
             found: Vec::new(),
             follows_expressions: false,
+            computation: None,
+        }
+    }
+
+    /// The companion of every column is computed from its row.
+    pub fn computed(
+        input: &LogicalPlan,
+        computation: Computation,
+        names: (&'static str, &'a mut usize),
+    ) -> Self {
+        Self {
+            computation: Some(computation),
+            ..Self::new(input, |_, _| None, names).through_expressions()
         }
     }
 
@@ -129,6 +147,17 @@ impl<'a> HiddenColumns<'a> {
             LogicalPlan::TableScan(scan) if scan.projection.is_none() => {
                 let Ok(provider) = source_as_provider(&scan.source) else { return Ok(None) };
                 let Some(own) = provider.downcast_ref::<Provider>() else { return Ok(None) };
+                if let Some(compute) = self.computation {
+                    let name = self.next_name();
+                    let companion = compute(&*own.table, &scan.table_name).alias(&name);
+                    let columns =
+                        plan.schema().columns().into_iter().map(Expr::from).chain([companion]);
+                    let wider = Projection::try_new(columns.collect(), plan.clone().into())?;
+                    return Ok(Some((
+                        LogicalPlan::Projection(wider),
+                        Column::new_unqualified(name),
+                    )));
+                }
                 let Some(hidden) = (self.companion)(&*own.table, plan.schema().field(at)) else {
                     return Ok(None);
                 };

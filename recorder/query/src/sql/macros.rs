@@ -12,12 +12,14 @@ use datafusion::sql::sqlparser::ast::{
     NullTreatment, ObjectName, OrderByExpr, OrderByOptions, Value, WindowType, visit_expressions,
 };
 
+use super::series::{MAX_GAP, ROLLOVER, SERIES};
 use super::zone;
 
 const AGGREGATES: [&str; 7] = ["first", "last", "arg_min", "arg_max", "min_by", "max_by", "vwap"];
 const COUNT_IF: [&str; 2] = ["count_if", "countif"];
 const OPERATORS: [&str; 2] = ["mod", "date"];
-const OVER_TIME: [&str; 4] = ["increase", "time_weighted_avg", "time_in_state", "last_before"];
+const OVER_TIME: [&str; 5] =
+    ["increase", "integral", "time_weighted_avg", "time_in_state", "last_before"];
 pub(super) const BUCKETS: [&str; 4] =
     ["time_bucket", "date_bin", "time_bucket_gapfill", "date_bin_gapfill"];
 
@@ -55,8 +57,8 @@ pub(super) fn expand(call: &Function) -> Result<Option<Expr>, String> {
     if name_among(call, &BUCKETS).is_some() {
         return Ok(in_zone(call));
     }
-    if name_among(call, &OVER_TIME).is_some() && call.over.is_none() {
-        return Ok(with_time(call));
+    if let Some(name) = name_among(call, &OVER_TIME) {
+        return with_time_and_options(name, call);
     }
     if let Some(name) = name_among(call, &COUNT_IF) {
         let usage = || format!("{name} is written {name}(condition)");
@@ -204,14 +206,58 @@ fn count_if(call: &Function) -> Option<Expr> {
     }))
 }
 
-/// Adds the column `time` to a time-series aggregate that names no time.
-fn with_time(call: &Function) -> Option<Expr> {
-    let args = plain_arguments(call)?;
-    let ([value] | [value, Expr::Interval(_) | Expr::Value(_)]) = &args[..] else { return None };
-    let all = [(*value).clone(), Expr::Identifier("time".into())]
-        .into_iter()
-        .chain(args.get(1).copied().cloned());
-    Some(Expr::Function(Function { args: arguments(all, Vec::new()), ..call.clone() }))
+pub(super) fn has_named_options(call: &Function) -> bool {
+    name_among(call, &OVER_TIME).is_some() && plain_arguments(call).is_none()
+}
+
+/// Adds the column `time` to a time-series aggregate that names no time. A named option becomes its name and its value.
+fn with_time_and_options(function: &str, call: &Function) -> Result<Option<Expr>, String> {
+    let FunctionArguments::List(list) = &call.args else { return Ok(None) };
+    let mut args = Vec::new();
+    let mut options = Vec::new();
+    for arg in &list.args {
+        match arg {
+            FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) => args.push(value.clone()),
+            FunctionArg::Named { name, arg: FunctionArgExpr::Expr(value), .. }
+            | FunctionArg::ExprNamed {
+                name: Expr::Identifier(name),
+                arg: FunctionArgExpr::Expr(value),
+                ..
+            } => {
+                options.push((name.value.to_lowercase(), value));
+            }
+            _ => return Ok(None),
+        }
+    }
+    if list.duplicate_treatment.is_some() || !list.clauses.is_empty() {
+        return Ok(None);
+    }
+    if call.over.is_none() && matches!(args[..], [_] | [_, Expr::Interval(_) | Expr::Value(_), ..])
+    {
+        args.insert(1, Expr::Identifier("time".into()));
+    }
+    options.sort_by_key(|(name, _)| name == SERIES);
+    for (name, value) in options {
+        if ![MAX_GAP, ROLLOVER, SERIES].contains(&&*name) {
+            return Err(format!(
+                "{function} has no option {name}: those of totals are {MAX_GAP}, {ROLLOVER} and {SERIES}"
+            ));
+        }
+        if name == SERIES && call.over.is_some() {
+            return Err(format!("with OVER, {function} takes no {SERIES}: write PARTITION BY"));
+        }
+        if name == SERIES && matches!(value, Expr::Value(it) if it.value != Value::Null) {
+            return Err(format!(
+                "{SERIES} takes columns, as in {SERIES} => (site, meter), or NULL for a single series"
+            ));
+        }
+        args.push(Expr::value(Value::SingleQuotedString(name)));
+        match value {
+            Expr::Tuple(columns) => args.extend(columns.iter().cloned()),
+            _ => args.push(value.clone()),
+        }
+    }
+    Ok(Some(Expr::Function(Function { args: arguments(args, Vec::new()), ..call.clone() })))
 }
 
 /// `time_bucket(length, time, 'Europe/Berlin', …)`, as TimescaleDB and DuckDB have it, becomes `time AT TIME ZONE …`.

@@ -48,6 +48,11 @@ impl Provider {
         Self { bundles: self.bundles.clone(), ..Self::new(share, &self.hidden) }
     }
 
+    /// The columns of its table or a share of it, each by itself.
+    pub fn unbundled(&self, share: Arc<dyn TableSource>) -> Self {
+        Self::new(share, &self.hidden)
+    }
+
     /// The same with one more hidden column.
     pub fn with(&self, hidden: &str) -> Self {
         let mut wider = self.of_share(self.table.clone());

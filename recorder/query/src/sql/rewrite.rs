@@ -93,7 +93,10 @@ fn rewrite_joins(tables: &mut TableWithJoins) -> ControlFlow<String> {
 fn named(item: &mut SelectItem) {
     if let SelectItem::UnnamedExpr(expr) = item
         && let Expr::Function(call) = &*expr
-        && (is_fill_call(call) || macros::is_aggregate(call) || macros::is_operator(call))
+        && (is_fill_call(call)
+            || macros::is_aggregate(call)
+            || macros::is_operator(call)
+            || macros::has_named_options(call))
     {
         let alias = Ident::with_quote('"', expr.to_string());
         *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias };

@@ -137,10 +137,9 @@ fn results_reach_across_buckets_and_beyond_the_range() {
         );
         let found = rows(engine, &sql);
         for (row, machine) in ["a", "b", "c"].into_iter().enumerate() {
-            // Without buckets, an integral is that of the group's own rows.
             assert_close(
-                &found[row].as_array().unwrap()[3..],
-                &model(machine, 703, 3003, true)[1..],
+                &found[row].as_array().unwrap()[2..],
+                &model(machine, 703, 3003, true),
                 &sql,
             );
             assert_eq!(found[row][1] == 0, machine != "a");
@@ -192,23 +191,22 @@ fn buckets_and_ranges_may_come_from_subqueries() {
         ),
     );
     assert_eq!(plan.to_string().matches("blocks=ends").count(), 2, "{plan}");
-    for selected in ["WHERE time::date = '2026-01-31'", "JOIN (SELECT now() AS s) ON time < s"] {
-        let result = engine
-            .sql_blocking(&format!("SELECT increase(v) FROM plant {selected} GROUP BY machine"))
-            .unwrap();
-        assert!(result.notes()[0].contains("not the value before"), "{selected}");
+    for (function, hint) in
+        [("last_before", "not the value before"), ("increase", "each whole minute")]
+    {
+        let sql = format!(
+            "SELECT {function}(v) FROM plant JOIN (SELECT now() AS s) ON time < s GROUP BY machine"
+        );
+        assert!(engine.sql_blocking(&sql).unwrap().notes()[0].contains(hint), "{sql}");
     }
     for (sql, hint) in [
-        ("SELECT time_in_state(true) FROM plant GROUP BY v", "rows of all states"),
-        ("SELECT time_in_state(v > 1) FROM plant WHERE v > 1", "rows of all states"),
         ("SELECT time_in_state(v) FROM plant", "takes a condition"),
-        ("SELECT v, time_in_state(v > 1) FROM plant GROUP BY v", "out of GROUP BY"),
         (
-            "SELECT increase(v) FROM plant GROUP BY date_part('hour', time)",
+            "SELECT last_before(v) FROM plant GROUP BY date_part('hour', time)",
             "one series and one bucket",
         ),
         ("SELECT time_weighted_avg(v, 'cubic') FROM plant", "'step' or 'linear'"),
-        ("SELECT increase(v) FROM plant GROUP BY ROLLUP (machine)", "ROLLUP"),
+        ("SELECT last_before(v) FROM plant GROUP BY ROLLUP (machine)", "ROLLUP"),
         ("SELECT last_before(v) OVER (ORDER BY time) FROM plant", "no OVER"),
     ] {
         let error = engine.sql_blocking(sql).unwrap_err().to_string();

@@ -34,5 +34,6 @@ mod shortcuts;
 mod sql;
 mod syntax;
 mod times;
+mod totals;
 mod wide;
 mod workarounds;

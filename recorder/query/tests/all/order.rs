@@ -53,8 +53,10 @@ fn events_keep_their_order_through_expressions() {
     ] {
         let ask = |select: &str| rows(&engine, &format!("WITH q AS ({source}) {select}"));
         assert_eq!(
-            ask("SELECT first(v), last(v), time_weighted_avg(v) FROM q"),
-            json!([[1, 12, 6.0]]),
+            ask(
+                "SELECT first(v), last(v), time_weighted_avg(v, series => NULL), time_weighted_avg(v) FROM q"
+            ),
+            json!([[1, 12, 6.0, 5.0]]),
             "{source}"
         );
         assert_eq!(
@@ -63,7 +65,8 @@ fn events_keep_their_order_through_expressions() {
             "{source}"
         );
     }
-    assert_eq!(rows(&engine, "SELECT increase(v) FROM quotes GROUP BY symbol"), json!([[11.0]]));
+    let sql = "SELECT increase(v, series => symbol), increase(v) FROM quotes GROUP BY symbol";
+    assert_eq!(rows(&engine, sql), json!([[11.0, 27.0]]));
 }
 
 #[test]

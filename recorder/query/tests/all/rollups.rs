@@ -339,18 +339,18 @@ fn lose(store: &Store, begin: i64) {
 }
 
 #[test]
-fn time_weighted_results_warn_only_if_their_own_range_has_expired() {
+fn time_weighted_results_outlive_their_rows() {
     let (_dir, store, engine, begin) = pumps();
     let run = |minute: i64| {
         let range = format!("time >= to_timestamp_nanos({})", begin + minute * MINUTE);
         let sql = format!(
-            "SELECT time_weighted_avg(celsius), last_before(bar) FROM pump WHERE {range} GROUP BY site ORDER BY site"
+            "SELECT round(time_weighted_avg(celsius), 9), last_before(bar) FROM pump WHERE {range} GROUP BY site ORDER BY site"
         );
         engine.sql_blocking(&sql).unwrap()
     };
-    let before = run(70).to_csv();
+    let before = [50, 70].map(|minute| (run(minute).to_csv(), 0));
     lose(&store, begin);
-    assert_eq!((run(70).to_csv(), run(70).notes().len(), run(50).notes().len()), (before, 0, 1));
+    assert_eq!([50, 70].map(run).map(|result| (result.to_csv(), result.notes().len())), before);
 }
 
 #[test]

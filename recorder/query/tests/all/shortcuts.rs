@@ -10,7 +10,7 @@ use tidewire_idl::{Encoding, TypeRegistry, encode};
 use tidewire_query::{Encoder, Engine, Shortcut, Table};
 use tidewire_store::{Kind, Store, StoreOptions, TableName, TopicMeta, Value};
 
-use crate::common::{MS, NOON, sample};
+use crate::common::{MS, NOON, Random, sample};
 
 const ALL: [Shortcut; 5] =
     [Shortcut::Runs, Shortcut::Statistics, Shortcut::Ends, Shortcut::TopK, Shortcut::Order];
@@ -19,26 +19,6 @@ const STATEMENTS: usize = 400;
 
 /// All tables span this many seconds from noon on, and have the columns `point`, `site`, `x`, `n` and `up`.
 const SECONDS: i64 = 20_000;
-
-/// SplitMix64.
-struct Random(u64);
-
-impl Random {
-    fn new() -> Self {
-        Self(std::env::var("TIDEWIRE_SQL_SEED").map_or(1, |seed| seed.parse().unwrap()))
-    }
-
-    fn below(&mut self, end: i64) -> i64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ self.0 >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
-        ((mixed ^ mixed >> 31) % end as u64) as i64
-    }
-
-    fn of<T: Copy>(&mut self, all: &[T]) -> T {
-        all[self.below(all.len() as i64) as usize]
-    }
-}
 
 /// Times differ between series, so that first and last values are unambiguous. Sums of the values are exact.
 fn row(random: &mut Random, series: i64, ms: i64) -> (i64, f64, i64, bool) {

@@ -221,6 +221,13 @@ impl TableSource for ShardedSource {
         }
     }
 
+    fn identifies_series(&self, column: usize) -> bool {
+        match &self.merged().1 {
+            Layout::Rows(_, layout) => layout.role(column) == Role::Tag,
+            Layout::Topic(layout) => layout.identifies_series(column),
+        }
+    }
+
     /// Workers also apply the filters that their tables do not, so that fewer rows are sent.
     fn push_down(&self, filter: &Expr) -> TableProviderFilterPushDown {
         let local = match &self.merged().1 {

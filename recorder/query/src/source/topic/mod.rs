@@ -116,6 +116,10 @@ impl TableSource for TopicSource {
         self.topic().layout.role(column)
     }
 
+    fn identifies_series(&self, column: usize) -> bool {
+        self.topic().layout.identifies_series(column)
+    }
+
     fn push_down(&self, filter: &Expr) -> TableProviderFilterPushDown {
         push_down(&self.topic().layout, filter)
     }

@@ -189,6 +189,14 @@ impl TopicSchema {
         }
     }
 
+    pub(crate) fn identifies_series(&self, column: usize) -> bool {
+        match self.source(column) {
+            ColumnSource::Point => true,
+            ColumnSource::Value(at) => self.values[at].key,
+            _ => false,
+        }
+    }
+
     /// The columns of [`Role::Key`].
     pub(crate) fn key_columns(&self) -> Vec<usize> {
         (0..self.sources.len()).filter(|column| self.role(*column) == Role::Key).collect()

@@ -82,7 +82,8 @@ impl AsOf {
         }
         let MatchRule { keys, times, condition, checks } = MatchRule::of(&join)?;
         let has_match = times.1.clone().is_not_null();
-        let (right, arrival) = events::with_arrivals(&join.right, &times.1, added_columns)?;
+        let (right, arrival) =
+            events::with_arrivals(&join.right, &times.1, "joined arrival", added_columns)?;
         let fields = join.schema.fields().iter().enumerate();
         let fields =
             fields.map(|(at, it)| Field::new(at.to_string(), it.data_type().clone(), true));

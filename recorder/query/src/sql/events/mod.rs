@@ -33,9 +33,10 @@ pub(crate) fn order_ties(plan: LogicalPlan) -> Result<LogicalPlan> {
 pub(super) fn with_arrivals(
     plan: &LogicalPlan,
     time: &Expr,
+    prefix: &'static str,
     added: &mut usize,
 ) -> Result<(LogicalPlan, Option<Column>)> {
-    let mut arrivals = arrivals_of(plan, "joined arrival", added);
+    let mut arrivals = arrivals_of(plan, prefix, added);
     let column = arrivals.of_expression(time)?;
     Ok((arrivals.into_input(), column))
 }

@@ -1,14 +1,14 @@
-//! Time-series aggregates, for GROUP BY or for a frame such as the last five minutes.
+//! Time-series aggregates, over the rows of one series: for rates, and for a frame such as the last five minutes.
+//!
+//! With GROUP BY, `totals` and `last_before` replace the other functions.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use datafusion::arrow::array::{
-    Array, ArrayRef, AsArray, Float64Array, Int64Array, StructArray, TimestampNanosecondArray,
-};
+use datafusion::arrow::array::{Array, ArrayRef, AsArray, Float64Array, TimestampNanosecondArray};
 use datafusion::arrow::compute::cast;
 use datafusion::arrow::datatypes::{
-    DataType, Field, FieldRef, Fields, Float64Type, Int64Type, TimestampNanosecondType,
+    DataType, Field, FieldRef, Float64Type, TimestampNanosecondType,
 };
 use datafusion::common::utils::SingleRowListArrayBuilder;
 use datafusion::common::{Result, ScalarValue, plan_err};
@@ -18,80 +18,30 @@ use datafusion::logical_expr::{
     Accumulator, AggregateUDF, AggregateUDFImpl, Signature, Volatility,
 };
 
+use super::arguments::{Row, coerce, options, passed};
+use super::counter::CounterStep;
 use super::measure::{Kind, Measure};
-use super::window::Row;
-use super::{coerce, parameter, passed};
 use crate::source::time_type;
 use crate::sql::aggregates::{FloatSum, Sliding};
 
 #[derive(Debug, PartialEq, Eq, Hash)]
 pub struct SeriesAggregate {
     function: Kind,
-    name: String,
-    /// It returns a [`Summary`], which the borders of its bucket are added to.
-    is_summary: bool,
     signature: Signature,
 }
 
 impl SeriesAggregate {
     pub fn all() -> impl Iterator<Item = Arc<AggregateUDF>> {
-        let summaries =
-            Kind::ALL.into_iter().filter(|kind| kind.crosses_borders()).map(Self::summary);
-        Kind::ALL.into_iter().map(|function| Self::udf(function, false)).chain(summaries)
-    }
-
-    pub(super) fn summary(function: Kind) -> Arc<AggregateUDF> {
-        Self::udf(function, true)
-    }
-
-    fn udf(function: Kind, is_summary: bool) -> Arc<AggregateUDF> {
-        let name = format!("{}{}", function.name(), if is_summary { " summary" } else { "" });
-        let signature = Signature::user_defined(Volatility::Immutable);
-        Arc::new(Self { function, name, is_summary, signature }.into())
-    }
-}
-
-/// The rows of a group.
-#[derive(Clone, Copy)]
-pub(super) struct Summary {
-    pub first: Row,
-    pub last: Row,
-    /// The contributions between them.
-    pub sum: f64,
-}
-
-impl Summary {
-    fn fields() -> Fields {
-        let times = ["first time", "last time"].map(|name| Field::new(name, DataType::Int64, true));
-        let values = ["first", "last", "sum"].map(|name| Field::new(name, DataType::Float64, true));
-        times.into_iter().chain(values).collect()
-    }
-
-    fn to_scalar(self) -> ScalarValue {
-        let times =
-            [self.first.0, self.last.0].map(|it| Arc::new(Int64Array::from(vec![it])) as ArrayRef);
-        let values = [self.first.1, self.last.1, self.sum]
-            .map(|it| Arc::new(Float64Array::from(vec![it])) as _);
-        ScalarValue::Struct(
-            StructArray::new(Self::fields(), times.into_iter().chain(values).collect(), None)
-                .into(),
-        )
-    }
-
-    pub fn read(summaries: &StructArray, row: usize) -> Option<Self> {
-        let time = |at| summaries.column(at).as_primitive::<Int64Type>().value(row);
-        let value = |at| summaries.column(at).as_primitive::<Float64Type>().value(row);
-        summaries.is_valid(row).then(|| Self {
-            first: (time(0), value(2)),
-            last: (time(1), value(3)),
-            sum: value(4),
+        Kind::ALL.into_iter().map(|function| {
+            let signature = Signature::user_defined(Volatility::Immutable);
+            Arc::new(Self { function, signature }.into())
         })
     }
 }
 
 impl AggregateUDFImpl for SeriesAggregate {
     fn name(&self) -> &str {
-        &self.name
+        self.function.name()
     }
 
     fn signature(&self) -> &Signature {
@@ -112,7 +62,6 @@ impl AggregateUDFImpl for SeriesAggregate {
 
     fn return_type(&self, types: &[DataType]) -> Result<DataType> {
         Ok(match self.function {
-            _ if self.is_summary => DataType::Struct(Summary::fields()),
             Kind::LastBefore => types[0].clone(),
             _ => DataType::Float64,
         })
@@ -132,9 +81,15 @@ impl AggregateUDFImpl for SeriesAggregate {
                 "last_before needs GROUP BY date_bin(…, time), or a range of time in WHERE, and takes no OVER"
             );
         }
+        let measure = Measure::new(self.function, &options(own.exprs)?)?;
+        if measure.max_gap.is_some() {
+            return plan_err!(
+                "max_gap takes no OVER and no outer query: group by date_bin(…, time)"
+            );
+        }
         Ok(Box::new(SeriesAccumulator {
-            measure: Measure::new(self.function, parameter(own.exprs)?)?,
-            is_summary: self.is_summary,
+            measure,
+            departed: None,
             rows: VecDeque::new(),
             steps: Sliding::default(),
             sorted: true,
@@ -146,22 +101,30 @@ impl AggregateUDFImpl for SeriesAggregate {
 #[derive(Debug)]
 struct SeriesAccumulator {
     measure: Measure,
-    is_summary: bool,
+    /// The row that left the frame last.
+    departed: Option<Row>,
     rows: VecDeque<Row>,
-    /// The contribution of each pair of neighbours.
+    /// The contribution of each pair of neighbours but the last, which the next row may change.
     steps: Sliding<FloatSum>,
     sorted: bool,
 }
 
 impl SeriesAccumulator {
     fn push(&mut self, row: Row) {
-        if let Some(before) = self.rows.back() {
-            self.sorted &= before.0 <= row.0;
-            if self.sorted {
-                self.steps.push(FloatSum::of(self.measure.between(*before, row)));
-            }
-        }
+        self.sorted &= self.rows.back().is_none_or(|before| before.0 <= row.0);
         self.rows.push_back(row);
+        if self.sorted
+            && let Some(settled) = self.step_from_end(1)
+        {
+            self.steps.push(FloatSum::of(settled));
+        }
+    }
+
+    /// The contribution of the pair of neighbours that this many rows follow.
+    fn step_from_end(&self, later_rows: usize) -> Option<f64> {
+        let index = self.rows.len().checked_sub(later_rows + 2)?;
+        let step = CounterStep::at(index, |at| self.rows.get(at).copied())?;
+        Some(self.measure.between(CounterStep { before: step.before.or(self.departed), ..step }))
     }
 
     fn extend(&mut self, times: &TimestampNanosecondArray, values: &Float64Array) {
@@ -194,22 +157,11 @@ impl Accumulator for SeriesAccumulator {
 
     fn evaluate(&mut self) -> Result<ScalarValue> {
         self.sort();
+        let sum = self.steps.total().sum + self.step_from_end(0).unwrap_or_default();
         let ends = self.rows.front().zip(self.rows.back());
-        let summary = ends.map(|(first, last)| Summary {
-            first: *first,
-            last: *last,
-            sum: self.steps.total().sum,
-        });
-        match summary {
-            Some(summary) if self.is_summary => Ok(summary.to_scalar()),
-            None if self.is_summary => DataType::Struct(Summary::fields()).try_into(),
-            _ => {
-                let result = |it: Summary| {
-                    self.measure.result(it.sum, passed(it.first.0, it.last.0), it.last.1)
-                };
-                Ok(summary.and_then(result).into())
-            }
-        }
+        Ok(ends
+            .and_then(|(first, last)| self.measure.result(sum, passed(first.0, last.0), last.1))
+            .into())
     }
 
     fn size(&self) -> usize {
@@ -243,7 +195,7 @@ impl Accumulator for SeriesAccumulator {
         let (values, times) = (values.as_primitive::<Float64Type>(), &columns[1]);
         for (row, value) in values.iter().enumerate() {
             if value.is_some_and(|value| !value.is_nan()) && times.is_valid(row) {
-                self.rows.pop_front();
+                self.departed = self.rows.pop_front();
                 self.steps.pop();
             }
         }

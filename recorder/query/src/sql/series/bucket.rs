@@ -23,6 +23,9 @@ pub(crate) const GAPFILL: &str = "time_bucket_gapfill";
 /// What `date_bin` becomes for times that are not in UTC. InfluxDB 3 has it under this name.
 pub(crate) const WALL_CLOCK: &str = "date_bin_wallclock";
 
+/// The most empty buckets that a query may add.
+pub(super) const MAX_EMPTY_BUCKETS: i64 = 1_000_000;
+
 pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     let bin = datafusion::functions::datetime::date_bin();
     registry.register_udf(Arc::new(bin.as_ref().clone().with_aliases(["time_bucket"])))?;

@@ -20,13 +20,11 @@ use datafusion::logical_expr::{
     WindowFunctionDefinition, binary_expr, cast as cast_to, col, when,
 };
 
-use super::borders::Borders;
-use super::bucket::{GAPFILL, bucket_type, buckets, constant, no_length};
-use super::{FILL_FUNCTIONS, usage_error};
+use super::arguments::{FILL_FUNCTIONS, usage_error};
+use super::bucket::{GAPFILL, MAX_EMPTY_BUCKETS, bucket_type, buckets, constant, no_length};
+use super::last_before::LastBefore;
+use super::totals::{self, PlanContext};
 use crate::sql::temporal::clock::reads_local_clock;
-
-/// The most empty buckets that a query may add.
-const MAX_EMPTY_BUCKETS: i64 = 1_000_000;
 
 /// The names of intermediate columns.
 const NEXT: &str = "next bucket";
@@ -42,27 +40,16 @@ struct Filled {
 }
 
 /// Rewrites the aggregates of a plan that fill gaps, or look beyond the borders of their buckets.
-pub(crate) fn fill(plan: LogicalPlan, notes: &mut Vec<String>) -> Result<LogicalPlan> {
+pub(crate) fn fill(plan: LogicalPlan, context: &PlanContext<'_>) -> Result<LogicalPlan> {
     let (mut latest, mut is_new) = (None, false);
     let plan = plan.transform_up_with_subqueries(|node| {
         if let LogicalPlan::Aggregate(own) = &node
-            && let Some(borders) = Borders::of(own, notes)?
+            && let Some(rows) = rewrite_aggregate(own, &mut latest, context)?
         {
-            let (summaries, mut rows) = borders.summaries()?;
-            if has_gaps(own) {
-                let filled;
-                (rows, filled) = gaps(&summaries, rows)?;
-                latest = Some(filled);
-            }
             is_new = true;
-            return borders.results(rows).map(Transformed::yes);
+            return Ok(Transformed::yes(rows));
         }
         let node = match node {
-            LogicalPlan::Aggregate(own) if has_gaps(&own) => {
-                let (node, filled) = gaps(&own, LogicalPlan::Aggregate(own.clone()))?;
-                (latest, is_new) = (Some(filled), true);
-                return Ok(Transformed::yes(node));
-            }
             LogicalPlan::Window(own) if own.window_expr.iter().any(is_open) => {
                 is_new = true;
                 return carry(own, latest.take()).map(Transformed::yes);
@@ -85,6 +72,34 @@ pub(crate) fn fill(plan: LogicalPlan, notes: &mut Vec<String>) -> Result<Logical
         }
     })?;
     Ok(plan.data)
+}
+
+/// `None` if it needs no rewrite. If it fills gaps, `latest` gets its buckets.
+fn rewrite_aggregate(
+    own: &Aggregate,
+    latest: &mut Option<Filled>,
+    context: &PlanContext<'_>,
+) -> Result<Option<LogicalPlan>> {
+    let last_before = LastBefore::of(own, context)?;
+    let of_buckets = last_before.as_ref().map(LastBefore::of_buckets).transpose()?;
+    let groups = of_buckets.as_ref().unwrap_or(own);
+    let mut rows = match totals::rewrite(groups, has_gaps(own), context)? {
+        Some(rows) => rows,
+        None if last_before.is_none() && !has_gaps(own) => return Ok(None),
+        None => LogicalPlan::Aggregate(groups.clone()),
+    };
+    if let Some(last_before) = &last_before {
+        rows = last_before.join_before(rows, context)?;
+    }
+    if has_gaps(own) {
+        let (all_buckets, filled) = gaps(groups, rows)?;
+        rows = all_buckets;
+        *latest = Some(filled);
+    }
+    match last_before {
+        Some(last_before) => last_before.results(rows).map(Some),
+        None => Ok(Some(rows)),
+    }
 }
 
 fn has_gaps(own: &Aggregate) -> bool {

@@ -1,11 +1,17 @@
-//! What the time-series aggregates add up between two rows.
+//! The time-series aggregates and their options.
 
-use std::ops::Range;
-
+use datafusion::arrow::datatypes::{DataType, IntervalUnit};
 use datafusion::common::{Result, ScalarValue, plan_err};
 
-use super::window::{Row, growth};
-use super::{passed, unit};
+use super::arguments::{passed, unit};
+use super::counter::CounterStep;
+use crate::sql::{SECOND, length};
+
+/// The names of options. In a plan, each is an argument that comes before its value.
+pub(crate) const MAX_GAP: &str = "max_gap";
+pub(crate) const ROLLOVER: &str = "rollover";
+/// This one comes last, and all further arguments belong to it.
+pub(crate) const SERIES: &str = "series";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Kind {
@@ -51,78 +57,128 @@ impl Kind {
         Self::ALL.into_iter().find(|kind| kind.name() == name)
     }
 
-    /// Whether it includes the time between a bucket's borders and its rows.
-    pub fn crosses_borders(self) -> bool {
-        !matches!(self, Self::Rate | Self::Derivative)
+    /// Whether it adds up the time between rows, across the borders of groups.
+    pub fn is_total(self) -> bool {
+        matches!(self, Self::Integral | Self::Increase | Self::TimeWeightedAvg | Self::TimeInState)
     }
 }
 
-/// A function with its parameter.
+/// What a value does between two readings.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Course {
+    /// It holds.
+    Step,
+    Linear,
+    /// It grows evenly, and may start again.
+    Counter,
+}
+
+/// A function with its options.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Measure {
-    kind: Kind,
-    /// In ns.
-    unit: f64,
-    /// Each value holds until the next row. Otherwise it changes linearly.
-    pub is_step: bool,
+    pub kind: Kind,
+    pub course: Course,
+    /// The unit of time of its result, in ns.
+    pub unit: f64,
+    /// A value is unknown once its reading is this many ns old.
+    pub max_gap: Option<i64>,
+    /// The size of a counter's register.
+    pub rollover: Option<f64>,
 }
 
 impl Measure {
-    pub fn new(kind: Kind, parameter: Option<ScalarValue>) -> Result<Self> {
-        let (name, mut is_step) = (kind.name(), kind == Kind::TimeInState);
-        let unit = match (kind, parameter) {
-            (Kind::TimeWeightedAvg, method) => {
-                is_step = match method.as_ref().map(|it| it.try_as_str().flatten()) {
-                    None | Some(Some("step")) => true,
-                    Some(Some("linear")) => false,
-                    _ => {
-                        return plan_err!(
-                            "the method of {name} is 'step' or 'linear': {name}(value, time, 'linear')"
-                        );
-                    }
-                };
-                1.0
-            }
-            (Kind::Increase | Kind::LastBefore, Some(_)) => {
-                return plan_err!("{name} is written {name}(value, time)");
-            }
-            (_, parameter) => unit(name, parameter)?,
+    /// `options` are the arguments after the value and the time.
+    pub fn new(kind: Kind, options: &[ScalarValue]) -> Result<Self> {
+        let name = kind.name();
+        let course = match kind {
+            Kind::Rate | Kind::Increase => Course::Counter,
+            Kind::Derivative | Kind::Integral => Course::Linear,
+            Kind::TimeWeightedAvg | Kind::TimeInState | Kind::LastBefore => Course::Step,
         };
-        Ok(Self { kind, unit, is_step })
+        let mut measure = Self { kind, course, unit: SECOND as f64, max_gap: None, rollover: None };
+        let mut has_unit = false;
+        let mut options = options.iter();
+        while let Some(option) = options.next() {
+            match (kind, option.try_as_str().flatten()) {
+                (_, Some(MAX_GAP)) if kind.is_total() => {
+                    measure.max_gap = Some(longest_gap(options.next())?);
+                }
+                (Kind::Increase, Some(ROLLOVER)) => {
+                    measure.rollover = Some(register_size(options.next())?);
+                }
+                (_, Some(other @ (MAX_GAP | ROLLOVER | SERIES))) => {
+                    return plan_err!("{name} takes no {other} here: leave it out");
+                }
+                (Kind::Integral | Kind::TimeWeightedAvg, Some("step")) => {
+                    measure.course = Course::Step
+                }
+                (Kind::Integral | Kind::TimeWeightedAvg, Some("linear")) => {
+                    measure.course = Course::Linear
+                }
+                (Kind::TimeWeightedAvg, _) | (Kind::Integral, Some(_)) => {
+                    return plan_err!(
+                        "the method of {name} is 'step' or 'linear': {name}(value, time, 'linear')"
+                    );
+                }
+                (Kind::Increase | Kind::LastBefore, _) => {
+                    return plan_err!(
+                        "{name} is written {name}(value, time); options have names, as in max_gap => INTERVAL '1 hour'"
+                    );
+                }
+                _ if has_unit => {
+                    return plan_err!(
+                        "{name} has one unit of time; a longest gap is written max_gap => INTERVAL '1 hour'"
+                    );
+                }
+                _ => {
+                    measure.unit = unit(name, Some(option.clone()))?;
+                    has_unit = true;
+                }
+            }
+        }
+        Ok(measure)
     }
 
     /// The contribution of the time between two rows.
-    pub fn between(&self, before: Row, now: Row) -> f64 {
-        let height = if self.is_step { before.1 } else { before.1 / 2.0 + now.1 / 2.0 };
-        match self.kind {
-            Kind::Rate | Kind::Increase => growth(before.1, now.1, true),
-            Kind::Derivative => growth(before.1, now.1, false),
-            _ => height * (passed(before.0, now.0) / self.unit),
+    pub fn between(&self, step: CounterStep) -> f64 {
+        let CounterStep { from, to, .. } = step;
+        let duration = passed(from.0, to.0) / self.unit;
+        match self.course {
+            _ if self.kind == Kind::Derivative => to.1 - from.1,
+            Course::Counter => step.growth(self.rollover),
+            Course::Step => from.1 * duration,
+            Course::Linear => from.1.midpoint(to.1) * duration,
         }
-    }
-
-    /// The same for the part of that time that is within a range, and the length of that part in ns.
-    pub fn within(&self, before: Row, now: Row, range: &Range<i64>) -> (f64, f64) {
-        let (start, end) = (before.0.max(range.start), now.0.min(range.end));
-        if start >= end {
-            return (0.0, 0.0);
-        }
-        let (whole, part) = (passed(before.0, now.0), passed(start, end));
-        let at = |time| (time, before.1 + (now.1 - before.1) * (passed(before.0, time) / whole));
-        let sum = match self.kind {
-            Kind::Increase => self.between(before, now) * part / whole,
-            _ if self.is_step => self.between((start, before.1), (end, before.1)),
-            _ => self.between(at(start), at(end)),
-        };
-        (sum, part)
     }
 
     /// The result for a sum of contributions over `length` ns. `last` is the latest value.
     pub fn result(&self, sum: f64, length: f64, last: f64) -> Option<f64> {
+        let per_unit = (length > 0.0).then(|| sum / (length / self.unit));
         match self.kind {
-            Kind::Rate | Kind::Derivative => (length > 0.0).then(|| sum / (length / self.unit)),
-            Kind::TimeWeightedAvg => Some(if length > 0.0 { sum / length } else { last }),
+            Kind::Rate | Kind::Derivative => per_unit,
+            Kind::TimeWeightedAvg => per_unit.or(Some(last)),
             _ => Some(sum),
         }
+    }
+}
+
+fn longest_gap(option: Option<&ScalarValue>) -> Result<i64> {
+    let interval = option
+        .filter(|value| !value.data_type().is_numeric())
+        .and_then(|value| value.cast_to(&DataType::Interval(IntervalUnit::MonthDayNano)).ok());
+    match interval.as_ref().and_then(length) {
+        Some(gap) if gap > 0 => Ok(gap),
+        _ => plan_err!(
+            "max_gap is a positive interval without months: max_gap => INTERVAL '15 minutes'"
+        ),
+    }
+}
+
+fn register_size(option: Option<&ScalarValue>) -> Result<f64> {
+    match option.map(|value| value.cast_to(&DataType::Float64)) {
+        Some(Ok(ScalarValue::Float64(Some(size)))) if size > 0.0 && size.is_finite() => Ok(size),
+        _ => plan_err!(
+            "rollover is the number at which the counter shows 0 again: rollover => 65536"
+        ),
     }
 }

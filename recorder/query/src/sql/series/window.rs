@@ -14,7 +14,8 @@ use datafusion::logical_expr::{
     PartitionEvaluator, Signature, Volatility, WindowUDF, WindowUDFImpl,
 };
 
-use super::{coerce, parameter, passed, unit};
+use super::arguments::{Row, coerce, options, passed, unit, usage_error};
+use super::counter::CounterStep;
 use crate::sql::aggregates::{FloatSum, Sliding};
 use crate::sql::length;
 
@@ -73,6 +74,9 @@ impl WindowUDFImpl for SeriesWindow {
     }
 
     fn coerce_types(&self, types: &[DataType]) -> Result<Vec<DataType>> {
+        if types.len() > 3 {
+            return usage_error(self.name());
+        }
         coerce(self.name(), self.function == Locf, types)
     }
 
@@ -80,7 +84,7 @@ impl WindowUDFImpl for SeriesWindow {
         &self,
         own: PartitionEvaluatorArgs<'_>,
     ) -> Result<Box<dyn PartitionEvaluator>> {
-        let parameter = parameter(own.input_exprs())?;
+        let parameter = options(own.input_exprs())?.pop();
         Ok(Box::new(match self.function {
             Rate => Evaluator::Change { unit: unit(self.name(), parameter)?, counts: true },
             Derivative => Evaluator::Change { unit: unit(self.name(), parameter)?, counts: false },
@@ -169,14 +173,7 @@ impl PartitionEvaluator for Evaluator {
         // NaN counts as NULL.
         let rows = rows.map(|(time, value)| Some((time?, value.filter(|value| !value.is_nan())?)));
         let found: Float64Array = match *self {
-            Self::Change { unit, counts } => {
-                let mut before = None;
-                rows.map(|row| {
-                    let row = row?;
-                    change(before.replace(row)?, row, unit, counts)
-                })
-                .collect()
-            }
+            Self::Change { unit, counts } => changes(&rows.collect::<Vec<_>>(), unit, counts),
             Self::Mean(newest) => mean(rows, newest),
             Self::Decay(fading) => fade(rows, fading),
             Self::Between | Self::Last => between(&rows.collect::<Vec<_>>(), times.values()),
@@ -186,23 +183,23 @@ impl PartitionEvaluator for Evaluator {
 }
 
 /// For each row, the latest one up to it that is not NULL.
-pub fn last_valid_rows(values: &ArrayRef) -> impl Iterator<Item = Option<u32>> {
+fn last_valid_rows(values: &ArrayRef) -> impl Iterator<Item = Option<u32>> {
     (0..values.len()).scan(None, |last, row| {
         *last = if values.is_null(row) { *last } else { Some(row as u32) };
         Some(*last)
     })
 }
 
-pub type Row = (i64, f64);
-
-/// The increase of a value. A counter that decreases has restarted at 0.
-pub fn growth(before: f64, now: f64, counts: bool) -> f64 {
-    if counts && now < before { now } else { now - before }
-}
-
-/// `None` between values of the same time.
-fn change(before: Row, now: Row, unit: f64, counts: bool) -> Option<f64> {
-    (now.0 > before.0).then(|| growth(before.1, now.1, counts) / (passed(before.0, now.0) / unit))
+/// The change per unit of time since the previous value. There is none between values of the same time.
+fn changes(rows: &[Option<Row>], unit: f64, counts: bool) -> Float64Array {
+    let known: Vec<Row> = rows.iter().flatten().copied().collect();
+    let mut of_known = (0..known.len()).map(|index| {
+        let step = CounterStep::at(index.checked_sub(1)?, |at| known.get(at).copied())?;
+        let change = if counts { step.growth(None) } else { step.to.1 - step.from.1 };
+        let duration = passed(step.from.0, step.to.0) / unit;
+        (duration > 0.0).then(|| change / duration)
+    });
+    rows.iter().map(|row| if row.is_some() { of_known.next()? } else { None }).collect()
 }
 
 fn mean(rows: impl Iterator<Item = Option<Row>>, newest: Frame) -> Float64Array {

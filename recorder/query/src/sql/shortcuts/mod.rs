@@ -6,7 +6,7 @@
 mod aggregate;
 mod ends;
 mod order;
-mod pipeline;
+pub(super) mod pipeline;
 mod ranks;
 mod substring;
 

@@ -190,7 +190,7 @@ fn is_small(expr: &Expr) -> bool {
     nodes <= MAX_INLINED_NODES
 }
 
-pub(super) fn evaluate_all(exprs: &[Expr], batch: &RecordBatch) -> Result<Vec<ArrayRef>> {
+pub(crate) fn evaluate_all(exprs: &[Expr], batch: &RecordBatch) -> Result<Vec<ArrayRef>> {
     exprs.iter().map(|expr| expr.evaluate(batch)?.into_array(batch.num_rows())).collect()
 }
 

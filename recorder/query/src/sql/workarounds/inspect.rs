@@ -16,7 +16,7 @@ pub(super) fn input_schema(node: &LogicalPlan) -> DFSchemaRef {
     }
 }
 
-pub(super) fn columns_of(plan: &LogicalPlan) -> Vec<Expr> {
+pub(crate) fn columns_of(plan: &LogicalPlan) -> Vec<Expr> {
     plan.schema().columns().into_iter().map(Expr::from).collect()
 }
 

@@ -73,6 +73,7 @@ mod written_dates;
 pub(crate) use analyzer::analyzer_rules;
 pub(crate) use distinct_keys::{mark_distinct_keys, resolve_distinct_keys};
 pub(crate) use grouping_sets::compute_set_keys_first;
+pub(crate) use inspect::columns_of;
 pub(crate) use join_keys::merge_join_keys;
 pub(crate) use lone_offset::limit_inner_offsets;
 pub(crate) use optimizer::optimizer_rules;

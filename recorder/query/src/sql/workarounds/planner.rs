@@ -24,6 +24,7 @@ use super::{
     guarded_division, join_order, null_filters, physical_filters, pushed_projections,
     repeated_order, subquery_order, unique_groups, unproven_order, window_limits,
 };
+use crate::sql::series::OperatorPlanner;
 
 type SharedRule = Arc<dyn PhysicalOptimizerRule + Send + Sync>;
 
@@ -74,7 +75,9 @@ fn plan_corrected<'a>(
 ) -> BoxFuture<'a, Result<Arc<dyn ExecutionPlan>>> {
     Box::pin(async move {
         let plan = correct(plan.clone())?;
-        DefaultPhysicalPlanner::default().create_physical_plan(&plan, state).await
+        let planner =
+            DefaultPhysicalPlanner::with_extension_planners(vec![Arc::new(OperatorPlanner)]);
+        planner.create_physical_plan(&plan, state).await
     })
 }
 

@@ -188,3 +188,27 @@ pub fn rows(engine: &Engine, sql: &str) -> Json {
     let table = engine.sql_blocking(sql).unwrap_or_else(|error| panic!("{sql}\n{error}"));
     table.rows().collect()
 }
+
+/// SplitMix64.
+pub struct Random(pub u64);
+
+impl Random {
+    pub fn new() -> Self {
+        Self(std::env::var("TIDEWIRE_SQL_SEED").map_or(1, |seed| seed.parse().unwrap()))
+    }
+
+    pub fn below(&mut self, end: i64) -> i64 {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mixed = (self.0 ^ self.0 >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
+        ((mixed ^ mixed >> 31) % end as u64) as i64
+    }
+
+    pub fn between(&mut self, low: i64, high: i64) -> i64 {
+        low + self.below(high - low + 1)
+    }
+
+    pub fn of<T: Copy>(&mut self, all: &[T]) -> T {
+        all[self.below(all.len() as i64) as usize]
+    }
+}

@@ -1,6 +1,6 @@
 //! Queries over three groups, compared with those of one store that has all rows.
 
-mod cluster;
+pub mod cluster;
 
 use std::ops::ControlFlow;
 use std::sync::LazyLock;

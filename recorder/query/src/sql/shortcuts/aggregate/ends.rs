@@ -22,6 +22,9 @@ impl EndBlocks {
             return None;
         }
         let ends = || plan.functions.iter().filter_map(|function| function.end.as_ref());
+        if ends().any(|end| end.lists_neighbours) {
+            return None;
+        }
         let mut times = HashMap::new();
         plan.input.scan.summaries(partition, &plan.columns, &mut |block| {
             let has_value = |end: &End| {

@@ -15,6 +15,7 @@ use datafusion::physical_expr::expressions::{
 use datafusion::physical_expr::utils::{collect_columns, reassign_expr_columns};
 
 use crate::source::{BlockSummary, Number, Role};
+use crate::sql::series::{NEIGHBOURS, Neighbours};
 use crate::sql::shortcuts::ends::Side;
 use crate::sql::shortcuts::pipeline::{Expr, Pipeline};
 
@@ -55,11 +56,18 @@ pub(super) enum Part {
 pub(super) struct End {
     pub side: Side,
     pub ignores_nulls: bool,
+    /// It lists the readings next to a range: several values, of which none is NaN.
+    pub lists_neighbours: bool,
     /// Among the columns that are read: a row has a value if it has all of these. `None` if that is not known.
     pub columns: Option<Vec<usize>>,
 }
 
 impl End {
+    /// How many values of each series it needs.
+    pub fn rows(&self) -> usize {
+        if self.lists_neighbours { NEIGHBOURS } else { 1 }
+    }
+
     /// `args` are those of [`Function::args`].
     fn of(
         call: &AggregateFunctionExpr,
@@ -68,6 +76,11 @@ impl End {
         run_keys: &[Expr],
     ) -> Option<Self> {
         let (value, keys) = args.split_first()?;
+        if let Some(neighbours) = call.fun().inner().downcast_ref::<Neighbours>() {
+            let side = Side::at_start_of_order(neighbours.takes_last);
+            let end = Self { side, ignores_nulls: true, lists_neighbours: true, columns: None };
+            return input.is_time(keys.first()?).then_some(end);
+        }
         let takes_last = match call.fun().name() {
             "first_value" | "min" => false,
             "last_value" | "max" => true,
@@ -93,7 +106,12 @@ impl End {
             }
         };
         let side = Side::at_start_of_order(takes_last != is_descending);
-        Some(Self { side, ignores_nulls: call.ignore_nulls(), columns: None })
+        Some(Self {
+            side,
+            ignores_nulls: call.ignore_nulls(),
+            lists_neighbours: false,
+            columns: None,
+        })
     }
 }
 

@@ -193,6 +193,7 @@ impl Aggregation {
             if end.ignores_nulls && end.columns.is_none() {
                 return None;
             }
+            wanted.rows = wanted.rows.max(end.rows() as u64);
             wanted.first |= end.side == Side::First;
             wanted.last |= end.side == Side::Last;
         }

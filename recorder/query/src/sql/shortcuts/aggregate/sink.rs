@@ -21,6 +21,7 @@ use super::groups::Groups;
 use super::plan::{Aggregation, TIME};
 use super::run_states;
 use crate::source::{BatchSink, BlockSummary, Partition, Run, WantedEnds, time_type};
+use crate::sql::series::rows_with_value;
 use crate::sql::shortcuts::ends::{EndSearch, EndSink, SeriesCounts, Side};
 use crate::sql::shortcuts::pipeline::{evaluate_all, new_batch, passing_rows};
 
@@ -94,7 +95,7 @@ impl<'p> AggregateSink<'p> {
         self.emit()
     }
 
-    /// Reads each series from its ends until each function has a value. It does not matter to these functions if a row comes twice.
+    /// Reads each series from its ends until each function has a value. A row may come twice if they look at both ends, which does not matter to them.
     fn read_ends(&mut self, partition: &Partition) -> Result<()> {
         let plan = self.plan;
         let scan = &*plan.input.scan;
@@ -234,15 +235,17 @@ impl<'p> AggregateSink<'p> {
                 accumulator.update(&args, passes.as_ref(), &self.row_groups, total)?;
                 continue;
             };
-            let rows = end_rows(end, &args[0], passes, &runs);
-            let has_value: BooleanArray = rows.iter().map(|row| Some(row.is_some())).collect();
-            let places =
-                UInt32Array::from_iter_values(rows.iter().map(|row| row.unwrap_or(0) as u32));
-            let args = take_arrays(&args, &places, None)?;
-            accumulator.update(&args, Some(&has_value), &run_numbers, total)?;
-            if let Some((_, found)) = self.searching.iter_mut().find(|(own, _)| *own == at) {
-                for (series, row) in series.iter().zip(&rows) {
-                    found.add(*series, row.is_some().into());
+            for rank in 0..end.rows() {
+                let rows = end_rows(end, rank, &args[0], passes.as_ref(), &runs);
+                let has_value: BooleanArray = rows.iter().map(|row| Some(row.is_some())).collect();
+                let places =
+                    UInt32Array::from_iter_values(rows.iter().map(|row| row.unwrap_or(0) as u32));
+                let args = take_arrays(&args, &places, None)?;
+                accumulator.update(&args, Some(&has_value), &run_numbers, total)?;
+                if let Some((_, found)) = self.searching.iter_mut().find(|(own, _)| *own == at) {
+                    for (series, row) in series.iter().zip(&rows) {
+                        found.add(*series, row.is_some().into());
+                    }
                 }
             }
         }
@@ -349,25 +352,34 @@ impl BatchSink for AggregateSink<'_> {
 
 impl EndSink for AggregateSink<'_> {
     fn has_enough(&self, series: u32) -> bool {
-        self.searching.iter().all(|(_, found)| found.get(series) > 0)
+        self.searching.iter().all(|(at, found)| {
+            found.get(series) as usize >= self.plan.functions[*at].end.as_ref().map_or(1, End::rows)
+        })
     }
 }
 
-/// The row of each run that has its first or last value, among those that pass a function's filter.
+/// The row of each run whose value has this rank from one end, among those that pass a function's filter.
 fn end_rows(
     end: &End,
+    rank: usize,
     values: &ArrayRef,
-    passes: Option<BooleanBuffer>,
+    passes: Option<&BooleanBuffer>,
     runs: &[Run],
 ) -> Vec<Option<usize>> {
-    let nulls = if end.ignores_nulls { values.logical_nulls() } else { None };
+    let nulls = if end.lists_neighbours {
+        Some(rows_with_value(values).into())
+    } else if end.ignores_nulls {
+        values.logical_nulls()
+    } else {
+        None
+    };
     let counts = |row: &usize| {
         nulls.as_ref().is_none_or(|nulls| nulls.is_valid(*row))
-            && passes.as_ref().is_none_or(|passes| passes.value(*row))
+            && passes.is_none_or(|passes| passes.value(*row))
     };
-    let end_of = |mut rows: Range<usize>| match end.side {
-        Side::First => rows.find(counts),
-        Side::Last => rows.rfind(counts),
+    let end_of = |rows: Range<usize>| match end.side {
+        Side::First => rows.filter(counts).nth(rank),
+        Side::Last => rows.filter(counts).nth_back(rank),
     };
     Run::with_rows(runs).map(|(_, rows)| end_of(rows)).collect()
 }

@@ -1,13 +1,10 @@
 //! Finds the time bucket among the keys of an aggregate.
 
-use std::ops::Add;
-
 use datafusion::arrow::datatypes::{DataType, IntervalMonthDayNano};
 use datafusion::common::{Result, ScalarValue};
-use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, cast, lit};
+use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, lit};
 
-use super::range::{in_any_zone, no_time, one_level_down};
-use crate::source::time_type;
+use super::range::{in_any_zone, one_level_down};
 use crate::sql::series::bucket::{GAPFILL, WALL_CLOCK, bucket_type};
 use crate::sql::{SECOND, unit};
 
@@ -15,31 +12,12 @@ use crate::sql::{SECOND, unit};
 pub(super) enum Key {
     /// Nothing: it tells series apart.
     Series,
-    Bucket(Box<Bucket>),
+    /// The type of its times has their zone.
+    Bucket(DataType),
     /// It is another time, such as the start of a session or batch.
     Window,
     /// It is computed from the time, such as the hour of the day.
     OfTime,
-}
-
-pub(super) struct Bucket {
-    pub stride: ScalarValue,
-    /// The type of its times, which has their zone.
-    pub ty: DataType,
-    origin: Option<Expr>,
-    /// What to add to the key for a time within its bucket.
-    shift: Option<Expr>,
-}
-
-impl Bucket {
-    /// A time within the bucket of this key.
-    pub fn time(&self, key: Expr) -> Expr {
-        self.shift.iter().cloned().fold(cast(key, self.ty.clone()), Expr::add)
-    }
-
-    pub fn origin(&self) -> Expr {
-        cast(cast(self.origin.clone().unwrap_or_else(no_time), self.ty.clone()), time_type())
-    }
 }
 
 impl Key {
@@ -55,25 +33,22 @@ impl Key {
             (key, time, rows) = (key_below.unalias(), time_below, input);
         }
         // A bucket may be shown in another zone, or by its end.
-        let (bucket, shift) = match in_any_zone(&key) {
+        let bucket = match in_any_zone(&key) {
             Expr::BinaryExpr(BinaryExpr { left, op: Operator::Plus, right })
                 if !right.any_column_refs() =>
             {
-                (&**left, Some(-(**right).clone()))
+                &**left
             }
-            date @ Expr::Cast(_) => {
-                (date, Some(lit(ScalarValue::new_interval_mdn(0, 0, 12 * 3600 * SECOND))))
-            }
-            bucket => (bucket, None),
+            bucket => bucket,
         };
         let bucket = if let Expr::Alias(alias) = bucket { &alias.expr } else { bucket };
-        if let Some((stride, binned, origin)) = buckets(bucket)
+        if let Some((_, binned, origin)) = buckets(bucket)
             && in_any_zone(binned) == in_any_zone(&time)
             && !origin.as_ref().is_some_and(Expr::any_column_refs)
             && is_same_instant(&key, rows)
         {
             let ty = bucket_type(&binned.get_type(rows.schema())?);
-            return Ok(Self::Bucket(Bucket { stride, ty, origin, shift }.into()));
+            return Ok(Self::Bucket(ty));
         }
         Ok(match key.column_refs().is_disjoint(&time.column_refs()) {
             true if is_time => Self::Window,
@@ -95,7 +70,7 @@ fn is_same_instant(time: &Expr, rows: &LogicalPlan) -> bool {
 }
 
 /// The stride, time and origin of an expression that computes buckets.
-fn buckets(key: &Expr) -> Option<(ScalarValue, &Expr, Option<Expr>)> {
+pub(super) fn buckets(key: &Expr) -> Option<(ScalarValue, &Expr, Option<Expr>)> {
     let interval = |months, ns| {
         ScalarValue::IntervalMonthDayNano(Some(IntervalMonthDayNano::new(months, 0, ns)))
     };

@@ -7,8 +7,8 @@ use datafusion::functions::core::expr_fn::{greatest, least};
 use datafusion::functions::datetime::expr_fn::now;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction};
 use datafusion::logical_expr::{
-    BinaryExpr, Expr, ExprSchemable, Filter, LogicalPlan, LogicalPlanBuilder, Operator, Volatility,
-    binary_expr, cast, lit,
+    BinaryExpr, Expr, ExprSchemable, Filter, LogicalPlan, Operator, Volatility, binary_expr, cast,
+    lit,
 };
 
 use crate::source::time_type;
@@ -17,18 +17,35 @@ use crate::sql::temporal::clock::reads_local_clock;
 
 pub(super) struct TimeRange {
     time: Expr,
-    /// The rows, without the bounds.
-    all: LogicalPlan,
     /// Each with the operator that is true for the times beyond it.
     lower: Vec<(Operator, Expr)>,
     upper: Vec<(Operator, Expr)>,
 }
 
 impl TimeRange {
-    pub fn of(rows: &LogicalPlan, time: &Expr) -> Result<Self> {
-        let mut range =
-            Self { time: time.clone(), all: rows.clone(), lower: Vec::new(), upper: Vec::new() };
-        range.all = range.without_bounds(rows.clone(), in_any_zone(time))?;
+    fn unbounded(time: &Expr) -> Self {
+        Self { time: time.clone(), lower: Vec::new(), upper: Vec::new() }
+    }
+
+    /// The range of some rows, and those rows without its bounds.
+    pub fn of(rows: &LogicalPlan, time: &Expr) -> Result<(Self, LogicalPlan)> {
+        let mut range = Self::unbounded(time);
+        let all = range.without_bounds(rows.clone(), in_any_zone(time))?;
+        Ok((range, all))
+    }
+
+    /// Takes the bounds from among some conditions on rows.
+    pub fn from_conditions(
+        conditions: &mut Vec<Expr>,
+        time: &Expr,
+        rows: &LogicalPlan,
+    ) -> Result<Self> {
+        let mut range = Self::unbounded(time);
+        for condition in std::mem::take(conditions) {
+            if !range.take(&condition, time, rows)? {
+                conditions.push(condition);
+            }
+        }
         Ok(range)
     }
 
@@ -66,11 +83,13 @@ impl TimeRange {
             },
             _ => return Ok(false),
         };
-        let is_bound = |(op, bound): &(Operator, &Expr)| {
-            let is_order =
-                matches!(op, Operator::Gt | Operator::GtEq | Operator::Lt | Operator::LtEq);
-            is_order && !bound.any_column_refs() && !bound.contains_outer()
-        };
+        if let Expr::Cast(date) = &**side
+            && *date.field.data_type() == DataType::Date32
+            && in_any_zone(&date.expr) == time
+        {
+            return self.take_days(&date.expr, &bounds, input);
+        }
+        let is_bound = |(op, bound): &(Operator, &Expr)| is_order(*op) && is_constant(bound);
         if in_any_zone(side) != time || !bounds.iter().all(is_bound) {
             return Ok(false);
         }
@@ -89,29 +108,48 @@ impl TimeRange {
         Ok(true)
     }
 
-    /// Whether another condition, in a filter or join, selects rows by their time.
-    pub fn has_other_conditions(&self) -> Result<bool> {
-        let names: Vec<&String> = self.time.column_refs().into_iter().map(|it| &it.name).collect();
-        let is_on_time = |condition: &&Expr| match condition {
-            // These pair rows, and select none by a range.
-            _ if is_mark(condition) => false,
-            Expr::BinaryExpr(it)
-                if it.op == Operator::Eq
-                    && it.left.any_column_refs()
-                    && it.right.any_column_refs() =>
-            {
-                false
+    /// As [`Self::take`], for comparisons of a time's date with constants.
+    fn take_days(
+        &mut self,
+        local: &Expr,
+        bounds: &[(Operator, &Expr)],
+        input: &LogicalPlan,
+    ) -> Result<bool> {
+        let is_date = |bound: &Expr| match bound.as_literal().and_then(|it| it.try_as_str()) {
+            Some(text) => text.is_some_and(|text| text.len() == "2026-01-31".len()),
+            None => {
+                is_constant(bound) && matches!(bound.get_type(input.schema()), Ok(DataType::Date32))
             }
-            _ => condition.column_refs().iter().any(|column| names.contains(&&column.name)),
         };
-        self.all.exists(|node| {
-            let condition = match node {
-                LogicalPlan::Filter(filter) => Some(&filter.predicate),
-                LogicalPlan::Join(join) => join.filter.as_ref(),
-                _ => None,
-            };
-            Ok(condition.is_some_and(|it| split_conjunction(it).iter().any(is_on_time)))
-        })
+        if !bounds
+            .iter()
+            .all(|(op, bound)| (is_order(*op) || *op == Operator::Eq) && is_date(bound))
+        {
+            return Ok(false);
+        }
+        let zoned = local.get_type(input.schema())?;
+        for (op, date) in bounds {
+            let [start, end] = [0, 1].map(|days| midnight(date, days, &zoned));
+            match op {
+                Operator::GtEq => self.lower.push((Operator::Lt, start)),
+                Operator::Gt => self.lower.push((Operator::Lt, end)),
+                Operator::Lt => self.upper.push((Operator::GtEq, start)),
+                Operator::LtEq => self.upper.push((Operator::GtEq, end)),
+                _ => {
+                    self.lower.push((Operator::Lt, start));
+                    self.upper.push((Operator::GtEq, end));
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    pub fn includes_start(&self) -> bool {
+        self.lower.iter().all(|(beyond, _)| *beyond == Operator::Lt)
+    }
+
+    pub fn includes_end(&self) -> bool {
+        self.upper.iter().all(|(beyond, _)| *beyond == Operator::Gt)
     }
 
     pub fn start(&self) -> Expr {
@@ -137,16 +175,61 @@ impl TimeRange {
         })
     }
 
-    /// The rows before the range, or after it, that pass the other conditions. `None` if it has no such bound.
-    pub fn outside(&self, is_before: bool) -> Result<Option<LogicalPlanBuilder>> {
+    /// The conditions for the rows in the range.
+    pub fn inside(&self) -> Vec<Expr> {
+        let bounds = self.lower.iter().chain(&self.upper);
+        bounds
+            .filter_map(|(op, bound)| {
+                Some(binary_expr(self.time.clone(), op.negate()?, bound.clone()))
+            })
+            .collect()
+    }
+
+    /// The condition for the rows before the range, or after it. `None` if it has no such bound.
+    pub fn outside(&self, is_before: bool) -> Option<Expr> {
         let bounds = if is_before { &self.lower } else { &self.upper };
         let beyond =
             bounds.iter().map(|(op, bound)| binary_expr(self.time.clone(), *op, bound.clone()));
-        beyond
-            .reduce(Expr::or)
-            .map(|it| LogicalPlanBuilder::from(self.all.clone()).filter(it))
-            .transpose()
+        beyond.reduce(Expr::or)
     }
+}
+
+fn is_order(op: Operator) -> bool {
+    matches!(op, Operator::Gt | Operator::GtEq | Operator::Lt | Operator::LtEq)
+}
+
+fn is_constant(bound: &Expr) -> bool {
+    !bound.any_column_refs() && !bound.contains_outer()
+}
+
+/// The start of the day that is some days after a date, in the zone of a type.
+fn midnight(date: &Expr, days: i32, zoned: &DataType) -> Expr {
+    let day = cast(cast(date.clone(), DataType::Date32), DataType::Int32) + lit(days);
+    let text = cast(cast(day, DataType::Date32), DataType::Utf8);
+    cast(cast(text, zoned.clone()), time_type())
+}
+
+/// Whether a condition, in a filter or join, selects rows by their time.
+pub(super) fn selects_by_time(rows: &LogicalPlan, time: &Expr) -> Result<bool> {
+    let names: Vec<&String> = time.column_refs().into_iter().map(|it| &it.name).collect();
+    let is_on_time = |condition: &&Expr| match condition {
+        // These pair rows, and select none by a range.
+        _ if is_mark(condition) => false,
+        Expr::BinaryExpr(it)
+            if it.op == Operator::Eq && it.left.any_column_refs() && it.right.any_column_refs() =>
+        {
+            false
+        }
+        _ => condition.column_refs().iter().any(|column| names.contains(&&column.name)),
+    };
+    rows.exists(|node| {
+        let condition = match node {
+            LogicalPlan::Filter(filter) => Some(&filter.predicate),
+            LogicalPlan::Join(join) => join.filter.as_ref(),
+            _ => None,
+        };
+        Ok(condition.is_some_and(|it| split_conjunction(it).iter().any(is_on_time)))
+    })
 }
 
 pub(super) fn no_time() -> Expr {

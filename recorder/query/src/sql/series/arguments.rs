@@ -1,0 +1,79 @@
+//! The arguments that all time-series functions have in common.
+
+use std::sync::Arc;
+
+use datafusion::arrow::datatypes::DataType;
+use datafusion::common::{Result, ScalarValue, plan_err};
+use datafusion::physical_expr::PhysicalExpr;
+use datafusion::physical_expr::expressions::Literal;
+
+use crate::source::time_type;
+use crate::sql::{SECOND, length};
+
+/// The functions that also fill a query's buckets, without OVER.
+pub(crate) const FILL_FUNCTIONS: [&str; 2] = ["locf", "interpolate"];
+
+/// A time in ns, and a value.
+pub(super) type Row = (i64, f64);
+
+/// An error that shows a function's usage.
+pub(super) fn usage_error<T>(name: &str) -> Result<T> {
+    let over = "OVER (PARTITION BY point ORDER BY time)";
+    let way = match name {
+        "moving_average" => format!("moving_average(value, 5) {over}"),
+        "ewma" => format!("ewma(value, 0.2) {over}"),
+        "locf" | "interpolate" => {
+            format!(
+                "{name}(value) {over}, or group by time_bucket_gapfill(INTERVAL '5 minutes', time)"
+            )
+        }
+        _ => format!("{name}(value, time) with GROUP BY, or {name}(value) {over}"),
+    };
+    plan_err!("{name} needs the time of each value: write {way}")
+}
+
+/// The argument types: a value, its time, and options.
+pub(super) fn coerce(name: &str, any: bool, types: &[DataType]) -> Result<Vec<DataType>> {
+    let (value, more) = match types {
+        [value, DataType::Timestamp(..) | DataType::Null, more @ ..] => (value, more),
+        _ => return usage_error(name),
+    };
+    let value = match value {
+        value if any => value.clone(),
+        DataType::Null => DataType::Float64,
+        value if value.is_numeric() => DataType::Float64,
+        other => {
+            return plan_err!(
+                "{name} takes numbers, not {other}\n  hint: CAST(column AS DOUBLE) converts strings to numbers"
+            );
+        }
+    };
+    Ok([value, time_type()].into_iter().chain(more.iter().cloned()).collect())
+}
+
+/// The constants after the value and the time.
+pub(super) fn options(args: &[Arc<dyn PhysicalExpr>]) -> Result<Vec<ScalarValue>> {
+    let constants = args.iter().skip(2).map(|arg| match arg.downcast_ref::<Literal>() {
+        Some(literal) => Ok(literal.value().clone()),
+        None => {
+            plan_err!("the last argument must be the same for all rows: a number or an interval")
+        }
+    });
+    constants.collect()
+}
+
+/// The ns between two times. The times themselves are too large to be exact as `f64`.
+pub(super) fn passed(from: i64, until: i64) -> f64 {
+    until.checked_sub(from).map_or_else(|| until as f64 - from as f64, |ns| ns as f64)
+}
+
+/// The time unit of a rate or integral, in ns.
+pub(super) fn unit(name: &str, parameter: Option<ScalarValue>) -> Result<f64> {
+    let Some(parameter) = parameter else { return Ok(SECOND as f64) };
+    match length(&parameter).filter(|unit| *unit > 0) {
+        Some(unit) => Ok(unit as f64),
+        None => plan_err!(
+            "{name} counts per second, or per interval that you name after the value, such as INTERVAL '1 hour'"
+        ),
+    }
+}

@@ -1,0 +1,34 @@
+//! What users are told when a total may not be what they expect.
+
+use tidewire_text::quote_identifier;
+
+use crate::output::rfc3339;
+
+pub(super) const ESTIMATED: &str = "some totals of expired rows are estimates: of a signal that changes often, a rollup knows the totals of whole windows, but not their parts or how it went with other signals";
+
+pub(super) const BY_MINUTE: &str = "totals look at these conditions and groups on the time at each row and each whole minute: a border in between takes effect at the next of them";
+
+pub(super) const TIME_IN_VALUE: &str = "a total computes its value only at rows, also if it depends on the time: put conditions on the time into WHERE or FILTER";
+
+pub(super) const CORRELATED: &str = "these totals depend on an outer query, so they treat the rows of each group as one series: write a join in place of the subquery";
+
+pub(super) fn selected_rows(function: &str) -> String {
+    format!(
+        "{function} sees only the rows that a condition on the time selects, and not the value before them: write the range as time >= … AND time < … in its own WHERE"
+    )
+}
+
+pub(super) fn interleaved(field: &str, tags: &[&str]) -> String {
+    let columns: Vec<_> = tags.iter().chain([&field]).map(|name| quote_identifier(name)).collect();
+    let columns = columns.join(", ");
+    format!(
+        "totals take the field \"{field}\" for a state that holds until it changes, which it does in many rows: if it names the source of each row, add series => ({columns}) to the call, or store it as a tag"
+    )
+}
+
+pub(super) fn leap(time: i64) -> String {
+    let time = rfc3339(time.into(), Some("UTC"));
+    format!(
+        "at {time} a counter is back at its old reading after several low ones, and increase counts all of that as growth: if they were dropouts, leave them out, as with WHERE total > 0"
+    )
+}

@@ -1,0 +1,87 @@
+//! What the planning of totals needs from outside the statement.
+
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use datafusion::arrow::datatypes::DataType;
+use datafusion::common::{Result, ScalarValue};
+use datafusion::datasource::source_as_provider;
+use datafusion::execution::context::SessionContext;
+use datafusion::logical_expr::{Expr, LogicalPlanBuilder, TableScan, cast, lit, when};
+use tidewire_store::rollups::Ranges;
+
+use crate::source::{Diagnostics, Role, TableSource, needs_outer_context};
+use crate::sql::Provider;
+
+pub(crate) struct PlanContext<'a> {
+    pub session: &'a SessionContext,
+    pub diagnostics: &'a Arc<Diagnostics>,
+    pub expired: &'a dyn ExpiredRows,
+    pub is_continuous: bool,
+}
+
+impl PlanContext<'_> {
+    /// The value of an expression that needs no rows.
+    pub(super) fn constant(&self, expr: &Expr) -> Option<ScalarValue> {
+        if expr.as_literal().is_some() || expr.any_column_refs() || needs_outer_context(expr) {
+            return expr.as_literal().cloned();
+        }
+        let plan = LogicalPlanBuilder::empty(true).project([expr.clone()]).ok()?.build().ok()?;
+        let folded = self.session.state_ref().read().optimize(&plan).ok()?;
+        folded.expressions().pop()?.unalias().as_literal().cloned()
+    }
+}
+
+/// Knows the rollups that stand for expired rows.
+pub(crate) trait ExpiredRows {
+    /// The parts of a table that may have rows for some conditions on tags, each with the windows that replace its expired rows.
+    /// Empty if there are no such windows. It warns of what the rollups lack within `times`.
+    fn shares(
+        &self,
+        table: &Arc<dyn TableSource>,
+        conditions: &[Expr],
+        times: &RangeInclusive<i64>,
+    ) -> Result<Vec<Share>>;
+
+    /// The end of the expired rows within `times`, if there are any.
+    fn end(
+        &self,
+        table: &Arc<dyn TableSource>,
+        conditions: &[Expr],
+        times: &RangeInclusive<i64>,
+    ) -> Result<Option<i64>>;
+
+    /// Warns that the result lacks rows before this time.
+    fn warn_of_missing(&self, end: i64);
+}
+
+/// A table, or the part of it that one group has.
+pub(crate) struct Share {
+    pub table: Arc<dyn TableSource>,
+    pub rollups: Vec<RollupPart>,
+}
+
+pub(crate) struct RollupPart {
+    /// The window length in ns.
+    pub every: i64,
+    pub table: Arc<dyn TableSource>,
+    pub times: Ranges,
+}
+
+pub(crate) fn source_of(scan: &TableScan) -> Option<Arc<dyn TableSource>> {
+    Some(source_as_provider(&scan.source).ok()?.downcast_ref::<Provider>()?.table.clone())
+}
+
+/// Converts a tag of a rollup back into the column of its source, where that can be an empty string or is no string.
+pub(crate) fn restore_key(source: &dyn TableSource, name: &str, tag: Expr) -> Result<Expr> {
+    let schema = source.schema();
+    let at = schema.index_of(name)?;
+    let is_key = source.identifies_series(at) && source.role_at(at) != Role::Tag;
+    match schema.field(at).data_type() {
+        DataType::Utf8 if is_key || !schema.field(at).is_nullable() => {
+            when(tag.clone().is_null(), lit("")).otherwise(tag)
+        }
+        other if is_key => Ok(cast(tag, other.clone())),
+        _ => Ok(tag),
+    }
+}

@@ -1,0 +1,297 @@
+//! Totals that can be checked by hand.
+
+use std::sync::Arc;
+
+use serde_json::json;
+use tidewire_query::Engine;
+use tidewire_store::{Store, TableName, Value};
+
+use super::{SECOND, at, expire, roll_up};
+use crate::common::{NOON, open, pumps, rows};
+
+struct Plant {
+    store: Arc<Store>,
+    engine: Engine,
+    _dir: tempfile::TempDir,
+}
+
+impl Plant {
+    fn new() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Arc::new(open(dir.path()));
+        Self { store, engine: Engine::open(dir.path()).unwrap(), _dir: dir }
+    }
+
+    fn write<'v>(
+        &self,
+        id: &str,
+        field: &str,
+        readings: impl IntoIterator<Item = (i64, Value<'v>)>,
+    ) {
+        let mut batch = self.store.batch();
+        let rows = batch.rows(&TableName::new("plant"));
+        for (second, value) in readings {
+            let column = rows.column(field, value.kind());
+            rows.set(column, value);
+            rows.end(rows.series([("id", id)]), NOON + second * SECOND);
+        }
+        self.store.write(batch).unwrap();
+        self.store.sync().unwrap();
+    }
+
+    /// Writes a reading of `kwh` each minute.
+    fn meter(&self, id: &str, readings: &[f64]) {
+        self.write(id, "kwh", (0..).step_by(60).zip(readings.iter().copied().map(Value::Float)));
+    }
+
+    /// Two meters that count 1 and 2 kWh a minute for three hours. The first one's machine makes cans, lids and cans again.
+    fn two_meters() -> Self {
+        let plant = Self::new();
+        plant.write("a", "kwh", [(0, Value::Float(700.0)), (10_800, Value::Float(880.0))]);
+        plant.meter(
+            "b",
+            &Vec::from_iter((0..=180).map(|minute| 90_000.0 + 2.0 * f64::from(minute))),
+        );
+        plant.write(
+            "a",
+            "product",
+            [(0, "can"), (1800, "lid"), (3000, "can")].map(|(at, it)| (at, Value::Text(it))),
+        );
+        plant
+    }
+
+    /// The rows as CSV in one line.
+    fn ask(&self, sql: &str) -> String {
+        let result = self.engine.sql_blocking(sql).unwrap_or_else(|error| panic!("{sql}\n{error}"));
+        Vec::from_iter(result.to_csv().lines().skip(1)).join(" ")
+    }
+
+    fn check(&self, cases: &[(&str, &str)]) {
+        for (sql, expected) in cases {
+            assert_eq!(self.ask(sql), *expected, "{sql}");
+        }
+    }
+
+    fn notes(&self, sql: &str) -> String {
+        self.engine.sql_blocking(sql).unwrap().notes().join("\n")
+    }
+}
+
+#[test]
+fn a_fall_is_a_reset_unless_it_is_jitter_a_dropout_or_a_rollover() {
+    let plant = Plant::new();
+    for (id, readings, expected) in [
+        ("reset", &[800.0, 810.0, 4.0, 14.0][..], "24"),
+        ("jitter", &[800.0, 810.0, 809.9, 809.9, 812.0], "12"),
+        ("dropout", &[800.0, 810.0, 0.0, 830.0], "30"),
+        ("two dropouts", &[800.0, 0.0, 810.0, 0.0, 830.0], "30"),
+        ("16 bits", &[65_500.0, 65_530.0, 24.0, 54.0], "90"),
+        ("signed", &[32_750.0, 32_760.0, -32_766.0], "20"),
+        ("5 digits", &[99_980.0, 99_995.0, 10.0], "30"),
+        ("reset near the top", &[64_000.0, 64_010.0, 0.0, 10.0], "20"),
+        ("starts", &[0.0, 1.0, 0.0, 1.0, 0.0, 1.0], "3"),
+    ] {
+        plant.meter(id, readings);
+        let from = format!("FROM plant WHERE id = '{id}'");
+        let minutes = readings.len() as i64 - 1;
+        let of_minutes = (0..minutes).map(|it| {
+            format!(
+                "SELECT increase(kwh) AS n {from} AND time >= {} AND time < {}",
+                at(it * 60),
+                at(it * 60 + 60)
+            )
+        });
+        for sql in [
+            format!("SELECT increase(kwh) AS n {from}"),
+            format!("SELECT rate(kwh, time) * 60 * {minutes} AS n {from}"),
+            format!("SELECT rate(kwh) OVER (ORDER BY time) * 60 AS n {from}"),
+            format!(
+                "SELECT increase(kwh) OVER (ORDER BY time) AS n {from} ORDER BY time DESC LIMIT 1"
+            ),
+            Vec::from_iter(of_minutes).join(" UNION ALL "),
+        ] {
+            plant.check(&[(&format!("SELECT round(sum(n), 6) FROM ({sql})"), expected)]);
+        }
+    }
+    plant.meter("dial", &[3000.0, 3500.0, 400.0]);
+    plant.check(&[("SELECT increase(kwh, rollover => 3600) FROM plant WHERE id = 'dial'", "1000")]);
+
+    plant.meter("outage", &[800.0, 0.0, 0.0, 0.0, 840.0]);
+    let outage = "SELECT increase(kwh) FROM plant WHERE id = 'outage'";
+    assert!(plant.notes(outage).contains("back at its old reading"));
+    plant.check(&[(&format!("{outage} AND kwh > 0 AND time >= {}", at(180)), "10")]);
+}
+
+#[test]
+fn groups_add_up_to_the_whole_with_rows_and_with_rollups() {
+    let plant = Plant::two_meters();
+    let shifts = format!(
+        "(VALUES ('early', {}, {}), ('late', {1}, {})) s(name, begins, ends)",
+        at(0),
+        at(600),
+        at(20_000)
+    );
+    let cases = [
+        ("SELECT increase(kwh), count(kwh) FROM plant", "540,183"),
+        ("SELECT product, increase(kwh) FROM plant GROUP BY 1 ORDER BY 1", "can,160 lid,20 ,360"),
+        ("SELECT increase(kwh) FILTER (WHERE product = 'lid'), increase(kwh) FROM plant", "20,540"),
+        ("SELECT increase(k) FROM (SELECT time, kwh AS k FROM plant WHERE product = 'can')", "160"),
+        (
+            "SELECT id, grouping(id), increase(kwh) FROM plant GROUP BY ROLLUP (id) ORDER BY 1",
+            "a,0,180 b,0,360 ,1,540",
+        ),
+        (
+            "SELECT increase(kwh), count(kwh) FROM plant WHERE id = 'a' GROUP BY date_trunc('hour', time) ORDER BY 1, 2",
+            "0,1 60,0 60,0 60,1",
+        ),
+        (
+            "SELECT increase(kwh) FROM plant WHERE date_part('hour', time AT TIME ZONE 'Europe/Oslo') = 14",
+            "180",
+        ),
+        (
+            "SELECT product, time_in_state(true, INTERVAL '1 minute') FROM plant WHERE id = 'a' AND (time AT TIME ZONE 'Europe/Oslo')::date = '2026-01-31' GROUP BY 1 ORDER BY 1",
+            "can,640 lid,20",
+        ),
+        (
+            &format!(
+                "SELECT name, round(increase(kwh), 6) FROM plant JOIN {shifts} ON time >= begins AND time < ends GROUP BY 1 ORDER BY 1"
+            ),
+            "early,30 late,510",
+        ),
+        (
+            &format!(
+                "SELECT name, round(increase(kwh), 6) FROM plant ASOF JOIN {shifts} ON time >= begins GROUP BY 1 ORDER BY 1"
+            ),
+            "early,30 late,510",
+        ),
+        (
+            &format!(
+                "SELECT name, (SELECT round(increase(kwh), 6) FROM plant WHERE time >= begins AND time < ends) FROM {shifts} ORDER BY 1"
+            ),
+            "early,30 late,510",
+        ),
+        (
+            "SELECT hall, increase(kwh) FROM (VALUES ('a', 1), ('a', 2), ('b', 2)) h(id, hall) JOIN plant USING (id) GROUP BY 1 ORDER BY 1",
+            "1,180 2,540",
+        ),
+        ("SELECT increase(kwh) FROM plant WHERE id IN (SELECT 'a')", "180"),
+        (
+            &format!(
+                "SELECT last_before(product), time_in_state(product = 'can') FROM plant WHERE time >= {} AND time < {}",
+                at(9000),
+                at(9100)
+            ),
+            "can,100",
+        ),
+    ];
+    plant.check(&cases);
+    roll_up(&plant.store, 3600);
+    expire(&plant.store, 7200);
+    plant.check(&cases);
+}
+
+#[test]
+fn series_stay_apart_in_subqueries() {
+    Plant::two_meters().check(&[
+        ("SELECT round(rate(kwh, time, INTERVAL '1 minute'), 6) FROM plant p", "3"),
+        ("SELECT id, increase(kwh), count(kwh) FROM plant GROUP BY CUBE (id) ORDER BY 1", "a,180,2 b,360,181 ,540,183"),
+        ("SELECT increase(kwh) FROM (SELECT time, kwh FROM plant WHERE id = 'a' UNION ALL SELECT time, kwh FROM plant WHERE id = 'b')", "540"),
+        ("SELECT increase(k, t) FROM (SELECT id, date_trunc('hour', time) AS t, min(kwh) AS k FROM plant GROUP BY 1, 2)", "540"),
+        ("SELECT increase(kwh * factor) FROM plant JOIN (VALUES ('a', 10), ('b', 1)) f(id, factor) USING (id)", "2160"),
+        ("SELECT increase(kwh) FROM (SELECT *, session(time, INTERVAL '1 day') OVER (ORDER BY time) AS s FROM plant) GROUP BY s", "540"),
+        ("SELECT increase(kwh) FROM plant p WHERE EXISTS (SELECT 1 FROM plant q WHERE q.id = p.id AND q.product = 'lid')", "180"),
+    ]);
+}
+
+#[test]
+fn a_topic_has_a_series_for_each_instance() {
+    let dir = pumps();
+    let engine = Engine::open(dir.path()).unwrap();
+    for total in [
+        "increase(total)",
+        "integral(accel.x)",
+        "time_in_state(state = 'RUNNING')",
+        "integral(codes[1])",
+    ] {
+        let of_each = format!(
+            "SELECT {total} OVER (PARTITION BY point ORDER BY time) AS n, point, time FROM \"plant/pumps\""
+        );
+        let expected = rows(
+            &engine,
+            &format!(
+                "SELECT round(sum(n), 4) FROM (SELECT last(n) AS n FROM ({of_each}) GROUP BY point)"
+            ),
+        );
+        assert_ne!(expected, json!([[null]]));
+        for table in ["plant/pumps", "plant/pump*"] {
+            let sql =
+                format!("SELECT round({total}, 4) FROM \"{table}\" WHERE time > '2020-01-01'");
+            assert_eq!(rows(&engine, &sql), expected, "{sql}");
+        }
+    }
+}
+
+#[test]
+fn a_field_can_name_the_series() {
+    let plant = Plant::new();
+    plant.meter("gateway", &[100.0, 7000.0, 101.0, 7002.0, 102.0, 7004.0]);
+    plant.write("gateway", "unit", (0..6).map(|it| (it * 60, Value::Integer(it % 2))));
+    assert!(plant.notes("SELECT increase(kwh) FROM plant GROUP BY unit").contains("series => ("));
+    plant.check(&[(
+        "SELECT increase(kwh, series => (id, unit)) FROM plant GROUP BY unit ORDER BY 1",
+        "2 4",
+    )]);
+}
+
+#[test]
+fn late_rows_fill_a_hole_of_an_expired_window_once() {
+    let plant = Plant::new();
+    let readings = |numbers: std::ops::Range<i64>, kw| {
+        numbers.map(move |it| (it * 30 + it * it % 7, Value::Float(kw)))
+    };
+    plant.write("a", "kw", readings(0..42, 1.0).chain(readings(70..113, 1.0)));
+    let mut builder = roll_up(&plant.store, 3600);
+    for _ in 0..2 {
+        expire(&plant.store, 3600);
+        plant.write("a", "kw", readings(42..70, 3.0));
+        builder.run_once().unwrap();
+        expire(&plant.store, 3600);
+        plant.check(&[("SELECT sum(kw), integral(kw, 'step') FROM plant", "169,5040")]);
+    }
+}
+
+#[test]
+fn a_long_window_is_thinned_without_changing_its_totals() {
+    let plant = Plant::new();
+    let shown = |second: i64| if second % 1023 == 3 { 0 } else { 1000 + second % 5000 * 3 };
+    plant.write("a", "n", (0..20_000).map(|it| (it, Value::Integer(shown(it)))));
+    plant.write("a", "mode", (0..20_000).step_by(3).map(|it| (it, Value::Integer(it % 7))));
+    let sql = "SELECT round(increase(n), 3), round(integral(n), 3), round(time_weighted_avg(n), 6), time_in_state(mode < 2) FROM plant";
+    let from_rows = plant.ask(sql);
+    roll_up(&plant.store, 43_200);
+    expire(&plant.store, 43_200);
+    plant.check(&[
+        (sql, &from_rows),
+        ("SELECT length(trace_n) < 2000 FROM \"tidewire.rollup_12h.plant\"", "true"),
+    ]);
+    assert_eq!(plant.notes(sql), "");
+    assert!(plant.notes("SELECT time_in_state(n > 5000) FROM plant").contains("estimates"));
+}
+
+#[test]
+fn wrong_options_are_refused() {
+    let plant = Plant::two_meters();
+    for (call, hint) in [
+        ("increase(kwh, gap => 5)", "has no option gap"),
+        ("increase(kwh, max_gap => 5)", "positive interval"),
+        ("increase(kwh, max_gap => kwh)", "the same for all rows"),
+        ("increase(kwh, rollover => 0)", "shows 0 again"),
+        ("increase(kwh, series => 'id')", "takes columns"),
+        ("integral(kwh, rollover => 10)", "takes no rollover"),
+        ("integral(kwh, INTERVAL '1 hour', INTERVAL '1 day')", "one unit"),
+        ("increase(kwh, max_gap => INTERVAL '1 hour') OVER (ORDER BY time)", "no OVER"),
+    ] {
+        let error = plant.engine.sql_blocking(&format!("SELECT {call} FROM plant")).unwrap_err();
+        assert!(error.to_string().contains(hint), "{call}\n{error}");
+    }
+}
