@@ -102,6 +102,29 @@ fn a_late_row_before_the_first_one_is_emitted() {
 }
 
 #[test]
+fn the_next_reading_of_a_quiet_meter_corrects_closed_windows() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = tidewire_tests::Server::serve(dir.path());
+    let write = |id: &str, minute: i64, kwh: i64| {
+        server.write_lines(format!("meter,id={id} kwh={kwh} {}", START + minute * 60 * SECOND));
+    };
+    write("quiet", 0, 5000);
+    (0..=30).for_each(|minute| write("busy", minute, minute));
+    let sql = "SELECT date_bin(INTERVAL '10 minutes', time) AS time, increase(kwh) AS kwh FROM meter GROUP BY 1";
+    let stream = Child::spawn(&mut tidewire(&["stream", sql, "-d", text(dir.path()), "--json"]));
+    let expect_windows = |count: usize, kwh: &str| {
+        for _ in 0..count {
+            stream.line_where(TIMEOUT, |line| line.contains(&format!("\"kwh\":{kwh}")));
+        }
+    };
+    expect_windows(3, "10");
+    write("busy", 40, 40);
+    expect_windows(1, "10");
+    write("quiet", 40, 5028);
+    expect_windows(4, "17");
+}
+
+#[test]
 fn closing_an_idle_window_does_not_shorten_the_allowed_lateness() {
     let dir = tempfile::tempdir().unwrap();
     let server = tidewire_tests::Server::serve(dir.path());

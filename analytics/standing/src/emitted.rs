@@ -27,6 +27,9 @@ pub struct EmittedRows {
 /// Relative tolerance: sums of the same numbers in another order differ by less.
 const TOLERANCE: f64 = 1e-9;
 
+/// At most this many rows are kept for windows that only a counter's next reading can change. Older ones are then emitted anew.
+const MAX_WAITING_ROWS: usize = 100_000;
+
 impl EmittedRows {
     /// Takes the rows of some windows, and returns those that are new or have changed.
     pub fn take(&mut self, standing: &ContinuousQuery, found: Vec<TimedRow>) -> Vec<Row> {
@@ -52,6 +55,18 @@ impl EmittedRows {
             *before = own.iter().map(|row| row.values.clone()).collect();
         }
         new
+    }
+
+    /// Drops the oldest windows before a time, if they have too many rows.
+    pub fn limit_before(&mut self, time: i64) {
+        let mut rows = 0;
+        let excess = self.known.range(..time).rfind(|(_, window)| {
+            rows += window.len();
+            rows > MAX_WAITING_ROWS
+        });
+        if let Some((&start, _)) = excess {
+            self.forget(start + 1);
+        }
     }
 
     /// Drops the windows before a time.

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use tidewire_bus::{Participant, Writer, now_ns};
 use tidewire_qos::Qos;
-use tidewire_query::{ContinuousQuery, Engine, QueryError};
+use tidewire_query::{ContinuousQuery, Engine, OpenEnds, QueryError};
 use tidewire_store::StoreError;
 use tidewire_text::duration::saturating_nanos;
 use tidewire_text::quote_identifier;
@@ -212,8 +212,12 @@ struct Runner {
     is_kept: bool,
     /// Windows that began before the first row are left out.
     begins: bool,
-    /// Nothing before this time is queried any more.
+    /// The next query begins no earlier than this.
     from: Option<i64>,
+    /// Totals are not corrected before this time.
+    floor: i64,
+    /// The readings that had no successor at the last query. `None` before the first one.
+    open_ends: Option<OpenEnds>,
     /// Windows before this time are complete.
     done: Option<i64>,
     /// The time range that one query reads.
@@ -243,6 +247,8 @@ impl Runner {
             is_kept: options.output.is_some(),
             begins: options.begins,
             from: options.since,
+            floor: options.since.unwrap_or(i64::MIN),
+            open_ends: None,
             done: None,
             step: HOUR,
             newest: None,
@@ -299,6 +305,24 @@ impl Runner {
         new
     }
 
+    /// What a counter has grown by since a reading is known only with the next one, however long that takes. Returns the time to go
+    /// back to, if such a reading has changed windows before `first`.
+    fn reopen(&mut self, open_ends: OpenEnds, first: i64) -> Option<i64> {
+        if self.begins && self.open_ends.is_none() {
+            self.floor = first;
+        }
+        let changed = match &self.open_ends {
+            Some(earlier) => open_ends.earliest_closed_since(earlier),
+            // After a restart, any of the readings may be new.
+            None => open_ends.reach(),
+        };
+        let start = changed.map(|time| time.saturating_sub(self.standing.size).max(self.floor));
+        let start = start.filter(|start| *start < first);
+        // The queries from there on will find the open ends again.
+        self.open_ends = Some(if start.is_some() { OpenEnds::default() } else { open_ends });
+        start
+    }
+
     fn query_windows(&mut self) -> Result<Vec<Row>, StandingError> {
         self.pause = POLL_INTERVAL;
         let table = quote_identifier(&self.standing.table);
@@ -344,7 +368,16 @@ impl Runner {
         let closed = self.next_window(oldest_open(until).max(first));
         let count = |start, end| count_rows(&self.engine, &self.standing, start, end);
         self.closed.extend(closed, &count)?;
-        let mut found = self.engine.run_continuous(&self.standing, first, until, HOUR)?;
+        let (mut found, open_ends) =
+            self.engine.run_continuous_with_open_ends(&self.standing, first, until, HOUR)?;
+        let oldest_open_end =
+            open_ends.earliest().map_or(first, |time| time.saturating_sub(window));
+        if let Some(start) = self.reopen(open_ends, first) {
+            self.from = Some(start);
+            self.done = None;
+            self.pause = Duration::ZERO;
+            return Ok(Vec::new());
+        }
         found.retain(|row| {
             row.time >= first && row.time.saturating_add(self.standing.size) <= until
         });
@@ -366,7 +399,8 @@ impl Runner {
             }
         }
         let new = self.emitted.take(&self.standing, found);
-        self.emitted.forget(first);
+        self.emitted.forget(first.min(oldest_open_end));
+        self.emitted.limit_before(first);
         let mut seen = HashSet::new();
         let is_new = |row: &Row| seen.insert((row.time, format!("{:?}", row.keys)));
         if self.is_kept && !new.iter().all(is_new) {
