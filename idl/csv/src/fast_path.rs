@@ -56,6 +56,7 @@ fn find(text: &[u8], options: &Options) -> Option<(Layout, Vec<StringRecord>)> {
         names: owned(header),
         units: Vec::new(),
         header: Some(1),
+        titles: Vec::new(),
         preamble: Vec::new(),
         rows: rows.iter().map(owned).collect(),
     };

@@ -30,6 +30,7 @@ pub(crate) struct Inference<'a> {
     layout: &'a Layout,
     options: &'a Options,
     heading: Heading,
+    required_cells: usize,
     place: TimeColumns,
     /// What the user should know about the choice of these columns.
     notes: Vec<String>,
@@ -68,6 +69,7 @@ impl<'a> Inference<'a> {
             })?;
             (place, Vec::new())
         };
+        let place = place.with_unpadded_milliseconds(layout);
         for name in &options.text {
             if columns::column(&layout.names, name).is_none() {
                 let remedy = format!("there are `{}`", layout.list());
@@ -82,6 +84,7 @@ impl<'a> Inference<'a> {
             layout,
             options,
             heading: layout.heading(),
+            required_cells: layout.required_cells(),
             detector: FormatDetector::new(layout, place.clone(), series, options)?,
             place,
             notes,
@@ -106,7 +109,7 @@ impl<'a> Inference<'a> {
             return Ok(());
         }
         let text = self.place.text(&|at| row.get(at));
-        let named = named(names);
+        let named = self.required_cells;
         let is_wide = row.iter().skip(names.len()).any(|cell| !cell.trim().is_empty());
         let lenient = self.scan != Scan::Strict;
         let wrong = if row.len() < named || is_wide {
@@ -159,7 +162,7 @@ impl<'a> Inference<'a> {
         let units: Vec<Option<String>> =
             self.column_stats.iter_mut().map(ColumnStats::strip_unit).collect();
         let columns = self.columns(units)?;
-        let detected = self.detector.finish(!self.options.zone.is_empty(), self.scan == Scan::Head);
+        let detected = self.detector.finish(self.scan == Scan::Head);
         let detected = detected.map_err(at)?;
         let mut guesses = [detected.guesses, self.notes].concat();
         let is_strict = self.scan == Scan::Strict;
@@ -272,7 +275,7 @@ impl<'a> Inference<'a> {
             heading: self.heading,
             long_form: self.long_form,
             width: self.layout.names.len(),
-            named: named(&self.layout.names),
+            named: self.required_cells,
             decimal: self.options.decimal()?.or(decimal),
             back: detected.back,
             count: self.count,
@@ -353,11 +356,6 @@ impl<'a> Inference<'a> {
         }
         Ok(columns)
     }
-}
-
-/// Cells up to the last one with a name; all if none has one.
-fn named(names: &[String]) -> usize {
-    names.iter().rposition(|name| !name.is_empty()).map_or(names.len(), |at| at + 1)
 }
 
 /// The error message for a text among numbers.

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use crate::cell::{Appearance, look};
 use crate::source::{Dialect, Records};
+use crate::time::names::mentions_time;
 use crate::{CsvError, Options};
 
 /// The candidates if no delimiter is given.
@@ -27,6 +28,8 @@ pub(crate) struct Layout {
     pub units: Vec<String>,
     /// The header's line, if there is one.
     pub header: Option<u64>,
+    /// All lines above the first row, as they are written.
+    pub titles: Vec<String>,
     /// Further lines of the header, which concatenated files repeat.
     pub preamble: Vec<Vec<String>>,
     /// The first rows of data.
@@ -59,6 +62,23 @@ impl Layout {
     pub fn cells(&self, column: usize) -> impl Iterator<Item = &str> {
         let cells = self.rows.iter().filter_map(move |row| row.get(column));
         cells.map(String::as_str).filter(|cell| !cell.is_empty())
+    }
+
+    /// How many cells a row needs: those up to the last one with a name, or all if none has one.
+    pub fn required_cells(&self) -> usize {
+        let last_named = self.names.iter().rposition(|name| !name.is_empty());
+        let named = last_named.map_or(self.names.len(), |at| at + 1);
+        // Loggers that number their rows under `#` leave out the last cells, which are for rare events.
+        let is_numbered = self.titles.iter().any(|line| {
+            let first = line.split(char::from(self.dialect.separator)).next();
+            first != Some(line) && matches!(first, Some("#" | "\"#\""))
+        });
+        if !is_numbered {
+            return named;
+        }
+        let mut lengths: Vec<usize> = self.rows.iter().map(Vec::len).collect();
+        lengths.sort_unstable();
+        lengths.get(lengths.len() / 2).map_or(named, |usual| named.min(*usual))
     }
 
     /// What messages call a column.
@@ -158,6 +178,7 @@ fn read(path: &Path, head: &str, options: &Options, comments: bool) -> Result<La
         names: vec![String::new(); width],
         units: Vec::new(),
         header: None,
+        titles: head.lines().take((first.line - 1 - above) as usize).map(str::to_owned).collect(),
         preamble: Vec::new(),
         rows: Vec::new(),
     };
@@ -174,13 +195,26 @@ fn read(path: &Path, head: &str, options: &Options, comments: bool) -> Result<La
     let header = units.map(|at| at - 1).or_else(|| {
         above.iter().rposition(|row| is_full(row) && row.count(&[Appearance::Words]) > 0)
     });
-    if let Some(row) = header.map(|at| &above[at]) {
+    let header = header.map(|at| &above[at]);
+    let comments = commented_rows(path, &layout, options, dialect.skip);
+    let header = match commented_header(&comments, header, width, first.cells.len()) {
+        Some(commented) => {
+            let below = comments.iter().chain(above).find(|row| row.line == commented.line + 1);
+            layout.units =
+                below.filter(|row| is_units(row)).map(|row| row.cells.clone()).unwrap_or_default();
+            Some(commented)
+        }
+        None => header,
+    };
+    if let Some(row) = header {
         layout.names = row.cells.clone();
         layout.names.truncate(row.width().max(width));
         layout.header = Some(row.line);
-    } else if let Some((line, cells)) = commented_header(path, head, &dialect, first.line, width) {
-        layout.names = cells;
-        layout.header = Some(line);
+    } else {
+        // The last columns may be empty in most rows.
+        let filled = rows[start..].iter().map(Row::width).max().unwrap_or(width);
+        let present = layout.rows.iter().map(Vec::len).min().unwrap_or(width);
+        layout.names.resize(filled.min(present).max(width), String::new());
     }
     if layout.names.first().is_some_and(|name| name == "VarName") {
         layout.preamble.push(vec![WINCC_COUNT.to_owned()]);
@@ -208,6 +242,7 @@ fn toa5(path: &Path, dialect: Dialect, rows: &[Row]) -> Result<Layout, CsvError>
         names: header.cells[..header.width()].to_vec(),
         units,
         header: Some(header.line),
+        titles: Vec::new(),
         preamble,
         rows: data.map(|row| row.cells.clone()).collect(),
     })
@@ -318,21 +353,45 @@ fn is_units(row: &Row) -> bool {
     units > 0 && units * 2 >= filled.count()
 }
 
-/// A header that the file's writer marked as a comment: the last one above the data, if it fits.
-fn commented_header(
-    path: &Path,
-    head: &str,
-    dialect: &Dialect,
-    first: u64,
+/// The last comments above the data, without their `#`. `skipped` lines precede the layout's titles.
+fn commented_rows(path: &Path, layout: &Layout, options: &Options, skipped: u64) -> Vec<Row> {
+    /// A header may be followed by units and a rule.
+    const MAX_LINES: usize = 3;
+    let comments = layout.titles.iter().enumerate().filter(|(_, line)| line.starts_with('#'));
+    let mut all = Vec::new();
+    for (at, line) in comments.rev().take(MAX_LINES) {
+        let text = format!("{}\n", line.trim_start_matches(['#', ' ']));
+        let dialect = Dialect { comments: false, skip: skipped + at as u64, ..layout.dialect };
+        let Some(mut row) = rows(path, &text, &dialect, options).pop() else { continue };
+        // A tab after the `#` is mere spacing, unless `#` is the name of the first column.
+        if text.starts_with('\t') && layout.rows.iter().all(|data| data.len() < row.width()) {
+            row.cells.remove(0);
+            row.looks.remove(0);
+        }
+        all.push(row);
+    }
+    all
+}
+
+/// The header among `comments`, which are ordered last first, unless the `plain` row is a better one.
+/// Most rows of data fill `width` of their `cells`.
+fn commented_header<'r>(
+    comments: &'r [Row],
+    plain: Option<&Row>,
     width: usize,
-) -> Option<(u64, Vec<String>)> {
-    let above = (first - dialect.skip - 1) as usize;
-    let (at, line) =
-        head.lines().enumerate().take(above).filter(|(_, line)| line.starts_with('#')).last()?;
-    let text = format!("{}\n", line.trim_start_matches('#').trim_start());
-    let plain = Dialect { comments: false, ..*dialect };
-    let mut records = Records::new(path, text.as_bytes(), &plain);
-    let (_, record) = records.next().ok()??;
-    let cells: Vec<String> = record.iter().map(|cell| cell.trim().to_owned()).collect();
-    (cells.len() == width).then_some((at as u64 + 1 + dialect.skip, cells))
+    cells: usize,
+) -> Option<&'r Row> {
+    let fits = |row: &&Row| {
+        row.cells.len() >= width
+            && (row.width() <= cells.max(width) || row.cells[0].is_empty())
+            && row.count(&[Appearance::Time]) == 0
+    };
+    let names_time = |row: &Row| row.cells.iter().any(|cell| mentions_time(cell));
+    let with_time = comments.iter().filter(fits).find(|row| names_time(row));
+    match plain {
+        None => with_time.or(comments.first().filter(fits)),
+        // It is a title above the header, or the units below it.
+        Some(row) if row.cells.len() < width || is_units(row) && !names_time(row) => with_time,
+        Some(_) => None,
+    }
 }

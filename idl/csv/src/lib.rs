@@ -63,7 +63,7 @@ pub use rows::{Row, Rows};
 pub use sheet::Sheet;
 pub use source::no_text;
 pub use table::Table;
-pub use time::{is_iso_time, zone};
+pub use time::{is_iso_time, is_time_of_day, may_complete_time, zone};
 
 /// Columns that hold labels of anomalies, not measurements.
 pub const LABELS: [&str; 2] = ["anomaly", "changepoint"];

@@ -6,6 +6,7 @@ use std::io::{BufReader, Read};
 use std::path::Path;
 
 use csv::StringRecord;
+use jiff::tz::TimeZone;
 use tidewire_text::Decimal;
 
 use crate::cell::{CellKind, sort};
@@ -13,7 +14,7 @@ use crate::inference::{Inference, Scan, no_number};
 use crate::layout::Layout;
 use crate::options::normal;
 use crate::source::{Dialect, Records, Source, Text};
-use crate::time::{Format, TimeColumns, TimeParser, TimeSpec};
+use crate::time::{Format, TimeColumns, TimeParser, TimeSpec, zones};
 use crate::{Cell, Column, CsvError, Kind, Options, Row, Table, fast_path, number};
 
 /// Parses the rows of a table, one by one.
@@ -99,6 +100,7 @@ impl Reading {
             names: names.to_vec(),
             units: Vec::new(),
             header: None,
+            titles: Vec::new(),
             preamble: Vec::new(),
             rows,
         };
@@ -215,7 +217,9 @@ impl Reading {
         let clock = &self.table.clock;
         match (&clock.place, &clock.format) {
             (TimeColumns::One(at), Format::Since(unit)) => (*at, Times::Since(*unit)),
-            (TimeColumns::One(at), Format::Iso) if clock.zone == jiff::tz::TimeZone::UTC => {
+            (TimeColumns::One(at), Format::Iso)
+                if clock.zone == TimeZone::UTC && clock.zone_cell.is_none() =>
+            {
                 (*at, Times::Iso)
             }
             (place, _) => (place.columns()[0], Times::Other),
@@ -230,6 +234,17 @@ impl Reading {
     /// The indices of the cells that make up the time.
     pub fn time_cells(&self) -> Vec<usize> {
         self.table.clock.place.columns()
+    }
+
+    /// The index of the cell with each row's zone. It stays a value, but [`Self::time`] needs it.
+    pub fn zone_cell(&self) -> Option<usize> {
+        self.table.clock.zone_cell
+    }
+
+    /// The zone of a further column of times: the one in its name, or else that of the rows' times.
+    pub fn zone_of(&self, column: &Column) -> TimeZone {
+        let own = zones::mention(&column.name).and_then(zones::Mention::zone);
+        own.unwrap_or_else(|| self.table.clock.zone.clone())
     }
 
     /// Parses only the time of the next row.

@@ -455,3 +455,24 @@ fn an_endless_row_is_refused() {
     let error = Table::parse("a.csv".as_ref(), text.as_bytes(), &Options::default()).unwrap_err();
     assert!(error.to_string().starts_with("a.csv:3: this row has 16 MiB"), "{error}");
 }
+
+#[test]
+fn a_header_that_begins_like_a_comment_is_kept() {
+    let data = "1,2023-05-17 08:20,4,,\n2,2023-05-17 08:21,5,,\n3,2023-05-17 08:22,6,full,\n";
+    for header in [
+        "#,time,level,event",
+        "#No,time,level,event,",
+        "Silo 3,north\n#,time,level,event",
+        "# no,time,level,event\n# -,s,m,-",
+        "# no,time,level,event\n-,s,m,-",
+    ] {
+        for separator in [",", "\t"] {
+            let table = read(&format!("{header}\n{data}").replace(',', separator));
+            let names: Vec<&str> = table.columns().iter().map(|it| it.name.as_str()).collect();
+            assert_eq!((&names[1..], table.count()), (&["level", "event"][..], 3), "{header}");
+        }
+    }
+    let ragged = read(&format!("#,time,level,event\n{}", data.replace(",,", "")));
+    assert_eq!((&*ragged.columns()[2].name, ragged.count()), ("event", 3));
+    assert_eq!(read(data).columns().len(), 3);
+}

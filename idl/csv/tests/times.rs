@@ -404,3 +404,98 @@ fn the_long_form_of_historians_has_states_among_its_numbers() {
     let wide = read("time,a,b\n2026-05-17,1,2\n2026-05-18,I/O Timeout,3\n2026-05-19,4,high\n", "");
     assert_eq!((wide.rows.len(), wide.rejected.len()), (2, 1));
 }
+
+#[test]
+fn a_zone_that_the_file_states_is_applied() {
+    for text in [
+        "\"Date Time, GMT-04:00\",v\n2026-07-03 08:00,1\n",
+        "Date,Time (UTC +5:30),v\n2026-07-03,17:30,1\n",
+        "Zeit (MEZ),v\n2026-07-03 13:00,1\n",
+        "Time (CET/CEST),v\n2026-07-03 14:00,1\n",
+        "time [America/New_York],v\n2026-07-03 08:00,1\n",
+        "Time,p,q\nUTC+1,bar,kW\n2026-07-03 13:00,1,2\n",
+        "# Time zone: -03:00\ntime,v\n2026-07-03 09:00,1\n",
+        "time,v,tz\n2026-07-03 14:00,1,Europe/Oslo\n2026-07-03 08:00,1,EDT\n",
+    ] {
+        let stated = read(text, "");
+        assert!(stated.times().iter().all(|time| *time == at("2026-07-03T12:00Z")), "{text}");
+        assert!(stated.rejected.is_empty() && stated.notes.contains("--zone"), "{stated:?}");
+        assert_ne!(read(text, "zone=UTC").times()[0], stated.times()[0], "{text}");
+    }
+    for text in [
+        "time (CST),v\n2026-07-03T12:00Z,1\n",
+        "time_utc,timezone\n2026-07-03 12:00,Asia/Tokyo\n",
+        "time,ty,tz\n2026-07-03 12:00,1,-2\n",
+        "EST_TIME,v\n2026-07-03 12:00,1\n",
+    ] {
+        assert_eq!(read(text, "").times(), [at("2026-07-03T12:00Z")], "{text}");
+    }
+    for header in ["time (CST),v", "time UTC+5.5,v", "time,utc_offset"] {
+        assert!(refused(&format!("{header}\n2026-07-03 12:00,120\n")).contains("--zone"));
+    }
+}
+
+#[test]
+fn dates_that_speak_against_the_usual_order_are_refused() {
+    for (first, second, format) in [
+        ("24.07.03 23:50", "24.07.04 00:00", "year-first"),
+        ("24.07.03", "24.07.04", "year-first"),
+        ("24.07.04 00:00", "24.07.04 00:00", "year-first"),
+        ("07.03.2024 23:50", "07.04.2024 00:00", "month-first"),
+        ("24-Jul-03 23:50:00", "24-Jul-04 00:00:00", "%y-%b-%d_%H:%M:%S"),
+    ] {
+        let text = format!("time,v\n{first},1\n{second},2\n");
+        assert!(refused(&text).contains(&format.replace('_', " ")), "{}", refused(&text));
+        assert_eq!(read(&text, &format!("format={format}")).times()[1], at("2024-07-04T00:00Z"));
+    }
+    let usual = read("time,v\n23.07.24 23:50,1\n24.07.24 00:00,2\n", "");
+    assert_eq!(usual.times()[0], at("2024-07-23T23:50Z"));
+    assert!(usual.notes.contains("year-first") && !usual.notes.contains("month-first"));
+    let spring = read("time,v\n30.03.25 01:30,1\n30.03.25 02:30,2\n", "zone=Europe/Oslo");
+    assert_eq!((spring.times(), spring.rejected.len()), (vec![at("2025-03-30T00:30Z")], 1));
+}
+
+#[test]
+fn a_time_of_day_beside_a_date_is_read_or_refused() {
+    for rows in [
+        "2026-05-03 00:00:00,06:00:00,1",
+        "2026-05-03,1899-12-30 06:00:00,1",
+        "2026-05-03,06.00.00,1",
+        "2026-05-03,06.00,1",
+        "2026-05-03,6h00,1",
+        "2026-05-03,6:0:0,1",
+        "2026-05-03,6 AM,1",
+        "2026-05-03,08:00 CEST,1",
+        "2026-05-03,06:00-06:15,1\n2026-05-03,06:15-06:30,2",
+        "2026-05-03,01:00-05:00,1\n2026-05-03,02:00-05:00,2",
+        "46145,0.25,1",
+        "46145,06:00,1",
+    ] {
+        for options in ["", "time=Date,Time"] {
+            let first = read(&format!("Date,Time,v\n{rows}\n"), options).rows.remove(0);
+            assert_eq!(first, (at("2026-05-03T06:00Z"), vec![Cell::Number(1.0)]), "{rows}");
+        }
+    }
+    assert!(refused("Date,Time,v\n2026-05-03,06:00 CST,1\n").contains("`--time 'Date,Time'`"));
+    assert!(refused("time,v\n2026-05-03 06:30.5,1\n").contains("--time-format"));
+    assert!(try_read("time,v\n2026-05-03 30:10,1\n", "time=time format=%F_%M:%S").is_err());
+}
+
+#[test]
+fn smaller_parts_of_a_time_are_added_or_reported() {
+    for (header, row, second) in [
+        ("time,v,ms", "2026-01-01 09:00:00,1,{}", "09:00:00.001"),
+        ("time,ms,v", "1767258000,{},1", "09:00:00.001"),
+        ("time,sec,v", "2026-01-01 09:00,{},1", "09:00:01"),
+        ("year,month,day,minute,hour,v", "2026,1,1,{},9,1", "09:01:00"),
+        ("year,month,day,hour,minute,v,AM/PM", "2026,1,1,9,{},1,PM", "21:01:00"),
+        ("time,v", "2026-01-01 09:00:00:1{},1", "09:00:00.011"),
+    ] {
+        let text = table(header, |i| row.replace("{}", &i.to_string()));
+        let expected = (at(&format!("2026-01-01T{second}Z")), vec![Cell::Number(1.0)]);
+        assert_eq!(read(&text, "").rows[1], expected, "{header}");
+    }
+    let unproven = "time,v,ms\n2026-01-01 09:00:01,1,7\n";
+    assert!(read(unproven, "").notes.contains("`--time 'time,ms'` adds it"));
+    assert_eq!(read(unproven, "time=time,ms").times(), [at("2026-01-01T09:00:01.007Z")]);
+}

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use super::columns::{TimeColumns, with_fraction};
 use super::sample::{self, Content, Sample};
-use super::{names, parse, parts, unnamed};
+use super::{informal, leftover, names, parse, parts, unnamed};
 use crate::layout::Layout;
 use crate::options::normal;
 
@@ -25,7 +25,14 @@ pub(crate) fn find(layout: &Layout) -> Result<Choice, String> {
     let samples = contents.iter().enumerate().filter_map(|(at, it)| Sample::of(layout, at, *it));
     let table = Candidates { layout, samples: samples.collect(), contents };
     let mut notes = Vec::new();
-    let place = table.choose(&mut notes)?;
+    let place = match informal::find(layout) {
+        Some(place) if !table.has_whole_time_beside(&place) => place,
+        _ => table.choose(&mut notes)?,
+    };
+    let place = leftover::complete(layout, place, &mut notes);
+    if let Some(what) = leftover::unread_clock(layout, &place) {
+        return Err(what);
+    }
     let taken = place.columns();
     let own = table.samples.iter().find(|it| it.at == taken[0]);
     let others = table.samples.iter().filter(|it| it.is_number && !taken.contains(&it.at));
@@ -78,6 +85,14 @@ impl Candidates<'_> {
     /// Whether it is the time even beside small numbers that are called `time`.
     fn is_certain(&self, sample: &Sample) -> bool {
         !sample.is_number || names::is_plain(self.name(sample.at))
+    }
+
+    /// Whether another column is called time, and has both date and time of day.
+    fn has_whole_time_beside(&self, place: &TimeColumns) -> bool {
+        let taken = place.columns();
+        self.samples
+            .iter()
+            .any(|it| !it.is_day && !taken.contains(&it.at) && names::is_time(self.name(it.at)))
     }
 
     fn choose(&self, notes: &mut Vec<String>) -> Result<TimeColumns, String> {

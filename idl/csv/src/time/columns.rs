@@ -3,8 +3,10 @@
 use std::borrow::Cow;
 
 use super::calendar::Calendar;
+use super::informal::{self, DateAndClock};
 use super::parts;
 use super::sample::{Content, content};
+use crate::epoch::SECOND;
 use crate::layout::Layout;
 use crate::options::normal;
 use crate::{Options, number};
@@ -35,8 +37,13 @@ pub(crate) enum TimeColumns {
     Subseconds(Box<TimeColumns>, usize, i64),
     /// Year, month, day and the like.
     Calendar(Calendar),
-    /// Cells with a space between them: for a pattern, or with AM and PM last.
+    /// Cells with a space between them, for a pattern.
     Joined(Vec<usize>),
+    /// A time of 12 hours, and a column with AM and PM.
+    Meridiem(Box<TimeColumns>, usize),
+    Informal(DateAndClock),
+    /// A time that ends as `08:30:00:5` does, in milliseconds without leading zeros.
+    UnpaddedMilliseconds(Box<TimeColumns>),
 }
 
 impl TimeColumns {
@@ -44,7 +51,11 @@ impl TimeColumns {
         match self {
             Self::One(one) => vec![*one],
             Self::Day(one, two) | Self::Parts(one, two, _) => vec![*one, *two],
-            Self::Subseconds(whole, part, _) => [whole.columns(), vec![*part]].concat(),
+            Self::Informal(both) => vec![both.date, both.clock],
+            Self::UnpaddedMilliseconds(time) => time.columns(),
+            Self::Subseconds(whole, part, _) | Self::Meridiem(whole, part) => {
+                [whole.columns(), vec![*part]].concat()
+            }
             Self::Calendar(calendar) => calendar.columns(),
             Self::Joined(all) => all.clone(),
         }
@@ -79,11 +90,68 @@ impl TimeColumns {
                 or_parts(with_subseconds(&whole.text(cell), trimmed(*part), *unit))
             }
             Self::Calendar(calendar) => or_parts(calendar.text(&trimmed)),
+            Self::Meridiem(time, at) => match (&*time.text(cell), trimmed(*at)) {
+                ("", _) | (_, "") => Cow::Borrowed(""),
+                (time, half) => format!("{time} {half}").into(),
+            },
+            Self::Informal(both) => or_parts(both.text(trimmed(both.date), trimmed(both.clock))),
+            Self::UnpaddedMilliseconds(time) => {
+                let text = time.text(cell);
+                let padded =
+                    split_milliseconds(&text).map(|(whole, part)| format!("{whole}:{part:0>3}"));
+                padded.map_or(text, Cow::Owned)
+            }
         }
+    }
+
+    /// The texts of the first rows' times.
+    pub(super) fn texts<'l>(&self, layout: &'l Layout) -> Vec<Cow<'l, str>> {
+        layout.rows.iter().map(|row| self.text(&|at| row.get(at).map(String::as_str))).collect()
+    }
+
+    /// Reads the digits after a third colon as a count if their number varies. A fraction would have a fixed width.
+    pub fn with_unpadded_milliseconds(self, layout: &Layout) -> Self {
+        let texts = self.texts(layout);
+        let parts: Vec<&str> =
+            texts.iter().filter_map(|text| Some(split_milliseconds(text)?.1)).collect();
+        let is_count = parts.iter().map(|part| part.len()).max() == Some(3)
+            && parts.iter().all(|part| part.len() == 1 || !part.starts_with('0'));
+        if is_count { Self::UnpaddedMilliseconds(Box::new(self)) } else { self }
+    }
+
+    /// The option that selects these columns.
+    pub(super) fn option(&self, layout: &Layout) -> String {
+        let names: Vec<String> = self.columns().into_iter().map(|at| layout.label(at)).collect();
+        format!("`--time '{}'`", names.join(","))
+    }
+
+    /// The note on a column that was added to these.
+    pub(super) fn note_on_part(&self, layout: &Layout, at: usize) -> String {
+        format!(
+            "column `{}` is read as part of the time; {} keeps it as a value",
+            layout.label(at),
+            self.option(layout)
+        )
+    }
+
+    /// The note on one of these columns that was left out of the time.
+    pub(super) fn note_on_value(&self, layout: &Layout, at: usize) -> String {
+        format!(
+            "column `{}` is read as a value; {} adds it to the time",
+            layout.label(at),
+            self.option(layout)
+        )
     }
 }
 
-/// Inserts a count of `unit` nanoseconds behind the seconds of a time.
+/// Splits a time such as `08:30:00:5` at its third colon.
+fn split_milliseconds(text: &str) -> Option<(&str, &str)> {
+    let clock = text.rsplit([' ', 'T']).next()?;
+    let is_plain = clock.bytes().all(|byte| byte.is_ascii_digit() || byte == b':');
+    if is_plain && clock.matches(':').count() == 3 { text.rsplit_once(':') } else { None }
+}
+
+/// Inserts a count of `unit` nanoseconds behind the seconds of a time, or whole seconds behind its minutes.
 fn with_subseconds(time: &str, count: &str, unit: i64) -> Option<String> {
     let nanoseconds = count.parse::<i64>().ok()?.checked_mul(unit)?;
     let minutes = time.find(':')? + 3;
@@ -92,6 +160,10 @@ fn with_subseconds(time: &str, count: &str, unit: i64) -> Option<String> {
         false => (minutes, ":00"),
     };
     let (whole, rest) = time.split_at_checked(before)?;
+    if unit == SECOND {
+        let (whole, own_seconds) = whole.split_at(minutes);
+        return matches!(own_seconds, "" | ":00").then(|| format!("{whole}:{count:0>2}{rest}"));
+    }
     let is_valid = (0..1_000_000_000).contains(&nanoseconds);
     is_valid.then(|| format!("{whole}{seconds}.{nanoseconds:09}{rest}"))
 }
@@ -100,17 +172,28 @@ fn with_subseconds(time: &str, count: &str, unit: i64) -> Option<String> {
 pub(crate) fn named(layout: &Layout, options: &Options) -> Result<TimeColumns, String> {
     let at = |name: &String| column(&layout.names, name).ok_or_else(|| name.clone());
     let all = options.time.iter().map(at).collect::<Result<Vec<_>, _>>()?;
-    let has_pattern = options.time_format.contains('%');
-    let parts = || if has_pattern { None } else { parts::named(layout, &all) };
-    match all[..] {
-        [one] => Ok(TimeColumns::One(one)),
-        [.., last] if parts::is_meridiem(layout, last) => Ok(TimeColumns::Joined(all.clone())),
-        [one, two] if content(layout, two) == Content::Number => {
-            Ok(fraction(layout, one, two).or_else(parts).unwrap_or(TimeColumns::Day(one, two)))
+    of(layout, &all, options.time_format.contains('%')).ok_or_else(|| options.time.join(","))
+}
+
+/// The time in these columns, largest part first. `has_pattern` if the user says how their cells are spelled.
+pub(super) fn of(layout: &Layout, all: &[usize], has_pattern: bool) -> Option<TimeColumns> {
+    let parts = || if has_pattern { None } else { parts::named(layout, all) };
+    match *all {
+        [one] => Some(TimeColumns::One(one)),
+        [ref time @ .., last] if parts::is_meridiem(layout, last) => {
+            let time =
+                of(layout, time, has_pattern).unwrap_or_else(|| TimeColumns::Joined(time.to_vec()));
+            Some(TimeColumns::Meridiem(Box::new(time), last))
         }
-        [one, two] => Ok(TimeColumns::Day(one, two)),
-        _ if has_pattern => Ok(TimeColumns::Joined(all.clone())),
-        _ => parts().ok_or_else(|| options.time.join(",")),
+        [one, two] if !has_pattern && let Some(place) = informal::of(layout, one, two) => {
+            Some(place)
+        }
+        [one, two] if content(layout, two) == Content::Number => {
+            Some(fraction(layout, one, two).or_else(parts).unwrap_or(TimeColumns::Day(one, two)))
+        }
+        [one, two] => Some(TimeColumns::Day(one, two)),
+        _ if has_pattern => Some(TimeColumns::Joined(all.to_vec())),
+        _ => parts(),
     }
 }
 

@@ -18,6 +18,11 @@ pub(super) struct Timeline {
 }
 
 impl Timeline {
+    /// How far a time is after that of the last row.
+    pub fn step_to(&self, time: i128) -> Option<i128> {
+        self.last.map(|last| time - last)
+    }
+
     pub fn add(&mut self, line: u64, time: i128) {
         if self.last.replace(time).is_some_and(|last| time < last) {
             self.back = self.back.or(Some(line));

@@ -1,18 +1,19 @@
 //! Detects the time format: tries every candidate on each row, and chooses among those left.
 
-use jiff::tz::TimeZone;
-
 use super::columns::{self, TimeColumns};
 use super::counts::{Counts, Timeline};
 use super::format::{Format, Reading, ticks};
 use super::names;
 use super::parse::{self, Day, Order};
-use super::parser::{TimeParser, TimeSpec};
+use super::parser::{SKIPPED_HOUR, TimeParser, TimeSpec};
 use super::spread::{Eras, FUTURE, era};
-use crate::epoch::{SECOND, YEAR, shown};
+use super::zones::ZoneSource;
+use crate::epoch::{SECOND, YEAR, now, shown};
 use crate::layout::Layout;
 use crate::options::normal;
 use crate::{CsvError, Options, number};
+
+const DAY: i128 = 86_400 * SECOND as i128;
 
 /// One candidate format.
 #[derive(Clone, Debug)]
@@ -25,6 +26,28 @@ struct Candidate {
     /// How many numbers it cannot read, and the first of them with its line.
     failed: u64,
     failure: Option<(u64, String)>,
+    /// How many rows are more than half a day from the one before. A wrong order of the date leaps at midnight.
+    leaps: u64,
+}
+
+impl Candidate {
+    /// Whether its reading of the dates casts doubt on the usual one.
+    fn is_likelier_than(&self, usual: &Self) -> bool {
+        if self.leaps < usual.leaps {
+            return true;
+        }
+        let (first, last) = self.timeline.spread.span(&Eras::default());
+        if self.clock.format != Format::Numbers(Order::Year) || last > now() + YEAR {
+            return false;
+        }
+        let (usual_first, usual_last) = usual.timeline.spread.span(&Eras::default());
+        let saved = (usual_last - usual_first) - (last - first);
+        if saved.abs() > DAY {
+            return saved > 0;
+        }
+        // The rows are of a single day, so only its distance from the present is a clue.
+        usual_last > now() + YEAR || last - usual_last > 10 * YEAR
+    }
 }
 
 /// The candidates that fit the rows so far.
@@ -40,6 +63,10 @@ pub(crate) struct FormatDetector {
     is_given: bool,
     /// A cell that two candidates read differently.
     differ: Option<(u64, String)>,
+    /// The first cell that [leaps a year](leaps_a_year).
+    year_leap: Option<(u64, String)>,
+    zone_source: ZoneSource,
+    header_line: u64,
 }
 
 #[derive(Debug)]
@@ -84,27 +111,48 @@ impl FormatDetector {
             _ if cells().any(is_numbers) => Order::ALL.map(Format::Numbers).to_vec(),
             _ => vec![Format::Iso],
         };
-        let zone = match zone(&options.zone)? {
-            Some(zone) => zone,
-            None => columns
-                .iter()
-                .find_map(|at| zone_of_name(&layout.names[*at]))
-                .unwrap_or(TimeZone::UTC),
-        };
+        let zone_source = ZoneSource::find(layout, &columns, options)?;
         // Nothing is an outlier yet.
         let rejected = (!is_given).then(Eras::default);
         let format = Format::Iso;
-        let clock =
-            TimeSpec { place, format, decimal, zone, series, is_descending: false, rejected };
+        let clock = TimeSpec {
+            place,
+            format,
+            decimal,
+            zone: zone_source.zone(),
+            zone_cell: zone_source.column(),
+            series,
+            is_descending: false,
+            rejected,
+        };
         let candidate = |format: Format| {
             let mut clock = TimeSpec { format, ..clock.clone() };
             clock.is_descending = clock.has_folds() && is_descending(layout, &clock);
             let (time_parser, timeline) = Default::default();
-            Candidate { clock, time_parser, timeline, last: Ok(0), failed: 0, failure: None }
+            Candidate {
+                clock,
+                time_parser,
+                timeline,
+                last: Ok(0),
+                failed: 0,
+                failure: None,
+                leaps: 0,
+            }
         };
         let candidates = formats.into_iter().map(candidate).collect();
         let counts = is_count.then(Counts::default);
-        Ok(Self { clock, candidates, counts, name, rows: 0, is_given, differ: None })
+        Ok(Self {
+            clock,
+            candidates,
+            counts,
+            name,
+            rows: 0,
+            is_given,
+            differ: None,
+            year_leap: None,
+            zone_source,
+            header_line: layout.header.unwrap_or(1),
+        })
     }
 
     /// Takes the `text` of the next row's time. `Err` says why no candidate can read it; the row is then ignored.
@@ -129,6 +177,12 @@ impl FormatDetector {
         self.rows += 1;
         self.candidates.retain_mut(|candidate| match candidate.last {
             Ok(time) => {
+                if let Some(step) = candidate.timeline.step_to(time.into()) {
+                    candidate.leaps += u64::from(step.abs() > DAY / 2);
+                    if !self.is_given && leaps_a_year(text, step) {
+                        self.year_leap.get_or_insert_with(|| (line, text.to_owned()));
+                    }
+                }
                 candidate.timeline.add(line, time.into());
                 true
             }
@@ -137,7 +191,9 @@ impl FormatDetector {
                 candidate.failed += 1;
                 let what = || (line, format!("`{text}` in column `{}` {why}", self.name));
                 candidate.failure.get_or_insert_with(what);
-                self.counts.is_some() && candidate.failed < 100.max(self.rows / 2)
+                // A clock that was not put forward in spring does not turn days into years.
+                why == SKIPPED_HOUR
+                    || self.counts.is_some() && candidate.failed < 100.max(self.rows / 2)
             }
         });
         if self.differ.is_none() && self.candidates.windows(2).any(|two| two[0].last != two[1].last)
@@ -148,7 +204,7 @@ impl FormatDetector {
     }
 
     /// Chooses the format. `is_cut` if more rows may follow. If several are left, `Err` has the line and the remedy.
-    pub fn finish(self, zone_given: bool, is_cut: bool) -> Result<DetectedFormat, (u64, String)> {
+    pub fn finish(self, is_cut: bool) -> Result<DetectedFormat, (u64, String)> {
         let mut guesses = Vec::new();
         let candidate = match self.counts {
             Some(_) => self.candidates.iter().find(|candidate| self.is_date(candidate)),
@@ -185,14 +241,19 @@ impl FormatDetector {
             (line, format!("{} in column `{}` {}", shown(time), self.name, clock.outlier()))
         });
         let is_zoneless = candidate.is_some_and(|candidate| candidate.time_parser.zoneless);
-        if is_zoneless && !zone_given && clock.zone == TimeZone::UTC && !is_named_utc(&self.name) {
-            guesses.push("times without a zone count as UTC; `--zone` names another".into());
+        if is_zoneless {
+            if let Some(what) = self.zone_source.refusal() {
+                return Err((self.header_line, what));
+            }
+            guesses.extend(self.zone_source.note());
+        } else {
+            clock.zone_cell = None;
         }
         let nanoseconds = |time: i128| time.clamp(i64::MIN.into(), i64::MAX.into()) as i64;
         Ok(DetectedFormat {
             span: (nanoseconds(first), nanoseconds(last)),
             back: timeline.back,
-            zone: is_zoneless.then(|| zone_name(&clock.zone)),
+            zone: is_zoneless.then(|| self.zone_source.name()),
             notes: match (candidate, &self.counts) {
                 (Some(candidate), _) => candidate.time_parser.notes(),
                 (None, counts) => counts.iter().flat_map(|it| it.notes(timeline, &clock)).collect(),
@@ -214,26 +275,47 @@ impl FormatDetector {
 
     /// Chooses among the orders of day, month and year.
     fn order(&self, guesses: &mut Vec<String>) -> Result<&Candidate, (u64, String)> {
+        let name = &self.name;
+        if let Some((line, cell)) = &self.year_leap {
+            let what = format!(
+                "`{cell}` in column `{name}` is a year after the row before it, unless it begins with the year; pass \
+                 `--time-format day-first`, or a pattern such as `--time-format '%y-%b-%d %H:%M:%S'`"
+            );
+            return Err((*line, what));
+        }
         let (Some((line, cell)), [first, _, ..]) = (&self.differ, &self.candidates[..]) else {
             return Ok(&self.candidates[0]);
         };
-        let name = &self.name;
-        if matches!(parse::read(cell).and_then(|spelled| spelled.day), Some(Day::Numbers(_, true)))
-        {
+        let formats: Vec<String> =
+            self.candidates.iter().map(|it| it.clock.format.name()).collect();
+        let options: Vec<String> =
+            formats.iter().map(|it| format!("`--time-format {}`", it.replace(' ', "-"))).collect();
+        // Dates with points begin with the day nearly everywhere.
+        let has_points =
+            matches!(parse::read(cell).and_then(|it| it.day), Some(Day::Numbers(_, true)));
+        if has_points && !self.candidates[1..].iter().any(|other| other.is_likelier_than(first)) {
             guesses.push(format!(
-                "`{cell}` in column `{name}` is read day first; `--time-format month-first` reads it the other way"
+                "`{cell}` in column `{name}` is read {}; {} reads it the other way",
+                formats[0],
+                options[1..].join(" or ")
             ));
             return Ok(first);
         }
-        let formats: Vec<String> =
-            self.candidates.iter().map(|it| it.clock.format.name()).collect();
         let what = format!(
-            "`{cell}` in column `{name}` can be read {}, and no row shows which; pass `--time-format {}`",
+            "`{cell}` in column `{name}` can be read {}, and no row shows which; pass {}",
             formats.join(" or "),
-            formats.join("` or `--time-format ").replace(" first", "-first"),
+            options.join(" or "),
         );
         Err((*line, what))
     }
+}
+
+/// Whether a date such as `26-May-02` has passed midnight by a step of a year: then its last number is the day.
+fn leaps_a_year(text: &str, step: i128) -> bool {
+    if !(364 * DAY..366 * DAY).contains(&step) || step % DAY == 0 {
+        return false;
+    }
+    text.split(['-', '/', ' ', '.']).map(str::len).take(3).eq([2, 3, 2])
 }
 
 /// The formats in which a column of numbers may hold dates, not counts.
@@ -276,46 +358,6 @@ fn is_rounded(cell: &str) -> bool {
     let Some((digits, exponent)) = cell.split_once(['E', 'e']) else { return false };
     let places = digits.split_once(['.', ',']).map_or(0, |(_, places)| places.len());
     exponent.parse::<usize>().is_ok_and(|exponent| exponent >= 9 && places < exponent)
-}
-
-fn is_named_utc(name: &str) -> bool {
-    let name = normal(name);
-    name.contains("utc") || name.contains("gmt")
-}
-
-/// A zone as the whole name of a column. Others, such as CST, are the names of several zones.
-fn zone_of_name(name: &str) -> Option<TimeZone> {
-    let hours = match name.trim() {
-        "EST" => -5,
-        "MST" => -7,
-        "HST" => -10,
-        _ => return None,
-    };
-    Some(TimeZone::fixed(jiff::tz::offset(hours)))
-}
-
-fn zone_name(zone: &TimeZone) -> String {
-    let offset =
-        || zone.to_fixed_offset().map_or_else(|_| "UTC".into(), |offset| offset.to_string());
-    zone.iana_name().map_or_else(offset, str::to_owned)
-}
-
-/// The zone that a user names.
-///
-/// # Errors
-/// It is neither the name of a zone nor an offset.
-pub fn zone(name: &str) -> Result<Option<TimeZone>, CsvError> {
-    if name.trim().is_empty() {
-        return Ok(None);
-    }
-    if let Some(offset) = parse::offset(name) {
-        return Ok(Some(TimeZone::fixed(offset)));
-    }
-    TimeZone::get(name.trim()).map(Some).map_err(|_| CsvError::Option {
-        option: "zone",
-        value: name.into(),
-        remedy: "give a name such as Europe/Berlin, or an offset such as +01:00".into(),
-    })
 }
 
 /// The format that a user names.

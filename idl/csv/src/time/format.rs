@@ -92,8 +92,13 @@ impl Format {
                 if let Ok(instant) = parsed.to_timestamp() {
                     return Some(Reading::Instant(instant.as_nanosecond()));
                 }
-                let date = parsed.to_date().ok()?;
-                Some(Reading::Civil(date.to_datetime(parsed.to_time().unwrap_or_default())))
+                if parsed.iana_time_zone().is_some() {
+                    return Some(Reading::Instant(
+                        parsed.to_zoned().ok()?.timestamp().as_nanosecond(),
+                    ));
+                }
+                // Minutes without an hour are an error, not midnight.
+                parsed.to_datetime().ok().map(Reading::Civil)
             }
         }
     }
@@ -184,6 +189,7 @@ mod tests {
             format: format.clone(),
             decimal: '.',
             zone: jiff::tz::TimeZone::get(zone).unwrap(),
+            zone_cell: None,
             series: Vec::new(),
             is_descending: false,
             rejected: None,

@@ -7,9 +7,10 @@ const NAMES: [&str; 5] = ["time", "timestamp", "datetime", "date", "t"];
 /// Parts of names that do so where the numbers are plausible times.
 const PARTS: [&str; 8] = ["time", "stamp", "date", "utc", "epoch", "unix", "datum", "zeit"];
 /// Last words of names whose numbers are not times, whatever else the name has: `update_id`.
-const QUANTITIES: [&str; 19] = [
+const QUANTITIES: [&str; 23] = [
     "id", "ids", "seq", "sequence", "no", "nr", "num", "number", "count", "counter", "index",
-    "price", "volume", "size", "bytes", "total", "uptime", "runtime", "duration",
+    "price", "volume", "size", "bytes", "total", "uptime", "runtime", "duration", "downtime",
+    "elapsed", "laufzeit", "dauer",
 ];
 
 /// The words of `lastUpdateId` or `ts_event (ns)`, in lower case.
@@ -52,6 +53,31 @@ pub(super) fn is_time(name: &str) -> bool {
     NAMES.contains(&name) || ["ts", "zeit", "zeitstempel", "datum"].contains(&name)
 }
 
+/// Whether a column of this name, beside one of dates, holds their time of day.
+pub fn is_time_of_day(name: &str) -> bool {
+    const CLOCKS: [&str; 16] = [
+        "time",
+        "timeofday",
+        "localtime",
+        "starttime",
+        "endtime",
+        "timestamp",
+        "clock",
+        "hour",
+        "zeit",
+        "uhrzeit",
+        "heure",
+        "hora",
+        "ora",
+        "tijd",
+        "tid",
+        "aika",
+    ];
+    let name = stem(name.split(',').next().unwrap_or_default());
+    let name = name.strip_suffix("utc").or(name.strip_prefix("utc")).unwrap_or(&name);
+    CLOCKS.contains(&name)
+}
+
 /// Whether a name says that its numbers are something else than times.
 pub(super) fn is_quantity(name: &str) -> bool {
     let words = words(name);
@@ -60,7 +86,7 @@ pub(super) fn is_quantity(name: &str) -> bool {
 }
 
 /// Whether a name speaks of a time: `open_time`, `ts_event`, `created_at`.
-pub(super) fn mentions_time(name: &str) -> bool {
+pub(crate) fn mentions_time(name: &str) -> bool {
     let (plain, words) = (normal(name), words(name));
     let mentions = is_plain_with_unit(name)
         || PARTS.iter().any(|part| plain.contains(part))

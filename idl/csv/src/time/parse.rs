@@ -263,6 +263,10 @@ impl<'a> Cursor<'a> {
                 return None;
             }
             let minute = self.number(2..=2)?;
+            // `08:30.5` may have a fraction of a minute, or be minutes and seconds whose hour a spreadsheet has cut off.
+            if after_date && self.0.starts_with(['.', ',']) {
+                return None;
+            }
             let second = if self.eat(':') { self.number(2..=2)? } else { 0 };
             (hour as i8, minute as i8, second as i8)
         };

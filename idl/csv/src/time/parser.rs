@@ -10,10 +10,13 @@ use super::counts::PLACEHOLDER;
 use super::fold::{Folds, LocalTime};
 use super::format::{Count, Format, Reading};
 use super::spread::{Eras, MAX_GAP, PRESENT, Spread, era};
+use super::zones;
 use crate::epoch::is_sentinel;
 use crate::error::counted;
 
 const OUT_OF_RANGE: &str = "is outside the years 1677 to 2262; see `--time-format`";
+pub(super) const SKIPPED_HOUR: &str =
+    "does not exist in its zone, where summer time begins; see `--zone`";
 
 /// How the time of a row is read.
 #[derive(Clone, Debug)]
@@ -22,6 +25,8 @@ pub(crate) struct TimeSpec {
     pub format: Format,
     pub decimal: char,
     pub zone: TimeZone,
+    /// The cell that has the zone of each row, in place of `zone`.
+    pub zone_cell: Option<usize>,
     /// The cells that name a row's series.
     pub series: Vec<usize>,
     /// The first rows are ordered newest first.
@@ -68,25 +73,23 @@ impl TimeSpec {
         })
     }
 
-    /// The instants that a time without a zone can be.
-    fn local(&self, civil: DateTime) -> Result<LocalTime, &'static str> {
-        let (before, after) = match self.zone.to_ambiguous_timestamp(civil).offset() {
-            AmbiguousOffset::Unambiguous { offset } => (offset, offset),
-            AmbiguousOffset::Fold { before, after } => (before, after),
-            AmbiguousOffset::Gap { .. } => {
-                return Err("does not exist in its zone, where summer time begins; see `--zone`");
-            }
-        };
-        let first = before.to_timestamp(civil).map_err(|_| OUT_OF_RANGE)?.as_nanosecond();
-        let repeat = i128::from(before.seconds() - after.seconds()) * 1_000_000_000;
-        let wall = first + i128::from(before.seconds()) * 1_000_000_000;
-        Ok(LocalTime { wall, first, repeat })
-    }
-
     /// Whether the zone's offset ever changes.
     pub(super) fn has_folds(&self) -> bool {
-        self.zone.to_fixed_offset().is_err()
+        self.zone_cell.is_some() || self.zone.to_fixed_offset().is_err()
     }
+}
+
+/// The instants that a time without a zone can be.
+fn local(zone: &TimeZone, civil: DateTime) -> Result<LocalTime, &'static str> {
+    let (before, after) = match zone.to_ambiguous_timestamp(civil).offset() {
+        AmbiguousOffset::Unambiguous { offset } => (offset, offset),
+        AmbiguousOffset::Fold { before, after } => (before, after),
+        AmbiguousOffset::Gap { .. } => return Err(SKIPPED_HOUR),
+    };
+    let first = before.to_timestamp(civil).map_err(|_| OUT_OF_RANGE)?.as_nanosecond();
+    let repeat = i128::from(before.seconds() - after.seconds()) * 1_000_000_000;
+    let wall = first + i128::from(before.seconds()) * 1_000_000_000;
+    Ok(LocalTime { wall, first, repeat })
 }
 
 /// Converts rows in file order: earlier rows disambiguate later ones.
@@ -97,6 +100,8 @@ pub(crate) struct TimeParser {
     spread: Spread,
     /// How many counts were read in another unit than that of the column, and the first of them.
     resized: Option<(u64, String, i64)>,
+    /// The last cell with a zone, since the next row most likely has the same.
+    row_zone: (String, Option<TimeZone>),
     /// Some time named no zone.
     pub zoneless: bool,
 }
@@ -113,7 +118,7 @@ impl TimeParser {
             Reading::Instant(time) => self.check(spec, time)?,
             Reading::Count(count, unit) => self.count(spec, count, unit, text)?,
             Reading::Civil(civil) => {
-                let local = spec.local(civil)?;
+                let local = local(self.zone(spec, cell)?, civil)?;
                 self.check(spec, local.first)?;
                 self.zoneless = true;
                 match spec.has_folds() {
@@ -126,6 +131,22 @@ impl TimeParser {
         self.last = Some(time);
         self.spread.take(time_ns);
         Ok(time_ns)
+    }
+
+    fn zone<'z, 'r>(
+        &'z mut self,
+        spec: &'z TimeSpec,
+        cell: &dyn Fn(usize) -> Option<&'r str>,
+    ) -> Result<&'z TimeZone, &'static str> {
+        let Some(at) = spec.zone_cell else { return Ok(&spec.zone) };
+        let name = cell(at).unwrap_or_default().trim();
+        if self.row_zone.0 != name {
+            self.row_zone = (name.to_owned(), zones::of_value(name));
+        }
+        self.row_zone
+            .1
+            .as_ref()
+            .ok_or("has no known zone in its row; `--zone` names one for all rows")
     }
 
     fn check(&self, spec: &TimeSpec, time: i128) -> Result<i128, &'static str> {

@@ -9,7 +9,7 @@ use crate::layout::Layout;
 use crate::options::normal;
 
 /// The part that a name stands for. `mm` is also the minute, and `day` the day of the year.
-fn part(name: &str) -> Option<Part> {
+pub(super) fn part(name: &str) -> Option<Part> {
     let mut words = names::words(name.split(['(', '[']).next().unwrap_or_default());
     // Campbell's `Year_RTM`.
     words.retain(|word| !["rtm", "utc", "gmt", "local", "lst"].contains(&word.as_str()));
@@ -203,7 +203,7 @@ pub(super) fn with_subseconds(
     let plain = date.map_or(TimeColumns::One(clock), |date| TimeColumns::Day(date, clock));
     let at = clock.max(date.unwrap_or_default()) + 1;
     if is_meridiem(layout, at) {
-        return TimeColumns::Joined([plain.columns(), vec![at]].concat());
+        return TimeColumns::Meridiem(Box::new(plain), at);
     }
     let Some(Part::Subsecond(unit)) = layout.names.get(at).and_then(|name| part(name)) else {
         return plain;
@@ -217,10 +217,6 @@ pub(super) fn with_subseconds(
         return plain;
     }
     let precise = TimeColumns::Subseconds(Box::new(plain.clone()), at, unit);
-    let option = |place: &TimeColumns| {
-        let names = place.columns().into_iter().map(|at| layout.label(at));
-        format!("`--time '{}'`", names.collect::<Vec<_>>().join(","))
-    };
     // A latency is called `ms`, too.
     let is_padded = layout.cells(at).any(|cell| cell.len() > 1 && cell.starts_with('0'));
     let rows = || layout.cells(clock).zip(layout.cells(at).map(|cell| cell.parse::<i64>().ok()));
@@ -228,16 +224,10 @@ pub(super) fn with_subseconds(
     let ascends = in_one_second().count() >= 3 && in_one_second().all(|(a, b)| a.1 <= b.1);
     let name = layout.label(at);
     if is_padded || ascends || date.is_some() && normal(&name).starts_with("milli") {
-        notes.push(format!(
-            "column `{name}` is read as part of the time; {} keeps it as a value",
-            option(&plain)
-        ));
+        notes.push(plain.note_on_part(layout, at));
         return precise;
     }
-    notes.push(format!(
-        "column `{name}` is read as a value; {} adds it to the time",
-        option(&precise)
-    ));
+    notes.push(precise.note_on_value(layout, at));
     plain
 }
 
@@ -246,17 +236,28 @@ pub(super) fn named(layout: &Layout, columns: &[usize]) -> Option<TimeColumns> {
     let content = |at: &usize| sample::content(layout, *at);
     let unit = |at: usize| match part(&layout.names[at]) {
         Some(Part::Subsecond(unit)) => unit,
+        Some(Part::Second) => SECOND,
         _ if greatest(layout, at) >= 1_000_000 => 1,
         _ if greatest(layout, at) >= 1_000 => 1_000,
         _ => 1_000_000,
     };
-    let subseconds = |whole, at| Some(TimeColumns::Subseconds(Box::new(whole), at, unit(at)));
+    let subseconds = |whole, at: usize| match part(&layout.names[at]) {
+        Some(Part::Hour | Part::Hhmm | Part::Hhmmss | Part::Minute) => None,
+        _ => Some(TimeColumns::Subseconds(Box::new(whole), at, unit(at))),
+    };
     match (&columns.iter().map(content).collect::<Vec<_>>()[..], columns) {
         ([Content::Date { only: false }, Content::Number], &[time, part]) => {
             return subseconds(TimeColumns::One(time), part);
         }
         ([Content::Date { .. }, Content::TimeOfDay, Content::Number], &[date, clock, part]) => {
             return subseconds(TimeColumns::Day(date, clock), part);
+        }
+        ([Content::Number, Content::Number], &[seconds, fraction])
+            if matches!(part(&layout.names[fraction]), Some(Part::Subsecond(_))) =>
+        {
+            let limit = SECOND / unit(fraction);
+            let fits = greatest(layout, fraction) < limit.into();
+            return fits.then_some(TimeColumns::Parts(seconds, fraction, limit.ilog10() as usize));
         }
         _ => {}
     }
@@ -288,6 +289,8 @@ pub(super) fn named(layout: &Layout, columns: &[usize]) -> Option<TimeColumns> {
             Some(Part::Date | Part::Day | Part::DayOfYear) => match own {
                 _ if content(&at) == Content::TimeOfDay => Part::Clock,
                 Some(part @ (Part::Hhmm | Part::Hhmmss)) => part,
+                Some(Part::Minute) => return None,
+                Some(Part::Second) => Part::SecondOfDay,
                 _ => hours(layout, at),
             },
             Some(Part::Hour) => Part::Minute,
@@ -297,6 +300,10 @@ pub(super) fn named(layout: &Layout, columns: &[usize]) -> Option<TimeColumns> {
             }
             Some(Part::Subsecond(_)) => return None,
         };
+        // Milliseconds do not take the place of a larger part that is missing.
+        if matches!(own, Some(Part::Subsecond(_))) && !matches!(next, Part::Subsecond(_)) {
+            return None;
+        }
         parts.push((at, next));
     }
     if let [(date, Part::Date), (clock, Part::Clock)] = parts[..] {

@@ -23,7 +23,7 @@ const MIN_AGE: Duration = Duration::from_secs(24 * 3600);
 const MIN_AGE_OF_OUTDATED: Duration = Duration::from_secs(600);
 
 /// Part of the cache key. Increase it when imports change.
-const VERSION: u32 = 7;
+const VERSION: u32 = 8;
 
 /// The folder of the recording at `path`. A file or a ROS 2 bag is imported on first use, and cached.
 pub fn folder(path: &Path, json: bool) -> anyhow::Result<PathBuf> {

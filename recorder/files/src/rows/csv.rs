@@ -151,6 +151,7 @@ fn timestamps(reading: &Reading, columns: &[Column], sink: &mut Sink<'_>) -> Vec
     let mut timestamps = Vec::new();
     for (at, (source, column)) in reading.columns().iter().zip(columns).enumerate() {
         if source.holds_times() && !column.is_tag && sink.declare(column, Declared::TimeTexts) {
+            sink.typed.stated_zones.insert(column.name.clone(), reading.zone_of(source));
             timestamps.push(at);
         }
     }

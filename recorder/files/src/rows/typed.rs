@@ -52,6 +52,8 @@ impl Declared {
 pub struct TypedFields {
     /// The zone of times that name none, unless it is UTC.
     pub zone: Option<TimeZone>,
+    /// The zones that the file states for fields, which `zone` overrides.
+    pub stated_zones: BTreeMap<String, TimeZone>,
     /// Those of the current table, by name.
     declared: BTreeMap<String, Declared>,
     /// For each column of a row that is such a field, its index in the batch and its type.
@@ -112,7 +114,8 @@ impl TypedFields {
                 Some((*place, value))
             }
             (Declared::TimeTexts | Declared::TimeCounts, Value::Text(text)) => {
-                let time = parse_time(text, self.zone.as_ref(), Some(row_time));
+                let zone = self.zone.as_ref().or_else(|| self.stated_zones.get(&column.name));
+                let time = parse_time(text, zone, Some(row_time));
                 if time.is_none() && !self.misfits.contains_key(&column.name) {
                     self.misfits.insert(column.name.clone(), text.chars().take(40).collect());
                 }

@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use arrow::array::{Array, ArrayRef, AsArray, Int64Array, StringArray};
+use arrow::array::{Array, ArrayRef, AsArray, Int64Array, StringArray, new_null_array};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Int64Type, TimeUnit};
 use arrow::error::ArrowError;
 use tidewire_csv::epoch::{self, Spread};
-use tidewire_csv::{Options, Reading};
+use tidewire_csv::{Options, Reading, may_complete_time};
 
 use super::plain::shown;
 use crate::rows::RowsError;
@@ -75,6 +75,21 @@ impl Times {
         {
             return Ok(other);
         }
+        let mut notes = Vec::new();
+        if let Some((column, _)) = found
+            && options.time_format.is_empty()
+            && may_be_partial(all, column)
+        {
+            let whole = Self::read_as_text(path, &parts_only(all, column), options, None)?;
+            if whole.columns().contains(&column) {
+                if whole.columns().len() > 1 || whole.is_local() {
+                    return Ok(whole);
+                }
+                notes.extend(
+                    whole.notes.into_iter().filter(|note| note.contains("is read as a value")),
+                );
+            }
+        }
         // Local times of a zone are parsed like text.
         let is_local = |array: &ArrayRef| {
             !options.zone.is_empty()
@@ -92,7 +107,6 @@ impl Times {
             _ => None,
         };
         let unit = progress.unwrap_or(own);
-        let mut notes = Vec::new();
         if options.time.is_empty() && candidates().count() > 1 {
             let others = candidates()
                 .filter(|(at, _)| *at != column)
@@ -185,10 +199,14 @@ impl Times {
         self.facts.iter().cloned()
     }
 
+    fn is_local(&self) -> bool {
+        self.facts.iter().any(|(name, zone)| *name == "zone" && zone != "UTC")
+    }
+
     /// Names the columns that make a row's series: local times are placed for each series.
     pub fn set_tags(&mut self, all: &[Column]) {
-        if let TimeSource::Read { reading, tags, .. } = &mut self.source
-            && self.facts.iter().any(|(name, zone)| *name == "zone" && zone != "UTC")
+        if self.is_local()
+            && let TimeSource::Read { reading, tags, .. } = &mut self.source
         {
             tags.extend((0..all.len()).filter(|at| all[*at].is_tag));
             tags.iter().for_each(|at| reading.take_cell_as_tag(*at));
@@ -217,7 +235,12 @@ impl Times {
                 Ok(counts.iter().map(time).collect())
             }
             TimeSource::Read { reading, columns, tags } => {
-                let texts = columns.iter().chain(&*tags).map(|at| Ok((*at, shown(&all[*at].1)?)));
+                let zone = reading.zone_cell();
+                let texts = columns
+                    .iter()
+                    .chain(&*tags)
+                    .chain(&zone)
+                    .map(|at| Ok((*at, shown(&all[*at].1)?)));
                 let texts = texts.collect::<Result<Vec<(usize, StringArray)>, ArrowError>>()?;
                 let rows = texts.first().map_or(0, |(_, column)| column.len());
                 let time = |row: usize| {
@@ -234,6 +257,34 @@ impl Times {
             }
         }
     }
+}
+
+/// Whether a column of dates or local times may have its time of day or its zone elsewhere.
+fn may_be_partial(all: &[(String, ArrayRef)], column: usize) -> bool {
+    if matches!(all[column].1.data_type(), DataType::Timestamp(_, Some(_))) {
+        return false;
+    }
+    all.iter().enumerate().any(|(at, (name, array))| {
+        let is_plain_time =
+            at == column && TIME_COLUMN_NAMES.iter().any(|it| name.eq_ignore_ascii_case(it));
+        !is_plain_time && may_be_part(name, array)
+    })
+}
+
+fn may_be_part(name: &str, array: &ArrayRef) -> bool {
+    matches!(array.data_type(), DataType::Time32(_) | DataType::Time64(_))
+        || may_complete_time(name)
+}
+
+/// Empties the columns that have nothing to do with the time in `column`, so that they cannot make the file ambiguous.
+fn parts_only(all: &[(String, ArrayRef)], column: usize) -> Vec<(String, ArrayRef)> {
+    let mut parts = all.to_vec();
+    for (at, (name, array)) in parts.iter_mut().enumerate() {
+        if at != column && !may_be_part(name, array) {
+            *array = new_null_array(&DataType::Utf8, array.len());
+        }
+    }
+    parts
 }
 
 /// The unit of a time column, in nanoseconds.

@@ -80,17 +80,21 @@ pub fn read(path: &Path, options: &Settings, sink: &mut Sink<'_>) -> Result<(), 
     }
     let mut numbers = Numbers::new(reading.columns(), &has_numbers);
     let timestamps = reading.columns().iter().filter(|column| column.holds_times());
+    let zones = timestamps.clone().map(|column| (column.name.clone(), reading.zone_of(column)));
+    sink.typed.stated_zones.extend(zones);
     let timestamps: Vec<usize> = timestamps.map(|column| column.place()).collect();
     let is_tag = |name: &String| options.tags.contains(name) || name.eq_ignore_ascii_case("point");
     let mut columns: Vec<Column> = Vec::new();
     let (mut lists, mut exact) = (Vec::new(), Exact::default());
     // The members that are list fields in the recording.
     let mut list_fields = Vec::new();
+    let is_local = reading.facts().iter().any(|(name, zone)| *name == "zone" && zone != "UTC");
     // The members that make a row's time: tags name the series that a local time is placed in.
     let mut needed = times.clone();
+    needed.extend(reading.zone_cell());
     for at in (0..object.names.len()).filter(|at| is_tag(&object.names[*at])) {
         reading.take_cell_as_tag(at);
-        needed.extend((!options.reading.zone.is_empty()).then_some(at));
+        needed.extend(is_local.then_some(at));
     }
     each(path, options, &mut |line, text_of, read| {
         let filled = read.and_then(|value| object.fill(value));
