@@ -130,6 +130,16 @@ def workbooks(folder: Path) -> None:
     book["Old"].sheet_state = "hidden"
     book.save(folder / "plant.xlsx")
 
+    with xlsxwriter.Workbook(folder / "shifts.xlsx") as book:
+        day, elapsed = (book.add_format({"num_format": it}) for it in ["yyyy-mm-dd", "[h]:mm"])
+        for name in ["idle", "Time"]:
+            sheet = book.add_worksheet(name)
+            sheet.write_row(0, 0, ["day", name, "cost"])
+            for row, cost in [(1, "=B2*40"), (2, 12)]:
+                sheet.write_datetime(row, 0, datetime.date(2026, 5, row), day)
+                sheet.write_number(row, 1, row / 4, elapsed)
+                sheet.write(row, 2, cost)
+
 
 def decimals(folder: Path) -> None:
     import pyarrow as pa

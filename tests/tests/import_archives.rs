@@ -111,6 +111,16 @@ fn workbooks_give_what_openpyxl_reads() {
     files.run("import plant.xlsx -d run --sheet East").fails_with(1, &["`North`, `South`"]);
     files.refuses("empty.xlsx", "no sheet of this workbook has data");
 
+    files.run("import shifts.xlsx -d run").succeeds().stderr_contains(&["C2", "durations"]);
+    assert_eq!(
+        files.query("run", "SELECT sum(idle) AS idle, min(cost) AS cost FROM shifts_idle"),
+        json!([{"idle": 64_800.0, "cost": 12.0}])
+    );
+    assert_eq!(
+        files.query("run", r#"SELECT min(time) AS first FROM "shifts_Time""#),
+        json!([{"first": "2026-05-01T06:00:00.000000000Z"}])
+    );
+
     files.run("init mac.xlsx").succeeds();
     files.run("check mac.yaml").succeeds();
     files.run("init plant.xlsx").fails_with(1, &["tidewire import"]);

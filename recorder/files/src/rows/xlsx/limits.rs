@@ -27,10 +27,16 @@ const ELEMENT_BYTES: u64 = 512;
 
 const STRINGS: &str = "sharedstrings.xml";
 
-/// Reads each part that calamine will read.
-pub fn check(archive: &mut Archive, scratch: &mut Scratch<'_>) -> io::Result<()> {
+/// Reads each part that calamine will read. Returns whether the workbook asks to be calculated when it is opened.
+pub fn check(archive: &mut Archive, scratch: &mut Scratch<'_>) -> io::Result<bool> {
     let parts = zip::members(archive);
-    let mut scan = Scan { scratch, held: 0, sheets: HashSet::new(), others: HashSet::new() };
+    let mut scan = Scan {
+        scratch,
+        held: 0,
+        sheets: HashSet::new(),
+        others: HashSet::new(),
+        needs_calculation: false,
+    };
     scan.others.extend([STRINGS, "styles.xml", "theme1.xml", "workbook.xml"].map(str::to_owned));
     // Relationships name the other parts.
     let (lists, parts): (Vec<_>, Vec<_>) =
@@ -46,12 +52,13 @@ pub fn check(archive: &mut Archive, scratch: &mut Scratch<'_>) -> io::Result<()>
             scan.part(zip::read(archive, part.index)?, &name, is_held)?;
         }
     }
-    Ok(())
+    Ok(scan.needs_calculation)
 }
 
 struct Scan<'s, 'a> {
     scratch: &'s mut Scratch<'a>,
     held: u64,
+    needs_calculation: bool,
     /// Parts, by [`base`].
     sheets: HashSet<String>,
     others: HashSet<String>,
@@ -88,6 +95,11 @@ impl Scan<'_, '_> {
                     }
                     if local == "Relationship" {
                         self.relationship(&tag)?;
+                    }
+                    if local == "calcPr" {
+                        let flag = tag.try_get_attribute("fullCalcOnLoad").map_err(damaged)?;
+                        self.needs_calculation =
+                            flag.is_some_and(|it| matches!(&*it.value, "1" | "true"));
                     }
                     // A style has a copy of its font's name and its number format.
                     longest = if depth > 1 { longest.max(bytes) } else { longest };

@@ -15,9 +15,13 @@ pub use text::SheetText;
 use super::RowsError;
 use crate::archive::{Scratch, zip};
 use crate::{ImportError, catch_panic};
-use text::{Layout, Position};
+use text::{Cell, Layout};
 
-pub struct Workbook(Xlsx<BufReader<File>>);
+pub struct Workbook {
+    book: Xlsx<BufReader<File>>,
+    /// Its writer has not calculated the formulas, and may have saved 0 for each.
+    needs_calculation: bool,
+}
 
 /// A worksheet that is not empty.
 pub struct Sheet {
@@ -26,25 +30,25 @@ pub struct Sheet {
 }
 
 /// Receives a cell that has a value or a formula, and returns whether to continue.
-type Visit<'a> = dyn FnMut(Position, &DataRef<'_>) -> io::Result<bool> + 'a;
+type Visit<'a> = dyn FnMut(&Cell<'_>) -> io::Result<bool> + 'a;
 
 impl Workbook {
     /// Opens the workbook at `path`, which the user knows as `name`.
     pub fn open(path: &Path, name: &Path, scratch: &mut Scratch<'_>) -> Result<Self, ImportError> {
         let mut archive = zip::open(path, name)?;
-        let book = limits::check(&mut archive, scratch).and_then(|()| {
+        let book = limits::check(&mut archive, scratch).and_then(|needs_calculation| {
             let file = BufReader::new(File::open(path)?);
-            guarded(|| Xlsx::new(file).map_err(damaged))
+            Ok(Self { book: guarded(|| Xlsx::new(file).map_err(damaged))?, needs_calculation })
         });
-        book.map(Self).map_err(ImportError::unreadable(name))
+        book.map_err(ImportError::unreadable(name))
     }
 
     pub fn sheets(&mut self) -> io::Result<Vec<Sheet>> {
         let mut all = Vec::new();
-        for sheet in self.0.sheets_metadata().to_vec() {
+        for sheet in self.book.sheets_metadata().to_vec() {
             let mut is_empty = true;
             if sheet.typ == SheetType::WorkSheet {
-                self.each(&sheet.name, &mut |_, _| {
+                self.each(&sheet.name, &mut |_| {
                     is_empty = false;
                     Ok(false)
                 })?;
@@ -57,7 +61,7 @@ impl Workbook {
 
     /// The name of the sheet that the user means. As in Excel, case does not matter.
     pub fn find(&self, wanted: &str, book: &Path) -> Result<String, RowsError> {
-        let names = self.0.sheet_names();
+        let names = self.book.sheet_names();
         let plain = |name: &str| name.trim().to_lowercase();
         let found = names.iter().find(|name| *name == wanted);
         let found = found.or_else(|| names.iter().find(|name| plain(name) == plain(wanted)));
@@ -75,13 +79,14 @@ impl Workbook {
         options: &tidewire_csv::Options,
         to: &mut dyn Write,
     ) -> io::Result<SheetText> {
-        let mut layout = Layout::new(self.0.has_1904_epoch(), options);
-        self.each(sheet, &mut |at, value| {
-            layout.look(at, value);
+        let mut layout = Layout::new(self.book.has_1904_epoch(), options);
+        self.each(sheet, &mut |cell| {
+            layout.look(cell);
             Ok(true)
         })?;
+        layout.find_durations(&options.time);
         let mut writer = layout.writer(to);
-        self.each(sheet, &mut |at, value| writer.put(at, value).map(|()| true))?;
+        self.each(sheet, &mut |cell| writer.put(cell).map(|()| true))?;
         writer.end()?;
         Ok(layout.describe(sheet))
     }
@@ -89,7 +94,7 @@ impl Workbook {
     /// Streams the cells: the dimensions that a sheet declares are not used.
     fn each(&mut self, sheet: &str, visit: &mut Visit<'_>) -> io::Result<()> {
         guarded(|| {
-            let mut cells = self.0.worksheet_cells_reader(sheet).map_err(damaged)?;
+            let mut cells = self.book.worksheet_cells_reader(sheet).map_err(damaged)?;
             while let Some(cell) = cells.next_cell_with_formula_metadata().map_err(damaged)? {
                 let is_blank = match &cell.value {
                     DataRef::Empty => cell.formula.is_none(),
@@ -97,7 +102,9 @@ impl Workbook {
                     DataRef::SharedString(text) => text.trim().is_empty(),
                     _ => false,
                 };
-                if !is_blank && !visit(cell.pos, &cell.value)? {
+                let is_uncalculated = self.needs_calculation && cell.formula.is_some();
+                if !is_blank && !visit(&Cell { at: cell.pos, value: &cell.value, is_uncalculated })?
+                {
                     break;
                 }
             }
