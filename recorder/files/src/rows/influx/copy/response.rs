@@ -44,10 +44,27 @@ pub struct Series<'a> {
     pub name: String,
     #[serde(default)]
     pub tags: BTreeMap<String, String>,
+    #[serde(default)]
+    columns: Vec<String>,
     #[serde(default, borrow)]
     pub values: Vec<Vec<Cell<'a>>>,
     #[serde(default)]
     partial: bool,
+}
+
+impl Series<'_> {
+    /// The index of a column. `usual` is its index in InfluxDB 1.8, for an answer that names no columns.
+    pub fn column(&self, name: &str, usual: usize) -> Option<usize> {
+        if self.columns.is_empty() {
+            return Some(usual);
+        }
+        self.columns.iter().position(|column| column == name)
+    }
+}
+
+/// Whether InfluxDB may have replaced bytes of a text. It stores any bytes, but its JSON is UTF-8.
+pub fn is_garbled(text: &str) -> bool {
+    text.contains(char::REPLACEMENT_CHARACTER)
 }
 
 /// JSON does not tell a whole float from an integer: the field's type does.

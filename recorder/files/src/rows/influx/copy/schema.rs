@@ -34,23 +34,35 @@ pub struct Measurement {
     pub mixed: Vec<usize>,
 }
 
-/// Passes on the name of the series and the cells of each row.
-fn list(
+/// Passes on the name of the series and some cells of each row. Releases of InfluxDB insert columns, so these are
+/// [found by name](super::response::Series::column).
+fn list<const N: usize>(
     source: &dyn Source,
     request: (&str, &str),
-    take: &mut dyn FnMut(&str, &[Cell<'_>]) -> Option<()>,
+    columns: [(&str, usize); N],
+    mut take: impl FnMut(&str, [&Cell<'_>; N]) -> Option<()>,
 ) -> Result<(), CopyError> {
+    let statement = request.1;
     query(source, request, LISTED_ROWS, &mut |series| {
-        let taken = series.values.iter().try_for_each(|row| take(&series.name, row));
-        taken.ok_or_else(|| unexpected(&format!("{} has other columns", request.1)))
+        for row in &series.values {
+            let mut cells = [&Cell::Null; N];
+            for (cell, (name, usual)) in cells.iter_mut().zip(columns) {
+                let found = series.column(name, usual).and_then(|at| row.get(at));
+                *cell = found
+                    .ok_or_else(|| unexpected(&format!("{statement} has no column `{name}`")))?;
+            }
+            take(&series.name, cells)
+                .ok_or_else(|| unexpected(&format!("{statement} has an unknown value")))?;
+        }
+        Ok(())
     })
 }
 
 pub fn databases(source: &dyn Source, selection: &Selection) -> Result<Vec<Database>, CopyError> {
     let mut names = Vec::from_iter(selection.database.clone());
     if names.is_empty() {
-        list(source, ("", "SHOW DATABASES"), &mut |_, row| {
-            names.extend(Some(row.first()?.text()?.to_owned()).filter(|name| name != INTERNAL));
+        list(source, ("", "SHOW DATABASES"), [("name", 0)], |_, [name]| {
+            names.extend(Some(name.text()?.to_owned()).filter(|name| name != INTERNAL));
             Some(())
         })?;
     }
@@ -66,16 +78,21 @@ fn database(
     let mut declared = Declared { name: own, ..Declared::default() };
     let mut shard_durations = BTreeMap::new();
     let statement = format!("SHOW RETENTION POLICIES ON {}", quote(&name));
-    list(source, (&name, &statement), &mut |_, row| {
-        let [policy, duration, shard_duration, _, is_default, ..] = row else { return None };
-        let policy = policy.text()?.to_owned();
-        if matches!(is_default, Cell::Other(Value::Boolean(true))) {
-            declared.default = Some(policy.clone());
-        }
-        shard_durations.insert(policy.clone(), nanos(shard_duration.text()?)?);
-        declared.policies.insert(policy, Some(nanos(duration.text()?)?));
-        Some(())
-    })?;
+    let columns = [("name", 0), ("duration", 1), ("shardGroupDuration", 2), ("default", 4)];
+    list(
+        source,
+        (&name, &statement),
+        columns,
+        |_, [policy, duration, shard_duration, is_default]| {
+            let policy = policy.text()?.to_owned();
+            if matches!(is_default, Cell::Other(Value::Boolean(true))) {
+                declared.default = Some(policy.clone());
+            }
+            shard_durations.insert(policy.clone(), nanos(shard_duration.text()?)?);
+            declared.policies.insert(policy, Some(nanos(duration.text()?)?));
+            Some(())
+        },
+    )?;
     if let Some(policy) =
         selection.policy.as_ref().filter(|it| !declared.policies.contains_key(*it))
     {
@@ -106,8 +123,10 @@ type Fields = BTreeMap<String, (Vec<(String, Kind)>, Vec<usize>)>;
 fn fields(source: &dyn Source, database: &str, policy: &str) -> Result<Fields, CopyError> {
     let mut found = BTreeSet::new();
     let statement = format!("SHOW FIELD KEYS FROM {}./.*/", quote(policy));
-    list(source, (database, &statement), &mut |measurement, row| {
-        let (name, kind) = (row.first()?.text()?, row.get(1)?.text()?);
+    let columns = [("fieldKey", 0), ("fieldType", 1)];
+    list(source, (database, &statement), columns, |measurement, [name, kind]| {
+        let name = name.text()?;
+        let kind = kind.text()?;
         let rank = KINDS.iter().position(|it| it.name() == kind)?;
         // InfluxDB drops the values of such a field, but may list it.
         if name != "time" {
@@ -139,9 +158,9 @@ fn nanos(text: &str) -> Option<i64> {
 /// Notes on the continuous queries of these databases, if the user may see them.
 pub fn continuous_queries(source: &dyn Source, databases: &[Database]) -> Vec<String> {
     let mut notes = Vec::new();
-    let _ = list(source, ("", "SHOW CONTINUOUS QUERIES"), &mut |database, row| {
+    let _ = list(source, ("", "SHOW CONTINUOUS QUERIES"), [("name", 0)], |database, [name]| {
         if databases.iter().any(|it| it.name == database) {
-            let name = row.first()?.text()?;
+            let name = name.text()?;
             notes.push(format!(
                 "continuous query `{name}` of `{database}` is not copied: a rollup can replace it"
             ));

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use tidewire_store::{Batch, Kind, Store, TableName, Value};
 
-use super::response::{LISTED_ROWS, NOT_FINITE, Series, query, unexpected};
+use super::response::{LISTED_ROWS, NOT_FINITE, Series, is_garbled, query, unexpected};
 use super::schema::Measurement;
 use super::tally::{self, Tally};
 use super::{Compared, CopiedTable, CopyError, Source};
@@ -26,6 +26,9 @@ const CHUNK_CELLS: usize = 100_000;
 const CHUNK_STRINGS: usize = 1_000;
 const BATCH_CELLS: usize = 1 << 19;
 const BATCH_STRING_BYTES: usize = 16 << 20;
+
+const RECODE: &str =
+    "export with `influx_inspect export`, convert that file with `iconv`, and import it";
 
 type Window = RangeInclusive<i64>;
 
@@ -94,6 +97,7 @@ impl Table<'_, '_> {
                 Err(error) => return Err(error),
             }
         }
+        copied.error = copied.error.or_else(|| left_out(&self.measurement.name, &copied.fields));
         Ok(copied)
     }
 
@@ -184,7 +188,7 @@ impl Table<'_, '_> {
             "SELECT {} FROM {}.{} WHERE time >= {} AND time <= {}",
             fields.iter().map(typed).collect::<Vec<_>>().join(","),
             quote(policy),
-            quote(name),
+            selector(name),
             window.start(),
             window.end()
         )
@@ -225,7 +229,14 @@ impl Table<'_, '_> {
             false => format!("count({field})"),
         });
         let mut tallies = vec![Tally::default(); self.measurement.fields.len()];
+        let mut is_answered = false;
         query(self.source, (self.database, &statement), LISTED_ROWS, &mut |series| {
+            if std::mem::replace(&mut is_answered, true) {
+                let what = format!(
+                    "several measurements differ only in bytes that are not UTF-8: {RECODE}"
+                );
+                return Err(CopyError::Refused(what));
+            }
             let mut cells = series.values.iter().flatten().skip(1);
             let mut next = || cells.next().ok_or_else(|| unexpected("a count or sum is missing"));
             for (tally, (_, kind)) in tallies.iter_mut().zip(&self.measurement.fields) {
@@ -257,6 +268,13 @@ impl Table<'_, '_> {
             Ok::<_, CopyError>(())
         };
         query(self.source, (self.database, &statement), chunk_rows.max(1), &mut |series| {
+            if has_garbled_text(series) {
+                self.databases.note(format!(
+                    "`{}` has names, tags or strings that are not UTF-8. InfluxDB sends U+FFFD for such bytes, so those \
+                     that differ only in them become one. To keep them, {RECODE}",
+                    self.measurement.name
+                ));
+            }
             bytes += add(&mut batch, &self.name, self.measurement, series, &mut tallies)?;
             cells += series.values.len() * fields.len();
             *rows += series.values.len() as u64;
@@ -271,6 +289,38 @@ impl Table<'_, '_> {
         write(store.batch(), self.databases)?;
         Ok(tallies)
     }
+}
+
+/// A measurement as `FROM` takes it. Only a regular expression finds a name that is not UTF-8.
+fn selector(name: &str) -> String {
+    if !is_garbled(name) {
+        return quote(name);
+    }
+    let pattern = name.chars().map(|c| match c {
+        // Go matches an invalid byte as U+FFFD in a class, but may compare a literal byte by byte.
+        char::REPLACEMENT_CHARACTER => r"[\x{FFFD}\x{FFFF}]".to_owned(),
+        c => format!(r"\x{{{:X}}}", u32::from(c)),
+    });
+    format!("/^{}$/", pattern.collect::<String>())
+}
+
+fn has_garbled_text(series: &Series<'_>) -> bool {
+    let tags = series.tags.iter().flat_map(|(name, tag)| [name.as_str(), tag.as_str()]);
+    let strings = series.values.iter().flatten().filter_map(|cell| cell.text());
+    is_garbled(&series.name) || tags.chain(strings).any(is_garbled)
+}
+
+/// Says what InfluxDB lists, but does not find under the name that it has sent. No values on either side prove nothing then.
+fn left_out(measurement: &str, fields: &[Compared]) -> Option<String> {
+    let is_empty = |field: &Compared| field.source.count == 0;
+    let name = if is_garbled(measurement) && fields.iter().all(is_empty) {
+        measurement
+    } else {
+        &fields.iter().find(|field| is_garbled(&field.name) && is_empty(field))?.name
+    };
+    Some(format!(
+        "`{name}` is not copied, since its name is not UTF-8 and no query can ask for it: {RECODE}"
+    ))
 }
 
 /// Adds rows to a batch, and returns the bytes of their strings.
