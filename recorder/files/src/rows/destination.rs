@@ -4,8 +4,11 @@ use std::ops::{ControlFlow, RangeInclusive};
 
 use tidewire_store::{Piece, Rows, Store, TableView, Want};
 
-use super::conflicts::Conflicts;
+use super::conflicts::{Conflicts, series_of};
 use super::events::{EventMatcher, Source};
+use super::placement::Placement;
+
+const MINUTE: i64 = 60_000_000_000;
 
 pub struct Destination {
     /// The table's contents before the import.
@@ -22,6 +25,11 @@ pub struct Destination {
     /// A time at which a changed event could replace any of several.
     pub ambiguous: Option<i64>,
     pub times: RangeInclusive<i64>,
+    /// Where the file's batches went when it was last imported, and where they have gone now.
+    pub earlier_placements: Vec<Placement>,
+    pub placements: Vec<Placement>,
+    /// How many rows of the last batch it already had.
+    known_of_batch: u64,
     rows: u64,
     /// Rows that it already had.
     known: u64,
@@ -42,6 +50,9 @@ impl Destination {
             conflicts,
             ambiguous: None,
             times,
+            earlier_placements: Vec::new(),
+            placements: Vec::new(),
+            known_of_batch: 0,
             rows: 0,
             known: 0,
             overwriting: 0,
@@ -53,6 +64,46 @@ impl Destination {
     pub fn restart(&mut self) {
         (self.rows, self.known, self.overwriting, self.events) = (0, 0, 0, None);
         self.conflicts = Conflicts::default();
+        self.placements.clear();
+    }
+
+    /// Whether the rows continue a feed that was cut between events of one time: they meet the table's rows only at their
+    /// first or last time, with other values.
+    pub fn continues_feed(&self, rows: &Rows, times: &RangeInclusive<i64>) -> bool {
+        let Some(before) = &self.before else { return false };
+        let (first, last) = times.clone().into_inner();
+        if self.is_known || self.known > 0 || first == last {
+            return false;
+        }
+        let differs = |time: &i64| {
+            let mut conflicts = Conflicts::default();
+            conflicts.look(rows, before, &(*time..=*time));
+            conflicts.rows > 0
+        };
+        let seams: Vec<i64> = [first, last].into_iter().filter(differs).collect();
+        // At a full minute it is rather the same reading, which one export has caught unfinished.
+        if seams.is_empty() || seams.iter().any(|time| time % MINUTE == 0) {
+            return false;
+        }
+        let rest =
+            first + i64::from(seams.contains(&first))..=last - i64::from(seams.contains(&last));
+        rows.places().any(|(_, time)| rest.contains(&time))
+            && count_of_series(before, &series_of(rows, before, &rest), &rest) == 0
+    }
+
+    /// Whether the rows that were just added would stand beside those that other rules have made of the same part of the file.
+    pub fn would_double(&self, rows: &Rows, times: &RangeInclusive<i64>, has_rules: bool) -> bool {
+        let Some(before) = &self.before else { return false };
+        let Some(earlier) = self.earlier_placements.get(self.placements.len()) else {
+            return false;
+        };
+        // Rules that only admit more rows, or fewer, move none.
+        let has_moved = self.known_of_batch < earlier.rows.min(rows.places().len()) as u64;
+        (has_rules || earlier.has_rules)
+            && has_moved
+            && !earlier.begins(rows)
+            // The user may have deleted the earlier rows.
+            && count(before, times) > self.known_of_batch
     }
 
     /// Takes rows that overwrite those of their series and time. Returns whether the table has them all, with all values.
@@ -96,6 +147,7 @@ impl Destination {
     fn count(&mut self, rows: &Rows, times: &RangeInclusive<i64>, known: u64) {
         self.rows += rows.places().len() as u64;
         self.known += known;
+        self.known_of_batch = known;
         self.times = *self.times.start().min(times.start())..=*self.times.end().max(times.end());
     }
 
@@ -136,8 +188,12 @@ impl Destination {
 
 /// Counts a table's rows in a time range, without overwritten ones.
 fn count(view: &TableView, times: &RangeInclusive<i64>) -> u64 {
-    let (mut rows, series) = (0, view.series_in(times));
-    let want = Want { times: times.clone(), ..Want::new(&series, &[]) };
+    count_of_series(view, &view.series_in(times), times)
+}
+
+fn count_of_series(view: &TableView, series: &[u32], times: &RangeInclusive<i64>) -> u64 {
+    let mut rows = 0;
+    let want = Want { times: times.clone(), ..Want::new(series, &[]) };
     let mut take = |_: u32, piece: &Piece<'_>| {
         rows += piece.rows.len() as u64;
         ControlFlow::Continue(())

@@ -11,6 +11,7 @@ use tidewire_store::TableName;
 use tidewire_text::{hex, unpack};
 
 use super::RowsError;
+use super::placement::Placement;
 
 /// Inside a recording.
 const LOG_FILE: &str = "imports.jsonl";
@@ -32,6 +33,9 @@ pub struct Entry {
     /// The arrival number of that row. Releases without one moved rows of equal series and time 1 ns apart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub arrival: Option<i64>,
+    /// One for each batch. Earlier releases logged none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub placements: Vec<Placement>,
 }
 
 /// The log's entries for the file that is being imported.
@@ -84,9 +88,10 @@ impl ImportLog {
         how: &str,
         first: i64,
         arrival: Option<i64>,
+        placements: Vec<Placement>,
     ) -> Result<(), RowsError> {
         let (bytes, sum, table) = (self.bytes, self.sum.clone(), table.to_string());
-        let entry = Entry { bytes, sum, table, how: how.to_owned(), first, arrival };
+        let entry = Entry { bytes, sum, table, how: how.to_owned(), first, arrival, placements };
         if self.known.get(&entry.table) == Some(&entry) {
             return Ok(());
         }

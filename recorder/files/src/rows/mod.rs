@@ -35,6 +35,7 @@ mod json;
 pub(crate) mod kind;
 mod mdf;
 mod options;
+mod placement;
 mod points;
 mod rejects;
 mod rerun;

@@ -10,6 +10,7 @@ use tidewire_store::{Batch, DecimalType, Kind, LogicalType, Rows, Store, TableNa
 use super::destination::Destination;
 use super::error::Abort;
 use super::import_log::{Entry, ImportLog};
+use super::placement::Placement;
 use super::rejects::RejectLog;
 use super::times::{TimeError, Times};
 use super::typed::{Declared, TypedFields};
@@ -18,6 +19,9 @@ use crate::{Access, PROGRESS_INTERVAL};
 
 const BATCH_CELLS: usize = 1 << 20;
 const BATCH_STRING_BYTES: usize = 16 << 20;
+
+/// The table in which rules report failures. Other rules rightly add other rows to it.
+const QUARANTINE: &str = "quarantine";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Column {
@@ -376,10 +380,11 @@ impl<'a> Sink<'a> {
     /// Writes a batch with rows of any tables.
     pub fn write(&mut self, mut batch: Batch) -> Result<(), RowsError> {
         batch.take_refused().iter().try_for_each(|(table, _)| self.check_access(table))?;
+        let has_rules = batch.tables().iter().any(|rows| rows.table().is_watched());
         // Rules may put rows into other tables.
         let (mut batch, mut there) = (self.store.run_write_hook(batch)?, Vec::new());
         for rows in batch.finished_tables() {
-            if self.is_stored(rows)? {
+            if self.is_stored(rows, has_rules)? {
                 there.push(rows.table().name.clone());
             }
         }
@@ -390,7 +395,7 @@ impl<'a> Sink<'a> {
     }
 
     /// Compares the rows of one table with those that it has. Returns `true` if they need not be written.
-    fn is_stored(&mut self, rows: &mut Rows) -> Result<bool, RowsError> {
+    fn is_stored(&mut self, rows: &mut Rows, has_rules: bool) -> Result<bool, RowsError> {
         let times = || rows.places().map(|(_, time)| time);
         let [Some(own), Some(first), Some(last)] = [times().next(), times().min(), times().max()]
         else {
@@ -402,6 +407,8 @@ impl<'a> Sink<'a> {
             None => self.destination(&name, own)?,
         };
         let is_events = self.events || self.ties == Some(Ties::Kept) || rows.is_numbered();
+        let may_overwrite = self.replace || self.may_repeat;
+        let is_events = is_events || !may_overwrite && table.continues_feed(rows, &(first..=last));
         let has_all = match is_events {
             true => table.add_events(rows, &(first..=last), self.replace, self.store),
             // Existing rows may undo an earlier row of the file.
@@ -410,6 +417,15 @@ impl<'a> Sink<'a> {
                     && !(self.may_repeat && table.is_written)
             }
         };
+        if name.name != QUARANTINE && table.would_double(rows, &(first..=last), has_rules) {
+            let title = self.store.catalog().title(&name);
+            let what = format!(
+                "its rows are in table `{title}` already, under the tags that other rules or lookup files gave them, so they would be duplicated. {}",
+                self.reimport_hint(&title)
+            );
+            return Err(RowsError::file(self.path, what));
+        }
+        table.placements.push(Placement::of(rows, has_rules));
         if let Some(time) = table.ambiguous {
             let (title, time) =
                 (self.store.catalog().title(&name), super::conflicts::shown_time(time));
@@ -434,7 +450,7 @@ impl<'a> Sink<'a> {
         }
         // IMPORTANT: before the rows are written, so that an interrupted import resumes with the same arrival numbers.
         if is_events {
-            self.log(&name, &table)?;
+            self.log(&name, &table, &table.earlier_placements)?;
         }
         // Existing rows are not written again: they may be in a tier.
         table.is_written |= !has_all;
@@ -453,14 +469,18 @@ impl<'a> Sink<'a> {
             .as_ref()
             .and_then(|it| it.arrival)
             .unwrap_or_else(|| self.store.reserve_arrivals(1));
-        Ok(Destination::new(before, known.is_some(), first, arrival))
+        let mut table = Destination::new(before, known.is_some(), first, arrival);
+        table.earlier_placements = known.map(|it| it.placements).unwrap_or_default();
+        Ok(table)
     }
 
     /// How this file was imported into a table before. Rejects it if it was read differently then.
     fn known(&mut self, name: &TableName, first: i64) -> Result<Option<Entry>, RowsError> {
         let Some(known) = self.earlier()?.find(name) else { return Ok(None) };
         let (was, is) = (&known.how, self.about.how());
-        if known.first == first && !self.counts_from_start || *was == is {
+        // A further part, such as the time of day, may be 0 in the first row.
+        let has_other_parts = adds_time_column(was, &is) || adds_time_column(&is, was);
+        if known.first == first && !has_other_parts && !self.counts_from_start || *was == is {
             return Ok(Some(known));
         }
         let title = self.store.tables().catalog().title(name);
@@ -471,9 +491,14 @@ impl<'a> Sink<'a> {
         Err(RowsError::file(self.path, what))
     }
 
-    fn log(&mut self, name: &TableName, table: &Destination) -> Result<(), RowsError> {
+    fn log(
+        &mut self,
+        name: &TableName,
+        table: &Destination,
+        placements: &[Placement],
+    ) -> Result<(), RowsError> {
         let (how, arrival) = (self.about.how(), (self.times.moved == 0).then_some(table.arrival));
-        self.earlier()?.add(name, &how, table.first, arrival)
+        self.earlier()?.add(name, &how, table.first, arrival, placements.to_vec())
     }
 
     fn earlier(&mut self) -> Result<&mut ImportLog, RowsError> {
@@ -493,7 +518,7 @@ impl<'a> Sink<'a> {
         self.flush()?;
         self.refuse.end()?;
         let tables = std::mem::take(&mut self.tables);
-        tables.iter().try_for_each(|(name, table)| self.log(name, table))?;
+        tables.iter().try_for_each(|(name, table)| self.log(name, table, &table.placements))?;
         let mut all = Imported {
             rejected: self.refuse.count,
             rejections: std::mem::take(&mut self.refuse.first),
@@ -522,6 +547,13 @@ impl<'a> Sink<'a> {
         }
         Ok(all)
     }
+}
+
+/// Whether one [way to read times](About::how) takes the columns of another, and more.
+fn adds_time_column(fewer: &str, more: &str) -> bool {
+    fewer
+        .split_once("`, ")
+        .is_some_and(|(columns, _)| more.starts_with(&format!("{columns}` and `")))
 }
 
 /// A batch that leaves the tables alone that the user may not write.
