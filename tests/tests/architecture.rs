@@ -10,7 +10,7 @@ use crate::imports::Imports;
 /// A crate may use only those before it.
 const LAYERS: &str = "
     tidewire-skip tidewire-text tidewire-csv tidewire-yaml tidewire-line tidewire-idl tidewire-qos
-    tidewire-types tidewire-tls tidewire-memory tidewire-log tidewire-filter
+    tidewire-types tidewire-tls tidewire-proxy tidewire-memory tidewire-log tidewire-filter
     tidewire-transport tidewire-dds tidewire-cyclone tidewire-shm tidewire-bus
     tidewire-ros tidewire-bridge tidewire-ingress tidewire-table tidewire-store tidewire-agent tidewire-cluster tidewire-points
     tidewire-influxql tidewire-files tidewire-tiers tidewire-backup tidewire-capture tidewire-replay tidewire-flux

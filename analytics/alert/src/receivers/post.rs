@@ -1,6 +1,5 @@
 //! An HTTP POST to a receiver.
 
-use std::net::IpAddr;
 use std::time::Duration;
 
 use ureq::Agent;
@@ -33,16 +32,14 @@ pub(super) enum Reply {
 impl Post {
     /// Appends `path` to the endpoint's URL, unless the URL already ends with it.
     pub fn to(endpoint: &Endpoint, path: &str) -> Self {
-        let host = endpoint.url.host().unwrap_or_default().trim_matches(['[', ']']);
-        let loops = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+        let url = endpoint.url.to_string();
         let config = Agent::config_builder()
+            .proxy(tidewire_proxy::for_url(&url))
             .http_status_as_error(false)
             // A redirected POST may arrive as a GET.
             .max_redirects(0)
             .timeout_global(Some(REQUEST_TIMEOUT))
             .user_agent(concat!("tidewire/", env!("CARGO_PKG_VERSION")));
-        let config = if loops { config.proxy(None) } else { config };
-        let url = endpoint.url.to_string();
         let url = match path.is_empty() || url.ends_with(path) {
             true => url,
             false => url.trim_end_matches('/').to_owned() + path,

@@ -71,6 +71,7 @@ impl Hub {
             false => system.iter().map(|der| Certificate::from_der(der).to_owned()).into(),
         };
         let config = Agent::config_builder()
+            .proxy(tidewire_proxy::for_url(endpoint.trim()))
             .http_status_as_error(false)
             // The token is not for the content delivery network.
             .redirect_auth_headers(RedirectAuthHeaders::SameHost)

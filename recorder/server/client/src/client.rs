@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use parking_lot::Mutex;
+use tidewire_proxy::is_loopback;
 use tidewire_text::duration::system_time_ns;
 use ureq::http::header::{
     ACCEPT_ENCODING, AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE, EXPECT, HeaderValue, LOCATION,
@@ -16,7 +17,7 @@ use ureq::http::header::{
 };
 use ureq::http::{Response, Uri};
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
-use ureq::{Agent, Body, BodyReader, Proxy, RequestBuilder};
+use ureq::{Agent, Body, BodyReader, RequestBuilder};
 
 use crate::key::IdempotencyKey;
 use crate::response::{LineError, Outcome, Prerequisite, Refusal, Reply, Retryable};
@@ -90,8 +91,9 @@ impl Client {
     /// An invalid address, or a file that cannot be read.
     pub fn new(options: ClientOptions) -> Result<Self, ClientError> {
         let server = options.server.trim_end_matches('/').to_owned();
-        let host = host(&server)?;
+        host(&server)?;
         let mut config = Agent::config_builder()
+            .proxy(tidewire_proxy::for_url(&server))
             .http_status_as_error(false)
             // A POST that is sent elsewhere becomes a GET.
             .max_redirects(0)
@@ -102,9 +104,6 @@ impl Client {
             .timeout_per_read(Some(options.timeout))
             .timeout_per_write(Some(options.timeout))
             .timeout_recv_response(Some(options.timeout));
-        if is_loopback(&host) {
-            config = config.proxy(None::<Proxy>);
-        }
         if let Some(path) = &options.ca_file {
             let roots = RootCerts::from(certificates(path)?);
             config = config.tls_config(TlsConfig::builder().root_certs(roots).build());
@@ -536,6 +535,11 @@ impl Client {
             ureq::Error::Io(error) if error.kind() == TimedOut => "it does not respond".to_owned(),
             ureq::Error::HostNotFound => "cannot resolve the host name".to_owned(),
             ureq::Error::Timeout(what) => format!("it does not respond ({what})"),
+            ureq::Error::ConnectProxyFailed(why) => {
+                format!(
+                    "the proxy opens no tunnel to it ({why}): to go there directly, add its host to NO_PROXY"
+                )
+            }
             other => certificate(&other.to_string()),
         })
     }
@@ -581,12 +585,6 @@ fn host(server: &str) -> Result<String, ClientError> {
     }
     let host = uri.host().filter(|host| !host.is_empty());
     host.map(str::to_owned).ok_or_else(|| wrong("the host is missing"))
-}
-
-/// Whether a host is loopback, which bypasses proxies.
-fn is_loopback(host: &str) -> bool {
-    let host = host.trim_start_matches('[').trim_end_matches(']');
-    host == "localhost" || host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_loopback())
 }
 
 fn read(path: &Path) -> Result<String, ClientError> {
