@@ -173,6 +173,14 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// The time of the oldest line of line protocol that was rejected as older than its retention policy.
+    pub fn oldest_expired(&self) -> Option<i64> {
+        match &self.0 {
+            Inner::Lines(lines) => lines.oldest_expired,
+            _ => None,
+        }
+    }
+
     /// Returns the rows and the report.
     pub fn end(self) -> (Batch, Report) {
         each!(self.0, reader => reader.end())

@@ -72,6 +72,7 @@ pub struct HttpMetrics {
     pub stored: Counter,
     pub refused: Counter,
     pub overwriting: Counter,
+    pub suspect_precision: Counter,
 }
 
 impl Default for HttpMetrics {
@@ -84,6 +85,7 @@ impl Default for HttpMetrics {
             stored: Counter::default(),
             refused: Counter::default(),
             overwriting: Counter::default(),
+            suspect_precision: Counter::default(),
         }
     }
 }

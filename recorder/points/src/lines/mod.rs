@@ -70,6 +70,7 @@ pub struct Lines<'a> {
     cells_left: i64,
     contexts: Contexts,
     pub(crate) may_change_types: bool,
+    pub(crate) oldest_expired: Option<i64>,
     pub(crate) report: Report,
 }
 
@@ -100,6 +101,7 @@ impl<'a> Lines<'a> {
             cells_left: MAX_BATCH_CELLS,
             contexts: Contexts::default(),
             may_change_types: false,
+            oldest_expired: None,
             report: Report::default(),
         }
     }
@@ -226,6 +228,7 @@ impl<'a> Lines<'a> {
             },
         };
         if time < self.target.since {
+            self.oldest_expired = Some(self.oldest_expired.map_or(time, |oldest| oldest.min(time)));
             return self.report.refuse(|| Refusal::TooOld { line: number });
         }
         let is_tag = line.tags.iter().any(|(name, _)| name == TIME);

@@ -12,8 +12,8 @@ use parking_lot::Mutex;
 use tidewire_proxy::is_loopback;
 use tidewire_text::duration::system_time_ns;
 use ureq::http::header::{
-    ACCEPT_ENCODING, AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE, EXPECT, HeaderValue, LOCATION,
-    RETRY_AFTER,
+    ACCEPT_ENCODING, AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE, EXPECT, HeaderName,
+    HeaderValue, LOCATION, RETRY_AFTER,
 };
 use ureq::http::{Response, Uri};
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
@@ -51,6 +51,8 @@ pub struct Client {
     expect_continue: AtomicBool,
     /// Set when lines that overwrite each other have been reported.
     has_warned: AtomicBool,
+    /// Set when a warning of the server has been passed on.
+    has_relayed: AtomicBool,
     /// The last time that was given to a line.
     last: Mutex<i64>,
 }
@@ -115,6 +117,7 @@ impl Client {
             plain: AtomicBool::new(options.packing == Packing::Plain),
             expect_continue: AtomicBool::new(false),
             has_warned: AtomicBool::new(false),
+            has_relayed: AtomicBool::new(false),
             last: Mutex::default(),
             options,
         };
@@ -444,6 +447,11 @@ impl Client {
                         "some lines overwrite others with the same tags and time: to keep them all, name their table in the server's --events"
                     );
                 }
+                if let Some(warning) = reply.warning()
+                    && !self.has_relayed.swap(true, Ordering::Relaxed)
+                {
+                    tracing::warn!("{warning}");
+                }
                 reply.outcome()
             }
             Err(error) => {
@@ -609,12 +617,13 @@ fn reply(mut response: Response<Body>) -> Result<Reply, ureq::Error> {
         Some(String::from_utf8_lossy(value.as_bytes()).into_owned())
     };
     let (retry_after, location) = (header(RETRY_AFTER), header(LOCATION));
+    let notes = header(HeaderName::from_static("tidewire-notes"));
     let status = response.status().as_u16();
     let mut body = Vec::new();
     response.body_mut().as_reader().take(MAX_RESPONSE_BYTES).read_to_end(&mut body)?;
     let body = String::from_utf8_lossy(&body).into_owned();
     let has_overwritten = response.headers().contains_key("tidewire-overwritten");
-    Ok(Reply { status, retry_after, location, has_overwritten, body })
+    Ok(Reply { status, retry_after, location, has_overwritten, notes, body })
 }
 
 /// The number of points.

@@ -74,6 +74,7 @@ pub(crate) struct Reply {
     pub location: Option<String>,
     /// Lines of the request have overwritten each other.
     pub has_overwritten: bool,
+    pub notes: Option<String>,
     pub body: String,
 }
 
@@ -81,6 +82,7 @@ pub(crate) struct Reply {
 #[derive(Default, Deserialize)]
 struct ErrorBody {
     error: String,
+    warning: Option<String>,
     /// Lines that were refused. The others are stored.
     refused: Option<u64>,
     #[serde(default)]
@@ -135,6 +137,11 @@ impl Reply {
         Retryable { why, after: self.retry_after.as_deref().and_then(wait) }
     }
 
+    /// What the server finds doubtful about the lines, escaped for display.
+    pub fn warning(&self) -> Option<String> {
+        self.notes.clone().or_else(|| self.error_body()?.warning).as_deref().map(shown)
+    }
+
     fn error_body(&self) -> Option<ErrorBody> {
         serde_json::from_str(&self.body).ok()
     }
@@ -162,7 +169,7 @@ impl Reply {
 
 /// The lines that a response rejects. Any other error concerns the request as a whole.
 fn refusal(error_body: ErrorBody) -> Option<Refusal> {
-    let ErrorBody { error, refused, mistakes, measurements } = error_body;
+    let ErrorBody { error, refused, mistakes, measurements, .. } = error_body;
     if refused.is_none() {
         return refusal_of_influxdb(&error);
     }

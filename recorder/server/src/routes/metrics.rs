@@ -57,6 +57,11 @@ fn write(shared: &Shared, caller: &Caller) -> Result<String, ApiError> {
         "Points that overwrote a value of their own request",
         counts.overwriting.clone(),
     );
+    registry.register(
+        "writes_suspect_precision",
+        "Writes with timestamps that look like another precision",
+        counts.suspect_precision.clone(),
+    );
 
     shared.store.activity().register(&mut registry);
 

@@ -9,6 +9,7 @@ mod openapi;
 mod overwriting;
 mod page;
 mod ping;
+mod precision;
 pub mod query;
 mod write;
 pub mod write_path;

@@ -13,11 +13,12 @@ use tidewire_store::{Batch, DATABASE, Store, TableName};
 use super::Shared;
 use super::destination::Destination;
 use super::overwriting::{OVERWRITTEN_HEADER, Overwriting};
+use super::precision::PrecisionCheck;
 use crate::admission::Permit;
 use crate::auth::Caller;
 use crate::idempotency::{BodyChecksum, KeyGuard, KeyState, key_conflict};
 use crate::request::{Parameters, RequestBody};
-use crate::response::{ApiError, done};
+use crate::response::{ApiError, add_notes, done};
 
 const IDEMPOTENCY_HEADER: &str = "idempotency-key";
 
@@ -62,6 +63,7 @@ pub struct Outcome {
     pub report: Report,
     forbidden: Forbidden,
     pub overwriting: Overwriting,
+    precision: PrecisionCheck,
     /// How ambiguous CSV was read.
     pub notes: Vec<String>,
     /// The valid points were not stored either.
@@ -232,7 +234,8 @@ impl WriteContext {
             let mut reader =
                 Reader::new(&format, &here.heads, self.caller.batch(&here.store), target);
             reader.keep_exact(&self.exact);
-            self.write(&here.store, reader, body, keyed.map(|keyed| (keyed, salt)))
+            let precision = PrecisionCheck::new(&format, unit);
+            self.write(&here.store, reader, body, precision, keyed.map(|keyed| (keyed, salt)))
         };
         count(shared, permit.work(job).await??)
     }
@@ -282,6 +285,7 @@ impl WriteContext {
         store: &Store,
         mut reader: Reader<'_>,
         body: RequestBody,
+        mut precision: PrecisionCheck,
         keyed: Option<(KeyGuard<'_>, i64)>,
     ) -> Result<Outcome, ApiError> {
         let (mut written, mut stored, mut forbidden) = (None, 0, Forbidden::default());
@@ -289,6 +293,7 @@ impl WriteContext {
         let mut write = |mut batch: Batch| {
             forbidden.remove_from(&mut batch);
             if !batch.is_empty() {
+                precision.look_at_batch(&batch);
                 stored += batch.len() as u64;
                 written = Some(store.write(self.checked(store, batch, &mut overwriting)?)?);
             }
@@ -317,6 +322,7 @@ impl WriteContext {
             Ok(used)
         });
         let notes = reader.notes();
+        let expired = reader.oldest_expired();
         let (mut batch, report) = reader.end();
         match keyed {
             Some((keyed, salt)) => {
@@ -324,6 +330,7 @@ impl WriteContext {
                 forbidden.remove_from(&mut batch);
                 // If nothing is stored, the corrected request may reuse the key.
                 if !batch.is_empty() {
+                    precision.look_at_batch(&batch);
                     keyed.write(
                         store,
                         self.checked(store, batch, &mut overwriting)?,
@@ -341,7 +348,10 @@ impl WriteContext {
                 ended.map_err(|problem| problem.with("stored", stored))?;
             }
         }
-        Ok(Outcome { report, forbidden, overwriting, notes, is_discarded: false })
+        if let Some(time) = expired {
+            precision.look_at(time);
+        }
+        Ok(Outcome { report, forbidden, overwriting, precision, notes, is_discarded: false })
     }
 }
 
@@ -368,6 +378,12 @@ fn count(shared: &Shared, outcome: Outcome) -> Result<Outcome, ApiError> {
     {
         tracing::warn!("{warning}");
     }
+    if let Some(warning) = outcome.precision.warning() {
+        let requests = shared.counts.suspect_precision.inc() + 1;
+        if requests.is_power_of_two() {
+            tracing::warn!("{warning}");
+        }
+    }
     Ok(outcome)
 }
 
@@ -391,7 +407,15 @@ impl Outcome {
 
     fn reply_with(self, forbidden_status: u16) -> Result<Response, ApiError> {
         let points = self.overwriting.points;
-        match self.status(forbidden_status) {
+        let reply = match (self.precision.warning(), self.status(forbidden_status)) {
+            (None, reply) => reply,
+            (Some(warning), Ok(mut reply)) => {
+                add_notes(&mut reply, &[warning]);
+                Ok(reply)
+            }
+            (Some(warning), Err(problem)) => Err(problem.with("warning", warning)),
+        };
+        match reply {
             reply if points == 0 => reply,
             Ok(mut reply) => {
                 reply.headers_mut().insert(OVERWRITTEN_HEADER, points.into());

@@ -244,3 +244,27 @@ fn a_guess_about_csv_is_in_the_notes() {
     let notes = response.header("tidewire-notes").unwrap();
     assert!(notes.contains("day first") && notes.contains("UTC"), "{notes}");
 }
+
+#[test]
+fn times_that_look_like_another_precision_get_a_warning() {
+    let db = TestServer::open();
+    let now = tidewire_store::store::now_ns() / 1_000_000_000;
+    for (path, zeros, likely) in [
+        ("/write", "", "precision=s"),
+        ("/write?precision=ms", "", "precision=s"),
+        ("/api/v2/write", "000", "precision=ms"),
+        ("/api/v3/write_lp?precision=nanosecond", "000000", "precision=us"),
+        ("/ingest?format=lines&stream=true", "", "precision=s"),
+    ] {
+        let response = db.post(path, format!("t v=1\nt v=2 5\nt v=3 {now}{zeros}\n"));
+        assert_eq!(response.status, 204);
+        assert!(response.header("tidewire-notes").unwrap().ends_with(likely), "{}", response.head);
+    }
+    for path in ["/write?precision=s", "/api/v3/write_lp"] {
+        assert_eq!(db.post(path, format!("t v=2 5\nt v=3 {now}")).header("tidewire-notes"), None);
+    }
+    db.influxql("CREATE DATABASE week WITH DURATION 7d");
+    let expired = db.post("/write?db=week", format!("t v=1 {now}"));
+    assert!(expired.json()["warning"].as_str().unwrap().ends_with("precision=s"));
+    assert!(db.get("/metrics").body.contains("tidewire_writes_suspect_precision_total 6"));
+}
