@@ -61,6 +61,21 @@ const STATES: [&str; 22] = [
     "scantimeout",
 ];
 
+/// Whether only historians give this name to the column of a row's series.
+pub fn is_tag_name(name: &str) -> bool {
+    SERIES.contains(&normal(name).as_str())
+}
+
+/// Whether historians, among others, give this name to the column of a row's series.
+pub fn is_series_name(name: &str) -> bool {
+    is_tag_name(name) || COMMON_SERIES.contains(&normal(name).as_str())
+}
+
+/// Whether a name means just "value".
+pub fn is_value_name(name: &str) -> bool {
+    VALUES.contains(&normal(name).as_str())
+}
+
 /// Whether a cell is one of the system states of a historian.
 pub(crate) fn is_state(cell: &str) -> bool {
     let letters =

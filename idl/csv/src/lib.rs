@@ -38,7 +38,7 @@ mod each;
 pub mod epoch;
 mod error;
 mod fast_path;
-mod historian;
+pub mod historian;
 mod inference;
 mod layout;
 mod number;

@@ -8,6 +8,7 @@ use tidewire_csv::{Cell, Column as Source, Kind, Line, Reading, Whole, is_iso_ti
 use tidewire_store::{Decimal, Value};
 
 use super::error::Abort;
+use super::quality::{self, Candidate, QualityFilter};
 use super::sink::{Column, Sink};
 use super::typed::Declared;
 use super::{RowsError, Settings, common};
@@ -21,6 +22,8 @@ pub fn read(path: &Path, settings: &Settings, sink: &mut Sink<'_>) -> Result<(),
     sink.about.notes.extend(reading.guesses().iter().cloned());
     let decimals = decimals(path, &reading, &columns, settings, sink)?;
     let timestamps = timestamps(&reading, &columns, sink);
+    let candidates = quality_candidates(&reading, &columns, settings)?;
+    let mut qualities = QualityFilter::new(&candidates, &columns, sink);
     let sources = reading.columns().to_vec();
     // Each column with states has a second one for them.
     let states: Vec<usize> = (0..sources.len()).filter(|at| sources[*at].has_states()).collect();
@@ -66,13 +69,14 @@ pub fn read(path: &Path, settings: &Settings, sink: &mut Sink<'_>) -> Result<(),
                 values[*at].take_if(|it| matches!(it, Value::Text(text) if !is_iso_time(text)));
             }
             exact.iter().for_each(|(at, text)| values[*at] = Some(Value::Text(text)));
-            sink.row(row.time_ns, &columns, &values)
+            qualities.row(sink, row.time_ns, &columns, &values)
         }
     })?;
     for (index, at) in states.iter().enumerate().filter(|(index, _)| has_states[*index]) {
         let (name, second) = (&columns[*at].name, &columns[sources.len() + index].name);
         sink.about.notes.push(format!("the words among the numbers of `{name}` are in `{second}`"));
     }
+    sink.about.notes.extend(qualities.notes(&columns));
     sink.about.notes.extend(reading.notes().into_iter().chain(below));
     if is_open(path).map_err(RowsError::io("read", path))? {
         sink.about.notes.push("the last line has no line end: if the file was still being written, its last value may lack digits".to_owned());
@@ -114,6 +118,33 @@ fn columns(
     let names = reading.names().into_iter().enumerate();
     let column = |(at, name)| Column { name: common::name(name, at), is_tag: tags.contains(&at) };
     Ok(names.map(column).collect())
+}
+
+/// The columns that may hold qualities, with the cells of the whole file. `--text` keeps a column ordinary.
+fn quality_candidates(
+    reading: &Reading,
+    columns: &[Column],
+    settings: &Settings,
+) -> Result<Vec<Candidate>, RowsError> {
+    let texts: Vec<usize> =
+        settings.reading.text.iter().filter_map(|name| reading.column(name)).collect();
+    let mut candidates = quality::candidates(columns);
+    candidates.retain(|it| !texts.contains(&it.status));
+    if candidates.is_empty() {
+        return Ok(candidates);
+    }
+    let mut lines = reading.lines()?;
+    while let Some((_, cells)) = lines.read()? {
+        for candidate in &mut candidates {
+            let source = &reading.columns()[candidate.status];
+            // Concatenated files repeat their header.
+            if let Some(cell) = cells.get(source.place()).filter(|cell| cell.trim() != source.name)
+            {
+                candidate.look_at(cell);
+            }
+        }
+    }
+    Ok(candidates)
 }
 
 /// The indices of the columns that are exact decimals. Others are reported if a double rounds their numbers.

@@ -37,6 +37,7 @@ mod mdf;
 mod options;
 mod placement;
 mod points;
+mod quality;
 mod rejects;
 mod rerun;
 mod sink;

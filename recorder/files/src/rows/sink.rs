@@ -565,8 +565,8 @@ fn batch(store: &Store, access: &Access) -> Batch {
     store.batch().restrict(move |table| access.check_write(&catalog.title(table)).is_ok())
 }
 
-/// A value as a tag.
-fn text<'v>(value: &Value<'v>) -> Cow<'v, str> {
+/// A value as a tag or a status.
+pub fn text<'v>(value: &Value<'v>) -> Cow<'v, str> {
     match value {
         Value::Text(text) => Cow::Borrowed(text),
         Value::Float(number) => number.to_string().into(),

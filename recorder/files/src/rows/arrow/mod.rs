@@ -23,6 +23,7 @@ use tidewire_store::{Decimal, Value};
 
 use super::common;
 use super::error::Abort;
+use super::quality::{self, QualityFilter};
 use super::sink::{Column, Sink};
 use super::{Kind, RowsError, Settings};
 use crate::catch_panic;
@@ -118,6 +119,12 @@ pub fn read(path: &Path, kind: Kind, options: &Settings, sink: &mut Sink<'_>) ->
             texts.join("`, `")
         ));
     }
+    let mut candidates = quality::candidates(&own);
+    for candidate in &mut candidates {
+        let cells = plain::shown(&all[candidate.status].1).map_err(|error| invalid(&error))?;
+        cells.iter().flatten().for_each(|cell| candidate.look_at(cell));
+    }
+    let mut qualities = QualityFilter::new(&candidates, &own, sink);
     let mut row = 0;
     for batch in std::iter::once(Ok(first)).chain(batches) {
         let batch = match batch {
@@ -152,12 +159,13 @@ pub fn read(path: &Path, kind: Kind, options: &Settings, sink: &mut Sink<'_>) ->
                 Ok(time) => {
                     cells.clear();
                     cells.extend(plain.iter().map(|column| column.as_ref()?.get(at)));
-                    sink.row(time, &own, &cells)?;
+                    qualities.row(sink, time, &own, &cells)?;
                 }
                 Err(reason) => sink.refuse.put(row, reason, "")?,
             }
         }
     }
+    sink.about.notes.extend(qualities.notes(&own));
     sink.about.notes.extend(times.notes());
     Ok(())
 }

@@ -18,6 +18,7 @@ use stream::each;
 
 use super::common;
 use super::error::Abort;
+use super::quality::{self, QualityFilter};
 use super::sink::{Column, Sink};
 use super::typed::{Declared, list_text};
 use super::{RowsError, Settings};
@@ -67,6 +68,18 @@ pub fn read(path: &Path, options: &Settings, sink: &mut Sink<'_>) -> Result<(), 
         return Err(RowsError::file(path, what).into());
     }
     rows.iter_mut().for_each(|row: &mut Vec<String>| row.resize(object.names.len(), String::new()));
+    let is_tag = |name: &String| options.tags.contains(name) || name.eq_ignore_ascii_case("point");
+    let column = |(at, name): (usize, &String)| Column {
+        name: common::name(name, at),
+        is_tag: is_tag(name),
+    };
+    let first_columns: Vec<Column> = object.names.iter().enumerate().map(column).collect();
+    let mut candidates = quality::candidates(&first_columns);
+    for candidate in &mut candidates {
+        rows.iter().for_each(|row| candidate.look_at(&row[candidate.status]));
+    }
+    // It is made at the first row, when the exact decimals are declared.
+    let mut qualities = None;
     let mut reading = Reading::of_cells(path, &object.names, rows, &options.reading)?;
     let times = reading.time_cells();
     let facts = reading.facts().iter().filter(|(name, _)| matches!(*name, "time" | "zone"));
@@ -83,7 +96,6 @@ pub fn read(path: &Path, options: &Settings, sink: &mut Sink<'_>) -> Result<(), 
     let zones = timestamps.clone().map(|column| (column.name.clone(), reading.zone_of(column)));
     sink.typed.stated_zones.extend(zones);
     let timestamps: Vec<usize> = timestamps.map(|column| column.place()).collect();
-    let is_tag = |name: &String| options.tags.contains(name) || name.eq_ignore_ascii_case("point");
     let mut columns: Vec<Column> = Vec::new();
     let (mut lists, mut exact) = (Vec::new(), Exact::default());
     // The members that are list fields in the recording.
@@ -99,7 +111,7 @@ pub fn read(path: &Path, options: &Settings, sink: &mut Sink<'_>) -> Result<(), 
     each(path, options, &mut |line, text_of, read| {
         let filled = read.and_then(|value| object.fill(value));
         for (at, name) in object.names.iter().enumerate().skip(columns.len()) {
-            columns.push(Column { name: common::name(name, at), is_tag: is_tag(name) });
+            columns.push(column((at, name)));
             if is_tag(name) || times.contains(&at) {
                 continue;
             }
@@ -166,9 +178,12 @@ pub fn read(path: &Path, options: &Settings, sink: &mut Sink<'_>) -> Result<(), 
             })
             .collect();
         decimals.iter().for_each(|(at, text)| cells[*at] = text.as_deref().map(Value::Text));
-        sink.row(time, &columns, &cells).map(|()| true)
+        let qualities =
+            qualities.get_or_insert_with(|| QualityFilter::new(&candidates, &columns, sink));
+        qualities.row(sink, time, &columns, &cells).map(|()| true)
     })?;
     sink.about.facts.push(common::tags(&columns));
+    sink.about.notes.extend(qualities.unwrap_or_default().notes(&columns));
     sink.about.notes.extend(reading.notes());
     sink.about.notes.extend(numbers.notes(&object.names));
     sink.about.notes.extend(exact.notes(&object.names));
