@@ -269,3 +269,22 @@ fn extended_annotations_are_read_as_influx_write_reads_them() {
     let dated = "#datatype measurement,double,dateTime:2006-01-02\nm,v,time\npump,1,1970-01-02\n";
     assert_eq!(rows_of(dated), ["pump v=Float(1.0) 86400"]);
 }
+
+#[test]
+fn a_copy_reads_columns_by_name_and_misses_no_field_in_silence() {
+    let answers = vec![
+        r#"{"columns":["name"],"values":[["plant"]]}"#,
+        r#"{"columns":["default","name","new","duration","shardGroupDuration"],"values":[[false,"autogen",1,"0s","1h"],[true,"long",1,"0s","1h"]]}"#,
+        "",
+        r#"{"name":"tank","columns":["fieldType","fieldKey"],"values":[["float","h\ufffdhe"]]}"#,
+        "",
+        "",
+        "",
+    ];
+    let source = Script(RefCell::new(answers.into_iter()));
+    let recording = Recording::new();
+    let plan = Plan::of(&source, &Selection::default()).unwrap();
+    let copied = plan.copy((&source, "server"), &recording.0, &mut |_| {}).unwrap();
+    assert_eq!(recording.0.catalog().databases["plant"].default, "long");
+    assert!(!copied.is_equal() && copied.tables[0].error.as_ref().unwrap().contains("not UTF-8"));
+}

@@ -3,4 +3,5 @@
 mod content;
 mod influx;
 mod messages;
+mod overlaps;
 mod rows;

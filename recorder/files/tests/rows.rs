@@ -16,12 +16,12 @@ use parquet::arrow::ArrowWriter;
 use tidewire_files::rows::{Imported, Options, RowsError, import};
 use tidewire_store::{Piece, Store, StoreOptions, TableName, Want};
 
-fn store(dir: &Path) -> Store {
+pub fn store(dir: &Path) -> Store {
     let options = StoreOptions { fsync: false, ..StoreOptions::default() };
     Store::open(dir.join("run"), options).unwrap()
 }
 
-fn take(file: &Path, store: &Store, options: &Options) -> Result<Imported, RowsError> {
+pub fn take(file: &Path, store: &Store, options: &Options) -> Result<Imported, RowsError> {
     import(file, store, options, None, &mut |_| {})
 }
 
@@ -131,7 +131,7 @@ fn a_legend_below_a_table_is_not_a_row() {
 }
 
 /// A file in a folder of its own.
-fn file(dir: &Path, name: &str, text: &str) -> PathBuf {
+pub fn file(dir: &Path, name: &str, text: &str) -> PathBuf {
     let path = dir.join(name);
     std::fs::create_dir_all(path.parent().unwrap()).unwrap();
     std::fs::write(&path, text).unwrap();
@@ -139,7 +139,7 @@ fn file(dir: &Path, name: &str, text: &str) -> PathBuf {
 }
 
 /// All rows of a table: times, and the values of its fields by name.
-fn rows(store: &Store, table: &str) -> Vec<(i64, Vec<String>)> {
+pub fn rows(store: &Store, table: &str) -> Vec<(i64, Vec<String>)> {
     let view = store.tables().view(&TableName::new(table), &(i64::MIN..=i64::MAX));
     let view = view.unwrap().unwrap();
     let (series, fields) = (view.series_in(&(i64::MIN..=i64::MAX)), view.fields());
@@ -337,4 +337,85 @@ fn a_list_from_parquet_is_recognised_in_json() {
     let error = again("[9,11]").unwrap_err().to_string();
     assert!(error.contains("was `[9, 10]`, and here it is `[9, 11]`"), "{error}");
     assert_eq!(again("[9,10]").unwrap().known, 1);
+}
+
+/// The fields of each row that begin with `prefix`, and the notes of the import.
+fn fields_of(name: &str, text: &str, prefix: &str) -> (Vec<String>, String) {
+    let dir = tempfile::tempdir().unwrap();
+    let store = store(dir.path());
+    let taken = take(&file(dir.path(), name, text), &store, &Options::default()).unwrap();
+    let mut all = Vec::new();
+    for (_, mut cells) in rows(&store, &taken.tables[0].name) {
+        cells.retain(|cell| cell.starts_with(prefix));
+        all.push(cells.join(" "));
+    }
+    (all, taken.notes.join("\n"))
+}
+
+fn with_statuses(header: &str, statuses: [&str; 3]) -> String {
+    let rows = (1..).zip(statuses).map(|(at, it)| format!("2026-05-01T10:0{at}Z,a,{at},{it}\n"));
+    format!("time,{header}\n{}", rows.collect::<String>())
+}
+
+#[test]
+fn bad_values_of_a_historian_are_set_apart() {
+    for (header, statuses) in [
+        ("Tag,Value,Status", ["Good", "Uncertain", "Bad"]),
+        ("site,Value,Quality", ["192", "64", "0"]),
+        ("site,Value,Value_quality", ["192", "68", "24"]),
+        ("tagpath,Value,quality", ["192", "257", "500"]),
+        ("node,Value,StatusCode", ["0", "1083113472", "2150694912"]),
+        ("node,Value,StatusCode", ["Good", "UncertainLastUsableValue", "BadNotConnected"]),
+    ] {
+        let (fields, notes) = fields_of("a.csv", &with_statuses(header, statuses), "Value");
+        let expected = [
+            "Value=Float(1.0)".to_owned(),
+            format!("Value=Float(2.0) Value_quality=Text({:?})", statuses[1]),
+            format!("Value_bad=Float(3.0) Value_quality=Text({:?})", statuses[2]),
+        ];
+        assert_eq!(fields, expected);
+        assert!(notes.contains("1 bad, 1 uncertain"), "{notes}");
+    }
+    let json = r#"{"time": "2026-05-01T10:00Z", "tag": "a", "value": 1.5, "quality": "Bad"}"#;
+    assert_eq!(
+        fields_of("a.jsonl", json, "value").0,
+        [r#"value_bad=Float(1.5) value_quality=Text("Bad")"#]
+    );
+}
+
+#[test]
+fn other_columns_called_quality_stay_ordinary() {
+    for (header, statuses) in [
+        ("part,Value,Quality", ["Good", "Good", "Bad"]),
+        ("link,Value,Quality", ["192", "153", "0"]),
+        ("TagName,Value,Quality", ["0", "16", "0"]),
+        ("Name,Value,Quality", ["4", "8", "4"]),
+        ("path,Value,StatusCode", ["200", "404", "500"]),
+    ] {
+        let (fields, _) = fields_of("a.csv", &with_statuses(header, statuses), "Value");
+        assert_eq!(
+            fields,
+            ["Value=Float(1.0)", "Value=Float(2.0)", "Value=Float(3.0)"],
+            "{header}"
+        );
+    }
+}
+
+#[test]
+fn a_date_in_parquet_gets_its_time_of_day_and_its_zone() {
+    let dir = tempfile::tempdir().unwrap();
+    let columns: [(&str, ArrayRef); 3] = [
+        ("date", Arc::new(arrow::array::Date32Array::from(vec![20_574]))),
+        ("clock", Arc::new(arrow::array::Time32MillisecondArray::from(vec![14 * 3_600_000]))),
+        ("timezone", Arc::new(StringArray::from(vec!["Europe/Oslo"]))),
+    ];
+    let batch = RecordBatch::try_from_iter(columns).unwrap();
+    let path = dir.path().join("t.parquet");
+    let mut parquet =
+        ArrowWriter::try_new(File::create(&path).unwrap(), batch.schema(), None).unwrap();
+    parquet.write(&batch).unwrap();
+    parquet.close().unwrap();
+    let store = store(dir.path());
+    take(&path, &store, &Options::default()).unwrap();
+    assert_eq!(rows(&store, "t")[0].0, 1_777_636_800_000_000_000);
 }
