@@ -25,7 +25,7 @@ const FOLDER_LAYERS: [(&str, &str); 3] = [
     (
         "recorder/store",
         "files base lock journal catalog index samples v1 rows recovery reader engine rollups maintenance
-        deletion replication store load fuzzing deprecated",
+        deletion correction replication store load fuzzing deprecated",
     ),
     ("recorder/query", "error output source sql rollup influxql continuous distributed engine deprecated"),
 ];

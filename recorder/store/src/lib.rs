@@ -22,6 +22,8 @@
 
 mod base;
 pub mod catalog;
+#[doc(hidden)]
+pub mod correction;
 pub mod deletion;
 mod deprecated;
 mod engine;

@@ -138,6 +138,13 @@ impl Offloader<'_> {
 
     fn volume(&mut self, id: u64) -> Result<(), TierError> {
         let (tiers, before) = (Tiers::of(self.store.dir()), self.moved.clone());
+        {
+            // A correction may have recalled the volume since the sweep, and may still be removing its objects.
+            let _replacing = tiers.replacing.lock();
+            if Manifest::path(&tiers.dir, id).exists() {
+                discard(&tiers, id)?;
+            }
+        }
         loop {
             let present = self.open(id)?;
             let mut upload = Upload::new(&tiers.dir, self.place, id, present.volume.seq)?;

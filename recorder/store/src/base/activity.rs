@@ -36,10 +36,12 @@ pub enum Work {
     SeriesRelease,
     /// Applying an entry of the Raft log that may remove rows.
     RaftApply,
+    /// Rewriting files for a correction of history.
+    Correction,
 }
 
 impl Work {
-    const ALL: [Self; 12] = [
+    const ALL: [Self; 13] = [
         Self::JournalSync,
         Self::RaftSync,
         Self::Flush,
@@ -52,6 +54,7 @@ impl Work {
         Self::Checksum,
         Self::SeriesRelease,
         Self::RaftApply,
+        Self::Correction,
     ];
 
     fn name(self) -> &'static str {
@@ -68,6 +71,7 @@ impl Work {
             Self::Checksum => "checksum",
             Self::SeriesRelease => "series_release",
             Self::RaftApply => "raft_apply",
+            Self::Correction => "correction",
         }
     }
 

@@ -106,6 +106,9 @@ pub enum StoreError {
     /// A group of a sharded cluster cannot be reached.
     #[error("group {group} of the cluster is unavailable: {what}")]
     GroupUnavailable { group: String, what: String },
+    /// A correction of history was refused, because its result would be wrong.
+    #[error("{what}, so nothing is changed; {remedy}")]
+    Uncorrectable { what: String, remedy: String },
     #[error("the store is closed; open it again to resume recording")]
     Closed,
 }
@@ -154,6 +157,10 @@ impl StoreError {
             Self::Damaged { offset, what, .. } => (offset, what),
             other => (0, other.to_string()),
         }
+    }
+
+    pub(crate) fn uncorrectable(what: impl Into<String>, remedy: impl Into<String>) -> Self {
+        Self::Uncorrectable { what: what.into(), remedy: remedy.into() }
     }
 
     pub(crate) fn damaged(file: &Path, offset: u64, what: impl Into<String>) -> Self {

@@ -13,7 +13,6 @@ use tidewire_table::Table;
 use super::tables::Pause;
 use crate::base::{StoreError, Work};
 use crate::engine::Shared;
-use crate::rows::Borrowed;
 
 /// Fewer series take about two megabytes, which is not worth a flush and a pause of the writers.
 const MIN_GONE_SERIES: usize = 20_000;
@@ -89,10 +88,7 @@ impl Shared {
         }
         let successor = self.registry().renew(&renewed);
         *self.registry.write() = Arc::new(successor);
-        tables.parts = tables.parts.unopened().into();
-        let borrowed = Borrowed::of(&self.dir);
-        borrowed.set_source(tables.borrowed.source());
-        tables.borrowed = borrowed;
+        tables.close_files(&self.dir);
         Ok(true)
     }
 }

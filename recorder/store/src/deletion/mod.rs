@@ -51,6 +51,7 @@ use keys::SampleFilter;
 use predicate::Predicate;
 
 pub use predicate::{Deletion, Target, Term, Text};
+pub(crate) use tables::Pause;
 
 impl Deletion {
     /// All rows of a table, or samples of a topic, in a range of time.

@@ -12,10 +12,10 @@ use crate::maintenance::compaction::rewrite::Omit;
 use crate::rows::{Memtable, tags_of};
 
 /// Holds back writers of rows until it is dropped.
-pub(super) struct Pause<'a>(&'a Shared);
+pub(crate) struct Pause<'a>(&'a Shared);
 
 impl<'a> Pause<'a> {
-    pub(super) fn begin(shared: &'a Shared) -> Self {
+    pub(crate) fn begin(shared: &'a Shared) -> Self {
         shared.state.lock().flush.pause_writes();
         Self(shared)
     }

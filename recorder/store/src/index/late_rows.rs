@@ -133,6 +133,14 @@ impl LateRows {
         is_news
     }
 
+    /// Gives the arrivals of a table to its new name too.
+    pub fn copy(&mut self, from: &TableName, to: &TableName) {
+        if let Some(arrivals) = self.tables.get(from).cloned() {
+            self.tables.insert(to.clone(), arrivals);
+            self.is_unsaved = true;
+        }
+    }
+
     /// The last reception of late rows of a table at some of these times.
     pub fn received(&self, table: &TableName, times: &RangeInclusive<i64>) -> Option<i64> {
         let overlapping = self.tables.get(table)?.iter().filter(|it| it.overlaps(times));

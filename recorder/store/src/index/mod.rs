@@ -3,6 +3,7 @@
 //! A file is written before it is listed and removed after it is unlisted, so one transaction replaces files atomically. The list
 //! can be rebuilt from the files. `volumes.json` and `rollups.json` complement it.
 
+mod correction;
 pub mod floors;
 pub mod late_rows;
 pub mod lmdb;
@@ -32,6 +33,8 @@ use lmdb::read::{check, read};
 use lmdb::write::EnvWriter;
 use marks::named_source;
 
+pub(crate) use correction::LastCorrection;
+pub use correction::LogPosition;
 pub(crate) use floors::{Floors, Source};
 pub(crate) use late_rows::LateRows;
 pub(crate) use marks::{AllMarks, Marks, Rolled, rollup_table, source_of};
@@ -46,6 +49,7 @@ pub const RESTORE: &str = "what it holds is missing; to recover it, put an intac
      the folder `index`";
 
 const HEAD: &[u8] = b"H";
+const CORRECTION: &[u8] = b"C";
 const DATABASES: &[u8] = b"D";
 /// A database that was created, changed or dropped since `DATABASES` was written.
 const NEW_DATABASE: u8 = b'N';
@@ -88,6 +92,7 @@ pub struct Listing {
     pub databases: BTreeMap<String, Database>,
     pub tables: BTreeMap<u32, TableEntry>,
     pub marks: Arc<AllMarks>,
+    pub correction: LastCorrection,
 }
 
 /// The index entry of a table.
@@ -267,6 +272,7 @@ impl Listing {
                 let head = checked(key, value).filter(|head| head.len() == 24)?;
                 [self.through, self.sealed, self.next] = [0, 8, 16].map(|at| u64_at(head, at));
             }
+            CORRECTION => self.correction = serde_json::from_slice(checked(key, value)?).ok()?,
             DATABASES => self.databases = serde_json::from_slice(checked(key, value)?).ok()?,
             [NEW_DATABASE, ..] => {
                 let (name, database) = new_database(key, value)?;
@@ -436,6 +442,11 @@ impl Index {
                 .flat_map(|word| word.to_le_bytes())
                 .collect();
             db.put(txn, HEAD, &with_crc(HEAD, head))?;
+            if new.correction != old.correction {
+                let json =
+                    serde_json::to_vec(&new.correction).expect("plain data with string keys");
+                db.put(txn, CORRECTION, &with_crc(CORRECTION, json))?;
+            }
             if new.databases != old.databases {
                 let json = serde_json::to_vec(&new.databases).expect("plain data with string keys");
                 db.put(txn, DATABASES, &with_crc(DATABASES, json))?;

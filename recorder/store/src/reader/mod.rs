@@ -104,6 +104,7 @@ impl StoreReader {
             cache: Arc::new(Cache::shared()),
             index: None,
             volumes: None,
+            corrections: 0,
             tables: TableState { borrowed: Borrowed::of(&dir), ..TableState::default() },
             through: 0,
             dir,

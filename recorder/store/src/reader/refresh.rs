@@ -59,6 +59,8 @@ pub struct Refresher {
     /// Length and inode of the catalog when it was read.
     catalog: Option<(u64, u64)>,
     last_seq: u64,
+    /// [`Snapshot::corrections`] when the journal was last read from its start.
+    corrections: u64,
 }
 
 struct JournalSample {
@@ -98,6 +100,9 @@ impl Refresher {
                 return Err(StoreError::io(&path, "follow")(io::ErrorKind::ResourceBusy.into()));
             }
         }
+        if self.corrections != snapshot.corrections {
+            self.rewind(snapshot);
+        }
         let JournalRecords { samples, rows } = self.read_journal(problems)?;
         self.read_catalog(snapshot, problems)?;
         resolve_remote(snapshot);
@@ -122,6 +127,17 @@ impl Refresher {
         let sealed = sealed.max(snapshot.through_files);
         snapshot.through = snapshot.through.max(self.last_seq).max(sealed).max(sealed_rows);
         Ok(())
+    }
+
+    /// Has the journal read again, after [`forget_tables`] has dropped its rows.
+    fn rewind(&mut self, snapshot: &mut Snapshot) {
+        for segment in &mut self.segments {
+            segment.offset = 0;
+            segment.last_seq = 0;
+        }
+        self.last_seq = 0;
+        self.corrections = snapshot.corrections;
+        snapshot.tail.clear();
     }
 
     /// Opens new segments and closes removed ones.
@@ -361,6 +377,10 @@ fn read_index(snapshot: &mut Snapshot, problems: &mut Vec<Problem>) -> Result<u6
         // A compaction has replaced some. The newer index lists their successors.
         return read_index(snapshot, problems);
     }
+    if listing.correction.count != snapshot.corrections {
+        snapshot.corrections = listing.correction.count;
+        forget_tables(snapshot);
+    }
     let mut catalog = listing.catalog();
     let tables = &mut snapshot.tables;
     (tables.volumes, snapshot.volumes) = (volumes.into(), stamp);
@@ -393,6 +413,15 @@ fn read_index(snapshot: &mut Snapshot, problems: &mut Vec<Problem>) -> Result<u6
     tables.parts = parts.into();
     snapshot.index = txn.map(|txn| (txn, listing.through));
     Ok(listing.through)
+}
+
+/// Begins a new registry, since a correction may have taken columns from a table, or given its name to another.
+fn forget_tables(snapshot: &mut Snapshot) {
+    let registry = snapshot.registry.renew(&[]);
+    registry.forget(|_| true);
+    snapshot.registry = Arc::new(registry);
+    snapshot.tables.active = Arc::default();
+    snapshot.tables.close_files(&snapshot.dir);
 }
 
 /// Resolves the sample files of offloaded volumes.

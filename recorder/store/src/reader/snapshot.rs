@@ -85,6 +85,8 @@ pub struct Snapshot {
     pub index: Option<(u64, u64)>,
     /// The version of `volumes.json` that goes with it.
     pub volumes: Stamp,
+    /// How many corrections the recording had when the registry was begun.
+    pub corrections: u64,
     pub tables: TableState,
     /// Journal seq of the last sample in it.
     pub through: u64,

@@ -181,6 +181,7 @@ impl Listing {
         let mut listing = Self::rebuild(dir, registry, problems)?;
         if let Some(old) = old {
             (listing.databases, listing.marks) = (old.databases, old.marks);
+            listing.correction = old.correction;
             listing.mark_rollups_dirty();
             listing.next = listing.next.max(old.next);
             listing.add_tables(old.tables.into_values());

@@ -68,6 +68,7 @@ use tidewire_idl::SampleInfo;
 use tidewire_table::Batch;
 
 use crate::base::StoreError;
+use crate::correction::Correction;
 use crate::deletion::predicate::Deletion;
 use crate::index::{Content, RemoteFiles, RemoteVolumes, Removal};
 use crate::lock::WriterLock;
@@ -130,6 +131,13 @@ pub trait Replicator: Debug + Send + Sync {
     fn delete(&self, deletion: Deletion, resolved: Vec<Change>) -> Result<(), StoreError> {
         let _ = deletion;
         resolved.into_iter().try_for_each(|change| self.change(change))
+    }
+
+    /// Checks a correction on all replicas, and then replicates it.
+    #[doc(hidden)]
+    fn correct(&self, correction: &Correction) -> Result<(), StoreError> {
+        let what = format!("the replicas do not accept corrections ({correction})");
+        Err(StoreError::uncorrectable(what, "send the statement to a running recorder"))
     }
 
     /// Adds a checked part of another recording, in the groups that own it.
@@ -302,6 +310,10 @@ impl RemoteVolumes for Arc<dyn Replicator> {
 
     fn holds(&self, volume: u64) -> bool {
         self.tier().is_some_and(|tier| tier.holds(volume))
+    }
+
+    fn discard(&self, volume: u64) -> Result<(), String> {
+        self.tier().map_or(Ok(()), |tier| tier.discard(volume))
     }
 
     fn remove(&self, volume: u64, what: &Removal<'_>) -> Result<Option<Content>, String> {

@@ -43,7 +43,7 @@ pub struct Coverage {
     pub uncounted: Ranges,
 }
 
-pub(super) fn spans(windows: &Windows, every: i64) -> Ranges {
+pub(crate) fn spans(windows: &Windows, every: i64) -> Ranges {
     windows.iter().map(|start| *start..start.saturating_add(every)).collect()
 }
 

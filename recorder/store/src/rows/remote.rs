@@ -42,7 +42,11 @@ impl Borrowed {
         })
     }
 
-    fn remote_files(&self, volume: &Volume, content: &Content) -> Result<RemoteFiles, StoreError> {
+    pub(crate) fn remote_files(
+        &self,
+        volume: &Volume,
+        content: &Content,
+    ) -> Result<RemoteFiles, StoreError> {
         let Content { first, last, .. } = *content;
         match self.source() {
             Some(source) => {

@@ -1,5 +1,6 @@
 //! The rows' part of the engine state.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -69,6 +70,14 @@ impl TableState {
             }
         }
         Arc::make_mut(&mut self.active).add(seq, runs);
+    }
+
+    /// Has all row files opened again, with another registry. Snapshots keep their handles.
+    pub(crate) fn close_files(&mut self, dir: &Path) {
+        self.parts = self.parts.unopened().into();
+        let borrowed = Borrowed::of(dir);
+        borrowed.set_source(self.borrowed.source());
+        self.borrowed = borrowed;
     }
 
     pub fn snapshot(&self, registry: &Arc<Registry>, cache: &Arc<Cache>) -> Tables {

@@ -474,7 +474,7 @@ impl Shared {
     }
 
     /// How many of `bytes` have to be removed.
-    fn excess(&self, retention: &Retention, bytes: u64, free: Option<u64>) -> u64 {
+    pub(crate) fn excess(&self, retention: &Retention, bytes: u64, free: Option<u64>) -> u64 {
         // The journal does not count: it empties itself.
         let over = retention.max_bytes.map_or(0, |max| bytes.saturating_sub(max));
         let Some((least, free)) = retention.min_free.zip(free) else { return over };

@@ -119,23 +119,48 @@ impl Shared {
             self.discard(&entries);
             return Ok(false);
         }
+        self.list_restored(id, &entries, known)?;
+        Ok(true)
+    }
+
+    /// Brings a volume back from this store's tier, and returns its files. The caller holds the rewrite lock.
+    pub(crate) fn recall_volume(&self, volume: &Volume) -> Result<Vec<Entry>, StoreError> {
+        let borrowed = self.state.lock().tables.borrowed.clone();
+        let remote_files = borrowed.remote_files(volume, &volume.away.unwrap_or_default())?;
+        let mut entries = Vec::new();
+        let copied = self.copy(volume, &remote_files, &mut entries);
+        let known = copied.inspect_err(|_| self.discard(&entries))?;
+        self.list_restored(volume.id, &entries, known)?;
+        if let Some(Err(error)) = borrowed.source().map(|tier| tier.discard(volume.id)) {
+            tracing::warn!("{error}; the next move to the tier removes these outdated objects");
+        }
+        borrowed.forget(volume.id);
+        Ok(entries)
+    }
+
+    /// Makes a volume local with the copies of its files.
+    fn list_restored(
+        &self,
+        id: u64,
+        entries: &[Entry],
+        known: Vec<TableEntry>,
+    ) -> Result<(), StoreError> {
         let mut volumes = Volumes::clone(&self.state.lock().tables.volumes);
         volumes.set(id, None);
-        let new = entries.clone();
         // The files are ignored until `volumes.json` says that the volume is local.
         self.publish(
             |listing| {
-                listing.parts.extend(new);
+                listing.parts.extend(entries);
                 listing.add_tables(known);
             },
             |_| {},
         )?;
         if let Err(error) = volumes.write(&self.dir, &*self.options.files) {
-            self.replace_files(&entries, Vec::new())?;
+            self.replace_files(entries, Vec::new())?;
             return Err(error);
         }
         self.state.lock().tables.volumes = volumes.into();
-        Ok(true)
+        Ok(())
     }
 
     /// Writes the files of a volume durably, without listing them.

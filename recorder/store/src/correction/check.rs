@@ -1,0 +1,309 @@
+//! Plans a correction, and refuses it if its result would be wrong.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use tidewire_table::{Series, TableName, TableView, timestamp_text};
+use tidewire_text::size::format_size;
+
+use super::condition::Matcher;
+use super::delete_rows::RowDeletion;
+use super::edit::TableEdit;
+use super::plan::{Plan, RollupEffect};
+use super::request::{Action, Correction};
+use super::set_tag::Retagging;
+use crate::base::StoreError;
+use crate::engine::Shared;
+use crate::index::Ranges;
+use crate::index::ranges::ceil;
+use crate::rollups::coverage::configured;
+use crate::rows::Tables;
+
+/// So many stretches of deleted rows take about 300 MB.
+const MAX_STRETCHES: usize = 5_000_000;
+
+/// What a deletion by value removes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Removed {
+    pub rows: u64,
+    /// The windows of rollups, which are built again from the remaining rows.
+    pub windows: u64,
+}
+
+/// Series whose name or tags change.
+pub(crate) struct Renamed<'a> {
+    pub view: &'a TableView,
+    pub new_name: TableName,
+    pub new_series: Series,
+    /// The number of each series in the view, and in `new_series`.
+    pub numbers: Vec<(u32, u32)>,
+}
+
+impl Correction {
+    /// Counts what it would remove of a snapshot.
+    ///
+    /// # Errors
+    /// A file cannot be read, or [`StoreError::Uncorrectable`].
+    pub fn dry_run(&self, tables: &Tables) -> Result<Removed, StoreError> {
+        let plan = self.exact_plan(tables)?;
+        Ok(Removed { rows: plan.removed_rows, windows: plan.removed_windows })
+    }
+
+    pub(super) fn plan(
+        &self,
+        tables: &Tables,
+        max_stretches: usize,
+    ) -> Result<Plan<'_>, StoreError> {
+        let action = &self.action;
+        let mut plan = Plan::default();
+        for table in self.tables() {
+            match action {
+                Action::DeleteRows(rows) | Action::SetTag { rows, .. } if rows.times.is_empty() => {
+                }
+                Action::DeleteRows(selection) => {
+                    let matcher = Matcher::new(selection)?;
+                    let deletion =
+                        RowDeletion { tables, action, selection, matcher, max_stretches };
+                    deletion.add_to(&mut plan, &table)?;
+                }
+                Action::SetTag { rows, .. } => {
+                    let matcher = Matcher::new(rows)?;
+                    let retagging = Retagging { tables, action, times: &rows.times, matcher };
+                    retagging.add_to(&mut plan, &table)?;
+                }
+                _ => {
+                    let rollups = RollupEffect::all(tables, &table);
+                    let names = rollups.iter().map(|rollup| &rollup.table).chain([&table]);
+                    plan.edits.extend(names.map(|name| TableEdit::new(name, action)));
+                }
+            }
+        }
+        plan.edits.iter_mut().for_each(TableEdit::cover_changes);
+        Ok(plan)
+    }
+
+    /// Refuses a plan that would lose rows, or leave a rollup wrong.
+    fn exact_plan(&self, tables: &Tables) -> Result<Plan<'_>, StoreError> {
+        let plan = self.plan(tables, MAX_STRETCHES)?;
+        if let Some((first, last)) = plan.collisions {
+            let [first, last] = [first, last].map(timestamp_text);
+            return Err(StoreError::uncorrectable(
+                format!(
+                    "rows from {first} to {last} would get the tags and the time of other rows"
+                ),
+                format!(
+                    "delete the unwanted ones first, or add time < '{first}' or time > '{last}'"
+                ),
+            ));
+        }
+        let lost: Ranges = plan.rollups.iter().flat_map(|it| it.lost.iter().cloned()).collect();
+        let Some(lost) = lost.hull() else { return Ok(plan) };
+        let [start, end] = [lost.start, lost.end].map(timestamp_text);
+        Err(StoreError::uncorrectable(
+            format!(
+                "windows of rollups between {start} and {end} would have to be computed again, but their rows have expired"
+            ),
+            format!(
+                "add time < '{start}' or time >= '{end}', or first delete those windows by time and tags"
+            ),
+        ))
+    }
+
+    /// Passes the series with rows in a time range whose name or tags would change to `visit`, table by table.
+    pub(crate) fn each_renamed(
+        &self,
+        tables: &Tables,
+        times: &RangeInclusive<i64>,
+        mut visit: impl FnMut(Renamed<'_>) -> Result<(), StoreError>,
+    ) -> Result<(), StoreError> {
+        let (matcher, times) = match &self.action {
+            Action::RenameTable { .. } => (None, times.clone()),
+            Action::SetTag { rows, .. } => {
+                let first = *times.start().max(rows.times.start());
+                let last = *times.end().min(rows.times.end());
+                (Some(Matcher::new(rows)?), first..=last)
+            }
+            _ => return Ok(()),
+        };
+        if times.is_empty() {
+            return Ok(());
+        }
+        for source in self.tables() {
+            let rollups = RollupEffect::all(tables, &source).into_iter().map(|it| it.table);
+            for table in rollups.chain([source]) {
+                let Some(view) = tables.view(&table, &times)? else { continue };
+                let selected = match &matcher {
+                    Some(matcher) => matcher.candidates(&view, &times),
+                    None => view.series_in(&times),
+                };
+                let edit = TableEdit::new(&table, &self.action);
+                let mut new_series = Series::default();
+                let with_new = |old| (old, new_series.add(edit.new_tags(view.all_series(), old)));
+                let numbers = selected.into_iter().map(with_new).collect();
+                visit(Renamed { view: &view, new_name: edit.new_name(), new_series, numbers })?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Shared {
+    /// Checks that this replica could apply a correction now.
+    pub(crate) fn check_as_replica(&self, correction: &Correction) -> Result<(), StoreError> {
+        let tables = self.tables();
+        let held = tables.clone().held();
+        let elsewhere = tables
+            .volumes
+            .away()
+            .filter(|(volume, content)| content.rows > 0 && held.volumes.get(volume.id).is_none());
+        let shared_until = elsewhere.map(|(volume, _)| volume.until).max();
+        let plan = self.checked_plan(correction, &tables, &held)?;
+        shared_until.map_or(Ok(()), |until| require_whole_rows(correction, &plan, until))
+    }
+
+    /// `held` is the part of `tables` that this store would rewrite.
+    pub(super) fn checked_plan<'c>(
+        &self,
+        correction: &'c Correction,
+        tables: &Tables,
+        held: &Tables,
+    ) -> Result<Plan<'c>, StoreError> {
+        for table in correction.tables() {
+            self.require_free_names(correction, tables, &table)?;
+            self.require_same_keeping(tables, &table, &correction.action.name_of(&table))?;
+        }
+        let plan = correction.exact_plan(tables)?;
+        self.require_space(&plan, held)?;
+        Ok(plan)
+    }
+
+    fn require_free_names(
+        &self,
+        correction: &Correction,
+        tables: &Tables,
+        table: &TableName,
+    ) -> Result<(), StoreError> {
+        // A statement that has reached only some groups of a cluster is sent again.
+        let last = self.index.lock().listing.correction.summary.clone();
+        let is_repeated = last == correction.to_string();
+        let stored = tables.table(table);
+        let new_name = correction.action.name_of(table);
+        if new_name != *table {
+            let is_taken = tables.table(&new_name).is_some()
+                || !RollupEffect::all(tables, &new_name).is_empty();
+            if is_taken && (stored.is_some() || !is_repeated) {
+                let what = format!("the table `{}` already exists", new_name.name);
+                return Err(StoreError::uncorrectable(what, "choose another name, or drop it"));
+            }
+        }
+        let fields = stored.map(|table| table.schema.read().fields()).unwrap_or_default();
+        let exists = |name: &str| fields.iter().any(|field| *field.name == *name);
+        for (from, to) in correction.action.field_names() {
+            if let Some(to) = to
+                && exists(&to)
+                && (exists(&from) || !is_repeated)
+            {
+                let what = format!("the field `{to}` of `{}` already exists", table.name);
+                return Err(StoreError::uncorrectable(what, "choose another name, or drop it"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Retention and rollups select tables by name, so a new name could make history expire.
+    fn require_same_keeping(
+        &self,
+        tables: &Tables,
+        old: &TableName,
+        new: &TableName,
+    ) -> Result<(), StoreError> {
+        let retention = self.state.lock().tables.keep.clone();
+        let [old_age, new_age] =
+            [old, new].map(|it| self.age(&retention, it).unwrap_or(Duration::MAX));
+        if new_age < old_age {
+            return Err(StoreError::uncorrectable(
+                format!("rows of `{}` expire sooner than those of `{}`", new.name, old.name),
+                "first give both names the same --keep",
+            ));
+        }
+        let [old_rollups, new_rollups] =
+            [old, new].map(|it| configured(&tables.rollups, &tables.catalog.title(it)));
+        match old_rollups.iter().find(|(every, _)| !new_rollups.contains_key(every)) {
+            Some((_, rollup)) => Err(StoreError::uncorrectable(
+                format!("`{}` would no longer be updated for `{}`", rollup.policy(), new.name),
+                "first give both names the same --rollup",
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// A limit on size removes the oldest local data, which would be what has come back from the tier.
+    fn require_within_limits(&self, added: u64, free: u64) -> Result<(), StoreError> {
+        let stored: u64 = self.index.lock().listing.parts.iter().map(|entry| entry.bytes).sum();
+        let retention = self.state.lock().tables.keep.clone();
+        if self.excess(&retention, stored + added, Some(free.saturating_sub(added))) == 0 {
+            return Ok(());
+        }
+        Err(StoreError::uncorrectable(
+            format!(
+                "up to {} would come back from the tier, more than --max-size or --min-free allows",
+                format_size(added)
+            ),
+            "relax that limit, or limit a DELETE or UPDATE to a shorter time range",
+        ))
+    }
+
+    /// The old files stay until all new ones are written.
+    fn require_space(&self, plan: &Plan<'_>, held: &Tables) -> Result<(), StoreError> {
+        let volumes = plan.offloaded_volumes(held)?;
+        let recalled: u64 = volumes.iter().filter_map(|it| it.away).map(|it| it.bytes).sum();
+        let mut needed = 2 * recalled;
+        for file in &held.parts.files {
+            if !plan.edits_of(held, file)?.is_empty() {
+                needed += file.entry.bytes;
+            }
+        }
+        let free = self.options.files.free_bytes(&self.dir).unwrap_or(u64::MAX);
+        if recalled > 0 {
+            self.require_within_limits(2 * recalled, free)?;
+        }
+        let usable = free.saturating_sub(self.options.min_free_bytes);
+        if needed <= usable {
+            return Ok(());
+        }
+        Err(StoreError::uncorrectable(
+            format!(
+                "the corrected files need about {} of disk space, and {} are free",
+                format_size(needed),
+                format_size(usable)
+            ),
+            "free some space, or limit a DELETE or UPDATE to a shorter time range",
+        ))
+    }
+}
+
+/// Before `until`, the parts of a row and its windows may be on different recorders, each of which would judge only its own.
+fn require_whole_rows(
+    correction: &Correction,
+    plan: &Plan<'_>,
+    until: i64,
+) -> Result<(), StoreError> {
+    let until = plan.rollups.iter().map(|it| ceil(until, it.every)).max().unwrap_or(until);
+    let time = timestamp_text(until);
+    let what = format!("the rows before {time} are spread over several recorders");
+    if let Action::DeleteRows(rows) = &correction.action
+        && *rows.times.start() < until
+    {
+        let remedy = format!("add time >= '{time}', and delete older rows by time and tags");
+        return Err(StoreError::uncorrectable(what, remedy));
+    }
+    let rebuilt = plan.rollups.iter().flat_map(|rollup| rollup.dirty.iter().cloned());
+    let rebuilt: Ranges = rebuilt.filter(|window| window.end <= until).collect();
+    let Some(rebuilt) = rebuilt.hull() else { return Ok(()) };
+    let [start, end] = [rebuilt.start, rebuilt.end].map(timestamp_text);
+    Err(StoreError::uncorrectable(
+        format!("{what}, so windows of rollups cannot be joined or divided there"),
+        format!("add time < '{start}' or time >= '{end}'"),
+    ))
+}

@@ -1,0 +1,99 @@
+//! What a correction is to do. It uses only names, so that it means the same on every replica.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use tidewire_table::TableName;
+
+use super::condition::{Matcher, Selection};
+use crate::base::StoreError;
+use crate::catalog::Table;
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Correction {
+    /// The tables of one name in several retention policies. Their rollups follow them.
+    tables: Vec<Table>,
+    pub(crate) action: Action,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Action {
+    DeleteRows(Selection),
+    /// The selection may not test fields. An empty value removes the tag from those rows.
+    SetTag {
+        rows: Selection,
+        tag: String,
+        value: String,
+    },
+    /// The rows stay, even if they have no other value.
+    DropFields(Vec<String>),
+    /// The fields that are named `from` plus one of the suffixes are renamed in the same way.
+    RenameField {
+        from: String,
+        to: String,
+        suffixes: Vec<String>,
+    },
+    RenameTable {
+        to: String,
+    },
+}
+
+impl Correction {
+    pub fn new(tables: &[TableName], action: Action) -> Self {
+        Self { tables: tables.iter().map(Table::from).collect(), action }
+    }
+
+    /// Refuses a condition that other replicas could not read.
+    pub(crate) fn validate(&self) -> Result<(), StoreError> {
+        match &self.action {
+            Action::DeleteRows(rows) | Action::SetTag { rows, .. } => Matcher::new(rows).map(drop),
+            _ => Ok(()),
+        }
+    }
+
+    pub(crate) fn tables(&self) -> impl Iterator<Item = TableName> {
+        self.tables.iter().cloned().map(TableName::from)
+    }
+}
+
+impl Action {
+    pub(super) fn changes_schema(&self) -> bool {
+        !matches!(self, Self::DeleteRows(_) | Self::SetTag { .. })
+    }
+
+    /// Each field that changes, with its new name unless it is dropped.
+    pub(super) fn field_names(&self) -> Vec<(String, Option<String>)> {
+        match self {
+            Self::DropFields(names) => names.iter().map(|name| (name.clone(), None)).collect(),
+            Self::RenameField { from, to, suffixes } => {
+                let suffixes = suffixes.iter().map(String::as_str).chain([""]);
+                suffixes.map(|end| (format!("{from}{end}"), Some(format!("{to}{end}")))).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// The name that a table, or one of its rollups, has afterwards.
+    pub(super) fn name_of(&self, table: &TableName) -> TableName {
+        match self {
+            Self::RenameTable { to } => TableName { name: to.clone(), ..table.clone() },
+            _ => table.clone(),
+        }
+    }
+}
+
+impl fmt::Display for Correction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(table) = self.tables.first() {
+            write!(f, "{:?}.{:?}: ", table.database, table.name)?;
+        }
+        match &self.action {
+            Action::DeleteRows(_) => write!(f, "delete rows by value"),
+            Action::SetTag { tag, value, .. } => write!(f, "set {tag:?} to {value:?}"),
+            Action::DropFields(names) => write!(f, "drop {names:?}"),
+            Action::RenameField { from, to, .. } => write!(f, "rename {from:?} to {to:?}"),
+            Action::RenameTable { to } => write!(f, "rename to {to:?}"),
+        }
+    }
+}

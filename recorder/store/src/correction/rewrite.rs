@@ -1,0 +1,180 @@
+//! Writes the corrected rows of a file into new, unlisted files.
+
+use std::collections::HashMap;
+use std::ops::{ControlFlow, RangeInclusive};
+use std::sync::Arc;
+
+use tidewire_table::{Batch, Cells, Column, Layer, Piece, Table, TableView, Want, arrival, part};
+
+use super::edit::{TableEdit, tags};
+use crate::base::StoreError;
+use crate::engine::Shared;
+use crate::index::Entry;
+use crate::maintenance::compaction::rewrite::Omit;
+use crate::rows::{RowFile, table_error};
+
+/// New tags change the order of rows, so they are sorted in memory. Each portion of this size becomes a file.
+const PORTION_BYTES: usize = 64 << 20;
+
+/// A row takes this much for its time and its series.
+const ROW_BYTES: usize = 12;
+
+const ALL_TIMES: RangeInclusive<i64> = i64::MIN..=i64::MAX;
+
+/// Files that are to take the place of others. Dropping it removes the new ones.
+pub struct Replacement<'s> {
+    shared: &'s Shared,
+    pub old: Vec<Entry>,
+    pub new: Vec<Entry>,
+}
+
+impl Drop for Replacement<'_> {
+    fn drop(&mut self) {
+        self.shared.discard(&self.new);
+    }
+}
+
+impl<'s> Replacement<'s> {
+    pub fn new(shared: &'s Shared) -> Self {
+        Self { shared, old: Vec::new(), new: Vec::new() }
+    }
+
+    /// The new files keep the seq of the old one, and so its place among overwrites, volumes and the progress of rollups.
+    pub fn add(&mut self, file: &Arc<RowFile>, edits: &[&TableEdit<'_>]) -> Result<(), StoreError> {
+        if edits.is_empty() {
+            return Ok(());
+        }
+        let shared = self.shared;
+        let edit_of = |table: &Table| edits.iter().find(|edit| edit.table == table.name);
+        let other_tables = shared.merge_rows(
+            std::slice::from_ref(file),
+            &ALL_TIMES,
+            file.entry.seq,
+            vec![file.entry.number],
+            |table| edit_of(table).map(|_| Omit::All),
+            &|| false,
+        )?;
+        self.new.extend(other_tables.ok_or(StoreError::Closed)?);
+        for stored in file.open(&shared.registry(), &shared.cache)?.tables() {
+            if let Some(edit) = edit_of(stored.table()) {
+                let view =
+                    TableView::columns(stored.table().clone(), vec![Layer::Part(stored.clone())]);
+                self.add_table(&file.entry, &view, edit)?;
+            }
+        }
+        self.old.push(file.entry);
+        Ok(())
+    }
+
+    fn add_table(
+        &mut self,
+        old: &Entry,
+        view: &TableView,
+        edit: &TableEdit<'_>,
+    ) -> Result<(), StoreError> {
+        let mut series = view.series_in(&ALL_TIMES);
+        view.all_series().sort(&mut series);
+        let fields: Vec<usize> = (0..view.fields().len()).collect();
+        let mut portion = Portion::new(view, edit);
+        let mut written = Ok(());
+        let read = view.read(&Want::new(&series, &fields), &mut |series, piece| {
+            if written.is_err() {
+                return ControlFlow::Break(());
+            }
+            portion.add(series, piece);
+            if portion.bytes >= PORTION_BYTES {
+                let full = std::mem::replace(&mut portion, Portion::new(view, edit));
+                written = self.write(old, full.batch);
+            }
+            ControlFlow::Continue(())
+        });
+        read.map_err(table_error)?;
+        written?;
+        self.write(old, portion.batch)
+    }
+
+    fn write(&mut self, old: &Entry, batch: Batch) -> Result<(), StoreError> {
+        let runs = batch.into_runs();
+        let Some(table) = runs.first().map(|(table, _)| table.clone()) else { return Ok(()) };
+        let layers = runs.into_iter().map(|(_, run)| Layer::Run(Arc::new(run))).collect();
+        let entry = self.shared.write_part(old.seq, vec![old.number], |writer, output| {
+            part::merge(writer, &table, layers, &ALL_TIMES, None, &mut |it| output.drain(it))
+                .map_err(table_error)
+        })?;
+        self.new.extend(entry);
+        // The file of an abandoned store may be incomplete.
+        if self.shared.is_abandoned() { Err(StoreError::Closed) } else { Ok(()) }
+    }
+}
+
+/// Corrected rows in memory. They have a registry of their own, so that queries see no new name before the commit.
+struct Portion<'a> {
+    view: &'a TableView,
+    edit: &'a TableEdit<'a>,
+    /// Each new column with the numbers of the old ones that fill it. There are two if a write took the new name after the check.
+    columns: Vec<(Column, Vec<usize>)>,
+    arrival_column: Option<usize>,
+    batch: Batch,
+    bytes: usize,
+}
+
+impl<'a> Portion<'a> {
+    fn new(view: &'a TableView, edit: &'a TableEdit<'a>) -> Self {
+        let schema = view.table().schema.read();
+        let mut columns: Vec<(Column, Vec<usize>)> = Vec::new();
+        let mut places = HashMap::new();
+        // Writers may have added columns since the view was taken.
+        for (old, new) in
+            edit.new_columns(&schema).into_iter().enumerate().take(view.fields().len())
+        {
+            let Some(new) = new else { continue };
+            let place = *places.entry(new.clone()).or_insert(columns.len());
+            if place == columns.len() {
+                columns.push((new, Vec::new()));
+            }
+            columns[place].1.push(old);
+        }
+        let arrival_column = schema.arrival().map(|number| number as usize);
+        Self { view, edit, columns, arrival_column, batch: Batch::new(Arc::default()), bytes: 0 }
+    }
+
+    fn add(&mut self, series: u32, piece: &Piece<'_>) {
+        let edit = self.edit;
+        let arrivals = self.arrival_column.and_then(|column| *piece.cells.get(column)?);
+        let rows = piece.rows.clone().zip(piece.times);
+        let kept =
+            rows.filter(|(row, time)| !edit.removes(series, (**time, arrival(arrivals, *row))));
+        let (kept, times): (Vec<u32>, Vec<i64>) =
+            kept.map(|(row, time)| (row as u32, *time)).unzip();
+        if kept.is_empty() {
+            return;
+        }
+        let mut columns = Vec::new();
+        for (column, sources) in &self.columns {
+            let gathered = sources.iter().filter_map(|old| Some(piece.cells[*old]?.gather(&kept)));
+            if let Some(cells) = gathered.reduce(overlay) {
+                self.bytes += cells.bytes();
+                columns.push((column.clone(), cells));
+            }
+        }
+        self.bytes += ROW_BYTES * kept.len();
+        let rows = self.batch.rows(&edit.new_name());
+        let unchanged = rows.series(tags(self.view.all_series(), series));
+        let retagged = rows.series(edit.new_tags(self.view.all_series(), series));
+        let new_series = |time: &i64| if edit.retags(series, *time) { retagged } else { unchanged };
+        let new_series: Vec<u32> = times.iter().map(new_series).collect();
+        rows.extend(&new_series, times, columns);
+    }
+}
+
+/// Where both have a value, that of the newer column counts.
+fn overlay(older: Cells, newer: Cells) -> Cells {
+    let mut cells = Cells::new(older.kind());
+    for row in 0..older.len() {
+        match newer.get(row).or(older.get(row)) {
+            Some(value) => cells.push(value),
+            None => cells.fill_to(row + 1),
+        }
+    }
+    cells
+}
