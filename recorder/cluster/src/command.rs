@@ -3,6 +3,7 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
 use tidewire_idl::{Guid, InstanceState, KeyHash, SampleInfo};
+use tidewire_store::correction::{Correction, LogPosition};
 use tidewire_store::deletion::Deletion;
 use tidewire_store::replication::shards::{GroupId, MovedMarks, ShardMap};
 use tidewire_store::replication::{Change, ExpiryOrder, IdempotencyKey, Span, WriteOutcome};
@@ -79,6 +80,9 @@ pub struct CommandHeader {
     pub expiry: Option<ExpiryOrder>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checksum: Option<Box<ChecksumOrder>>,
+    /// Earlier releases ignore it, so it is proposed only if all replicas know it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub correction: Option<Box<Correction>>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -118,6 +122,10 @@ impl Fence {
 impl CommandHeader {
     pub fn of_change(change: Change, fence: Option<Fence>) -> Self {
         Self { change: Some(change), fence, ..Self::default() }
+    }
+
+    pub fn position(&self, entry: u64) -> LogPosition {
+        LogPosition { entry, session: self.sender, number: self.number }
     }
 
     /// Whether a client waits for it. The other commands come from the bus, or from the cluster's own work.

@@ -34,6 +34,7 @@ mod checksums;
 mod chunks;
 mod cluster;
 mod command;
+mod correction;
 mod deprecated;
 mod error;
 mod expiry;

@@ -7,6 +7,7 @@ use std::{fs, io};
 
 use sha2::{Digest, Sha256};
 use tidewire_idl::SampleInfo;
+use tidewire_store::correction::Correction;
 use tidewire_store::deletion::Deletion;
 use tidewire_store::replication::checksum::Comparison;
 use tidewire_store::replication::restore::Part;
@@ -51,6 +52,12 @@ impl Replicator for RaftReplicator {
     fn delete(&self, deletion: Deletion, resolved: Vec<Change>) -> Result<(), StoreError> {
         let before = Replicator::reached(self);
         self.0.delete(deletion, resolved)?;
+        self.0.unapplied.check_after(before)
+    }
+
+    fn correct(&self, correction: &Correction) -> Result<(), StoreError> {
+        let before = Replicator::reached(self);
+        self.0.correct(correction)?;
         self.0.unapplied.check_after(before)
     }
 

@@ -16,6 +16,7 @@ use tokio::sync::Mutex;
 use tokio::task::block_in_place;
 use tokio::time::timeout;
 
+use crate::correction::Checks;
 use crate::error::text;
 use crate::gossip::{self, States};
 use crate::heal::Transfers;
@@ -45,12 +46,13 @@ pub struct RpcHandler {
     served: ServedFiles,
     transfers: Transfers,
     gossip: States,
+    checks: Checks,
 }
 
 impl RpcHandler {
     pub fn new(proposer: Arc<Proposer>, store: Arc<Store>, log: Log, gossip: States) -> Self {
-        let (writing, incoming, closed, served, transfers) = Default::default();
-        Self { proposer, store, log, writing, incoming, closed, served, transfers, gossip }
+        let (writing, incoming, closed, served, transfers, checks) = Default::default();
+        Self { proposer, store, log, writing, incoming, closed, served, transfers, gossip, checks }
     }
 
     /// Returns the response and its payload.
@@ -123,6 +125,10 @@ impl RpcHandler {
             Request::Checksum { round, step } => {
                 block_in_place(|| proposer.checksums.respond(store, round, step))
                     .map(Response::Checksum)
+            }
+            Request::CheckCorrection(request) => {
+                proposer.catch_up_briefly().await;
+                Ok(Response::Checked(self.checks.poll(store, *request).await))
             }
             Request::Flush => {
                 let last = proposer.leader_last_index().await.ok_or("the cluster has no leader")?;
@@ -207,6 +213,7 @@ impl RpcHandler {
             is_failing: !store.activity().failures().is_empty(),
             records: Some(proposer.groups.records),
             time: Some(store.steady_now()),
+            corrects: true,
         }
     }
 

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tidewire_log::files::sync_dir;
 use tidewire_store::activity::Work;
+use tidewire_store::correction::last_position;
 use tidewire_store::replication::while_closed;
 use tidewire_store::volumes::{find_tier, has_more};
 use tidewire_store::{Problem, Store, StoreError};
@@ -138,6 +139,10 @@ async fn send_files(
     saved.ahead = log.last().map_or(0, |last| last.index);
     let newest = block_in_place(|| contained::newest_volume(&copy.0, log, saved.applied_index()));
     saved.contained_volume = saved.contained_volume.max(newest.map_err(io::Error::other)?);
+    let corrected =
+        block_in_place(|| contained::newest_correction(&copy.0, log, saved.applied_index()));
+    saved.contained_correction =
+        corrected.map_err(io::Error::other)?.or(saved.contained_correction);
     for path in list(&copy.0)? {
         let name = path.strip_prefix(&copy.0).unwrap_or(&path).to_string_lossy().into_owned();
         let mut file = File::open(&path)?;
@@ -297,7 +302,10 @@ fn install(recording: &Path, cluster: &Path, incoming: &Path) -> Result<(), Clus
         // The entries between the snapshot's and its newest volume are skipped too, and are not known yet.
         let may_miss_deletion =
             applied.max(Some(ready.saved.applied_index())) < ready.saved.contained_volume;
-        if misses_deletion || may_miss_deletion {
+        // No correction is applied again, so the objects fit only files that have had the same ones.
+        let [own_correction, their_correction] =
+            [recording, &incoming.join(RECORDING)].map(|dir| last_position(dir).ok().flatten());
+        if misses_deletion || may_miss_deletion || own_correction != their_correction {
             tier.mark_outdated().map_err(io::Error::other).map_err(ClusterError::io(recording))?;
         }
     }

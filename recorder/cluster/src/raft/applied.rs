@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::{BasicNode, SnapshotMeta, StoredMembership};
 use serde::{Deserialize, Serialize};
+use tidewire_store::correction::LogPosition;
 use tidewire_store::replication::shards::Share;
 
 use super::LogId;
@@ -33,6 +34,9 @@ pub struct AppliedState {
     /// The recording contains this volume, and so everything before it: see [`super::contained`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub contained_volume: Option<u64>,
+    /// The same for a correction, until the state machine has reached it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub contained_correction: Option<LogPosition>,
     /// The last entry that deleted rows or wrote rollups. Rollups that were computed before it are left out.
     #[serde(default)]
     pub rollups_changed: u64,

@@ -2,7 +2,7 @@
 //!
 //! The Raft log makes entries durable, so applying does not wait for the store's journal. [`Checkpointer`] periodically does, and
 //! saves the applied index. After a crash everything from there on is applied again, which is idempotent
-//! (`docs/decisions/0013-raft-replication.md`). Only what precedes a volume is not: see [`contained`].
+//! (`docs/decisions/0013-raft-replication.md`). Only what precedes a volume or a correction is not: see [`contained`].
 
 use std::borrow::Cow;
 use std::collections::HashSet;
@@ -91,6 +91,8 @@ impl StateMachine {
         state.ahead = state.ahead.max(last);
         let newest = contained::newest_volume(store.dir(), log, state.applied_index())?;
         state.contained_volume = state.contained_volume.max(newest);
+        let corrected = contained::newest_correction(store.dir(), log, state.applied_index())?;
+        state.contained_correction = corrected.or(state.contained_correction);
         let replay = ReplayFilter::open(&store, state.applied_index(), state.ahead)?;
         let (last, applied) =
             (Arc::new(Mutex::new(saved)), watch::Sender::new(state.applied_index()));
@@ -155,8 +157,11 @@ impl StateMachine {
         Ok(done)
     }
 
-    /// Whether the recording has the effects of the current command of an entry, since it has a volume that began after it.
+    /// Whether the recording has the effects of the current command of an entry, since it has a later volume or correction.
     fn is_contained(&self, entry: u64) -> bool {
+        if self.state.contained_correction.is_some_and(|position| entry <= position.entry) {
+            return true;
+        }
         self.state.contained_volume.is_some_and(|volume| {
             // The entry of the volume may have commands after the one that began it.
             let has_begun = || self.volumes.placement.read().volumes.contains_key(&volume);
@@ -302,6 +307,7 @@ impl StateMachine {
         seen: &mut HashSet<String>,
     ) -> Result<(WriteOutcome, u64), StoreError> {
         let Command { head, rows } = command;
+        let position = head.position(entry);
         let mut known = 0;
         let is_new = self.state.is_new(&head, entry);
         if let Some(basis) = head.basis {
@@ -359,6 +365,13 @@ impl StateMachine {
                 if let Some(replay) = &mut self.replay {
                     replay.refresh(&self.store)?;
                 }
+            }
+            if let Some(correction) = head.correction {
+                self.volumes.changed.store(entry, Ordering::Release);
+                self.state.rollups_changed = entry;
+                self.rewrite_store(entry, |store| store.apply_correction(&correction, position))?;
+                // The entry may have further commands, which the recording lacks.
+                self.state.contained_correction.take_if(|contained| *contained == position);
             }
             if let Some(change) = head.change.filter(|_| !head.repeats) {
                 // IMPORTANT: first. It invalidates the cached lists of remote files.

@@ -10,6 +10,7 @@ use tidewire_store::replication::{Span, Table};
 use tidewire_store::tables::Database;
 
 use crate::command::InstanceEnd;
+use crate::correction::{CheckRequest, Verdict};
 
 /// Databases with their retention policies, by name.
 pub type Databases = BTreeMap<String, Database>;
@@ -33,6 +34,8 @@ pub enum GroupRequest {
         table: Table,
         fields: HashSet<String>,
     },
+    /// Starts or polls the check of a correction on all replicas of the group.
+    CheckCorrection(CheckRequest),
     /// To a leader: why the map does not change.
     Problem,
     /// To a leader: the time ranges and row counts of its files.
@@ -95,6 +98,7 @@ pub enum GroupResponse {
     Pending,
     Seen(Vec<bool>),
     Compared(Comparison),
+    Checked(Verdict),
     /// An error that no other recorder of the group would change.
     Refused(String),
 }

@@ -23,6 +23,7 @@ use tokio::task::JoinHandle;
 use crate::checksums::{ChecksumRequest, ChecksumResponse};
 use crate::chunks::Chunks;
 use crate::command::{Applied, take};
+use crate::correction::{CheckRequest, Verdict};
 use crate::file_shipping::Shipment;
 use crate::raft::applied::AppliedState;
 use crate::raft::{LogId, Vote};
@@ -102,6 +103,8 @@ pub enum Request {
     ShipFiles(Box<Shipment>),
     /// A step in the comparison of the replicas.
     Checksum { round: u64, step: ChecksumRequest },
+    /// Starts or polls the check of a correction on this replica.
+    CheckCorrection(Box<CheckRequest>),
     /// `group` is the one that the recorder must be in.
     Group { group: Option<GroupId>, request: Box<GroupRequest> },
 }
@@ -148,6 +151,7 @@ pub enum Response {
         taken: bool,
     },
     Checksum(ChecksumResponse),
+    Checked(Verdict),
     Group(Box<GroupResponse>),
     Failed {
         what: String,
@@ -181,6 +185,9 @@ pub struct NodeStatus {
     /// Its clock for retention. `None` if its release expires data by itself.
     #[serde(default)]
     pub time: Option<i64>,
+    /// Whether its release applies corrections of history.
+    #[serde(default)]
+    pub corrects: bool,
 }
 
 impl Response {

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -35,6 +35,7 @@ pub struct Peer {
     expect: Expect,
     handshaker: Arc<Handshaker>,
     connection: AsyncMutex<Option<Arc<Connection>>>,
+    corrects: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -60,7 +61,13 @@ impl Peer {
     /// A member of this recorder's group. `node` is the id that it must have, if that matters.
     pub fn new(address: String, node: Option<u64>, handshaker: Arc<Handshaker>) -> Self {
         let expect = node.map_or(Expect::OwnGroup, Expect::Node);
-        Self { address, expect, handshaker, connection: AsyncMutex::default() }
+        Self {
+            address,
+            expect,
+            handshaker,
+            connection: AsyncMutex::default(),
+            corrects: AtomicBool::new(false),
+        }
     }
 
     pub fn of_any_group(address: String, handshaker: Arc<Handshaker>) -> Self {
@@ -87,7 +94,13 @@ impl Peer {
 
     pub async fn status(&self) -> Option<NodeStatus> {
         let Ok(Response::Status(status)) = self.probe(Request::Status).await else { return None };
+        self.corrects.store(status.corrects, Ordering::Relaxed);
         Some(status)
+    }
+
+    /// [`NodeStatus::corrects`] of its last status. `false` if it has not responded since this recorder started.
+    pub fn was_able_to_correct(&self) -> bool {
+        self.corrects.load(Ordering::Relaxed)
     }
 
     pub async fn exchange(&self, call: Request, body: Chunks) -> io::Result<(Response, Bytes)> {

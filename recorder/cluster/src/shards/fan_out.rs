@@ -106,7 +106,7 @@ impl Proposer {
 
     /// Commits a removal in several groups under one version of the map, in which none of its rows are moving. Otherwise a copy
     /// could survive it.
-    fn remove_everywhere(
+    pub(super) fn remove_everywhere(
         self: &Arc<Self>,
         head: &CommandHeader,
         times: &RangeInclusive<i64>,

@@ -50,6 +50,9 @@ pub async fn respond(
                 columns.iter().map(|it| (it.name.to_string(), it.kind as u8)).collect(),
             )
         }
+        GroupRequest::CheckCorrection(request) => {
+            GroupResponse::Checked(proposer.poll_replicas(request).await)
+        }
         _ if !proposer.is_leader() => return Err(NOT_LEADER.into()),
         GroupRequest::Problem => GroupResponse::Problem(proposer.coordinator_problem()),
         GroupRequest::Extents => {
@@ -113,7 +116,7 @@ impl Proposer {
     }
 
     /// Waits a moment for this recorder to apply its leader's log.
-    pub(super) async fn catch_up_briefly(&self) {
+    pub async fn catch_up_briefly(&self) {
         if let Some(last) = self.leader_last_index().await {
             self.wait_applied(last, APPLY_TIMEOUT).await;
         }

@@ -11,6 +11,7 @@ mod capture;
 mod compare;
 mod coordinator;
 mod copy;
+mod correct;
 mod fan_out;
 mod handler;
 pub mod key_scope;
