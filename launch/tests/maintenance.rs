@@ -72,7 +72,7 @@ fn rows_and_samples_are_deleted_as_asked_and_never_by_accident() {
         (info["tables"][0]["rows"].as_u64(), info["topics"][0]["samples"].as_u64())
     };
     wrong(&["cpu"], 2, "--all");
-    wrong(&["cpu", "--where", "usage > 3"], 2, "usage");
+    wrong(&["cpu", "--where", "usage > 'high'"], 2, "usage");
     wrong(&["cpu", "--where", "hots = 'a'"], 2, "host");
     wrong(&["cpu", "--where", "host = 'a'; DROP DATABASE x"], 2, "--where");
     wrong(&["cpu", "--before", "yesterday"], 2, "RFC 3339");
@@ -88,7 +88,9 @@ fn rows_and_samples_are_deleted_as_asked_and_never_by_accident() {
     assert_eq!(words(&delete(&[&late[..], &["--dry-run"]].concat()))["samples"], 5);
     assert_eq!(words(&delete(&late))["samples"], 5);
     assert_eq!(counts(), (Some(90), Some(45)));
-    assert_eq!(words(&delete(&["cpu", "--all"]))["rows"], 90);
+    assert_eq!(words(&delete(&["cpu", "--where", "usage >= 47", "--dry-run"]))["rows"], 6);
+    assert_eq!(words(&delete(&["cpu", "--where", "usage >= 47"]))["rows"], 6);
+    assert_eq!(words(&delete(&["cpu", "--all"]))["rows"], 84);
     assert_eq!(counts(), (None, Some(45)));
 
     let _writer = Store::open(&dir, StoreOptions::default()).unwrap();

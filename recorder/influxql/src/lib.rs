@@ -108,7 +108,7 @@ pub use deprecated::*;
 pub use error::{ParseError, QueryError};
 pub use formula::Calculation;
 pub use parse::{Parameters, parse, parse_with};
-pub use run::{Affected, Options, affected, predicate, run};
+pub use run::{Affected, Options, affected, predicate, run, split_condition};
 pub use sketch::{ERROR, Sketch};
 pub use source::{
     Cells, Chunk, Column, Field, Piece, Policy, Scan, Source, SourceError, Summary, Table, Take,

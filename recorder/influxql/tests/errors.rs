@@ -9,7 +9,7 @@ fn syntax_errors_name_position_and_remedy() {
         ("", "line 1, column 1: there is no statement; write one, such as SHOW MEASUREMENTS"),
         (
             "SELEC v FROM m",
-            "line 1, column 1: expected a statement, found `SELEC`; there are SELECT, SHOW, CREATE, ALTER, DROP and DELETE",
+            "line 1, column 1: expected a statement, found `SELEC`; there are SELECT, SHOW, CREATE, ALTER, DROP, DELETE and UPDATE",
         ),
         (
             "SELECT v\nFROM 'm'",

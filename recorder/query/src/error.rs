@@ -38,7 +38,8 @@ pub enum QueryError {
     UnknownColumn { name: String, nearest: Option<String>, known: Vec<String> },
     /// The statement would modify the recording.
     #[error(
-        "a recording is read-only: SELECT, SHOW TABLES, DESCRIBE and EXPLAIN work, {0} does not"
+        "a recording is read-only: SELECT, SHOW TABLES, DESCRIBE and EXPLAIN work, {0} does not{hint}",
+        hint = change_hint(.0)
     )]
     ReadOnly(String),
     #[error("InfluxQL syntax error at {0}")]
@@ -146,4 +147,12 @@ pub(crate) fn quote_hint(sql: &str, topics: &[String]) -> Option<String> {
         .filter(|t| !plain(t))
         .find(|t| sql.contains(t.as_str()) && !sql.contains(&format!("\"{t}\"")))
         .map(|t| format!("quote the topic's name: \"{t}\""))
+}
+
+/// Says where the statements go that a server does accept.
+fn change_hint(verb: &str) -> &'static str {
+    if ["DELETE", "UPDATE", "ALTER"].iter().any(|known| verb.starts_with(known)) {
+        return "\n  hint: to correct history, send the statement to a server with POST /query";
+    }
+    ""
 }

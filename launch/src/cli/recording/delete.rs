@@ -7,6 +7,7 @@ use anyhow::Context;
 use serde_json::json;
 use tidewire_influxql::{Statement, parse};
 use tidewire_query::{Engine, TableHandle};
+use tidewire_store::correction::Correction;
 use tidewire_store::deletion::Deletion;
 use tidewire_store::{Store, StoreError, StoreOptions, StoreReader};
 
@@ -18,6 +19,7 @@ use crate::cli::server::cluster::ensure_standalone;
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire delete -d run1 --table cpu --where \"host = 'test'\" --dry-run\n  \
+                  tidewire delete -d run1 --table cpu --where \"usage > 100\"\n  \
                   tidewire delete -d run1 --table vibration --to 2026-11-22T10:00:00Z\n  \
                   tidewire delete -d run1 --table vibration --to 30d\n  \
                   tidewire delete -d run1 --table scratch --all",
@@ -31,8 +33,8 @@ pub struct Args {
     /// Table or topic, as `tidewire info` calls it
     #[arg(long, value_name = "NAME")]
     pub table: String,
-    /// Only rows with these tags, in InfluxQL: "host = 'a' AND site != 'b'"; a topic's tags are `point` and its key
-    #[arg(long, value_name = "TAGS")]
+    /// Only rows with these tags or values, in InfluxQL: "host = 'a' AND usage > 100"; a topic takes only its tags, `point` and its key
+    #[arg(long, value_name = "CONDITION")]
     pub r#where: Option<String>,
     #[command(flatten)]
     pub range: Range,
@@ -42,6 +44,24 @@ pub struct Args {
     /// Only count what would be deleted
     #[arg(long)]
     pub dry_run: bool,
+}
+
+enum Removal {
+    ByTags(Deletion),
+    ByValue(Correction),
+}
+
+impl Removal {
+    /// The rows, and the windows of rollups.
+    fn count(&self, table: &TableHandle, reader: &StoreReader) -> Result<(u64, u64), StoreError> {
+        match self {
+            Self::ByTags(deletion) => table.count_deleted(deletion, reader),
+            Self::ByValue(correction) => {
+                let removed = correction.dry_run(&reader.tables())?;
+                Ok((removed.rows, removed.windows))
+            }
+        }
+    }
 }
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
@@ -73,12 +93,15 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     };
     // As of the moment when the lock is held.
     let table = engine.table(name)?;
-    let deletion = deletion(args, &table, &times)?;
-    let counts = StoreReader::open(dir).and_then(|reader| table.count_deleted(&deletion, &reader));
+    let removal = removal(args, &table, &times)?;
+    let counts = StoreReader::open(dir).and_then(|reader| removal.count(&table, &reader));
     let (count, windows) = counts.with_context(failed)?;
     if let Some(store) = store {
-        let deleted =
-            if args.all { table.drop_from(&store) } else { store.delete_where(&deletion) };
+        let deleted = match &removal {
+            _ if args.all => table.drop_from(&store),
+            Removal::ByTags(deletion) => store.delete_where(deletion),
+            Removal::ByValue(correction) => store.correct(correction),
+        };
         deleted.and_then(|()| store.close()).with_context(failed)?;
     }
     let thing = table.row_noun();
@@ -108,11 +131,11 @@ fn open(dir: &Path) -> anyhow::Result<Store> {
 }
 
 /// The options as an InfluxQL `DELETE`.
-fn deletion(
+fn removal(
     args: &Args,
     table: &TableHandle,
     times: &RangeInclusive<i64>,
-) -> anyhow::Result<Deletion> {
+) -> anyhow::Result<Removal> {
     let mut conditions: Vec<String> = args.r#where.iter().map(|tags| format!("({tags})")).collect();
     conditions.extend((*times.start() > i64::MIN).then(|| format!("time >= {}", times.start())));
     conditions.extend((*times.end() < i64::MAX).then(|| format!("time <= {}", times.end())));
@@ -123,7 +146,11 @@ fn deletion(
     let wrong = |what: String| anyhow::Error::from(Usage(format!("--where: {what}")));
     let statements = parse(&text).map_err(|error| wrong(error.to_string()))?;
     let [statement @ Statement::Delete(_)] = &statements[..] else {
-        return Err(wrong("write conditions on tags, such as \"host = 'a'\"".into()));
+        return Err(wrong("write conditions on tags or fields, such as \"host = 'a'\"".into()));
     };
-    table.deletion(statement).map_err(|error| wrong(error.to_string()))
+    let removal = table.deletion_by_value(statement).and_then(|by_value| match by_value {
+        Some(correction) => Ok(Removal::ByValue(correction)),
+        None => table.deletion(statement).map(Removal::ByTags),
+    });
+    removal.map_err(|error| wrong(error.to_string()))
 }

@@ -37,7 +37,12 @@ impl Parser<'_> {
 
     /// Parses what follows ALTER. Its clauses come in any order.
     pub(super) fn alter(&mut self) -> Result<Statement, SyntaxError> {
-        self.expect("RETENTION")?;
+        if self.accept("TABLE")? {
+            return self.alter_table();
+        }
+        if !self.accept("RETENTION")? {
+            return Err(self.expected("`TABLE` or `RETENTION POLICY`"));
+        }
         self.expect("POLICY")?;
         let name = self.name("a retention policy")?;
         self.expect("ON")?;

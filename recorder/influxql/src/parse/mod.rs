@@ -1,5 +1,6 @@
 //! A recursive-descent parser: from a query to [`Statement`]s.
 
+mod correct;
 mod ddl;
 mod duration;
 mod expression;
@@ -120,8 +121,11 @@ impl<'a> Parser<'a> {
         if self.accept("DELETE")? {
             return self.delete().map(Statement::Delete);
         }
+        if self.accept("UPDATE")? {
+            return self.update();
+        }
         let syntax_error = self.expected("a statement");
-        Err(syntax_error.help("there are SELECT, SHOW, CREATE, ALTER, DROP and DELETE"))
+        Err(syntax_error.help("there are SELECT, SHOW, CREATE, ALTER, DROP, DELETE and UPDATE"))
     }
 
     fn read_from(&mut self, at: usize) -> Result<(), SyntaxError> {

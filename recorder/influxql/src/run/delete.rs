@@ -107,3 +107,15 @@ pub fn predicate(
         checked(statement, source, options, &mut |choice, found| choice.check(&*found.table))?;
     Ok((choice.times.range(), choice.tags))
 }
+
+/// The time range of a condition, and the rest of it with its constants folded. `now` is the time of `now()`.
+///
+/// # Errors
+/// A time is not valid, or is joined by `OR`.
+pub fn split_condition(
+    condition: Option<&Expr>,
+    now: i64,
+) -> Result<(RangeInclusive<i64>, Option<Expr>), QueryError> {
+    let choice = SeriesPredicate::new(condition, now)?;
+    Ok((choice.times.range(), choice.tags))
+}

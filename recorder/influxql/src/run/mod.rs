@@ -27,7 +27,7 @@ use crate::result::QueryResult;
 use crate::source::Source;
 use crate::statement::Statement;
 
-pub use delete::{Affected, affected, predicate};
+pub use delete::{Affected, affected, predicate, split_condition};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Options {

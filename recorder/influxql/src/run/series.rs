@@ -44,7 +44,7 @@ impl SeriesPredicate {
         if let Some(field) = field {
             return Err(QueryError::new(
                 format!("{field} is a field, and series are selected only by tags and time"),
-                "name a tag, or leave the field out",
+                "name a tag, or leave the field out; only a DELETE from one named table tests fields",
             ));
         }
         Ok(())

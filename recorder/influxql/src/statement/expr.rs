@@ -262,7 +262,8 @@ impl Op {
     }
 
     /// The comparison with its sides swapped.
-    pub(crate) fn swapped(self) -> Self {
+    #[must_use]
+    pub fn swapped(self) -> Self {
         match self {
             Self::Less => Self::Greater,
             Self::LessEqual => Self::GreaterEqual,

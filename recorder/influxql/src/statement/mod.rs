@@ -43,6 +43,22 @@ pub enum Statement {
     DropSeries(Delete),
     /// `DELETE FROM … WHERE …`
     Delete(Delete),
+    /// `ALTER TABLE [IF EXISTS] table …`
+    AlterTable { table: Measurement, if_exists: bool, alteration: Alteration },
+    /// `UPDATE table SET tag = 'value' WHERE …`
+    Update { table: Measurement, tag: String, value: String, condition: Option<Expr> },
+}
+
+/// What `ALTER TABLE` does.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Alteration {
+    /// `DROP COLUMN a, DROP COLUMN b`: each name, and whether it has `IF EXISTS`.
+    DropColumns(Vec<(String, bool)>),
+    /// `RENAME COLUMN from TO to`
+    RenameColumn { from: String, to: String },
+    /// `RENAME TO name`
+    RenameTo(String),
 }
 
 impl Statement {
@@ -94,6 +110,8 @@ impl Statement {
             Self::DropMeasurement(_) => Effect::Alter("DROP MEASUREMENT"),
             Self::DropSeries(_) => Effect::Alter("DROP SERIES"),
             Self::Delete(_) => Effect::Alter("DELETE"),
+            Self::AlterTable { .. } => Effect::Alter("ALTER TABLE"),
+            Self::Update { .. } => Effect::Alter("UPDATE"),
         }
     }
 }
@@ -105,7 +123,7 @@ pub enum Effect<'a> {
     Read,
     /// It adds an empty database of this name, unless there is one.
     CreateDatabase(&'a str),
-    /// It deletes rows, or changes their retention. Holds the statement's keywords.
+    /// It deletes or corrects rows, or changes their retention. Holds the statement's keywords.
     Alter(&'static str),
 }
 

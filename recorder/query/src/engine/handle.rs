@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use tidewire_influxql::Statement;
+use tidewire_store::correction::Correction;
 use tidewire_store::deletion::Deletion;
 use tidewire_store::{Store, StoreError, StoreReader};
 
-use crate::influxql::deletion_in;
+use crate::influxql::{deletion_by_value, deletion_in};
 use crate::source::{Catalog, TableId, TableSource};
 
 /// A topic or row table, as of the moment when [`Engine::table`](crate::Engine::table) returned it.
@@ -61,6 +62,15 @@ impl TableHandle {
         statement: &Statement,
     ) -> Result<Deletion, tidewire_influxql::QueryError> {
         deletion_in(&self.catalog, &self.table.id(), statement)
+    }
+
+    /// As [`Self::deletion`], for a condition on fields. `None` if it names none.
+    #[doc(hidden)]
+    pub fn deletion_by_value(
+        &self,
+        statement: &Statement,
+    ) -> Result<Option<Correction>, tidewire_influxql::QueryError> {
+        deletion_by_value(&*self.table, statement)
     }
 
     /// How many of its rows, and how many windows of its rollups, a deletion would remove.

@@ -10,6 +10,7 @@ use tidewire_store::deletion::{Deletion, Term, Text};
 use tidewire_store::tables::Policy;
 use tidewire_store::{DATABASE, POLICY, Store, StoreError, TableName, Tables};
 
+use super::correct::Corrector;
 use super::database::Database;
 use super::ros_names::resolve_ros_names;
 use crate::source::{Catalog, Names, OpenStore, ReadScope, ReaderPool, TableId};
@@ -49,9 +50,21 @@ pub(super) fn apply(
         Statement::DropMeasurement(name) => {
             names.drop_measurement(database, name).map_err(write_error)
         }
-        Statement::Delete(delete) | Statement::DropSeries(delete) => {
+        Statement::Delete(_)
+        | Statement::DropSeries(_)
+        | Statement::AlterTable { .. }
+        | Statement::Update { .. } => {
             let catalog =
                 names.synced_catalog(database).map_err(|error| QueryError::Read(error.into()))?;
+            let corrector = Corrector { catalog: &catalog, database, policy, now: options.now };
+            if let Some(correction) = corrector.correction(statement)? {
+                // The snapshot would keep the old files on the disk.
+                drop(catalog);
+                return store.correct(&correction).map_err(write_error);
+            }
+            let (Statement::Delete(delete) | Statement::DropSeries(delete)) = statement else {
+                return Ok(());
+            };
             let mut deletion = deletion(catalog, database, statement, options)?;
             let target = |from| names.deletion_target(database, policy, from);
             deletion.targets = match &delete.from[..] {
@@ -189,7 +202,12 @@ pub fn deleted_rows(
 }
 
 fn write_error(error: StoreError) -> QueryError {
-    QueryError::Write(Box::new(error))
+    match error {
+        StoreError::Uncorrectable { what, remedy } => {
+            QueryError::new(format!("{what}, so nothing is changed"), remedy)
+        }
+        other => QueryError::Write(Box::new(other)),
+    }
 }
 
 fn create(

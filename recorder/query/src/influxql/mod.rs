@@ -34,6 +34,7 @@
 
 mod cancel;
 mod change;
+mod correct;
 mod database;
 mod query;
 mod result;
@@ -51,6 +52,7 @@ use tidewire_store::{DATABASE, Store, StoreError};
 pub use cancel::{Stop, Stopped};
 pub(crate) use change::deletion_in;
 pub use change::{DeletedRows, deleted_rows, deletion_from};
+pub(crate) use correct::deletion_by_value;
 use database::{Database, PREFETCH_SHARE};
 pub(crate) use query::query;
 use result::database_list;
