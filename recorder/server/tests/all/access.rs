@@ -109,6 +109,8 @@ fn a_token_sees_and_writes_its_tables_alone() {
         curl(&["-H", &way, "--data-urlencode", &data, &db.url("/query")], b"").status
     };
     assert_eq!(change("DROP MEASUREMENT cpu"), 403);
+    assert_eq!(change("ALTER TABLE cpu RENAME TO gpu"), 403);
+    assert_eq!(change("UPDATE cpu SET host = 'b'"), 403);
     assert_eq!(change("CREATE DATABASE more"), 403);
     assert_eq!(change("CREATE DATABASE tidewire"), 200, "it is there, and programs ask for it");
 }

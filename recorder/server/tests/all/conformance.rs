@@ -84,6 +84,10 @@ fn check(file: &str) {
     for line in std::fs::read_to_string(folder().join(file)).unwrap().lines() {
         let case: Json = serde_json::from_str(line).unwrap();
         let (name, setup) = (text(&case["name"]), text(&case["setup"]));
+        // InfluxDB refuses a DELETE by a field's value. `corrections.rs` tests that it works here.
+        if case["group"] == "delete" && name == "by-field" {
+            continue;
+        }
         let before = case["before"].as_array();
         let database = if before.is_some() { format!("own_{name}") } else { format!("of_{setup}") };
         if made.insert(database.clone()) {

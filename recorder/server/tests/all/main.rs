@@ -8,6 +8,7 @@ mod access;
 mod boards;
 mod clients;
 mod conformance;
+mod corrections;
 mod flight;
 mod groups;
 mod idempotency;

@@ -53,6 +53,26 @@ impl Events {
             .retain(|it| !(times.contains(&it.time) && series.is_none_or(|own| own == it.series)));
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.all.is_empty()
+    }
+
+    /// Some of the values of `n` so far.
+    pub fn middle_numbers(&self) -> Range<u64> {
+        self.count / 2..self.count * 3 / 4
+    }
+
+    pub fn delete_numbers(&mut self, numbers: &Range<u64>, times: &Range<i64>) {
+        self.all.retain(|it| !(numbers.contains(&it.n) && times.contains(&it.time)));
+    }
+
+    pub fn set_series(&mut self, from: u8, to: u8, times: &Range<i64>) {
+        for event in std::mem::take(&mut self.all) {
+            let moves = event.series == from && times.contains(&event.time);
+            self.all.insert(if moves { Event { series: to, ..event } } else { event });
+        }
+    }
+
     /// Only rows before the horizon may have expired.
     pub fn check(&self, node: &Node, horizon: i64) -> Result<(), String> {
         let query = format!("SELECT CAST(time AS BIGINT) AS ns, * FROM {EVENTS} ORDER BY time");

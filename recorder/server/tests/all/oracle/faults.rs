@@ -20,6 +20,11 @@ impl World {
         if self.nodes.iter().filter(|node| node.group == group).count() < MIN_REPLICAS {
             return self.apply_all(steps, at);
         }
+        // A correction goes on without a replica only if its release is known. Recorders ask for that every few seconds.
+        for replicator in self.nodes.iter().filter_map(|node| node.store.replicator()) {
+            replicator.members();
+        }
+        self.has_damage = matches!(fault, Fault::Damage);
         let victim = self.nodes.remove(at);
         let victim = match fault {
             Fault::Down => self.while_down(victim, steps, at)?,
@@ -27,6 +32,7 @@ impl World {
             Fault::Crash(operations) => self.with_crash(victim, operations, steps, at)?,
             Fault::Damage => self.with_damage(victim, steps, at)?,
         };
+        self.has_damage = false;
         self.nodes.insert(at, victim);
         self.set_time(self.now());
         self.nodes[at].configure(self.keep, self.fine);

@@ -3,6 +3,8 @@
 //! `TIDEWIRE_ORACLE_SEED` is the first seed. With `TIDEWIRE_ORACLE_FOR`, such as `30m`, it continues with further ones.
 
 mod check;
+mod correction_cases;
+mod corrections;
 mod crash_point;
 mod events;
 mod faults;
@@ -27,7 +29,7 @@ use model::Model;
 use node::{Environment, Node, until};
 use script::{
     DAY, Fault, Fields, HOUR, Key, START, Step, TABLES, TOPIC, generate, generate_faulty,
-    generate_lost_groups, generate_sharded,
+    generate_lost_groups, generate_sharded, with_corrections,
 };
 
 struct World {
@@ -43,6 +45,8 @@ struct World {
     sequence: u64,
     started_groups: usize,
     draining: Option<String>,
+    /// A replica is running with a damaged file.
+    has_damage: bool,
 }
 
 /// How a run begins.
@@ -72,6 +76,7 @@ impl World {
             sequence: 0,
             started_groups: 0,
             draining: None,
+            has_damage: false,
         };
         match shape {
             Shape::Alone => world.add_group(1, false),
@@ -278,6 +283,7 @@ impl World {
                     self.events.delete(None, &(i64::MIN..i64::MAX));
                 }
             }
+            Step::Correct(correction) => self.correct(&correction, at)?,
             Step::Keep(days) => {
                 self.keep = days;
                 self.configure();
@@ -401,7 +407,7 @@ fn explore(shape: Shape, seeds: u64, generate: fn(u64) -> Vec<(Step, u64)>) {
     for seed in
         (first..).take_while(|seed| length.map_or(*seed < first + seeds, |it| began.elapsed() < it))
     {
-        let mut script = generate(seed);
+        let mut script = with_corrections(generate(seed), seed);
         println!("seed {seed}");
         let Err((last, mut what)) = run(shape, &script, true) else { continue };
         script.truncate(last + 1);

@@ -37,6 +37,24 @@ impl Model {
         self.expired.retain(|key| !is_in(key, table, series, times));
     }
 
+    /// Replaces each row, or removes it. That includes those for which only rollups stand.
+    pub fn change_rows(&mut self, change: impl Fn(Key, Fields) -> Option<(Key, Fields)>) {
+        let expired = std::mem::take(&mut self.expired);
+        for (old_key, fields) in std::mem::take(&mut self.rows) {
+            let Some((key, fields)) = change(old_key, fields) else { continue };
+            self.rows.insert(key, fields);
+            self.expired.extend(expired.contains(&old_key).then_some(key));
+        }
+    }
+
+    pub fn has_table(&self, table: usize) -> bool {
+        self.rows.keys().any(|key| key.0 == table)
+    }
+
+    pub fn has_field(&self, table: usize, field: usize) -> bool {
+        self.rows.iter().any(|(key, fields)| key.0 == table && fields[field].is_some())
+    }
+
     pub fn has_expired(&self, table: usize, times: &Range<i64>) -> bool {
         self.expired.iter().any(|key| is_in(key, table, None, times))
     }
@@ -48,12 +66,14 @@ impl Model {
         mut found: BTreeMap<Key, Fields>,
     ) -> Result<(), String> {
         for (key, fields) in self.rows.iter().filter(|(key, _)| key.0 == table) {
+            // A row whose only field was dropped is still there.
+            let is_whole = found.get(key) == Some(fields);
             let own = found.remove(key).unwrap_or_default();
             let is_part = own.iter().zip(fields).all(|(own, whole)| own.is_none() || own == whole);
-            if own != *fields && !(is_part && key.2 < self.horizon) {
+            if !(is_whole || is_part && key.2 < self.horizon) {
                 return Err(format!("{key:?} is {own:?}, not {fields:?}"));
             }
-            self.expired.extend((own != *fields).then_some(*key));
+            self.expired.extend((!is_whole).then_some(*key));
         }
         if found.is_empty() {
             Ok(())

@@ -32,6 +32,7 @@ pub enum Step {
         times: Range<i64>,
     },
     Drop(usize),
+    Correct(Correction),
     /// Days that `--keep` keeps.
     Keep(Option<i64>),
     /// Days that the retention policy keeps; 0 is for ever.
@@ -63,6 +64,29 @@ pub enum Step {
     Faulty(Fault, Vec<Step>),
 }
 
+/// They apply to the two tables, and those with a time range also to the event table.
+#[derive(Clone, Debug)]
+pub enum Correction {
+    /// Deletes the rows whose `x` is above a limit.
+    DeleteAbove {
+        table: usize,
+        limit: f64,
+        times: Range<i64>,
+    },
+    SetHost {
+        table: usize,
+        from: u8,
+        to: u8,
+        times: Range<i64>,
+    },
+    DropField {
+        table: usize,
+        field: usize,
+    },
+    SwapFields(usize),
+    SwapTables,
+}
+
 #[derive(Clone, Copy, Debug)]
 pub enum Fault {
     Down,
@@ -72,6 +96,46 @@ pub enum Fault {
     Crash(usize),
     /// One of its files is damaged.
     Damage,
+}
+
+/// Adds corrections to a script. They have random numbers of their own, so that a seed that has failed keeps its other steps.
+pub fn with_corrections(script: Vec<(Step, u64)>, seed: u64) -> Vec<(Step, u64)> {
+    let mut random = StdRng::seed_from_u64(seed.rotate_left(32));
+    let mut written = vec![(0, 0, START)];
+    let mut corrected = Vec::new();
+    for (mut step, choice) in script {
+        match &mut step {
+            Step::Write(rows) | Step::Import(rows) => {
+                written.extend(rows.iter().map(|(key, _)| *key).filter(|key| key.0 != TOPIC));
+            }
+            Step::Faulty(_, steps) => {
+                let place = random.random_range(0..=steps.len());
+                steps.insert(place, correction_near(&written, &mut random));
+            }
+            _ => {}
+        }
+        corrected.push((step, choice));
+        if random.random_bool(0.15) {
+            corrected.push((correction_near(&written, &mut random), random.random()));
+        }
+    }
+    corrected
+}
+
+fn correction_near(written: &[Key], random: &mut StdRng) -> Step {
+    let (table, from, time) = written[random.random_range(0..written.len())];
+    let around = time - random.random_range(0..6) * 15 * MINUTE
+        ..time + random.random_range(1..6) * 15 * MINUTE;
+    let times = if random.random_bool(0.4) { 0..2 * START } else { around };
+    Step::Correct(match random.random_range(0..9) {
+        0..3 => {
+            Correction::DeleteAbove { table, limit: random.random_range(20..190).into(), times }
+        }
+        3..6 => Correction::SetHost { table, from, to: random.random_range(0..4), times },
+        6 => Correction::DropField { table, field: random.random_range(0..2) },
+        7 => Correction::SwapFields(table),
+        _ => Correction::SwapTables,
+    })
 }
 
 /// As [`generate`], with faults of replicas.
