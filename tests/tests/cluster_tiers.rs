@@ -157,6 +157,39 @@ fn each_replica_keeps_its_tier_current_through_deletes_snapshots_and_losses() {
 }
 
 #[test]
+fn corrections_reach_each_tier_and_volumes_on_other_recorders() {
+    let dir = scratch();
+    let archive = dir.path().join("archive");
+    let mut nodes = start(dir.path(), &archive);
+    delete(&nodes[0], "value < 1");
+    nodes.iter().for_each(|node| await_result(node, 1));
+    nodes.iter().for_each(|node| await_tiered(node, &archive));
+
+    miss_a_delete(&mut nodes, 2, "value = 1");
+    await_result(&nodes[2], 2);
+    nodes.iter().for_each(|node| await_tiered(node, &archive));
+
+    cli(&["cluster", "copies", "1", "--server", &format!("http://{}", nodes[0].http)]).succeeds();
+    let send = |statement: &str| {
+        let response = Server::client(&nodes[0].http).post("/query", &[("q", statement)], b"");
+        String::from_utf8_lossy(&response.unwrap().1).into_owned()
+    };
+    until("old rows are no longer tested", || {
+        send("DELETE FROM load WHERE value < 0").contains("spread over several recorders")
+    });
+    for statement in ["ALTER TABLE load RENAME value TO kw", "ALTER TABLE load RENAME TO power"] {
+        let response = send(statement);
+        assert!(!response.contains("error"), "{response}");
+    }
+    for node in &nodes {
+        until("it has the new names", || {
+            let result = Server::get_csv(&node.http, "SELECT count(*), sum(kw) FROM power");
+            result.is_ok_and(|(_, body)| body.trim_end().ends_with(&expected(2)))
+        });
+    }
+}
+
+#[test]
 fn a_recorder_whose_tier_is_lost_shows_that_starts_and_fetches_it_again() {
     let dir = scratch();
     let archive = dir.path().join("archive");

@@ -44,7 +44,7 @@ pub struct RemoteCache {
     /// When a peer last failed.
     suspects: Mutex<HashMap<String, Instant>>,
     /// The highest applied index that any serving peer has reported.
-    seen: AtomicU64,
+    pub(super) seen: AtomicU64,
     /// Files that could not be read any more.
     pub lost: AtomicU64,
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tidewire_store::volumes::{Content, Item, RemoteFile, RemoteFiles, VolumeState};
@@ -13,7 +14,7 @@ use tokio::time::sleep;
 
 use super::serve::is_from_tier;
 use crate::error::text;
-use crate::proposer::Proposer;
+use crate::proposer::{APPLY_TIMEOUT, Proposer};
 use crate::raft::idempotency::IdempotencyKeys;
 use crate::rpc::{Request, Response};
 use crate::snapshot::{BEFORE, DIR};
@@ -123,6 +124,7 @@ fn fetch(
     let unavailable = match proposer.peer_files(id) {
         Ok(loans) => {
             check_space_for_tiered(store, &loans)?;
+            catch_up_with_lender(proposer)?;
             return store.restore_volume(id, &loans, changed).map(drop).map_err(text);
         }
         Err(unavailable) if before.exists() => unavailable.why,
@@ -137,6 +139,15 @@ fn fetch(
     };
     let loans: RemoteFiles = Arc::new(listed.into_iter().map(loan).collect());
     store.restore_volume(id, &loans, changed).map(drop).map_err(text)
+}
+
+/// The files of a peer that is ahead may have had corrections, which this recorder would apply to them a second time.
+fn catch_up_with_lender(proposer: &Arc<Proposer>) -> Result<(), String> {
+    let index = proposer.remote.seen.load(Ordering::Acquire);
+    match proposer.wait(|own| async move { own.wait_applied(index, APPLY_TIMEOUT).await }) {
+        Some(Some(_)) => Ok(()),
+        _ => Err("this recorder lags behind the one that has the volume".to_owned()),
+    }
 }
 
 fn check_space_for_tiered(store: &Store, files: &RemoteFiles) -> Result<(), String> {
