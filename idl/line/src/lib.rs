@@ -25,6 +25,7 @@
 mod error;
 pub mod export;
 mod parse;
+pub mod quality;
 mod search;
 mod write;
 

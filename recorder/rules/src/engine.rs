@@ -6,16 +6,15 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tidewire_idl::Sample;
 use tidewire_store::{Inspect, Rollup, Store, StoreError, TopicMeta, WriteHook};
-use tidewire_table::{
-    Batch, Cells, Column, Kind, Registry, Rows as Coming, Table, TableName, Value,
-};
+use tidewire_table::{Batch, Cells, Column, Registry, Rows as Coming, Table, TableName, Value};
 
 use crate::Rules;
 use crate::counters::{Count, Counters};
 use crate::logical::LogicalColumns;
-use crate::rows::{Rows, RuleRef, renumber, type_name};
-use crate::rule::{Action, Cast, OnFailure, Rate, Rates, Rule, Step, Target, cast};
+use crate::rows::{Rows, RuleRef, renumber};
+use crate::rule::{Action, OnFailure, Rate, Rates, Rule, Step, Target};
 use crate::samples::TopicChecker;
+use crate::types::TypeRule;
 
 /// The table of rejected rows, in each database.
 pub const QUARANTINE: &str = "quarantine";
@@ -59,6 +58,7 @@ struct Pipeline {
     of: Option<Arc<Table>>,
     steps: Vec<(RuleRef, Box<dyn Step>)>,
     rates: Vec<(RuleRef, Rate)>,
+    types: TypeRule,
     /// The destination table, and the series IDs there.
     into: Option<Arc<Table>>,
     series: Vec<Option<u32>>,
@@ -179,8 +179,14 @@ impl RuleEngine {
     /// Collects the rules for a table, following renames.
     fn pipeline(&self, table: &TableName) -> Pipeline {
         let (of, into) = (None, None);
-        let mut pipeline =
-            Pipeline { of, steps: Vec::new(), rates: Vec::new(), into, series: Vec::new() };
+        let mut pipeline = Pipeline {
+            of,
+            steps: Vec::new(),
+            rates: Vec::new(),
+            types: TypeRule::default(),
+            into,
+            series: Vec::new(),
+        };
         let mut name = table.clone();
         for (at, rule) in self.rules.iter().enumerate() {
             if !rule.of.matches_table(&name) {
@@ -230,11 +236,9 @@ impl RuleEngine {
             rows.name.name = step.renamed().map_or(rows.name.name, str::to_owned);
         }
         let table = batch.rows(&rows.name).table().clone();
-        keep_types(
-            RuleRef { rule: self.rules.len(), on_failure: OnFailure::Quarantine },
-            &mut rows,
-            &table,
-        );
+        pipeline.set_destination(&table);
+        let type_rule = RuleRef { rule: self.rules.len(), on_failure: OnFailure::Quarantine };
+        pipeline.types.apply(type_rule, &mut rows, &table, store)?;
         let series = pipeline.series(&rows, &table);
         self.rates.check(&pipeline.rates, &mut rows, &series, &table, store)?;
         drop(pipeline);
@@ -299,12 +303,17 @@ impl WriteHook for RuleEngine {
 }
 
 impl Pipeline {
+    /// Forgets what it knows of the previous table, which may have been dropped.
+    fn set_destination(&mut self, table: &Arc<Table>) {
+        if self.into.as_ref().is_none_or(|into| !Arc::ptr_eq(into, table)) {
+            self.into = Some(table.clone());
+            self.series.clear();
+            self.types = TypeRule::default();
+        }
+    }
+
     /// The series ID of each row in the destination table.
     fn series(&mut self, rows: &Rows, table: &Arc<Table>) -> Vec<u32> {
-        // The previous table may have been dropped.
-        if self.into.as_ref().is_none_or(|into| !Arc::ptr_eq(into, table)) {
-            (self.into, self.series) = (Some(table.clone()), Vec::new());
-        }
         let number = |(series, removed): (&u32, &bool)| {
             if *removed {
                 return 0;
@@ -316,41 +325,5 @@ impl Pipeline {
             *self.series[index].get_or_insert_with(|| renumber(&rows.table, *series, table))
         };
         rows.series.iter().zip(&rows.removed).map(number).collect()
-    }
-}
-
-/// Enforces the types that fields have in a table. Numbers are converted where that is lossless.
-fn keep_types(at: RuleRef, rows: &mut Rows, table: &Table) {
-    let mut first: HashMap<Arc<str>, Kind> = HashMap::new();
-    let is_stored =
-        |cells: &Cells| (0..cells.len()).any(|row| !rows.removed[row] && cells.has(row));
-    let columns = rows.columns.iter().filter(|(_, cells)| is_stored(cells));
-    for column in columns.map(|(column, _)| column.clone()).collect::<Vec<_>>() {
-        let known = table.schema.read().kind(&column.name);
-        let kind =
-            known.unwrap_or_else(|| *first.entry(column.name.clone()).or_insert(column.kind));
-        let index = rows.columns.iter().position(|(known, _)| *known == column);
-        let Some(index) = index.filter(|_| kind != column.kind) else { continue };
-        let cells = rows.columns[index].1.clone();
-        if !(kind.is_number() && column.kind.is_number()) {
-            for row in (0..rows.len()).filter(|row| cells.has(*row)) {
-                let (is, was) = (type_name(column.kind), type_name(kind));
-                let reason = format!("{} is {is} here, and {was} in its table", column.name);
-                rows.fail(at, row, Some(index), reason);
-            }
-            continue;
-        }
-        let mut output = Cells::new(kind);
-        let mut fits = |row: usize| match cells.get(row).map(|value| cast(value, kind)) {
-            Some(Some(Cast::Other(value))) => {
-                output.put(row, value);
-                true
-            }
-            other => other.is_none(),
-        };
-        if (0..rows.len()).all(&mut fits) {
-            output.fill_to(rows.len());
-            rows.replace(index, Column { kind, ..column }, Arc::new(output));
-        }
     }
 }

@@ -13,10 +13,12 @@ mod engine;
 mod error;
 mod logical;
 mod parse;
+mod quality;
 mod rows;
 mod rule;
 mod rules;
 mod samples;
+mod types;
 mod unit;
 
 pub use bundle::Bundle;

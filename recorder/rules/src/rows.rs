@@ -5,6 +5,7 @@ use std::sync::Arc;
 use tidewire_line::{FieldValue, Line};
 use tidewire_table::{Cells, Column, Columns, Kind, Series, Table, TableName, Value, Values};
 
+use crate::quality::QualifiedFields;
 use crate::rule::OnFailure;
 
 /// Rows of one table. Unchanged columns are shared with the input.
@@ -60,6 +61,10 @@ impl Rows {
 
     pub fn len(&self) -> usize {
         self.times.len()
+    }
+
+    pub fn index_of(&self, column: &Column) -> Option<usize> {
+        self.columns.iter().position(|(known, _)| known == column)
     }
 
     /// Fails a row; `column` is that of the offending value, if any.
@@ -280,9 +285,14 @@ pub(crate) fn failing(cells: &Cells, passes: impl Fn(f64) -> bool) -> Vec<(usize
     }
 }
 
-/// The indices of the numeric columns that match `fields`.
+/// The indices of the numeric columns that match `fields`, without those of bad values.
 pub(crate) fn numbers<'a>(rows: &'a Rows, fields: &'a crate::rule::Names) -> Vec<usize> {
-    let meant = |(column, _): &(Column, _)| column.kind.is_number() && fields.matches(&column.name);
+    let qualified = QualifiedFields::of(rows);
+    let meant = |(column, _): &(Column, _)| {
+        column.kind.is_number()
+            && fields.matches(&column.name)
+            && qualified.owner(&column.name).is_none()
+    };
     (0..rows.columns.len()).filter(|at| meant(&rows.columns[*at])).collect()
 }
 

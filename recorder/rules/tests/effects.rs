@@ -174,3 +174,13 @@ fn a_field_keeps_its_type() {
         ],
     );
 }
+
+#[test]
+fn a_bad_value_follows_its_field_and_fails_no_check() {
+    let bad = "m t_bad=500,t_quality=\"0\",u=1 1";
+    check("{range: {max: 9}}", &[(bad, bad)]);
+    check("{range: {max: 9}}", &[("m parts_bad=10 1", "parts_bad is 10, above 9")]);
+    check("{schema: {fields: {t: float, u: float}, others: drop}}", &[(bad, bad)]);
+    check("{field: t, convert: {factor: 2}}", &[(bad, "m t_bad=1000,t_quality=\"0\",u=1 1")]);
+    check("{rename: {fields: {t: oil}}}", &[(bad, "m oil_bad=500,oil_quality=\"0\",u=1 1")]);
+}

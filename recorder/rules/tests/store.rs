@@ -106,3 +106,21 @@ fn rates_find_the_last_value_after_a_restart() {
         ]
     );
 }
+
+#[test]
+fn the_type_of_a_shared_field_binds_only_the_series_that_have_had_it() {
+    let rules = "rules: [{field: v, range: {max: 100}}]";
+    let dir = tempfile::tempdir().unwrap();
+    let (store, _) = open(dir.path(), rules);
+    write(&store, &Heads::default(), "m,id=flow v=1 1\nm,id=lot v=\"a\" 1\n");
+    store.close().unwrap();
+    let (store, _) = open(dir.path(), rules);
+    write(
+        &store,
+        &Heads::default(),
+        "m,id=flow v=\"off\" 2\nm,id=lot v=\"b\" 2\nm,id=on v=true 2\n",
+    );
+    assert_eq!(values(&store, "m", "v_string"), ["a", "b"]);
+    assert_eq!(values(&store, "m", "v_boolean").len(), 1);
+    assert_eq!(values(&store, QUARANTINE, "row"), ["m,id=flow v=\"off\" 2"]);
+}

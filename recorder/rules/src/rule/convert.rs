@@ -6,7 +6,8 @@ use tidewire_table::{Cells, Column, Kind, Values};
 use tidewire_yaml::{Problems, suggest};
 
 use super::{Action, Names, RuleSource, Step, number, other, text};
-use crate::rows::{Rows, RuleRef, numbers};
+use crate::quality::QualifiedFields;
+use crate::rows::{Rows, RuleRef};
 use crate::unit::{self, ConversionError, Linear};
 
 #[derive(Clone, Debug)]
@@ -61,8 +62,11 @@ impl Step for Convert {
     fn apply(&mut self, _: RuleRef, rows: &mut Rows) -> usize {
         let mut changed = vec![false; rows.len()];
         let mut output = Vec::new();
-        for index in numbers(rows, &self.fields) {
-            let (column, cells) = &rows.columns[index];
+        let qualified = QualifiedFields::of(rows);
+        for (index, (column, cells)) in rows.columns.iter().enumerate() {
+            if !self.fields.matches(qualified.owner(&column.name).unwrap_or(&column.name)) {
+                continue;
+            }
             let by = |value: f64| self.by.of(value);
             let values: Vec<f64> = match &cells.values {
                 Values::Float(values) => values.iter().map(|value| by(*value)).collect(),

@@ -4,6 +4,7 @@ use tidewire_table::{Column, TIME};
 use tidewire_yaml::Problems;
 
 use super::{Action, RuleSource, Step, other, pairs, text};
+use crate::quality::QualifiedFields;
 use crate::rows::{Rows, RuleRef, SeriesCache, Tags};
 
 type Names = Vec<(String, String)>;
@@ -47,7 +48,8 @@ impl Step for Rename {
             let names = &self.tags;
             changed = changed.max(rows.retag(at, &mut self.known, |tags| rename(tags, names)));
         }
-        for (old, new) in self.fields.iter().filter(|(old, new)| old != new) {
+        let companions = QualifiedFields::of(rows).renamed(&self.fields);
+        for (old, new) in self.fields.iter().chain(&companions).filter(|(old, new)| old != new) {
             let is_old = |(column, _): &(Column, _)| *column.name == **old;
             while let Some(index) = rows.columns.iter().position(is_old) {
                 let (column, cells) = rows.columns[index].clone();

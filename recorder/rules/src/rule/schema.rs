@@ -6,6 +6,7 @@ use tidewire_table::{Cells, Column, Kind, Value};
 use tidewire_yaml::Problems;
 
 use super::{Action, RuleSource, Step, other, pairs, text};
+use crate::quality::QualifiedFields;
 use crate::rows::{Rows, RuleRef, SeriesCache, type_name};
 
 #[derive(Clone, Debug)]
@@ -102,13 +103,15 @@ impl Step for Schema {
             });
         }
         let columns: Vec<Column> = rows.columns.iter().map(|(column, _)| column.clone()).collect();
+        let qualified = QualifiedFields::of(rows);
         for column in columns {
-            let index = rows.columns.iter().position(|(known, _)| *known == column);
-            let Some(index) = index else { continue };
+            let Some(index) = rows.index_of(&column) else { continue };
+            let owner = qualified.owner(&column.name);
             match fields.iter().find(|(declared, _)| **declared == *column.name) {
                 Some((_, kind)) if *kind == column.kind => {}
                 Some((_, kind)) => changed = changed.max(convert(at, rows, index, *kind)),
                 None if *others == Others::Keep => {}
+                None if fields.iter().any(|(declared, _)| Some(&**declared) == owner) => {}
                 None if *others == Others::Drop => {
                     let (_, cells) = rows.columns.remove(index);
                     changed = changed.max((0..rows.len()).filter(|row| cells.has(*row)).count());

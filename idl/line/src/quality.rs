@@ -1,0 +1,7 @@
+//! The names of the fields that accompany a value whose quality is not good.
+
+/// A bad value of the field `x` is in `x_bad`, so that queries of `x` leave it out.
+pub const BAD_SUFFIX: &str = "_bad";
+
+/// `x_quality` has the source's status as text, or `null` if the source has sent no value.
+pub const QUALITY_SUFFIX: &str = "_quality";
