@@ -128,7 +128,6 @@ pub fn run_with_mqtt(
                 result
             }));
         }
-        let attempts: Vec<_> = brokers.iter().map(|broker| broker.stats.clone()).collect();
         for broker in brokers {
             threads.push(scope.spawn(move || {
                 let no_bus =
@@ -140,7 +139,7 @@ pub fn run_with_mqtt(
             }));
         }
         // Publishers that start after this one then find its subscriptions.
-        while !attempts.iter().all(|broker| broker.has_tried()) && !stopped() {
+        while !stats.have_brokers_tried() && !stopped() {
             if threads.iter().any(|thread| thread.is_finished()) {
                 break;
             }

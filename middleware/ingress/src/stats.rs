@@ -125,6 +125,11 @@ impl IngressStats {
         stats
     }
 
+    /// Whether the first attempt to subscribe is over at every broker.
+    pub(crate) fn have_brokers_tried(&self) -> bool {
+        self.brokers.lock().iter().all(|broker| broker.has_tried())
+    }
+
     /// The state of every MQTT broker, in the order they were given.
     pub fn brokers(&self) -> Vec<BrokerReport> {
         self.brokers.lock().iter().map(|broker| broker.report()).collect()

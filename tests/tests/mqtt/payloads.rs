@@ -87,7 +87,7 @@ fn sparkplug_is_read_as_pysparkplug_writes_it() {
     step("data");
     plant.records("count(level) FROM plant", 2);
     let first = ingress.finish(libc::SIGINT);
-    let counts = json!({"rows": 9, "null_metrics": 1, "unsupported_metrics": 2});
+    let counts = json!({"rows": 10, "null_metrics": 1, "unsupported_metrics": 2});
     assert_eq!(first["details"]["mqtt"][0]["counts"], counts, "{first}");
 
     // The aliases outlive the ingress.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use tidewire_idl::{Encoding, TypeSupport};
 use tidewire_types::line::{Row, RowRef};
 
+use super::buffer::Stamp;
 use super::client::{Packet, parse};
 use super::pattern::Pattern;
 use super::payload::Decoder;
@@ -23,17 +24,21 @@ impl<'a> Messages<'a> {
     /// An invalid pattern.
     pub fn new(mqtt: &'a MqttOptions, options: &'a IngressOptions) -> Result<Self, IngressError> {
         let stats = Arc::<BrokerStats>::default();
-        Ok(Self(Decoder::new(mqtt, options, stats.clone())?, stats))
+        Ok(Self(Decoder::new(mqtt, &["#".to_owned()], options, stats.clone())?, stats))
     }
 
     /// # Panics
     /// A row cannot be read back.
     pub fn decode(&mut self, topic: &str, payload: &[u8], now: i64) -> (Rows, Option<Reject>) {
         let mut rows = Vec::new();
-        let mut emit = |table: &str, time, _, row: &RowRef<'_>| {
+        let mut emit = |table: &str, stamp: Stamp, row: &RowRef<'_>| {
             let mut bytes = Vec::new();
             row.encode(Encoding::XCDR1, &mut bytes);
-            rows.push((table.to_owned(), time, Row::decode(&bytes).expect("a valid row")));
+            rows.push((
+                table.to_owned(),
+                stamp.shifted_time(),
+                Row::decode(&bytes).expect("a valid row"),
+            ));
             Ok(())
         };
         let reject = self.0.decode(topic, payload, now, &mut emit).reject;

@@ -27,12 +27,13 @@ pub(super) struct Intake<'a> {
 
 impl<'a> Intake<'a> {
     pub fn new(
-        mqtt: &'a MqttOptions,
+        mqtt: &MqttOptions,
+        filters: &[String],
         options: &'a IngressOptions,
         stats: Arc<BrokerStats>,
     ) -> Result<Self, IngressError> {
         let (batch, history, tables) = Default::default();
-        let decoder = Decoder::new(mqtt, options, stats.clone())?;
+        let decoder = Decoder::new(mqtt, filters, options, stats.clone())?;
         Ok(Self { decoder, batch, history, tables, options, stats })
     }
 
@@ -94,7 +95,7 @@ impl<'a> Intake<'a> {
             let text = format!("{size} bytes are more than {} (max_frame)", options.max_frame);
             Reject::new(Reason::TooLarge, text)
         })?;
-        let mut emit = |table: &str, time, arrival, row: &RowRef<'_>| {
+        let mut emit = |table: &str, stamp, row: &RowRef<'_>| {
             if !tables.contains(table) {
                 check_topic(&format!("{}{table}", options.prefix), &options.allow)?;
                 if tables.len() >= options.max_topics {
@@ -106,7 +107,7 @@ impl<'a> Intake<'a> {
                 }
                 tables.insert(table.to_owned());
             }
-            batch.row(table, time, arrival, row);
+            batch.row(table, stamp, row);
             Ok(())
         };
         let decoded = decoder.decode(topic, payload, now, &mut emit);

@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use serde::Deserialize;
 
-use super::pattern::{Pattern, covers};
+use super::mapping::Mapping;
+use super::pattern::covers;
 use super::url::Url;
 use crate::{IngressError, IngressOptions};
 
@@ -52,6 +53,10 @@ pub struct MqttOptions {
     pub urls: Vec<String>,
     /// How the levels of a topic become table, tags and field. The first that matches applies.
     pub patterns: Vec<String>,
+    /// A file that says how the messages of each topic pattern become rows. Its entries come before `patterns`.
+    pub mapping: Option<PathBuf>,
+    /// JSON: the zone of times that state none, in place of UTC.
+    pub zone: Option<String>,
     /// `None`: detected for each message.
     pub payload: Option<PayloadFormat>,
     /// JSON: the members that become tags.
@@ -94,6 +99,8 @@ impl Default for MqttOptions {
         Self {
             urls: Vec::new(),
             patterns: Vec::new(),
+            mapping: None,
+            zone: None,
             payload: None,
             tag_members: Vec::new(),
             time_member: None,
@@ -144,18 +151,9 @@ impl MqttOptions {
         Ok(())
     }
 
-    pub(super) fn parsed_patterns(&self) -> Result<Vec<Pattern>, IngressError> {
-        let parse = |text: &String| {
-            let value = text.clone();
-            let wrong = |remedy| IngressError::Option { option: "patterns", value, remedy };
-            Pattern::parse(text).map_err(wrong)
-        };
-        self.patterns.iter().map(parse).collect()
-    }
-
     /// Each broker once, with all its filters. A URL without one subscribes to the patterns, or else to everything.
     pub(super) fn brokers(&self) -> Result<Vec<Url>, IngressError> {
-        let mut implied: Vec<_> = self.parsed_patterns()?.iter().map(Pattern::filter).collect();
+        let mut implied = Mapping::load(self)?.filters();
         if implied.is_empty() {
             let is_sparkplug = self.payload == Some(PayloadFormat::Sparkplug);
             implied.push(if is_sparkplug { "spBv1.0/#" } else { "#" }.into());

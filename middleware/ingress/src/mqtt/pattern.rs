@@ -38,9 +38,9 @@ pub(super) struct Route<'a> {
 }
 
 impl<'a> Route<'a> {
-    /// The route of a topic that no pattern matches.
-    pub fn fallback(topic: &'a str) -> Self {
-        Self { tags: vec![(TOPIC_TAG, topic)], ..Self::default() }
+    /// Gives each topic a series of its own.
+    pub fn add_topic_tag(&mut self, topic: &'a str) {
+        self.tags.push((TOPIC_TAG, topic));
     }
 
     /// Names the table after the topic's first level, unless it has a name.
@@ -69,11 +69,18 @@ impl<'a> Route<'a> {
 impl Pattern {
     /// The error is a remedy.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let (table, rest) = match text.split_once('=') {
-            Some((table, rest)) if !table.contains(['/', '{']) => (Some(table), rest),
-            _ => (None, text),
-        };
-        if rest.is_empty() || table == Some("") || text.contains(char::is_control) {
+        match text.split_once('=') {
+            Some((table, rest)) if !table.contains(['/', '{']) => {
+                Self::with_table(Some(table), rest)
+            }
+            _ => Self::with_table(None, text),
+        }
+    }
+
+    /// As [`Self::parse`], with the table apart from the rest.
+    pub fn with_table(table: Option<&str>, rest: &str) -> Result<Self, String> {
+        let mut parts = table.into_iter().chain([rest]);
+        if parts.any(|part| part.is_empty() || part.contains(char::is_control)) {
             return Err("write [TABLE=]LEVEL/LEVEL/…, such as plant/{site}/{table}/{field}".into());
         }
         let (mut levels, mut tags) = (Vec::new(), Vec::new());
@@ -110,6 +117,11 @@ impl Pattern {
             });
         }
         Ok(Self { table: table.map(str::to_owned), levels })
+    }
+
+    /// Whether different topics can have the same route.
+    pub fn has_unnamed_level(&self) -> bool {
+        self.levels.iter().any(|level| matches!(level, Level::One(None) | Level::Rest(None)))
     }
 
     /// The topic filter that selects the same topics.
@@ -161,6 +173,28 @@ pub(super) fn covers(wide: &str, narrow: &str) -> bool {
         }
     }
     narrow.next().is_none()
+}
+
+/// Whether some topic is selected by both filters.
+pub(super) fn overlap(one: &str, other: &str) -> bool {
+    if one.starts_with('$') != other.starts_with('$') {
+        return false;
+    }
+    let mut one = one.split('/');
+    let mut other = other.split('/');
+    loop {
+        match (one.next(), other.next()) {
+            (Some("#"), _) | (_, Some("#")) | (None, None) => return true,
+            (Some(left), Some(right)) if left == right || left == "+" || right == "+" => {}
+            _ => return false,
+        }
+    }
+}
+
+/// The filter of a shared subscription, `$share/GROUP/FILTER`. Any other is returned as it is.
+pub(super) fn unshared(filter: &str) -> &str {
+    let shared = filter.strip_prefix("$share/").and_then(|rest| rest.split_once('/'));
+    shared.map_or(filter, |(_, filter)| filter)
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! What is counted for each broker, beside the counts of its endpoint.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -8,6 +8,9 @@ use parking_lot::Mutex;
 use serde::Serialize;
 
 use crate::stats::EndpointStats;
+
+/// Publishers choose the names, so advice on further members is only counted.
+const MAX_ADVISED_MEMBERS: usize = 100;
 
 macro_rules! counts {
     ($($variant:ident $name:literal,)*) => {
@@ -25,6 +28,9 @@ counts! {
     Redelivered "redelivered",
     RetainedAgain "retained_again",
     SameTime "same_time",
+    ShiftedRows "shifted_rows",
+    BadValues "bad_values",
+    UnclearLayouts "unclear_layouts",
     UnreadableTimes "unreadable_times",
     TimesWithoutZone "times_without_zone",
     ResentRows "resent_rows",
@@ -56,7 +62,7 @@ pub struct BrokerReport {
     /// Why no messages are taken now.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
-    /// Subscriptions that the broker has refused or downgraded.
+    /// What the broker has refused or limited.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
     /// The part of the buffer from the oldest row that no recorder has confirmed.
@@ -74,6 +80,8 @@ pub(crate) struct BrokerStats {
     pub(super) state: Mutex<BrokerReport>,
     counts: [AtomicU64; NAMES.len()],
     has_tried: AtomicBool,
+    /// The tables and paths that advice has been logged for.
+    advised: Mutex<HashSet<(String, String)>>,
 }
 
 impl BrokerStats {
@@ -107,6 +115,27 @@ impl BrokerStats {
             let (text, name) = (tidewire_line::shown(text()), NAMES[count as usize]);
             tracing::warn!("{}: {text}; counted as `{name}`", self.name);
         }
+    }
+
+    /// Counts a member whose meaning is unclear, and logs the advice once for each table and path.
+    pub(super) fn advise(&self, table: &str, path: &str, text: impl FnOnce() -> String) {
+        self.add(Count::UnclearLayouts, 1);
+        let mut advised = self.advised.lock();
+        if advised.len() < MAX_ADVISED_MEMBERS && advised.insert((table.into(), path.into())) {
+            tracing::warn!("{}: {}", self.name, tidewire_line::shown(text()));
+        }
+    }
+
+    /// Sets what the broker has granted, and logs the warnings that are new.
+    pub(super) fn set_subscribed(&self, filters: Vec<String>, warnings: Vec<String>) {
+        let mut state = self.state.lock();
+        for warning in warnings.iter().filter(|warning| !state.warnings.contains(warning)) {
+            tracing::warn!("{}: {warning}", self.name);
+        }
+        state.subscribed = filters;
+        state.warnings = warnings;
+        drop(state);
+        self.set_problem(None);
     }
 
     pub fn report(&self) -> BrokerReport {

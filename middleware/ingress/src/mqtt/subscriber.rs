@@ -1,7 +1,6 @@
 //! Keeps a session with a broker, and acknowledges each message once its rows are in the buffer.
 
 use std::io;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -9,8 +8,9 @@ use tidewire_bus::now_ns;
 use tidewire_text::duration::Backoff;
 
 use super::buffer::{Batch, Buffer};
-use super::client::{Client, ClientError, Login, POLL_INTERVAL, Packet, tls_config};
+use super::client::{Client, ClientError, Connector, Granted, POLL_INTERVAL};
 use super::intake::Intake;
+use super::publish_right::PublishRight;
 use super::session::Session;
 use super::stats::{BrokerStats, Count};
 use super::url::Url;
@@ -47,10 +47,8 @@ impl From<ClientError> for Ended {
 
 pub(super) struct Subscriber<'a> {
     url: Url,
-    tls: Option<Arc<rustls::ClientConfig>>,
-    login: Login,
-    version: Option<Version>,
-    max_payload: usize,
+    connector: Connector,
+    publish_right: PublishRight,
     session: Session,
     intake: Intake<'a>,
     buffer: Arc<Buffer>,
@@ -67,29 +65,21 @@ impl<'a> Subscriber<'a> {
         options: &'a IngressOptions,
         stats: Arc<BrokerStats>,
     ) -> Result<Self, IngressError> {
-        let tls = url.is_tls.then(|| tls_config(mqtt)).transpose();
-        let tls = tls.map_err(IngressError::system(&url, "cannot set up TLS"))?;
-        let in_file = mqtt.password_file.as_deref().map(|file| {
-            let what = format!("cannot read the password in {}", file.display());
-            read_password(file).map_err(IngressError::system(&url, what))
-        });
-        let password = url.password.clone().or(in_file.transpose()?).or(mqtt.password.clone());
+        let mut connector = Connector::new(&url, mqtt, options.max_frame)?;
         let dir = mqtt.buffer.join(format!("{}-{}", url.host, url.port));
         let failure = || IngressError::system(&url, format!("cannot open {}", dir.display()));
-        let mut intake = Intake::new(mqtt, options, stats.clone())?;
+        let mut intake = Intake::new(mqtt, &url.filters, options, stats.clone())?;
         let buffer = Buffer::open(&dir, mqtt.buffer_bytes, |record| intake.restore(record));
         let buffer = Arc::new(buffer.map_err(failure())?);
         let session = Session::open(&dir, mqtt.client_id.as_deref()).map_err(failure())?;
         let mut state = stats.state.lock();
         (state.client_id, state.buffer) = (session.client_id.clone(), dir.display().to_string());
         drop(state);
-        let username = url.username.clone().or(mqtt.username.clone());
+        connector.resume_session(&session.client_id);
         Ok(Self {
-            login: Login { client_id: session.client_id.clone(), username, password },
             url,
-            tls,
-            version: mqtt.mqtt_version,
-            max_payload: options.max_frame,
+            connector,
+            publish_right: PublishRight::default(),
             session,
             intake,
             buffer,
@@ -123,6 +113,7 @@ impl<'a> Subscriber<'a> {
                     return Err(IngressError::system(&self.url, what)(error));
                 }
             };
+            self.publish_right.connection_ended(&error, Instant::now());
             self.stats.set_problem(Some(format!("not connected, and retrying: {error}")));
             retries = if begun.elapsed() >= STABLE_AFTER { 0 } else { retries + 1 };
             let until = Instant::now() + RECONNECT.delay(retries);
@@ -134,14 +125,12 @@ impl<'a> Subscriber<'a> {
     }
 
     fn connection(&mut self, stopped: Stopped<'_>) -> Result<(), Ended> {
-        let Self { url, tls, login, version, max_payload, .. } = &*self;
-        let mut client =
-            Client::connect(url, tls.as_ref(), login, *version, *max_payload, stopped)?;
+        let mut client = self.connector.connect(stopped)?;
         EndpointStats::add(&self.stats.endpoint.connections, 1);
         self.stats.state.lock().version = Some(client.version.name());
         if !client.has_session {
             self.stats.warn(Count::LostSessions, (!self.session.filters.is_empty()).into(), || {
-                "the broker has lost the session, with the messages that it kept for it: turn on its persistence".into()
+                "the broker has lost the session, with the messages that it kept for it: turn on its persistence, or raise its limit on session expiry".into()
             });
             self.intake.begin_session();
         }
@@ -159,17 +148,8 @@ impl<'a> Subscriber<'a> {
 
     /// Reads what has arrived, appends it to the buffer and acknowledges it.
     fn exchange(&mut self, client: &mut Client, stopped: Stopped<'_>) -> Result<(), Ended> {
-        let (mut packet_ids, mut granted, mut is_unsubscribed) = (Vec::new(), None, false);
-        let received = client.receive(|packet| {
-            match packet {
-                Packet::Message(message) => {
-                    self.intake.take(&message, now_ns());
-                    packet_ids.extend(Some(message.packet_id).filter(|id| *id != 0));
-                }
-                Packet::Subscribed(codes) => granted = Some(codes),
-                Packet::Unsubscribed => is_unsubscribed = true,
-                _ => {}
-            }
+        let received = client.receive(|message| {
+            self.intake.take(message, now_ns());
             self.intake.batch.len() < MAX_BATCH_BYTES
         });
         // IMPORTANT: the rows reach the buffer before the broker is told that it may forget their messages.
@@ -177,19 +157,28 @@ impl<'a> Subscriber<'a> {
             return Ok(());
         }
         // A sync for each of the few messages that 3.1.1 has in flight would make the broker's queue overflow.
-        if client.version == Version::V5 && !packet_ids.is_empty() {
+        if client.version == Version::V5 && client.owes_acknowledgements() {
             self.buffer.sync().map_err(Ended::Disk)?;
         }
         self.buffer.check().map_err(Ended::Disk)?;
         received?;
-        client.acknowledge(&packet_ids)?;
-        for (topic, payload) in self.intake.decoder.sparkplug.take_requests(now_ns()) {
-            client.publish(&topic, payload)?;
-        }
-        if is_unsubscribed {
+        client.acknowledge()?;
+        if let Some(granted) = client.take_granted()? {
             self.session.set_filters(self.url.filters.clone()).map_err(Ended::Disk)?;
+            self.subscribed(granted, client.session_expiry);
         }
-        Ok(granted.map_or(Ok(()), |codes| self.subscribed(&codes))?)
+        Ok(self.request_rebirths(client)?)
+    }
+
+    fn request_rebirths(&mut self, client: &mut Client) -> Result<(), ClientError> {
+        for (topic, payload) in self.intake.decoder.sparkplug.take_requests(now_ns()) {
+            if self.publish_right.begin_publish(Instant::now()) {
+                tracing::info!("{}: requesting a rebirth on {topic:?}", self.url);
+                self.stats.add(Count::RebirthRequests, 1);
+                client.publish(&topic, payload)?;
+            }
+        }
+        Ok(())
     }
 
     /// Appends the batch, and waits for space meanwhile. Returns false if it is stopped first.
@@ -231,36 +220,15 @@ impl<'a> Subscriber<'a> {
         true
     }
 
-    fn subscribed(&mut self, codes: &[Result<u8, String>]) -> Result<(), ClientError> {
-        let (mut accepted, mut warnings) = (Vec::new(), Vec::new());
-        for (filter, code) in self.url.filters.iter().zip(codes) {
-            accepted.extend(code.is_ok().then(|| filter.clone()));
-            warnings.extend(match code {
-                Ok(0) => Some(format!(
-                    "the broker grants only QoS 0 for `{filter}`, so messages are lost during any outage: allow QoS 1 there"
-                )),
-                Ok(_) => None,
-                Err(why) => Some(format!(
-                    "the broker has refused the subscription to `{filter}` ({why}): check this user's access rights"
-                )),
-            });
-        }
-        if accepted.is_empty() {
-            return Err(ClientError::Refused(warnings.join("; ")));
-        }
-        let mut state = self.stats.state.lock();
-        for warning in warnings.iter().filter(|warning| !state.warnings.contains(warning)) {
-            tracing::warn!("{}: {warning}", self.url);
-        }
-        (state.subscribed, state.warnings, self.has_subscribed) = (accepted, warnings, true);
-        drop(state);
-        self.stats.set_problem(None);
-        Ok(())
+    fn subscribed(&mut self, granted: Granted, session_expiry: Option<u32>) {
+        let Granted { filters, mut warnings } = granted;
+        warnings.extend(session_expiry.map(|seconds| {
+            format!(
+                "the broker lets the session expire after {seconds} s, so a longer outage loses messages: raise its limit"
+            )
+        }));
+        warnings.extend(self.publish_right.warning(Instant::now()));
+        self.has_subscribed = true;
+        self.stats.set_subscribed(filters, warnings);
     }
-}
-
-/// The first line of a file.
-fn read_password(file: &Path) -> io::Result<String> {
-    let text = tidewire_text::read(file, None).map_err(io::Error::other)?;
-    Ok(text.lines().next().unwrap_or_default().to_owned())
 }

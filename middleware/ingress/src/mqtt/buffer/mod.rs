@@ -18,7 +18,7 @@ use parking_lot::{Condvar, Mutex};
 use tidewire_log::files::{OsFiles, make_root, open_or_create};
 use tidewire_log::{FolderLock, LockError, Scanner, Segments};
 
-pub(super) use record::{Batch, Record, Row};
+pub(super) use record::{Batch, Record, Row, Stamp};
 use record::{LAYOUT, Records};
 
 /// It includes the version of the format.
@@ -257,7 +257,7 @@ mod tests {
 
     fn append(buffer: &Buffer, time: i64) {
         let mut batch = Batch::default();
-        batch.row("t", time, time, &RowRef::default());
+        batch.row("t", Stamp { time, shift: 0, arrival: time }, &RowRef::default());
         batch.message(&Digest { packet_id: 1, is_retained: false, topic: 2, payload: 3 });
         buffer.append(&mut batch).unwrap();
     }
@@ -267,7 +267,7 @@ mod tests {
         let (mut times, mut damaged, mut at) = (Vec::new(), 0, 0);
         while at < buffer.range().end {
             let take = |_, row: Row<'_>| {
-                times.push(row.time);
+                times.push(row.stamp.time);
                 true
             };
             let (next, skipped) = buffer.read(at, take).unwrap();

@@ -1,8 +1,11 @@
 //! The records of a buffer. Integers are little-endian; `docs/reference/mqtt.md` has the layout.
 
+use std::borrow::Cow;
+
+use tidewire_bus::receipts::ARRIVAL_FIELD;
 use tidewire_idl::{Encoding, KeyHash};
-use tidewire_log::{Framing, Layout, PREFIX_BYTES};
-use tidewire_types::line::RowRef;
+use tidewire_log::{Framing, Layout, PREFIX_BYTES, Scanner};
+use tidewire_types::line::{RowRef, ScalarRef};
 
 use crate::mqtt::history::{Digest, History};
 
@@ -12,16 +15,44 @@ const ROW: u8 = 1;
 const SPARKPLUG: u8 = 2;
 const MESSAGE: u8 = 3;
 const HISTORY: u8 = 4;
+const SHIFTED_ROW: u8 = 5;
+
+/// The times of a row, in ns since the Unix epoch.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::mqtt) struct Stamp {
+    pub time: i64,
+    /// What an ordinary table needs added to `time`, so that the row replaces no other.
+    pub shift: u32,
+    /// No other row has this arrival time.
+    pub arrival: i64,
+}
+
+impl Stamp {
+    pub fn shifted_time(&self) -> i64 {
+        self.time.saturating_add(self.shift.into())
+    }
+}
 
 #[derive(Debug)]
 pub(in crate::mqtt) struct Row<'a> {
     pub table: &'a str,
-    pub time: i64,
-    /// Its arrival time, which no other row has.
-    pub arrival: i64,
+    pub stamp: Stamp,
     pub key: KeyHash,
     /// A `tidewire::line::Row` in CDR.
     pub payload: &'a [u8],
+}
+
+impl Row<'_> {
+    /// The time and the payload to store. An event table tells rows apart by their arrival numbers, and needs no shift.
+    pub fn for_table(&self, is_events: bool) -> (i64, Cow<'_, [u8]>) {
+        if is_events && let Ok(mut decoded) = RowRef::decode(self.payload) {
+            let mut payload = Vec::new();
+            decoded.fields.push((ARRIVAL_FIELD.into(), ScalarRef::Integer(self.stamp.arrival)));
+            decoded.encode(Encoding::XCDR1, &mut payload);
+            return (self.stamp.time, payload.into());
+        }
+        (self.stamp.shifted_time(), self.payload.into())
+    }
 }
 
 #[derive(Debug)]
@@ -58,12 +89,24 @@ impl Batch {
         self.0.is_empty()
     }
 
-    pub fn row(&mut self, table: &str, time: i64, arrival: i64, row: &RowRef<'_>) {
+    pub fn rows(&self) -> impl Iterator<Item = Row<'_>> {
+        Scanner::new(Records(&self.0), 0).filter_map(|frame| match frame.record {
+            Record::Row(row) => Some(row),
+            _ => None,
+        })
+    }
+
+    pub fn row(&mut self, table: &str, stamp: Stamp, row: &RowRef<'_>) {
         LAYOUT.put(&mut self.0, |out| {
-            out.push(ROW);
+            if stamp.shift == 0 {
+                out.push(ROW);
+            } else {
+                out.push(SHIFTED_ROW);
+                out.extend(stamp.shift.to_le_bytes());
+            }
             put_text(out, table);
-            out.extend(time.to_le_bytes());
-            out.extend(arrival.to_le_bytes());
+            out.extend(stamp.time.to_le_bytes());
+            out.extend(stamp.arrival.to_le_bytes());
             out.extend(row.key_hash().0);
             row.encode(Encoding::XCDR1, out);
         });
@@ -106,16 +149,23 @@ fn text(bytes: &[u8]) -> Option<(&str, &[u8])> {
     Some((std::str::from_utf8(text).ok()?, rest))
 }
 
+fn row(bytes: &[u8], shift: u32) -> Option<Row<'_>> {
+    let (table, rest) = text(bytes)?;
+    let (time, rest) = rest.split_first_chunk()?;
+    let (arrival, rest) = rest.split_first_chunk()?;
+    let (key, payload) = rest.split_first_chunk()?;
+    let stamp =
+        Stamp { time: i64::from_le_bytes(*time), shift, arrival: i64::from_le_bytes(*arrival) };
+    Some(Row { table, stamp, key: KeyHash(*key), payload })
+}
+
 fn decode(body: &[u8]) -> Option<Record<'_>> {
     let (kind, rest) = body.split_first()?;
     Some(match *kind {
-        ROW => {
-            let (table, rest) = text(rest)?;
-            let (time, rest) = rest.split_first_chunk()?;
-            let (arrival, rest) = rest.split_first_chunk()?;
-            let (key, payload) = rest.split_first_chunk()?;
-            let (time, arrival) = (i64::from_le_bytes(*time), i64::from_le_bytes(*arrival));
-            Record::Row(Row { table, time, arrival, key: KeyHash(*key), payload })
+        ROW => Record::Row(row(rest, 0)?),
+        SHIFTED_ROW => {
+            let (shift, rest) = rest.split_first_chunk()?;
+            Record::Row(row(rest, u32::from_le_bytes(*shift))?)
         }
         SPARKPLUG => text(rest).map(|(topic, payload)| Record::Sparkplug { topic, payload })?,
         MESSAGE => {
@@ -146,7 +196,8 @@ impl<'a> Framing for Records<'a> {
     }
 
     fn resync(&self, at: usize) -> Option<usize> {
-        let has_kind = |at: &usize| matches!(self.0.get(at + PREFIX_BYTES), Some(ROW..=HISTORY));
+        let has_kind =
+            |at: &usize| matches!(self.0.get(at + PREFIX_BYTES), Some(ROW..=SHIFTED_ROW));
         (at + 1..self.0.len()).filter(has_kind).find(|at| self.read(*at).is_some())
     }
 }

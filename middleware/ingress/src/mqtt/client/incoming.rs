@@ -13,6 +13,7 @@ const MAX_HEADER_BYTES: usize = 128 << 10;
 
 const CONNACK: u8 = 2;
 const PUBLISH: u8 = 3;
+const PUBREL: u8 = 6;
 const SUBACK: u8 = 9;
 const UNSUBACK: u8 = 11;
 const DISCONNECT: u8 = 14;
@@ -24,6 +25,8 @@ pub(in crate::mqtt) struct Message<'a> {
     pub payload: Result<&'a [u8], usize>,
     /// 0 with QoS 0.
     pub packet_id: u16,
+    /// Whether it has QoS 2, which a session can hold from the program that had it before.
+    pub is_exactly_once: bool,
     pub is_duplicate: bool,
     pub is_retained: bool,
 }
@@ -33,10 +36,14 @@ pub(in crate::mqtt) enum Packet<'a> {
     Connected {
         has_session: bool,
         keep_alive: Option<Duration>,
+        /// The seconds for which the broker keeps the session, if it limits them.
+        session_expiry: Option<u32>,
     },
     Message(Message<'a>),
-    /// For each filter the granted QoS, or why it was refused.
-    Subscribed(Vec<Result<u8, String>>),
+    /// The second step of a message with QoS 2, with its packet id.
+    Released(u16),
+    /// The packet id of a SUBSCRIBE, and for each filter the granted QoS or why it was refused.
+    Subscribed(u16, Vec<Result<u8, String>>),
     Unsubscribed,
     /// The broker refuses or ends the connection.
     Closed(ClientError),
@@ -71,6 +78,10 @@ pub(in crate::mqtt) fn parse(
         CONNACK if length == 2 => control_v4(&bytes[..end])?,
         CONNACK | SUBACK | DISCONNECT if version == Version::V5 => control_v5(&bytes[..end])?,
         SUBACK => control_v4(&bytes[..end])?,
+        PUBREL => {
+            let packet_id = body.first_chunk().ok_or_else(|| malformed(&"PUBREL"))?;
+            Packet::Released(u16::from_be_bytes(*packet_id))
+        }
         UNSUBACK => Packet::Unsubscribed,
         _ => Packet::Other,
     };
@@ -97,10 +108,10 @@ fn message(
 ) -> Option<Message<'_>> {
     let (topic_length, rest) = body.split_first_chunk()?;
     let (topic, rest) = rest.split_at_checked(u16::from_be_bytes(*topic_length).into())?;
-    let (packet_id, rest) = match first >> 1 & 3 {
+    let qos = first >> 1 & 3;
+    let (packet_id, rest) = match qos {
         0 => (0, rest),
-        1 => rest.split_first_chunk().map(|(id, rest)| (u16::from_be_bytes(*id), rest))?,
-        // No subscription grants QoS 2.
+        1 | 2 => rest.split_first_chunk().map(|(id, rest)| (u16::from_be_bytes(*id), rest))?,
         _ => return None,
     };
     let (properties, rest) = match version {
@@ -110,7 +121,14 @@ fn message(
     let size = (length - (body.len() - rest.len())).checked_sub(properties)?;
     let payload = rest.get(properties..).filter(|it| it.len() == size && size <= max_payload);
     let (is_duplicate, is_retained) = (first & 8 != 0, first & 1 != 0);
-    Some(Message { topic, payload: payload.ok_or(size), packet_id, is_duplicate, is_retained })
+    Some(Message {
+        topic,
+        payload: payload.ok_or(size),
+        packet_id,
+        is_exactly_once: qos == 2,
+        is_duplicate,
+        is_retained,
+    })
 }
 
 fn wrong_credentials() -> ClientError {
@@ -135,9 +153,11 @@ fn control_v4(bytes: &[u8]) -> Result<Packet<'static>, ClientError> {
     let packet = v4::Packet::read(&mut BytesMut::from(bytes), usize::MAX);
     Ok(match packet.map_err(|error| malformed(&error))? {
         v4::Packet::ConnAck(ack) => match ack.code {
-            Code::Success => {
-                Packet::Connected { has_session: ack.session_present, keep_alive: None }
-            }
+            Code::Success => Packet::Connected {
+                has_session: ack.session_present,
+                keep_alive: None,
+                session_expiry: None,
+            },
             Code::BadUserNamePassword | Code::NotAuthorized => Packet::Closed(wrong_credentials()),
             Code::BadClientId => Packet::Closed(wrong_client_id()),
             Code::RefusedProtocolVersion => Packet::Closed(wrong_version()),
@@ -148,7 +168,7 @@ fn control_v4(bytes: &[u8]) -> Result<Packet<'static>, ClientError> {
                 v4::SubscribeReasonCode::Success(qos) => Ok(qos as u8),
                 other => Err(format!("{other:?}")),
             });
-            Packet::Subscribed(granted.collect())
+            Packet::Subscribed(ack.pkid, granted.collect())
         }
         _ => Packet::Other,
     })
@@ -160,10 +180,13 @@ fn control_v5(bytes: &[u8]) -> Result<Packet<'static>, ClientError> {
     Ok(match packet.map_err(|error| malformed(&error))? {
         v5::Packet::ConnAck(ack) => match ack.code {
             Code::Success => {
+                let session_expiry =
+                    ack.properties.as_ref().and_then(|it| it.session_expiry_interval);
+                let session_expiry = session_expiry.filter(|seconds| *seconds != u32::MAX);
                 let seconds = ack.properties.and_then(|it| it.server_keep_alive);
                 let keep_alive =
                     seconds.filter(|it| *it > 0).map(|it| Duration::from_secs(it.into()));
-                Packet::Connected { has_session: ack.session_present, keep_alive }
+                Packet::Connected { has_session: ack.session_present, keep_alive, session_expiry }
             }
             Code::BadUserNamePassword | Code::NotAuthorized => Packet::Closed(wrong_credentials()),
             Code::ClientIdentifierNotValid => Packet::Closed(wrong_client_id()),
@@ -175,7 +198,12 @@ fn control_v5(bytes: &[u8]) -> Result<Packet<'static>, ClientError> {
                 v5::SubscribeReasonCode::Success(qos) => Ok(qos as u8),
                 other => Err(format!("{other:?}")),
             });
-            Packet::Subscribed(granted.collect())
+            Packet::Subscribed(ack.pkid, granted.collect())
+        }
+        v5::Packet::Disconnect(packet)
+            if packet.reason_code == v5::DisconnectReasonCode::NotAuthorized =>
+        {
+            Packet::Closed(ClientError::NotAuthorized)
         }
         v5::Packet::Disconnect(packet) => {
             Packet::Closed(ClientError::Unavailable(match packet.reason_code {

@@ -3,21 +3,23 @@
 //! It uses the packets of rumqttc, but not its event loop: that cannot skip an oversized message, which the broker would then
 //! send again after each reconnect.
 
+mod connector;
 mod incoming;
 mod outgoing;
 mod stream;
+mod subscriptions;
 
 use std::io;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+pub(super) use connector::Connector;
 pub(super) use incoming::{Message, Packet, parse};
-pub(super) use outgoing::Login;
-pub(super) use stream::tls_config;
+pub(super) use subscriptions::Granted;
 
 use super::Version;
-use super::url::Url;
+use outgoing::Login;
 use stream::Stream;
+use subscriptions::Subscriptions;
 
 /// How long a broker may take to answer CONNECT.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -34,9 +36,16 @@ pub(super) enum ClientError {
     /// A setting must change, here or in the broker.
     #[error("{0}")]
     Refused(String),
-    /// The broker may lack the protocol version.
+    /// The broker lacks the protocol version.
     #[error("{0}")]
     Version(String),
+    /// An old broker may treat MQTT 5 so, but so does one that is starting.
+    #[error(
+        "no answer to CONNECT ({0}): check the port, and whether it needs mqtts://, a client certificate or --mqtt-version"
+    )]
+    Unanswered(String),
+    #[error("the broker has closed the connection: check this user's access rights")]
+    NotAuthorized,
 }
 
 impl From<io::Error> for ClientError {
@@ -50,6 +59,11 @@ pub(super) struct Client {
     pub version: Version,
     /// Whether the broker has resumed the session.
     pub has_session: bool,
+    /// The seconds for which the broker keeps the session, if it limits them.
+    pub session_expiry: Option<u32>,
+    subscriptions: Option<Subscriptions>,
+    /// The answers to the packets that were received since the last [`Self::acknowledge`].
+    acknowledgements: Vec<u8>,
     max_payload: usize,
     input: Vec<u8>,
     /// Bytes of an oversized message that are still to arrive.
@@ -61,58 +75,47 @@ pub(super) struct Client {
 }
 
 impl Client {
-    /// Connects with `version`, or else with 5 and then 3.1.1.
-    pub fn connect(
-        url: &Url,
-        tls: Option<&Arc<rustls::ClientConfig>>,
-        login: &Login,
-        version: Option<Version>,
-        max_payload: usize,
-        stopped: &dyn Fn() -> bool,
-    ) -> Result<Self, ClientError> {
-        let attempt = |version| {
-            let client = Self {
-                stream: Stream::connect(url, tls)?,
-                version,
-                has_session: false,
-                max_payload,
-                input: Vec::new(),
-                discard: 0,
-                keep_alive: Duration::from_secs(outgoing::KEEP_ALIVE_SECONDS.into()),
-                pinged: Instant::now(),
-                silent_since: None,
-            };
-            client.log_in(login, stopped)
-        };
-        match attempt(version.unwrap_or(Version::V5)) {
-            Err(ClientError::Version(_)) if version.is_none() => attempt(Version::V3),
-            result => result,
+    fn new(stream: Stream, version: Version, max_payload: usize) -> Self {
+        Self {
+            stream,
+            version,
+            has_session: false,
+            session_expiry: None,
+            subscriptions: None,
+            acknowledgements: Vec::new(),
+            max_payload,
+            input: Vec::new(),
+            discard: 0,
+            keep_alive: Duration::from_secs(outgoing::KEEP_ALIVE_SECONDS.into()),
+            pinged: Instant::now(),
+            silent_since: None,
         }
     }
 
     fn log_in(mut self, login: &Login, stopped: &dyn Fn() -> bool) -> Result<Self, ClientError> {
         self.stream.write(&outgoing::connect(self.version, login)?)?;
         let deadline = Instant::now() + CONNECT_TIMEOUT;
-        let unanswered = |why: &dyn std::fmt::Display| {
-            ClientError::Version(format!(
-                "no answer to CONNECT ({why}): check the port, and whether it needs mqtts:// or a client certificate"
-            ))
-        };
         while Instant::now() < deadline && !stopped() {
             match self.stream.read(&mut self.input, POLL_INTERVAL).map_err(ClientError::from) {
-                Err(ClientError::Unavailable(why)) => return Err(unanswered(&why)),
+                Err(ClientError::Unavailable(why)) => return Err(ClientError::Unanswered(why)),
                 read => read?,
             };
             match parse(&self.input, self.version, 0) {
                 Ok(None) => {}
-                Ok(Some((Packet::Connected { has_session, keep_alive }, length))) => {
+                Ok(Some((
+                    Packet::Connected { has_session, keep_alive, session_expiry },
+                    length,
+                ))) => {
                     self.input.drain(..length);
                     self.has_session = has_session;
+                    self.session_expiry = session_expiry;
                     self.keep_alive = keep_alive.unwrap_or(self.keep_alive);
                     return Ok(self);
                 }
                 Ok(Some((Packet::Closed(error), _))) => return Err(error),
-                Ok(Some(_)) | Err(_) => return Err(unanswered(&"what it sends is not MQTT")),
+                Ok(Some(_)) | Err(_) => {
+                    return Err(ClientError::Unanswered("what it sends is not MQTT".into()));
+                }
             }
         }
         Err(ClientError::Unavailable(format!("no answer to CONNECT within {CONNECT_TIMEOUT:?}")))
@@ -120,7 +123,15 @@ impl Client {
 
     /// Subscribes to `filters` with QoS 1, and ends the subscriptions to `former`.
     pub fn subscribe(&mut self, filters: &[String], former: &[String]) -> Result<(), ClientError> {
-        Ok(self.stream.write(&outgoing::subscribe(self.version, filters, former)?)?)
+        let (subscriptions, packets) = Subscriptions::request(self.version, filters, former)?;
+        self.subscriptions = Some(subscriptions);
+        Ok(self.stream.write(&packets)?)
+    }
+
+    /// Returns the outcome of [`Self::subscribe`] once, when the broker has answered all of it.
+    pub fn take_granted(&mut self) -> Result<Option<Granted>, ClientError> {
+        let answered = self.subscriptions.take_if(|subscriptions| subscriptions.are_answered());
+        answered.map(Subscriptions::granted).transpose()
     }
 
     /// Publishes with QoS 0.
@@ -128,9 +139,13 @@ impl Client {
         Ok(self.stream.write(&outgoing::publish(self.version, topic, payload)?)?)
     }
 
-    pub fn acknowledge(&mut self, packet_ids: &[u16]) -> Result<(), ClientError> {
-        let packets: Vec<u8> = packet_ids.iter().flat_map(|id| outgoing::puback(*id)).collect();
-        Ok(self.stream.write(&packets)?)
+    pub fn owes_acknowledgements(&self) -> bool {
+        !self.acknowledgements.is_empty()
+    }
+
+    /// Lets the broker forget all messages that have been received.
+    pub fn acknowledge(&mut self) -> Result<(), ClientError> {
+        Ok(self.stream.write(&std::mem::take(&mut self.acknowledgements))?)
     }
 
     /// Keeps the connection open, also while the caller does not read.
@@ -143,9 +158,12 @@ impl Client {
         Ok(())
     }
 
-    /// Waits up to [`POLL_INTERVAL`], and passes on the packets that have arrived until `take` returns false. It may fail
+    /// Waits up to [`POLL_INTERVAL`], and passes on the messages that have arrived until `take` returns false. It may fail
     /// after some.
-    pub fn receive(&mut self, mut take: impl FnMut(Packet<'_>) -> bool) -> Result<(), ClientError> {
+    pub fn receive(
+        &mut self,
+        mut take: impl FnMut(&Message<'_>) -> bool,
+    ) -> Result<(), ClientError> {
         let has_packet = matches!(parse(&self.input, self.version, self.max_payload), Ok(Some(_)));
         if has_packet || self.stream.read(&mut self.input, POLL_INTERVAL)? > 0 {
             self.silent_since = None;
@@ -158,7 +176,14 @@ impl Client {
                 Ok(Some((Packet::Closed(error), _))) | Err(error) => result = Err(error),
                 Ok(Some((packet, length))) => {
                     at += length;
-                    if !take(packet) {
+                    self.acknowledgements
+                        .extend(outgoing::acknowledgement(&packet).into_iter().flatten());
+                    if let Some(subscriptions) = &mut self.subscriptions {
+                        subscriptions.note(&packet);
+                    }
+                    if let Packet::Message(message) = packet
+                        && !take(&message)
+                    {
                         break;
                     }
                 }

@@ -3,7 +3,7 @@
 use bytes::BytesMut;
 use {rumqttc_v4 as v4, rumqttc_v5 as v5};
 
-use super::ClientError;
+use super::{ClientError, Packet};
 use crate::mqtt::Version;
 use crate::mqtt::history::WINDOW;
 
@@ -13,22 +13,32 @@ pub(super) const KEEP_ALIVE_SECONDS: u16 = 30;
 pub(super) const PINGREQ: [u8; 2] = [0xc0, 0];
 pub(super) const DISCONNECT: [u8; 2] = [0xe0, 0];
 
-const SUBSCRIBE_ID: u16 = 1;
-const UNSUBSCRIBE_ID: u16 = 2;
+const PUBACK: u8 = 0x40;
+const PUBREC: u8 = 0x50;
+const PUBCOMP: u8 = 0x70;
 
 /// It has no `Debug`, since it holds credentials.
 pub(in crate::mqtt) struct Login {
     pub client_id: String,
     pub username: Option<String>,
     pub password: Option<String>,
+    /// Whether the session outlives the connection.
+    pub is_persistent: bool,
 }
 
-pub(super) fn puback(packet_id: u16) -> [u8; 4] {
+/// The packet that answers one of the broker's, if that needs an answer.
+pub(super) fn acknowledgement(packet: &Packet<'_>) -> Option<[u8; 4]> {
+    let (kind, packet_id) = match packet {
+        Packet::Message(message) if message.is_exactly_once => (PUBREC, message.packet_id),
+        Packet::Message(message) if message.packet_id != 0 => (PUBACK, message.packet_id),
+        Packet::Released(packet_id) => (PUBCOMP, *packet_id),
+        _ => return None,
+    };
     let [high, low] = packet_id.to_be_bytes();
-    [0x40, 2, high, low]
+    Some([kind, 2, high, low])
 }
 
-/// Resumes a session that never expires.
+/// A persistent session is asked never to expire.
 pub(super) fn connect(version: Version, login: &Login) -> Result<BytesMut, ClientError> {
     let (keep_alive, client_id) = (KEEP_ALIVE_SECONDS, login.client_id.clone());
     let credentials = (login.username.clone(), login.password.clone().map(Into::into));
@@ -41,8 +51,13 @@ pub(super) fn connect(version: Version, login: &Login) -> Result<BytesMut, Clien
                 password,
             },
         };
-        let connect =
-            v4::Connect { keep_alive, client_id, clean_session: false, last_will: None, auth };
+        let connect = v4::Connect {
+            keep_alive,
+            client_id,
+            clean_session: !login.is_persistent,
+            last_will: None,
+            auth,
+        };
         return encode_v4([v4::Packet::Connect(connect)]);
     }
     let auth = match credentials {
@@ -55,38 +70,48 @@ pub(super) fn connect(version: Version, login: &Login) -> Result<BytesMut, Clien
     };
     // No Maximum Packet Size: the broker would drop larger messages, and they would not be counted.
     let properties = Some(v5::ConnectProperties {
-        session_expiry_interval: Some(u32::MAX),
+        session_expiry_interval: login.is_persistent.then_some(u32::MAX),
         receive_maximum: Some(WINDOW),
         ..v5::ConnectProperties::new()
     });
-    let connect = v5::Connect { keep_alive, client_id, clean_start: false, properties };
+    let connect =
+        v5::Connect { keep_alive, client_id, clean_start: !login.is_persistent, properties };
     encode_v5([v5::Packet::Connect(connect, None, auth)])
 }
 
-/// Subscribes first, so that a topic of both the old and the new filters has no gap.
 pub(super) fn subscribe(
     version: Version,
-    filters: &[String],
-    former: &[String],
+    pkid: u16,
+    filter: &str,
 ) -> Result<BytesMut, ClientError> {
-    let (qos, pkid, packets) = (v4::QoS::AtLeastOnce, SUBSCRIBE_ID, 1 + former.len().min(1));
+    let qos = v4::QoS::AtLeastOnce;
     if version == Version::V3 {
-        let filters = filters.iter().map(|it| v4::SubscribeFilter::new(it.clone(), qos)).collect();
-        let unsubscribe = v4::Unsubscribe { pkid: UNSUBSCRIBE_ID, topics: former.to_vec() };
-        let subscribe = v4::Packet::Subscribe(v4::Subscribe { pkid, filters });
-        return encode_v4(
-            [subscribe, v4::Packet::Unsubscribe(unsubscribe)].into_iter().take(packets),
-        );
+        let filters = vec![v4::SubscribeFilter::new(filter.to_owned(), qos)];
+        return encode_v4([v4::Packet::Subscribe(v4::Subscribe { pkid, filters })]);
     }
-    let filter = |path: &String| v5::SubscribeFilter {
+    let filters = vec![v5::SubscribeFilter {
         retain_forward_rule: v5::RetainForwardRule::OnNewSubscribe,
-        ..v5::SubscribeFilter::new(path.clone(), qos)
-    };
-    let filters = filters.iter().map(filter).collect();
-    let subscribe = v5::Packet::Subscribe(v5::Subscribe { pkid, filters, properties: None });
-    let unsubscribe =
-        v5::Unsubscribe { pkid: UNSUBSCRIBE_ID, filters: former.to_vec(), properties: None };
-    encode_v5([subscribe, v5::Packet::Unsubscribe(unsubscribe)].into_iter().take(packets))
+        ..v5::SubscribeFilter::new(filter.to_owned(), qos)
+    }];
+    encode_v5([v5::Packet::Subscribe(v5::Subscribe { pkid, filters, properties: None })])
+}
+
+pub(super) fn unsubscribe(
+    version: Version,
+    pkid: u16,
+    filter: &str,
+) -> Result<BytesMut, ClientError> {
+    let filters = vec![filter.to_owned()];
+    match version {
+        Version::V3 => {
+            encode_v4([v4::Packet::Unsubscribe(v4::Unsubscribe { pkid, topics: filters })])
+        }
+        Version::V5 => encode_v5([v5::Packet::Unsubscribe(v5::Unsubscribe {
+            pkid,
+            filters,
+            properties: None,
+        })]),
+    }
 }
 
 pub(super) fn publish(

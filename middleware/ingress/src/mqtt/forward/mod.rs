@@ -1,5 +1,6 @@
 //! Writes the rows of a buffer to the bus, and releases them once a recorder has confirmed them.
 
+pub(super) mod direct;
 mod progress;
 mod table;
 
@@ -8,10 +9,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tidewire_bus::receipts::{ARRIVAL_FIELD, ReceiptReader};
+use tidewire_bus::receipts::ReceiptReader;
 use tidewire_bus::{Participant, WriteError};
-use tidewire_idl::Encoding;
-use tidewire_types::line::{RowRef, ScalarRef};
 
 use super::buffer::{Buffer, Row};
 use super::stats::{BrokerStats, Count};
@@ -77,9 +76,8 @@ impl Output {
     fn write(&mut self, position: u64, row: &Row<'_>, stats: &BrokerStats) -> bool {
         let Writer::Open(port) = &self.writer else { return true };
         let before = port.writer.dds_data_written();
-        let numbered = self.table.is_events.then(|| with_arrival(row)).flatten();
-        let payload = numbered.as_deref().unwrap_or(row.payload);
-        let Some(written) = port.offer(payload, row.time, row.key) else { return false };
+        let (time, payload) = row.for_table(self.table.is_events);
+        let Some(written) = port.offer(&payload, time, row.key) else { return false };
         let (local, after) = (port.writer.local_sequence(), port.writer.dds_data_written());
         let mut sent = Sent { position, local, remote: if after > before { after } else { 0 } };
         match written {
@@ -95,14 +93,6 @@ impl Output {
         stats.add(Count::ResentRows, self.table.add(sent).into());
         true
     }
-}
-
-/// The payload for an event table, which then recognises the row if it is written again.
-fn with_arrival(row: &Row<'_>) -> Option<Vec<u8>> {
-    let (mut decoded, mut payload) = (RowRef::decode(row.payload).ok()?, Vec::new());
-    decoded.fields.push((ARRIVAL_FIELD.into(), ScalarRef::Integer(row.arrival)));
-    decoded.encode(Encoding::XCDR1, &mut payload);
-    Some(payload)
 }
 
 pub(super) struct Forwarder<'a> {

@@ -1,7 +1,10 @@
 //! Converts messages to rows.
 
+mod collisions;
 mod json;
+mod quality;
 mod rows;
+mod signals;
 mod sparkplug;
 mod time;
 mod value;
@@ -9,28 +12,32 @@ mod value;
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use serde_json::Value as Json;
 use tidewire_idl::TypeRegistry;
 use tidewire_types::line::ScalarRef;
 
 pub(super) use rows::Emit;
 pub(super) use sparkplug::Sparkplug;
 
-use super::pattern::{Pattern, Route};
+use super::mapping::{Layout, Mapping, QualityRule};
+use super::pattern::Route;
 use super::stats::{BrokerStats, Count};
 use super::{MqttOptions, PayloadFormat};
 use crate::line::{LineMap, scalar};
 use crate::{IngressError, IngressOptions, Reason, Reject};
+use quality::Quality;
 use rows::{Rows, Times};
 
 /// The name of a bare value, unless the pattern gives one.
 const VALUE_FIELD: &str = "value";
 
-type Fields<'a> = Vec<(Cow<'a, str>, ScalarRef<'a>)>;
+type Field<'a> = (Cow<'a, str>, ScalarRef<'a>);
+type Fields<'a> = Vec<Field<'a>>;
 
 pub(super) struct Decoder<'a> {
-    mqtt: &'a MqttOptions,
     options: &'a IngressOptions,
-    patterns: Vec<Pattern>,
+    mapping: Mapping,
+    observed: json::Observed,
     lines: LineMap,
     times: Times,
     pub sparkplug: Sparkplug,
@@ -47,28 +54,32 @@ pub(super) struct Decoded {
 }
 
 impl<'a> Decoder<'a> {
+    /// `filters` are the subscriptions that the messages come from.
     pub fn new(
-        mqtt: &'a MqttOptions,
+        mqtt: &MqttOptions,
+        filters: &[String],
         options: &'a IngressOptions,
         stats: Arc<BrokerStats>,
     ) -> Result<Self, IngressError> {
         let untyped = IngressOptions { precision: options.precision, ..IngressOptions::default() };
         Ok(Self {
-            mqtt,
             options,
-            patterns: mqtt.parsed_patterns()?,
+            mapping: Mapping::load(mqtt)?,
+            observed: json::Observed::default(),
             lines: LineMap::new(&untyped, &TypeRegistry::new())?,
             times: Times::default(),
-            sparkplug: Sparkplug::new(!mqtt.no_rebirth),
+            sparkplug: Sparkplug::new(!mqtt.no_rebirth, filters, options.max_frame),
             stats,
         })
     }
 
     /// Passes the rows of a message that has arrived at `now` to `emit`.
     pub fn decode(&mut self, topic: &str, payload: &[u8], now: i64, emit: Emit<'_>) -> Decoded {
-        let Self { mqtt, options, patterns, lines, times, sparkplug, stats } = self;
+        let Self { options, mapping, observed, lines, times, sparkplug, stats } = self;
         let mut rows = Rows::new(topic, now, options, times, stats, emit);
-        let is_sparkplug = match mqtt.payload {
+        let (route, layout) = mapping.find(topic);
+        rows.replaces_same_time = layout.replaces_same_time;
+        let is_sparkplug = match layout.payload {
             None => topic.starts_with(sparkplug::PREFIX),
             Some(format) => format == PayloadFormat::Sparkplug,
         };
@@ -80,17 +91,26 @@ impl<'a> Decoder<'a> {
                 Ok(())
             }
             _ if is_sparkplug => {
-                sparkplug.decode(payload, patterns, &mut rows).map(|changed| is_state = changed)
+                sparkplug.decode(payload, mapping, &mut rows).map(|changed| is_state = changed)
             }
             _ => text(payload).and_then(|text| {
-                let route = patterns.iter().find_map(|pattern| pattern.route(topic));
-                let format = mqtt.payload.unwrap_or_else(|| detect(text));
+                let format = layout.payload.unwrap_or_else(|| detect(text));
                 if format == PayloadFormat::Line {
-                    return decode_lines(text, &route.unwrap_or_default(), lines, &mut rows);
+                    return decode_lines(
+                        text,
+                        &route.unwrap_or_default(),
+                        layout,
+                        lines,
+                        &mut rows,
+                    );
                 }
-                let route = route.unwrap_or_else(|| Route::fallback(topic)).or_first_level(topic);
+                let keeps_topic = route.is_none() || layout.keeps_topic;
+                let mut route = route.unwrap_or_default().or_first_level(topic);
+                if keeps_topic {
+                    route.add_topic_tag(topic);
+                }
                 match format {
-                    PayloadFormat::Json => json::decode(text, &route, mqtt, &mut rows),
+                    PayloadFormat::Json => json::decode(text, &route, layout, observed, &mut rows),
                     _ => decode_value(text, &route, &mut rows),
                 }
             }),
@@ -145,6 +165,11 @@ fn decode_value(text: &str, route: &Route<'_>, rows: &mut Rows<'_>) -> Result<()
             let name = value::field_name(&route.field, &value);
             rows.put(&route.table, route.tags.clone(), vec![(name, value)], None)
         }
+        None if text == "null" => {
+            let mut fields = Fields::new();
+            Quality::Good.add_fields(value_name(route).into(), None, &mut fields, rows.stats);
+            rows.put(&route.table, route.tags.clone(), fields, None)
+        }
         None => {
             rows.stats.add(Count::Ignored, 1);
             Ok(())
@@ -156,6 +181,7 @@ fn decode_value(text: &str, route: &Route<'_>, rows: &mut Rows<'_>) -> Result<()
 fn decode_lines(
     text: &str,
     route: &Route<'_>,
+    layout: &Layout,
     lines: &LineMap,
     rows: &mut Rows<'_>,
 ) -> Result<(), Reject> {
@@ -167,7 +193,8 @@ fn decode_lines(
                 let own = line.tags.iter().map(|(name, value)| (&**name, &**value));
                 let fields = line.fields.iter().map(|(name, it)| ((&**name).into(), scalar(it)));
                 let tags = own.chain(route.tags.iter().copied()).collect();
-                rows.put(table, tags, fields.collect(), time)?;
+                let fields = with_quality(fields.collect(), layout, rows.stats);
+                rows.put(table, tags, fields, time)?;
             }
             Err(Reject { reason, text }) => {
                 rows.reject(Reject::new(reason, format!("line {number}: {text}")));
@@ -175,6 +202,32 @@ fn decode_lines(
         }
     }
     Ok(())
+}
+
+/// Applies the field that the mapping names as the quality to the other fields of a line.
+fn with_quality<'a>(mut fields: Fields<'a>, layout: &Layout, stats: &BrokerStats) -> Fields<'a> {
+    let QualityRule::Given(codes) = &layout.quality else { return fields };
+    let at = fields.iter().position(|(name, _)| codes.members.iter().any(|member| member == name));
+    let Some(at) = at else { return fields };
+    let (member, value) = fields.remove(at);
+    let status = to_json(&value);
+    let quality = Quality::of_given(codes, &member, &status)
+        .unwrap_or_else(|| Quality::Uncertain(quality::status_text(&status)));
+    let mut qualified = vec![(member, value)];
+    for (name, value) in fields {
+        quality.add_fields(name, Some(value), &mut qualified, stats);
+    }
+    qualified
+}
+
+pub(super) fn to_json(value: &ScalarRef<'_>) -> Json {
+    match value {
+        ScalarRef::Number(number) => Json::from(*number),
+        ScalarRef::Integer(number) => Json::from(*number),
+        ScalarRef::UnsignedInteger(number) => Json::from(*number),
+        ScalarRef::Flag(flag) => Json::from(*flag),
+        ScalarRef::Text(text) => Json::from(&**text),
+    }
 }
 
 #[cfg(test)]

@@ -36,11 +36,14 @@ fn the_format_is_detected() {
         ("[WARN] oil", &["a,topic=a/b value_string='[WARN] oil' 1000"]),
         ("\"a b=1\"", &["a,topic=a/b value_string='a b=1' 1000"]),
         ("", &[]),
-        ("null", &[]),
+        ("null", &["a,topic=a/b value_quality='null' 1000"]),
         ("cpu,h=1 v=2i 7\nbad\ncpu v=3", &["cpu,h=1 v=2i 7", "cpu, v=3.0 1001", "malformed"]),
         ("cpu,h=1 v=", &["malformed"]),
         ("\u{feff}{\"id\": 9007199254740993}", &["a,topic=a/b id=9007199254740993i 1000"]),
-        (r#"{"m": {"x": [1, null, true]}}"#, &["a,topic=a/b m.x.0=1i,m.x.2=true 1000"]),
+        (
+            r#"{"m": {"x": [1, null, true]}}"#,
+            &["a,topic=a/b m.x.0=1i,m.x.1_quality='null',m.x.2=true 1000"],
+        ),
         (r#"[{"v": 1}, {"v": 2}]"#, &["a,topic=a/b v=1i 1000", "a,topic=a/b v=2i 1001"]),
         ("{\"v\": 1}\n{\"v\"", &["a,topic=a/b v=1i 1000", "malformed"]),
         (

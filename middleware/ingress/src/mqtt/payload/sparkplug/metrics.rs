@@ -3,20 +3,23 @@
 use std::borrow::Cow;
 use std::collections::HashMap;
 
-use tidewire_line::MAX_COLUMNS;
+use serde_json::Value as Json;
 use tidewire_types::line::ScalarRef;
 
 use super::ONLINE_FIELD;
 use super::proto::{Metric, Payload, Value, datatype};
 use crate::Reject;
+use crate::mqtt::mapping::QualityRule;
 use crate::mqtt::pattern::Route;
 use crate::mqtt::payload::Fields;
-use crate::mqtt::payload::rows::Rows;
+use crate::mqtt::payload::collisions::hash;
+use crate::mqtt::payload::quality::{Quality, status_text};
+use crate::mqtt::payload::rows::{MAX_NAME_BYTES, Rows};
+use crate::mqtt::payload::signals::{SeriesValues, Signal};
 use crate::mqtt::stats::Count;
 use crate::options::PLAUSIBLE_TIMES;
 
-/// As `tidewire::line::Cell` bounds it.
-const MAX_NAME_BYTES: usize = 255;
+const QUALITY_PROPERTY: &str = "Quality";
 
 /// What a birth has declared. The members of a template instance are named `instance/member`.
 #[derive(Debug, Default)]
@@ -59,8 +62,8 @@ fn own_name<'a>(metric: &'a Metric, parent: Option<&str>) -> Option<Cow<'a, str>
 /// Converts the metrics of one message.
 pub(super) struct Converter<'a> {
     declared: Option<&'a Declared>,
-    /// With their times in ms.
-    cells: Vec<(Option<u64>, Cow<'a, str>, ScalarRef<'a>)>,
+    rule: &'a QualityRule,
+    signals: Vec<Signal<'a>>,
     /// Metrics whose name or type only a birth could tell.
     unknown: u64,
 }
@@ -71,25 +74,56 @@ impl<'a> Converter<'a> {
         payload: &'a Payload,
         declared: Option<&'a Declared>,
         route: &Route<'_>,
+        rule: &'a QualityRule,
         rows: &mut Rows<'_>,
     ) -> Result<u64, Reject> {
-        let mut converter = Self { declared, cells: Vec::new(), unknown: 0 };
-        converter.add(&payload.metrics, None, payload.timestamp, rows);
-        let Self { mut cells, unknown, .. } = converter;
-        cells.sort_by_key(|(time, ..)| *time);
-        let (mut cells, mut fields) = (cells.into_iter().peekable(), Fields::new());
-        while let Some((time, name, value)) = cells.next() {
-            fields.push((name, value));
-            // A metric that comes again with the same time begins another row.
-            let continues = cells.peek().is_some_and(|(next, name, _)| {
-                *next == time && fields.len() < MAX_COLUMNS && fields.iter().all(|it| it.0 != *name)
-            });
-            if !continues {
-                let time = time.and_then(|ms| nanos(ms, rows));
-                rows.put(&route.table, route.tags.clone(), std::mem::take(&mut fields), time)?;
+        let mut converter = Self { declared, rule, signals: Vec::new(), unknown: 0 };
+        converter.add(&payload.metrics, None, payload.timestamp, &Quality::Good, rows);
+        let values = SeriesValues {
+            tags: route.tags.clone(),
+            signals: converter.signals,
+            ..SeriesValues::default()
+        };
+        values.emit(&route.table, rows)?;
+        Ok(converter.unknown)
+    }
+
+    /// `None` is a null.
+    fn add_value(
+        &mut self,
+        name: Cow<'a, str>,
+        value: Option<ScalarRef<'a>>,
+        quality: &Quality,
+        time: Option<u64>,
+        rows: &Rows<'_>,
+    ) {
+        rows.stats.add(Count::NullMetrics, value.is_none().into());
+        let name = if name == ONLINE_FIELD { format!("{name}_").into() } else { name };
+        let name_hash = hash(&name);
+        let mut fields = Fields::new();
+        quality.add_fields(name, value, &mut fields, rows.stats);
+        let time = time.and_then(|ms| nanos(ms, rows));
+        self.signals.push(Signal { name_hash, essential: fields.len(), time, fields });
+    }
+
+    /// Returns `None` for a metric that states no quality.
+    fn quality(&self, metric: &Metric) -> Option<Quality> {
+        let (status, quality) = match self.rule {
+            QualityRule::Ignore => return None,
+            QualityRule::Usual => {
+                let status = property(metric, QUALITY_PROPERTY)?;
+                let quality = Quality::of_member(QUALITY_PROPERTY, &status);
+                (status, quality)
             }
-        }
-        Ok(unknown)
+            QualityRule::Given(codes) => {
+                let (key, status) =
+                    codes.members.iter().find_map(|key| Some((key, property(metric, key)?)))?;
+                let quality = Quality::of_given(codes, key, &status);
+                (status, quality)
+            }
+        };
+        // Sparkplug B has only one code for a good value.
+        Some(quality.unwrap_or_else(|| Quality::Bad(status_text(&status))))
     }
 
     fn add(
@@ -97,6 +131,7 @@ impl<'a> Converter<'a> {
         metrics: &'a [Metric],
         parent: Option<&str>,
         time: Option<u64>,
+        outer: &Quality,
         rows: &Rows<'_>,
     ) {
         let declared = self.declared;
@@ -107,6 +142,7 @@ impl<'a> Converter<'a> {
                 continue;
             };
             let time = metric.timestamp.filter(|ms| *ms != 0).or(time);
+            let quality = self.quality(metric).unwrap_or_default().within(outer);
             let datatype = match metric.datatype {
                 datatype::UNKNOWN => declared.and_then(|it| it.types.get(&*name).copied()),
                 given => Some(given),
@@ -124,13 +160,18 @@ impl<'a> Converter<'a> {
                     unsupported("its name has more than 255 bytes");
                     continue;
                 }
+                None if metric.is_null || quality != Quality::Good => {
+                    self.add_value(name, None, &quality, time, rows);
+                    continue;
+                }
+                // Only its properties have changed, so its last value still holds.
                 None => {
                     rows.stats.add(Count::NullMetrics, 1);
                     continue;
                 }
                 Some(Value::Template(template)) => {
                     if !template.is_definition {
-                        self.add(&template.metrics, Some(&name), time, rows);
+                        self.add(&template.metrics, Some(&name), time, &quality, rows);
                     }
                     continue;
                 }
@@ -148,15 +189,22 @@ impl<'a> Converter<'a> {
             match value {
                 None => self.unknown += 1,
                 Some(ScalarRef::Number(value)) if !value.is_finite() => {
-                    rows.stats.add(Count::NullMetrics, 1);
+                    self.add_value(name, None, &quality, time, rows);
                 }
-                Some(value) if name == ONLINE_FIELD => {
-                    self.cells.push((time, format!("{name}_").into(), value));
-                }
-                Some(value) => self.cells.push((time, name, value)),
+                value => self.add_value(name, value, &quality, time, rows),
             }
         }
     }
+}
+
+fn property(metric: &Metric, key: &str) -> Option<Json> {
+    let properties = metric.properties.as_ref()?;
+    let at = properties.keys.iter().position(|own| own.eq_ignore_ascii_case(key.as_bytes()))?;
+    let value = properties.values.get(at)?;
+    (value.int.map(|bits| Json::from(bits.cast_signed())))
+        .or(value.long.map(|bits| Json::from(bits.cast_signed())))
+        .or(value.boolean.map(Json::from))
+        .or_else(|| Some(String::from_utf8_lossy(value.string.as_ref()?).into()))
 }
 
 /// Publishers extend the sign of a small integer to 32 bits, or do not.

@@ -2,19 +2,26 @@
 
 mod metrics;
 mod proto;
+mod rebirth;
+#[cfg(test)]
+mod tests;
+mod unpack;
 
 use std::collections::{BTreeMap, HashMap};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use prost::Message;
 use tidewire_types::line::ScalarRef;
 
 use super::rows::Rows;
-use crate::mqtt::pattern::{Pattern, Route};
+use crate::mqtt::mapping::Mapping;
+use crate::mqtt::pattern::{Route, covers, unshared};
 use crate::mqtt::stats::Count;
 use crate::{Reason, Reject};
 use metrics::{Converter, Declared};
 use proto::{Metric, Payload, Value, datatype};
+use rebirth::{RebirthReason, RebirthSchedule};
+use unpack::unpack;
 
 /// The namespace of its topics.
 pub(super) const PREFIX: &str = "spBv1.0/";
@@ -27,9 +34,6 @@ const MAX_STATE_BYTES: usize = 256 << 20;
 
 /// What a node or birth takes beside its contents.
 const OVERHEAD_BYTES: usize = 512;
-
-/// The shortest time between two rebirth requests to one edge node.
-const REBIRTH_INTERVAL: Duration = Duration::from_secs(5);
 
 /// `spBv1.0/GROUP/TYPE/NODE/DEVICE`.
 #[derive(Clone, Copy)]
@@ -77,13 +81,35 @@ impl<'a> Topic<'a> {
         format!("{PREFIX}{}/NCMD/{}", self.group, self.node)
     }
 
-    /// `text` is this topic.
-    fn route(&self, text: &'a str, patterns: &'a [Pattern]) -> Route<'a> {
-        let usual = || Route {
-            tags: vec![("node", self.node), ("device", self.device)],
-            ..Route::default()
+    /// Whether the filters select all messages that the edge node's `seq` counts. A shared subscription gets only some.
+    fn is_whole_node_in(&self, filters: &[String]) -> bool {
+        let Self { group, node, .. } = self;
+        let kinds =
+            [("NBIRTH", ""), ("NDATA", ""), ("DBIRTH", "/+"), ("DDATA", "/+"), ("DDEATH", "/+")];
+        kinds.iter().all(|(kind, devices)| {
+            let topics = format!("{PREFIX}{group}/{kind}/{node}{devices}");
+            filters.iter().any(|filter| covers(filter, &topics))
+        })
+    }
+
+    /// Whether the filters select the birth that belongs to this topic. Otherwise a rebirth is of no use.
+    fn is_birth_in(&self, filters: &[String]) -> bool {
+        let Self { group, node, device, .. } = self;
+        let birth = match *device {
+            "" => format!("{PREFIX}{group}/NBIRTH/{node}"),
+            _ => format!("{PREFIX}{group}/DBIRTH/{node}/{device}"),
         };
-        let mut route = patterns.iter().find_map(|it| it.route(text)).unwrap_or_else(usual);
+        filters.iter().any(|filter| covers(unshared(filter), &birth))
+    }
+
+    /// `text` is this topic.
+    fn route(&self, text: &'a str, mapping: &'a Mapping) -> Route<'a> {
+        let (route, layout) = mapping.find(text);
+        let needs_usual_tags = route.is_none() || layout.keeps_topic;
+        let mut route = route.unwrap_or_default();
+        if needs_usual_tags {
+            route.tags.extend([("node", self.node), ("device", self.device)]);
+        }
         if route.table.is_empty() {
             route.table = self.group.into();
         }
@@ -94,11 +120,11 @@ impl<'a> Topic<'a> {
         &self,
         is_online: bool,
         text: &str,
-        patterns: &[Pattern],
+        mapping: &Mapping,
         rows: &mut Rows<'_>,
     ) -> Result<(), Reject> {
         // At its arrival time: a will has the timestamp of its connection.
-        let Route { table, tags, .. } = self.route(text, patterns);
+        let Route { table, tags, .. } = self.route(text, mapping);
         rows.put(&table, tags, vec![(ONLINE_FIELD.into(), ScalarRef::Flag(is_online))], None)
     }
 }
@@ -124,7 +150,9 @@ struct Node {
     next_seq: Option<u8>,
     /// Counted as dead, by a death that may not be of this session.
     is_presumed_dead: bool,
-    asked: Option<Instant>,
+    /// Whether all its messages are subscribed to, so that a gap in `seq` means a loss.
+    is_whole: bool,
+    schedule: RebirthSchedule,
 }
 
 pub(in crate::mqtt) struct Sparkplug {
@@ -132,13 +160,22 @@ pub(in crate::mqtt) struct Sparkplug {
     nodes: HashMap<String, Node>,
     bytes: usize,
     may_ask: bool,
+    filters: Vec<String>,
+    max_frame: usize,
     /// The topics on which a rebirth is to be requested.
     rebirths: Vec<String>,
 }
 
 impl Sparkplug {
-    pub(super) fn new(may_ask: bool) -> Self {
-        Self { nodes: HashMap::new(), bytes: 0, may_ask, rebirths: Vec::new() }
+    pub(super) fn new(may_ask: bool, filters: &[String], max_frame: usize) -> Self {
+        Self {
+            nodes: HashMap::new(),
+            bytes: 0,
+            may_ask,
+            filters: filters.to_vec(),
+            max_frame,
+            rebirths: Vec::new(),
+        }
     }
 
     /// The topics and payloads from which [`Self::restore`] rebuilds this state.
@@ -149,7 +186,7 @@ impl Sparkplug {
 
     /// Applies a birth or death from before a restart.
     pub fn restore(&mut self, text: &str, bytes: &[u8]) {
-        if let (Ok(Some(topic)), Ok(payload)) = (Topic::parse(text), Payload::decode(bytes))
+        if let (Ok(Some(topic)), Ok(payload)) = (Topic::parse(text), unpack(bytes, self.max_frame))
             && self.node(&topic).is_ok()
         {
             // It was reported when it arrived.
@@ -168,7 +205,10 @@ impl Sparkplug {
                 value: Some(Value::Boolean(true)),
                 ..Metric::default()
             };
-            (topic, Payload { timestamp, metrics: vec![metric], seq: None }.encode_to_vec())
+            (
+                topic,
+                Payload { timestamp, metrics: vec![metric], ..Payload::default() }.encode_to_vec(),
+            )
         })
     }
 
@@ -176,7 +216,7 @@ impl Sparkplug {
     pub(super) fn decode(
         &mut self,
         bytes: &[u8],
-        patterns: &[Pattern],
+        mapping: &Mapping,
         rows: &mut Rows<'_>,
     ) -> Result<bool, Reject> {
         let text = rows.topic;
@@ -184,11 +224,10 @@ impl Sparkplug {
             rows.stats.add(Count::Ignored, 1);
             return Ok(false);
         };
-        let payload = Payload::decode(bytes)
-            .map_err(|error| Reject::new(Reason::Malformed, format!("not Sparkplug B: {error}")))?;
+        let payload = unpack(bytes, self.max_frame)?;
         let node = self.node(&topic)?;
         if topic.kind == Kind::Death && topic.device.is_empty() {
-            return self.node_death(&topic, &payload, patterns, rows);
+            return self.node_death(&topic, &payload, mapping, rows);
         }
         let is_in_order = node.follow(&topic, payload.seq, rows);
         let has_returned = std::mem::take(&mut node.is_presumed_dead);
@@ -196,7 +235,9 @@ impl Sparkplug {
         let node = self.nodes.entry(topic.command()).or_default();
         let declared = node.births.get(topic.device).map(|birth| &birth.declared);
         let is_known = topic.kind != Kind::Data || declared.is_some() && !has_returned;
-        let unknown = Converter::convert(&payload, declared, &topic.route(text, patterns), rows);
+        let (_, layout) = mapping.find(text);
+        let route = topic.route(text, mapping);
+        let unknown = Converter::convert(&payload, declared, &route, &layout.quality, rows);
         let unknown = unknown.unwrap_or_else(|reject| {
             rows.reject(reject);
             0
@@ -206,15 +247,17 @@ impl Sparkplug {
         });
         // Another birth would be no better than this one.
         let lacks_metrics = unknown > 0 && topic.kind == Kind::Data;
-        let is_due = node.asked.is_none_or(|asked| asked.elapsed() >= REBIRTH_INTERVAL);
-        if (!is_in_order || !is_known || lacks_metrics) && is_due && self.may_ask {
-            node.asked = Some(Instant::now());
+        let reason = if lacks_metrics { RebirthReason::Unreadable } else { RebirthReason::Missed };
+        if (!is_in_order || !is_known || lacks_metrics)
+            && self.may_ask
+            && topic.is_birth_in(&self.filters)
+            && node.schedule.asks(reason, Instant::now())
+        {
             self.rebirths.push(topic.command());
-            rows.stats.add(Count::RebirthRequests, 1);
         }
         let marked = match topic.kind {
             Kind::Data => Ok(()),
-            kind => topic.set_online(kind == Kind::Birth, text, patterns, rows),
+            kind => topic.set_online(kind == Kind::Birth, text, mapping, rows),
         };
         applied.and(marked).unwrap_or_else(|reject| rows.reject(reject));
         Ok(topic.kind != Kind::Data)
@@ -225,7 +268,7 @@ impl Sparkplug {
         &mut self,
         topic: &Topic<'_>,
         payload: &Payload,
-        patterns: &[Pattern],
+        mapping: &Mapping,
         rows: &mut Rows<'_>,
     ) -> Result<bool, Reject> {
         let node = self.node(topic)?;
@@ -239,10 +282,10 @@ impl Sparkplug {
         node.is_presumed_dead = lead == Some(1);
         let is_certain = !node.is_presumed_dead;
         let devices: Vec<_> = node.births.keys().filter(|it| !it.is_empty()).cloned().collect();
-        topic.set_online(false, rows.topic, patterns, rows)?;
+        topic.set_online(false, rows.topic, mapping, rows)?;
         for device in &devices {
             let text = format!("{PREFIX}{}/DDEATH/{}/{device}", topic.group, topic.node);
-            Topic { device, ..*topic }.set_online(false, &text, patterns, rows)?;
+            Topic { device, ..*topic }.set_online(false, &text, mapping, rows)?;
         }
         if is_certain {
             self.apply(topic, rows.topic, &[], payload)?;
@@ -255,7 +298,10 @@ impl Sparkplug {
         if !self.nodes.contains_key(&key) {
             self.bytes = reserved(self.bytes, key.len() + OVERHEAD_BYTES)?;
         }
-        Ok(self.nodes.entry(key).or_default())
+        Ok(self.nodes.entry(key).or_insert_with(|| Node {
+            is_whole: topic.is_whole_node_in(&self.filters),
+            ..Node::default()
+        }))
     }
 
     /// Updates the births. Those of devices end with any birth or death of their edge node.
@@ -293,6 +339,10 @@ impl Node {
         let expected = self.next_seq.replace(seq.wrapping_add(1));
         if topic.kind == Kind::Birth && topic.device.is_empty() {
             return true;
+        }
+        if !self.is_whole {
+            // Only data that begins without a birth shows that something was missed.
+            return expected.is_some() || topic.kind != Kind::Data;
         }
         if let Some(expected) = expected.filter(|expected| *expected != seq) {
             rows.stats.warn(Count::SequenceGaps, 1, || {

@@ -9,6 +9,11 @@ pub(super) struct Payload {
     pub metrics: Vec<Metric>,
     #[prost(uint64, optional, tag = "3")]
     pub seq: Option<u64>,
+    /// It tells what the body holds.
+    #[prost(bytes = "vec", tag = "4")]
+    pub uuid: Vec<u8>,
+    #[prost(bytes = "vec", tag = "5")]
+    pub body: Vec<u8>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -25,8 +30,31 @@ pub(super) struct Metric {
     pub is_transient: bool,
     #[prost(bool, tag = "7")]
     pub is_null: bool,
+    #[prost(message, optional, boxed, tag = "9")]
+    pub properties: Option<Box<PropertySet>>,
     #[prost(oneof = "Value", tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19")]
     pub value: Option<Value>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct PropertySet {
+    #[prost(bytes = "vec", repeated, tag = "1")]
+    pub keys: Vec<Vec<u8>>,
+    #[prost(message, repeated, tag = "2")]
+    pub values: Vec<PropertyValue>,
+}
+
+/// Only the types that a quality comes in are read.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct PropertyValue {
+    #[prost(uint32, optional, tag = "3")]
+    pub int: Option<u32>,
+    #[prost(uint64, optional, tag = "4")]
+    pub long: Option<u64>,
+    #[prost(bool, optional, tag = "7")]
+    pub boolean: Option<bool>,
+    #[prost(bytes = "vec", optional, tag = "8")]
+    pub string: Option<Vec<u8>>,
 }
 
 #[derive(Clone, PartialEq, prost::Oneof)]

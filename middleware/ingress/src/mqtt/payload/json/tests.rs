@@ -1,0 +1,176 @@
+use std::collections::BTreeMap;
+
+use serde_json::{Value as Json, json};
+
+use crate::mqtt::payload::collisions::hash;
+use crate::mqtt::testing::TestSubscriber;
+
+/// `@1` stands for one second after noon, and `'` for `"`.
+fn send(subscriber: &mut TestSubscriber, payload: &str) -> String {
+    subscriber.brief("a", payload.replace('@', "177763680").replace('\'', "\""))
+}
+
+fn check(is_unclear: bool, cases: &[(&str, &str)]) {
+    for (payload, expected) in cases {
+        let mut subscriber = TestSubscriber::of("#");
+        assert_eq!(send(&mut subscriber, payload), *expected, "{payload}");
+        assert_eq!(subscriber.count("unclear_layouts") > 0, is_unclear, "{payload}");
+    }
+}
+
+#[test]
+fn named_values_become_signals() {
+    check(
+        false,
+        &[
+            ("[{'id':'a','value':1,'time':@0}, {'id':'b','value':'on','time':@0}]", "0 a=1 b=on"),
+            (
+                "{'ts':@1,'n':5,'tags':[{'name':'a','v':1,'unit':'l'}, {'name':'b','v':2,'t':@0}]}",
+                "0 b=2 | 1 n=5 a=1 a.unit=l",
+            ),
+            ("{'values':[{'id':'a','v':1}],'alarms':[{'id':'a','v':2}]}", "9 a=1 alarms.a=2"),
+            ("{'inputs':[{'id':1,'val':true}]}", "9 inputs.1=true"),
+            ("{'n':1,'vals':[{'id':'n','val':2}]}", "9 n=1 vals.n=2"),
+            ("[{'id':'a','v':1}, {'id':'a','v':1}]", "9 a=1 | 9.000000001 a=1"),
+            ("[{'device':'p','tag':'a','v':1}, {'device':'q','tag':'a','v':1}]", "9 p.a=1 q.a=1"),
+            ("{'phases':[{'name':'L2','volts':231}]}", "9 phases.L2.name=L2 phases.L2.volts=231"),
+        ],
+    );
+}
+
+#[test]
+fn a_list_neither_repeats_nor_moves_the_values_beside_it() {
+    check(
+        false,
+        &[
+            (
+                "{'ts':@5,'site':'x','kwh':2,'log':[{'ts':@0,'a':1}, {'ts':@1,'a':2}]}",
+                "0 site=x a=1 | 1 site=x a=2 | 5 site=x kwh=2",
+            ),
+            ("{'ts':@5,'a':3,'log':[{'ts':@0,'a':1}]}", "0 log.a=1 | 5 a=3"),
+            (
+                "{'mm':2,'rxInfo':[{'gatewayId':'g','time':@0}]}",
+                "9 mm=2 rxInfo.g.gatewayId=g rxInfo.g.time=1777636800",
+            ),
+        ],
+    );
+}
+
+#[test]
+fn what_is_unclear_is_kept_and_reported() {
+    check(
+        true,
+        &[
+            ("{'mm':2,'heard':[{'ts':3000000000}]}", "9 mm=2 heard.0.ts=3000000000"),
+            ("{'l':[{'n':'a','x':1}]}", "9 l.0.n=a l.0.x=1"),
+            ("{'a':{'v':1,'ts':@0}}", "9 a.v=1 a.ts=1777636800"),
+            ("{'pm10':80,'quality':'bad'}", "9 pm10=80 quality=bad"),
+            ("[{'id':'a','v':1,'q':7}]", "9 a=1 a_quality=7"),
+            (
+                "{'device':'p','ts':@0,'a':1} {'device':'q','ts':@0,'a':1}",
+                "0 device=p a=1 | 0.000000001 device=q a=1",
+            ),
+        ],
+    );
+}
+
+#[test]
+fn a_bad_value_stays_out_of_its_column() {
+    check(
+        false,
+        &[
+            (
+                "[{'id':'a','v':0,'q':false}, {'id':'b','v':1,'q':true}]",
+                "9 a_bad=0 a_quality=false b=1",
+            ),
+            (
+                "[{'id':'a','val':1,'qc':1}, {'id':'b','val':null,'qc':3}]",
+                "9 a=1 a_quality=1 b_quality=null",
+            ),
+            ("[{'id':'a','quality':24}]", "9 a_quality=24"),
+            ("{'value':0,'quality':'BAD'}", "9 value_bad=0 value_quality=BAD quality=BAD"),
+            (
+                "{'a':{'Value':0,'Status':2147483648}}",
+                "9 a.Value_bad=0 a.Value_quality=2147483648 a.Status=2147483648",
+            ),
+            ("{'v':230,'p':5,'q':0}", "9 v=230 p=5 q=0"),
+            ("{'value':1,'status':'error'}", "9 value=1 status=error"),
+        ],
+    );
+}
+
+#[test]
+fn a_signal_that_is_sent_again_merges_with_itself() {
+    let mut subscriber = TestSubscriber::of("#");
+    send(&mut subscriber, "[{'id':'a','v':1,'t':@0}, {'id':'b','v':2,'t':@0}]");
+    for _ in 0..2 {
+        let rows = send(&mut subscriber, "[{'id':'b','v':3,'t':@0}, {'id':'a','v':1,'t':@0}]");
+        assert_eq!(rows, "0 a=1 | 0.000000001 b=3");
+    }
+}
+
+#[test]
+fn more_signals_than_fit_a_row_are_all_kept() {
+    let signals: Json = (0..3000).map(|id| json!({"id": id, "v": 1, "t": 1_777_636_800})).collect();
+    let members: Json = (0..3000).map(|id| (format!("m{id}"), 1)).collect();
+    for message in [signals, members] {
+        let rows = TestSubscriber::of("#").rows("a", message.to_string());
+        assert_eq!(rows.iter().map(|row| row.fields.len()).collect::<Vec<_>>(), [1024, 1024, 952]);
+        assert_eq!(rows[0].time, rows[2].time);
+    }
+}
+
+/// Makes messages of random layouts, whose values are 0.5, 1.5 and so on.
+struct RandomMessages {
+    state: u64,
+    values: u32,
+}
+
+impl RandomMessages {
+    fn below(&mut self, limit: usize) -> usize {
+        self.state = hash(self.state);
+        self.state as usize % limit
+    }
+
+    fn object(&mut self, depth: u32) -> Json {
+        let mut object = json!({});
+        for name in ["id", "site", "ts", "quality", "v", "a", "values", "log", "motor"] {
+            if self.below(2) == 0 {
+                continue;
+            }
+            object[name] = match name {
+                "id" | "site" => json!(["a", "b"][self.below(2)]),
+                "ts" => json!(1_777_636_800 + self.below(2)),
+                "quality" => json!(["good", "bad"][self.below(2)]),
+                "values" | "log" if depth > 0 => {
+                    (0..self.below(4)).map(|_| self.object(depth - 1)).collect()
+                }
+                "motor" if depth > 0 => self.object(depth - 1),
+                _ => {
+                    self.values += 1;
+                    json!(f64::from(self.values) - 0.5)
+                }
+            };
+        }
+        object
+    }
+}
+
+#[test]
+fn a_table_has_each_value_of_any_layout_once() {
+    for seed in 0..500 {
+        let mut random = RandomMessages { state: seed, values: 0 };
+        let messages = [2, 1, 1, 0].map(|depth| random.object(depth).to_string());
+        let mut subscriber = TestSubscriber::of("#");
+        let mut table = BTreeMap::new();
+        for row in messages.iter().flat_map(|message| subscriber.rows("a", message)) {
+            table.extend(
+                row.fields.into_iter().map(|(name, value)| ((row.time.clone(), name), value)),
+            );
+        }
+        let floats = table.values().filter(|value| value.is_f64());
+        let mut stored: Vec<_> = floats.map(|value| value.as_f64().unwrap() as u32).collect();
+        stored.sort_unstable();
+        assert_eq!(stored, Vec::from_iter(0..random.values), "{}", messages.join("\n"));
+    }
+}

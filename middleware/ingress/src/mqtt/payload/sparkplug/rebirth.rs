@@ -1,0 +1,80 @@
+//! Decides when an edge node is asked to repeat its births. That interrupts its data for every host, so it must be rare.
+
+use std::time::{Duration, Instant};
+
+use tidewire_text::duration::Backoff;
+
+const HOUR: Duration = Duration::from_secs(3600);
+
+/// Values are lost until the birth comes, so these requests begin quickly and never end.
+const UNREADABLE_BACKOFF: Backoff = Backoff { initial: Duration::from_secs(5), max: HOUR };
+
+const MISSED_BACKOFF: Backoff = Backoff { initial: Duration::from_secs(60), max: HOUR };
+
+/// Gaps that outlast so many births have another cause, such as access rights that hide a device.
+const MAX_REQUESTS_FOR_MISSED: u32 = 3;
+
+/// After this long without a reason to ask, earlier requests are forgotten.
+const RECOVERY_TIME: Duration = HOUR;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum RebirthReason {
+    /// Metrics cannot be read without a birth.
+    Unreadable,
+    /// All is readable, but a change may have been missed.
+    Missed,
+}
+
+/// The requests to one edge node.
+#[derive(Default)]
+pub(super) struct RebirthSchedule {
+    requests: u32,
+    asked: Option<Instant>,
+    needed: Option<Instant>,
+}
+
+impl RebirthSchedule {
+    /// Notes a reason to ask, and returns whether to do so now.
+    pub fn asks(&mut self, reason: RebirthReason, now: Instant) -> bool {
+        if self.needed.is_some_and(|needed| now - needed >= RECOVERY_TIME) {
+            *self = Self::default();
+        }
+        self.needed = Some(now);
+        let backoff = match reason {
+            RebirthReason::Unreadable => UNREADABLE_BACKOFF,
+            RebirthReason::Missed if self.requests >= MAX_REQUESTS_FOR_MISSED => return false,
+            RebirthReason::Missed => MISSED_BACKOFF,
+        };
+        if self.asked.is_some_and(|asked| now - asked < backoff.delay(self.requests - 1)) {
+            return false;
+        }
+        self.requests += 1;
+        self.asked = Some(now);
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The seconds at which a node is asked that gives a reason in each of `seconds`.
+    fn requests(reason: RebirthReason, seconds: impl Iterator<Item = u64>) -> Vec<u64> {
+        let start = Instant::now();
+        let mut schedule = RebirthSchedule::default();
+        seconds
+            .filter(|second| schedule.asks(reason, start + Duration::from_secs(*second)))
+            .collect()
+    }
+
+    #[test]
+    fn requests_back_off() {
+        assert_eq!(requests(RebirthReason::Unreadable, 0..200), [0, 5, 15, 35, 75, 155]);
+    }
+
+    #[test]
+    fn lasting_gaps_end_the_requests_until_the_node_has_recovered() {
+        let seconds = (0..20_000).chain([30_000]);
+        assert_eq!(requests(RebirthReason::Missed, seconds), [0, 60, 180, 30_000]);
+    }
+}

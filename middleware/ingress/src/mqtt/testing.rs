@@ -1,0 +1,66 @@
+//! Converts messages without a broker, for this module's tests.
+
+use std::sync::{Arc, LazyLock};
+
+use super::client::Message;
+use super::intake::Intake;
+use super::{BrokerStats, MqttOptions, PreviewRow};
+use crate::{IngressError, IngressOptions};
+
+/// 2026-05-01T12:00:09Z.
+const ARRIVAL: i64 = 1_777_636_809_000_000_000;
+
+static OPTIONS: LazyLock<IngressOptions> = LazyLock::new(IngressOptions::default);
+
+pub(super) struct TestSubscriber {
+    pub intake: Intake<'static>,
+    pub stats: Arc<BrokerStats>,
+    pub now: i64,
+}
+
+impl TestSubscriber {
+    pub fn of(filter: &str) -> Self {
+        Self::new(&MqttOptions::default(), filter).unwrap()
+    }
+
+    pub fn with_mapping(yaml: &str) -> Result<Self, IngressError> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, yaml).unwrap();
+        Self::new(&MqttOptions { mapping: Some(file.path().into()), ..MqttOptions::default() }, "#")
+    }
+
+    fn new(mqtt: &MqttOptions, filter: &str) -> Result<Self, IngressError> {
+        let stats = Arc::<BrokerStats>::default();
+        let intake = Intake::new(mqtt, &[filter.to_owned()], &OPTIONS, stats.clone())?;
+        Ok(Self { intake, stats, now: ARRIVAL })
+    }
+
+    pub fn rows(&mut self, topic: &str, payload: impl AsRef<[u8]>) -> Vec<PreviewRow> {
+        let message = Message {
+            topic: topic.as_bytes(),
+            payload: Ok(payload.as_ref()),
+            packet_id: 0,
+            is_exactly_once: false,
+            is_duplicate: false,
+            is_retained: false,
+        };
+        self.intake.take(&message, self.now);
+        let batch = std::mem::take(&mut self.intake.batch);
+        batch.rows().map(|row| PreviewRow::new(topic, &row, &OPTIONS).unwrap()).collect()
+    }
+
+    /// Each row as its seconds after noon and its fields, without quotes.
+    pub fn brief(&mut self, topic: &str, payload: impl AsRef<[u8]>) -> String {
+        let rows = self.rows(topic, payload).into_iter().map(|row| {
+            let time = row.time.trim_start_matches("2026-05-01T12:00:0").trim_end_matches('Z');
+            let fields: Vec<_> =
+                row.fields.iter().map(|(name, value)| format!("{name}={value}")).collect();
+            format!("{time} {}", fields.join(" ")).replace('"', "")
+        });
+        rows.collect::<Vec<_>>().join(" | ")
+    }
+
+    pub fn count(&self, name: &str) -> u64 {
+        self.stats.report().counts.get(name).copied().unwrap_or_default()
+    }
+}
