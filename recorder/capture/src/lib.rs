@@ -59,4 +59,6 @@ pub use options::{CaptureOptions, DurableOptions, SnapshotOptions, StartOptions,
 pub use pause::PauseSwitch;
 pub use rate::RateLimit;
 pub use recorder::{Recorder, StatsHandle};
+#[doc(hidden)]
+pub use rows::store_rows;
 pub use stats::{CaptureStats, DurableStats, SnapshotStats, TopicStats};

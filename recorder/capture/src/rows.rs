@@ -8,7 +8,7 @@ use tidewire_bus::TopicInfo;
 use tidewire_bus::origin::point_of_key;
 use tidewire_bus::receipts::ARRIVAL_FIELD;
 use tidewire_idl::{CdrError, InstanceState, Sample, TypeSupport};
-use tidewire_store::{Batch, Kind, Store, TableName, Value};
+use tidewire_store::{Batch, Kind, Store, StoreError, TableName, Value};
 use tidewire_table::{MAX_TAGS, TIME};
 use tidewire_types::line::{Field, Row, RowRef, ScalarRef, TagsError, read_tags};
 
@@ -76,6 +76,36 @@ pub(crate) enum NameError {
     Twice,
     #[error("its table would have more than {MAX_TAGS} different tags")]
     Tags,
+}
+
+/// Writes rows that have not come over the bus, each with the index of its table, and returns once they are durable. The result
+/// has the reason for each row that can never be stored.
+///
+/// # Errors
+/// The store takes no rows now. It may have taken some of them.
+#[doc(hidden)]
+pub fn store_rows(
+    store: &Store,
+    tables: &[TableName],
+    mut samples: &[(usize, Sample)],
+) -> Result<Vec<String>, StoreError> {
+    let mut problems = Vec::new();
+    while !samples.is_empty() {
+        let mut batch = store.batch();
+        let taken = fill(&mut batch, store, samples, |table| &tables[table], &mut |at, error| {
+            problems
+                .push(format!("a row of `{}` is not stored: {error}", tables[samples[at].0].name));
+        });
+        let count = batch.len();
+        match store.write(batch) {
+            Err(error @ StoreError::TooLarge { .. }) => {
+                problems.extend(vec![error.to_string(); count])
+            }
+            written => store.wait(written?)?,
+        }
+        samples = &samples[taken..];
+    }
+    Ok(problems)
 }
 
 /// Converts a prefix of the samples into an empty batch, and returns its length. `on_error` receives the index of each

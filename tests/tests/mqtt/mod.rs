@@ -2,7 +2,9 @@
 
 mod access;
 mod faults;
+mod hosted;
 mod payloads;
+mod serve;
 
 use std::io::Write;
 use std::net::TcpStream;

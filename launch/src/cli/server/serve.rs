@@ -5,7 +5,8 @@ use std::net::SocketAddr;
 use serde_json::{Value, json};
 
 use super::rules;
-use crate::base::{Counts, NodeSpec, Progress, Stop, output};
+use crate::base::{Counts, NodeSpec, Progress, Stop, Usage, output};
+use crate::cli::bus::ingress::print_subscriptions;
 use crate::cli::foreground::{self, TimeLimit};
 use crate::kinds::params::Declared;
 use crate::kinds::serve;
@@ -13,6 +14,7 @@ use crate::kinds::serve;
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire serve -d plant\n  tidewire serve -d plant --http 127.0.0.1:9000 --keep 30d --keep 'cpu*=7d' --max-size 100GB\n  \
+                  tidewire serve -d plant --mqtt 'mqtt://localhost/plant/#'\n  \
                   tidewire serve -d n1 --cluster 127.0.0.1:9000\n  \
                   tidewire serve -d n2 --join 127.0.0.1:9000\n  \
                   tidewire serve -d b1 --join 127.0.0.1:9000 --group b\n\n\
@@ -31,6 +33,7 @@ pub struct Args {
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     args.params.retention.check_options()?;
     args.params.replication.check_options()?;
+    args.params.subscription().map_err(Usage)?;
     let spec = NodeSpec {
         name: "serve".into(),
         kind: serve::KIND.name.into(),
@@ -54,6 +57,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             } else {
                 print_address(details);
             }
+            print_subscriptions(details);
         }
         if details["refusing"] != refusal {
             refusal = details["refusing"].clone();
@@ -90,6 +94,11 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         if args.params.rules.is_some() {
             end["rules"] = report.details["rules"].clone();
         }
+        for key in ["endpoints", "mqtt"] {
+            if let Some(counts) = report.details.get(key) {
+                end[key] = counts.clone();
+            }
+        }
         output::say(&end.to_string());
         return Ok(());
     }
@@ -100,6 +109,9 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         output::bytes(report.bytes_on_disk),
         args.params.dir.display()
     ));
+    for note in report.details["mqtt_notes"].as_array().into_iter().flatten() {
+        output::note(note.as_str().unwrap_or_default());
+    }
     rules::report_failures(&report.details["rules"], &args.params.dir);
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! The `ingress` kind: publishes samples that arrive on Unix sockets and UDP, and from MQTT brokers.
 
-mod mqtt;
+pub mod mqtt;
 pub mod upstream;
 
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 use tidewire_client::{Buffer, Status};
 use tidewire_graph::{Class, TopicHint};
-use tidewire_ingress::mqtt::MqttOptions;
+use tidewire_ingress::mqtt::{MqttOptions, PreviewRow};
 use tidewire_ingress::{
     Endpoint, EndpointReport, Format, IngressOptions, IngressStats, LineSink, Outputs,
 };
@@ -186,7 +186,7 @@ fn read(mut params: Value) -> Result<(IngressOptions, MqttOptions, Option<Upstre
     Ok((options, brokers, upstream))
 }
 
-fn frame_size(text: &str) -> Result<usize, String> {
+pub fn frame_size(text: &str) -> Result<usize, String> {
     let bytes = tidewire_graph::parse_size(text).and_then(|bytes| bytes.try_into().ok());
     bytes.ok_or_else(|| format!("`{text}` is not a size: write 65536 or 1MiB"))
 }
@@ -219,6 +219,28 @@ fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
         forwarder.close(&stats, counts)?;
     }
     Ok(ended?)
+}
+
+/// Passes the rows of live MQTT messages to `show`, in place of running the node.
+pub fn dry_run(
+    spec: &NodeSpec,
+    stop: &Stop,
+    counts: &Counts,
+    show: &(dyn Fn(PreviewRow) + Sync),
+) -> anyhow::Result<()> {
+    let (options, mut brokers, _) = read(spec.params.clone()).map_err(Usage)?;
+    if !options.listen.is_empty() {
+        return Err(
+            Usage("--dry-run is for MQTT: give --listen only mqtt:// endpoints".into()).into()
+        );
+    }
+    mqtt::add_credentials(&mut brokers);
+    let stats = Arc::new(IngressStats::default());
+    counts.provide({
+        let stats = stats.clone();
+        move || report(&stats, None)
+    });
+    Ok(tidewire_ingress::mqtt::dry_run(&brokers, &options, stop.flag(), &stats, show)?)
 }
 
 /// Forwards lines to a server through a disk buffer.
@@ -283,7 +305,7 @@ fn report(stats: &IngressStats, upstream: Option<(&Upstream, Status)>) -> Report
 }
 
 /// The status line of an endpoint that has refused or dropped something.
-fn note(endpoint: &EndpointReport) -> Option<String> {
+pub fn note(endpoint: &EndpointReport) -> Option<String> {
     let refused: u64 = endpoint.rejected.values().sum();
     let lost = endpoint.dropped_by_kernel + endpoint.over_rate + endpoint.foreign;
     if refused + lost == 0 {

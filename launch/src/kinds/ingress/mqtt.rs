@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::Context;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use tidewire_ingress::mqtt::{BrokerReport, MqttOptions, is_url};
 
@@ -15,11 +15,14 @@ const USERNAME_VARIABLE: &str = "TIDEWIRE_MQTT_USERNAME";
 const PASSWORD_VARIABLE: &str = "TIDEWIRE_MQTT_PASSWORD";
 
 /// The counters of a broker that its status line shows.
-const SHOWN_COUNTS: [&str; 8] = [
+const SHOWN_COUNTS: [&str; 11] = [
     "dropped_rows",
     "damaged_bytes",
     "lost_sessions",
     "same_time",
+    "shifted_rows",
+    "bad_values",
+    "unclear_layouts",
     "unreadable_times",
     "unknown_metrics",
     "unsupported_metrics",
@@ -28,8 +31,13 @@ const SHOWN_COUNTS: [&str; 8] = [
 
 params::declare! {
     /// How MQTT brokers are reached, and how their messages become rows.
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
     #[command(next_help_heading = "MQTT")]
     pub struct Mqtt {
+        /// YAML file with table, tags, time, zone, lists and quality for each topic pattern
+        #[arg(long, value_name = "FILE")]
+        pub mapping: Option<PathBuf> => optional(InputFile),
         /// Levels of a topic as table, tags and field: plant/{site}/{table}/{field} (repeatable)
         #[arg(long = "pattern", value_name = "PATTERN")]
         pub patterns: Vec<String> => optional(List(&Text)),
@@ -42,6 +50,9 @@ params::declare! {
         /// JSON member with the time [default: time, timestamp, ts and the like]
         #[arg(long, value_name = "NAME")]
         pub time_member: Option<String> => optional(Text),
+        /// Zone of JSON times that state none: Europe/Berlin, +01:00 [default: UTC]
+        #[arg(long, value_name = "ZONE", allow_hyphen_values = true)]
+        pub zone: Option<String> => optional(Text),
         /// Never ask a Sparkplug edge node to repeat its births
         #[arg(long)]
         pub no_rebirth: bool => optional(Bool),
@@ -66,7 +77,7 @@ params::declare! {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Payload {
     Json,
@@ -75,7 +86,7 @@ pub enum Payload {
     Sparkplug,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Serialize, Deserialize)]
 pub enum Version {
     #[value(name = "3.1.1")]
     #[serde(rename = "3.1.1")]
@@ -122,11 +133,16 @@ pub fn take(params: &mut Value) -> Result<MqttOptions, String> {
     Ok(options)
 }
 
-/// Adds the defaults that depend on the node and its environment.
-pub fn complete(options: &mut MqttOptions, spec: &NodeSpec) -> anyhow::Result<()> {
+/// Adds the user and password of the environment.
+pub fn add_credentials(options: &mut MqttOptions) {
     let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
     options.username = options.username.take().or_else(|| variable(USERNAME_VARIABLE));
     options.password = variable(PASSWORD_VARIABLE);
+}
+
+/// Adds the defaults that depend on the node and its environment.
+pub fn complete(options: &mut MqttOptions, spec: &NodeSpec) -> anyhow::Result<()> {
+    add_credentials(options);
     // Not in the output folder of a launch, since the next launch has another.
     if !options.urls.is_empty() && options.buffer.as_os_str().is_empty() {
         let state = process::xdg_dir("XDG_STATE_HOME", ".local/state");

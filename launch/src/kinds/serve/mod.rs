@@ -1,5 +1,7 @@
 //! The `serve` kind: the time-series database, written and queried over HTTP.
 
+mod brokers;
+
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -13,6 +15,8 @@ use tidewire_graph::Class;
 use tidewire_server::MetricSource;
 use tidewire_store::store::disk_bytes;
 
+use self::brokers::{BrokerParams, Subscription};
+use super::ingress::mqtt::Mqtt;
 use super::kind::{Hooks, Kind, Phase, Placement, Profile, Role, UrgentThread};
 use super::params::{self, Declared};
 use super::shared::cluster::{self, ClusterParams};
@@ -68,12 +72,23 @@ params::declare! {
         #[command(flatten)]
         #[serde(flatten)]
         pub replication: ClusterParams => group(),
+        #[command(flatten)]
+        #[serde(flatten)]
+        pub brokers: BrokerParams => group(),
+        #[command(flatten)]
+        #[serde(flatten)]
+        pub mqtt: Mqtt => group(),
     }
 }
 
 impl Params {
+    pub fn subscription(&self) -> Result<Option<Subscription>, String> {
+        Subscription::new(&self.brokers, &self.mqtt, &self.dir)
+    }
+
     fn check(&self) -> Result<Policy, String> {
         self.replication.check()?;
+        self.subscription()?;
         self.retention.parse().map_err(|(_, what)| what)
     }
 }
@@ -101,6 +116,7 @@ fn serve(
     counts: &Counts,
 ) -> anyhow::Result<bool> {
     let http = params.http.unwrap_or_else(|| default_address(params.replication.joins()));
+    let subscription = params::validated(spec, params.subscription())?;
     let config = Config {
         dir: &params.dir,
         http: Some((http, params.access.clone())),
@@ -115,8 +131,10 @@ fn serve(
     let (rules, dir) = (settings.rules.clone(), params.dir.clone());
     let figures = {
         let (counts, rules) = (counts.clone(), rules.clone());
+        let subscription = subscription.clone();
         MetricSource::new(move || {
-            [neighbour::figures(&counts.neighbours()), rules.figures()].concat()
+            let of_brokers = subscription.as_ref().map(Subscription::metrics).unwrap_or_default();
+            [neighbour::figures(&counts.neighbours()), rules.figures(), of_brokers].concat()
         })
     };
     let server = listener.context("no address is bound")?.open(&store, figures)?;
@@ -125,13 +143,14 @@ fn serve(
     let report = {
         let (place, url, dir) = (server.details(), server.url.clone(), dir.clone());
         let view = cluster.as_ref().map(Cluster::view);
+        let subscription = subscription.clone();
         move |held: &StoreStats| {
             let rows = output::number(held.rows, "row");
             let note = match &held.refusing {
                 Some(why) => why.clone(),
                 None => format!("{rows} in {}, {url}", dir.display()),
             };
-            Report {
+            let mut report = Report {
                 ready: true,
                 bytes_on_disk: held.bytes_on_disk,
                 note,
@@ -147,7 +166,11 @@ fn serve(
                     "cluster": view.as_ref().map(cluster::describe),
                 }),
                 ..Report::default()
+            };
+            if let Some(subscription) = &subscription {
+                subscription.add_to(&mut report);
             }
+            report
         }
     };
     let meter = Meter::new(store.clone());
@@ -158,10 +181,17 @@ fn serve(
     let is_replaced =
         || cluster.as_ref().is_some_and(Cluster::is_replaced) || settings.are_outdated();
     let failure = || cluster.as_ref().and_then(Cluster::failure);
-    stop.wait_or(|| {
+    let is_done = || {
         counts.pace(&store);
         is_replaced() || failure().is_some()
-    });
+    };
+    let subscribed = match &subscription {
+        Some(subscription) => subscription.run(&store, stop, is_done),
+        None => {
+            stop.wait_or(is_done);
+            Ok(())
+        }
+    };
     let failure = failure();
     let again = is_replaced() && !stop.is_set();
     server.inner.stop();
@@ -185,5 +215,6 @@ fn serve(
     if let Some(why) = failure {
         bail!("{}: {why}", dir.display());
     }
+    subscribed?;
     Ok(again)
 }

@@ -1,0 +1,200 @@
+//! The server's own subscriptions to MQTT brokers.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use serde::Deserialize;
+use serde_json::json;
+use tidewire_idl::{Sample, SampleInfo};
+use tidewire_ingress::mqtt::{MqttOptions, RowStore, StoredRow, run_into_store};
+use tidewire_ingress::{IngressError, IngressOptions, IngressStats, Reason, Reject};
+use tidewire_server::Metric;
+use tidewire_store::{Store, TableName};
+
+use crate::base::{Report, Stop};
+use crate::kinds::ingress::mqtt::{self, Mqtt};
+use crate::kinds::ingress::{frame_size, note};
+use crate::kinds::params::{self, Declared};
+
+/// The folder of the buffers, within that of the recording.
+const BUFFER_FOLDER: &str = "mqtt";
+
+params::declare! {
+    /// The brokers that a server subscribes to.
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
+    #[command(next_help_heading = "MQTT")]
+    pub struct BrokerParams {
+        /// Store the messages of this broker: mqtt://HOST/FILTER or mqtts://… (repeatable)
+        #[arg(long, value_name = "URL")]
+        pub mqtt: Vec<String> => optional(List(&Text)),
+        /// CA certificates (PEM) for the broker [default: the system's]
+        #[arg(long, value_name = "FILE")]
+        pub ca_file: Option<PathBuf> => optional(InputFile),
+        /// Maximum bytes of an MQTT payload [default: 1MiB]
+        #[arg(long, value_name = "BYTES", value_parser = frame_size)]
+        pub max_frame: Option<usize> => optional(Int),
+        /// Maximum number of tables per broker [default: 256]
+        #[arg(long, value_name = "N")]
+        pub max_topics: Option<usize> => optional(Int),
+    }
+}
+
+#[derive(Clone)]
+pub struct Subscription {
+    mqtt: MqttOptions,
+    options: IngressOptions,
+    stats: Arc<IngressStats>,
+}
+
+impl Subscription {
+    /// Checks the parameters without connecting. Returns `None` if they name no broker.
+    pub fn new(
+        brokers: &BrokerParams,
+        settings: &Mqtt,
+        dir: &Path,
+    ) -> Result<Option<Self>, String> {
+        let settings = settings.to_params().map_err(|usage| usage.0)?;
+        if brokers.mqtt.is_empty() {
+            let own = brokers.to_params().map_err(|usage| usage.0)?;
+            let mut all = [&own, &settings].into_iter().filter_map(|it| it.as_object()).flatten();
+            return match all.find(|(_, value)| value.as_bool() != Some(false)) {
+                Some((key, _)) => Err(format!("`{key}` is for MQTT: name a broker with `mqtt`")),
+                None => Ok(None),
+            };
+        }
+        let mut mqtt = MqttOptions {
+            urls: brokers.mqtt.clone(),
+            ca_file: brokers.ca_file.clone(),
+            buffer: dir.join(BUFFER_FOLDER),
+            ..params::check(&settings)?
+        };
+        mqtt::add_credentials(&mut mqtt);
+        // The point stays an ingress's, so that a recording continues its series when the server takes over.
+        let mut options = IngressOptions::default();
+        options.max_frame = brokers.max_frame.unwrap_or(options.max_frame);
+        options.max_topics = brokers.max_topics.unwrap_or(options.max_topics);
+        mqtt.check(&options).map_err(|error| match error {
+            IngressError::Option { option: "listen", value, remedy } => {
+                IngressError::Option { option: "mqtt", value, remedy }.to_string()
+            }
+            other => other.to_string(),
+        })?;
+        Ok(Some(Self { mqtt, options, stats: Arc::default() }))
+    }
+
+    /// Stores messages until `stop` is set or `is_done` returns true.
+    pub fn run(
+        &self,
+        store: &Store,
+        stop: &Stop,
+        mut is_done: impl FnMut() -> bool,
+    ) -> Result<(), IngressError> {
+        let own_stop = Stop::default();
+        std::thread::scope(|scope| {
+            let thread = scope.spawn(|| {
+                run_into_store(
+                    &self.mqtt,
+                    &self.options,
+                    &ServedStore(store),
+                    own_stop.flag(),
+                    &self.stats,
+                )
+            });
+            stop.wait_or(|| is_done() || thread.is_finished());
+            own_stop.set();
+            thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        })
+    }
+
+    /// The server is ready only after the first attempt to subscribe, so that publishers can wait for it.
+    pub fn add_to(&self, report: &mut Report) {
+        let endpoints = self.stats.endpoints();
+        let brokers = self.stats.brokers();
+        let notes: Vec<_> = endpoints
+            .iter()
+            .filter_map(note)
+            .chain(brokers.iter().filter_map(mqtt::note))
+            .collect();
+        for note in &notes {
+            report.note += &format!("; {note}");
+        }
+        report.ready &= self.stats.is_ready();
+        report.details["endpoints"] = json!(endpoints);
+        report.details["mqtt"] = json!(brokers);
+        report.details["mqtt_notes"] = json!(notes);
+    }
+
+    pub fn metrics(&self) -> Vec<Metric> {
+        let mut metrics = Vec::new();
+        for (broker, endpoint) in self.stats.brokers().iter().zip(self.stats.endpoints()) {
+            let labels = vec![("broker".to_owned(), broker.broker.clone())];
+            let is_up = broker.problem.is_none() && !broker.subscribed.is_empty();
+            for (name, help, value) in [
+                ("mqtt_up", "Whether messages are taken from a broker", u64::from(is_up)),
+                ("mqtt_messages_total", "Messages from a broker", endpoint.received),
+                (
+                    "mqtt_refused_total",
+                    "Messages refused in whole or in part",
+                    endpoint.rejected.values().sum(),
+                ),
+                (
+                    "mqtt_waiting_bytes",
+                    "Buffered rows that are not stored yet",
+                    broker.waiting_bytes,
+                ),
+            ] {
+                metrics.push(Metric { name, help, labels: labels.clone(), value: value as f64 });
+            }
+            for (count, value) in &broker.counts {
+                let mut labels = labels.clone();
+                labels.push(("count".to_owned(), (*count).to_owned()));
+                metrics.push(Metric {
+                    name: "mqtt_counts_total",
+                    help: "The counters of a broker",
+                    labels,
+                    value: *value as f64,
+                });
+            }
+        }
+        metrics
+    }
+}
+
+struct ServedStore<'a>(&'a Store);
+
+impl RowStore for ServedStore<'_> {
+    fn keeps_events(&self, table: &str) -> bool {
+        self.0.keeps_events(&TableName::new(table))
+    }
+
+    fn write(&self, mut rows: Vec<StoredRow>) -> io::Result<Vec<Reject>> {
+        // The sort is stable, so each table keeps the order of its rows.
+        rows.sort_by(|one, other| one.table.cmp(&other.table));
+        let mut tables: Vec<TableName> = Vec::new();
+        let mut samples = Vec::new();
+        for row in rows {
+            if tables.last().is_none_or(|last| last.name != row.table) {
+                tables.push(TableName::new(&row.table));
+            }
+            samples.push((tables.len() - 1, sample(row)));
+        }
+        let problems =
+            tidewire_capture::store_rows(self.0, &tables, &samples).map_err(io::Error::other)?;
+        Ok(problems.into_iter().map(|problem| Reject::new(Reason::Type, problem)).collect())
+    }
+}
+
+fn sample(row: StoredRow) -> Sample {
+    let info = SampleInfo {
+        source_time: row.time,
+        reception_time: row.time,
+        writer: Default::default(),
+        sequence: 0,
+        key: Default::default(),
+        state: Default::default(),
+        point: Arc::default(),
+    };
+    Sample { info, payload: row.payload.into() }
+}
