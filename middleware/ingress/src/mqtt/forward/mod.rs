@@ -189,8 +189,13 @@ impl<'a> Forwarder<'a> {
             self.outputs.values_mut().for_each(|output| output.table.give_up_if_stalled(now));
             return Ok(());
         }
-        let Self { outputs, publisher, stats, buffer, .. } = self;
+        let reviewed_changes = self.discovery.0;
+        let Self { bus, outputs, publisher, stats, buffer, .. } = self;
         let (scanned, damaged) = buffer.read(self.scanned, |position, row| {
+            // A recorder that has just come must first tell its event tables, or it would store the next rows twice.
+            if bus.changes() != reviewed_changes {
+                return false;
+            }
             let output = match outputs.get_mut(row.table) {
                 Some(output) => output,
                 None => {
