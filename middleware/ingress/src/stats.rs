@@ -28,12 +28,14 @@ pub struct TopicCount {
     pub refused: AtomicU64,
     /// Samples written without a reader, per writer.
     unread: [AtomicU64; 2],
+    /// Samples that were not passed to a writer, because it had no reader.
+    pub(crate) withheld: AtomicU64,
 }
 
 impl TopicCount {
     /// Samples written while no reader was matched.
     pub fn unread(&self) -> u64 {
-        self.unread.iter().map(|count| count.load(Ordering::Relaxed)).sum()
+        self.unread.iter().chain([&self.withheld]).map(|count| count.load(Ordering::Relaxed)).sum()
     }
 
     pub(crate) fn set_unread(&self, writer: usize, count: u64) {

@@ -144,6 +144,12 @@ impl Port {
         Some(self.counted(row.and(fields)))
     }
 
+    /// Counts a row as written and unread. Only the readers of single fields get it.
+    pub fn withhold(&self, payload: &[u8], time: i64) -> Result<(), WriteError> {
+        self.count.withheld.fetch_add(1, Ordering::Relaxed);
+        self.counted(self.fields.as_ref().map_or(Ok(()), |fields| fields.write(payload, time)))
+    }
+
     fn counted(&self, written: Result<(), WriteError>) -> Result<(), WriteError> {
         if written.is_ok() {
             self.count.written.fetch_add(1, Ordering::Relaxed);

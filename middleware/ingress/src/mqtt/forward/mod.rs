@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use tidewire_bus::receipts::ReceiptReader;
 use tidewire_bus::{Participant, WriteError};
+use tidewire_qos::Durability;
 
 use super::buffer::{Buffer, Row};
 use super::stats::{BrokerStats, Count};
@@ -77,6 +78,15 @@ impl Output {
         let Writer::Open(port) = &self.writer else { return true };
         let before = port.writer.dds_data_written();
         let (time, payload) = row.for_table(self.table.is_events);
+        // A recorder that comes during the write would get the row without its arrival number now, and with it later.
+        if self.table.awaits_first_reader() && port.writer.qos().durability == Durability::Volatile
+        {
+            if let Err(error) = port.withhold(&payload, time) {
+                stats.endpoint.reject(&Reject::new(Reason::Bus, error.to_string()), &"the buffer");
+            }
+            self.table.add_unread(position);
+            return true;
+        }
         let Some(written) = port.offer(&payload, time, row.key) else { return false };
         let (local, after) = (port.writer.local_sequence(), port.writer.dds_data_written());
         let mut sent = Sent { position, local, remote: if after > before { after } else { 0 } };

@@ -124,6 +124,17 @@ impl Table {
         self.is_deferred || self.held_until.is_some() || !self.pending.is_empty()
     }
 
+    /// Whether it has no reader, and no recorder has ever told whether it is an event table.
+    pub fn awaits_first_reader(&self) -> bool {
+        self.readers.is_empty() && !self.is_recorded
+    }
+
+    /// Notes a row that has had no reader, and so is owed.
+    pub fn add_unread(&mut self, position: u64) {
+        self.add(Sent { position, local: 0, remote: 0 });
+        self.give_up();
+    }
+
     pub fn has_remote_recorder(&self) -> bool {
         self.recorders.iter().any(|recorder| !recorder.receipt.is_local)
     }
