@@ -64,6 +64,8 @@ pub struct Outcome {
     forbidden: Forbidden,
     pub overwriting: Overwriting,
     precision: PrecisionCheck,
+    /// The warning about the first rows for a time that is left only in rollups.
+    late_rows: Option<String>,
     /// How ambiguous CSV was read.
     pub notes: Vec<String>,
     /// The valid points were not stored either.
@@ -290,10 +292,12 @@ impl WriteContext {
     ) -> Result<Outcome, ApiError> {
         let (mut written, mut stored, mut forbidden) = (None, 0, Forbidden::default());
         let mut overwriting = Overwriting::default();
+        let mut late_rows = None;
         let mut write = |mut batch: Batch| {
             forbidden.remove_from(&mut batch);
             if !batch.is_empty() {
                 precision.look_at_batch(&batch);
+                late_rows = late_rows.take().or_else(|| store.late_rows_warning(&batch));
                 stored += batch.len() as u64;
                 written = Some(store.write(self.checked(store, batch, &mut overwriting)?)?);
             }
@@ -331,6 +335,7 @@ impl WriteContext {
                 // If nothing is stored, the corrected request may reuse the key.
                 if !batch.is_empty() {
                     precision.look_at_batch(&batch);
+                    late_rows = store.late_rows_warning(&batch);
                     keyed.write(
                         store,
                         self.checked(store, batch, &mut overwriting)?,
@@ -351,7 +356,15 @@ impl WriteContext {
         if let Some(time) = expired {
             precision.look_at(time);
         }
-        Ok(Outcome { report, forbidden, overwriting, precision, notes, is_discarded: false })
+        Ok(Outcome {
+            report,
+            forbidden,
+            overwriting,
+            precision,
+            late_rows,
+            notes,
+            is_discarded: false,
+        })
     }
 }
 
@@ -407,13 +420,15 @@ impl Outcome {
 
     fn reply_with(self, forbidden_status: u16) -> Result<Response, ApiError> {
         let points = self.overwriting.points;
-        let reply = match (self.precision.warning(), self.status(forbidden_status)) {
-            (None, reply) => reply,
-            (Some(warning), Ok(mut reply)) => {
-                add_notes(&mut reply, &[warning]);
+        let warnings =
+            Vec::from_iter(self.precision.warning().into_iter().chain(self.late_rows.clone()));
+        let reply = match self.status(forbidden_status) {
+            reply if warnings.is_empty() => reply,
+            Ok(mut reply) => {
+                add_notes(&mut reply, &warnings);
                 Ok(reply)
             }
-            (Some(warning), Err(problem)) => Err(problem.with("warning", warning)),
+            Err(problem) => Err(problem.with("warning", warnings.join("; "))),
         };
         match reply {
             reply if points == 0 => reply,

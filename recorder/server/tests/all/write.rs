@@ -268,3 +268,20 @@ fn times_that_look_like_another_precision_get_a_warning() {
     assert!(expired.json()["warning"].as_str().unwrap().ends_with("precision=s"));
     assert!(db.get("/metrics").body.contains("tidewire_writes_suspect_precision_total 6"));
 }
+
+#[test]
+fn a_row_for_an_expired_window_gets_a_note() {
+    use tidewire_query::rollup::{Builder, Spec};
+    let db = TestServer::open();
+    assert_eq!(db.write("tank level=1 10\ntank level=3 30").status, 204);
+    let spec =
+        Spec { tables: "tank".into(), every: std::time::Duration::from_secs(60), keep: None };
+    Builder::new(db.store.clone(), vec![spec]).run_once().unwrap();
+    db.influxql(r#"DELETE FROM "autogen"."tank" WHERE time < 1000"#);
+    let late = db.write("tank level=2 30\ntank level=4");
+    assert!(
+        late.header("tidewire-notes").is_some_and(|it| it.contains("1 of the rows")),
+        "{late:?}"
+    );
+    assert_eq!(db.write("tank level=5").header("tidewire-notes"), None);
+}

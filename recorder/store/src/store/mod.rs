@@ -28,6 +28,7 @@
 mod correction;
 mod deletion;
 mod events;
+mod late_rows;
 mod maintenance;
 mod replication;
 mod restore;
@@ -172,6 +173,7 @@ impl Store {
     /// As [`Self::append`], and [`StoreError::Busy`] if backpressure lasts too long.
     pub fn write(&self, batch: Batch) -> Result<u64, StoreError> {
         let batch = self.run_write_hook(batch)?;
+        self.log_late_rows(&batch);
         let Some(replicator) = self.replicator() else { return self.shared.write(batch) };
         self.refusal().map_or(Ok(()), Err)?;
         replicator.write(batch, None)?;
