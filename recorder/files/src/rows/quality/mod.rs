@@ -8,6 +8,7 @@ mod status;
 
 use std::collections::HashSet;
 
+use tidewire_line::quality::{BAD_SUFFIX, QUALITY_SUFFIX};
 use tidewire_store::{Decimal, Value};
 
 pub use find::{Candidate, candidates};
@@ -48,8 +49,8 @@ impl QualityFilter {
             }
             let name = &columns[*value].name;
             let source = &columns[*status];
-            let bad = Column { name: format!("{name}_bad"), is_tag: false };
-            let quality = Column { name: format!("{name}_quality"), is_tag: false };
+            let bad = Column { name: format!("{name}{BAD_SUFFIX}"), is_tag: false };
+            let quality = Column { name: format!("{name}{QUALITY_SUFFIX}"), is_tag: false };
             let is_known = sink.is_field(&bad.name);
             let is_name_free =
                 *source == quality || columns.iter().all(|it| it.name != quality.name);

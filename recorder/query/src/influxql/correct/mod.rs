@@ -7,16 +7,13 @@ use std::collections::BTreeSet;
 
 use tidewire_influxql::statement::{Alteration, Delete, Expr, Measurement, Statement, Which};
 use tidewire_influxql::{FieldType, Options, QueryError};
+use tidewire_line::quality::{BAD_SUFFIX, QUALITY_SUFFIX};
 use tidewire_store::DATABASE;
 use tidewire_store::correction::{Action, Correction};
 
 use crate::source::{Catalog, TableSource};
 use condition::selection;
 use target::Target;
-
-/// The quality of a signal `x` is in `x_quality`, and its bad readings are in `x_bad`.
-const QUALITY_SUFFIX: &str = "_quality";
-const BAD_SUFFIX: &str = "_bad";
 
 /// Values of another type than their field's first one are shown as a field with one of these endings.
 const TYPE_SUFFIXES: [&str; 3] = ["_number", "_string", "_boolean"];

@@ -6,15 +6,16 @@
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::{Column, DFSchema};
 use datafusion::logical_expr::{Expr, lit};
+use tidewire_line::quality::{BAD_SUFFIX, QUALITY_SUFFIX};
 
 const FAILURE_PREFIXES: [&str; 3] = ["bad", "stale", "null"];
 
 pub(crate) fn status_field(field: &str) -> String {
-    format!("{field}_quality")
+    format!("{field}{QUALITY_SUFFIX}")
 }
 
 pub(crate) fn rejected_field(field: &str) -> String {
-    format!("{field}_bad")
+    format!("{field}{BAD_SUFFIX}")
 }
 
 pub(crate) fn is_failure(status: &str, has_rejected_reading: bool) -> bool {
