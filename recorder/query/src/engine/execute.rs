@@ -100,9 +100,17 @@ impl Shared {
     /// Runs a statement. It retries if a remote file became unavailable, since other recorders have replicas.
     pub(super) async fn run(&self, sql: &str, scope: &ReadScope) -> Result<Outcome, QueryError> {
         let (mut attempt, mut retries) = (Attempt::first(), 0);
+        let mut has_interleaved_sources = false;
         loop {
             let lost = self.pool.lost_files();
-            match self.attempt(sql, scope, &attempt).await {
+            match self.attempt(sql, scope, &attempt, has_interleaved_sources).await {
+                // The second plan takes the doubtful fields for series, and so cannot report this again.
+                Ok(Outcome::Running(it))
+                    if it.diagnostics.has_interleaved_sources() && !has_interleaved_sources =>
+                {
+                    has_interleaved_sources = true;
+                    attempt = Attempt::first();
+                }
                 Err(_) if let Some(next) = attempt.next() => attempt = next,
                 Err(_) if self.pool.lost_files() != lost && retries < MAX_RETRIES => retries += 1,
                 result => return result,
@@ -115,6 +123,7 @@ impl Shared {
         sql: &str,
         scope: &ReadScope,
         attempt: &Arc<Attempt>,
+        has_interleaved_sources: bool,
     ) -> Result<Outcome, QueryError> {
         let Plan { context, logical, aliases, catalog, tables, used, known, mut notes, has_lists } =
             match self.plan(sql, scope, attempt, Columns::Bundled).await? {
@@ -135,15 +144,17 @@ impl Shared {
             Some(range) => continuous::narrow(logical, range).map_err(failed)?,
             None => logical,
         };
-        let plan = series::fill(
-            plan,
-            &series::PlanContext {
+        let (plan, may_find_sources) = {
+            let totals = series::PlanContext {
                 session: &context,
                 diagnostics: &catalog.diagnostics,
                 expired: &UseRollups(catalog.clone()),
                 is_continuous: scope.time_range().is_some(),
-            },
-        );
+                has_interleaved_sources,
+                may_find_sources: false.into(),
+            };
+            (series::fill(plan, &totals), totals.may_find_sources.get())
+        };
         let plan = plan.and_then(|plan| if has_lists { lists::plan(plan) } else { Ok(plan) });
         let plan = plan.map_err(failed)?;
         let has_events = tables.iter().any(|table| table.arrival_column().is_some());
@@ -162,7 +173,7 @@ impl Shared {
         };
         let may_lose_files = catalog.store().borrows() || catalog.session().is_some();
         let stream = match stream.map(|stream| restart.follow(stream, context, plan)) {
-            Ok(stream) if may_lose_files => buffer_start(stream).await,
+            Ok(stream) if may_lose_files || may_find_sources => buffer_start(stream).await,
             other => other,
         };
         let stream = stream.and_then(|stream| wide::unpack(stream, &planned));

@@ -37,19 +37,27 @@ pub(super) fn columns(fields: &[Field]) -> Vec<String> {
 pub(super) struct QualityFields {
     status: Option<usize>,
     rejected: Option<usize>,
+    /// The field that it is itself such a companion of.
+    owner: Option<usize>,
 }
 
 impl QualityFields {
     pub(super) fn of_each(fields: &[Field]) -> Vec<Self> {
         let positions: HashMap<&str, usize> = fields.iter().map(|it| &*it.name).zip(0..).collect();
         let all = fields.iter().map(|field| Self {
+            owner: quality::owner_of(&field.name, |name| positions.contains_key(name))
+                .map(|name| positions[name]),
             status: positions.get(&*quality::status_field(&field.name)).copied(),
             rejected: positions.get(&*quality::rejected_field(&field.name)).copied(),
         });
         all.collect()
     }
 
-    fn has_failure(self, chunk: &Chunk<'_>, row: usize) -> bool {
+    /// Whether a row that lacks the field ends its value.
+    fn ends_value(self, chunk: &Chunk<'_>, row: usize) -> bool {
+        if let Some(owner) = self.owner {
+            return chunk.columns[owner].has(row);
+        }
         let Some(Value::Text(status)) = self.status.map(|at| value(&chunk.columns[at], row)) else {
             return false;
         };
@@ -168,12 +176,13 @@ impl Window {
             totals.add(column, chunk.times, rows.clone());
         }
         for ((trace, column), quality) in self.traces.iter_mut().zip(chunk.columns).zip(qualities) {
-            if matches!(column.cells, Cells::Nothing) && quality.status.is_none() {
+            if matches!(column.cells, Cells::Nothing) && quality.status.or(quality.owner).is_none()
+            {
                 continue;
             }
             for row in rows.clone() {
                 let reading = value(column, row);
-                if !reading.is_null() || quality.has_failure(chunk, row) {
+                if !reading.is_null() || quality.ends_value(chunk, row) {
                     trace.push(chunk.times[row] - start, reading);
                 }
             }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::io;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use datafusion::error::DataFusionError;
@@ -19,6 +19,7 @@ pub(crate) struct Diagnostics {
 
     warnings: Mutex<BTreeSet<String>>,
     open_ends: Mutex<OpenEnds>,
+    has_interleaved_sources: AtomicBool,
     /// Damage is an error.
     strict: bool,
     /// A file whose recorder or tier cannot be reached, and why. The query must be retried.
@@ -66,6 +67,15 @@ impl Diagnostics {
 
     pub(crate) fn warnings(&self) -> Vec<String> {
         self.warnings.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect()
+    }
+
+    /// A total has taken a field for a state, which has turned out to name the source of each row.
+    pub(crate) fn report_interleaved_sources(&self) {
+        self.has_interleaved_sources.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn has_interleaved_sources(&self) -> bool {
+        self.has_interleaved_sources.load(Ordering::Acquire)
     }
 
     pub(crate) fn open_ends(&self) -> MutexGuard<'_, OpenEnds> {

@@ -26,6 +26,12 @@ pub(super) fn interleaved(field: &str, tags: &[&str]) -> String {
     )
 }
 
+pub(super) fn sources(field: &str) -> String {
+    format!(
+        "the rows are of interleaved sources, so totals take each value of the field \"{field}\" for a series: series => … in the call decides that for any rows"
+    )
+}
+
 pub(super) fn leap(time: i64) -> String {
     let time = rfc3339(time.into(), Some("UTC"));
     format!(

@@ -1,14 +1,14 @@
 //! The rows from which on a signal is unknown, because its source has reported bad quality or no value.
 //!
 //! Such a row lacks the field `x` and has a status in `x_quality`. That name alone proves nothing: think of `water_quality`. So the row
-//! must also have the rejected reading in `x_bad`, or a status that says so.
+//! must also have the rejected reading in `x_bad`, or a status that is a code or says so.
 
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::{Column, DFSchema};
-use datafusion::logical_expr::{Expr, lit};
+use datafusion::logical_expr::{Expr, lit, try_cast};
 use tidewire_line::quality::{BAD_SUFFIX, QUALITY_SUFFIX};
 
-const FAILURE_PREFIXES: [&str; 3] = ["bad", "stale", "null"];
+const FAILURE_PREFIXES: [&str; 7] = ["bad", "stale", "null", "uncertain", "error", "false", "0x"];
 
 pub(crate) fn status_field(field: &str) -> String {
     format!("{field}{QUALITY_SUFFIX}")
@@ -20,11 +20,29 @@ pub(crate) fn rejected_field(field: &str) -> String {
 
 pub(crate) fn is_failure(status: &str, has_rejected_reading: bool) -> bool {
     let status = status.to_lowercase();
-    has_rejected_reading || FAILURE_PREFIXES.iter().any(|prefix| status.starts_with(prefix))
+    has_rejected_reading
+        || status.parse::<i64>().is_ok()
+        || FAILURE_PREFIXES.iter().any(|prefix| status.starts_with(prefix))
+}
+
+/// The field whose status or rejected readings a field has. Both end with its next good value.
+pub(crate) fn owner_of(field: &str, exists: impl Fn(&str) -> bool) -> Option<&str> {
+    let owner = field.strip_suffix(QUALITY_SUFFIX).or(field.strip_suffix(BAD_SUFFIX))?;
+    (exists(owner) && exists(&status_field(owner)) && exists(&rejected_field(owner)))
+        .then_some(owner)
+}
+
+/// The condition that a row which lacks a field ends its value. `None` if no row does.
+pub(super) fn end_of(field: &Column, schema: &DFSchema) -> Option<Expr> {
+    let sibling = |name: &str| Column::new(field.relation.clone(), name);
+    match owner_of(&field.name, |name| schema.has_column(&sibling(name))) {
+        Some(owner) => Some(Expr::from(sibling(owner)).is_not_null()),
+        None => failure_of(field, schema),
+    }
 }
 
 /// [`is_failure`] as a condition on the rows of a table. `None` if the field has no status.
-pub(super) fn failure_of(field: &Column, schema: &DFSchema) -> Option<Expr> {
+fn failure_of(field: &Column, schema: &DFSchema) -> Option<Expr> {
     let status = Column::new(field.relation.clone(), status_field(&field.name));
     let (_, status_field) = schema.qualified_field_from_column(&status).ok()?;
     if !matches!(status_field.data_type(), DataType::Utf8 | DataType::Utf8View) {
@@ -33,6 +51,7 @@ pub(super) fn failure_of(field: &Column, schema: &DFSchema) -> Option<Expr> {
     let status = Expr::from(status);
     let mut signs =
         FAILURE_PREFIXES.map(|prefix| status.clone().ilike(lit(format!("{prefix}%")))).to_vec();
+    signs.push(try_cast(status.clone(), DataType::Int64).is_not_null());
     let rejected = Column::new(field.relation.clone(), rejected_field(&field.name));
     if schema.has_column(&rejected) {
         signs.push(status.is_not_null().and(Expr::from(rejected).is_not_null()));

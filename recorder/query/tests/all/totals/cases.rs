@@ -193,6 +193,9 @@ fn groups_add_up_to_the_whole_with_rows_and_with_rollups() {
 #[test]
 fn series_stay_apart_in_subqueries() {
     Plant::two_meters().check(&[
+        ("SELECT increase(kwh) FROM (SELECT * FROM plant UNION SELECT * FROM plant)", "540"),
+        ("SELECT n, increase(kwh) FROM (VALUES ('a'), ('z')) v(n) LEFT JOIN plant ON id = n GROUP BY 1 ORDER BY 1", "a,180 z,"),
+        ("SELECT increase(q.kwh, q.time) FROM plant p JOIN plant q ON p.time = q.time AND p.id = q.id GROUP BY date_trunc('hour', p.time) ORDER BY 1", "0 180 180 180"),
         ("SELECT round(rate(kwh, time, INTERVAL '1 minute'), 6) FROM plant p", "3"),
         ("SELECT id, increase(kwh), count(kwh) FROM plant GROUP BY CUBE (id) ORDER BY 1", "a,180,2 b,360,181 ,540,183"),
         ("SELECT increase(kwh) FROM (SELECT time, kwh FROM plant WHERE id = 'a' UNION ALL SELECT time, kwh FROM plant WHERE id = 'b')", "540"),
@@ -236,11 +239,39 @@ fn a_field_can_name_the_series() {
     let plant = Plant::new();
     plant.meter("gateway", &[100.0, 7000.0, 101.0, 7002.0, 102.0, 7004.0]);
     plant.write("gateway", "unit", (0..6).map(|it| (it * 60, Value::Integer(it % 2))));
-    assert!(plant.notes("SELECT increase(kwh) FROM plant GROUP BY unit").contains("series => ("));
+    assert!(plant.notes("SELECT integral(kwh) FROM plant GROUP BY unit").contains("series => ("));
+    assert!(
+        plant
+            .notes("SELECT increase(kwh) FROM plant GROUP BY unit")
+            .contains("interleaved sources")
+    );
+    plant.check(&[
+        ("SELECT increase(kwh) FROM plant GROUP BY unit ORDER BY 1", "2 4"),
+        ("SELECT increase(kwh) FROM plant WHERE unit = 1", "4"),
+    ]);
     plant.check(&[(
         "SELECT increase(kwh, series => (id, unit)) FROM plant GROUP BY unit ORDER BY 1",
         "2 4",
     )]);
+}
+
+#[test]
+fn a_bad_status_ends_with_the_next_good_value() {
+    let plant = Plant::new();
+    plant.write("a", "kw", [0, 50, 90].map(|second| (second, Value::Float(2.0))));
+    plant.write("a", "kw_bad", [(20, Value::Float(7.0))]);
+    plant.write("a", "kw_quality", [(20, Value::Text("24"))]);
+    let cases = [
+        (
+            "SELECT integral(kw), integral(coalesce(kw, kw_bad), 'step'), time_in_state(kw_quality = '24') FROM plant",
+            "120,330,30",
+        ),
+        ("SELECT integral(kw) FROM plant WHERE kw_quality IS NULL", "120"),
+    ];
+    plant.check(&cases);
+    roll_up(&plant.store, 60);
+    expire(&plant.store, 60);
+    plant.check(&cases);
 }
 
 #[test]

@@ -8,6 +8,7 @@
 
 mod expand;
 mod hold;
+mod interleaving;
 mod ledger;
 mod merge;
 mod operator;
@@ -102,7 +103,7 @@ pub(super) struct Sweep {
     /// Whether rows at the very start and end belong to the range.
     pub includes_start: bool,
     pub includes_end: bool,
-    /// What to tell the user if the context changes in many rows.
+    /// If a field in the context might name the source of each row, this tells the user so.
     pub note_if_interleaved: Option<String>,
     pub reports_open_ends: bool,
     pub diagnostics: Arc<Diagnostics>,

@@ -15,19 +15,17 @@ use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
 
 use super::hold::HeldRows;
+use super::interleaving::{Interleaving, Verdict};
 use super::ledger::Ledger;
 use super::merge::Merge;
 use super::operator::{Operator, Task};
 use super::track::{Point, Track};
 use super::{SPAN_TIME, Sweep, SweptTotal, context_name, total_names};
 use crate::source::time_type;
+use crate::sql::series::measure::Course;
 use crate::sql::series::reading::Link;
 use crate::sql::series::{buckets, notes};
 use crate::sql::shortcuts::pipeline::evaluate_all;
-
-/// A field that changes this often, and in at least every third row, may tell interleaved sources apart.
-const MIN_INTERLEAVED_CHANGES: usize = 5;
-const MAX_INTERLEAVED_RUN: usize = 3;
 
 impl Operator for Sweep {
     fn name(&self) -> &'static str {
@@ -165,9 +163,8 @@ struct Walk {
     held_until: Option<i64>,
     tracks: Vec<Track>,
     signals: Vec<Option<Latest>>,
-    /// The rows of the current series, and those that changed its context.
-    series_rows: usize,
-    context_changes: usize,
+    /// One for each total, or none if no field is in doubt.
+    interleavings: Vec<Interleaving>,
 }
 
 impl Walk {
@@ -182,6 +179,7 @@ impl Walk {
             let origin = origin.map(|time| ScalarValue::TimestampNanosecond(Some(time), None));
             grids.push(buckets("date_bin", &grid.stride, &grid.time_type, origin.as_ref())?);
         }
+        let watched = if sweep.note_if_interleaved.is_some() { sweep.totals.len() } else { 0 };
         let first_row = start.saturating_add((!sweep.includes_start).into());
         let last_row = end.saturating_sub((!sweep.includes_end).into());
         Ok(Self {
@@ -189,8 +187,7 @@ impl Walk {
             held_until,
             tracks: sweep.totals.iter().enumerate().map(|(at, it)| Track::new(at, it)).collect(),
             signals: vec![None; sweep.layout.signals],
-            series_rows: 0,
-            context_changes: 0,
+            interleavings: (0..watched).map(|_| Interleaving::default()).collect(),
             sweep,
         })
     }
@@ -211,8 +208,7 @@ impl Walk {
         if rows.held.begins_series[row] {
             self.end_series()?;
         }
-        self.series_rows += 1;
-        self.update_context(rows, row)?;
+        let ended_context = self.update_context(rows, row)?;
         self.update_signals(rows, row);
         let span = self.ledger.add_row(time);
         for (at, total) in self.sweep.totals.iter().enumerate() {
@@ -223,6 +219,10 @@ impl Walk {
             let is_known = rows.values[at].is_valid(row) && !value.is_nan();
             let point = is_known.then(|| self.point(total, time, value));
             self.tracks[at].read(time, point, &mut self.ledger)?;
+            if is_known && let Some(interleaving) = self.interleavings.get_mut(at) {
+                let change = ended_context.as_ref().zip(self.ledger.context());
+                interleaving.read((time, value), change.map(Into::into));
+            }
             if let Some(span) = span
                 && point.is_some_and(|point| point.known_until > time)
             {
@@ -232,15 +232,20 @@ impl Walk {
         Ok(())
     }
 
-    fn update_context(&mut self, rows: &EvaluatedRows, row: usize) -> Result<()> {
+    /// Returns the context that the row has ended, if any.
+    fn update_context(
+        &mut self,
+        rows: &EvaluatedRows,
+        row: usize,
+    ) -> Result<Option<Arc<[ScalarValue]>>> {
         let time = rows.times.value(row);
         if rows.may_change[row] {
             let values = rows.contexts.iter().map(|it| ScalarValue::try_from_array(it, row));
             let context: Arc<[ScalarValue]> = values.collect::<Result<_>>()?;
             if self.ledger.context() != Some(&context) {
-                self.context_changes += usize::from(self.series_rows > 1);
+                let ended = self.ledger.context().cloned();
                 self.ledger.begin_phase(time, context);
-                return Ok(());
+                return Ok(ended);
             }
         }
         if self.sweep.cuts_at_rows
@@ -248,7 +253,7 @@ impl Walk {
         {
             self.ledger.begin_phase(time, context);
         }
-        Ok(())
+        Ok(None)
     }
 
     fn update_signals(&mut self, rows: &EvaluatedRows, row: usize) {
@@ -296,15 +301,20 @@ impl Walk {
             }
             track.end_series(self.held_until, &mut self.ledger)?;
         }
-        let is_interleaved = self.context_changes >= MIN_INTERLEAVED_CHANGES
-            && self.context_changes * MAX_INTERLEAVED_RUN >= self.series_rows;
-        if is_interleaved && let Some(note) = &self.sweep.note_if_interleaved {
-            diagnostics.warn(note.clone());
+        for (interleaving, total) in self.interleavings.iter_mut().zip(&self.sweep.totals) {
+            let verdict =
+                std::mem::take(interleaving).verdict(total.measure.course == Course::Counter);
+            if verdict == Verdict::Sources {
+                diagnostics.report_interleaved_sources();
+            }
+            if verdict != Verdict::State
+                && let Some(note) = &self.sweep.note_if_interleaved
+            {
+                diagnostics.warn(note.clone());
+            }
         }
         self.ledger.end_series();
         self.signals.fill(None);
-        self.series_rows = 0;
-        self.context_changes = 0;
         Ok(())
     }
 

@@ -3,7 +3,7 @@
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::functions::core::expr_fn::coalesce;
-use datafusion::functions_aggregate::expr_fn::{avg, sum};
+use datafusion::functions_aggregate::expr_fn::{avg, count, sum};
 use datafusion::functions_aggregate::grouping::grouping_udaf;
 use datafusion::logical_expr::utils::{conjunction, grouping_set_to_exprlist};
 use datafusion::logical_expr::{Aggregate, Expr, JoinType, LogicalPlan, Projection, lit, when};
@@ -164,6 +164,13 @@ impl<'a> Groups<'a> {
             if !done.functions.contains(&index) && !self.groupings.contains(expr) {
                 results.push((index, output(&mut functions, expr.clone().unalias())));
             }
+        }
+        let is_outer_join = |node: &LogicalPlan| {
+            Ok(matches!(node, LogicalPlan::Join(it) if it.join_type.is_outer()))
+        };
+        if results.is_empty() && self.own.input.exists(is_outer_join)? {
+            // A group without a partner has no span, and still belongs in the result.
+            results.push((self.own.aggr_expr.len(), output(&mut functions, count(lit(1)))));
         }
         if results.is_empty() {
             return Ok(None);

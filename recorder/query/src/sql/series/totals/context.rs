@@ -1,5 +1,6 @@
 //! What the planning of totals needs from outside the statement.
 
+use std::cell::Cell;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -18,6 +19,10 @@ pub(crate) struct PlanContext<'a> {
     pub diagnostics: &'a Arc<Diagnostics>,
     pub expired: &'a dyn ExpiredRows,
     pub is_continuous: bool,
+    /// An earlier run has shown that the fields which the statement groups or selects by name the sources of its rows.
+    pub has_interleaved_sources: bool,
+    /// Set while planning if a run could show that.
+    pub may_find_sources: Cell<bool>,
 }
 
 impl PlanContext<'_> {

@@ -4,10 +4,10 @@ use std::collections::HashSet;
 
 use datafusion::arrow::datatypes::{DataType, Field};
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
-use datafusion::common::{Column, Result, TableReference};
+use datafusion::common::{Column, ExprSchema, Result, TableReference};
 use datafusion::functions::string::expr_fn::concat;
 use datafusion::logical_expr::utils::split_conjunction;
-use datafusion::logical_expr::{Expr, LogicalPlan, Window, cast, lit};
+use datafusion::logical_expr::{Expr, LogicalPlan, Operator, Window, cast, lit};
 
 use super::context::source_of;
 use super::lower::{Lowered, is_of};
@@ -21,12 +21,21 @@ pub(super) struct Identity {
     pub series: Vec<Expr>,
     /// The conditions that select rows, and not the time in which they hold.
     pub row_conditions: Vec<Expr>,
+    /// The fields that may name the source of each row, and not its state.
+    pub doubtful: Vec<Column>,
 }
 
 impl Identity {
     /// Takes the row conditions from a statement. Its rows may get a further column.
-    pub fn of(statement: &mut Lowered) -> Result<Self> {
-        let signals = signal_columns(statement)?;
+    pub fn of(statement: &mut Lowered, has_interleaved_sources: bool) -> Result<Self> {
+        let mut signals = signal_columns(statement)?;
+        let doubtful = doubtful_fields(statement, &signals);
+        if has_interleaved_sources && !doubtful.is_empty() {
+            signals.retain(|signal| !doubtful.contains(signal));
+            let fields = doubtful.iter().cloned().map(Expr::from);
+            statement.timeline.series =
+                tags_of(&statement.rows).map(|tags| tags.into_iter().chain(fields).collect());
+        }
         let schema = statement.rows.schema().clone();
         let time = statement.timeline.time.clone();
         let names_series = |expr: &Expr| {
@@ -38,7 +47,7 @@ impl Identity {
         let row_conditions = statement.conditions.extract_if(.., |it| names_series(it)).collect();
         if let Some(series) = statement.timeline.series.clone().or_else(|| tags_of(&statement.rows))
         {
-            return Ok(Self { series, row_conditions });
+            return Ok(Self { series, row_conditions, doubtful });
         }
 
         // Nothing says how a computed column goes on between rows. Each of its groups is therefore a series.
@@ -55,8 +64,38 @@ impl Identity {
                 Ok(TreeNodeRecursion::Jump)
             })?;
         }
-        Ok(Self { series, row_conditions })
+        Ok(Self { series, row_conditions, doubtful })
     }
+}
+
+/// The signals that no total measures, and that the statement uses as it would an id: in a group, or compared for equality.
+fn doubtful_fields(statement: &mut Lowered, signals: &HashSet<Column>) -> Vec<Column> {
+    let mut fields = Vec::new();
+    if statement.timeline.series.is_some()
+        || statement.calls.iter().any(|it| !it.value.any_column_refs())
+    {
+        return fields;
+    }
+    for expr in statement.of_spans() {
+        let operands: Vec<&Expr> = match &*expr {
+            Expr::BinaryExpr(it) if it.op == Operator::Eq => vec![&it.left, &it.right],
+            Expr::InList(it) => vec![&it.expr],
+            other => vec![other],
+        };
+        for column in operands.into_iter().filter_map(Expr::try_as_col) {
+            intern(&mut fields, column.clone());
+        }
+    }
+    fields.retain(|field| {
+        signals.contains(field)
+            && statement.calls.iter().all(|call| !call.value.column_refs().contains(field))
+            && statement
+                .rows
+                .schema()
+                .data_type(field)
+                .is_ok_and(|it| it.is_string() || it.is_numeric())
+    });
+    fields
 }
 
 fn signal_columns(statement: &mut Lowered) -> Result<HashSet<Column>> {
@@ -151,8 +190,23 @@ pub(super) fn with_series(rows: &LogicalPlan, time: &Expr) -> Result<(LogicalPla
     }
     let mut added = 0;
     let mut names = HiddenColumns::computed(rows, series_text, ("series name", &mut added));
-    let name = names.of_expression(time)?;
-    Ok((names.into_input(), name.into_iter().map(Expr::from).collect()))
+    match names.of_expression(time)? {
+        Some(name) => Ok((names.into_input(), vec![name.into()])),
+        None => Ok((rows.clone(), selected_tags(rows)?)),
+    }
+}
+
+/// `DISTINCT` and set operations pass no further column on. Their rows have only the tags that the subquery selects.
+fn selected_tags(rows: &LogicalPlan) -> Result<Vec<Expr>> {
+    let mut names = HashSet::new();
+    rows.apply(|node| {
+        names.extend(
+            tags_of(node).iter().flatten().filter_map(Expr::try_as_col).map(|it| it.name.clone()),
+        );
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    let columns = rows.schema().columns().into_iter();
+    Ok(columns.filter(|it| names.contains(&it.name)).map(Expr::from).collect())
 }
 
 fn series_text(table: &dyn TableSource, name: &TableReference) -> Expr {

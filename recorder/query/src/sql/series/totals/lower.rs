@@ -8,7 +8,9 @@ use std::iter::once;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{DFSchema, NullEquality, Result};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction, split_conjunction_owned};
-use datafusion::logical_expr::{Expr, Filter, Join, JoinType, LogicalPlan, Operator};
+use datafusion::logical_expr::{
+    BinaryExpr, Expr, ExprSchemable, Filter, Join, JoinType, LogicalPlan, Operator,
+};
 
 use super::call::{Call, Timeline};
 use crate::sql::asof::mark::is_mark;
@@ -145,21 +147,33 @@ impl Lowered {
         let is_as_of = on.iter().any(is_mark);
         let has_series =
             |side: &LogicalPlan| self.measured().all(|expr| is_of(expr, side.schema()));
-        let (own, other) = match join.join_type {
-            JoinType::Inner | JoinType::Left if has_series(&join.left) => (&join.left, &join.right),
-            JoinType::Inner | JoinType::Right if has_series(&join.right) && !is_as_of => {
-                (&join.right, &join.left)
+        let is_left = has_series(&join.left);
+        let is_right = has_series(&join.right) && !is_as_of;
+        let (own, other) =
+            if is_left { (&join.left, &join.right) } else { (&join.right, &join.left) };
+        // Rows of the other side that have no partner add nothing to a total.
+        let kind = match (join.join_type, is_left) {
+            (JoinType::Inner, _) | (JoinType::Left, false) | (JoinType::Right, true) => {
+                JoinType::Inner
             }
+            (JoinType::Left | JoinType::Right | JoinType::Full, _) => JoinType::Left,
             _ => return Ok(false),
         };
-        if join.null_equality != NullEquality::NullEqualsNothing
+        // Such a join would find no partner for a span that begins between two rows.
+        if let Some(paired) = on.iter().find_map(|it| self.paired_time(it)) {
+            if join.join_type == JoinType::Inner {
+                self.use_own_time_for(paired)?;
+            }
+            return Ok(false);
+        }
+        if !(is_left || is_right)
+            || join.null_equality != NullEquality::NullEqualsNothing
             || matches!(**other, LogicalPlan::Subquery(_))
             || !other.all_out_ref_exprs().is_empty()
-            || on.iter().any(|it| self.pairs_rows_by_time(it) || has_correlated_subquery(it))
+            || on.iter().any(has_correlated_subquery)
         {
             return Ok(false);
         }
-        let kind = if join.join_type == JoinType::Inner { JoinType::Inner } else { JoinType::Left };
         if kind == JoinType::Inner && !is_as_of {
             self.conditions.extend(on.extract_if(.., |it| is_of(it, own.schema())));
         }
@@ -182,11 +196,28 @@ impl Lowered {
         Ok(true)
     }
 
-    /// Such a join would find no partner for a span that begins between two rows.
-    fn pairs_rows_by_time(&self, condition: &Expr) -> bool {
-        let Expr::BinaryExpr(it) = condition else { return false };
+    /// What a condition equates the time with.
+    fn paired_time<'e>(&self, condition: &'e Expr) -> Option<&'e Expr> {
+        let Expr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) = condition else {
+            return None;
+        };
         let time = in_any_zone(&self.timeline.time);
-        it.op == Operator::Eq && (in_any_zone(&it.left) == time || in_any_zone(&it.right) == time)
+        let [_, other] =
+            [[left, right], [right, left]].into_iter().find(|[own, _]| in_any_zone(own) == time)?;
+        Some(other)
+    }
+
+    fn use_own_time_for(&mut self, paired: &Expr) -> Result<()> {
+        let schema = self.rows.schema();
+        let time = self.timeline.time.clone().cast_to(&paired.get_type(schema)?, schema)?;
+        for expr in self.of_spans() {
+            let replaced = expr.clone().transform_up(|part| {
+                let is_paired = part == *paired && part.any_column_refs();
+                Ok(if is_paired { Transformed::yes(time.clone()) } else { Transformed::no(part) })
+            });
+            *expr = replaced.data()?;
+        }
+        Ok(())
     }
 }
 

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
-use datafusion::common::{Result, ScalarValue};
+use datafusion::common::{Column, Result, ScalarValue};
 use datafusion::datasource::{provider_as_source, source_as_provider};
 use datafusion::logical_expr::utils::disjunction;
 use datafusion::logical_expr::{
@@ -14,7 +14,7 @@ use tidewire_store::rollups::Ranges;
 
 use super::context::{PlanContext, Share, source_of};
 use super::expired::{ExpiredReadings, is_within};
-use super::identity::Identity;
+use super::identity::{Identity, tags_of};
 use super::inputs::{ReadingColumns, Selection, SignalColumns};
 use super::lower::Lowered;
 use super::signals::Signals;
@@ -83,6 +83,7 @@ struct SweepSource<'a> {
     context: &'a PlanContext<'a>,
     rows: LogicalPlan,
     row_conditions: Vec<Expr>,
+    doubtful: Vec<Column>,
     arrival: Option<Expr>,
     signals: Signals,
     range: TimeRange,
@@ -98,7 +99,8 @@ impl<'a> SweepSource<'a> {
     fn new(statement: &mut Lowered, context: &'a PlanContext<'a>) -> Result<Self> {
         let time = statement.timeline.time.clone();
         let range = TimeRange::from_conditions(&mut statement.conditions, &time, &statement.rows)?;
-        let Identity { series, row_conditions } = Identity::of(statement)?;
+        let Identity { series, row_conditions, doubtful } =
+            Identity::of(statement, context.has_interleaved_sources)?;
         let mut rows = statement.rows.clone();
         if let LogicalPlan::TableScan(scan) = &rows
             && let Some(table) = source_of(scan)
@@ -117,6 +119,7 @@ impl<'a> SweepSource<'a> {
             context,
             rows,
             row_conditions,
+            doubtful,
             arrival: arrival.map(Expr::from),
             times: start..end.saturating_add(range.includes_end().into()),
             range,
@@ -199,7 +202,7 @@ impl<'a> SweepSource<'a> {
             layout: columns.layout(),
             has_arrivals: self.arrival.is_some(),
             contexts: contexts.iter().map(|it| it.signals.clone()).collect(),
-            note_if_interleaved: self.note_if_interleaved(&totals),
+            note_if_interleaved: self.watch_doubtful_fields(),
             totals,
             grids,
             cuts_at_rows: time_use.is_irregular,
@@ -216,14 +219,13 @@ impl<'a> SweepSource<'a> {
         let Signals { schema, time, series, all, .. } = &self.signals;
         let mut signals = Vec::new();
         for (at, signal) in all.iter().enumerate() {
-            let failure =
-                signal.expr.try_as_col().and_then(|field| quality::failure_of(field, schema));
+            let end = signal.expr.try_as_col().and_then(|field| quality::end_of(field, schema));
             signals.push(SignalColumns {
                 value: cast(
                     signal.expr.clone(),
                     self.signals.type_of(&signal.expr, signal.purpose)?,
                 ),
-                link: failure.map(|it| when(it, lit(Link::Direct.code())).end()).transpose()?,
+                link: end.map(|it| when(it, lit(Link::Direct.code())).end()).transpose()?,
                 looks_ahead: totals
                     .iter()
                     .any(|it| it.measure.course != Course::Step && it.signals.contains(&at)),
@@ -289,17 +291,17 @@ impl<'a> SweepSource<'a> {
         Ok(plans)
     }
 
-    /// A text or an integer in the context might name the source of each row, and not its state.
-    fn note_if_interleaved(&self, totals: &[SweptTotal]) -> Option<String> {
-        let Signals { schema, series, all, contexts, .. } = &self.signals;
-        let of_contexts = contexts.iter().flat_map(|it| &it.signals);
-        let unmeasured = of_contexts.filter(|at| totals.iter().all(|it| !it.signals.contains(at)));
-        let field = unmeasured.map(|at| &all[*at].expr).find(|field| {
-            field.get_type(schema).is_ok_and(|it| it.is_string() || it.is_integer())
-        })?;
-        let tags: Vec<&str> =
-            series.iter().filter_map(Expr::try_as_col).map(|it| it.name()).collect();
-        Some(notes::interleaved(field.try_as_col()?.name(), &tags))
+    /// What the sweep is to say if a doubtful field behaves like an id. `None` if there is no doubt.
+    fn watch_doubtful_fields(&self) -> Option<String> {
+        let field = self.doubtful.first()?.name();
+        if self.context.has_interleaved_sources {
+            self.context.diagnostics.warn(notes::sources(field));
+            return None;
+        }
+        self.context.may_find_sources.set(true);
+        let tags = tags_of(&self.rows).unwrap_or_default();
+        let tags: Vec<&str> = tags.iter().filter_map(Expr::try_as_col).map(Column::name).collect();
+        Some(notes::interleaved(field, &tags))
     }
 }
 
