@@ -33,7 +33,8 @@ pub struct PreviewRow {
 
 impl PreviewRow {
     pub(super) fn new(topic: &str, row: &Row<'_>, options: &IngressOptions) -> Option<Self> {
-        let decoded = RowRef::decode(row.payload).ok()?;
+        let (time, payload) = row.for_table(false);
+        let decoded = RowRef::decode(&payload).ok()?;
         let mut tags = read_tags(&decoded.tags).ok()?;
         if decoded.point != options.point {
             tags.push(("point".into(), decoded.point.clone()));
@@ -41,7 +42,7 @@ impl PreviewRow {
         Some(Self {
             topic: topic.to_owned(),
             table: format!("{}{}", options.prefix, row.table),
-            time: Timestamp::from_nanosecond(row.stamp.shifted_time().into()).ok()?.to_string(),
+            time: Timestamp::from_nanosecond(time.into()).ok()?.to_string(),
             tags: tags.into_iter().map(|(name, value)| (name.into(), value.into())).collect(),
             fields: decoded
                 .fields

@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, LazyLock};
 
+use super::buffer::Batch;
 use super::client::Message;
 use super::intake::Intake;
 use super::{BrokerStats, MqttOptions, PreviewRow};
@@ -35,7 +36,7 @@ impl TestSubscriber {
         Ok(Self { intake, stats, now: ARRIVAL })
     }
 
-    pub fn rows(&mut self, topic: &str, payload: impl AsRef<[u8]>) -> Vec<PreviewRow> {
+    pub fn batch(&mut self, topic: &str, payload: impl AsRef<[u8]>) -> Batch {
         let message = Message {
             topic: topic.as_bytes(),
             payload: Ok(payload.as_ref()),
@@ -45,7 +46,11 @@ impl TestSubscriber {
             is_retained: false,
         };
         self.intake.take(&message, self.now);
-        let batch = std::mem::take(&mut self.intake.batch);
+        std::mem::take(&mut self.intake.batch)
+    }
+
+    pub fn rows(&mut self, topic: &str, payload: impl AsRef<[u8]>) -> Vec<PreviewRow> {
+        let batch = self.batch(topic, payload);
         batch.rows().map(|row| PreviewRow::new(topic, &row, &OPTIONS).unwrap()).collect()
     }
 

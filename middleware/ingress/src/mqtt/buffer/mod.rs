@@ -257,7 +257,7 @@ mod tests {
 
     fn append(buffer: &Buffer, time: i64) {
         let mut batch = Batch::default();
-        batch.row("t", Stamp { time, shift: 0, arrival: time }, &RowRef::default());
+        batch.row("t", Stamp { time, shift: 0, repeated: 0, arrival: time }, &RowRef::default());
         batch.message(&Digest { packet_id: 1, is_retained: false, topic: 2, payload: 3 });
         buffer.append(&mut batch).unwrap();
     }

@@ -16,6 +16,7 @@ const SPARKPLUG: u8 = 2;
 const MESSAGE: u8 = 3;
 const HISTORY: u8 = 4;
 const SHIFTED_ROW: u8 = 5;
+const REVISED_ROW: u8 = 6;
 
 /// The times of a row, in ns since the Unix epoch.
 #[derive(Clone, Copy, Debug)]
@@ -23,6 +24,8 @@ pub(in crate::mqtt) struct Stamp {
     pub time: i64,
     /// What an ordinary table needs added to `time`, so that the row replaces no other.
     pub shift: u32,
+    /// An ordinary table has this many of the last fields in another row, and must not count them twice.
+    pub repeated: u16,
     /// No other row has this arrival time.
     pub arrival: i64,
 }
@@ -50,6 +53,15 @@ impl Row<'_> {
             decoded.fields.push((ARRIVAL_FIELD.into(), ScalarRef::Integer(self.stamp.arrival)));
             decoded.encode(Encoding::XCDR1, &mut payload);
             return (self.stamp.time, payload.into());
+        }
+        if self.stamp.repeated > 0
+            && let Ok(mut decoded) = RowRef::decode(self.payload)
+        {
+            let mut payload = Vec::new();
+            let kept = decoded.fields.len().saturating_sub(self.stamp.repeated.into());
+            decoded.fields.truncate(kept);
+            decoded.encode(Encoding::XCDR1, &mut payload);
+            return (self.stamp.shifted_time(), payload.into());
         }
         (self.stamp.shifted_time(), self.payload.into())
     }
@@ -98,7 +110,11 @@ impl Batch {
 
     pub fn row(&mut self, table: &str, stamp: Stamp, row: &RowRef<'_>) {
         LAYOUT.put(&mut self.0, |out| {
-            if stamp.shift == 0 {
+            if stamp.repeated > 0 {
+                out.push(REVISED_ROW);
+                out.extend(stamp.repeated.to_le_bytes());
+                out.extend(stamp.shift.to_le_bytes());
+            } else if stamp.shift == 0 {
                 out.push(ROW);
             } else {
                 out.push(SHIFTED_ROW);
@@ -149,23 +165,32 @@ fn text(bytes: &[u8]) -> Option<(&str, &[u8])> {
     Some((std::str::from_utf8(text).ok()?, rest))
 }
 
-fn row(bytes: &[u8], shift: u32) -> Option<Row<'_>> {
+fn row(bytes: &[u8], shift: u32, repeated: u16) -> Option<Row<'_>> {
     let (table, rest) = text(bytes)?;
     let (time, rest) = rest.split_first_chunk()?;
     let (arrival, rest) = rest.split_first_chunk()?;
     let (key, payload) = rest.split_first_chunk()?;
-    let stamp =
-        Stamp { time: i64::from_le_bytes(*time), shift, arrival: i64::from_le_bytes(*arrival) };
+    let stamp = Stamp {
+        time: i64::from_le_bytes(*time),
+        shift,
+        repeated,
+        arrival: i64::from_le_bytes(*arrival),
+    };
     Some(Row { table, stamp, key: KeyHash(*key), payload })
 }
 
 fn decode(body: &[u8]) -> Option<Record<'_>> {
     let (kind, rest) = body.split_first()?;
     Some(match *kind {
-        ROW => Record::Row(row(rest, 0)?),
+        ROW => Record::Row(row(rest, 0, 0)?),
         SHIFTED_ROW => {
             let (shift, rest) = rest.split_first_chunk()?;
-            Record::Row(row(rest, u32::from_le_bytes(*shift))?)
+            Record::Row(row(rest, u32::from_le_bytes(*shift), 0)?)
+        }
+        REVISED_ROW => {
+            let (repeated, rest) = rest.split_first_chunk()?;
+            let (shift, rest) = rest.split_first_chunk()?;
+            Record::Row(row(rest, u32::from_le_bytes(*shift), u16::from_le_bytes(*repeated))?)
         }
         SPARKPLUG => text(rest).map(|(topic, payload)| Record::Sparkplug { topic, payload })?,
         MESSAGE => {
@@ -197,7 +222,7 @@ impl<'a> Framing for Records<'a> {
 
     fn resync(&self, at: usize) -> Option<usize> {
         let has_kind =
-            |at: &usize| matches!(self.0.get(at + PREFIX_BYTES), Some(ROW..=SHIFTED_ROW));
+            |at: &usize| matches!(self.0.get(at + PREFIX_BYTES), Some(ROW..=REVISED_ROW));
         (at + 1..self.0.len()).filter(has_kind).find(|at| self.read(*at).is_some())
     }
 }

@@ -3,10 +3,12 @@
 mod collisions;
 mod json;
 mod quality;
+mod revisions;
 mod rows;
 mod signals;
 mod sparkplug;
 mod time;
+mod turns;
 mod value;
 
 use std::borrow::Cow;
@@ -190,6 +192,9 @@ fn decode_lines(
             Ok(None) => {}
             Ok(Some((line, time))) => {
                 let table = if route.table.is_empty() { &line.measurement } else { &route.table };
+                for (name, value) in &line.tags {
+                    rows.watch_tag(table, name, value, &route.tags);
+                }
                 let own = line.tags.iter().map(|(name, value)| (&**name, &**value));
                 let fields = line.fields.iter().map(|(name, it)| ((&**name).into(), scalar(it)));
                 let tags = own.chain(route.tags.iter().copied()).collect();

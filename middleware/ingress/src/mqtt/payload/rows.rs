@@ -7,6 +7,7 @@ use tidewire_line::MAX_COLUMNS;
 use tidewire_types::line::{RowRef, ScalarRef, write_tags};
 
 use super::collisions::{Collisions, hash};
+use super::revisions::{OwnRow, Revisions};
 use super::{Field, Fields};
 use crate::mqtt::buffer::Stamp;
 use crate::mqtt::stats::{BrokerStats, Count};
@@ -32,12 +33,14 @@ pub(in crate::mqtt) type Emit<'a> =
     &'a mut dyn FnMut(&str, Stamp, &RowRef<'_>) -> Result<(), Reject>;
 
 /// The time that a message gives a row.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Hash)]
 pub(super) struct RowTime {
     /// Without one, the row gets its arrival time.
     pub own: Option<i64>,
     /// The nanoseconds that keep it apart from other rows of its series and time.
     pub shift: u32,
+    /// This many of its last fields are in one of those rows already.
+    pub repeated: usize,
 }
 
 /// The times that earlier messages have used.
@@ -47,6 +50,7 @@ pub(super) struct Times {
     /// Hashes of series, first field and time.
     recent: HashSet<u64>,
     collisions: Collisions,
+    revisions: Revisions,
 }
 
 impl Times {
@@ -87,6 +91,7 @@ impl<'a> Rows<'a> {
         stats: &'a BrokerStats,
         emit: Emit<'a>,
     ) -> Self {
+        times.revisions.begin_message();
         Self {
             topic,
             stats,
@@ -112,7 +117,7 @@ impl<'a> Rows<'a> {
         fields: Fields<'r>,
         time: Option<i64>,
     ) -> Result<(), Reject> {
-        self.put_at(table, tags, fields, RowTime { own: time, shift: 0 })
+        self.put_at(table, tags, fields, RowTime { own: time, shift: 0, repeated: 0 })
     }
 
     /// As [`Self::put`], for a row that may be shifted.
@@ -143,11 +148,13 @@ impl<'a> Rows<'a> {
         table: &str,
         mut tags: Vec<(&'r str, &'r str)>,
         mut fields: Fields<'r>,
-        time: RowTime,
+        mut time: RowTime,
     ) -> Result<(), Reject> {
         let of_tags = tags.iter().map(|(name, value)| name.len() + value.len() + OVERHEAD_BYTES);
         self.charge_bytes(of_tags.sum::<usize>() + table.len() + OVERHEAD_BYTES)?;
         self.charge(&fields)?;
+        let repeated = fields.iter().rev().take(time.repeated);
+        time.repeated = repeated.filter(|(name, _)| name.len() <= MAX_NAME_BYTES).count();
         for (name, _) in fields.extract_if(.., |(name, _)| name.len() > MAX_NAME_BYTES) {
             self.reject(name_too_long(&name));
         }
@@ -171,10 +178,14 @@ impl<'a> Rows<'a> {
     fn emit(&mut self, table: &str, mut row: RowRef<'_>, time: RowTime) -> Result<(), Reject> {
         let arrival = self.times.arrival(self.now);
         let shift = if time.own.is_none() || self.replaces_same_time { 0 } else { time.shift };
-        let mut stamp = Stamp { time: time.own.unwrap_or(arrival), shift, arrival };
+        let mut stamp = Stamp { time: time.own.unwrap_or(arrival), shift, repeated: 0, arrival };
+        let mut new_fields = row.fields.len() - time.repeated;
         // A wider row travels in parts of one time, which its table joins again.
         let mut rest = row.fields.split_off(row.fields.len().min(MAX_COLUMNS)).into_iter();
         loop {
+            // A row cannot be empty, so each part keeps a field.
+            stamp.repeated = row.fields.len().saturating_sub(new_fields.max(1)) as u16;
+            new_fields = new_fields.saturating_sub(row.fields.len());
             row.validate().map_err(|error| unfit(&error))?;
             (self.emit)(table, stamp, &row)?;
             row.fields = rest.by_ref().take(MAX_COLUMNS).collect();
@@ -193,6 +204,33 @@ impl<'a> Rows<'a> {
             )
         });
         Ok(())
+    }
+
+    /// Returns the shift of a row, and sets aside the fields that an ordinary table has already.
+    pub fn place(&mut self, slot: u64, row: &mut OwnRow<'_>) -> u32 {
+        if self.replaces_same_time {
+            return 0;
+        }
+        self.times.revisions.place(slot, row, &mut self.times.collisions)
+    }
+
+    /// Reports a tag of the payload that replaces a different one of the topic.
+    pub fn watch_tag(&self, table: &str, name: &str, value: &str, of_topic: &[(&str, &str)]) {
+        let Some((_, replaced)) = of_topic.iter().find(|(other, _)| *other == name) else { return };
+        if !value.is_empty() && value != *replaced {
+            self.stats.advise(table, &format!("{{{name}}}"), || {
+                format!(
+                    "the tag `{name}` of `{}` is `{value:.100}` in the payload, which replaces the topic's \
+                     `{replaced}`, so series may merge: rename one in the pattern, or with `tags` in --mapping",
+                    self.topic
+                )
+});
+        }
+    }
+
+    /// Reading a message and emitting its rows each have the whole limit.
+    pub fn reset_charges(&mut self) {
+        self.bytes = 0;
     }
 
     pub fn collisions(&mut self) -> &mut Collisions {

@@ -128,7 +128,7 @@ impl<'j> JsonReader<'j, '_, '_> {
     }
 
     fn add_scalar(
-        &self,
+        &mut self,
         path: Cow<'j, str>,
         value: &'j Json,
         quality: &Quality,
@@ -151,7 +151,7 @@ impl<'j> JsonReader<'j, '_, '_> {
         {
             members.labels.push(members.fields.len());
         }
-        let name = match self.unwrapped(&path) {
+        let name = match self.short_name(place.prefix, &path) {
             rest if place.prefix.is_empty() && rest.len() == path.len() => path,
             rest => names::join(place.prefix, rest).into(),
         };

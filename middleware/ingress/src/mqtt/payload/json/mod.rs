@@ -3,7 +3,9 @@
 //! `flatten` sorts the members of an object into tags, fields and lists, `shape` tells what a list is, `signal` reads the elements
 //! that name a signal, and `stamp` finds time and quality. See `docs/decisions/0046-mqtt-layouts.md`.
 
+mod columns;
 mod flatten;
+mod missing;
 mod names;
 mod shape;
 mod signal;
@@ -16,10 +18,11 @@ use std::collections::HashSet;
 
 use serde_json::{Deserializer, Map, Value as Json};
 
-use super::collisions::RecentHashes;
+use super::collisions::{RecentHashes, hash_fields};
 use super::quality::Quality;
+use super::revisions::{Origin, OwnRow};
 use super::rows::Rows;
-use super::signals::{SeriesValues, Signal};
+use super::signals::{SeriesValues, Signal, emit_message};
 use super::{Fields, value_name};
 use crate::mqtt::mapping::{Layout, ListShape, USUAL_SIGNALS, WHOLE_MESSAGE};
 use crate::mqtt::pattern::Route;
@@ -36,6 +39,12 @@ pub(super) struct Observed {
     guessed_columns: HashSet<u64>,
     /// The first value of each member that names a device or signal, by series.
     identities: RecentHashes,
+    /// The path that each column belongs to whose name leaves that path out, by topic.
+    owners: RecentHashes,
+    /// The lists that have needed their paths to be told from others.
+    prefixed_lists: RecentHashes<()>,
+    /// The settings whose members a message has had, by table.
+    found_settings: RecentHashes<()>,
 }
 
 pub(super) fn decode(
@@ -45,13 +54,29 @@ pub(super) fn decode(
     observed: &mut Observed,
     rows: &mut Rows<'_>,
 ) -> Result<(), Reject> {
-    for document in Deserializer::from_str(text).into_iter() {
-        let document: Json = document.map_err(|error| {
-            Reject::new(Reason::Malformed, format!("not JSON: {error}; see --payload"))
-        })?;
-        JsonReader { route, layout, observed, rows }.document(&document)?;
-    }
-    Ok(())
+    let mut documents: Vec<Json> = Vec::new();
+    let mut stream = Deserializer::from_str(text).into_iter();
+    let parsed = stream.try_for_each(|document| document.map(|document| documents.push(document)));
+    let mut reader = JsonReader { route, layout, observed, rows, values: Vec::new() };
+    let read = documents.iter().try_for_each(|document| reader.document(document));
+    // What precedes a mistake is kept.
+    let values = reader.values;
+    rows.reset_charges();
+    emit_message(values, &route.table, rows)?;
+    read?;
+    parsed.map_err(|error| {
+        Reject::new(Reason::Malformed, format!("not JSON: {error}; see --payload"))
+    })
+}
+
+/// `labels` are the indices of the texts and ids among the fields.
+fn own_row(fields: Fields<'_>, mut labels: Vec<usize>) -> OwnRow<'_> {
+    labels.retain(|at| fields.get(*at).is_some_and(|(name, _)| !names::is_state(name)));
+    let all = labels.iter().map(|at| &fields[*at]);
+    let ids = all.clone().filter(|(name, _)| names::is_identity(names::last_of(name)));
+    let origin =
+        Origin { identity: hash_fields(ids), labels: hash_fields(all), label_indices: labels };
+    OwnRow { fields, origin, ..OwnRow::default() }
 }
 
 struct JsonReader<'j, 'r, 'm> {
@@ -59,6 +84,8 @@ struct JsonReader<'j, 'r, 'm> {
     layout: &'j Layout,
     observed: &'r mut Observed,
     rows: &'r mut Rows<'m>,
+    /// The place of a value depends on those after it, so all wait for the end of the message.
+    values: Vec<SeriesValues<'j>>,
 }
 
 /// What the elements of a list inherit from the objects around it.
@@ -87,6 +114,7 @@ impl<'j> List<'j> {
 
 impl<'j> JsonReader<'j, '_, '_> {
     fn document(&mut self, document: &'j Json) -> Result<(), Reject> {
+        self.watch_settings(document);
         let shape = match (self.layout.lists.get(WHOLE_MESSAGE), document) {
             (Some(shape), _) => shape,
             (None, Json::Array(all)) if self.are_signals(WHOLE_MESSAGE, all) => &USUAL_SIGNALS,
@@ -154,10 +182,12 @@ impl<'j> JsonReader<'j, '_, '_> {
         self.watch_identities(&members, &scope);
         self.rows.charge(&scope.labels)?;
         let mut fields = scope.labels.clone();
+        let own_labels = members.labels.iter().map(|at| fields.len() + at);
+        let labels = (0..fields.len()).chain(own_labels).collect();
         if members.lists.is_empty() {
             fields.append(&mut members.fields);
             self.rows.stats.add(Count::Ignored, fields.is_empty().into());
-            return self.emit_series(fields, Vec::new(), &scope);
+            return self.add_series(own_row(fields, labels), Vec::new(), scope);
         }
         scope.labels.extend(members.labels.iter().map(|at| members.fields[*at].clone()));
         let signals = self.read_lists(&members, prefix, &scope)?;
@@ -166,7 +196,7 @@ impl<'j> JsonReader<'j, '_, '_> {
             // The rows of the elements have the labels, and there is nothing else.
             fields.clear();
         }
-        self.emit_series(fields, signals, &scope)
+        self.add_series(own_row(fields, labels), signals, scope)
     }
 
     /// Emits the elements that are rows, and returns those that are signals.
@@ -183,6 +213,7 @@ impl<'j> JsonReader<'j, '_, '_> {
             // Signals keep their columns when another kind of list comes and goes beside them.
             let is_main_list = plain_lists == 1 && self.has_plain_signals(list);
             let own_prefix = if is_main_list { "" } else { self.prefix_of(list, prefix, members) };
+            let own_prefix = self.lasting_prefix(list, prefix, own_prefix, members);
             let prefix = names::join(prefix, own_prefix);
             if let ListShape::Signals(given) = list.shape {
                 signals.append(&mut self.signals(list, given, &prefix, &taken, scope)?);
@@ -195,18 +226,27 @@ impl<'j> JsonReader<'j, '_, '_> {
         Ok(signals)
     }
 
-    fn emit_series(
+    fn add_series(
         &mut self,
-        fields: Fields<'j>,
+        own: OwnRow<'j>,
         signals: Vec<Signal<'j>>,
-        scope: &Scope<'j>,
+        scope: Scope<'j>,
     ) -> Result<(), Reject> {
+        if own.fields.is_empty() && signals.is_empty() {
+            return Ok(());
+        }
+        let Scope { mut tags, labels, time } = scope;
+        for (name, value) in &tags {
+            self.rows.watch_tag(&self.route.table, name, value, &self.route.tags);
+        }
         // The innermost tag of a name comes first, and so counts.
-        let own = scope.tags.iter().rev().map(|(name, value)| (*name, &**value));
-        let tags = own.chain(self.route.tags.iter().copied()).collect();
-        let values =
-            SeriesValues { tags, fields, time: scope.time, labels: &scope.labels, signals };
-        values.emit(&self.route.table, self.rows)
+        tags.reverse();
+        tags.extend(self.route.tags.iter().map(|&(name, value)| (name, value.into())));
+        self.rows.charge_bytes(size_of_val(tags.as_slice()))?;
+        self.rows.charge(&own.fields)?;
+        let charged = signals.iter().try_for_each(|signal| self.rows.charge(&signal.fields));
+        self.values.push(SeriesValues { tags, own, time, labels, signals });
+        charged
     }
 
     /// Says which setting settles what the member at `path` means.

@@ -15,6 +15,12 @@ pub(super) const VALUE: &[&str] = &["value", "val", "v"];
 pub(super) const QUALITY: &[&str] =
     &["quality", "qualityCode", "qc", "q", "statusCode", "status_code", "status"];
 
+/// These describe a value, even if they are numbers.
+pub(super) const METADATA: &[&str] = &["type", "dataType", "data_type", "unit"];
+
+/// These are readings, even if they are texts.
+const STATE: &[&str] = &["state", "mode"];
+
 /// These tell which signal an element is.
 pub(super) const SIGNAL: &[&str] = &[
     "id",
@@ -109,6 +115,11 @@ pub(super) fn is_among(name: &str, usual: &[&str]) -> bool {
 /// Whether a member tells what or whom its object is about.
 pub(super) fn is_identity(name: &str) -> bool {
     is_among(name, SIGNAL) || is_among(name, DEVICE)
+}
+
+/// Whether a text at this path tells how a device is, and not which one it is.
+pub(super) fn is_state(path: &str) -> bool {
+    [STATE, VALUE, QUALITY].iter().any(|usual| is_among(last_of(path), usual))
 }
 
 /// The members that have one of the usual names.

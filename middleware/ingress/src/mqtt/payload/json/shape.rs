@@ -7,7 +7,7 @@ use serde_json::Value as Json;
 use super::flatten::{Members, Place};
 use super::signal::{id_of, name_of};
 use super::{JsonReader, List, Object, names};
-use crate::mqtt::mapping::{ListShape, USUAL_SIGNALS};
+use crate::mqtt::mapping::{ListShape, QualityRule, USUAL_SIGNALS};
 use crate::mqtt::payload::collisions::hash;
 use crate::mqtt::payload::{VALUE_FIELD, time};
 
@@ -19,16 +19,12 @@ const DAY_NANOS: i64 = 86_400_000_000_000;
 /// A 32-bit counter reads as a Unix time in any year. Real times lie this close to that of their message.
 const CREDIBLE_AGES: std::ops::Range<i64> = -DAY_NANOS..5 * 365 * DAY_NANOS;
 
-fn objects(elements: &[Json]) -> impl Iterator<Item = &Object> {
+pub(super) fn objects(elements: &[Json]) -> impl Iterator<Item = &Object> {
     elements.iter().filter_map(Json::as_object)
 }
 
-fn is_plain(path: &str) -> bool {
+pub(super) fn is_plain(path: &str) -> bool {
     path.split('.').all(|name| names::is_among(name, names::PLAIN_LIST))
-}
-
-fn has_value(object: &Object) -> bool {
-    names::members(object, names::VALUE).next().is_some()
 }
 
 impl<'j> JsonReader<'j, '_, '_> {
@@ -72,6 +68,33 @@ impl<'j> JsonReader<'j, '_, '_> {
         if are_rows { &ListShape::Rows } else { &ListShape::Fields }
     }
 
+    /// Beside other measured numbers, `v` is one of them, such as a voltage.
+    fn has_value(&self, object: &'j Object) -> bool {
+        let Some((name, _)) = names::members(object, names::VALUE).next() else { return false };
+        let mut numbers =
+            object.iter().filter(|(other, value)| *other != name && value.is_number());
+        !name.eq_ignore_ascii_case("v") || !numbers.any(|(other, _)| self.is_measured(other))
+    }
+
+    /// Whether a member is a reading, and not the time, name or quality of one.
+    pub(super) fn is_measured(&self, name: &str) -> bool {
+        let usual = [
+            names::TIME,
+            names::TIME_OF_VALUE,
+            names::QUALITY,
+            names::BOOKKEEPING,
+            names::METADATA,
+        ];
+        let is_usual =
+            names::is_identity(name) || usual.iter().any(|usual| names::is_among(name, usual));
+        let is_time = self.layout.time.iter().flatten().any(|path| path == name);
+        let is_quality = match &self.layout.quality {
+            QualityRule::Given(codes) => codes.members.iter().any(|path| path == name),
+            _ => false,
+        };
+        !(is_usual || is_time || is_quality || self.layout.tag_at(name).is_some())
+    }
+
     fn has_tag(&self, object: &Object) -> bool {
         self.layout.tags.iter().any(|tag| names::at(object, &tag.path).is_some())
     }
@@ -79,7 +102,7 @@ impl<'j> JsonReader<'j, '_, '_> {
     fn has_counter(&self, object: &'j Object, place: &Place<'_>) -> bool {
         let Some((_, value)) = self.time_members(object).next() else { return false };
         let fits_32_bits = value.as_u64().is_some_and(|count| count <= u32::MAX.into());
-        if !fits_32_bits || has_value(object) {
+        if !fits_32_bits || self.has_value(object) {
             return false;
         }
         let now = place.time.unwrap_or(self.rows.now);
@@ -96,7 +119,7 @@ impl<'j> JsonReader<'j, '_, '_> {
             {
                 return false;
             }
-            if has_value(object) || self.is_failed_read(object) {
+            if self.has_value(object) || self.is_failed_read(object) {
                 ids.extend(id_of(object, names::SIGNAL).map(|(_, id)| id));
             }
         }
@@ -159,8 +182,9 @@ impl<'j> JsonReader<'j, '_, '_> {
         let is_plain = is_plain(path);
         let needs_path = match list.shape {
             ListShape::Signals(_) => !is_plain,
-            _ => objects(list.elements())
-                .any(|object| object.contains_key(VALUE_FIELD) || !is_plain && has_value(object)),
+            _ => objects(list.elements()).any(|object| {
+                object.contains_key(VALUE_FIELD) || !is_plain && self.has_value(object)
+            }),
         };
         if needs_path { path } else { "" }
     }

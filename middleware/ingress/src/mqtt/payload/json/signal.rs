@@ -11,6 +11,7 @@ use crate::mqtt::mapping::SignalMembers;
 use crate::mqtt::payload::collisions::hash;
 use crate::mqtt::payload::quality::Quality;
 use crate::mqtt::payload::signals::Signal;
+use crate::mqtt::payload::turns::Turn;
 
 /// A longer id leaves no room for a prefix and a suffix in the name of a field.
 const MAX_ID_BYTES: usize = 200;
@@ -167,7 +168,13 @@ impl<'j> JsonReader<'j, '_, '_> {
             });
         let essential = fields.len();
         fields.extend(bookkeeping);
-        Ok(Some(Signal { name_hash: hash(&named.name), essential, time, fields }))
+        Ok(Some(Signal {
+            name_hash: hash(&named.name),
+            essential,
+            time,
+            fields,
+            turn: Turn::default(),
+        }))
     }
 
     /// The value gets the signal's name, and other members follow it as in `flow.unit`.

@@ -109,6 +109,85 @@ fn a_signal_that_is_sent_again_merges_with_itself() {
     }
 }
 
+/// Sends the messages in turn, and returns the number of unclear members. `+1` stands for 1 ns after noon.
+fn follow(settings: &str, steps: &[(&str, &str)]) -> u64 {
+    let mapping = format!("topics: [{{topic: '{{site}}', table: a, {settings}}}]");
+    let mut subscriber = TestSubscriber::with_mapping(&mapping).unwrap();
+    for (step, (payload, expected)) in steps.iter().enumerate() {
+        let rows = send(&mut subscriber, payload).replace("0.00000000", "+");
+        assert_eq!(rows, *expected, "{step}: {payload}");
+    }
+    subscriber.count("unclear_layouts")
+}
+
+#[test]
+fn an_equal_event_has_its_own_row() {
+    follow("", &[("[{'ts':@0,'id':'a','v':1}, {'ts':@0,'id':'a','v':1}]", "0 a=1 | 0 a=1")]);
+}
+
+#[test]
+fn a_value_that_returns_is_the_latest_unless_its_list_is_resent() {
+    for form in ["{'ts':@0,'a':N}", "{'ts':@0,'a':'N'}", "{'ts':@0,'id':'a','v':N}"] {
+        let [off, on] = ["0", "1"].map(|value| form.replace('N', value));
+        let list = format!("[{on},{off},{on}]");
+        let [off, on] = [off, on].map(|element| format!("[{element}]"));
+        follow("", &[(&on, "0 a=1"), (&off, "+1 a=0"), (&on, "+2 a=1"), (&on, "+2 a=1")]);
+        let whole = (&*list, "0 a=1 | +1 a=0 | +2 a=1");
+        follow("", &[whole, whole, (&off, "+3 a=0"), (&list, "0 a=1 | +3 a=0 | +2 a=1")]);
+    }
+}
+
+#[test]
+fn a_revised_row_adds_only_what_has_changed() {
+    let revised = ("{'ts':@0,'id':'p','kwh':5,'db':2}", "+1 id=p db=2");
+    let other = ("{'ts':@0,'id':'q','kwh':5,'db':2}", "+2 id=q kwh=5 db=2");
+    let first = ("{'ts':@0,'id':'p','kwh':5,'db':1}", "0 id=p kwh=5 db=1");
+    follow("", &[first, revised, other, revised, (first.0, "+3 id=p db=1")]);
+    follow("", &[("[{'ts':@0,'n':1,'a':5}, {'ts':@0,'n':2,'a':5}]", "0 n=1 a=5 | +1 n=2 a=5")]);
+    let good = "{'ts':@0,'a':1}";
+    follow("", &[(good, "0 a=1"), ("{'ts':@0,'a':null}", "+1 a_quality=null"), (good, "+2 a=1")]);
+}
+
+#[test]
+fn a_revised_event_stays_whole() {
+    let mut subscriber = TestSubscriber::of("#");
+    send(&mut subscriber, "{'ts':@0,'kwh':5,'db':1}");
+    let batch = subscriber.batch("a", r#"{"ts":1777636800,"kwh":5,"db":2}"#);
+    let row = batch.rows().next().unwrap();
+    let (time, payload) = row.for_table(true);
+    let fields = tidewire_types::line::RowRef::decode(&payload).unwrap().fields;
+    let names: Vec<_> = fields.iter().map(|(name, _)| &**name).collect();
+    assert_eq!(time, 1_777_636_800_000_000_000);
+    assert_eq!(names, ["db", "kwh", "_arrival"]);
+}
+
+#[test]
+fn a_voltage_is_no_value_of_a_signal() {
+    follow("", &[("[{'id':'m','v':230,'i':2,'ts':@0}]", "0 id=m v=230 i=2")]);
+    follow("time: at", &[("[{'id':'m','v':230,'at':@0}]", "0 m=230")]);
+}
+
+#[test]
+fn a_member_keeps_its_column_when_another_is_absent() {
+    let both = ("{'ts':@0,'A':{'x':1},'B':{'x':2}}", "0 x=1 B.x=2");
+    assert!(follow("unwrap: [A, B]", &[both, ("{'ts':@1,'B':{'x':3}}", "1 B.x=3")]) > 0);
+    let both = ("{'in':[{'ts':@0,'c':1}],'out':[{'ts':@0,'c':2}]}", "0 in.c=1 | 0 out.c=2");
+    let inlet = "{'in':[{'ts':@1,'c':3}]}";
+    let outlet = ("{'out':[{'ts':@2,'c':4}]}", "2 out.c=4");
+    follow("", &[both, (inlet, "1 in.c=3"), outlet]);
+    assert_eq!(follow("", &[(inlet, "1 c=3"), outlet]), 1);
+}
+
+#[test]
+fn a_missing_member_and_a_replaced_tag_are_reported() {
+    for settings in ["tags: typo", "time: typo", "quality: typo"] {
+        assert_eq!(follow(settings, &[("{'x':1}", "9 x=1")]), 1, "{settings}");
+    }
+    assert_eq!(follow("time: none, tags: site", &[("{'site':'a','x':1}", "9 x=1")]), 0);
+    assert!(follow("tags: site", &[("{'site':'b','x':1}", "9 x=1")]) > 0);
+    assert_eq!(follow("", &[("m,site=b x=1i", "9 x=1")]), 1);
+}
+
 #[test]
 fn more_signals_than_fit_a_row_are_all_kept() {
     let signals: Json = (0..3000).map(|id| json!({"id": id, "v": 1, "t": 1_777_636_800})).collect();

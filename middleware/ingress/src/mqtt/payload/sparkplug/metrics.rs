@@ -15,7 +15,8 @@ use crate::mqtt::payload::Fields;
 use crate::mqtt::payload::collisions::hash;
 use crate::mqtt::payload::quality::{Quality, status_text};
 use crate::mqtt::payload::rows::{MAX_NAME_BYTES, Rows};
-use crate::mqtt::payload::signals::{SeriesValues, Signal};
+use crate::mqtt::payload::signals::{SeriesValues, Signal, emit_message};
+use crate::mqtt::payload::turns::Turn;
 use crate::mqtt::stats::Count;
 use crate::options::PLAUSIBLE_TIMES;
 
@@ -80,11 +81,11 @@ impl<'a> Converter<'a> {
         let mut converter = Self { declared, rule, signals: Vec::new(), unknown: 0 };
         converter.add(&payload.metrics, None, payload.timestamp, &Quality::Good, rows);
         let values = SeriesValues {
-            tags: route.tags.clone(),
+            tags: route.tags.iter().map(|&(name, value)| (name, value.into())).collect(),
             signals: converter.signals,
             ..SeriesValues::default()
         };
-        values.emit(&route.table, rows)?;
+        emit_message(vec![values], &route.table, rows)?;
         Ok(converter.unknown)
     }
 
@@ -103,7 +104,13 @@ impl<'a> Converter<'a> {
         let mut fields = Fields::new();
         quality.add_fields(name, value, &mut fields, rows.stats);
         let time = time.and_then(|ms| nanos(ms, rows));
-        self.signals.push(Signal { name_hash, essential: fields.len(), time, fields });
+        self.signals.push(Signal {
+            name_hash,
+            essential: fields.len(),
+            time,
+            fields,
+            turn: Turn::default(),
+        });
     }
 
     /// Returns `None` for a metric that states no quality.
