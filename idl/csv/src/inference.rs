@@ -11,7 +11,7 @@ use crate::historian::LongForm;
 use crate::layout::{Heading, Layout};
 use crate::options::normal;
 use crate::source::Source;
-use crate::time::{FormatDetector, TimeColumns, choice, columns, parse};
+use crate::time::{FormatDetector, TimeColumns, choice, columns, interval, parse};
 use crate::{Column, CsvError, Kind, Options, Table};
 
 /// Which rows are scanned, and what an invalid one means.
@@ -54,7 +54,7 @@ impl<'a> Inference<'a> {
         scan: Scan,
     ) -> Result<Self, CsvError> {
         let line = layout.dialect.skip + 1;
-        let (place, notes) = if options.time.is_empty() {
+        let (place, mut notes) = if options.time.is_empty() {
             let choice = choice::find(layout).map_err(|what| CsvError::at(path, line, what))?;
             (choice.place, choice.notes)
         } else {
@@ -69,7 +69,10 @@ impl<'a> Inference<'a> {
             })?;
             (place, Vec::new())
         };
-        let place = place.with_unpadded_milliseconds(layout);
+        let mut place = place.with_unpadded_milliseconds(layout);
+        if !options.time_format.contains('%') {
+            place = interval::settle(layout, place, &mut notes);
+        }
         for name in &options.text {
             if columns::column(&layout.names, name).is_none() {
                 let remedy = format!("there are `{}`", layout.list());

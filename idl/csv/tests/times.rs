@@ -499,3 +499,48 @@ fn smaller_parts_of_a_time_are_added_or_reported() {
     assert!(read(unproven, "").notes.contains("`--time 'time,ms'` adds it"));
     assert_eq!(read(unproven, "time=time,ms").times(), [at("2026-01-01T09:00:01.007Z")]);
 }
+
+#[test]
+fn intervals_are_told_from_offsets_or_reported() {
+    for (first, second, expected, note) in [
+        ("23:45-24:00", "23:45-24:00", "23:45", None),
+        ("08:00-08:15", "08:00-08:15", "08:00", None),
+        ("08:00-09:00", "09:00-11:00", "08:00", None),
+        ("22:00-06:00", "06:00-14:00", "22:00", None),
+        ("10:00-05:00", "11:00-04:00", "15:00", None),
+        ("08:00:00-09:00", "08:00:00-09:00", "17:00", None),
+        ("00:00-05:00", "00:00-04:00", "05:00", Some("%H:%M-*")),
+    ] {
+        for (header, gap) in [("Date,Time", ','), ("Date,Span", ','), ("time", ' ')] {
+            let text = format!("{header},x\n2026-05-01{gap}{first},1\n2026-05-02{gap}{second},2\n");
+            let found = read(&text, "");
+            assert_eq!(found.times()[0], at(&format!("2026-05-01T{expected}Z")), "{text}");
+            assert_eq!(found.notes.contains(note.unwrap_or("interval")), note.is_some(), "{text}");
+        }
+    }
+    let open = "Date,Time,x\n2026-05-01,08:00-09:00,1\n2026-05-02,08:00-09:00,2\n";
+    assert!(read(open, "").notes.contains("'%Y-%m-%d %H:%M%:z'"));
+    for (options, hour) in
+        [("", 8), ("format=%Y-%m-%d_%H:%M-*", 8), ("format=%Y-%m-%d_%H:%M%:z", 17)]
+    {
+        assert_eq!(read(open, options).times()[0], at(&format!("2026-05-01T{hour:02}:00Z")));
+    }
+}
+
+#[test]
+fn an_offset_that_no_zone_has_is_rejected() {
+    let text = "time,x\n2026-05-01T14:00:00+14:00,1\n2026-05-01T23:45:00-15:00,2\n2026-05-02T00:00:00Z,3\n";
+    let found = read(text, "");
+    assert_eq!(found.times(), [at("2026-05-01T00:00Z"), at("2026-05-02T00:00Z")]);
+    assert_eq!(found.rejected.len(), 1);
+}
+
+#[test]
+fn periods_beside_a_bare_date_are_reported() {
+    for name in ["Period", "Settlement Period", "INTERVAL_NO", "PERIODID", "SP"] {
+        let bare = format!("Date,{name},x\n2026-05-01,1,5\n2026-05-01,2,6\n");
+        assert!(read(&bare, "").notes.contains(&format!("`--tag '{name}'`")), "{name}");
+        let whole = format!("Date,{name},x\n2026-05-01 00:00,1,5\n2026-05-01 00:30,2,6\n");
+        assert!(!read(&whole, "").notes.contains(name), "{name}");
+    }
+}

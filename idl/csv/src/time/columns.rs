@@ -4,8 +4,8 @@ use std::borrow::Cow;
 
 use super::calendar::Calendar;
 use super::informal::{self, DateAndClock};
-use super::parts;
 use super::sample::{Content, content};
+use super::{interval, parts};
 use crate::epoch::SECOND;
 use crate::layout::Layout;
 use crate::options::normal;
@@ -42,6 +42,8 @@ pub(crate) enum TimeColumns {
     /// A time of 12 hours, and a column with AM and PM.
     Meridiem(Box<TimeColumns>, usize),
     Informal(DateAndClock),
+    /// A time that ends as `08:00-08:15` does, in the end of an interval.
+    IntervalStart(Box<TimeColumns>),
     /// A time that ends as `08:30:00:5` does, in milliseconds without leading zeros.
     UnpaddedMilliseconds(Box<TimeColumns>),
 }
@@ -52,7 +54,7 @@ impl TimeColumns {
             Self::One(one) => vec![*one],
             Self::Day(one, two) | Self::Parts(one, two, _) => vec![*one, *two],
             Self::Informal(both) => vec![both.date, both.clock],
-            Self::UnpaddedMilliseconds(time) => time.columns(),
+            Self::UnpaddedMilliseconds(time) | Self::IntervalStart(time) => time.columns(),
             Self::Subseconds(whole, part, _) | Self::Meridiem(whole, part) => {
                 [whole.columns(), vec![*part]].concat()
             }
@@ -95,6 +97,10 @@ impl TimeColumns {
                 (time, half) => format!("{time} {half}").into(),
             },
             Self::Informal(both) => or_parts(both.text(trimmed(both.date), trimmed(both.clock))),
+            Self::IntervalStart(time) => {
+                let text = time.text(cell);
+                interval::start(&text).map(str::to_owned).map_or(text, Cow::Owned)
+            }
             Self::UnpaddedMilliseconds(time) => {
                 let text = time.text(cell);
                 let padded =

@@ -26,6 +26,9 @@ pub(crate) enum Format {
     Pattern(String),
 }
 
+/// No zone is further from UTC. What looks like a larger offset is a mistake, or the end of an interval.
+const MAX_OFFSET_SECONDS: i32 = 14 * 3600;
+
 /// A parsed cell, before its zone is applied.
 pub(super) enum Reading {
     Instant(i128),
@@ -56,6 +59,9 @@ impl Format {
     pub(super) fn read(&self, cell: &str, decimal: char) -> Option<Reading> {
         let civil = |spelled: DateTimeParts, order| {
             let civil = spelled.civil(order)?;
+            if spelled.offset.is_some_and(|it| it.seconds().abs() > MAX_OFFSET_SECONDS) {
+                return None;
+            }
             Some(match spelled.offset.map(|offset| offset.to_timestamp(civil)) {
                 Some(instant) => Reading::Instant(instant.ok()?.as_nanosecond()),
                 None => Reading::Civil(civil),
@@ -88,6 +94,11 @@ impl Format {
                 None => iso(cell.trim()).filter(|_| *order == Order::Year),
             },
             Self::Pattern(pattern) => {
+                // `-*` stands for the end of an interval.
+                let (pattern, cell) = match pattern.strip_suffix("-*") {
+                    Some(start) => (start.trim_end(), cell.rsplit_once('-')?.0),
+                    None => (pattern.as_str(), cell),
+                };
                 let parsed = strtime::parse(pattern, cell.trim()).ok()?;
                 if let Ok(instant) = parsed.to_timestamp() {
                     return Some(Reading::Instant(instant.as_nanosecond()));

@@ -1,6 +1,6 @@
 //! A date and a time of day in two columns, in spellings that are only clear from the columns' names.
 //!
-//! Alone, `08.30.00` would be a date, `08:00-08:15` a time with an offset, and `0.5` a number.
+//! Alone, `08.30.00` would be a date, and `0.5` a number.
 
 use jiff::civil::{DateTime, Time};
 
@@ -16,7 +16,7 @@ const SERIAL_DAYS: std::ops::Range<u32> = 20_000..80_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ClockSpelling {
-    /// `08:00-08:15`. The time of a row is the start.
+    /// `08:00 - 08:15`, or another spelling that no offset has. The time of a row is the start.
     Interval,
     Standard,
     /// `1899-12-30 08:30:00`, from programs that have no type for a time of day.
@@ -60,7 +60,7 @@ pub(super) fn of(layout: &Layout, date: usize, clock: usize) -> Option<TimeColum
         // No program pads decimal hours, so `08.30` is half past eight.
         Content::Number if has_padded_minutes(layout, clock) => &[Loose],
         Content::Number => &[],
-        Content::TimeOfDay if !has_intervals(layout, clock) => &[Standard],
+        Content::TimeOfDay => &[Standard],
         _ => &[Interval, DummyDate, Loose],
     };
     let reads_column = |it: &ClockSpelling| mostly(layout, clock, |cell| it.text(cell).is_some());
@@ -87,7 +87,7 @@ impl ClockSpelling {
     fn text(self, cell: &str) -> Option<String> {
         let text = match self {
             Self::Standard => cell.to_owned(),
-            Self::Interval => interval(cell)?.0.to_string(),
+            Self::Interval => interval_start(cell)?.to_string(),
             Self::DummyDate => {
                 let parts = parse::read(cell)?;
                 let civil = Order::ALL.into_iter().find_map(|order| parts.civil(order))?;
@@ -144,17 +144,10 @@ fn has_padded_minutes(layout: &Layout, at: usize) -> bool {
         && mostly(layout, at, |cell| cell.split('.').map(str::len).eq([2, 2]))
 }
 
-fn interval(cell: &str) -> Option<(Time, Time)> {
+fn interval_start(cell: &str) -> Option<Time> {
     let clock = |text: &str| parse::read(text).filter(|it| it.day.is_none())?.time;
     let (start, end) = cell.split_once(['-', '–'])?;
-    Some((clock(start)?, clock(end)?))
-}
-
-/// Tells intervals from times with an offset: the end of an interval moves whenever its start does.
-fn has_intervals(layout: &Layout, at: usize) -> bool {
-    let mut all: Vec<_> = layout.cells(at).filter_map(interval).collect();
-    all.dedup();
-    all.len() > 1 && all.windows(2).all(|pair| pair[0].1 != pair[1].1)
+    clock(end).and(clock(start))
 }
 
 fn loose(cell: &str) -> Option<String> {

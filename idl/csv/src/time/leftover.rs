@@ -16,6 +16,7 @@ const MIN_ORDERED_TIES: usize = 3;
 pub fn may_complete_time(name: &str) -> bool {
     names::is_time_of_day(name)
         || parts::part(name).is_some()
+        || names::is_period(name)
         || is_meridiem_name(name)
         || zones::is_label(name)
         || zones::mention(name).is_some()
@@ -50,10 +51,34 @@ pub(super) fn complete(
         notes.push(place.note_on_part(layout, at));
         place = finer;
     }
+    note_periods(layout, &place, notes);
     let meridiem = others(layout, &place).find(|at| is_meridiem_name(&layout.names[*at]));
     let with_meridiem = meridiem.map(|at| TimeColumns::Meridiem(Box::new(place.clone()), at));
     // Beside times of 24 hours it says nothing new.
     with_meridiem.filter(|it| is_readable(layout, it)).unwrap_or(place)
+}
+
+/// Notes columns that number the periods of a day or an hour. No file says how long they are, or when the first begins.
+fn note_periods(layout: &Layout, place: &TimeColumns, notes: &mut Vec<String>) {
+    let is_numbered = |cell: &str| cell.contains(|c: char| c.is_ascii_digit());
+    for at in others(layout, place).filter(|at| names::is_period(&layout.names[*at])) {
+        let name = layout.label(at);
+        let is_noted = notes.iter().any(|note| note.starts_with(&format!("column `{name}` ")));
+        if is_noted || !layout.cells(at).any(is_numbered) {
+            continue;
+        }
+        let is_missed = match missing_part(layout, place) {
+            Some(Part::Hour) => true,
+            Some(Part::Minute) => orders_ties(layout, place, at),
+            _ => false,
+        };
+        if is_missed {
+            notes.push(format!(
+                "column `{name}` is read as a value, not as part of the time; if it counts periods of a day, add a \
+                 column `Time` with their starts, or keep them apart with `--tag '{name}'`"
+            ));
+        }
+    }
 }
 
 /// Why the file is refused, if its rows would lose a time of day that cannot be read.

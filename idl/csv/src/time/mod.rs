@@ -8,6 +8,7 @@ mod detect;
 mod fold;
 mod format;
 mod informal;
+pub(crate) mod interval;
 mod iso;
 mod leftover;
 pub(crate) mod names;

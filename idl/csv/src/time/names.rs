@@ -78,6 +78,30 @@ pub fn is_time_of_day(name: &str) -> bool {
     CLOCKS.contains(&name)
 }
 
+/// Whether a column of this name, beside one of dates, may number the parts of a day: `Settlement Period`, `INTERVAL_NO`.
+pub(super) fn is_period(name: &str) -> bool {
+    const STEMS: [&str; 12] = [
+        "period",
+        "période",
+        "período",
+        "interval",
+        "slot",
+        "timeblock",
+        "timestep",
+        "halfhour",
+        "quarterhour",
+        "hourending",
+        "hourbeginning",
+        "viertelstunde",
+    ];
+    const WORDS: [&str; 10] =
+        ["block", "shift", "hour", "sp", "isp", "ptu", "mtu", "he", "hh", "qh"];
+    let words = words(name);
+    let joined = words.concat();
+    STEMS.iter().any(|stem| joined.contains(stem))
+        || words.iter().any(|word| WORDS.contains(&word.as_str()))
+}
+
 /// Whether a name says that its numbers are something else than times.
 pub(super) fn is_quantity(name: &str) -> bool {
     let words = words(name);
