@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 
 use tempfile::TempDir;
 use tidewire_files::Access;
-use tidewire_files::rows::influx::copy::{CopyError, Plan, Selection, Source};
+use tidewire_files::rows::influx::copy::{Copied, CopyError, Plan, Selection, Source};
 use tidewire_files::rows::{Imported, Options, RowsError, import_as};
 use tidewire_store::tables::Policy;
 use tidewire_store::{Piece, Store, StoreOptions, Want};
@@ -287,4 +287,84 @@ fn a_copy_reads_columns_by_name_and_misses_no_field_in_silence() {
     let copied = plan.copy((&source, "server"), &recording.0, &mut |_| {}).unwrap();
     assert_eq!(recording.0.catalog().databases["plant"].default, "long");
     assert!(!copied.is_equal() && copied.tables[0].error.as_ref().unwrap().contains("not UTF-8"));
+}
+
+/// Copies a measurement with one window, whose `rows` are only asked for if it is fetched.
+fn copy_window(
+    recording: &Recording,
+    [fields, tallies, rows]: [&'static str; 3],
+    replace: bool,
+) -> Copied {
+    let answers = vec![
+        r#"{"values":[["plant"]]}"#,
+        r#"{"values":[["autogen","0s","168h0m0s",1,true]]}"#,
+        fields,
+        "",
+        r#"{"values":[[9223372036854775000]]}"#,
+        tallies,
+        rows,
+    ];
+    let source = Script(RefCell::new(answers.into_iter()));
+    let plan = Plan::of(&source, &Selection { replace, ..Selection::default() }).unwrap();
+    plan.copy((&source, "server"), &recording.0, &mut |_| {}).unwrap()
+}
+
+#[test]
+fn a_repeated_copy_says_what_it_has_only_counted() {
+    let recording = Recording::new();
+    let fields = r#"{"name":"m","values":[["n","float"],["on","boolean"],["s","string"]]}"#;
+    let tallies = r#"{"values":[[0,1,5,1,1]]}"#;
+    let old = [fields, tallies, r#"{"values":[[9223372036854775000,5,true,"old"]]}"#];
+    let new = [fields, tallies, r#"{"values":[[9223372036854775000,5,false,"new"]]}"#];
+    assert!(copy_window(&recording, old, false).is_verified());
+
+    let repeated = copy_window(&recording, new, false);
+    let counted: Vec<_> = repeated.tables[0].fields.iter().map(|it| it.is_only_counted).collect();
+    assert_eq!(counted, [false, true, true]);
+    assert!(repeated.is_equal() && !repeated.is_verified());
+    assert!(repeated.notes.concat().contains("`--replace`"));
+
+    assert!(copy_window(&recording, new, true).is_verified());
+    assert!(recording.rows()[0].contains(r#"on=Boolean(false),s=Text("new")"#));
+}
+
+#[test]
+fn no_copy_of_garbled_text_is_verified() {
+    for (fields, rows) in [
+        (
+            r#"{"name":"m\ufffd","values":[["v","float"]]}"#,
+            r#"{"values":[[9223372036854775000,1]]}"#,
+        ),
+        (
+            r#"{"name":"m","values":[["v","float"]]}"#,
+            r#"{"tags":{"a":"\ufffd"},"values":[[9223372036854775000,1]]}"#,
+        ),
+        (
+            r#"{"name":"m","values":[["v","string"]]}"#,
+            r#"{"values":[[9223372036854775000,"\ufffd"]]}"#,
+        ),
+    ] {
+        let recording = Recording::new();
+        let answers = [fields, r#"{"values":[[0,1,1]]}"#, rows];
+        let first = copy_window(&recording, answers, false);
+        assert!(!first.is_verified() && first.notes.concat().contains("U+FFFD"), "{rows}");
+        let repeated = copy_window(&recording, answers, false);
+        assert!(repeated.is_equal() && !repeated.is_verified(), "{rows}");
+    }
+}
+
+#[test]
+fn a_copy_reports_fields_that_sql_renames() {
+    let answers = [
+        r#"{"name":"m","values":[["x","float"],["x_1","float"]]}"#,
+        r#"{"values":[[0,1,1,1,2]]}"#,
+        r#"{"tags":{"x":"t"},"values":[[9223372036854775000,1,2]]}"#,
+    ];
+    assert_eq!(
+        copy_window(&Recording::new(), answers, false).notes,
+        [
+            "field `x` of `plant.m` shares its name with a tag: in SQL it is `x_1`",
+            "field `x_1` of `plant.m` shares its name with a renamed field: in SQL it is `x_1_1`",
+        ]
+    );
 }

@@ -13,6 +13,8 @@ pub fn print(copied: &Copied, server: &str) {
         let result = match (&table.error, field.differs) {
             (Some(_), _) => "INCOMPLETE",
             (None, Some(_)) => "DIFFERS",
+            (None, None) if table.has_garbled_text => "not UTF-8",
+            (None, None) if field.is_only_counted => "only counted",
             (None, None) => "equal",
         };
         let both = |shown: &dyn Fn(&Tally) -> String| match field.differs {
@@ -39,7 +41,7 @@ pub fn print(copied: &Copied, server: &str) {
         "{server}: {} copied, {} compared{}",
         output::number(fetched(copied), "row"),
         output::number(copied.tables.len() as u64, "table"),
-        if copied.is_equal() { ", all equal" } else { "" }
+        verdict(copied)
     ));
     copied.notes.iter().for_each(|note| output::note(&output::plain(note)));
     for table in &copied.tables {
@@ -57,11 +59,22 @@ pub fn print(copied: &Copied, server: &str) {
     }
 }
 
+fn verdict(copied: &Copied) -> &'static str {
+    if copied.is_verified() {
+        ", all equal"
+    } else if copied.is_equal() {
+        "; counts and sums agree, but not everything was compared"
+    } else {
+        ""
+    }
+}
+
 pub fn json(copied: &Copied, server: &str) -> Json {
     let field = |field: &Compared| {
         let side = |tally: &Tally| json!({"count": tally.count, "sum": sum(tally, field)});
         json!({
             "field": field.name, "type": field.kind.name(), "equal": field.differs.is_none(),
+            "only_counted": field.is_only_counted,
             "influxdb": side(&field.source), "tidewire": side(&field.recording),
         })
     };
@@ -72,6 +85,7 @@ pub fn json(copied: &Copied, server: &str) -> Json {
     // A list, as for files.
     json!([{
         "file": server, "rows": fetched(copied), "equal": copied.is_equal(),
+        "verified": copied.is_verified(),
         "tables": tables.collect::<Vec<_>>(), "notes": copied.notes,
     }])
 }

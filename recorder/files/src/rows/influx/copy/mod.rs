@@ -4,6 +4,7 @@
 //! the counts and sums of a window on both sides (`tally`), copies it if they differ, and compares again. So a copy keeps no state:
 //! repeating it resumes, and fetches what was written since. `response` parses the answers.
 
+mod names;
 mod response;
 mod schema;
 mod table;
@@ -19,6 +20,9 @@ use super::Databases;
 use crate::Access;
 use crate::rows::RowsError;
 pub use tally::Tally;
+
+const ONLY_COUNTED: &str = "strings, booleans and other values without a sum that were here already are counted, not \
+                            compared, so one that was overwritten in InfluxDB goes unnoticed: `--replace` fetches them again";
 
 /// An InfluxDB server.
 pub trait Source {
@@ -82,6 +86,8 @@ pub struct CopiedTable {
     pub fields: Vec<Compared>,
     /// Why the server did not deliver all of it.
     pub error: Option<String>,
+    /// Names, tags or strings have U+FFFD, where InfluxDB may have other bytes.
+    pub has_garbled_text: bool,
 }
 
 /// The values of one field and type, on both sides.
@@ -93,10 +99,23 @@ pub struct Compared {
     pub recording: Tally,
     /// The time range of the first window that differs.
     pub differs: Option<(i64, i64)>,
+    /// Some values have no sum and were not fetched, so an overwritten one would go unnoticed.
+    pub is_only_counted: bool,
 }
 
 impl Copied {
-    /// Whether all was compared and found equal.
+    /// Whether counts and sums are equal, no value was only counted, and no text was garbled.
+    pub fn is_verified(&self) -> bool {
+        self.is_equal()
+            && !self.has_only_counted()
+            && !self.tables.iter().any(|it| it.has_garbled_text)
+    }
+
+    fn has_only_counted(&self) -> bool {
+        self.tables.iter().flat_map(|table| &table.fields).any(|field| field.is_only_counted)
+    }
+
+    /// Whether all counts and sums were compared and found equal.
     pub fn is_equal(&self) -> bool {
         let is_equal = |table: &CopiedTable| table.fields.iter().all(|it| it.differs.is_none());
         self.tables.iter().all(|table| table.error.is_none() && is_equal(table))
@@ -183,6 +202,11 @@ impl Plan {
             titles.remove(name).into_iter().for_each(|title| table.name = title);
         }
         databases.note_type_changes()?;
-        Ok(Copied { tables, notes: [databases.into_notes(), self.notes.clone()].concat() })
+        let mut copied =
+            Copied { tables, notes: [databases.into_notes(), self.notes.clone()].concat() };
+        if copied.has_only_counted() {
+            copied.notes.push(ONLY_COUNTED.to_owned());
+        }
+        Ok(copied)
     }
 }

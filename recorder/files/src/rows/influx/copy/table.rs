@@ -7,7 +7,7 @@ use tidewire_store::{Batch, Kind, Store, TableName, Value};
 use super::response::{LISTED_ROWS, NOT_FINITE, Series, is_garbled, query, unexpected};
 use super::schema::Measurement;
 use super::tally::{self, Tally};
-use super::{Compared, CopiedTable, CopyError, Source};
+use super::{Compared, CopiedTable, CopyError, Source, names};
 use crate::rows::influx::{Databases, quote};
 
 /// The times that InfluxDB accepts.
@@ -60,7 +60,14 @@ impl Table<'_, '_> {
     pub fn copy(mut self) -> Result<CopiedTable, CopyError> {
         let fields = self.measurement.fields.iter().map(|(name, kind)| {
             let (source, recording) = Default::default();
-            Compared { name: name.clone(), kind: *kind, source, recording, differs: None }
+            Compared {
+                name: name.clone(),
+                kind: *kind,
+                source,
+                recording,
+                differs: None,
+                is_only_counted: false,
+            }
         });
         let name = self.store.catalog().title(&self.name);
         let mut copied = CopiedTable { name, fields: fields.collect(), ..CopiedTable::default() };
@@ -98,7 +105,31 @@ impl Table<'_, '_> {
             }
         }
         copied.error = copied.error.or_else(|| left_out(&self.measurement.name, &copied.fields));
+        self.note_names(&mut copied)?;
         Ok(copied)
+    }
+
+    /// Reports the names and texts that read differently here.
+    fn note_names(&mut self, copied: &mut CopiedTable) -> Result<(), CopyError> {
+        let times = MIN_TIME..=MAX_TIME;
+        let Some(view) = self.store.tables().view_past_damage(&self.name, &times, &mut |_| {})?
+        else {
+            return Ok(());
+        };
+        copied.has_garbled_text |= is_garbled(&self.measurement.name)
+            || copied.fields.iter().any(|field| is_garbled(&field.name))
+            || names::has_garbled_tags(&view);
+        if copied.has_garbled_text {
+            self.databases.note(format!(
+                "`{}` has names, tags or strings that are not UTF-8. InfluxDB sends U+FFFD for such bytes, so they are \
+                 not compared, and those that differ only in them become one. To keep them, {RECODE}",
+                self.measurement.name
+            ));
+        }
+        for note in names::renamed_fields(&view, &copied.name) {
+            self.databases.note(note);
+        }
+        Ok(())
     }
 
     /// Handles the next window, or narrows it.
@@ -146,9 +177,10 @@ impl Table<'_, '_> {
                 .all(|((one, other), (_, kind))| one.matches(other, *kind))
         };
         let mut found = read()?;
-        if (self.replace || !is_equal(&expected, &found)) && expected.iter().any(|it| it.count > 0)
-        {
-            let received = self.fetch(window, &mut copied.rows)?;
+        let has_values = expected.iter().any(|it| it.count > 0);
+        let is_fetched = has_values && (self.replace || !is_equal(&expected, &found));
+        if is_fetched {
+            let received = self.fetch(window, copied)?;
             found = read()?;
             if !is_equal(&expected, &found) {
                 let later = self.tallies(window)?;
@@ -171,6 +203,8 @@ impl Table<'_, '_> {
         for ((field, expected), found) in copied.fields.iter_mut().zip(&expected).zip(&found) {
             field.source.merge(expected);
             field.recording.merge(found);
+            let has_sums = expected.sum(field.kind).is_some() && found.sum(field.kind).is_some();
+            field.is_only_counted |= !is_fetched && !has_sums && expected.count > 0;
             if !expected.matches(found, field.kind) {
                 field.differs.get_or_insert((*window.start(), *window.end()));
             }
@@ -250,7 +284,11 @@ impl Table<'_, '_> {
     }
 
     /// Writes the rows of a window, and returns their tallies once they are on disk.
-    fn fetch(&mut self, window: &Window, rows: &mut u64) -> Result<Vec<Tally>, CopyError> {
+    fn fetch(
+        &mut self,
+        window: &Window,
+        copied: &mut CopiedTable,
+    ) -> Result<Vec<Tally>, CopyError> {
         let statement = self.select(window, |field, _| field.to_owned()) + " GROUP BY *";
         let (fields, store) = (&self.measurement.fields, self.store);
         let strings = fields.iter().filter(|(_, kind)| *kind == Kind::Text).count();
@@ -268,17 +306,11 @@ impl Table<'_, '_> {
             Ok::<_, CopyError>(())
         };
         query(self.source, (self.database, &statement), chunk_rows.max(1), &mut |series| {
-            if has_garbled_text(series) {
-                self.databases.note(format!(
-                    "`{}` has names, tags or strings that are not UTF-8. InfluxDB sends U+FFFD for such bytes, so those \
-                     that differ only in them become one. To keep them, {RECODE}",
-                    self.measurement.name
-                ));
-            }
+            copied.has_garbled_text |= has_garbled_strings(series);
             bytes += add(&mut batch, &self.name, self.measurement, series, &mut tallies)?;
             cells += series.values.len() * fields.len();
-            *rows += series.values.len() as u64;
-            (self.progress)(*window.start(), *rows);
+            copied.rows += series.values.len() as u64;
+            (self.progress)(*window.start(), copied.rows);
             if cells >= BATCH_CELLS || bytes >= BATCH_STRING_BYTES {
                 (cells, bytes) = (0, 0);
                 write(std::mem::replace(&mut batch, store.batch()), self.databases)?;
@@ -304,10 +336,8 @@ fn selector(name: &str) -> String {
     format!("/^{}$/", pattern.collect::<String>())
 }
 
-fn has_garbled_text(series: &Series<'_>) -> bool {
-    let tags = series.tags.iter().flat_map(|(name, tag)| [name.as_str(), tag.as_str()]);
-    let strings = series.values.iter().flatten().filter_map(|cell| cell.text());
-    is_garbled(&series.name) || tags.chain(strings).any(is_garbled)
+fn has_garbled_strings(series: &Series<'_>) -> bool {
+    series.values.iter().flatten().filter_map(|cell| cell.text()).any(is_garbled)
 }
 
 /// Says what InfluxDB lists, but does not find under the name that it has sent. No values on either side prove nothing then.
