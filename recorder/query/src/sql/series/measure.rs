@@ -5,13 +5,8 @@ use datafusion::common::{Result, ScalarValue, plan_err};
 
 use super::arguments::{passed, unit};
 use super::counter::CounterStep;
+use super::option_names::{MAX_GAP, ROLLOVER, SERIES};
 use crate::sql::{SECOND, length};
-
-/// The names of options. In a plan, each is an argument that comes before its value.
-pub(crate) const MAX_GAP: &str = "max_gap";
-pub(crate) const ROLLOVER: &str = "rollover";
-/// This one comes last, and all further arguments belong to it.
-pub(crate) const SERIES: &str = "series";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Kind {

@@ -13,6 +13,7 @@ mod last_before;
 mod measure;
 mod neighbours;
 mod notes;
+mod option_names;
 mod plans;
 pub(crate) mod quality;
 mod range;
@@ -35,8 +36,8 @@ pub(crate) use counter::NEIGHBOURS;
 pub(crate) use gapfill::fill;
 pub(crate) use last_before::{looks_for_expired, looks_outside};
 use measure::Kind;
-pub(crate) use measure::{MAX_GAP, ROLLOVER, SERIES};
 pub(crate) use neighbours::Neighbours;
+pub(crate) use option_names::{MAX_GAP, ROLLOVER, SERIES};
 pub(crate) use reading::rows_with_value;
 pub(crate) use sweep::OperatorPlanner;
 pub(crate) use totals::{

@@ -6,7 +6,8 @@ use datafusion::logical_expr::expr::AggregateFunction;
 use datafusion::logical_expr::utils::split_conjunction_owned;
 
 use super::context::PlanContext;
-use crate::sql::series::measure::{Kind, Measure, SERIES};
+use crate::sql::series::measure::{Kind, Measure};
+use crate::sql::series::option_names::SERIES;
 use crate::sql::series::range::in_any_zone;
 
 pub fn function(expr: &Expr) -> Option<&AggregateFunction> {
