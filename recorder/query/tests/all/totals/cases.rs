@@ -235,6 +235,39 @@ fn a_topic_has_a_series_for_each_instance() {
 }
 
 #[test]
+fn a_topic_keeps_its_totals_in_rollups() {
+    let dir = pumps();
+    let store = Arc::new(open(dir.path()));
+    let engine = Engine::open(dir.path()).unwrap();
+    let sql = "SELECT point, round(increase(total), 4), round(integral(accel.x), 4), round(time_in_state(state = 'RUNNING'), 4) \
+               FROM \"plant/pumps\" GROUP BY 1 ORDER BY 1";
+    let from_rows = rows(&engine, sql);
+    roll_up(&store, 60);
+    expire(&store, 3600);
+    assert!(rows(&engine, &format!("EXPLAIN {sql}")).to_string().contains("rollup_1m"));
+    assert_eq!(rows(&engine, sql), from_rows);
+}
+
+#[test]
+fn a_window_without_a_trace_is_an_estimate_but_its_last_value_holds() {
+    let plant = Plant::new();
+    let long_text = "jam ".repeat(50);
+    plant.write("a", "mode", [(5, Value::Text(&long_text)), (20, Value::Text("set up"))]);
+    roll_up(&plant.store, 60);
+    expire(&plant.store, 60);
+    let since = |start| {
+        format!(
+            "SELECT time_in_state(mode = 'set up') FROM plant WHERE time >= {} AND time < {}",
+            at(start),
+            at(100)
+        )
+    };
+    plant.check(&[(&since(60), "40")]);
+    assert_eq!(plant.notes(&since(60)), "");
+    assert!(plant.notes(&since(0)).contains("estimates"));
+}
+
+#[test]
 fn a_field_can_name_the_series() {
     let plant = Plant::new();
     plant.meter("gateway", &[100.0, 7000.0, 101.0, 7002.0, 102.0, 7004.0]);
