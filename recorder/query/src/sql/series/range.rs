@@ -144,6 +144,11 @@ impl TimeRange {
         Ok(true)
     }
 
+    /// The conditions that no bound is NULL, which would select nothing.
+    pub fn known_bounds(&self) -> impl Iterator<Item = Expr> {
+        self.lower.iter().chain(&self.upper).map(|(_, bound)| bound.clone().is_not_null())
+    }
+
     pub fn includes_start(&self) -> bool {
         self.lower.iter().all(|(beyond, _)| *beyond == Operator::Lt)
     }

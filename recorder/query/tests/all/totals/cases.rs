@@ -133,6 +133,7 @@ fn groups_add_up_to_the_whole_with_rows_and_with_rollups() {
     );
     let cases = [
         ("SELECT increase(kwh), count(kwh) FROM plant", "540,183"),
+        ("SELECT increase(kwh) IS NULL FROM plant WHERE time > NULL", "true"),
         ("SELECT product, increase(kwh) FROM plant GROUP BY 1 ORDER BY 1", "can,160 lid,20 ,360"),
         ("SELECT increase(kwh) FILTER (WHERE product = 'lid'), increase(kwh) FROM plant", "20,540"),
         ("SELECT increase(k) FROM (SELECT time, kwh AS k FROM plant WHERE product = 'can')", "160"),

@@ -58,7 +58,7 @@ pub(super) fn plan_spans(
         let on = if join.on.is_empty() { vec![lit(true)] } else { join.on };
         spans = spans.join_on(join.other, join.kind, on)?;
     }
-    filter(spans.build()?, statement.conditions.drain(..))
+    filter(spans.build()?, statement.conditions.drain(..).chain(source.range.known_bounds()))
 }
 
 /// Takes the conditions that guard the value of each call. For the other calls they still select time.
