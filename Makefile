@@ -50,6 +50,7 @@ lint: setup-build setup-lint manual ## check Rust, TypeScript, Python, licences,
 	$(TIDEWIRE_VENV)/bin/ruff check
 	$(TIDEWIRE_VENV)/bin/mypy --strict deploy
 	$(TIDEWIRE_VENV)/bin/mypy --strict tests/differential
+	$(TIDEWIRE_VENV)/bin/mypy --strict tests/guides
 	cd launch/python && $(TIDEWIRE_VENV)/bin/mypy --strict tidewire ../bench/src/python/*.py ../../examples/*/*.py
 	cd launch/python && $(TIDEWIRE_VENV)/bin/mypy --strict ../bench/src/sql/*.py
 	$(TIDEWIRE_VENV)/bin/kubernetes-validate --strict --quiet deploy/kubernetes/*.yaml
