@@ -47,7 +47,8 @@ class Step:
 
     commands: str
     shown: str = ""
-    output: str = ""
+    stdout: str = ""
+    stderr: str = ""
 
 
 def read_steps(page: str, until: str | None) -> list[Step]:
@@ -78,7 +79,7 @@ def isolated(*command: str) -> list[str]:
     """Wraps a command so that it runs in namespaces of its own."""
     unshare = ["unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
     if os.geteuid() != 0:
-        unshare += ["--user", "--map-root-user"]
+        unshare += ["--user", "--map-current-user", "--keep-caps"]
     return [*unshare, "sh", "-ec", PREPARE_NAMESPACES, "sh", *command]
 
 
@@ -102,45 +103,52 @@ def environment(binary: Path, scratch: Path) -> dict[str, str]:
     }
 
 
-def run_script(script: str, binary: Path) -> tuple[str, str | None]:
-    """Returns all that a script printed, and why it failed if it did."""
-    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as name:
-        scratch = Path(name)
-        folder = scratch / "task"
-        folder.mkdir()
-        log_path = scratch / "output"
-        failure = None
-        with log_path.open("ab") as log:
-            try:
-                subprocess.run(
-                    isolated("bash", "-ec", script),
-                    cwd=folder,
-                    env=environment(binary, scratch),
-                    stdin=subprocess.DEVNULL,
-                    stdout=log,
-                    stderr=log,
-                    timeout=TIMEOUT_SECONDS,
-                    check=True,
-                )
-            except subprocess.CalledProcessError as error:
-                failure = f"failed with status {error.returncode}"
-            except subprocess.TimeoutExpired:
-                failure = f"was still running after {TIMEOUT_SECONDS} seconds"
-        return log_path.read_text(encoding="utf-8", errors="replace"), failure
+def run_script(script: str, binary: Path, scratch: Path) -> str | None:
+    """Runs a script with its output in two files of `scratch`. Returns why it failed, if it did."""
+    folder = scratch / "task"
+    folder.mkdir()
+    # In a shared file, a server's log could land in the middle of another command's result.
+    with (scratch / "stdout").open("ab") as stdout, (scratch / "stderr").open("ab") as stderr:
+        try:
+            subprocess.run(
+                isolated("bash", "-ec", script),
+                cwd=folder,
+                env=environment(binary, scratch),
+                stdin=subprocess.DEVNULL,
+                stdout=stdout,
+                stderr=stderr,
+                timeout=TIMEOUT_SECONDS,
+                check=True,
+            )
+        except subprocess.CalledProcessError as error:
+            return f"failed with status {error.returncode}"
+        except subprocess.TimeoutExpired:
+            return f"was still running after {TIMEOUT_SECONDS} seconds"
+    return None
+
+
+def read_by_step(path: Path) -> list[str]:
+    return path.read_text(encoding="utf-8", errors="replace").split(END_OF_STEP + "\n")
 
 
 def run_steps(steps: list[Step], binary: Path) -> None:
     """Runs the steps in one shell, and stores the output of each."""
-    script = f"echo '{END_OF_STEP}'\n".join(step.commands for step in steps)
+    separator = f"echo '{END_OF_STEP}'; echo '{END_OF_STEP}' >&2\n"
     # The final `wait` times out if the task has left a background job running.
-    printed, failure = run_script(script + "wait\n", binary)
-    outputs = printed.split(END_OF_STEP + "\n")
-    for step, output in zip(steps, outputs):
-        step.output = output
+    script = separator.join(step.commands for step in steps) + "wait\n"
+    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as name:
+        scratch = Path(name)
+        failure = run_script(script, binary, scratch)
+        stdouts = read_by_step(scratch / "stdout")
+        stderrs = read_by_step(scratch / "stderr")
+    # After a failure, the remaining steps have no output.
+    for step, stdout, stderr in zip(steps, stdouts, stderrs, strict=False):
+        step.stdout = stdout
+        step.stderr = stderr
     if failure is not None:
-        raise TaskError(f"step {len(outputs)} {failure}")
-    if len(outputs) < len(steps):
-        raise TaskError(f"step {len(outputs)} ended the shell")
+        raise TaskError(f"step {len(stdouts)} {failure}")
+    if len(stdouts) < len(steps):
+        raise TaskError(f"step {len(stdouts)} ended the shell")
 
 
 def collapse(line: str) -> str:
@@ -163,7 +171,7 @@ def check_shown_output(steps: list[Step]) -> None:
     missing = []
     for index, step in enumerate(steps):
         # A background job can print its answer while a later step runs.
-        output = "\n".join(later.output for later in steps[index:])
+        output = "\n".join(f"{later.stdout}\n{later.stderr}" for later in steps[index:])
         for line in step.shown.splitlines():
             if line.strip() and not appears(line, output):
                 missing.append(f"step {index + 1} did not print: {line}")
@@ -183,7 +191,7 @@ def check_task(steps: list[Step], binary: Path) -> None:
 def print_transcript(steps: list[Step]) -> None:
     for number, step in enumerate(steps, start=1):
         first_command = step.commands.partition("\n")[0]
-        print(f"--- step {number}: {first_command}\n{step.output}", file=sys.stderr)
+        print(f"--- step {number}: {first_command}\n{step.stderr}{step.stdout}", file=sys.stderr)
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -196,7 +204,7 @@ def parse_arguments() -> argparse.Namespace:
     extent.add_argument("--until", default="## ", metavar="HEADING", help="stop at this heading")
     extent.add_argument("--whole", action="store_true", help="run the whole page")
     parser.add_argument("--verbose", action="store_true", help="also print what passing tasks said")
-    parser.add_argument("--json", action="store_true", help="print [commands, output] of each step")
+    parser.add_argument("--json", action="store_true", help="print [commands, stdout] of each step")
     arguments = parser.parse_args()
     if arguments.binary.name != "tidewire" or not arguments.binary.is_file():
         parser.error(f"{arguments.binary} is not a file named tidewire")
@@ -224,7 +232,7 @@ def main() -> int:
         if arguments.verbose:
             print_transcript(steps)
         if arguments.json:
-            print(json.dumps([[step.commands, step.output] for step in steps]))
+            print(json.dumps([[step.commands, step.stdout] for step in steps]))
         print(f"ok {page} ({time.monotonic() - started:.1f} s)", file=sys.stderr)
     return status
 

@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use regex::{Captures, Regex};
-use tidewire_tests::{CommandOutput, HelpPage, binary, free_address, root};
+use regex::Regex;
+use tidewire_tests::{HelpPage, root};
 
-/// How the manual links to files outside docs/, which its website does not contain.
-const REPOSITORY: &str = "https://github.com/tidewire/tidewire/blob/main/";
+use crate::guides::{Step, run_page};
+
+/// Tidewire is not published at this address, so a link to it leads nowhere.
+const UNPUBLISHED: &str = "github.com/tidewire";
 
 /// Old paths that released binaries print. Each page is one link to the new path.
 const REDIRECTS: [&str; 2] = ["ingress.md", "server.md"];
@@ -181,12 +183,11 @@ fn links_lead_somewhere() {
     for page in pages() {
         for found in link.captures_iter(&read(&page)) {
             let target = &found[1];
-            let (folder, local) = match target.strip_prefix(REPOSITORY) {
-                Some(local) => (root(), local),
-                None if target.contains("://") || target.starts_with("mailto:") => continue,
-                None => (page.parent().unwrap(), target),
-            };
-            let (path, section) = local.split_once('#').unwrap_or((local, ""));
+            if target.contains("://") || target.starts_with("mailto:") {
+                continue;
+            }
+            let folder = page.parent().unwrap();
+            let (path, section) = target.split_once('#').unwrap_or((target, ""));
             let file = if path.is_empty() { page.clone() } else { folder.join(path) };
             let exists = file.exists()
                 && (section.is_empty()
@@ -197,11 +198,20 @@ fn links_lead_somewhere() {
             if !exists {
                 broken.push(format!("{}: {target}", page.display()));
             } else if folder.starts_with(&docs) && !inside(&file, &docs) {
-                broken.push(format!("{}: {target} must start with {REPOSITORY}", page.display()));
+                // The website contains only docs/.
+                broken.push(format!("{}: name {target} in backticks instead", page.display()));
             }
         }
     }
     assert!(broken.is_empty(), "broken links: {broken:#?}");
+}
+
+#[test]
+fn no_page_links_to_the_unpublished_repository() {
+    let mut files = pages();
+    files.push(root().join("docs/book.toml"));
+    files.retain(|file| read(file).contains(UNPUBLISHED));
+    assert!(files.is_empty(), "{UNPUBLISHED} does not exist, but is named in {files:#?}");
 }
 
 #[test]
@@ -221,34 +231,10 @@ fn every_page_is_in_the_summary() {
     assert!(missing.is_empty(), "docs/SUMMARY.md lacks {missing:?}");
 }
 
-/// Runs the `sh` blocks of a page in one shell, on free ports, and returns each with its standard output.
-fn run_blocks(page: &str) -> Vec<(String, String)> {
-    const SEPARATOR: &str = "--- end of a block ---";
-    let (folder, mut addresses) = (tempfile::tempdir().unwrap(), BTreeMap::new());
-    let page =
-        Regex::new(r"127\.0\.0\.1:\d+").unwrap().replace_all(page, |found: &Captures<'_>| {
-            addresses.entry(found[0].to_owned()).or_insert_with(free_address).clone()
-        });
-    let blocks: Vec<&str> =
-        page.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
-    // A failed command must not leave a server running.
-    let mut script = String::from("trap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n");
-    for block in &blocks {
-        script.push_str(&format!("{block}echo '{SEPARATOR}'\n"));
-    }
-    let binary = binary();
-    let path = format!("{}:{}", binary.parent().unwrap().display(), std::env::var("PATH").unwrap());
-    // `timeout` signals the whole process group, and does so before `CommandOutput` gives up.
-    let mut shell = Command::new("timeout");
-    shell.args(["--kill-after=3", "85", "bash", "-ec", script.as_str()]);
-    let said = CommandOutput::of(shell.current_dir(&folder).env("PATH", path)).succeeds();
-    let outputs = said.out.split(SEPARATOR).map(str::to_owned);
-    blocks.into_iter().map(str::to_owned).zip(outputs).collect()
-}
-
 /// The first group of the pattern, in the output of the first block with this command.
-fn find_in(steps: &[(String, String)], command: &str, pattern: &str) -> String {
-    let (_, output) = steps.iter().find(|step| step.0.contains(command)).expect(command);
+fn find_in(steps: &[Step], command: &str, pattern: &str) -> String {
+    let step = steps.iter().find(|step| step.commands.contains(command)).expect(command);
+    let output = &step.stdout;
     let found = Regex::new(pattern).unwrap().captures(output);
     let found = found.unwrap_or_else(|| panic!("no {pattern} after `{command}`:\n{output}"));
     found[1].to_owned()
@@ -256,9 +242,8 @@ fn find_in(steps: &[(String, String)], command: &str, pattern: &str) -> String {
 
 #[test]
 fn the_cluster_guide_works_as_typed() {
-    let page = read(&root().join("docs/guides/cluster.md"));
-    let (walk, _) = page.split_once("\n## Choose the shard key").unwrap();
-    let steps = run_blocks(walk);
+    let options = ["--until", "## Choose the shard key"];
+    let Some(steps) = run_page("docs/guides/cluster.md", &options) else { return };
     let find = |command: &str, pattern: &str| find_in(&steps, command, pattern);
     let number = r"(?m)^ *(\d+) *$";
     assert_eq!(find("-d n1", number), "100");
@@ -272,10 +257,7 @@ fn the_cluster_guide_works_as_typed() {
 
 #[test]
 fn the_tutorial_works_as_typed() {
-    // The demo has fixed domains. The tests of demo.rs take the same lock.
-    let lock = std::fs::File::create(std::env::temp_dir().join("tidewire-demo-test.lock")).unwrap();
-    lock.lock().unwrap();
-    let steps = run_blocks(&read(&root().join("docs/tutorial.md")));
+    let Some(steps) = run_page("docs/tutorial.md", &["--whole"]) else { return };
     let find = |command: &str, pattern: &str| find_in(&steps, command, pattern);
 
     let recorded = find("tidewire demo", r"(?m)^plant +temperature +([\d,]+)");
@@ -328,7 +310,7 @@ fn the_setup_script_knows_libclang_from_libraries_beside_it() {
 
 #[test]
 fn the_guide_to_training_works_as_typed() {
-    let steps = run_blocks(&read(&root().join("docs/guides/train.md")));
+    let Some(steps) = run_page("docs/guides/train.md", &["--whole"]) else { return };
     find_in(&steps, "tidewire train", r"(power +wind +(?:99|100)\.\d %)");
     find_in(&steps, "tidewire detect", r"(power is \d+ below what wind predicts)");
 }

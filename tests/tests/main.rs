@@ -28,6 +28,7 @@ mod faults;
 mod fields;
 mod forecast;
 mod formats;
+mod guides;
 mod import_archives;
 mod import_bags;
 mod import_export;
