@@ -14,7 +14,7 @@ const LAYERS: &str = "
     tidewire-transport tidewire-dds tidewire-cyclone tidewire-shm tidewire-bus
     tidewire-ros tidewire-bridge tidewire-ingress tidewire-table tidewire-store tidewire-agent tidewire-cluster tidewire-points
     tidewire-influxql tidewire-files tidewire-tiers tidewire-backup tidewire-capture tidewire-replay tidewire-flux
-    tidewire-rules tidewire-novelty tidewire-forecast tidewire-query tidewire-client tidewire-server
+    tidewire-trace tidewire-rules tidewire-novelty tidewire-forecast tidewire-query tidewire-client tidewire-server
     tidewire-stream tidewire-models tidewire-detect tidewire-alert tidewire-standing tidewire-graph
     tidewire-resources tidewire-sim tidewire-viewer tidewire-bench tidewire-unify tidewire
     tidewire-python tidewire-tests tidewire-fuzz tidewire-soak";

@@ -279,7 +279,8 @@ impl Column<'_> {
         }
     }
 
-    pub(crate) fn get(&self, row: usize) -> Value {
+    #[doc(hidden)]
+    pub fn get(&self, row: usize) -> Value {
         if !self.has(row) {
             return Value::Null;
         }

@@ -7,7 +7,7 @@ use tidewire_influxql::{Scan, SourceError, Table, Value};
 use tidewire_store::rollups::Ranges;
 use tidewire_store::{Batch, TableName};
 
-use super::series::{tagged, value};
+use super::series::tagged;
 use super::window::{QualityFields, Row, Window, columns, is_same, window_at};
 use crate::source::Catalog;
 
@@ -147,7 +147,7 @@ impl RollupDiff<'_> {
                 places
                     .iter()
                     .zip(chunk.columns)
-                    .for_each(|((_, to), column)| row[*to] = value(column, at));
+                    .for_each(|((_, to), column)| row[*to] = column.get(at));
             }
             ControlFlow::Continue(())
         })?;

@@ -184,7 +184,7 @@ impl RollupReader {
                 let counts_at = last_time.min(*time);
                 let mut columns = chunk.columns.iter();
                 let mut next = |part: &Option<usize>| {
-                    part.and_then(|_| columns.next()).map_or(Value::Null, |own| value(own, row))
+                    part.and_then(|_| columns.next()).map_or(Value::Null, |own| own.get(row))
                 };
                 let summary = |parts: &Parts| {
                     let [count, sum, min, max, first, last, sketch] =
@@ -220,20 +220,6 @@ pub(super) fn sketch_of(text: &Value, min: &Value, max: &Value) -> Option<Sketch
     };
     let mut sketch = Sketch::default();
     sketch.merge_text(text, min, max).then_some(sketch)
-}
-
-pub(super) fn value(column: &Column<'_>, row: usize) -> Value {
-    if column.valid.is_some_and(|valid| !valid[row]) {
-        return Value::Null;
-    }
-    match column.cells {
-        Cells::Float(cells) => Value::Float(cells[row]),
-        Cells::Integer(cells) => Value::Integer(cells[row]),
-        Cells::Unsigned(cells) => Value::Unsigned(cells[row]),
-        Cells::String(cells) => cells[row].into(),
-        Cells::Boolean(cells) => Value::Boolean(cells[row]),
-        Cells::Nothing => Value::Null,
-    }
 }
 
 /// Emits two rows in place of a window's: its minimum and its maximum.

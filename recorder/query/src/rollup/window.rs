@@ -6,10 +6,11 @@ use std::ops::Range;
 
 use tidewire_influxql::{Cells, Chunk, Field, Totals, Value};
 use tidewire_store::rollups::ROWS;
+use tidewire_trace::Trace;
 
-use super::series::{sketch_of, value};
+use super::series::sketch_of;
 use super::times::Times;
-use crate::sql::series::{Trace, quality};
+use crate::sql::series::quality;
 
 /// The aggregates that a rollup stores for each field, in columns such as `min_celsius`.
 const AGGREGATES: [&str; 9] =
@@ -58,7 +59,7 @@ impl QualityFields {
         if let Some(owner) = self.owner {
             return chunk.columns[owner].has(row);
         }
-        let Some(Value::Text(status)) = self.status.map(|at| value(&chunk.columns[at], row)) else {
+        let Some(Value::Text(status)) = self.status.map(|at| chunk.columns[at].get(row)) else {
             return false;
         };
         quality::is_failure(&status, self.rejected.is_some_and(|at| chunk.columns[at].has(row)))
@@ -180,12 +181,9 @@ impl Window {
             {
                 continue;
             }
-            for row in rows.clone() {
-                let reading = value(column, row);
-                if !reading.is_null() || quality.ends_value(chunk, row) {
-                    trace.push(chunk.times[row] - start, reading);
-                }
-            }
+            trace.extend(start, chunk.times, column, rows.clone(), &|row| {
+                quality.ends_value(chunk, row)
+            });
         }
     }
 

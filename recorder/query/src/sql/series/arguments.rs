@@ -6,15 +6,13 @@ use datafusion::arrow::datatypes::DataType;
 use datafusion::common::{Result, ScalarValue, plan_err};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::Literal;
+pub(super) use tidewire_trace::counter::{Row, passed};
 
 use crate::source::time_type;
 use crate::sql::{SECOND, length};
 
 /// The functions that also fill a query's buckets, without OVER.
 pub(crate) const FILL_FUNCTIONS: [&str; 2] = ["locf", "interpolate"];
-
-/// A time in ns, and a value.
-pub(super) type Row = (i64, f64);
 
 /// An error that shows a function's usage.
 pub(super) fn usage_error<T>(name: &str) -> Result<T> {
@@ -60,11 +58,6 @@ pub(super) fn options(args: &[Arc<dyn PhysicalExpr>]) -> Result<Vec<ScalarValue>
         }
     });
     constants.collect()
-}
-
-/// The ns between two times. The times themselves are too large to be exact as `f64`.
-pub(super) fn passed(from: i64, until: i64) -> f64 {
-    until.checked_sub(from).map_or_else(|| until as f64 - from as f64, |ns| ns as f64)
 }
 
 /// The time unit of a rate or integral, in ns.

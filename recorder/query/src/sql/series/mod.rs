@@ -5,7 +5,6 @@
 mod aggregate;
 mod arguments;
 mod bucket;
-mod counter;
 mod durations;
 mod gapfill;
 mod keys;
@@ -40,10 +39,10 @@ pub(crate) use neighbours::Neighbours;
 pub(crate) use option_names::{MAX_GAP, ROLLOVER, SERIES};
 pub(crate) use reading::rows_with_value;
 pub(crate) use sweep::OperatorPlanner;
+use tidewire_trace::counter;
 pub(crate) use totals::{
     ExpiredRows, PlanContext, RollupPart, Share, function, restore_key, source_of,
 };
-pub(crate) use trace::Trace;
 use window::SeriesWindow;
 
 /// The functions that need OVER.

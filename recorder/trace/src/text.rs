@@ -5,7 +5,7 @@ use tidewire_influxql::Value;
 
 use super::{Knot, Stretch, Summary};
 
-pub(super) fn format(knots: &[Knot]) -> String {
+pub fn format(knots: &[Knot]) -> String {
     let mut previous = 0;
     let mut all = Vec::with_capacity(knots.len());
     for knot in knots {
@@ -24,7 +24,7 @@ pub(super) fn format(knots: &[Knot]) -> String {
 }
 
 /// `None` if it is no trace. Anybody who may write can put text into a rollup's table.
-pub(super) fn parse(text: &str) -> Option<Vec<Knot>> {
+pub fn parse(text: &str) -> Option<Vec<Knot>> {
     let all: Vec<Json> = serde_json::from_str(text).ok()?;
     let mut knots = Vec::with_capacity(all.len());
     let mut time = 0_i64;
@@ -67,7 +67,7 @@ fn duration(ns: &Json) -> Option<i64> {
     ns.as_i64().filter(|ns| *ns >= 0)
 }
 
-pub(super) fn to_json(value: &Value) -> Json {
+pub fn to_json(value: &Value) -> Json {
     match value {
         Value::Null => Json::Null,
         Value::Float(number) => json!(number),

@@ -7,8 +7,9 @@ use std::cmp::Reverse;
 use tidewire_influxql::Value;
 
 use super::{Knot, Stretch, Summary};
-use crate::sql::SECOND;
-use crate::sql::series::counter::{CounterStep, NEIGHBOURS, is_jitter};
+use crate::counter::{CounterStep, NEIGHBOURS, is_jitter};
+
+const MINUTE_NS: i64 = 60_000_000_000;
 
 /// A signal with at most this many changes in a window keeps them, whatever its values are.
 const FEW_CHANGES: usize = 8;
@@ -29,7 +30,7 @@ struct Budget {
 
 impl Budget {
     fn of(every: i64) -> Self {
-        let minutes = (every / (60 * SECOND)) as usize;
+        let minutes = (every / MINUTE_NS) as usize;
         Self {
             states: minutes.clamp(4, 32),
             state_changes: (2 * minutes).clamp(FEW_CHANGES, 512),

@@ -5,10 +5,16 @@
 
 use std::ops::RangeInclusive;
 
-use super::arguments::{Row, passed};
+/// A time in ns, and a value.
+pub type Row = (i64, f64);
+
+/// The ns between two times. The times themselves are too large to be exact as `f64`.
+pub fn passed(from: i64, until: i64) -> f64 {
+    until.checked_sub(from).map_or_else(|| until as f64 - from as f64, |ns| ns as f64)
+}
 
 /// How many readings on each side of a border can change the growth at that border.
-pub(crate) const NEIGHBOURS: usize = 2;
+pub const NEIGHBOURS: usize = 2;
 
 /// A counter that has started again from 0 is hardly back within this share of its old reading at once.
 const JITTER_SHARE: f64 = 0.1;
@@ -42,7 +48,7 @@ const REGISTERS: [f64; 11] = [
 
 /// Two consecutive readings, and those around them.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct CounterStep {
+pub struct CounterStep {
     pub before: Option<Row>,
     pub from: Row,
     pub to: Row,
@@ -99,12 +105,12 @@ fn is_small_count(reading: f64) -> bool {
     reading.abs() < SMALL_COUNT && reading.fract() == 0.0
 }
 
-pub(super) fn is_jitter(from: f64, to: f64) -> bool {
+pub fn is_jitter(from: f64, to: f64) -> bool {
     from - to <= JITTER_SHARE * from.abs() && !(is_small_count(from) && is_small_count(to))
 }
 
 /// Whether a counter that has fallen from `before` to `low` is back on its old course at `after`.
-pub(super) fn has_recovered(before: f64, low: f64, after: f64) -> bool {
+pub fn has_recovered(before: f64, low: f64, after: f64) -> bool {
     if low >= before || [before, low, after].into_iter().all(is_small_count) {
         false
     } else if is_jitter(before, low) {

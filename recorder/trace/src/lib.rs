@@ -1,15 +1,17 @@
 //! What a rollup keeps of one field in one window, so that totals outlive the rows.
 //!
-//! A trace has some of the readings, and a summary of each stretch between them. `thin` chooses the readings, `text` is the stored form,
-//! and `replay` makes readings of it again. So expired rows pass through the same sweep as all others.
+//! A trace has some of the readings, and a summary of each stretch between them. `thin` chooses the readings, and `text` is the stored
+//! form. A query makes readings of it again, so expired rows pass through the same code as all others.
+//!
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 
-mod replay;
-mod text;
+pub mod counter;
+pub mod text;
 mod thin;
 
-use tidewire_influxql::Value;
+use std::ops::Range;
 
-pub(super) use replay::{Purpose, replay, stored_trace};
+use tidewire_influxql::{Column, Value};
 
 /// Longer texts are messages or lists, and no states.
 const MAX_TEXT_BYTES: usize = 128;
@@ -18,7 +20,7 @@ const MAX_TEXT_BYTES: usize = 128;
 const MAX_KNOTS: usize = 4096;
 
 #[derive(Clone, Debug)]
-pub(crate) struct Trace {
+pub struct Trace {
     /// The length of its window in ns.
     every: i64,
     knots: Vec<Knot>,
@@ -30,36 +32,36 @@ pub(crate) struct Trace {
 
 /// A reading that a trace has.
 #[derive(Clone, Debug)]
-struct Knot {
+pub struct Knot {
     /// In ns from the start of the window.
-    time: i64,
+    pub time: i64,
     /// NULL if the signal is unknown from here on.
-    value: Value,
+    pub value: Value,
     /// The readings that were left out before the next knot. Both knots then have a value.
-    stretch: Option<Box<Stretch>>,
+    pub stretch: Option<Box<Stretch>>,
 }
 
 #[derive(Clone, Debug, Default)]
-struct Stretch {
+pub struct Stretch {
     /// The longest time between two of its readings, in ns.
-    longest_gap: i64,
+    pub longest_gap: i64,
     /// `None` if all of them had the same value.
-    summary: Option<Summary>,
+    pub summary: Option<Summary>,
 }
 
 #[derive(Clone, Debug, Default)]
-struct Summary {
+pub struct Summary {
     /// For how many ns the value was unknown.
-    unknown: i64,
+    pub unknown: i64,
     /// The means over the rest of the time, if each value holds and if it changes linearly.
-    step_mean: f64,
-    linear_mean: f64,
+    pub step_mean: f64,
+    pub linear_mean: f64,
     /// The increase, if it is a counter.
-    growth: f64,
+    pub growth: f64,
     /// For how many ns it had each value. Empty if there were many.
-    states: Vec<(Value, i64)>,
+    pub states: Vec<(Value, i64)>,
     /// Late readings have fallen into it, which it could not take in.
-    is_estimate: bool,
+    pub is_estimate: bool,
 }
 
 impl Knot {
@@ -67,7 +69,7 @@ impl Knot {
         self.stretch.as_ref()?.summary.as_ref()
     }
 
-    fn number(&self) -> f64 {
+    pub fn number(&self) -> f64 {
         self.value.as_f64().unwrap_or_default()
     }
 }
@@ -97,8 +99,25 @@ impl Trace {
         Value::Text(text::format(&knots).into())
     }
 
+    /// Appends rows of a window that begins at `start`. Of a row without a value, `ends_value` tells whether it makes the signal unknown.
+    pub fn extend(
+        &mut self,
+        start: i64,
+        times: &[i64],
+        column: &Column<'_>,
+        rows: Range<usize>,
+        ends_value: &dyn Fn(usize) -> bool,
+    ) {
+        for row in rows {
+            let reading = column.get(row);
+            if !reading.is_null() || ends_value(row) {
+                self.push(times[row] - start, reading);
+            }
+        }
+    }
+
     /// Appends a reading, at a time from the start of the window. NULL makes the signal unknown.
-    pub fn push(&mut self, time: i64, value: Value) {
+    fn push(&mut self, time: i64, value: Value) {
         match &value {
             Value::Float(number) if number.is_nan() => return,
             Value::Null if self.knots.last().is_some_and(|last| last.value.is_null()) => return,

@@ -7,15 +7,15 @@ use datafusion::functions::core::expr_fn::coalesce;
 use datafusion::functions::string::expr_fn::concat;
 use datafusion::logical_expr::{Expr, cast, lit, when};
 use tidewire_influxql::Value;
+use tidewire_trace::{Knot, Summary, text};
 
-use super::{Knot, Summary, text};
 use crate::source::time_type;
 use crate::sql::kernel::{CallTypes, Kernel};
 use crate::sql::series::reading::{Link, Reading, ReadingLists};
 
 /// The total that the readings of a summary must give.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::sql::series) enum Purpose {
+pub(super) enum Purpose {
     /// The time that each value has held.
     States,
     StepMean,
@@ -33,10 +33,7 @@ const UNTRACED: &str = "~";
 const ARRIVAL_STEP: i64 = 4;
 
 /// The trace of a field in a rollup. `column` returns the rollup's columns, and NULL for those that it lacks.
-pub(in crate::sql::series) fn stored_trace(
-    field: &str,
-    column: impl Fn(&str) -> Expr,
-) -> Result<Expr> {
+pub(super) fn stored_trace(field: &str, column: impl Fn(&str) -> Expr) -> Result<Expr> {
     let [trace, mean, last] =
         ["trace", "mean", "last"].map(|part| column(&format!("{part}_{field}")));
     let has_values = last.clone().is_not_null();
@@ -46,12 +43,7 @@ pub(in crate::sql::series) fn stored_trace(
 }
 
 /// The list of a trace's readings, with their values as text. Its row of the rollup has this `time`, and windows of `every` ns.
-pub(in crate::sql::series) fn replay(
-    trace: Expr,
-    time: Expr,
-    every: i64,
-    purpose: Purpose,
-) -> Expr {
+pub(super) fn replay(trace: Expr, time: Expr, every: i64, purpose: Purpose) -> Expr {
     REPLAY.call([trace, time, lit(every), lit(purpose as i64)])
 }
 
