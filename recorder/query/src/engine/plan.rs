@@ -20,7 +20,7 @@ use crate::source::{Catalog, ReadScope, TableSource};
 use crate::sql::names::{Resolved, TableColumns};
 use crate::sql::pattern::PatternTable;
 use crate::sql::wide::{self, Aliases, Bundles};
-use crate::sql::{limits, lists, names, rewrite, show_tables, syntax, temporal};
+use crate::sql::{limits, lists, names, rewrite, show_databases, show_tables, syntax, temporal};
 
 /// How a plan has the columns of wide tables.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub(super) enum Columns {
 
 /// A statement before any row is read.
 pub(super) enum Planned {
-    /// The result of `SHOW TABLES`, which needs no plan.
+    /// The result of `SHOW TABLES` or `SHOW DATABASES`, which needs no plan.
     Table(Table),
     Plan(Box<Plan>),
 }
@@ -101,6 +101,10 @@ impl Shared {
                     let table =
                         show_tables(&catalog.tables()).map_err(|error| self.failed(error))?;
                     return Ok(Planned::Table(table.with_damaged(catalog.diagnostics.damaged())));
+                }
+                SqlStatement::ShowDatabases { .. } => {
+                    require_all()?;
+                    return Ok(Planned::Table(show_databases(catalog.databases())));
                 }
                 SqlStatement::ExplainTable { .. } | SqlStatement::ShowColumns { .. } => {
                     require_all()?

@@ -140,5 +140,12 @@ fn written(reference: &TableReference) -> String {
 }
 
 pub(super) fn read_only(sql: &str) -> QueryError {
-    QueryError::ReadOnly(verb(sql))
+    let verb = verb(sql);
+    // No SHOW modifies anything, so "read-only" would be the wrong reason.
+    if verb == "SHOW" {
+        let hint = "SQL shows TABLES, DATABASES, COLUMNS and FUNCTIONS; \
+                    for MEASUREMENTS, SERIES, TAG KEYS and the like, use InfluxQL";
+        return QueryError::Plan(format!("this SHOW is not supported in SQL\n  hint: {hint}"));
+    }
+    QueryError::ReadOnly(verb)
 }

@@ -51,7 +51,7 @@ pub(crate) use scan::{ScanExec, properties};
 pub(crate) use session::Sessions;
 pub use shortcuts::Shortcut;
 pub(crate) use shortcuts::Shortcuts;
-pub(crate) use show_tables::show_tables;
+pub(crate) use show_tables::{show_databases, show_tables};
 pub(crate) use unframed::settle_frames;
 pub(crate) use workarounds::extremes::{max, min};
 pub(crate) use workarounds::show_columns;

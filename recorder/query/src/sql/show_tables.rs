@@ -1,4 +1,4 @@
-//! `SHOW TABLES`.
+//! `SHOW TABLES` and `SHOW DATABASES`.
 
 use std::sync::Arc;
 
@@ -43,4 +43,11 @@ pub(crate) fn show_tables(tables: &[Arc<dyn TableSource>]) -> Result<Table, Stor
     let batch =
         RecordBatch::try_from_iter(columns).expect("seven columns, each with one value per row");
     Ok(Table::new(batch.schema(), vec![batch], names, notes))
+}
+
+/// One row for each database, as in InfluxQL.
+pub(crate) fn show_databases(catalog: &tidewire_store::tables::Catalog) -> Table {
+    let names: ArrayRef = Arc::new(StringArray::from_iter_values(catalog.databases.keys()));
+    let batch = RecordBatch::try_from_iter([("name", names)]).expect("one column has one length");
+    Table::new(batch.schema(), vec![batch], vec!["name".to_owned()], Vec::new())
 }

@@ -36,6 +36,11 @@ fn check_options(statement: &mut SqlStatement) -> Checked {
         refuse_if(show_options.show_in.is_some(), "SHOW TABLES with FROM or IN", remedy)?;
         return refuse_selection(show_options, "SHOW TABLES", remedy);
     }
+    if let SqlStatement::ShowDatabases { terse, history, show_options } = statement {
+        let has_option = *terse || *history || show_options.show_in.is_some();
+        refuse_if(has_option, "an option of SHOW DATABASES", LEAVE_OUT)?;
+        return refuse_selection(show_options, "SHOW DATABASES", LEAVE_OUT);
+    }
     if let SqlStatement::ShowColumns { extended: _, full: _, show_options } = statement {
         let remedy = "select from information_schema.columns, with WHERE and LIMIT";
         return refuse_selection(show_options, "SHOW COLUMNS", remedy);

@@ -19,8 +19,9 @@ const METHOD_NOT_ALLOWED = 405;
 const DOWNLOAD_FORMATS = { csv: "CSV", parquet: "Parquet", arrow: "Arrow" };
 const MAX_HISTORY = 100;
 
-function describeError(error: unknown): string {
-  if (error instanceof RequestError && error.status === METHOD_NOT_ALLOWED) {
+/** `canRunByHand` holds for InfluxQL from a link. SQL modifies nothing even then, and the server says what to do instead. */
+function describeError(error: unknown, canRunByHand = false): string {
+  if (canRunByHand && error instanceof RequestError && error.status === METHOD_NOT_ALLOWED) {
     return "This query modifies data. It runs only when you press Run.";
   }
   // The server aborts a response when a query fails after its first rows.
@@ -70,8 +71,10 @@ export function queryPage(root: HTMLElement, parameters: URLSearchParams, signal
       if (own.aborted) {
         return;
       }
-      [status.textContent, errorBox.textContent] = ["", describeError(error)];
-      editor.showError(editor.text() === query.text ? describeError(error) : "");
+      const problem = describeError(error, !isUserAction && query.language === "influxql");
+      status.textContent = "";
+      errorBox.textContent = problem;
+      editor.showError(editor.text() === query.text ? problem : "");
     }
     cancel.hidden = true;
   };
