@@ -68,9 +68,14 @@ impl Caller {
         self.scope.admin || self.scope.read.iter().any(|pattern| pattern == "*")
     }
 
+    /// Whether it may write every topic and table.
+    pub fn writes_all(&self) -> bool {
+        self.scope.admin || self.scope.write.iter().any(|pattern| pattern == "*")
+    }
+
     /// A batch that accepts rows only for the tables that it may write.
     pub fn batch(&self, store: &Store) -> Batch {
-        if self.scope.admin || self.scope.write.iter().any(|pattern| pattern == "*") {
+        if self.writes_all() {
             return store.routed_batch();
         }
         let (scope, catalog) = (self.scope.clone(), store.catalog());

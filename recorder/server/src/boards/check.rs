@@ -5,8 +5,8 @@ use std::sync::Arc;
 use tidewire_query::{QueryError, check_sql, parameter_names};
 use tidewire_yaml::{Content, Node, Problems, Source, Value, read, suggest};
 
-use super::panel::text;
 use super::parse::{describe, parse};
+use super::values::text;
 
 /// What the page substitutes in SQL besides variables.
 const PLACEHOLDERS: [&str; 3] = ["$from", "$to", "$step"];

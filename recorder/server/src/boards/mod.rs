@@ -11,11 +11,13 @@
 //!
 //! `parse` and `panel` read that text. It is kept in a [`folder`] of files, or [in the recording](SavedBoards).
 
+mod axes;
 mod check;
 pub mod folder;
 mod panel;
 mod parse;
 mod saved;
+mod values;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -51,6 +53,7 @@ fn too_many() -> ApiError {
 pub struct Board {
     title: String,
     time: Time,
+    compare: Option<Comparison>,
     zone: Option<String>,
     variables: Vec<Variable>,
     panels: Vec<Panel>,
@@ -90,10 +93,14 @@ impl Board {
 
 impl Serialize for Board {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut all = serializer.serialize_struct("Board", 5 + usize::from(self.zone.is_some()))?;
+        let optional = usize::from(self.zone.is_some()) + usize::from(self.compare.is_some());
+        let mut all = serializer.serialize_struct("Board", 5 + optional)?;
         all.serialize_field("title", &self.title)?;
         all.serialize_field("time", &self.time)?;
         all.serialize_field("charts", &self.charts())?;
+        if let Some(compare) = &self.compare {
+            all.serialize_field("compare", compare)?;
+        }
         if let Some(zone) = &self.zone {
             all.serialize_field("zone", zone)?;
         }
@@ -110,6 +117,16 @@ enum Time {
     Last(f64),
     /// Microseconds since the Unix epoch.
     Range { from: i64, to: i64 },
+}
+
+/// The earlier range that panels show beside the board's own.
+#[derive(Debug, PartialEq, Serialize)]
+#[serde(rename_all = "lowercase")]
+enum Comparison {
+    /// The range of the same length that ends where the board's begins.
+    Previous,
+    #[serde(untagged)]
+    SecondsEarlier(f64),
 }
 
 /// A field of all series with these tags.

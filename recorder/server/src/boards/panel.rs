@@ -8,8 +8,11 @@ use serde::Serialize;
 use tidewire_yaml::{Fields, Node, Problems, Value};
 
 use super::Pick;
+use super::axes::{self, Axes};
+use super::values::{number, text, word};
 
-const PANEL_KEYS: [&str; 7] = ["type", "title", "grid", "rank", "thresholds", "sql", "series"];
+const PANEL_KEYS: [&str; 8] =
+    ["type", "title", "grid", "rank", "thresholds", "axes", "sql", "series"];
 const SERIES_KEYS: [&str; 5] = ["table", "fields", "tags", "axis", "unit"];
 const EXAMPLE: &str = "write `{table: NAME, fields: [NAME]}`";
 
@@ -42,6 +45,8 @@ pub struct Panel {
     rank: Option<&'static str>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     thresholds: Vec<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    axes: Option<Axes>,
     #[serde(skip_serializing_if = "Option::is_none")]
     unit: Option<String>,
     /// In place of series.
@@ -122,10 +127,14 @@ impl Panel {
             title: fields.get("title").and_then(|node| text(node, "a title", problems)),
             grid: fields.get("grid").and_then(|node| grid(node, problems)),
             rank: fields.get("rank").and_then(|node| word(node, "rank", &ranks, problems)),
-            thresholds: thresholds.iter().filter_map(|node| number(node, problems)).collect(),
+            thresholds: thresholds
+                .iter()
+                .filter_map(|node| number(node, "a threshold", problems))
+                .collect(),
             unit: fields.get("unit").and_then(|node| text(node, "a unit", problems)),
             ..Self::default()
         };
+        panel.axes = fields.get("axes").and_then(|node| axes::parse(node, panel.kind.0, problems));
         let is_inline = SERIES_KEYS.iter().any(|key| *key != "unit" && fields.get(key).is_some());
         let listed = fields.get("series").filter(|node| !node.list().is_empty());
         match (fields.get("sql"), listed, is_inline) {
@@ -214,34 +223,4 @@ fn grid(node: &Node, problems: &mut Problems) -> Option<Grid> {
         problems.add(&fields.span, what, "reduce `x` or `w`");
     }
     Some(grid)
-}
-
-fn word(
-    node: &Node,
-    what: &str,
-    words: &[&'static str],
-    problems: &mut Problems,
-) -> Option<&'static str> {
-    let text = text(node, &format!("`{what}`"), problems)?;
-    let words: Vec<_> = words.iter().map(|word| (*word, *word)).collect();
-    problems.choice(&text, &node.span, what, &words)
-}
-
-fn number(node: &Node, problems: &mut Problems) -> Option<f64> {
-    let text = text(node, "a threshold", problems)?;
-    let number = text.parse().ok().filter(|number: &f64| number.is_finite());
-    if number.is_none() {
-        problems.add(&node.span, format!("`{text}` is not a number"), "write it like 12.5");
-    }
-    number
-}
-
-pub fn text(node: &Node, what: &str, problems: &mut Problems) -> Option<String> {
-    // A tag value may be empty.
-    if let Value::Scalar(scalar) = &node.value
-        && !scalar.plain
-    {
-        return Some(scalar.text.clone());
-    }
-    problems.scalar(node, what).map(|scalar| scalar.text.clone())
 }

@@ -6,8 +6,9 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use tidewire_yaml::{Content, Fields, Node, Problems, Source, read};
 
-use super::panel::{Panel, text};
-use super::{Board, Time, Variable};
+use super::panel::Panel;
+use super::values::text;
+use super::{Board, Comparison, Time, Variable};
 
 /// Parses a board.
 ///
@@ -29,10 +30,11 @@ pub fn describe(problems: Vec<tidewire_yaml::Problem>) -> String {
 }
 
 fn board(root: &Node, problems: &mut Problems) -> Option<Board> {
-    let keys = ["title", "last", "from", "to", "zone", "variables", "charts"];
+    let keys = ["title", "last", "from", "to", "compare", "zone", "variables", "charts"];
     let fields = problems.fields(root, "a board", &keys)?;
     let title = fields.get("title").and_then(|node| text(node, "a title", problems));
     let time = time(&fields, problems);
+    let compare = fields.get("compare").and_then(|node| comparison(node, problems));
     let zone = fields.get("zone").and_then(|node| zone(node, problems));
     let variables = fields.get("variables").map(|node| variables(node, problems));
     let panels = match fields.get("charts") {
@@ -43,7 +45,7 @@ fn board(root: &Node, problems: &mut Problems) -> Option<Board> {
         }
     };
     let (title, variables) = (title.unwrap_or_default(), variables.unwrap_or_default());
-    Some(Board { title, time, zone, variables, panels })
+    Some(Board { title, time, compare, zone, variables, panels })
 }
 
 fn time(fields: &Fields, problems: &mut Problems) -> Time {
@@ -86,6 +88,19 @@ fn time(fields: &Fields, problems: &mut Problems) -> Time {
         }
         _ => usual,
     }
+}
+
+fn comparison(node: &Node, problems: &mut Problems) -> Option<Comparison> {
+    let written = text(node, "`compare`", problems)?;
+    if written == "previous" {
+        return Some(Comparison::Previous);
+    }
+    let shift = tidewire_text::duration::parse_duration(&written).filter(|shift| !shift.is_zero());
+    if shift.is_none() {
+        let remedy = "write `previous`, or how much earlier: 8h, 1d, 1w";
+        problems.add(&node.span, format!("`compare` cannot be `{written}`"), remedy);
+    }
+    Some(Comparison::SecondsEarlier(shift?.as_secs_f64()))
 }
 
 fn zone(node: &Node, problems: &mut Problems) -> Option<String> {

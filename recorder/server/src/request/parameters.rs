@@ -39,6 +39,22 @@ impl Parameters {
         value.parse().map(Some).map_err(invalid)
     }
 
+    /// The parameters `from` and `to`, in µs since 1970.
+    pub fn time_range(&self) -> Result<(Option<i64>, Option<i64>), ApiError> {
+        let from = self.time("from")?;
+        let to = self.time("to")?;
+        if from.zip(to).is_some_and(|(from, to)| to < from) {
+            return Err(ApiError::new(400, "`to` comes before `from`"));
+        }
+        Ok((from, to))
+    }
+
+    fn time(&self, name: &str) -> Result<Option<i64>, ApiError> {
+        self.get(name).map(str::parse::<i64>).transpose().map_err(|_| {
+            ApiError::new(400, format!("{name} must be an integer time in microseconds since 1970"))
+        })
+    }
+
     pub fn all(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()))
     }

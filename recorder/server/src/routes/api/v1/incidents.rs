@@ -32,15 +32,8 @@ pub async fn get(
     Authorized { shared, caller, .. }: Authorized<Read>,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
-    let time = |name: &str| {
-        parameters.get(name).map(str::parse::<i64>).transpose().map_err(|_| {
-            ApiError::new(400, format!("{name} must be an integer time in microseconds since 1970"))
-        })
-    };
-    let (from, to, id) = (time("from")?, time("to")?, parameters.get("id"));
-    if from.zip(to).is_some_and(|(from, to)| to < from) {
-        return Err(ApiError::new(400, "`to` comes before `from`"));
-    }
+    let (from, to) = parameters.time_range()?;
+    let id = parameters.get("id");
     let limit = parameters.limit(DEFAULT_INCIDENTS, MAX_INCIDENTS)?;
     let (all, more) = match caller.may_read(INCIDENTS) && id.is_none_or(is_id) {
         true => incidents::find(&shared, Filter { from, to, id, limit }).await?,
