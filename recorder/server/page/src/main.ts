@@ -1,7 +1,9 @@
 /** The dashboard's entry point: routes by URL fragment. */
 
+import { alertsPage } from "./alerts/page.js";
 import { el } from "./base/dom.js";
 import { getJson, type RequestError, serverEvents, token } from "./base/server.js";
+import { themeList } from "./base/theme.js";
 import { currentZone, LOCAL_ZONE, setZone, zoneEvents } from "./base/time.js";
 import { setRecordingName, setTitle } from "./base/title.js";
 import { embeddedSnapshot, showSnapshot } from "./board/snapshot.js";
@@ -12,14 +14,17 @@ import { incidentsPage } from "./incidents/page.js";
 import { overviewPage } from "./overview/page.js";
 import { queryPage } from "./query/page.js";
 import { serverPage } from "./server/page.js";
+import { shortLinkPage } from "./view/links.js";
 
 /** Each shows itself in `root` until `signal` aborts. The keys are part of users' links. */
 const PAGES = new Map<string, (root: HTMLElement, parameters: URLSearchParams, signal: AbortSignal) => void>([
   ["now", overviewPage],
   ["look", explorePage],
   ["incidents", incidentsPage],
+  ["alerts", alertsPage],
   ["ask", queryPage],
   ["server", serverPage],
+  ["go", shortLinkPage],
 ]);
 const ZONE_STORAGE_KEY = "tidewire-zone";
 
@@ -125,7 +130,7 @@ const embedded = embeddedSnapshot();
 if (embedded) {
   showSnapshot(root, embedded);
 } else {
-  document.querySelector("header")?.append(headerSearch(), zoneList());
+  document.querySelector("header")?.append(headerSearch(), zoneList(), themeList());
   addEventListener("hashchange", route);
   route();
   void loadRecordingName().catch(() => undefined);

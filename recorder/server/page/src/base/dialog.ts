@@ -6,8 +6,14 @@ import { RequestError } from "./server.js";
 /** Shows a form. It closes when `submit` succeeds, and shows the error if that fails. Returns the dialog. */
 export function openDialog(title: string, content: Child[], action: string, submit: () => Promise<void> | void, signal: AbortSignal): HTMLDialogElement {
   const errorBox = el("p", { role: "alert", class: "problem" });
+  let isSubmitting = false;
   const onsubmit = async (event: Event): Promise<void> => {
     event.preventDefault();
+    // A second click during a slow request must not save twice.
+    if (isSubmitting) {
+      return;
+    }
+    isSubmitting = true;
     try {
       await submit();
       dialog.close();
@@ -17,6 +23,8 @@ export function openDialog(title: string, content: Child[], action: string, subm
       if (error instanceof RequestError && [401, 403].includes(error.status)) {
         dialog.close();
       }
+    } finally {
+      isSubmitting = false;
     }
   };
   const buttons = el("div", { class: "controls end" }, button("Cancel", () => { dialog.close(); }), el("button", { class: "primary" }, action));

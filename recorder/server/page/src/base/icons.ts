@@ -3,6 +3,8 @@
 import { button, svg } from "./dom.js";
 
 const PATHS = {
+  bell: "M3 11.5h10L11.7 9.5V6.2a3.7 3.7 0 00-7.4 0v3.3zM7 14h2",
+  more: "M8 2.7v.6M8 7.7v.6M8 12.7v.6",
   close: "M4 4l8 8M12 4l-8 8",
   edit: "M3 13l.7-3L11 2.7 13.3 5 6 12.3z",
   filter: "M2.5 3h11L9.3 8.3V13l-2.6-1.5V8.3z",

@@ -25,6 +25,9 @@ export const zoneEvents = new EventTarget();
 
 export const currentZone = (): string => zone;
 
+/** The name of the zone for a reader elsewhere. */
+export const zoneName = (): string => (zone === LOCAL_ZONE ? Intl.DateTimeFormat().resolvedOptions().timeZone : zone);
+
 /** An unknown zone counts as the browser's. */
 export function setZone(name: string): void {
   try {

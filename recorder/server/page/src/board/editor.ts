@@ -11,6 +11,7 @@ import type { Match } from "../explore/matches.js";
 import { searchBox } from "../explore/search.js";
 import { sqlEditor } from "../query/editor.js";
 import { GRID_COLUMNS, MAX_PANEL_HEIGHT, PANEL_TYPES, type PanelSpec, type PanelType, type Variable } from "../view/view.js";
+import { AxisControls } from "./axis-controls.js";
 import { placeOf } from "./grid.js";
 import { tagInput } from "./tag-input.js";
 
@@ -29,7 +30,9 @@ export function editPanel(spec: PanelSpec, variables: Variable[], apply: (spec: 
   const [title, unit, thresholds] = [text(spec.title, "from its fields"), text(spec.unit, "from the schema"), text(spec.thresholds?.join(", "), "80, 95")];
   const [width, height] = [count(place.w, GRID_COLUMNS), count(place.h, MAX_PANEL_HEIGHT)];
   const rank = select(Object.entries(RANKS), spec.rank ?? "unusual", () => undefined);
+  const axes = new AxisControls(spec.axes, spec.type);
   const type = select(Object.entries(PANEL_TYPES), spec.type, (value) => {
+    axes.showFor(value as PanelType);
     height.value = spec.grid ? height.value : String(placeOf({ ...spec, type: value as PanelType }, false).h);
   });
   const source = select([["fields", "Fields"], ["sql", "SQL"]], spec.sql === undefined ? "fields" : "sql", () => { showSource(); });
@@ -66,6 +69,7 @@ export function editPanel(spec: PanelSpec, variables: Variable[], apply: (spec: 
       ...(unit.value.trim() ? { unit: unit.value.trim() } : {}),
       ...(rank.value === "unusual" ? {} : { rank: rank.value as Rank }),
       ...(limits.length > 0 ? { thresholds: limits } : {}),
+      axes: axes.read(),
       grid: { ...place, ...(place.x === undefined ? {} : { x: Math.min(place.x, GRID_COLUMNS - w) }), w, h },
     });
   };
@@ -75,6 +79,7 @@ export function editPanel(spec: PanelSpec, variables: Variable[], apply: (spec: 
     fields,
     statement,
     row(["Unit", unit], ["Thresholds", thresholds], ["Of many series", rank], ["Width", width], ["Height", height]),
+    ...axes.elements,
   ];
   openDialog(isNew ? "Add a panel" : "Edit the panel", content, isNew ? "Add" : "Apply", submit, pageSignal).addEventListener("close", () => { lifetime.abort(); });
 }

@@ -16,9 +16,10 @@ export function placeOf({ grid, type }: PanelSpec, isAlone: boolean): GridPlace 
 
 export class Grid {
   private readonly stack: GridStack | null;
+  private fullScreenItem: HTMLElement | undefined;
 
   /** `element` must be in the document. `onMove` is called when the user has moved or resized a panel. */
-  constructor(element: HTMLElement, onMove: (() => void) | undefined, signal: AbortSignal) {
+  constructor(element: HTMLElement, private readonly onMove: (() => void) | undefined, signal: AbortSignal) {
     element.classList.add("grid-stack");
     this.stack = GridStack.init(
       {
@@ -42,6 +43,19 @@ export class Grid {
     this.stack?.column(GRID_COLUMNS).batchUpdate();
     change();
     this.stack?.batchUpdate(false).column(NARROW.matches ? 1 : GRID_COLUMNS, "list");
+    // On a phone, a finger on a panel's title must scroll the page.
+    this.stack?.setStatic(this.onMove === undefined || NARROW.matches || this.fullScreenItem !== undefined);
+  }
+
+  /** Lets an item fill the window, or none. It keeps its place in the grid. Call it within `batch`. */
+  setFullScreen(item: HTMLElement | undefined): void {
+    const before = this.fullScreenItem;
+    this.fullScreenItem = item;
+    before?.classList.remove("full-screen");
+    item?.classList.add("full-screen");
+    if (!item) {
+      before?.scrollIntoView({ block: "nearest" });
+    }
   }
 
   add(content: HTMLElement, place: GridPlace): HTMLElement {

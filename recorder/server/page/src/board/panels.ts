@@ -1,12 +1,14 @@
 /** The panels of a board: it keeps them in step with the view, and tells the board what the user does with them. */
 
+import { openRuleDialog } from "../alerts/create.js";
 import { errorMessage } from "../base/server.js";
 import type { Range } from "../base/time.js";
 import { cursor } from "../charts/cursor.js";
 import type { FieldRef } from "../data/fields.js";
 import type { Tags } from "../data/sql.js";
 import { Panel, type PanelActions } from "../panels/panel.js";
-import { currentRange, type PanelSpec, type View, withVariables } from "../view/view.js";
+import { comparisonShift, type PanelSpec, type View, withVariables } from "../view/view.js";
+import { editAnnotation } from "./annotations.js";
 import { editPanel } from "./editor.js";
 import { Grid, placeOf } from "./grid.js";
 import { dataExtent, type ViewState } from "./state.js";
@@ -63,6 +65,7 @@ export class Panels {
         }
         return kept ? Object.assign(kept, { spec }) : this.create(spec, key, view);
       });
+      this.grid.setFullScreen(this.entries[view.fullScreen ?? -1]?.item);
     });
     return this.all.filter((_, at) => !wanted[at]?.kept);
   }
@@ -78,6 +81,7 @@ export class Panels {
   private actions(index: () => number): PanelActions {
     const { state, signal } = this;
     const own = (): PanelSpec => this.placedSpecs()[index()] ?? { type: "line", series: [] };
+    const substituted = (): PanelSpec => withVariables(own(), state.view.variables);
     const replace = (...specs: PanelSpec[]): void => { state.change({ panels: this.placedSpecs().toSpliced(index(), 1, ...specs) }); };
     const jumpToData = async (): Promise<void> => {
       const time = await dataExtent([own()], signal);
@@ -89,9 +93,12 @@ export class Panels {
     };
     return {
       zoom: (time: Range) => { state.change({ time }); },
-      seek: (time) => { cursor.moveTo(typeof state.view.time === "number" ? undefined : time); },
+      seek: (time) => { cursor.moveTo(state.isMoving ? undefined : time); },
       filter: (table, tags) => { this.filter(table, tags); },
       edit: () => { editPanel(own(), state.view.variables, replace, signal); },
+      annotate: (annotation) => { editAnnotation(annotation, substituted().series, signal); },
+      createRule: () => { openRuleDialog(substituted()); },
+      toggleFullScreen: () => { state.change({ fullScreen: state.view.fullScreen === index() ? undefined : index() }); },
       remove: () => { replace(); },
       rank: (rank) => { replace({ ...own(), rank }); },
       clearTag: (tag) => {
@@ -118,7 +125,7 @@ export class Panels {
   }
 
   load(panels = this.all): void {
-    const range = currentRange(this.state.view.time);
-    panels.forEach((panel) => void panel.load(range));
+    const { range, view } = this.state;
+    panels.forEach((panel) => void panel.load(range, comparisonShift(view)));
   }
 }

@@ -3,10 +3,11 @@
 import { button, download, el } from "../base/dom.js";
 import { request } from "../base/server.js";
 import { currentZone, formatRange, formatTime, type Range, setZone } from "../base/time.js";
+import type { Annotation } from "../data/annotations.js";
 import type { Mark } from "../data/marks.js";
 import type { PanelData } from "../panels/kind.js";
 import { Panel } from "../panels/panel.js";
-import { currentRange, type PanelSpec, type View, withVariables } from "../view/view.js";
+import { type PanelSpec, type View, withVariables } from "../view/view.js";
 import { Grid, placeOf } from "./grid.js";
 
 /** The data embedded in a snapshot. */
@@ -17,6 +18,7 @@ export interface Snapshot {
   taken: string;
   panels: { spec: PanelSpec; data?: PanelData | undefined }[];
   marks: Mark[];
+  annotations: Annotation[];
 }
 
 const ID = "snapshot";
@@ -28,12 +30,13 @@ export function embeddedSnapshot(): Snapshot | undefined {
 }
 
 /** Downloads the dashboard and the data of each panel as one file. */
-export async function saveSnapshot(view: View, data: (PanelData | undefined)[], marks: Mark[]): Promise<void> {
+export async function saveSnapshot(view: View, range: Range, data: (PanelData | undefined)[], { marks, annotations }: Pick<Snapshot, "marks" | "annotations">): Promise<void> {
   const [style = "", script = ""] = await Promise.all(["page/style.css", "page/app.js"].map(async (path) => (await request(path)).text()));
   const taken = new Date().toISOString();
   const content: Snapshot = {
     title: view.title,
-    range: currentRange(view.time),
+    range,
+    annotations,
     zone: currentZone(),
     taken,
     panels: view.panels.map((spec, at) => ({ spec: withVariables(spec, view.variables), data: data[at] })),
@@ -62,6 +65,9 @@ export function showSnapshot(root: HTMLElement, snapshot: Snapshot): void {
   root.replaceChildren(el("div", { class: "toolbar" }, el("h1", {}, snapshot.title || "Tidewire"), when, button("Reset zoom", () => { zoom(snapshot.range); })), element);
   const grid = new Grid(element, undefined, signal);
   grid.batch(() => { panels.forEach((panel) => grid.add(panel.element, placeOf(panel.spec, panels.length === 1))); });
-  panels.forEach((panel) => { panel.setMarks(snapshot.marks); });
+  panels.forEach((panel) => {
+    panel.setAnnotations(snapshot.annotations);
+    panel.setMarks(snapshot.marks);
+  });
   zoom(snapshot.range);
 }

@@ -4,9 +4,9 @@ import { labelled, openDialog } from "../base/dialog.js";
 import { el } from "../base/dom.js";
 import { formatDuration } from "../base/format.js";
 import { iconButton } from "../base/icons.js";
-import { formatRange, formatTime, MAX_TIME, now, parseZoneTime, type Range, SECOND } from "../base/time.js";
+import { formatRange, MAX_TIME, now, type Range, SECOND } from "../base/time.js";
+import { TimeInput } from "../base/time-input.js";
 import { MIN_SPAN } from "../charts/plot.js";
-import { currentRange } from "../view/view.js";
 import { dataExtent, type ViewState } from "./state.js";
 
 const SPANS = new Map([
@@ -40,8 +40,8 @@ export function timeControls(state: ViewState, fail: (error: unknown) => void, s
   fill();
   const move = (by: number, wider = 1): void => {
     const { time } = state.view;
-    if (typeof time !== "number" || by < 0) {
-      state.change({ time: moved(currentRange(time), by, wider) });
+    if (typeof time !== "number" || by < 0 || (by > 0 && state.held)) {
+      state.change({ time: moved(state.range, by, wider) });
     } else if (by === 0) {
       state.change({ time: Math.max(1, Math.min(time * wider, MAX_TIME / SECOND)) });
     }
@@ -66,14 +66,10 @@ function moved({ from, to }: Range, by: number, wider: number): Range {
 }
 
 function askForDates(state: ViewState, signal: AbortSignal): void {
-  const shown = currentRange(state.view.time);
-  const field = (time: number): HTMLInputElement => el("input", { type: "datetime-local", step: "any", required: true, value: formatTime(time).replace(" ", "T") });
-  const [from, to] = [field(shown.from), field(shown.to)];
-  openDialog("Time range", [el("div", { class: "fields" }, labelled("From", from), labelled("To", to))], "Show", () => {
-    const time = { from: parseZoneTime(from.value), to: parseZoneTime(to.value) };
-    if (!(Math.abs(time.from) <= MAX_TIME && Math.abs(time.to) <= MAX_TIME)) {
-      throw new Error("The dates must be between the years 1685 and 2255");
-    }
+  const from = new TimeInput(state.range.from);
+  const to = new TimeInput(state.range.to);
+  openDialog("Time range", [el("div", { class: "fields" }, labelled("From", from.element), labelled("To", to.element))], "Show", () => {
+    const time = { from: from.read(), to: to.read() };
     if (time.from >= time.to) {
       throw new Error("The end must be after the start");
     }

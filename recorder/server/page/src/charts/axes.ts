@@ -1,17 +1,10 @@
-/** The ranges and labels of axes. */
+/** The ticks and labels of axes. */
 
 import uPlot from "uplot";
-import { formatter } from "../base/format.js";
+import { formatter, formatValue } from "../base/format.js";
 import { formatTime, SECOND, zoneOffset } from "../base/time.js";
 import { color } from "./colors.js";
-
-/** A range of values; or lanes, one per label from the top. */
-export interface Axis {
-  min: number;
-  max: number;
-  unit?: string;
-  lanes?: string[];
-}
+import { type Axis, type AxisSide, logTicks } from "./scale.js";
 
 export const FONT_SIZE = 11;
 export const FONT_FAMILY = "Inter, system-ui, sans-serif";
@@ -20,17 +13,11 @@ const LABEL_GAP = 8;
 /** Most labels fit into this, so that the time axes of a column of panels line up. */
 const MIN_AXIS_WIDTH = 58;
 const MAX_LANE_CHARS = 22;
-/** Ticks on a narrower axis would be closer than floating-point numbers are. */
-const MIN_RELATIVE_SPAN = 1e-12;
 const DAY = 86_400;
 
-/** An axis for values from `min` to `max`, with a margin. */
-export function valueAxis(min: number, max: number, unit = ""): Axis {
-  if (!(min <= max)) {
-    return { min: 0, max: 1, unit };
-  }
-  const margin = min < max ? Math.max((max - min) / 14, MIN_RELATIVE_SPAN * Math.abs(max)) : Math.abs(max) / 10 || 1;
-  return { min: min >= 0 ? Math.max(0, min - margin) : min - margin, max: max + margin, unit };
+/** An axis in words, for screen readers. */
+export function describeAxis({ min, max, unit, isLog }: Axis): string {
+  return `${isLog ? "log scale " : ""}from ${formatValue(min, unit)} to ${formatValue(max, unit)}`;
 }
 
 export function laneAxis(lanes: string[]): Axis {
@@ -57,17 +44,26 @@ export function timeAxisOptions(): uPlot.Axis {
 }
 
 /** `axis` gives the axis as it is now, if there is one. */
-export function valueAxisOptions(axis: () => Axis | undefined, side: "left" | "right" | "bottom"): uPlot.Axis {
+export function valueAxisOptions(axis: () => Axis | undefined, side: AxisSide): uPlot.Axis {
   const values = (_: uPlot, ticks: number[], __: number, ___: number, step: number): string[] => {
-    const { min = 0, max = 0, unit = "", lanes } = axis() ?? {};
+    const { min = 0, max = 0, unit = "", isLog, lanes } = axis() ?? {};
     if (lanes) {
       return lanes.map((lane) => (lane.length > MAX_LANE_CHARS ? `${lane.slice(0, MAX_LANE_CHARS - 1)}…` : lane));
+    }
+    if (isLog) {
+      return ticks.map((power) => formatter(unit, 10 ** power, Math.min(10 ** power, max - min) / 100)(10 ** power));
     }
     const format = formatter(unit, Math.max(Math.abs(min), Math.abs(max)), step / 10);
     return ticks.map((tick) => (axis() ? format(tick) : ""));
   };
+  // uPlot's scale is linear in the logarithms.
+  const logSplits = (_: uPlot, __: number, from: number, to: number, step: number): number[] => {
+    const shown = axis();
+    return shown && step > 0 ? logTicks(shown, Math.max(2, (to - from) / step)).map(Math.log10) : [];
+  };
+  const log = axis()?.isLog ? { splits: logSplits } : {};
   if (side === "bottom") {
-    return { ...style(), size: 22, space: 80, values };
+    return { ...style(), size: 22, space: 80, values, ...log };
   }
   const size = ({ ctx }: uPlot, labels: string[] | null): number => {
     ctx.save();
@@ -79,5 +75,5 @@ export function valueAxisOptions(axis: () => Axis | undefined, side: "left" | "r
   // A low plot still gets a label.
   const space = (_: uPlot, __: number, ___: number, ____: number, height: number): number => Math.max(FONT_SIZE, Math.min(32, height / 4));
   const lanes = axis()?.lanes ? { splits: () => (axis()?.lanes ?? []).map((_, at, all) => all.length - at - 0.5), grid: { show: false } } : {};
-  return { ...style(), scale: side, space, values, size, ...lanes, ...(side === "right" ? { side: 1, grid: { show: false } } : {}) };
+  return { ...style(), scale: side, space, values, size, ...lanes, ...log, ...(side === "right" ? { side: 1, grid: { show: false } } : {}) };
 }

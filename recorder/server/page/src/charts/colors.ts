@@ -1,15 +1,26 @@
 /** The colours of the style sheet, which depend on the colour scheme. */
 
+import { el } from "../base/dom.js";
+import { themeEvents } from "../base/theme.js";
+
 const SERIES_COLORS = 12;
 
-export const colorScheme = matchMedia("(prefers-color-scheme: dark)");
 const known = new Map<string, string>();
-colorScheme.addEventListener("change", () => { known.clear(); });
+themeEvents.addEventListener("change", () => { known.clear(); });
 
 /** The value of the custom property `--name`, for a canvas. */
 export function color(name: string): string {
-  const value = known.get(name) ?? getComputedStyle(document.documentElement).getPropertyValue(`--${name}`).trim();
+  const value = known.get(name) ?? resolveColor(name);
   known.set(name, value);
+  return value;
+}
+
+/** A property holds the colours of both themes. The browser picks one only where an element uses it. */
+function resolveColor(name: string): string {
+  const probe = el("span", { hidden: true, style: `color: var(--${name})` });
+  document.body.append(probe);
+  const value = getComputedStyle(probe).color;
+  probe.remove();
   return value;
 }
 

@@ -17,6 +17,9 @@ export interface LegendEntry {
   color: string;
   isHidden: boolean;
   isRight: boolean;
+  isLog: boolean;
+  /** A line of an earlier range has the label of its present line here. */
+  earlierOf?: string;
   /** Whether the board can be narrowed to this series. */
   canFilter: boolean;
 }
@@ -31,6 +34,9 @@ export function valueAt(line: Line, time: number | undefined): number | undefine
   const before = ((line.lows[at - 1] ?? 0) + (line.highs[at - 1] ?? 0)) / 2;
   return low !== undefined && high !== undefined && before - low > high - before ? low : high;
 }
+
+/** The spread that values are rounded by. On a log scale, a tiny value is no noise and keeps its digits. */
+export const spreadOf = (min: number, max: number, isLog: boolean): number => (isLog ? 0 : max - min);
 
 export class Legend {
   private readonly head = el("th", { scope: "col", class: "number" }, "last");
@@ -59,7 +65,7 @@ export class Legend {
       const [min, max] = valueRange([entry.line]);
       return { ...entry, min, max };
     });
-    const rows = this.entries.map(({ line, label, color, isHidden, isRight, canFilter, min, max }) =>
+    const rows = this.entries.map(({ line, label, color, isHidden, isRight, earlierOf, isLog, canFilter, min, max }) =>
       el(
         "tr",
         { class: isHidden ? "off" : "" },
@@ -69,13 +75,13 @@ export class Legend {
           el(
             "div",
             {},
-            el("button", { type: "button", class: "plain name", title: label }, swatch(color), el("span", {}, label)),
+            el("button", { type: "button", class: "plain name", title: label }, swatch(color, earlierOf !== undefined), el("span", {}, label)),
             ...(isRight ? [el("small", {}, "right")] : []),
             ...(canFilter ? [el("button", { type: "button", class: "plain filter", "aria-label": `Only ${label} in all panels`, title: "Only this series in all panels" }, icon("filter"))] : []),
           ),
         ),
         el("td", { class: "number" }, ""),
-        ...[min, max].map((value) => el("td", { class: "number" }, formatValue(value, line.unit, max - min))),
+        ...[min, max].map((value) => el("td", { class: "number" }, formatValue(value, line.unit, spreadOf(min, max, isLog)))),
       ),
     );
     patch(this.body, ...rows);
@@ -88,11 +94,11 @@ export class Legend {
 
   private showCurrent(): void {
     setText(this.head, cursor.time === undefined ? "last" : "cursor");
-    this.entries.forEach(({ line, min, max }, at) => {
+    this.entries.forEach(({ line, isLog, min, max }, at) => {
       const cell = this.body.rows[at]?.cells[1];
       const value = line.others === undefined ? valueAt(line, cursor.time) : undefined;
       if (cell) {
-        setText(cell, formatValue(value, line.unit, max - min));
+        setText(cell, formatValue(value, line.unit, spreadOf(min, max, isLog)));
         cell.className = `number ${reachedColor(value, this.thresholds) ?? ""}`;
       }
     });
@@ -104,7 +110,7 @@ export class Legend {
     if (entry && pressed?.classList.contains("filter")) {
       this.actions.filter(entry.line);
     } else if (entry) {
-      this.actions.isolate(entry.label);
+      this.actions.isolate(entry.earlierOf ?? entry.label);
     }
   }
 }

@@ -13,7 +13,7 @@ export interface ShownMark {
   color: string;
 }
 
-interface Area {
+export interface Area {
   ctx: CanvasRenderingContext2D;
   width: number;
   height: number;

@@ -2,11 +2,14 @@
 
 import uPlot from "uplot";
 import { el } from "../base/dom.js";
+import { themeEvents } from "../base/theme.js";
 import { type Range, SECOND } from "../base/time.js";
-import { type Axis, timeAxisOptions, valueAxisOptions, zoneDate } from "./axes.js";
-import { colorScheme } from "./colors.js";
+import type { Annotation } from "../data/annotations.js";
+import { AnnotationLayer } from "./annotations.js";
+import { timeAxisOptions, valueAxisOptions, zoneDate } from "./axes.js";
 import { cursor } from "./cursor.js";
 import { MarkLabels, paintMarks, type ShownMark } from "./marks.js";
+import { type Axis, shareOf, valueOfShare } from "./scale.js";
 import { hideTooltip, showTooltip } from "./tooltip.js";
 
 /** The area inside the axes, in CSS pixels. */
@@ -35,6 +38,10 @@ export interface TimeActions {
   zoom?: (range: Range) => void;
   /** Moves playback to a time. */
   seek?: (time: number) => void;
+  /** Gives the annotations to draw. */
+  annotations?: () => Annotation[];
+  /** Edits an annotation, which may be a new one. */
+  annotate?: (annotation: Annotation) => void;
 }
 
 const MIN_DRAG_PIXELS = 4;
@@ -44,12 +51,18 @@ const MARK_LABEL_HEIGHT = 20;
 const LAST_LABEL_MARGIN = 26;
 
 const isTime = (x: Range | Axis): x is Range => "from" in x;
-const bounds = (x: Range | Axis): [number, number] => (isTime(x) ? [x.from, x.to] : [x.min, x.max]);
+const asAxis = (x: Range | Axis): Axis => (isTime(x) ? { min: x.from, max: x.to } : x);
+const bounds = ({ min, max, isLog }: Axis): number[] => (isLog ? [min, max].map(Math.log10) : [min, max]);
+/** uPlot cannot change these properties of its axes. */
+const axisKinds = ({ x, left, right }: Scene): string => [isTime(x), asAxis(x).isLog, left.isLog, right?.isLog].map(Boolean).join();
 
 export class Plot {
   readonly element = el("div", { class: "plot" });
   private readonly cursorLine = el("div", { class: "cursor", hidden: true });
   private readonly labels = new MarkLabels();
+  private readonly annotations: AnnotationLayer;
+  /** Whether Ctrl or Cmd was down when the last click or drag began. */
+  private isAnnotating = false;
   private plot: uPlot | undefined;
   private scene: Scene | undefined;
   /** The pointer's last move, while it is over the plot. */
@@ -59,9 +72,10 @@ export class Plot {
     private readonly actions: TimeActions,
     signal: AbortSignal,
   ) {
+    this.annotations = new AnnotationLayer(actions.annotate);
     const resized = new ResizeObserver(() => { this.redraw(); });
     resized.observe(this.element);
-    colorScheme.addEventListener("change", () => { this.redraw(); }, { signal });
+    themeEvents.addEventListener("change", () => { this.redraw(); }, { signal });
     cursor.watch(() => { this.placeCursor(); }, signal);
     signal.addEventListener("abort", () => {
       resized.disconnect();
@@ -72,7 +86,7 @@ export class Plot {
   }
 
   show(scene: Scene): void {
-    if (this.scene && isTime(this.scene.x) !== isTime(scene.x)) {
+    if (this.scene && axisKinds(this.scene) !== axisKinds(scene)) {
       this.plot?.destroy();
       this.plot = undefined;
     }
@@ -87,7 +101,7 @@ export class Plot {
       return;
     }
     // The data is only the corners, from which uPlot takes its scales.
-    const corners: uPlot.AlignedData = [bounds(scene.x).map((it) => (isTime(scene.x) ? it / SECOND : it)), bounds(scene.left), bounds(scene.right ?? scene.left)];
+    const corners: uPlot.AlignedData = [bounds(asAxis(scene.x)).map((it) => (isTime(scene.x) ? it / SECOND : it)), bounds(scene.left), bounds(scene.right ?? scene.left)];
     this.plot ??= this.create(scene, size, corners);
     if (this.plot.width !== size.width || this.plot.height !== size.height) {
       this.plot.setSize(size);
@@ -113,12 +127,13 @@ export class Plot {
         valueAxisOptions(() => this.scene?.left, "left"),
         valueAxisOptions(() => this.scene?.right, "right"),
       ],
-      hooks: { draw: [(plot): void => { this.paint(plot); }], setSelect: [(plot): void => { this.zoomToSelection(plot); }] },
+      hooks: { draw: [(plot): void => { this.paint(plot); }], setSelect: [(plot): void => { this.useSelection(plot); }] },
     };
     const plot = new uPlot(options, corners, this.element);
     plot.ctx.canvas.setAttribute("role", "img");
     plot.over.append(this.cursorLine);
-    this.element.append(this.labels.element);
+    this.element.append(this.labels.element, this.annotations.element);
+    plot.over.addEventListener("pointerdown", ({ ctrlKey, metaKey }) => { this.isAnnotating = ctrlKey || metaKey; });
     plot.over.addEventListener("pointermove", (event) => {
       this.pointer = event;
       this.follow();
@@ -126,7 +141,9 @@ export class Plot {
     plot.over.addEventListener("pointerleave", () => { this.leave(); });
     // uPlot stops the click that ends a drag.
     plot.over.addEventListener("click", (event) => {
-      if (hasTime) {
+      if (hasTime && this.isAnnotating) {
+        this.actions.annotate?.({ text: "", from: this.valuesAt(plot, event)[0] });
+      } else if (hasTime) {
         this.actions.seek?.(this.valuesAt(plot, event)[0]);
       }
     });
@@ -140,18 +157,21 @@ export class Plot {
     }
     const ratio = uPlot.pxRatio;
     const [width, height] = [bbox.width / ratio, bbox.height / ratio];
-    const [from, to] = bounds(scene.x);
-    const y = (value: number, side: "left" | "right" = "left"): number => {
-      const { min, max } = scene[side] ?? scene.left;
-      return (height * (max - value)) / (max - min);
+    const across = asAxis(scene.x);
+    const canvas: Canvas = {
+      ctx, width, height,
+      x: (value) => width * shareOf(across, value),
+      y: (value, side = "left") => height * (1 - shareOf(scene[side] ?? scene.left, value)),
     };
-    const canvas: Canvas = { ctx, width, height, x: (value) => (width * (value - from)) / (to - from), y };
     ctx.save();
     ctx.setTransform(ratio, 0, 0, ratio, bbox.left, bbox.top);
     ctx.beginPath();
     ctx.rect(0, 0, width, height);
     ctx.clip();
     paintMarks(canvas, scene.marks ?? []);
+    // Flags cover no data while the row for the labels of marks is free.
+    const flagsBottom = bbox.top / ratio + (scene.marks?.length === 0 ? 0 : height);
+    this.annotations.show(this.actions.annotations?.() ?? [], canvas, { left: bbox.left / ratio, bottom: flagsBottom });
     scene.paint(canvas);
     ctx.restore();
     this.labels.show(scene.marks ?? [], canvas, bbox.left / ratio);
@@ -161,8 +181,8 @@ export class Plot {
 
   private valuesAt({ over }: uPlot, { clientX, clientY }: MouseEvent): [number, number] {
     const { left, bottom, width, height } = over.getBoundingClientRect();
-    const [[from, to], [min, max]] = this.scene ? [bounds(this.scene.x), bounds(this.scene.left)] : [[0, 0], [0, 0]];
-    return [from + ((to - from) * (clientX - left)) / width, min + ((max - min) * (bottom - clientY)) / height];
+    const { scene } = this;
+    return scene ? [valueOfShare(asAxis(scene.x), (clientX - left) / width), valueOfShare(scene.left, (bottom - clientY) / height)] : [0, 0];
   }
 
   /** Moves the cursor and the tooltip to the pointer. */
@@ -197,12 +217,17 @@ export class Plot {
     this.cursorLine.style.translate = `${String((share * (this.plot?.bbox.width ?? 0)) / uPlot.pxRatio)}px`;
   }
 
-  private zoomToSelection(plot: uPlot): void {
+  private useSelection(plot: uPlot): void {
     const { left, width } = plot.select;
     plot.setSelect({ left: 0, top: 0, width: 0, height: 0 }, false);
     if (width > MIN_DRAG_PIXELS) {
       const from = plot.posToVal(left, "x") * SECOND;
-      this.actions.zoom?.({ from, to: Math.max(from + MIN_SPAN, plot.posToVal(left + width, "x") * SECOND) });
+      const to = plot.posToVal(left + width, "x") * SECOND;
+      if (this.isAnnotating) {
+        this.actions.annotate?.({ text: "", from, to });
+      } else {
+        this.actions.zoom?.({ from, to: Math.max(from + MIN_SPAN, to) });
+      }
     }
   }
 }

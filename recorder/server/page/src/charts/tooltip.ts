@@ -18,9 +18,11 @@ export function hideTooltip(): void {
   element.remove();
 }
 
-/** A square in a colour of the style sheet. */
-export const swatch = (color: string): HTMLElement => el("span", { class: "swatch", style: `background: var(--${color})` });
+/** A square in a colour of the style sheet. That of a dashed line is hollow. */
+export function swatch(color: string, isHollow = false): HTMLElement {
+  return el("span", { class: "swatch", style: `${isHollow ? "border: 1px dashed" : "background:"} var(--${color})` });
+}
 
-export function tooltipRow(name: Child, value: string, color?: string): HTMLElement {
-  return el("div", {}, ...(color ? [swatch(color)] : []), el("span", {}, name), el("strong", {}, value));
+export function tooltipRow(name: Child, value: string, color?: string, isHollow = false): HTMLElement {
+  return el("div", {}, ...(color ? [swatch(color, isHollow)] : []), el("span", {}, name), el("strong", {}, value));
 }

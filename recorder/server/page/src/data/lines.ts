@@ -47,6 +47,8 @@ export interface LineQuery {
   isSampled?: boolean;
   /** Rank series by their last value, and leave out the band. */
   byLast?: boolean;
+  /** Read these series in place of ranking them, and leave out the band. */
+  rankings?: Ranking[];
   signal: AbortSignal;
 }
 
@@ -75,7 +77,7 @@ export async function queryLines(columns: Column[], query: LineQuery, previous?:
     return { ...previous, lines, state: { ...state, to: query.range.to } };
   }
   const startedAt = Date.now();
-  const rankings = await Promise.all(groups.map((group) => choose(group, columns.length, { ...query, range })));
+  const rankings = query.rankings ?? await Promise.all(groups.map((group) => choose(group, columns.length, { ...query, range })));
   const lines = await readGroups(groups, rankings, { ...query, range }, step, false);
   const sum = (of: (ranking: Ranking) => number): number => rankings.reduce((all, it) => all + of(it), 0);
   const reloadAt = Date.now() + Math.max(RELOAD_INTERVAL_MS, RELOAD_PAUSE_FACTOR * (Date.now() - startedAt));
@@ -106,7 +108,7 @@ async function readGroups(groups: ColumnGroup[], rankings: Ranking[], query: Lin
       readBuckets(group, query, step, condition, { bySeries: true, hasLast }),
       // `last` would keep rollups and block statistics from serving the buckets.
       hasLast ? [] : readLast(group, query, condition),
-      others > 0 && !query.isSampled && !query.byLast ? readBuckets(group, query, step, `${chosen} IS NOT TRUE`, { bySeries: false, hasLast: false }) : undefined,
+      others > 0 && !query.isSampled && !query.byLast && !query.rankings ? readBuckets(group, query, step, `${chosen} IS NOT TRUE`, { bySeries: false, hasLast: false }) : undefined,
     ]);
     const bySeries = Map.groupBy([...rows, ...lastRows], (row) => JSON.stringify(tagsOfRow(group.table, row)));
     return group.columns.flatMap((column, at) => [

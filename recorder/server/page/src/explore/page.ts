@@ -2,13 +2,12 @@
 
 import { el } from "../base/dom.js";
 import { errorMessage } from "../base/server.js";
-import { SECOND, setZone } from "../base/time.js";
+import { setZone } from "../base/time.js";
 import { editPanel } from "../board/editor.js";
 import { showBoard } from "../board/page.js";
-import { dataExtent } from "../board/state.js";
 import { loadBoard } from "../view/boards.js";
 import { parseUrlTime, parseView, viewUrl } from "../view/url.js";
-import { currentRange, EMPTY_VIEW, type PanelSpec, type View } from "../view/view.js";
+import { EMPTY_VIEW, liveWindowOf, type PanelSpec, type View } from "../view/view.js";
 import { tableView } from "./open.js";
 import { showStart } from "./start.js";
 
@@ -27,7 +26,7 @@ export function explorePage(root: HTMLElement, parameters: URLSearchParams, sign
   if (table !== null) {
     whenLoaded(tableView(table, parameters, signal), (opened) => {
       // Replace the history entry, so that Back skips this URL.
-      location.replace(viewUrl({ ...opened, ...(view.zone ? { zone: view.zone } : {}) }));
+      location.replace(viewUrl({ ...opened, compare: view.compare, ...(view.zone ? { zone: view.zone } : {}) }));
     });
   } else if (view.panels.length > 0) {
     showBoard(root, view, signal);
@@ -39,27 +38,24 @@ export function explorePage(root: HTMLElement, parameters: URLSearchParams, sign
       showBoard(root, saved, signal);
     });
   } else {
-    const open = (panel: PanelSpec): void => {
-      const first = { ...EMPTY_VIEW, panels: [panel] };
-      whenLoaded(timeWithData(first, signal).then((time) => ({ ...first, time })), (it) => { location.hash = viewUrl(it); });
-    };
+    const open = (panel: PanelSpec): void => { location.hash = viewUrl({ ...EMPTY_VIEW, panels: [panel] }); };
     showStart(root, () => { editPanel({ type: "line", series: [] }, [], open, signal); }, signal);
   }
 }
 
-/** A saved board. The URL may set its time, its zone and, as `var.NAME`, its variables. */
+/** A saved board. The URL may set its time, zone, comparison, full screen and, as `var.NAME`, its variables. */
 async function savedView(name: string, parameters: URLSearchParams, signal: AbortSignal): Promise<View> {
   const board = await loadBoard(name, signal);
   const zone = parameters.get("zone");
   const variables = board.variables.map((it) => (parameters.has(`var.${it.name}`) ? { ...it, value: parameters.get(`var.${it.name}`) ?? "" } : it));
-  return { ...board, ...(zone ? { zone } : {}), variables, time: parseUrlTime(parameters) ?? (await timeWithData(board, signal)) };
-}
-
-/** A view's time; but if that is live and its data has ended before, the end of the data. */
-async function timeWithData({ time, panels }: View, signal: AbortSignal): Promise<View["time"]> {
-  const data = typeof time === "number" ? await dataExtent(panels, signal) : undefined;
-  if (typeof time !== "number" || !data || data.to >= currentRange(time).from) {
-    return time;
-  }
-  return { from: Math.max(data.from, data.to - time * SECOND), to: data.to };
+  const { compare, fullScreen } = parseView(parameters);
+  return {
+    ...board,
+    ...(zone ? { zone } : {}),
+    ...(parameters.has("compare") ? { compare } : {}),
+    variables,
+    fullScreen,
+    time: parseUrlTime(parameters) ?? board.time,
+    liveWindow: liveWindowOf(board),
+  };
 }

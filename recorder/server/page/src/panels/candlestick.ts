@@ -2,11 +2,11 @@
 
 import { el } from "../base/dom.js";
 import { formatCount, formatDuration, formatValue } from "../base/format.js";
-import { formatExactTime, parseTime, SECOND } from "../base/time.js";
-import { valueAxis } from "../charts/axes.js";
+import { formatExactTime, isoTime, parseTime, SECOND } from "../base/time.js";
 import { color } from "../charts/colors.js";
 import { marksOf } from "../charts/marks.js";
 import { Plot } from "../charts/plot.js";
+import { valueAxis } from "../charts/scale.js";
 import { tooltipRow } from "../charts/tooltip.js";
 import { resolveNumbers } from "../data/fields.js";
 import { seriesId, type SeriesId } from "../data/lines.js";
@@ -66,7 +66,10 @@ async function statementCandles(sql: string, unit: string, request: LoadRequest)
 export const candlestick: PanelKind<Candles> = {
   height: 5,
   load: (spec, request) => (spec.sql === undefined ? fieldCandles(spec, request) : statementCandles(spec.sql, spec.unit ?? "", request)),
-  render(_, actions, signal) {
+  hasTimeAxis: true,
+  rows: ({ candles }) => ({ columns: ["time", ...PRICES], rows: candles.map((it) => [isoTime(it.time), ...PRICES.map((name) => it[name])]) }),
+  seriesTimes: ({ candles }) => [candles.map(({ time }) => time)],
+  render({ axes }, actions, signal) {
     const plot = new Plot(actions, signal);
     return {
       element: el("div", { class: "stack" }, plot.element),
@@ -75,7 +78,7 @@ export const candlestick: PanelKind<Candles> = {
         const format = (value: number | undefined): string => formatValue(value, unit, (max - min) / 10);
         plot.show({
           x: range,
-          left: valueAxis(min, max, unit),
+          left: valueAxis(candles.flatMap(({ low, high }) => [low, high]), unit, axes?.left),
           marks: marksOf(marks, series, series.map(() => "mark")),
           description: `${String(candles.length)} candles of ${formatDuration(step / SECOND)}, from ${format(min)} to ${format(max)}. Last: ${format(candles.at(-1)?.close)}`,
           paint({ ctx, x, y }) {

@@ -2,16 +2,16 @@
 
 import { el, patch } from "../base/dom.js";
 import { formatCount, formatValue } from "../base/format.js";
-import { formatExactTime } from "../base/time.js";
-import { type Axis, valueAxis } from "../charts/axes.js";
+import { formatExactTime, isoTime } from "../base/time.js";
 import { color, seriesColor } from "../charts/colors.js";
 import { Plot } from "../charts/plot.js";
+import { type Axis, valueAxis } from "../charts/scale.js";
 import { swatch, tooltipRow } from "../charts/tooltip.js";
 import { type Bins, binsFor, type Cell, countCells, queryBins, queryCells, sumCells } from "../data/bins.js";
 import { resolveNumbers } from "../data/fields.js";
 import { seriesId, seriesLabels, valueRange } from "../data/lines.js";
 import { resultLines } from "../data/result.js";
-import { aligned, stepFor } from "../data/sql.js";
+import { aligned, type Rows, stepFor } from "../data/sql.js";
 import type { PanelSpec } from "../view/view.js";
 import type { LoadRequest, PanelData, PanelKind } from "./kind.js";
 import { runStatement } from "./statement.js";
@@ -60,10 +60,22 @@ function describe(data: Distribution): string {
   return `${formatCount(sumOf(data.series.flatMap(({ cells }) => cells)))} values from ${[0, data.bins.count].map((it) => formatValue(edge(data.bins, it), data.unit)).join(" to ")}`;
 }
 
+function rows({ bins, step, series }: Distribution): Rows {
+  const hasTime = step > 0;
+  const all = series.flatMap(({ label, cells }) => cells.map((cell) => ({ label, ...cell }))).sort((a, b) => a.time - b.time || a.bin - b.bin);
+  // The edges are round numbers, apart from the error of their sum.
+  const edges = (bin: number): number[] => [bin, bin + 1].map((it) => Number(edge(bins, it).toPrecision(14)));
+  return {
+    columns: [...(hasTime ? ["time"] : []), "series", "from", "to", "count"],
+    rows: all.map(({ time, label, bin, count }) => [...(hasTime ? [isoTime(time)] : []), label, ...edges(bin), count]),
+  };
+}
+
 export const histogram: PanelKind<Distribution> = {
   height: 4,
   load,
-  render(_, __, signal) {
+  rows,
+  render({ axes }, _, signal) {
     const plot = new Plot({}, signal);
     const key = el("p", { class: "key" });
     return {
@@ -73,7 +85,7 @@ export const histogram: PanelKind<Distribution> = {
         patch(key, ...series.map(({ label, cells }, at) => el("span", {}, swatch(seriesColor(at)), `${label}: ${formatCount(sumOf(cells))} values`)));
         plot.show({
           x: binAxis(data),
-          left: valueAxis(0, mostOf(series.flatMap(({ cells }) => cells))),
+          left: valueAxis([0, 1, mostOf(series.flatMap(({ cells }) => cells))], "", axes?.left),
           description: `A histogram of ${describe(data)}`,
           paint({ ctx, x, y, height }) {
             ctx.globalAlpha = series.length > 1 ? 0.6 : 0.85;
@@ -104,6 +116,8 @@ function heat(share: number): string {
 export const heatmap: PanelKind<Distribution> = {
   height: 5,
   load,
+  rows,
+  hasTimeAxis: true,
   render(_, actions, signal) {
     const plot = new Plot(actions, signal);
     const key = el("p", { class: "key" });

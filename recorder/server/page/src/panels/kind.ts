@@ -3,10 +3,13 @@
 import type { Range } from "../base/time.js";
 import type { ChartActions } from "../charts/lines.js";
 import type { Mark } from "../data/marks.js";
+import type { Rows } from "../data/sql.js";
 import type { PanelSpec } from "../view/view.js";
 
 export interface LoadRequest {
   range: Range;
+  /** How much earlier the range to compare with is. */
+  shift?: number;
   /** The panel's size in pixels. */
   width: number;
   height: number;
@@ -38,7 +41,12 @@ export interface PanelKind<D extends PanelData> {
   height: number;
   /** Whether its data is that at the position of playback. */
   followsPlayback?: boolean;
+  hasTimeAxis?: boolean;
   /** `previous` is the last result of a live panel. */
   load(spec: PanelSpec, request: LoadRequest, previous?: D): Promise<D>;
   render(spec: PanelSpec, actions: ChartActions, signal: AbortSignal): Renderer<D>;
+  /** What a panel of fields shows, for a CSV file. */
+  rows?(data: D): Rows;
+  /** The times of each series, from which a live board tells whether its data has stopped. */
+  seriesTimes?(data: D): number[][];
 }

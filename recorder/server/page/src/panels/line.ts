@@ -4,19 +4,22 @@ import { el } from "../base/dom.js";
 import { LaneChart } from "../charts/lanes.js";
 import { LineChart } from "../charts/lines.js";
 import type { PanelKind } from "./kind.js";
-import { loadSeries, type SeriesData } from "./series.js";
+import { loadSeries, type SeriesData, seriesRows, seriesTimes } from "./series.js";
 
 export const line: PanelKind<SeriesData> = {
   height: 5,
+  hasTimeAxis: true,
   load: loadSeries,
+  rows: seriesRows,
+  seriesTimes,
   render(spec, actions, signal) {
     const [lines, lanes] = [new LineChart(actions, signal), new LaneChart(actions, signal)];
     return {
       element: el("div", { class: "stack" }, lines.element, lanes.element),
-      draw({ numbers, states }, range, marks) {
+      draw({ numbers, states, earlier }, range, marks) {
         lanes.element.hidden = states.lanes.length === 0;
         lines.element.hidden = !lanes.element.hidden && numbers.lines.length === 0;
-        lines.show(numbers.lines, range, marks, spec.thresholds);
+        lines.show(numbers.lines, range, marks, { thresholds: spec.thresholds, axes: spec.axes, earlier });
         lanes.show(states.lanes, range, marks);
       },
     };

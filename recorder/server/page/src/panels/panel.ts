@@ -1,24 +1,32 @@
 /** A panel: its title and controls around what its type draws. */
 
-import { button, type Child, el, select } from "../base/dom.js";
+import { button, type Child, download, el, select } from "../base/dom.js";
 import { formatCount } from "../base/format.js";
 import { icon, iconButton } from "../base/icons.js";
+import { menuItem, withMenu } from "../base/menu.js";
 import { childController, PAUSE_FACTOR } from "../base/poll.js";
 import { errorMessage } from "../base/server.js";
-import type { Range } from "../base/time.js";
+import { formatRange, type Range, zoneName } from "../base/time.js";
 import { cursor } from "../charts/cursor.js";
 import type { ChartActions } from "../charts/lines.js";
+import { type Annotation, isInScope } from "../data/annotations.js";
 import type { Mark } from "../data/marks.js";
 import { type Rank, RANKS } from "../data/ranking.js";
 import { warningsOf } from "../data/sql.js";
+import { boardName } from "../view/boards.js";
 import { type PanelSpec, panelTitle } from "../view/view.js";
+import { csv } from "./csv.js";
 import type { PanelData, PanelKind, Renderer } from "./kind.js";
 import { KINDS } from "./kinds.js";
+import { panelPicture } from "./picture.js";
+import { runStatement } from "./statement.js";
 
 /** What the user can do with a panel. It offers those that are set. */
 export interface PanelActions extends ChartActions {
   edit?: () => void;
   remove?: () => void;
+  toggleFullScreen?: () => void;
+  createRule?: () => void;
   rank?: (rank: Rank) => void;
   clearTag?: (tag: string) => void;
   jumpToData?: () => void;
@@ -45,6 +53,8 @@ export class Panel {
   private running: AbortController | undefined;
   private range: Range | undefined;
   private marks: Mark[] = [];
+  private annotations: Annotation[] = [];
+  private shift: number | undefined;
   private loadedWidth = 0;
   private loadedHeight = 0;
   /** When the next live update may start. */
@@ -62,16 +72,57 @@ export class Panel {
   ) {
     this.lifetime = childController(signal);
     this.kind = KINDS[spec.type];
-    this.renderer = this.kind.render(spec, actions, this.lifetime.signal);
+    this.renderer = this.kind.render(spec, { ...actions, annotations: () => this.annotations }, this.lifetime.signal);
     const title = panelTitle(spec);
-    const { edit, remove, clearTag } = actions;
+    const { edit, createRule, clearTag } = actions;
     const chip = ([tag, value]: [string, string]): HTMLElement =>
       el("button", { type: "button", class: "chip", "aria-label": `${tag}: ${value}. Show all`, title: `${tag}: ${value}`, onclick: () => clearTag?.(tag) }, el("span", {}, value || `no ${tag}`), icon("close"));
-    const tools = [...(edit ? [iconButton("edit", `Edit ${title}`, edit)] : []), ...(remove ? [iconButton("close", `Remove ${title}`, remove)] : [])];
+    const tools = [
+      ...(createRule ? [iconButton("bell", "Create alert rule", createRule)] : []),
+      ...(edit ? [iconButton("edit", `Edit ${title}`, edit)] : []),
+      withMenu(iconButton("more", `Menu of ${title}`, () => undefined), () => this.menuItems()),
+    ];
     const head = el("div", { class: "head" }, el("h3", { title }, title), ...fixedTags.map(chip), this.notes, el("span", { class: "tools" }, ...tools));
     this.body.append(this.renderer.element, this.message);
     this.element = el("article", { class: `panel ${spec.type}-panel`, "aria-label": title }, head, this.errorBox, this.body);
     this.observe();
+  }
+
+  private menuItems(): HTMLElement[] {
+    const { toggleFullScreen, annotate, remove } = this.actions;
+    const { data, range } = this;
+    const fail = (error: unknown): void => { this.errorBox.textContent = errorMessage(error); };
+    const items: HTMLElement[] = [];
+    if (toggleFullScreen) {
+      items.push(menuItem(this.element.closest(".full-screen") ? "Exit full screen" : "Full screen", toggleFullScreen));
+    }
+    if (data && range) {
+      const shown = data.range ?? range;
+      if (annotate && this.kind.hasTimeAxis) {
+        items.push(menuItem("Add annotation", () => { annotate({ text: "", from: cursor.position ?? shown.to }); }));
+      }
+      // A snapshot has loaded nothing itself, and has no server to run a statement.
+      if (this.spec.sql === undefined ? this.kind.rows : this.loadedWidth > 0) {
+        items.push(menuItem("Download as CSV", () => void this.downloadCsv(data, range).catch(fail)));
+      }
+      items.push(menuItem("Download as PNG", () => void this.downloadPng().catch(fail)));
+    }
+    return remove ? [...items, menuItem("Remove panel", remove)] : items;
+  }
+
+  /** A statement runs again, since the panel keeps only the columns and digits that it draws. */
+  private async downloadCsv(data: PanelData, range: Range): Promise<void> {
+    const request = { range, width: this.loadedWidth, height: this.loadedHeight, signal: this.lifetime.signal };
+    const rows = this.spec.sql === undefined ? this.kind.rows?.(data) : (await runStatement(this.spec.sql, request))[0];
+    if (rows) {
+      download(`${boardName(panelTitle(this.spec))}.csv`, csv(rows), "text/csv");
+    }
+  }
+
+  private async downloadPng(): Promise<void> {
+    const range = this.data?.range ?? this.range;
+    const picture = await panelPicture(this.element, range ? `${formatRange(range)}, ${zoneName()}` : "");
+    download(`${boardName(panelTitle(this.spec))}.png`, picture, picture.type);
   }
 
   private observe(): void {
@@ -81,7 +132,7 @@ export class Panel {
       const { clientWidth, clientHeight } = this.element;
       const hasRoomForMore = this.spec.type === "state" && this.data?.note !== undefined && clientHeight > this.loadedHeight;
       if (this.range && this.loadedWidth > 0 && (hasRoomForMore || clientWidth > RELOAD_WIDTH_FACTOR * this.loadedWidth)) {
-        void this.load(this.range);
+        void this.load(this.range, this.shift);
       }
     });
     seen.observe(this.element);
@@ -95,8 +146,9 @@ export class Panel {
     }
   }
 
-  /** Queries a range anew. */
-  async load(range: Range): Promise<void> {
+  /** Queries a range anew, and for comparison the one that is `shift` earlier. */
+  async load(range: Range, shift?: number): Promise<void> {
+    this.shift = shift;
     await this.run(range, undefined);
   }
 
@@ -123,6 +175,16 @@ export class Panel {
     }
   }
 
+  /** They appear when the panel is next drawn. */
+  setAnnotations(all: Annotation[]): void {
+    this.annotations = all.filter((it) => isInScope(it, this.spec.series));
+  }
+
+  /** A statement may make up its times, so they say nothing about when rows arrived. */
+  seriesTimes(): number[][] {
+    return this.data && this.spec.sql === undefined ? (this.kind.seriesTimes?.(this.data) ?? []) : [];
+  }
+
   destroy(): void {
     this.lifetime.abort();
   }
@@ -144,7 +206,7 @@ export class Panel {
     const startedAt = performance.now();
     let problem = "";
     try {
-      const data = await this.kind.load(this.spec, { range, width: this.loadedWidth, height: this.loadedHeight, signal: running.signal }, previous);
+      const data = await this.kind.load(this.spec, { range, shift: this.shift, width: this.loadedWidth, height: this.loadedHeight, signal: running.signal }, previous);
       // Those of a live update's earlier rows still hold.
       const warning = [...warningsOf(running.signal)].join("\n") || (data.isIncremental ? previous?.warning : undefined);
       this.data = running.signal.aborted ? this.data : Object.assign(data, { warning });
@@ -196,7 +258,7 @@ export class Panel {
     if (warning) {
       notes.push(el("span", { class: "badge warning", role: "note", tabindex: "0", title: warning, "aria-label": warning }, "note"));
     }
-    this.notes.replaceChildren(...notes.map((it) => (it instanceof Node ? it : el("span", {}, it))));
+    this.notes.replaceChildren(...notes.map((it) => (it instanceof Node ? it : el("span", { title: String(it) }, it))));
     this.message.hidden = !isEmpty;
     this.message.replaceChildren(this.spec.sql === undefined ? "No data in this range" : "No rows", ...(jumpToData && this.spec.sql === undefined ? [button("Jump to data", jumpToData)] : []));
   }

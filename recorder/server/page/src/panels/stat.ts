@@ -8,21 +8,26 @@ import { cursor } from "../charts/cursor.js";
 import { valueAt } from "../charts/legend.js";
 import { styled } from "../charts/lines.js";
 import { sparkline } from "../charts/sparkline.js";
-import { seriesLabels, valueRange } from "../data/lines.js";
+import { earlierLine, type EarlierLines, shiftLabel } from "../data/earlier.js";
+import { type Line, seriesLabels, valueRange } from "../data/lines.js";
 import type { PanelKind } from "./kind.js";
-import { loadSeries, type SeriesData } from "./series.js";
+import { loadSeries, type SeriesData, seriesRows, seriesTimes } from "./series.js";
 
 const SPARKLINE_POINTS = 120;
+/** A last value is that of a whole bucket, so short buckets keep the two compared times in step. */
+const COMPARED_POINTS = 1000;
 
 export const stat: PanelKind<SeriesData> = {
   height: 2,
-  load: (spec, request, previous) => loadSeries(spec, { ...request, width: SPARKLINE_POINTS }, previous),
+  load: (spec, request, previous) => loadSeries(spec, { ...request, width: request.shift ? COMPARED_POINTS : SPARKLINE_POINTS }, previous),
+  rows: seriesRows,
+  seriesTimes,
   render(spec, _, signal) {
     const element = scrolling("Values");
     element.classList.add("stats");
     let shown: SeriesData | undefined;
     const show = (): void => {
-      const { numbers, states } = shown ?? {};
+      const { numbers, states, earlier } = shown ?? {};
       // The rows of a statement may have no times.
       const time = spec.sql === undefined ? cursor.time : undefined;
       const tile = (label: string, text: string, level = "", ...behind: Node[]): HTMLElement =>
@@ -30,7 +35,7 @@ export const stat: PanelKind<SeriesData> = {
       const lines = styled(numbers?.lines ?? []).filter(({ line }) => line.others === undefined).map(({ line, label, color }) => {
         const [value, [min, max]] = [valueAt(line, time), valueRange([line])];
         const level = reachedColor(value, spec.thresholds);
-        return tile(label, formatValue(value, line.unit, max - min), level, sparkline(line.highs, { color: level ?? color }));
+        return tile(label, formatValue(value, line.unit, max - min), level, ...change(line, earlier, time), sparkline(line.highs, { color: level ?? color }));
       });
       const labels = seriesLabels(states?.lanes ?? []);
       const lanes = (states?.lanes ?? []).map((lane, at) => tile(labels[at] ?? "", lane.states[indexAt(lane.times, time ?? Infinity)] ?? ""));
@@ -46,3 +51,15 @@ export const stat: PanelKind<SeriesData> = {
     };
   },
 };
+
+/** The difference from the earlier range, if that has a value. */
+function change(line: Line, earlier: EarlierLines | undefined, time: number | undefined): HTMLElement[] {
+  const before = earlierLine(line, earlier);
+  const value = valueAt(line, time);
+  const old = before && valueAt(before, time);
+  if (!earlier || value === undefined || old === undefined) {
+    return [];
+  }
+  const text = `${value >= old ? "+" : ""}${formatValue(value - old, line.unit)} from ${formatValue(old, line.unit)}`;
+  return [el("span", { class: "change", title: `${text}, ${shiftLabel(earlier.shift)}` }, text)];
+}

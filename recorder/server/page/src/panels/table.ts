@@ -34,6 +34,7 @@ export const table: PanelKind<TableData> = {
     const note = rows.length > MAX_SHOWN_ROWS ? `only the first ${formatCount(MAX_SHOWN_ROWS)} rows` : undefined;
     return { isEmpty: data.isEmpty, note, columns, rows: plain, units: columns.map(() => spec.unit ?? null) };
   },
+  rows: (data) => data,
   render(spec) {
     const element = scrolling("Table");
     return {

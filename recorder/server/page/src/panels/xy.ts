@@ -2,11 +2,11 @@
 
 import { el, patch } from "../base/dom.js";
 import { formatValue } from "../base/format.js";
-import { formatExactTime, indexAt } from "../base/time.js";
-import { valueAxis } from "../charts/axes.js";
+import { formatExactTime, indexAt, isoTime } from "../base/time.js";
 import { color, seriesColor } from "../charts/colors.js";
 import { cursor } from "../charts/cursor.js";
 import { Plot } from "../charts/plot.js";
+import { shareOf, valueAxis } from "../charts/scale.js";
 import { swatch, tooltipRow } from "../charts/tooltip.js";
 import { resolveNumbers } from "../data/fields.js";
 import { type Line, type Lines, MAX_LINES, queryLines, seriesLabels } from "../data/lines.js";
@@ -46,8 +46,6 @@ function pair(xs: Line[], ys: Line[]): Pick<XyData, "x" | "y" | "paths"> {
   return { x: axis(xs), y: axis(ys), paths: paths.slice(0, MAX_LINES) };
 }
 
-const extremes = (values: number[]): [number, number] => [values.reduce((a, b) => Math.min(a, b), Infinity), values.reduce((a, b) => Math.max(a, b), -Infinity)];
-
 export const xy: PanelKind<XyData> = {
   height: 5,
   async load(spec, request, previous) {
@@ -70,14 +68,20 @@ export const xy: PanelKind<XyData> = {
     const paired = pair(numbers.lines.filter(isX), numbers.lines.filter((it) => !isX(it)));
     return { ...paired, numbers, hasTimes: true, isIncremental: true, isEmpty: paired.paths.length === 0, ranked: rankedOf(numbers) };
   },
-  render(_, __, signal) {
+  rows: ({ x, y, paths }) => ({
+    columns: ["time", "series", x.name, y.name],
+    rows: paths.flatMap(({ label, times, xs, ys }) => times.map((time, at) => [isoTime(time), label, xs[at], ys[at]])),
+  }),
+  seriesTimes: ({ paths }) => paths.map(({ times }) => times),
+  render({ axes }, _, signal) {
     const plot = new Plot({}, signal);
     const key = el("p", { class: "key" });
     cursor.watch(() => { plot.redraw(); }, signal);
     return {
       element: el("div", { class: "stack" }, plot.element, key),
       draw({ x: across, y: up, paths, hasTimes }) {
-        const [horizontal, vertical] = [valueAxis(...extremes(paths.flatMap(({ xs }) => xs)), across.unit), valueAxis(...extremes(paths.flatMap(({ ys }) => ys)), up.unit)];
+        const horizontal = valueAxis(paths.flatMap(({ xs }) => xs), across.unit, axes?.bottom);
+        const vertical = valueAxis(paths.flatMap(({ ys }) => ys), up.unit, axes?.left);
         const description = `${up.name} against ${across.name}`;
         patch(key, el("span", {}, description), ...(paths.length > 1 ? paths.map(({ label }, at) => el("span", {}, swatch(seriesColor(at)), label)) : []));
         plot.show({
@@ -101,7 +105,8 @@ export const xy: PanelKind<XyData> = {
           },
           tooltip(left, top) {
             const [width, height] = [horizontal.max - horizontal.min, vertical.max - vertical.min];
-            const points = paths.flatMap((path) => path.xs.map((x, at) => ({ path, at, distance: Math.hypot((x - left) / width, ((path.ys[at] ?? 0) - top) / height) })));
+            const distanceTo = (x: number, y: number): number => Math.hypot(shareOf(horizontal, x) - shareOf(horizontal, left), shareOf(vertical, y) - shareOf(vertical, top));
+            const points = paths.flatMap((path) => path.xs.map((x, at) => ({ path, at, distance: distanceTo(x, path.ys[at] ?? 0) })));
             const { path, at = 0 } = points.reduce<(typeof points)[number] | undefined>((best, it) => (it.distance < (best?.distance ?? 0.05) ? it : best), undefined) ?? {};
             const head = hasTimes && path ? formatExactTime(path.times[at] ?? 0) : (path?.label ?? "");
             return path ? [el("p", {}, head), tooltipRow(across.name, formatValue(path.xs[at], across.unit, width)), tooltipRow(path.label, formatValue(path.ys[at], up.unit, height))] : [];

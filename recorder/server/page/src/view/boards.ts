@@ -1,7 +1,7 @@
 /** Boards: views saved as small YAML files, on the server or locally. */
 
 import { getJson, request } from "../base/server.js";
-import { isoTime } from "../base/time.js";
+import { isoTime, LOCAL_ZONE } from "../base/time.js";
 import type { FieldRef } from "../data/fields.js";
 import type { PanelSpec, View } from "./view.js";
 
@@ -65,14 +65,15 @@ function entries(value: object): string[] {
   return Object.entries(value).filter(([, it]) => it !== undefined).map(([key, it]) => `${/^[a-z_]+$/.test(key) ? key : JSON.stringify(key)}: ${flow(it)}`);
 }
 
-export function yaml({ title, time, zone, variables, panels }: View): string {
+export function yaml({ title, time, compare, zone, variables, panels }: View): string {
   const field = ({ table, field, tags, axis, unit }: FieldRef): string =>
     flow({ table, fields: field === "" ? undefined : field, tags: Object.keys(tags).length > 0 ? tags : undefined, axis, unit });
   const panel = ({ series, ...rest }: PanelSpec): string =>
     `  - ${[...entries(rest), ...(rest.sql === undefined ? ["series:", ...series.map((it) => `  - ${field(it)}`)] : [])].join("\n    ")}`;
   return [
-    ...entries({ title, zone }),
+    ...entries({ title, zone: zone === LOCAL_ZONE ? undefined : zone }),
     ...(typeof time === "number" ? [`last: ${String(Math.ceil(time))}s`] : [`from: ${isoTime(time.from)}`, `to: ${isoTime(time.to)}`]),
+    ...entries({ compare: typeof compare === "number" ? `${String(compare)}s` : compare }),
     ...(variables.length > 0 ? ["variables:", ...variables.map((it) => `  - ${flow(it)}`)] : []),
     "charts:",
     ...panels.map(panel),

@@ -1,18 +1,25 @@
 /** Views as URLs. A URL is untrusted input: invalid entries are dropped. */
 
-import { MAX_TIME, type Range } from "../base/time.js";
+import { MAX_TIME, type Range, SECOND } from "../base/time.js";
+import { type Axes, type AxisSettings, settingsProblem } from "../charts/scale.js";
 import type { FieldRef } from "../data/fields.js";
 import { type Rank, RANKS } from "../data/ranking.js";
 import type { Tags } from "../data/sql.js";
-import { EMPTY_VIEW, GRID_COLUMNS, type GridPlace, MAX_PANEL_HEIGHT, PANEL_TYPES, type PanelSpec, type PanelType, type Variable, type View } from "./view.js";
+import { axisSides, EMPTY_VIEW, GRID_COLUMNS, type GridPlace, liveWindowOf, MAX_PANEL_HEIGHT, PANEL_TYPES, type PanelSpec, type PanelType, type Variable, type View } from "./view.js";
 
 const MAX_GRID_ROW = 10_000;
+const MIN_SHIFT_SECONDS = 0.001;
 
 type Json = Partial<Record<string, unknown>>;
 
 export function viewUrl(view: View): string {
   const { board, title, zone, time } = view;
   const parameters = new URLSearchParams({ ...(board ? { board } : {}), ...(title ? { title } : {}), ...(zone ? { zone } : {}), ...timeParameters(time) });
+  for (const [name, value] of Object.entries({ last: liveWindowOf(view), compare: view.compare, panel: view.fullScreen })) {
+    if (value !== undefined) {
+      parameters.set(name, String(value));
+    }
+  }
   view.variables.forEach((variable) => { parameters.append("var", JSON.stringify(variable)); });
   view.panels.forEach((panel) => { parameters.append("chart", JSON.stringify({ ...panel, series: panel.series.map(packField) })); });
   return `#/look?${parameters.toString()}`;
@@ -37,8 +44,22 @@ export const boardUrl = (board: string): string => `#/look?${new URLSearchParams
 
 /** The time of a URL, if it has one. */
 export function parseUrlTime(parameters: URLSearchParams): number | Range | undefined {
-  const [from, to, last] = ["from", "to", "last"].map((name) => Number(parameters.get(name) ?? NaN)) as [number, number, number];
-  return from < to && from >= -MAX_TIME && to <= MAX_TIME ? { from, to } : last > 0 ? Math.min(last, MAX_TIME / 1e6) : undefined;
+  const from = Number(parameters.get("from") ?? NaN);
+  const to = Number(parameters.get("to") ?? NaN);
+  return from < to && from >= -MAX_TIME && to <= MAX_TIME ? { from, to } : parseLiveWindow(parameters);
+}
+
+function parseLiveWindow(parameters: URLSearchParams): number | undefined {
+  const last = Number(parameters.get("last"));
+  return last > 0 ? Math.min(last, MAX_TIME / SECOND) : undefined;
+}
+
+export function parseComparison(text: string | null): View["compare"] {
+  if (text === "previous") {
+    return text;
+  }
+  const seconds = Number(text);
+  return seconds >= MIN_SHIFT_SECONDS && seconds <= MAX_TIME / SECOND ? seconds : undefined;
 }
 
 export function parseView(parameters: URLSearchParams): View {
@@ -47,6 +68,9 @@ export function parseView(parameters: URLSearchParams): View {
     ...strings({ board: parameters.get("board"), zone: parameters.get("zone") }, "board", "zone"),
     title: parameters.get("title") ?? "",
     time: parseUrlTime(parameters) ?? EMPTY_VIEW.time,
+    liveWindow: parseLiveWindow(parameters),
+    compare: parseComparison(parameters.get("compare")),
+    fullScreen: /^\d+$/.test(parameters.get("panel") ?? "") ? Number(parameters.get("panel")) : undefined,
     variables: all("var").flatMap(parseVariable),
     panels: all("chart").flatMap(parsePanel),
   };
@@ -86,7 +110,21 @@ function parsePanel(value: unknown): PanelSpec[] {
     ...(thresholds.length > 0 ? { thresholds } : {}),
     ...(json["grid"] ? { grid: parsePlace(object(json["grid"])) } : {}),
   };
-  return panel.series.length > 0 || panel.sql ? [panel] : [];
+  return panel.series.length > 0 || panel.sql ? [{ ...panel, axes: parseAxes(object(json["axes"]), panel.type) }] : [];
+}
+
+function parseAxes(json: Json, type: PanelType): Axes | undefined {
+  const axes = axisSides(type).filter((side) => side in json).map((side) => [side, parseAxis(object(json[side]))] as const);
+  return axes.length > 0 ? Object.fromEntries(axes) : undefined;
+}
+
+function parseAxis({ min, max, scale }: Json): AxisSettings {
+  const settings: AxisSettings = {
+    min: typeof min === "number" ? min : undefined,
+    max: typeof max === "number" ? max : undefined,
+    scale: scale === "log" ? scale : undefined,
+  };
+  return settingsProblem(settings) ? { scale: settings.scale } : settings;
 }
 
 function parseField(value: unknown): FieldRef[] {

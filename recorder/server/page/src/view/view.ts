@@ -1,6 +1,7 @@
 /** The state of the Explore page. It is kept in the URL, so that a link reproduces the view. */
 
 import { now, type Range, SECOND } from "../base/time.js";
+import type { Axes, AxisSide } from "../charts/scale.js";
 import type { FieldRef } from "../data/fields.js";
 import type { Rank } from "../data/ranking.js";
 import { substitute } from "../data/result.js";
@@ -19,6 +20,11 @@ export const PANEL_TYPES = {
   image: "Image",
 };
 export type PanelType = keyof typeof PANEL_TYPES;
+
+const AXIS_SIDES: Partial<Record<PanelType, AxisSide[]>> = { line: ["left", "right"], xy: ["left", "bottom"], candlestick: ["left"], histogram: ["left"] };
+
+/** The axes that the user can set. */
+export const axisSides = (type: PanelType): AxisSide[] => AXIS_SIDES[type] ?? [];
 
 export const GRID_COLUMNS = 12;
 export const MAX_PANEL_HEIGHT = 24;
@@ -40,6 +46,7 @@ export interface PanelSpec {
   unit?: string;
   rank?: Rank;
   thresholds?: number[];
+  axes?: Axes;
   grid?: GridPlace;
 }
 
@@ -57,6 +64,12 @@ export interface View {
   title: string;
   /** A live window in seconds, or a fixed range. */
   time: number | Range;
+  /** The live window that the user has left for a fixed range. Saving keeps the board live. */
+  liveWindow?: number;
+  /** The range to compare with: so many seconds earlier, or the one just before. */
+  compare?: number | "previous";
+  /** The index of the panel that fills the window. */
+  fullScreen?: number;
   zone?: string;
   variables: Variable[];
   panels: PanelSpec[];
@@ -67,6 +80,18 @@ export const EMPTY_VIEW: View = { title: "", time: 300, variables: [], panels: [
 /** The range that is shown at this moment. */
 export function currentRange(time: number | Range): Range {
   return typeof time === "number" ? { from: now() - time * SECOND, to: now() } : time;
+}
+
+/** The time that a board is saved with, unless the user asks for dates. */
+export const timeToSave = (view: View): View["time"] => liveWindowOf(view) ?? view.time;
+
+/** A view's live window, to be remembered while it shows a fixed range. */
+export const liveWindowOf = ({ time, liveWindow }: View): number | undefined => (typeof time === "number" ? time : liveWindow);
+
+/** How much earlier the compared range is, if there is one. */
+export function comparisonShift({ compare, time }: View): number | undefined {
+  const shift = compare === "previous" ? time : compare;
+  return shift === undefined ? undefined : Math.round(typeof shift === "number" ? shift * SECOND : shift.to - shift.from);
 }
 
 /** A panel with the values of the variables, and its own unit as that of its series. */
