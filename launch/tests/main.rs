@@ -9,6 +9,7 @@ mod first_sample;
 mod init;
 mod maintenance;
 mod on_a_bus;
+mod own_programs;
 mod pretrained;
 mod snapshots;
 mod time_range;

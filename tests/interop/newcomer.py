@@ -10,7 +10,11 @@ HAS_VIBRATION = rf"/vibration [xyz][^]*\d m.s²/.test({CHARTS})"
 
 
 async def main(port, page):
-    here = await tab(port, page)
+    here = await tab(port, "about:blank")
+    await here.call("Page.navigate", url=page)
+    # The link opens the board, which fills once the pumps have started.
+    await here.until(rf"/Bearing vibration[^]*plant.pump1[^]*\d m.s²/.test({CHARTS})")
+    await here.click("Overview")
     # Which pump broke, and what did it do?
     await here.until("/plant.pump1.*vibration/.test(document.body.innerText)")
     await here.click("plant/pump1")

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use tidewire_store::StoreReader;
-use tidewire_tests::{Child, CommandOutput, Namespace, Peer, binary, cli, text, tidewire};
+use tidewire_tests::{Child, CommandOutput, Namespace, Peer, Server, binary, cli, text, tidewire};
 
 /// Of `launch/demo.yaml`.
 const DOMAINS: [&str; 2] = ["42", "43"];
@@ -237,10 +237,14 @@ fn in_a_terminal_the_link_comes_first_and_the_page_stays_until_ctrl_c() {
     terminal.current_dir(&scratch).env("TERMINAL_COLUMNS", "80");
     let shown = CommandOutput::of(&mut terminal).succeeds().out;
     let shown = regex::Regex::new(r"\x1b\[\d*[A-Za-z]").unwrap().replace_all(&shown, "");
-    assert!(shown.starts_with(&format!("dashboard: {link}")), "{shown}");
+    assert!(shown.starts_with(&format!("dashboard: {link}#/look?board=pumps ")), "{shown}");
     assert!(shown.contains("stops after 1s") && !shown.contains("resource manager"), "{shown}");
     let is_wide = |line: &&str| line.chars().count() > 80 && !line.trim().starts_with("tidewire ");
     assert_eq!(shown.lines().find(is_wide), None);
+
+    let server = Server::serve(&scratch.path().join("run/plant"));
+    let (_, boards) = server.call("GET /api/v1/boards", &[], "");
+    assert!(boards.contains("Bearing vibration"), "{boards}");
 }
 
 #[test]

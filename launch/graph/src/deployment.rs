@@ -19,7 +19,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tidewire_yaml::Span;
+use tidewire_yaml::{Problem, Span};
 
 use crate::Graph;
 
@@ -37,6 +37,9 @@ pub struct Deployment {
     /// The placement of each node, by its name.
     #[doc(alias = "placement")]
     pub wishes: BTreeMap<String, Placement>,
+    /// What is valid in the file, but probably not what its author means.
+    #[doc(hidden)]
+    pub warnings: Vec<Problem>,
 }
 
 /// The hosts and resources that a node requests.
@@ -49,6 +52,9 @@ pub struct Placement {
     pub hosts: Vec<String>,
     /// Where the file has its `resources`, or else its name.
     pub origin: Span,
+    /// Whether the file gives the node a `domain` or a `site`.
+    #[doc(hidden)]
+    pub names_domain: bool,
 }
 
 /// A node's resource class and limits.

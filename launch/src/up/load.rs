@@ -52,16 +52,30 @@ pub fn load(file: &Path, args: &[String]) -> Result<Deployment, GraphError> {
                     problems.push(Problem {
                         span: node.origin.clone(),
                         what: format!("the program `{program}` of `{}` does not exist", node.name),
-                        remedy:
-                            "give the path of an executable file, or install it: names without \
-                                 `/` are searched in PATH"
-                                .into(),
+                        remedy: remedy_for_missing(program).into(),
                     });
                 }
             }
         }
     }
     if problems.is_empty() { Ok(all) } else { Err(GraphError::Invalid { problems }) }
+}
+
+/// What looks like a missing program is often the start of a line that was written for a shell.
+fn remedy_for_missing(program: &str) -> &'static str {
+    if program == "cd" {
+        "`run` does not use a shell: name the folder in the node's `cwd`"
+    } else if program == "export" || program.contains('=') {
+        "`run` does not use a shell: set variables in the node's `env`"
+    } else if program.starts_with(['~', '$']) {
+        "`run` does not use a shell: write a variable as `${env:NAME}`, and `~` as `${env:HOME}`"
+    } else if ["source", ".", "exec", "for", "while", "until", "if", "set"].contains(&program)
+        || program.contains(['|', '&', ';', '<', '>', '('])
+    {
+        "`run` does not use a shell: write `run: [bash, -c, 'COMMAND']`"
+    } else {
+        "give the path of an executable file, or install it: names without `/` are searched in PATH"
+    }
 }
 
 /// `13 nodes at 2 sites`, or `3 nodes`.
@@ -73,8 +87,13 @@ pub fn size(graph: &Graph) -> String {
     }
 }
 
-/// Requested resources that this host cannot provide. Other hosts are checked when the file is run.
+/// All that `tidewire check` warns of.
 pub fn warnings(all: &Deployment) -> Vec<String> {
+    all.warnings.iter().map(ToString::to_string).chain(lacking_resources(all)).collect()
+}
+
+/// Requested resources that this host cannot provide. Other hosts are checked when the file is run.
+fn lacking_resources(all: &Deployment) -> Vec<String> {
     let (abilities, mut lacks) = (Abilities::probe(), Vec::new());
     for node in
         all.graph.nodes.iter().filter(|node| plan::hosts(all, node).iter().any(|it| it == LOCAL))

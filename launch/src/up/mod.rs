@@ -7,6 +7,7 @@
 mod audit;
 pub mod controller_process;
 pub mod demand;
+mod empty_run;
 pub mod failure;
 pub mod file_staging;
 pub mod host_supervisor;
@@ -14,6 +15,7 @@ mod link;
 pub mod load;
 pub mod node_process;
 pub mod plan;
+mod program_domain;
 pub mod protocol;
 pub mod ros;
 pub mod run;

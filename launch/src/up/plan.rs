@@ -9,9 +9,9 @@ use tidewire_graph::{
 };
 use tidewire_resources::Demand;
 
-use super::demand;
 use super::file_staging::Folders;
 use super::protocol::Management;
+use super::{demand, program_domain};
 use crate::base::bus::Network;
 use crate::base::{BusSpec, NodeSpec};
 use crate::kinds;
@@ -25,6 +25,9 @@ pub enum Program {
     External {
         argv: Vec<String>,
         cwd: Option<PathBuf>,
+        /// The DDS domain to put into its environment. Launchers of earlier releases send none.
+        #[serde(default)]
+        domain: Option<u16>,
     },
 }
 
@@ -152,7 +155,8 @@ fn plan(
     let recording = records_topics(node).then(|| folder(node, output));
     let program = match &node.command {
         Command::Executable { argv, cwd } => {
-            Program::External { argv: argv.clone(), cwd: cwd.clone() }
+            let domain = program_domain::of(all, node);
+            Program::External { argv: argv.clone(), cwd: cwd.clone(), domain }
         }
         Command::Builtin { kind: kind_name, params } => {
             let (mut params, mut written) = (params.clone(), Vec::new());

@@ -1,7 +1,7 @@
 //! One run of a graph, from the first process to the last line of the summary.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
@@ -10,12 +10,13 @@ use tidewire_resources::host::Means;
 use tidewire_resources::report::Report as Latencies;
 
 use super::audit::{Audit, total};
+use super::empty_run;
 use super::failure::{self, Failure};
 use super::plan::{Plan, Program};
 use super::protocol::Management;
 use super::status_table::StatusTable;
 use super::summary::{self, Summary, TopicCounts};
-use super::supervisor::{Node, Supervisor};
+use super::supervisor::{Node, State, Supervisor};
 use crate::base::output::{self, plain};
 use crate::base::{Activity, NodeSpec};
 use crate::kinds::kind::{Phase, Role};
@@ -32,6 +33,8 @@ pub struct Outcome {
     pub served: Vec<String>,
     /// Samples that Python functions have missed, and the recorders' last problems: a line each.
     pub warnings: Vec<String>,
+    /// If the run recorded nothing, the lines that say why.
+    pub why_empty: Vec<String>,
     pub nodes: Vec<NodeLocation>,
     /// Steps of the resource manager after each node's first one.
     pub changes: u64,
@@ -48,6 +51,22 @@ pub struct Dashboard {
     pub url: String,
 }
 
+impl Dashboard {
+    /// The link to `board` if the node's folder of boards has it, or else to the front page.
+    pub fn link(&self, board: Option<&str>) -> String {
+        match (board, self.boards()) {
+            (Some(board), Some(folder)) if folder.join(format!("{board}.yaml")).is_file() => {
+                format!("{}/#/look?board={board}", self.url)
+            }
+            _ => format!("{}/", self.url),
+        }
+    }
+
+    pub fn boards(&self) -> Option<&Path> {
+        self.spec.params["boards"].as_str().map(Path::new)
+    }
+}
+
 /// What a run prints while it lasts.
 #[derive(Clone, Copy, Debug)]
 pub struct Display {
@@ -55,6 +74,8 @@ pub struct Display {
     pub quiet: bool,
     /// Nothing comes before the links to the dashboards.
     pub links_first: bool,
+    /// The board that those links open, where a dashboard has it.
+    pub board: Option<&'static str>,
     /// How many steps the resource manager made, and what a host does not allow it.
     pub resources: bool,
     /// Each of those steps.
@@ -120,7 +141,7 @@ pub fn run(
             interrupted = supervisor.turn(Duration::from_millis(20));
             give_up_on_failures(&mut supervisor, &mut table)?;
         }
-        show_dashboards(&supervisor, quiet);
+        show_dashboards(&supervisor, display);
         activity.announce();
     }
     while !interrupted && !supervisor.all_up() {
@@ -132,7 +153,7 @@ pub fn run(
         table.clear();
         show_hosts(&supervisor, management, display);
         if !display.links_first {
-            show_dashboards(&supervisor, quiet);
+            show_dashboards(&supervisor, display);
         }
         show_viewers(&supervisor, quiet);
     }
@@ -145,8 +166,10 @@ pub fn run(
     }
     let lasted = begun.elapsed();
     table.clear();
+    let ended = supervisor.nodes.iter().filter(|node| node.state == State::Done);
+    let ended = ended.map(|node| node.plan.name.clone()).collect();
     supervisor.stop();
-    Ok(conclude(&mut supervisor, lasted))
+    Ok(conclude(&mut supervisor, lasted, &ended))
 }
 
 /// Prints the nodes of each host, and the resources that they do not get there.
@@ -189,14 +212,18 @@ fn show_hosts(supervisor: &Supervisor, management: Management, display: Display)
     }
 }
 
-fn show_dashboards(supervisor: &Supervisor, quiet: bool) {
-    let print = if quiet { output::note } else { output::say };
+fn show_dashboards(supervisor: &Supervisor, display: Display) {
+    let print = if display.quiet { output::note } else { output::say };
     let several = supervisor.nodes.iter().filter(|node| node.page().is_some()).count() > 1;
     for node in &supervisor.nodes {
         if let Some(page) = node.page() {
             let of =
                 if several { format!("  ({})", plain(&node.plan.name)) } else { String::new() };
-            print(&format!("dashboard: {page}/{of}"));
+            let link = match dashboard(node) {
+                Some(local) => local.link(display.board),
+                None => format!("{page}/"),
+            };
+            print(&format!("dashboard: {link}{of}"));
         }
     }
 }
@@ -240,7 +267,7 @@ fn give_up_on_failures(supervisor: &mut Supervisor, table: &mut StatusTable) -> 
     bail!(text);
 }
 
-fn conclude(supervisor: &mut Supervisor, lasted: Duration) -> Outcome {
+fn conclude(supervisor: &mut Supervisor, lasted: Duration, ended: &BTreeSet<String>) -> Outcome {
     let (mut topics, mut problems, mut faults, mut anomalies) =
         (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     let (mut recordings, mut remote) = (Vec::new(), Vec::new());
@@ -309,7 +336,10 @@ fn conclude(supervisor: &mut Supervisor, lasted: Duration) -> Outcome {
         samples_per_s: recorded as f64 / lasted.as_secs_f64().max(1e-3),
         topics,
     };
+    // A recording that cannot be queried only seems empty.
+    let is_empty = summary.is_empty() && problems.is_empty();
     Outcome {
+        why_empty: if is_empty { empty_run::explain(supervisor, ended) } else { Vec::new() },
         gaps: gaps(supervisor, &summary),
         failures: failure::all(supervisor),
         dashboards: supervisor.nodes.iter().filter_map(dashboard).collect(),

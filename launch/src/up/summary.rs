@@ -22,6 +22,13 @@ pub struct Summary {
     pub samples_per_s: f64,
 }
 
+impl Summary {
+    /// Whether this run has added nothing to its recordings. They may hold the samples of earlier runs.
+    pub fn is_empty(&self) -> bool {
+        self.topics.iter().all(|it| it.written == 0 && it.received == 0 && !it.has_uploads)
+    }
+}
+
 /// One topic at one site.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct TopicCounts {

@@ -12,6 +12,7 @@ use crate::graph::{Arg, Node, Site};
 pub(super) struct Context<'a> {
     pub options: Options<'a>,
     pub problems: Problems,
+    pub warnings: Problems,
     /// The domain of nodes that have neither a site nor a domain.
     pub default_domain: u16,
     pub sites: Vec<(Site, Span)>,
@@ -82,6 +83,7 @@ impl<'a> Context<'a> {
             options,
             default_domain,
             problems: Problems::default(),
+            warnings: Problems::default(),
             sites: Vec::new(),
             hosts: Vec::new(),
             wrong_hosts: Vec::new(),

@@ -46,7 +46,7 @@ impl Context<'_> {
             args: self.args,
             files: self.files,
         };
-        Ok(Deployment { graph, hosts: self.hosts, wishes })
+        Ok(Deployment { graph, hosts: self.hosts, wishes, warnings: self.warnings.into_vec() })
     }
 
     /// The command line's problems first, then each file's from top to bottom.

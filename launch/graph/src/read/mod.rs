@@ -10,6 +10,7 @@ mod hosts;
 mod node;
 mod params;
 mod resources;
+mod shell;
 mod substitute;
 mod words;
 
@@ -103,5 +104,9 @@ fn read(
 
 /// The folder relative paths of a file start at.
 fn folder(path: &Path) -> PathBuf {
+    // A file from standard input has no folder, so its paths start in the current one.
+    if path == Path::new("/dev/stdin") {
+        return PathBuf::new();
+    }
     path.parent().map_or_else(PathBuf::new, Path::to_owned)
 }

@@ -7,6 +7,7 @@ use tidewire_yaml::{self as yaml, Fields, Span, Value, suggest};
 
 use super::context::{Context, Need, PendingNode, Scope, TopicHints, join};
 use super::file::set_env;
+use super::shell::ShellSyntax;
 use super::{params, words};
 use crate::deployment::Placement;
 use crate::graph::{Command, Node, Readiness, ReadyWhen, Respawn, RespawnPolicy};
@@ -117,6 +118,7 @@ impl Context<'_> {
             return;
         }
         let Some(command) = command else { return };
+        let names_domain = site.is_some() || domain.is_some();
         self.nodes.push(PendingNode {
             node: Node {
                 name: full_name,
@@ -145,7 +147,7 @@ impl Context<'_> {
             needs,
             prefix: scope.prefix.clone(),
             topics,
-            wishes: Placement { resources, hosts: Vec::new(), origin },
+            wishes: Placement { resources, hosts: Vec::new(), origin, names_domain },
             hosts,
         });
     }
@@ -213,7 +215,13 @@ impl Context<'_> {
             Value::Scalar(_) => {
                 let text = self.text(run, "`run`", scope)?;
                 match words::split(&text.text) {
-                    Ok(words) => words,
+                    Ok(words) => {
+                        self.warn_of_shell_syntax(
+                            &text.span,
+                            ShellSyntax::in_line(&text.text, &words),
+                        );
+                        words
+                    }
                     Err(wrong) => {
                         let remedy = "fix the quotes, or write a list: `run: [program, argument]`";
                         self.problem(&text.span, format!("`run` has {wrong}"), remedy);
@@ -225,7 +233,11 @@ impl Context<'_> {
                 let items = run.list();
                 let words: Vec<_> =
                     items.iter().map(|item| self.string(item, "an argument", scope)).collect();
-                words.into_iter().collect::<Option<_>>()?
+                let words: Vec<String> = words.into_iter().collect::<Option<_>>()?;
+                for (item, word) in items.iter().zip(&words) {
+                    self.warn_of_shell_syntax(&item.span, ShellSyntax::in_item(word, &words));
+                }
+                words
             }
         };
         if argv.first().is_none_or(String::is_empty) {
@@ -241,6 +253,13 @@ impl Context<'_> {
             .and_then(|node| self.string(node, "`cwd`", scope))
             .map(|cwd| scope.folder.join(cwd));
         Some(Command::Executable { argv, cwd })
+    }
+
+    /// This is no error, because a program may expect the text as it is.
+    fn warn_of_shell_syntax(&mut self, span: &Span, found: Option<ShellSyntax>) {
+        if let Some(syntax) = found {
+            self.warnings.add(span, syntax.describe(), syntax.remedy());
+        }
     }
 
     /// `FILE[::PROFILE]`, the file's path taken from the launch file's folder if it is there.

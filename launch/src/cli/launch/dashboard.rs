@@ -10,7 +10,7 @@ use crate::kinds::{self, serve};
 use crate::up::run::Dashboard;
 
 /// Serves each recording at the address that its recorder had, until `stop` is set.
-pub fn keep(dashboards: &[Dashboard], stop: &Stop) {
+pub fn keep(dashboards: &[Dashboard], board: Option<&str>, stop: &Stop) {
     let servers: Vec<_> =
         dashboards.iter().filter_map(|it| Some((it, server(it)?, Counts::default()))).collect();
     std::thread::scope(|scope| {
@@ -23,7 +23,7 @@ pub fn keep(dashboards: &[Dashboard], stop: &Stop) {
             });
             stop.wait_or(|| counts.get().ready || thread.is_finished());
             if !thread.is_finished() {
-                urls.push(format!("{}/", dashboard.url));
+                urls.push(dashboard.link(board));
             }
         }
         if !urls.is_empty() && !stop.is_set() {

@@ -4,9 +4,14 @@ use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
+use tidewire_server::SavedBoards;
 
 use super::up::{self, Run};
-use crate::up::run::Display;
+use crate::base::output;
+use crate::up::run::{Dashboard, Display};
+
+/// The link opens the board of the README's picture.
+const BOARD: &str = "pumps";
 
 /// `launch/demo.yaml` and the files it names, by their paths beside it.
 const FILES: [(&str, &[u8]); 9] = [
@@ -37,6 +42,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let output =
         args.run.output.clone().unwrap_or_else(|| up::default_output(Path::new("demo.yaml")));
     let launch = output.join("launch");
+    let is_first_run = !output.join("logs").exists();
     write(&launch).with_context(|| {
         format!(
             "cannot write to {}; name a folder that you may write to: tidewire demo -o DIR",
@@ -44,10 +50,50 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         )
     })?;
     let is_verbose = tracing::enabled!(tracing::Level::INFO);
-    let display =
-        Display { quiet: json, links_first: true, resources: is_verbose, steps: is_verbose };
+    let display = Display {
+        quiet: json,
+        links_first: true,
+        board: Some(BOARD),
+        resources: is_verbose,
+        steps: is_verbose,
+    };
     let has_user = !json && std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
-    up::launch(&launch.join("demo.yaml"), &output, &args.run, display, has_user)
+    let finished = up::launch(&launch.join("demo.yaml"), &output, &args.run, display)?;
+    // The recording of an earlier run has its boards already, and the user may have changed them there.
+    let new_recordings = if is_first_run { finished.dashboards.as_slice() } else { &[] };
+    save_boards(new_recordings);
+    if has_user {
+        finished.keep_dashboards(Some(BOARD));
+        // The dashboard has saved the user's changes in the folder.
+        save_boards(new_recordings);
+    }
+    finished.result()
+}
+
+/// Copies the boards into the recordings, where `tidewire serve` finds them. No recorder may be running.
+fn save_boards(dashboards: &[Dashboard]) {
+    for dashboard in dashboards {
+        let Some(folder) = dashboard.boards() else { continue };
+        let Some(recording) = dashboard.spec.params["dir"].as_str() else { continue };
+        if let Err(error) = copy_boards(folder, Path::new(recording)) {
+            output::note(&format!(
+                "warning: cannot save the boards in {recording}: {error:#}; serve it with --boards {}",
+                folder.display()
+            ));
+        }
+    }
+}
+
+fn copy_boards(folder: &Path, recording: &Path) -> anyhow::Result<()> {
+    let saved = SavedBoards::of(recording);
+    for entry in std::fs::read_dir(folder)? {
+        let entry = entry?;
+        if let Some(name) = entry.file_name().to_string_lossy().strip_suffix(".yaml") {
+            let yaml = std::fs::read_to_string(entry.path())?;
+            saved.add_board(name, &yaml).map_err(anyhow::Error::msg)?;
+        }
+    }
+    Ok(())
 }
 
 fn write(folder: &Path) -> std::io::Result<()> {

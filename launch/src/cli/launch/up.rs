@@ -16,7 +16,7 @@ use crate::up::load;
 use crate::up::plan::{self, Plan};
 use crate::up::protocol::Management;
 use crate::up::ros;
-use crate::up::run::{self, Display, Outcome};
+use crate::up::run::{self, Dashboard, Display, Outcome};
 use crate::up::supervisor::STEPS;
 
 const DAY_S: i64 = 86_400;
@@ -74,8 +74,32 @@ pub struct Run {
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let output = args.run.output.clone().unwrap_or_else(|| default_output(&args.file));
     let steps = tracing::enabled!(tracing::Level::INFO);
-    let display = Display { quiet: json, links_first: false, resources: true, steps };
-    launch(&args.file, &output, &args.run, display, args.keep_dashboard)
+    let display = Display { quiet: json, links_first: false, board: None, resources: true, steps };
+    let finished = launch(&args.file, &output, &args.run, display)?;
+    if args.keep_dashboard {
+        finished.keep_dashboards(None);
+    }
+    finished.result()
+}
+
+/// A run whose nodes have stopped, and whose summary is printed.
+pub struct FinishedRun {
+    pub dashboards: Vec<Dashboard>,
+    stop: Stop,
+    is_success: bool,
+}
+
+impl FinishedRun {
+    /// Serves the recordings until Ctrl-C, unless that has ended the run. The links open `board`.
+    pub fn keep_dashboards(&self, board: Option<&str>) {
+        if !self.stop.is_set() {
+            dashboard::keep(&self.dashboards, board, &self.stop);
+        }
+    }
+
+    pub fn result(&self) -> anyhow::Result<()> {
+        if self.is_success { Ok(()) } else { Err(AlreadyReported.into()) }
+    }
 }
 
 /// Runs a launch file; recordings and logs go to `output`. A quiet display ends with JSON.
@@ -84,15 +108,21 @@ pub fn launch(
     output: &Path,
     args: &Run,
     display: Display,
-    keep_dashboard: bool,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<FinishedRun> {
     let all = load::load(file, &args.args)?;
+    for warning in &all.warnings {
+        output::note(&format!("warning: {warning}\n"));
+    }
     let management = match (args.unmanaged, args.frozen) {
         (true, _) => Management::Off,
         (_, true) => Management::Frozen,
         _ => Management::Adaptive,
     };
-    let launch = std::path::absolute(file)?.parent().map(Path::to_owned).unwrap_or_default();
+    let launch = if crate::base::stdio::is_input(file) {
+        std::env::current_dir()?
+    } else {
+        std::path::absolute(file)?.parent().map(Path::to_owned).unwrap_or_default()
+    };
     let mut plan = Plan::new(
         &all,
         Folders { launch, output: output.to_owned(), remote: default_output(file) },
@@ -132,10 +162,7 @@ pub fn launch(
         print_next(&outcome, graph);
         output::say(&format!("\n{}", verdict::last_line(&outcome, is_success)));
     }
-    if keep_dashboard && !stop.is_set() {
-        dashboard::keep(&outcome.dashboards, &stop);
-    }
-    if is_success { Ok(()) } else { Err(AlreadyReported.into()) }
+    Ok(FinishedRun { dashboards: outcome.dashboards, stop, is_success })
 }
 
 /// `recordings/demo-20261122-001530`.
@@ -146,7 +173,7 @@ pub fn default_output(file: &Path) -> PathBuf {
 }
 
 fn notes(outcome: &Outcome) -> Vec<String> {
-    let mut lines = Vec::new();
+    let mut lines = outcome.why_empty.clone();
     for gap in &outcome.gaps {
         let again = match gap.again {
             0 => String::new(),
@@ -179,7 +206,7 @@ fn notes(outcome: &Outcome) -> Vec<String> {
     lines
 }
 
-fn print_summary(outcome: &Outcome, folder: &Path, display: Display) {
+fn print_counts(outcome: &Outcome) {
     let summary = &outcome.summary;
     let rows = summary.topics.iter().map(|b| {
         let verdict = if b.counts_match() { paint("32", "balanced") } else { paint("31", "OFF") };
@@ -216,6 +243,14 @@ fn print_summary(outcome: &Outcome, folder: &Path, display: Display) {
             output::number(score.false_alarms as u64, "false alarm"),
         ),
     });
+}
+
+fn print_summary(outcome: &Outcome, folder: &Path, display: Display) {
+    if outcome.summary.topics.is_empty() {
+        output::say("");
+    } else {
+        print_counts(outcome);
+    }
     for line in notes(outcome) {
         output::say(&paint("33", &output::plain_lines(&line)));
     }

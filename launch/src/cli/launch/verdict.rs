@@ -40,7 +40,7 @@ pub fn last_line(outcome: &Outcome, is_success: bool) -> String {
     match (wrong.join("; "), is_success) {
         (wrong, false) => paint("31", &format!("The run failed: {wrong}.")),
         (wrong, _) if !wrong.is_empty() => paint("33", &format!("Warning: {wrong}.")),
-        _ if topics.is_empty() => "No samples were written.".to_owned(),
+        _ if outcome.summary.is_empty() => "No samples were recorded.".to_owned(),
         _ => {
             let kept = match topics.iter().any(|counts| counts.snapshots) {
                 true => "received, and those of the snapshots were recorded and found",

@@ -17,6 +17,7 @@ use tidewire_bus::BACKEND_VARIABLE;
 use super::Event;
 use crate::base::control::{self, How, ToNode};
 use crate::up::plan::Program;
+use crate::up::program_domain;
 use crate::up::protocol::{End, HostConfig, Start};
 
 /// The most bytes of a log that are sent to another host at a time. Of a larger backlog only the end is sent.
@@ -97,7 +98,7 @@ impl Process {
             Program::Builtin(spec) => {
                 command.arg("run").arg(serde_json::to_string(spec)?);
             }
-            Program::External { argv, cwd } => {
+            Program::External { argv, cwd, .. } => {
                 let program = argv.first().map_or("", String::as_str);
                 if let Some(cwd) = cwd {
                     ensure!(cwd.is_dir(), "there is no folder {}", cwd.display());
@@ -116,6 +117,9 @@ impl Process {
             .envs(start.env.iter().cloned())
             .env(control::SOCKET_ENV, socket)
             .env(control::NODE_ENV, &start.node);
+        if let Program::External { domain: Some(domain), .. } = &start.program {
+            program_domain::pass(*domain, &start.env, &mut command);
+        }
         let mut child = command.spawn().context("cannot start a process")?;
         let (node, pid, gate, events) =
             (start.node.clone(), child.id(), child.stdin.take(), events.clone());

@@ -196,7 +196,12 @@ impl Supervisor {
 
     /// Log file of a node, also of one on another host.
     pub fn log(&self, node: &str) -> PathBuf {
-        host_supervisor::log(&self.folders.output.join("logs"), node)
+        host_supervisor::log(&self.logs(), node)
+    }
+
+    /// The folder with the logs of all nodes.
+    pub fn logs(&self) -> PathBuf {
+        self.folders.output.join("logs")
     }
 
     pub fn last_lines(&self, node: &str, lines: usize) -> Vec<String> {

@@ -1,0 +1,139 @@
+//! The external programs of a launch file: their domain, shell syntax in their commands, and runs in which they publish nothing.
+
+use std::path::Path;
+use std::process::{Command, Output};
+
+use tidewire_bus::testing::free_domain;
+
+use crate::common::{command, exits_with, query, text};
+
+/// Writes a launch file into `dir`, and prepares a command for it.
+fn on_file(dir: &Path, verb: &str, yaml: &str) -> Command {
+    std::fs::write(dir.join("a.yaml"), yaml).unwrap();
+    let mut command = command(&[verb, "a.yaml"]);
+    command.current_dir(dir).env_remove("TIDEWIRE_DOMAIN").env_remove("CYCLONEDDS_URI");
+    command
+}
+
+/// Runs a launch file until its sources end, and returns the summary.
+fn run_to_end(up: &mut Command) -> String {
+    let output = up.args(["-o", "run"]).output().unwrap();
+    exits_with(0, &output);
+    text(&output.stdout)
+}
+
+fn check(run: &str) -> Output {
+    let dir = tempfile::tempdir().unwrap();
+    on_file(dir.path(), "check", &format!("nodes:\n  a:\n    run: {run}\n")).output().unwrap()
+}
+
+#[test]
+fn a_command_publishes_where_the_recorder_listens() {
+    let dir = tempfile::tempdir().unwrap();
+    let yaml = format!(
+        "
+domain: {}
+nodes:
+  recorder: {{kind: record}}
+  oven:
+    run: ['{}', topic, pub, heat, 'tidewire::sensor::Temperature', '{{point: oven, celsius: 20}}', --wait, '1', -n, '1']
+    needs: recorder
+",
+        free_domain(),
+        env!("CARGO_BIN_EXE_tidewire")
+    );
+    let summary = run_to_end(&mut on_file(dir.path(), "up", &yaml));
+    assert!(!summary.contains("received nothing"), "{summary}");
+    assert_eq!(query(&dir.path().join("run/recorder"), "SELECT point FROM heat"), "oven");
+}
+
+#[test]
+fn a_program_gets_only_a_domain_that_the_file_names_and_keeps_its_own_settings() {
+    let dir = tempfile::tempdir().unwrap();
+    let yaml = "
+x-show: &show [sh, -c, 'echo $TIDEWIRE_DOMAIN/$ROS_DOMAIN_ID/$CYCLONEDDS_URI']
+sites: {plant: {domain: 7}}
+nodes:
+  site: {run: *show, site: plant, env: {CYCLONEDDS_URI: own.xml}}
+  zero: {run: *show, domain: 0}
+  unnamed: {run: *show}
+  chosen: {run: *show, site: plant, env: {ROS_DOMAIN_ID: 9}}
+";
+    run_to_end(on_file(dir.path(), "up", yaml).env("ROS_DOMAIN_ID", "5"));
+    for (node, expected) in [
+        ("plant-site", r#"7/7/own.xml,<CycloneDDS><Domain Id="7"/></CycloneDDS>"#),
+        ("zero", r#"0/0/<CycloneDDS><Domain Id="0"/></CycloneDDS>"#),
+        ("unnamed", "/5/"),
+        ("plant-chosen", "/9/"),
+    ] {
+        let log = std::fs::read_to_string(dir.path().join(format!("run/logs/{node}.log")));
+        assert_eq!(log.unwrap().trim(), expected);
+    }
+}
+
+#[test]
+fn check_warns_of_shell_syntax() {
+    for (run, named) in [
+        ("echo a | tee b", "`|`"),
+        ("echo a>>b", "`>>`"),
+        ("echo a && echo b", "`&&`"),
+        ("echo a; echo b", "`;`"),
+        ("echo *.csv", "`*`"),
+        ("echo $(date)", "`$(`"),
+        ("echo \"in $PWD\"", "`${env:PWD}`"),
+        ("echo ~/data", "`${env:HOME}`"),
+        ("sh -c 'echo a' > b", "`>`"),
+        (r#""echo a\necho b""#, "further lines"),
+        ("[echo, a, '|', tee]", "`|`"),
+        ("[echo, $PWD/a]", "`${env:PWD}`"),
+    ] {
+        let warning = exits_with(0, &check(run));
+        assert!(warning.contains("a.yaml:3:") && warning.contains(named), "{run}: {warning}");
+    }
+}
+
+#[test]
+fn check_accepts_text_that_is_quoted_or_goes_to_a_shell() {
+    for run in [
+        r#"echo '|' "a > b" \; '$HOME' 5$ a#b ~/scan:=front"#,
+        r#"sh -c "echo $HOME | cat""#,
+        "[bash, -c, '$HOME/a | cat']",
+        "[echo, 'SELECT * FROM a WHERE b > 1;', '*']",
+    ] {
+        assert_eq!(exits_with(0, &check(run)), "", "{run}");
+    }
+}
+
+#[test]
+fn a_line_that_only_a_shell_can_start_names_the_remedy() {
+    for (run, remedy) in [("A=1 echo", "`env`"), ("source setup.bash", "[bash, -c,")] {
+        assert!(exits_with(1, &check(run)).contains(remedy), "{run}");
+    }
+}
+
+#[test]
+fn an_empty_run_says_why_and_names_the_logs() {
+    let dir = tempfile::tempdir().unwrap();
+    let domain = free_domain();
+    let yaml = format!(
+        "
+domain: {domain}
+nodes:
+  recorder: {{kind: record}}
+  silent: {{run: echo no sensor found, needs: recorder}}
+  elsewhere: {{run: echo, domain: 0, needs: recorder}}
+  early: {{run: echo}}
+"
+    );
+    let summary = run_to_end(&mut on_file(dir.path(), "up", &yaml));
+    for expected in [
+        &format!("recorder listened in domain {domain}, and received nothing"),
+        "run/logs/silent.log ends with: no sensor found",
+        "It was in domain 0, where nothing records",
+        "name the recorder in its `needs`",
+    ] {
+        assert!(summary.contains(expected), "{summary}");
+    }
+    let summary = run_to_end(&mut on_file(dir.path(), "up", "nodes: {a: {run: echo}}"));
+    assert!(summary.contains("no node of `kind: record`"), "{summary}");
+}
