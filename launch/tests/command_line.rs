@@ -397,3 +397,22 @@ fn the_sql_benchmark_runs_all_statements_and_agrees_with_duckdb() {
     // Load, size, the statements, their mean, and those in a new process.
     assert_eq!(figures.lines().count(), 2 + 31 + 1 + 3, "{figures}");
 }
+
+#[test]
+fn the_help_command_prints_what_the_option_prints() {
+    let printed = |line: &str| {
+        let output = tidewire(&line.split(' ').collect::<Vec<_>>());
+        exits_with(0, &output);
+        text(&output.stdout)
+    };
+    for (command, option) in [
+        ("help", "--help"),
+        ("help help", "--help"),
+        ("help query", "query --help"),
+        ("help topic pub", "topic pub --help"),
+        ("topic help pub", "topic pub --help"),
+    ] {
+        assert_eq!(printed(command), printed(option));
+    }
+    assert!(exits_with(2, &tidewire(&["help", "qeury"])).contains("query"));
+}

@@ -2,6 +2,8 @@
 //!
 //! An older spelling of an option stays, hidden from help: as an alias, or as an argument `old_ID` that conflicts with the option `ID`.
 
+pub mod dash;
+
 use std::ffi::OsString;
 
 use clap::error::{ContextKind, ErrorKind};
@@ -30,12 +32,29 @@ pub fn parse(args: &[OsString]) -> Result<Cli, Usage> {
     if !error.use_stderr() || error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand {
         error.exit();
     }
+    if let Some(rewritten) = with_help_option(args, &error) {
+        return parse(&rewritten);
+    }
     root.build();
     let called = args.iter().skip(1).fold(&root, |it, word| it.find_subcommand(word).unwrap_or(it));
     if let Some((option, older)) = given_twice(called, &error) {
         return Err(Usage::twice(&option, &older));
     }
     Err(Usage(error.to_string().trim_start_matches("error: ").to_owned()))
+}
+
+/// Turns `tidewire help topic pub` and `tidewire topic help pub` into `tidewire topic pub --help`.
+///
+/// Clap's own `help` command would repeat the whole tree of commands in the manual pages and the completions.
+fn with_help_option(args: &[OsString], error: &clap::Error) -> Option<Vec<OsString>> {
+    if error.get(ContextKind::InvalidSubcommand)?.to_string() != "help" {
+        return None;
+    }
+    let position = args.iter().rposition(|word| word == "help")?;
+    let mut rewritten = args.to_vec();
+    rewritten.remove(position);
+    rewritten.push("--help".into());
+    Some(rewritten)
 }
 
 /// The option that a conflict is about and its older spellings, if the conflict may be between them.
