@@ -10,8 +10,9 @@ use tidewire_bus::Writer;
 use tidewire_bus::testing::free_domain;
 use tidewire_qos::Qos;
 use tidewire_tests::{
-    Child, EPOCH, TIMEOUT, cli, participant, query, scratch, text, tidewire, until,
+    Child, EPOCH, Server, TIMEOUT, cli, participant, query, scratch, text, tidewire, until,
 };
+use tidewire_types::event::Incident;
 use tidewire_types::sensor::Temperature;
 
 const STEP: i64 = 60_000_000_000;
@@ -166,4 +167,41 @@ fn an_incident_of_one_file_that_is_marked_as_normal_is_withheld_in_the_next() {
     assert!(like.out.contains("0 incidents found, and 1 withheld as normal"), "{like}");
     let stronger = detect("wednesday.csv", (782, 200.0), &["--json", "--incidents"]).json();
     assert_eq!(stronger[0]["verdict"], "unreviewed", "{stronger}");
+}
+
+#[test]
+fn a_late_review_lengthens_neither_the_recording_nor_its_replay() {
+    let folder = scratch();
+    let dir = folder.path().join("run");
+    let domain = free_domain();
+    let in_domain = format!("--domain={domain}");
+    let mut recorder = Child::spawn(&mut tidewire(&["record", "-d", text(&dir), &in_domain]));
+    let bus = participant(domain, "detector");
+    let writer = bus.writer::<Incident>("incident", &Qos::reliable()).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
+    let incident =
+        Incident { id: "3f09a1c27b".into(), point: "oven".into(), ..Incident::default() };
+    // A replay that waited from this time until the review would never end.
+    let in_2020 = 1_600_000_000_000_000_000;
+    writer.write_at(&incident, in_2020).unwrap();
+    let time_range = || {
+        let info = cli(&["info", "-d", text(&dir)]).out;
+        info.lines().find(|line| line.starts_with("time:")).map(str::to_owned)
+    };
+    until("the incident is recorded", || time_range().is_some());
+    recorder.stop(libc::SIGINT);
+    let before = time_range();
+
+    let server = Server::serve(&dir);
+    let review = json!({"id": incident.id, "verdict": "acknowledged", "note": "seen"});
+    let headers = ["Content-Type: application/json"];
+    let (status, body) = server.call("POST /api/v1/incidents/review", &headers, review.to_string());
+    assert_eq!(status, 200, "{body}");
+    server.stop();
+
+    assert_eq!(time_range(), before);
+    let replay = ["replay", "-d", text(&dir), &in_domain, "--wait", "0", "--json"];
+    assert_eq!(cli(&replay).succeeds().json()["samples"], 1);
+    let only_reviews = [&replay[..], &["--topics", "incident_review"]].concat();
+    assert_eq!(cli(&only_reviews).succeeds().json()["samples"], 1);
 }

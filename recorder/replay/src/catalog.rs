@@ -8,6 +8,7 @@ use tidewire_store::{TableName, TopicSummary};
 use crate::damage::Damage;
 use crate::error::ReplayError;
 use crate::recordings::Recordings;
+use crate::reviews::is_review_table;
 use crate::rows::bounds;
 
 /// A topic or table, of one recording or of several.
@@ -92,6 +93,10 @@ impl Names {
 }
 
 impl RecordedSource {
+    pub(crate) fn holds_reviews(&self) -> bool {
+        matches!(&self.from[0].1, Origin::Table(table) if is_review_table(&table.database, &table.name))
+    }
+
     /// Whether any recording got it from another site.
     pub(crate) fn is_bridged(&self) -> bool {
         self.topics().any(|topic| topic.meta.is_bridged())

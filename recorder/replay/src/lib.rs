@@ -62,6 +62,7 @@ mod recordings;
 mod refusals;
 mod remote;
 mod report;
+mod reviews;
 mod rows;
 mod selection;
 mod services;
@@ -74,4 +75,6 @@ pub use error::ReplayError;
 pub use options::{Remap, ReplayOptions, RunOptions};
 pub use play::{run, run_with_options, run_with_reach};
 pub use report::{Progress, Summary, TopicSummary};
+#[doc(hidden)]
+pub use reviews::is_review_table;
 pub use timeline::{Selection, Source, Timeline};

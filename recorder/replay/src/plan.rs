@@ -123,8 +123,13 @@ impl Plan {
             }
         }
         let (lead, leading) = leading(recordings, &tracks).unwrap_or((i64::MIN, Vec::new()));
-        let first = recorded.iter().filter_map(|t| t.first).min().unwrap_or(0).max(lead);
-        let last = recorded.iter().filter_map(|t| t.last).max().unwrap_or(0);
+        let plays_only_reviews = played.iter().all(|source| source.holds_reviews());
+        let is_timed =
+            |source: &&RecordedSource| plays_only_reviews || selection.sets_time_range(source);
+        let timed: Vec<&RecordedSource> = recorded.iter().filter(is_timed).collect();
+        let played: Vec<&RecordedSource> = played.into_iter().filter(is_timed).collect();
+        let first = timed.iter().filter_map(|t| t.first).min().unwrap_or(0).max(lead);
+        let last = timed.iter().filter_map(|t| t.last).max().unwrap_or(0);
         // Offsets count from the recording's start, whichever topics are played. Without offsets, the replay does not
         // wait for topics that are not played.
         let start = match options.start_offset {

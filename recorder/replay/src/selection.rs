@@ -75,6 +75,11 @@ impl<'a> TopicSelection<'a> {
         self.is_asked_for(topic) && !self.is_held_back(&topic.name) && topic.name != ROS_GRAPH
     }
 
+    /// Whether the replay's time range extends to a source. It waits for a late review only if that was asked for by name.
+    pub fn sets_time_range(&self, source: &RecordedSource) -> bool {
+        !source.holds_reviews() || self.options.topics.contains(&source.name)
+    }
+
     fn is_asked_for(&self, topic: &RecordedSource) -> bool {
         let names =
             |patterns: &[String]| patterns.iter().any(|pattern| matches(pattern, &topic.name));

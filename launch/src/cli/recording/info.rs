@@ -2,6 +2,7 @@
 
 use anyhow::{Context, anyhow};
 use serde_json::json;
+use tidewire_replay::is_review_table;
 use tidewire_store::{StoreError, StoreReader, TopicSummary};
 
 use super::tables::{self, TableSummary};
@@ -54,8 +55,9 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         }))?;
         return damage(&reader, unread);
     }
-    let first = topics.iter().map(|t| t.first).chain(tables.iter().map(|t| t.first));
-    let last = topics.iter().map(|t| t.last).chain(tables.iter().map(|t| t.last));
+    let data_tables = tables.iter().filter(|t| !is_review_table(&t.database, &t.table));
+    let first = topics.iter().map(|t| t.first).chain(data_tables.clone().map(|t| t.first));
+    let last = topics.iter().map(|t| t.last).chain(data_tables.map(|t| t.last));
     let (first, last) = (first.flatten().min(), last.flatten().max());
     output::say(&format!("recording: {}", given.display()));
     if let Some((first, last)) = first.zip(last) {

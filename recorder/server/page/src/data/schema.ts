@@ -34,6 +34,8 @@ export interface TagValue {
 
 /** What detectors, simulators and ROS 2 report about themselves. It is listed last. */
 const EVENT_TABLE = /^(alert|anomaly|truth|incident(_.*)?|health|steps?|rt\/parameter_events|ros_discovery_info)$/;
+/** The name is qualified if a topic has the short one. */
+const REVIEW_TABLE = /^(tidewire\.(.+\.)?)?incident_review$/;
 const MAX_AGE_MS = 30_000;
 /** How old the cache may be when it lacks what is asked for. */
 export const MAX_AGE_ON_MISS_MS = 1000;
@@ -74,6 +76,12 @@ export async function requireTable(name: string, isCurrent?: (table: Table) => b
     throw new Error(`There is no topic or table ${name}`);
   }
   return table;
+}
+
+/** A review has the time at which a person wrote it, so reviews count towards a time range only if there is nothing else. */
+export function withoutReviews(tables: Table[]): Table[] {
+  const data = tables.filter(({ kind, name }) => kind !== "table" || !REVIEW_TABLE.test(name));
+  return data.length > 0 ? data : tables;
 }
 
 /** The time range in which some tables have data, as far as the schema knows it. */

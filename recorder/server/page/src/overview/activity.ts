@@ -1,7 +1,7 @@
 /** How many rows the listed topics and tables have over time, counted in SQL. */
 
 import { type Range, SECOND } from "../base/time.js";
-import { extent, type Table } from "../data/schema.js";
+import { extent, type Table, withoutReviews } from "../data/schema.js";
 import { aligned, bucket, micros, numberOf, queryRows, type Row, rowsOf, stepFor } from "../data/sql.js";
 import { type Buckets, bucketStarts, HISTORY_BUCKETS, HISTORY_STEP, historyRange } from "./counters.js";
 
@@ -100,7 +100,7 @@ export class AllRows {
     }
     const tables = await withExtents(listed, signal);
     this.completed = new Map(tables.map((it) => [it.name, it]));
-    const range = extent(tables);
+    const range = extent(withoutReviews(tables));
     const step = range ? stepFor(range, HISTORY_BUCKETS) : SECOND;
     const small = tables.filter(({ rows = 0 }) => rows <= MAX_COUNTED_ROWS);
     this.all = await countRows(range ? small.map((it) => [it, aligned(range, step)]) : [], step, signal);

@@ -4,7 +4,7 @@ import { type Child, el } from "../base/dom.js";
 import { formatCount, formatDuration, formatSi } from "../base/format.js";
 import { formatRange, SECOND } from "../base/time.js";
 import { sparkline } from "../charts/sparkline.js";
-import { extent, type Table } from "../data/schema.js";
+import { extent, type Table, withoutReviews } from "../data/schema.js";
 import { formatRate, historyRange } from "./counters.js";
 import { type Metrics, seriesKey } from "./metrics.js";
 import type { Status } from "./status.js";
@@ -36,7 +36,7 @@ export function tiles(status: Status, metrics: Metrics, tables: Table[]): HTMLEl
     ];
   }
   const counted = tables.map((it) => status.allRows.complete(it));
-  const range = extent(counted);
+  const range = extent(withoutReviews(counted));
   const rows = counted.reduce((sum, it) => sum + (it.rows ?? 0), 0);
   const isComplete = counted.every((it) => it.rows !== undefined);
   return [
