@@ -2,7 +2,7 @@
 # Release-only checks: Tidewire as installed without a checkout, and the long soak tests. `make release-check` installs the
 # prerequisites. Steps that install by git URL use the last commit.
 #   deploy/release-check.sh [STEP...]    of: program installed packages container wheel without_cyclone released upgrade released_tests
-#                                        soaks [default: all]
+#                                        tutorial soaks [default: all]
 # TIDEWIRE_BINARY names a binary that `container` and `upgrade` take instead of building one. Both need root.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -38,7 +38,7 @@ check() { timeout 30m unshare --net --pid --fork --kill-child --mount-proc "$pyt
 # A program that depends on tidewire-bus by its git URL.
 program() {
   cp -r examples/tidewire-bus "$work/program"
-  sed -i "s|https://github.com/tidewire/tidewire|$url|" "$work/program/Cargo.toml"
+  sed -i "s|path = \"\.\./[^\"]*\"|git = \"$url\"|" "$work/program/Cargo.toml"
   cp Cargo.lock "$work/program/Cargo.lock" # the versions that are on this disk already
   (
     cd "$work/program"
@@ -51,6 +51,14 @@ program() {
     ! grep -E '^(arrow|datafusion|burn|rerun|zenoh|heed|cyclors) ' "$work/tree" ||
       fail "a program on the bus must not compile these"
   )
+}
+
+# The Rust project of the second tutorial, built as a reader does.
+tutorial() {
+  cp -r examples/own-type "$work/bakery"
+  sed -i "s|\.\./\.\.|$here|" "$work/bakery/Cargo.toml"
+  cp Cargo.lock "$work/bakery"
+  (cd "$work/bakery" && cargo build --quiet --target-dir "$cache/examples")
 }
 
 # The profile `demo` differs from cargo's default in its symbols alone, and has the dependencies built.
@@ -175,7 +183,7 @@ soaks() {
   deploy/isolate.sh "$CARGO_TARGET_DIR/demo/tidewire-soak" day
 }
 
-(($#)) || set -- program installed packages container wheel without_cyclone released upgrade released_tests soaks
+(($#)) || set -- program tutorial installed packages container wheel without_cyclone released upgrade released_tests soaks
 for step; do
   stage "$step" "$step"
 done
