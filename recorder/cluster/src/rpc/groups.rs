@@ -44,6 +44,11 @@ pub enum GroupRequest {
     PrepareDeletion(Deletion),
     /// To a leader: for each of these sets of samples, whether its recorders have captured all.
     Seen(Vec<SampleIds>),
+    /// To a leader: `Pending` while it has samples on standby that this captor has not confirmed within this time.
+    Unconfirmed {
+        captor: GroupId,
+        age: std::time::Duration,
+    },
     /// To a leader: the payload has samples that its recorders have missed, or the rows made `from` them.
     Offer {
         from: Option<Vec<Span>>,

@@ -149,7 +149,7 @@ impl Proposer {
     pub(super) async fn change_group(&self, change: GroupChange) -> Result<GroupResponse, String> {
         let response = match &change {
             GroupChange::Remove { name, is_lost: true } => self.remove_lost(name).await?,
-            GroupChange::Remove { name, .. } if self.has_just_captured(name)? => {
+            GroupChange::Remove { name, .. } if self.has_just_captured(name).await? => {
                 return Ok(GroupResponse::Pending);
             }
             GroupChange::Remove { name, .. } => {
@@ -174,7 +174,7 @@ impl Proposer {
     /// Whether a drained group captures samples, or may have until a moment ago.
     ///
     /// Other groups have yet to learn that it has stored them. If it were removed now, they would store them a second time.
-    fn has_just_captured(&self, name: &str) -> Result<bool, String> {
+    async fn has_just_captured(&self, name: &str) -> Result<bool, String> {
         let map = self.coordinated_map().ok_or(NOT_LEADER)?;
         let Some(group) = map.named(name).filter(|it| !map.owns_anything(it.id)) else {
             return Ok(false);
@@ -189,8 +189,26 @@ impl Proposer {
             return Ok(true);
         }
         let since = self.open_store().map_err(text)?.now() - CONFIRMATION_TIME.as_nanos() as i64;
-        let mut captors = map.captors.within(&(since..=i64::MAX));
-        Ok(captors.any(|(_, it)| it.owners.has(group.id)))
+        if map.captors.within(&(since..=i64::MAX)).any(|(_, it)| it.owners.has(group.id)) {
+            return Ok(true);
+        }
+        Ok(self.awaits_confirmation(&map, group.id, requested.elapsed()).await)
+    }
+
+    /// Whether a busy group has not yet asked a captor about samples older than `age`.
+    ///
+    /// A group that is down or runs an earlier release cannot tell. For those, [`CONFIRMATION_TIME`] has to do.
+    async fn awaits_confirmation(&self, map: &ShardMap, captor: GroupId, age: Duration) -> bool {
+        let ask = move |link: Arc<Link>, group| async move {
+            let response =
+                link.ask(group, Target::Leader, GroupRequest::Unconfirmed { captor, age });
+            matches!(
+                tokio::time::timeout(OFFER_DELAY, response).await,
+                Ok(Ok(GroupResponse::Pending))
+            )
+        };
+        // A captor that was stopped after its drain will never confirm anything.
+        self.link.each(map.ids(), ask).await.contains(&true) && self.link.sync(captor).await.is_ok()
     }
 
     /// The first group that responds does this, since the coordinator may be the lost one.

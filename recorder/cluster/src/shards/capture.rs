@@ -7,7 +7,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use tidewire_idl::SampleInfo;
+use tidewire_idl::{Sample, SampleInfo};
 use tidewire_store::replication::shards::GroupId;
 use tidewire_store::replication::{Captured, Change, Span};
 use tidewire_store::{StoreError, TopicId};
@@ -58,6 +58,9 @@ impl Proposer {
         mut offer: Offer,
         stands_by: bool,
     ) -> Result<u64, StoreError> {
+        // An owner drops only the duplicates of what it was sent itself. If an offer overtook a batch that waits for a move, the old
+        // owner would get its samples from the one, and the new owner from the other.
+        let _capturing = self.groups.capturing.lock();
         let (store, until, mut known) = (self.open_store()?, deadline(), 0);
         let load = match &offer.from {
             Some(from) => {
@@ -66,9 +69,7 @@ impl Proposer {
             }
             None => {
                 let mut samples = store.unpack(offer.payload.clone())?;
-                let (all, writers) = (samples.len(), self.writers.read());
-                samples.retain(|(_, sample)| !writers.has(&sample.info));
-                known = (all - samples.len()) as u64;
+                known = self.drop_committed(&mut samples);
                 samples.iter().for_each(|(_, sample)| offer.ids.add(&sample.info));
                 Load::Samples(samples)
             }
@@ -83,6 +84,10 @@ impl Proposer {
         let done = loop {
             let is_frozen = |map: &_| mine.as_ref().is_some_and(|load| load.is_frozen(map));
             let (_, map) = self.await_map(until, is_frozen)?;
+            // Another recorder of this group may have overtaken it in the same way.
+            if let Some(Load::Samples(samples)) = &mut mine {
+                known += self.drop_committed(samples);
+            }
             let mut by_owner = mine
                 .map(|load| load.split(&map.owners, own, &self.groups.slots))
                 .unwrap_or_default();
@@ -108,6 +113,14 @@ impl Proposer {
             self.groups.standby.watch(by_captor.into_keys().collect(), offer);
         }
         Ok(known + done.known)
+    }
+
+    /// Removes the samples that this group's log has, and returns their number.
+    fn drop_committed(&self, samples: &mut Vec<(TopicId, Sample)>) -> u64 {
+        let count_before = samples.len();
+        let writers = self.writers.read();
+        samples.retain(|(_, sample)| !writers.has(&sample.info));
+        (count_before - samples.len()) as u64
     }
 
     /// Relays in place of a captor that was removed. All groups do, and the owners drop the duplicates.

@@ -80,6 +80,13 @@ pub async fn respond(
             });
             GroupResponse::Seen(seen.collect())
         }
+        GroupRequest::Unconfirmed { captor, age } => {
+            if proposer.groups.standby.longest_wait(captor) > age {
+                GroupResponse::Pending
+            } else {
+                GroupResponse::Done
+            }
+        }
         GroupRequest::Offer { from } => {
             let offer = Offer { payload: body, from, ..Offer::default() };
             block_in_place(|| proposer.capture_share(offer, false))

@@ -46,6 +46,8 @@ pub struct GroupTasks {
     sharding: Option<WantedSharding>,
     slots: slots::SlotCache,
     announced: capture::Announced,
+    /// Held while a batch is captured, be it this recorder's own or an offer.
+    capturing: Mutex<()>,
     removal_requests: admin::RemovalRequests,
     copy: copy::CopyTask,
     lease: lease::Lease,

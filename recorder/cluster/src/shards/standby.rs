@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tidewire_store::replication::Span;
 use tidewire_store::replication::shards::{GroupId, ShardMap};
 use tidewire_store::{StoreError, TopicId};
-use tokio::task::{JoinSet, block_in_place};
+use tokio::task::{AbortHandle, JoinSet, block_in_place};
 use tokio::time::sleep;
 
 use super::link::Target;
@@ -53,6 +53,8 @@ struct Queues {
     relays: VecDeque<(GroupId, Load)>,
     /// The first relay is being sent. Later ones must not overtake it: the owner forgets old gaps in sequence numbers.
     is_relaying: bool,
+    /// The latest task that has worked through these queues.
+    delivery: Option<AbortHandle>,
     bytes: usize,
     /// Since the last warning.
     dropped: u64,
@@ -76,6 +78,12 @@ impl Standby {
                 it.offers.push_back((Instant::now(), offer.clone(), bytes))
             });
         }
+    }
+
+    /// For how long the oldest batch has waited for this captor's confirmation.
+    pub fn longest_wait(&self, captor: GroupId) -> Duration {
+        self.with(captor, |queues| queues.offers.front().map(|(since, ..)| since.elapsed()))
+            .unwrap_or_default()
     }
 
     /// Sends a load to its owner now, or later if that is unavailable.
@@ -127,14 +135,18 @@ impl Standby {
     }
 }
 
+/// Each group has a task of its own, so that one with a long backlog delays no other.
 pub async fn run(proposer: Arc<Proposer>) {
+    let mut tasks = JoinSet::new();
     loop {
         sleep(TICK).await;
-        let mut tasks = JoinSet::new();
-        for (group, _) in proposer.groups.standby.0.lock().iter().filter(|(_, it)| it.bytes > 0) {
-            tasks.spawn(proposer.link.tasks.track(deliver(proposer.clone(), *group)));
+        while tasks.try_join_next().is_some() {}
+        for (group, queues) in proposer.groups.standby.0.lock().iter_mut() {
+            if queues.bytes > 0 && queues.delivery.as_ref().is_none_or(AbortHandle::is_finished) {
+                let delivery = proposer.link.tasks.track(deliver(proposer.clone(), *group));
+                queues.delivery = Some(tasks.spawn(delivery));
+            }
         }
-        while tasks.join_next().await.is_some() {}
     }
 }
 
