@@ -1,7 +1,7 @@
 """Writes whole statements: general queries, and shapes that those would reach too seldom or never."""
 
 from aggregates import aggregate
-from data import TABLES
+from data import TABLES, Storage
 from dice import Dice
 from expressions import any_key, any_value, directed, fill
 from forms import COARSE_EQUALITIES, ZONES
@@ -96,11 +96,14 @@ def from_rollups(context: Context) -> Query:
 
 
 def time_weighted(context: Context) -> Query:
-    source = stored(context.dice.pick(WITH_CLOCK), "t")
-    held = "epoch_ms(lead(time) OVER (PARTITION BY sym, venue ORDER BY time, id)) - epoch_ms(time)"
+    table = context.dice.pick(WITH_CLOCK)
+    source = stored(table, "t")
+    # Each of a topic's two files is a collection point, and thereby has series of its own.
+    series = f"sym, venue, id > {table.rows // 2}" if table.storage is Storage.TOPIC else "sym, venue"
+    held = f"epoch_ms(lead(time) OVER (PARTITION BY {series} ORDER BY time, id)) - epoch_ms(time)"
     rows = f"(SELECT sym, venue, time, x, {held} AS held FROM {source.sql} WHERE x IS NOT NULL)"
     # With more times than series, some series has a duration.
-    groups = "GROUP BY venue HAVING count(DISTINCT time) > count(DISTINCT sym)"
+    groups = "GROUP BY venue HAVING count(DISTINCT time) > 2 * count(DISTINCT sym) + 1"
     ours = f"SELECT venue, time_weighted_avg(x) FROM {source.sql} WHERE x IS NOT NULL {groups}"
     return Query(either(ours, f"SELECT venue, sum(x * held) / sum(held) FROM {rows} {groups}"), [Type.TEXT, Type.ROUNDED])
 

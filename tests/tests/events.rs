@@ -138,10 +138,10 @@ fn a_table_without_equal_times_becomes_an_event_table_on_request() {
     let folder = Folder(scratch());
     folder.import(&[(1, "1"), (2, "2")], &[]).succeeds();
     assert_eq!(format_of(&folder.dir()), 2, "earlier releases still open it");
-    folder.import(&[(2, "9"), (3, "3")], &[]).fails_with(1, &["--events"]);
-    folder.import(&[(2, "9"), (3, "3")], &["--events"]).succeeds();
+    folder.import(&[(1, "9"), (3, "3")], &[]).fails_with(1, &["--events"]);
+    folder.import(&[(1, "9"), (3, "3")], &["--events"]).succeeds();
     folder.import(&[(1, "1"), (2, "2")], &[]).succeeds();
-    assert_eq!(folder.prices(), "1 2 9 3");
+    assert_eq!(folder.prices(), "1 9 2 3");
 }
 
 #[test]
@@ -151,8 +151,8 @@ fn a_file_whose_times_an_earlier_release_has_moved_is_not_doubled() {
     // The rows and the log that such a release has left.
     folder.import(&trades, &[]).succeeds();
     let log = folder.dir().join("imports.jsonl");
-    let mut entry: Value =
-        serde_json::from_str(std::fs::read_to_string(&log).unwrap().trim()).unwrap();
+    let entries = std::fs::read_to_string(&log).unwrap();
+    let mut entry: Value = serde_json::from_str(entries.trim().lines().next().unwrap()).unwrap();
     entry.as_object_mut().unwrap().remove("arrival").unwrap();
     std::fs::remove_dir_all(folder.dir()).unwrap();
     let server = Server::serve(&folder.dir());

@@ -142,7 +142,12 @@ fn a_window_within_which_the_owners_change_is_rolled_up_in_parts() {
     groups.command(0, &["drain", "--group", "b", "--wait"]).succeeds();
     check(384, "192 1 3");
     write(&groups, 4);
-    until("late rows are added", || web.sql(&format!("SELECT sum(_rows) FROM {table}")) == "256");
+    // The rollups are built one after the other, and the check reads both.
+    for table in [table, "tidewire.rollup_365d.load"] {
+        until("late rows are added", || {
+            web.sql(&format!("SELECT sum(_rows) FROM {table}")) == "256"
+        });
+    }
     check(640, "256 1 4");
 }
 

@@ -17,6 +17,9 @@ use tidewire_store::{Store, StoreOptions, TableName, Value};
 /// InfluxDB refuses the point.
 const WIDER: [&str; 2] = ["type-conflict", "whole-number-into-float"];
 
+/// This deletes by the value of a field, which InfluxDB refuses.
+const CORRECTION: &str = "by-field";
+
 /// One database of a store.
 struct Stored {
     store: Arc<Store>,
@@ -81,7 +84,7 @@ fn check_all(sealed: bool) {
         store.create_database(&database).unwrap();
         Stored { store: store.clone(), influx: Influx::new(store.clone()), database, sealed }
     };
-    check("cases.jsonl", &WIDER, &mut new);
+    check("cases.jsonl", &[&WIDER[..], &[CORRECTION]].concat(), &mut new);
     check("more.jsonl", &[], &mut new);
 }
 

@@ -271,12 +271,14 @@ fn times_that_look_like_another_precision_get_a_warning() {
 
 #[test]
 fn a_row_for_an_expired_window_gets_a_note() {
-    use tidewire_query::rollup::{Builder, Spec};
+    use tidewire_query::rollup::{BackgroundBuilder, Builder, Spec};
     let db = TestServer::open();
     assert_eq!(db.write("tank level=1 10\ntank level=3 30").status, 204);
     let spec =
         Spec { tables: "tank".into(), every: std::time::Duration::from_secs(60), keep: None };
-    Builder::new(db.store.clone(), vec![spec]).run_once().unwrap();
+    Builder::new(db.store.clone(), vec![spec.clone()]).run_once().unwrap();
+    // The deletion waits until the rollups have caught up with the journal.
+    let _builder = BackgroundBuilder::start(db.store.clone(), vec![spec]).unwrap();
     db.influxql(r#"DELETE FROM "autogen"."tank" WHERE time < 1000"#);
     let late = db.write("tank level=2 30\ntank level=4");
     assert!(
