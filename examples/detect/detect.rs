@@ -7,9 +7,8 @@ use tidewire_types::{event::Anomaly, sensor::Temperature};
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    let domain = std::env::var("TIDEWIRE_DOMAIN").map_or(Ok(0), |text| text.parse())?;
     let limit: f64 = std::env::args().nth(1).map_or(Ok(30.0), |text| text.parse())?;
-    let bus = Participant::builder().domain(domain).name("hot").build()?;
+    let bus = Participant::builder().name("hot").build()?;
     let reader = bus.reader::<Temperature>("temperature", &Qos::sensor_data())?;
     let writer = bus.writer::<Anomaly>("anomaly", &Qos::event())?;
     let (mut hot, mut interrupted) = (HashSet::new(), std::pin::pin!(tokio::signal::ctrl_c()));

@@ -6,8 +6,7 @@ use tidewire_bus::{Participant, qos::Qos};
 use tidewire_types::sensor::Temperature;
 
 fn main() -> anyhow::Result<()> {
-    let domain = std::env::var("TIDEWIRE_DOMAIN").map_or(Ok(0), |text| text.parse())?;
-    let bus = Participant::builder().domain(domain).name("oven").build()?;
+    let bus = Participant::builder().name("oven").build()?;
     let writer = bus.writer::<Temperature>("temperature", &Qos::reliable())?;
     writer.wait_for_followers(Duration::from_secs(10));
     for step in 0..std::env::args().nth(1).map_or(Ok(100), |count| count.parse())? {

@@ -9,8 +9,7 @@ use tidewire_store::{Store, StoreOptions};
 use tidewire_types::sensor::Temperature;
 
 fn main() -> anyhow::Result<()> {
-    let domain = std::env::var("TIDEWIRE_DOMAIN").map_or(Ok(0), |text| text.parse())?;
-    let join = |name| Participant::builder().domain(domain).name(name).build();
+    let join = |name| Participant::builder().name(name).build();
     let folder = std::env::args().nth(1).context("give a folder")?;
     let store = Store::open(&folder, StoreOptions::default())?;
     let (all, types) = (CaptureOptions::default(), tidewire_types::registry());

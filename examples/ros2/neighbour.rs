@@ -8,8 +8,7 @@ use tidewire_idl::{Codec, Encoding, Value};
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    let domain = std::env::var("TIDEWIRE_DOMAIN").map_or(Ok(0), |text| text.parse())?;
-    let bus = Participant::builder().domain(domain).name("neighbour").build()?;
+    let bus = Participant::builder().name("neighbour").build()?;
     let string = tidewire_types::registry().get("std_msgs/msg/String").context("it is shipped")?;
     let codec = Codec::new(&string)?;
     // ROS 2 puts `rt` before the names of its topics.

@@ -5,8 +5,7 @@ use tidewire_types::sensor::Temperature;
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    let domain = std::env::var("TIDEWIRE_DOMAIN").map_or(Ok(0), |text| text.parse())?;
-    let bus = Participant::builder().domain(domain).name("subscribe").build()?;
+    let bus = Participant::builder().name("subscribe").build()?;
     let reader = bus.reader::<Temperature>("temperature", &Qos::sensor_data())?;
     let mut interrupted = std::pin::pin!(tokio::signal::ctrl_c());
     loop {

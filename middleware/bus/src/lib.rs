@@ -5,26 +5,34 @@
 //!
 //! ```
 //! use std::time::Duration;
-//! use tidewire_bus::{Participant, RawTopic};
-//! use tidewire_qos::Qos;
 //!
-//! let domain = tidewire_bus::testing::free_domain();
-//! let bus = Participant::builder().domain(domain).name("plant/pump1").build()?;
-//! let topic = RawTopic::new("plant/raw", "plant::Raw", false);
-//! let reader = bus.raw_reader(&topic, &Qos::reliable())?;
-//! let writer = bus.raw_writer(&topic, &Qos::reliable())?;
+//! use tidewire_bus::{Participant, qos::Qos};
+//! use tidewire_types::sensor::Temperature;
+//!
+//! let domain = 7;
+//! # let domain = tidewire_bus::testing::free_domain();
+//! let bus = Participant::builder().domain(domain).name("bakery").build()?;
+//! let reader = bus.reader::<Temperature>("temperature", &Qos::reliable())?;
+//! let writer = bus.writer::<Temperature>("temperature", &Qos::reliable())?;
+//!
 //! writer.wait_for_readers(1, Duration::from_secs(10))?;
-//! writer.write(b"\0\x01\0\0\x2a\0\0\0", tidewire_bus::now_ns(), None)?;
+//! writer.write(&Temperature { point: "oven".into(), celsius: 180.5 })?;
+//!
 //! let sample = reader.recv_timeout(Duration::from_secs(10))?.expect("just written");
-//! assert_eq!(&sample.payload[4..], [42, 0, 0, 0]);
-//! assert_eq!(&*sample.info.point, "plant/pump1");
+//! assert_eq!(sample.data.celsius, 180.5);
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
+//!
+//! `Temperature` is a built-in type. For a type of your own, describe it in IDL and let
+//! [`tidewire_idl::codegen`] generate the struct in a build script, as `examples/own-type` does.
+//! [`RawWriter`] and [`RawReader`] carry encoded samples whose type the program does not know.
 
 mod backend;
 mod deadline;
 mod deprecated;
 mod durable;
+#[doc(hidden)]
+pub mod environment;
 mod error;
 mod followers;
 mod keys;

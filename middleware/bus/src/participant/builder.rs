@@ -12,7 +12,7 @@ use super::{Participant, dispose, interfaces};
 use crate::backend::{Backend, DdsParticipant};
 use crate::error::BusError;
 use crate::scope::Scope;
-use crate::support;
+use crate::{environment, support};
 
 /// The transports that a participant uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ impl Default for Transports {
 /// Configures a [`Participant`].
 #[derive(Clone, Debug, Default)]
 pub struct Builder {
-    domain: u16,
+    domain: Option<u16>,
     name: Option<String>,
     transports: Option<Transports>,
     backend: Option<Backend>,
@@ -44,9 +44,9 @@ pub struct Builder {
 }
 
 impl Builder {
-    /// The DDS domain, 0 to 232.
+    /// The DDS domain, 0 to 232. Default: `TIDEWIRE_DOMAIN`, which a launch file sets for its programs, or else 0.
     pub fn domain(mut self, domain: u16) -> Self {
-        self.domain = domain;
+        self.domain = Some(domain);
         self
     }
 
@@ -116,6 +116,7 @@ impl Builder {
     /// participant: it never falls back to plain DDS. If shared memory fails while DDS runs, a
     /// warning is logged and DDS carries everything.
     pub fn build(self) -> Result<Participant, BusError> {
+        let domain = self.domain.map_or_else(environment::default_domain, Ok)?;
         let name: Arc<str> = self.name.clone().unwrap_or_else(default_name).into();
         if let Some(profile) = &self.profile {
             support::check_participant(&name, &profile.participant_qos())?;
@@ -134,7 +135,7 @@ impl Builder {
             return Err(BusError::SecureShm(name.to_string()));
         }
         let (dds, chosen) = if transports.dds {
-            let (dds, chosen) = self.start_dds(&name, security)?;
+            let (dds, chosen) = self.start_dds(domain, &name, security)?;
             (Some(dds), chosen)
         } else {
             (None, Vec::new())
@@ -144,10 +145,10 @@ impl Builder {
             None => random_prefix(),
         };
         let shm = if transports.shm {
-            match ShmDomain::join(self.domain, prefix, &name, &self.shm) {
+            match ShmDomain::join(domain, prefix, &name, &self.shm) {
                 Ok(shm) => {
                     if dds.is_some() {
-                        let (domain, chosen) = (self.domain, chosen.clone());
+                        let chosen = chosen.clone();
                         shm.observe_deaths(move |dead| dispose::send(domain, &chosen, dead));
                     }
                     Some(shm)
@@ -164,17 +165,18 @@ impl Builder {
         } else {
             None
         };
-        Ok(Participant::new(Core::start(name, self.domain, prefix, dds, shm, chosen)))
+        Ok(Participant::new(Core::start(name, domain, prefix, dds, shm, chosen)))
     }
 
     /// Also returns the interfaces on which the bus itself may multicast; none stands for all.
     fn start_dds(
         &self,
+        domain: u16,
         name: &str,
         security: Option<Security>,
     ) -> Result<(DdsParticipant, Vec<IpAddr>), BusError> {
         let backend = self.backend.map_or_else(Backend::chosen, Ok)?;
-        let mut options = DdsOptions::new(self.domain, name);
+        let mut options = DdsOptions::new(domain, name);
         options.security = security;
         for interface in &self.interfaces {
             options.interfaces.extend(interfaces::resolve(interface)?);
@@ -194,8 +196,7 @@ impl Builder {
         let multicast_interfaces =
             if is_local { vec![Ipv4Addr::LOCALHOST.into()] } else { options.interfaces.clone() };
         // Cyclone's own configuration may name interfaces too, but a local range does not apply it.
-        let is_configured =
-            !is_local && std::env::var_os("CYCLONEDDS_URI").is_some_and(|it| !it.is_empty());
+        let is_configured = !is_local && environment::is_cyclone_configured();
         if backend == Backend::Cyclone && options.interfaces.is_empty() && !is_configured {
             options.interfaces = interfaces::default_for_cyclone();
         }

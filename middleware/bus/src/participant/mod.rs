@@ -99,7 +99,7 @@ impl Participant {
         Self { core, _shutdown: leaving }
     }
 
-    /// The defaults are domain 0, both transports, and multicast discovery on all interfaces.
+    /// The defaults are the domain in `TIDEWIRE_DOMAIN` or else 0, both transports, and multicast discovery on all interfaces.
     pub fn builder() -> Builder {
         Builder::default()
     }

@@ -105,6 +105,9 @@ impl Settings {
             let value = std::env::var_os(name).unwrap_or_default();
             settings = settings.with([(name, &*value.to_string_lossy())]);
         }
+        if !tidewire_bus::environment::is_cyclone_configured() {
+            settings.0.remove(CYCLONEDDS_URI);
+        }
         settings
     }
 
