@@ -13,6 +13,9 @@ pub type Labels = BTreeMap<String, String>;
 /// The label that holds the rule's name.
 pub(crate) const NAME: &str = "alertname";
 
+/// In an alert about a rule, such as `RuleError`, this label holds the name of that rule.
+pub(crate) const RULE: &str = "rule";
+
 /// The annotation that holds the human-readable text.
 pub(crate) const SUMMARY: &str = "summary";
 
@@ -66,7 +69,7 @@ impl Alert {
     }
 
     /// Encodes it as an element of `alerts` in Alertmanager's webhook payload.
-    pub(crate) fn to_webhook(&self) -> Value {
+    pub(crate) fn to_webhook(&self, chart_url: &str) -> Value {
         json!({
             "status": self.state(),
             "labels": self.labels,
@@ -74,18 +77,19 @@ impl Alert {
             "values": self.values,
             "startsAt": time(self.starts),
             "endsAt": self.ends.map_or_else(|| "0001-01-01T00:00:00Z".to_owned(), time),
-            "generatorURL": "",
+            "generatorURL": chart_url,
             "fingerprint": self.id(),
         })
     }
 
     /// Encodes it for Alertmanager's API, which resolves it at `until` unless it is sent again.
-    pub(crate) fn to_alertmanager(&self, until: i64) -> Value {
+    pub(crate) fn to_alertmanager(&self, until: i64, chart_url: &str) -> Value {
         json!({
             "labels": self.labels,
             "annotations": self.annotations,
             "startsAt": time(self.starts),
             "endsAt": time(self.ends.unwrap_or(until)),
+            "generatorURL": chart_url,
         })
     }
 

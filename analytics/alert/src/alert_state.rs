@@ -6,13 +6,23 @@ use serde::{Deserialize, Serialize};
 
 use crate::alert::{Alert, Labels};
 use crate::find::Finding;
+use crate::notification::Notification;
 
-/// The source of an alert: a rule, or its failure.
+/// The source of an alert: a rule, its failure, or its series that have stopped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Origin {
     pub rule: String,
     /// The alert reports that the rule cannot be evaluated.
     pub failure: bool,
+    /// The alert reports that a series has stopped.
+    #[serde(default)]
+    pub no_data: bool,
+}
+
+impl Origin {
+    pub fn of(rule: &str) -> Self {
+        Self { rule: rule.to_owned(), failure: false, no_data: false }
+    }
 }
 
 /// Prometheus's `for` and `keep_firing_for`, in ns.
@@ -26,7 +36,7 @@ pub(crate) struct Timing {
 #[derive(Debug, Default)]
 pub(crate) struct ActiveAlerts {
     entries: BTreeMap<Labels, Entry>,
-    /// Incremented whenever an alert is added, fires or is removed.
+    /// Incremented whenever something changes that should survive a restart.
     pub changes: u64,
 }
 
@@ -44,9 +54,13 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
-    fn alert(&self, starts: i64, ends: Option<i64>) -> Alert {
-        let Finding { labels, annotations, values } = self.finding.clone();
-        Alert { labels, annotations, values, starts, ends }
+    fn alert(&self, starts: i64, ends: Option<i64>) -> Notification {
+        let Finding { labels, annotations, values, place } = self.finding.clone();
+        Notification {
+            alert: Alert { labels, annotations, values, starts, ends },
+            place,
+            withdrawn: None,
+        }
     }
 }
 
@@ -58,7 +72,7 @@ impl ActiveAlerts {
         timing: Timing,
         findings: Vec<Finding>,
         now: i64,
-        out: &mut Vec<Alert>,
+        out: &mut Vec<Notification>,
     ) {
         let Self { entries, changes } = self;
         for finding in findings {
@@ -93,8 +107,43 @@ impl ActiveAlerts {
         });
     }
 
-    pub fn firing(&self) -> impl Iterator<Item = Alert> {
+    pub fn firing(&self) -> impl Iterator<Item = Notification> {
         self.entries.values().filter_map(|entry| Some(entry.alert(entry.fired?, None)))
+    }
+
+    /// Each starts when its condition was first met.
+    pub fn pending(&self) -> impl Iterator<Item = Notification> {
+        self.entries
+            .values()
+            .filter(|entry| entry.fired.is_none())
+            .map(|entry| entry.alert(entry.since, None))
+    }
+
+    /// The latest findings of an origin's firing alerts.
+    pub fn firing_of(&self, origin: &Origin) -> impl Iterator<Item = &Finding> {
+        self.entries
+            .values()
+            .filter(move |entry| entry.origin == *origin && entry.fired.is_some())
+            .map(|entry| &entry.finding)
+    }
+
+    /// Ends alerts whose condition can no longer be known. `reason` is a sentence for those who were notified.
+    pub fn withdraw(
+        &mut self,
+        is_meant: impl Fn(&Origin, &Labels) -> bool,
+        reason: &str,
+        now: i64,
+        out: &mut Vec<Notification>,
+    ) {
+        for (_, entry) in
+            self.entries.extract_if(.., |labels, entry| is_meant(&entry.origin, labels))
+        {
+            self.changes += 1;
+            let ended = entry.fired.map(|fired| entry.alert(fired, Some(now)));
+            out.extend(
+                ended.map(|ended| Notification { withdrawn: Some(reason.to_owned()), ..ended }),
+            );
+        }
     }
 
     /// The numbers of pending and of firing alerts.
@@ -108,21 +157,16 @@ impl ActiveAlerts {
         self.entries.values().cloned().collect()
     }
 
-    /// Resumes from a snapshot. Alerts of rules that no longer exist are resolved.
+    /// Resumes from a snapshot. Alerts of rules that no longer exist are withdrawn.
     pub fn restore(
         &mut self,
         entries: Vec<Entry>,
         is_known: impl Fn(&str) -> bool,
         now: i64,
-        out: &mut Vec<Alert>,
+        out: &mut Vec<Notification>,
     ) {
-        for entry in entries {
-            if is_known(&entry.origin.rule) {
-                self.entries.insert(entry.finding.labels.clone(), entry);
-            } else if let Some(fired) = entry.fired {
-                out.push(entry.alert(fired, Some(now)));
-            }
-        }
+        self.entries.extend(entries.into_iter().map(|entry| (entry.finding.labels.clone(), entry)));
+        self.withdraw(|origin, _| !is_known(&origin.rule), "Its rule was removed.", now, out);
     }
 }
 
@@ -139,10 +183,10 @@ mod tests {
 
     impl Rule {
         fn step(&mut self, now: i64, points: &[&str]) -> Vec<String> {
-            let origin = Origin { rule: "hot".into(), failure: false };
+            let origin = Origin::of("hot");
             let (findings, mut out) = (points.iter().map(|point| hot(point)).collect(), Vec::new());
             self.0.step(&origin, self.1, findings, now, &mut out);
-            let describe = |alert: &Alert| {
+            let describe = |alert: &Notification| {
                 format!("{} {} @ {}", alert.state(), alert.labels["point"], alert.starts)
             };
             out.iter().map(describe).collect()

@@ -12,6 +12,8 @@ use tidewire_qos::Qos;
 use tidewire_types::event::Anomaly;
 
 use crate::error::AlertError;
+use crate::find::Finding;
+use crate::notification::Place;
 use crate::result::{Column, Kind, ResultSet};
 
 /// Tracks the open anomalies of a topic.
@@ -142,6 +144,19 @@ pub(crate) fn columns() -> Vec<Column> {
         ("tags", Kind::Text),
     ];
     columns.map(|(name, kind)| Column { name: name.to_owned(), kind }).into()
+}
+
+/// Where the anomaly of a finding is. Its chart shows the leading field.
+pub(crate) fn place_of(finding: &Finding) -> Place {
+    let [point, tags, table] = ["point", "tags", "topic"]
+        .map(|name| finding.labels.get(name).cloned().unwrap_or_default());
+    let fields = finding.values.get("fields").and_then(Value::as_str).unwrap_or_default();
+    Place {
+        machine: format!("{point} {tags}").trim().to_owned(),
+        table,
+        fields: fields.split_terminator(", ").take(1).map(str::to_owned).collect(),
+        tags: (!point.is_empty()).then(|| ("point".to_owned(), point)).into_iter().collect(),
+    }
 }
 
 fn row((origin, anomaly): (&Origin, &Anomaly)) -> Vec<Value> {

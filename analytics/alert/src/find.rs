@@ -7,8 +7,9 @@ use serde_json::{Map, Value};
 
 use crate::alert::{Labels, NAME, SUMMARY};
 use crate::condition::Condition;
+use crate::notification::Place;
 use crate::result::{Kind, ResultSet};
-use crate::rules::Rule;
+use crate::rules::{Missing, Rule};
 use crate::template::text;
 
 /// Limits the alerts of one rule: more are of no use to an operator.
@@ -20,11 +21,13 @@ pub(crate) struct Finding {
     pub labels: Labels,
     pub annotations: Labels,
     pub values: Map<String, Value>,
+    #[serde(default)]
+    pub place: Place,
 }
 
 /// The rows that meet the rule's condition. Of rows with equal labels the first is kept.
 pub(crate) fn find(rule: &Rule, result: &ResultSet) -> Result<Vec<Finding>, String> {
-    if result.rows.is_empty() && rule.missing {
+    if result.rows.is_empty() && rule.missing == Missing::Fire {
         return Ok(vec![no_data(rule)]);
     }
     // An InfluxQL result without rows has no columns either.
@@ -92,9 +95,7 @@ fn filter_error(error: &tidewire_filter::FilterError, result: &ResultSet) -> Str
 fn labels(rule: &Rule, result: &ResultSet, by: &[usize], row: &[Value]) -> Labels {
     let mut labels = rule.labels.clone();
     for &at in by {
-        let text = text(&row[at], None);
-        // Alertmanager treats an empty label as absent.
-        if !row[at].is_null() && !text.is_empty() {
+        if let Some(text) = label_value(&row[at]) {
             labels.insert(label(&result.columns[at].name), text);
         }
     }
@@ -102,8 +103,14 @@ fn labels(rule: &Rule, result: &ResultSet, by: &[usize], row: &[Value]) -> Label
     labels
 }
 
+/// Alertmanager treats an empty label as absent.
+pub(crate) fn label_value(value: &Value) -> Option<String> {
+    let text = text(value, None);
+    (!value.is_null() && !text.is_empty()).then_some(text)
+}
+
 /// Turns a column's name into a valid label name.
-fn label(name: &str) -> String {
+pub(crate) fn label(name: &str) -> String {
     let fits = |c: char| if c.is_ascii_alphanumeric() { c } else { '_' };
     let first = name.starts_with(|c: char| c.is_ascii_digit()).then_some('_');
     first.into_iter().chain(name.chars().map(fits)).collect()
@@ -134,7 +141,13 @@ fn finding(
         }
     };
     annotations.insert(SUMMARY.to_owned(), summary);
-    Finding { labels, annotations, values }
+    let names: Vec<String> = by.iter().filter_map(|at| label_value(&row[*at])).collect();
+    Finding {
+        labels,
+        annotations,
+        values,
+        place: Place { machine: names.join(" "), ..Place::default() },
+    }
 }
 
 /// The first placeholder in the rule's templates that has no value.
@@ -150,7 +163,7 @@ fn no_data(rule: &Rule) -> Finding {
     labels.insert(NAME.to_owned(), rule.name.clone());
     let summary = format!("{}: its query returns no rows", rule.name);
     let annotations = Labels::from([(SUMMARY.to_owned(), summary)]);
-    Finding { labels, annotations, values: Map::new() }
+    Finding { labels, annotations, ..Finding::default() }
 }
 
 #[cfg(test)]

@@ -3,8 +3,8 @@
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
 //! A rule queries a recording periodically, or reads the anomalies of detectors. Each matching row
-//! is an alert: pending, then firing, then resolved. Alerts are sent to the bus, to webhooks and to
-//! Prometheus's Alertmanager. Start at [`Rules`] for the file, `evaluator` for evaluation,
+//! is an alert: pending, then firing, then resolved. Alerts are sent by e-mail, to Slack and Teams, to the bus,
+//! to webhooks and to Prometheus's Alertmanager. Start at [`Rules`] for the file, `evaluator` for evaluation,
 //! `alert_state` for an alert's life cycle and `receivers` for notifications.
 //!
 //! ```
@@ -39,16 +39,24 @@ mod alert_state;
 mod anomalies;
 mod condition;
 mod deprecated;
+mod dispatch;
 mod error;
 mod evaluator;
 mod find;
+mod notification;
 mod once;
 mod receivers;
+mod recording;
+mod reporting;
 mod result;
 mod rules;
 mod run;
+#[doc(hidden)]
+pub mod service;
+mod silence;
 mod state;
 mod status;
+mod subject;
 mod template;
 
 pub use alert::{Alert, Labels};

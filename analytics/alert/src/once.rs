@@ -4,8 +4,8 @@ use std::path::Path;
 
 use crate::alert::Alert;
 use crate::alert_state::{ActiveAlerts, Origin, Timing};
-use crate::evaluator::Recording;
 use crate::find::find;
+use crate::recording::Recording;
 use crate::rules::{RuleSource, Rules};
 
 /// The result of evaluating one rule.
@@ -29,9 +29,9 @@ pub fn once(rules: &Rules, dir: Option<&Path>) -> Vec<RuleResult> {
             let found = recording.execute(language, text).and_then(|result| find(rule, &result));
             let alerts = found.map(|found| {
                 let (mut alert_state, mut alerts) = (ActiveAlerts::default(), Vec::new());
-                let origin = Origin { rule: rule.name.clone(), failure: false };
+                let origin = Origin::of(&rule.name);
                 alert_state.step(&origin, Timing::default(), found, now, &mut alerts);
-                alerts
+                alerts.into_iter().map(|it| it.alert).collect()
             });
             RuleResult { rule: rule.name.clone(), alerts }
         })

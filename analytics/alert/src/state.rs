@@ -1,6 +1,6 @@
 //! The state file, which keeps alerts across restarts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::fs::{self, OpenOptions};
 use std::io::{ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -9,17 +9,26 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use tidewire_log::files::{OsFiles, sync_parent};
 
-use crate::alert::Alert;
 use crate::alert_state::Entry;
 use crate::error::AlertError;
+use crate::evaluator::Watched;
+use crate::notification::Notification;
 
 /// The contents of the state file.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Saved {
     /// Alerts that are pending or firing.
     pub alerts: Vec<Entry>,
-    /// Notifications that webhooks have not received yet.
-    pub waiting: BTreeMap<String, Vec<Alert>>,
+    /// Notifications that receivers have not taken yet.
+    pub waiting: BTreeMap<String, Vec<Notification>>,
+    /// The series of each rule.
+    #[serde(default)]
+    pub series: BTreeMap<String, Watched>,
+    /// Notifications that wait for the end of a silence.
+    #[serde(default)]
+    pub withheld: Vec<Notification>,
+    #[serde(default)]
+    pub history: VecDeque<Notification>,
 }
 
 pub(crate) struct StateFile {
@@ -37,7 +46,12 @@ impl StateFile {
             Err(error) if error.kind() == ErrorKind::NotFound => Saved::default(),
             Err(error) => return Err(wrong(error.to_string())),
         };
-        Ok((Self { path: path.to_owned(), failed: false }, saved))
+        Ok((Self::at(path), saved))
+    }
+
+    /// A file whose contents will be replaced unread.
+    pub fn at(path: &Path) -> Self {
+        Self { path: path.to_owned(), failed: false }
     }
 
     /// Rewrites the file. A failure does not stop alerting.
@@ -76,7 +90,7 @@ mod tests {
         let path = dir.path().join("alerts.json");
         let (mut file, saved) = StateFile::open(&path).unwrap();
         assert_eq!(saved, Saved::default());
-        let waiting = BTreeMap::from([("hook".to_owned(), vec![Alert::default()])]);
+        let waiting = BTreeMap::from([("hook".to_owned(), vec![Notification::default()])]);
         let saved = Saved { waiting, ..Saved::default() };
         file.save(&saved);
         assert_eq!(StateFile::open(&path).unwrap().1, saved);

@@ -24,13 +24,13 @@ pub struct Status {
     pub written: u64,
     /// Samples that the bus refused.
     pub refused: u64,
-    /// Webhooks and Alertmanagers.
+    /// All receivers but the bus.
     pub receivers: Vec<ReceiverStatus>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct ReceiverStatus {
-    /// Scheme, host and port.
+    /// Its host and port, without what may be a secret.
     pub to: String,
     /// Notifications not delivered yet.
     pub waiting: usize,

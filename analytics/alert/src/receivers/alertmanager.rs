@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::sender::Outbox;
 use crate::alert::{Alert, Labels};
+use crate::notification::Notification;
 
 /// API v2, which Alertmanager has since 0.16.
 pub(super) const PATH: &str = "/api/v2/alerts";
@@ -21,6 +22,7 @@ const MAX_BATCH_ALERTS: usize = 64;
 
 #[derive(Default)]
 pub(super) struct ResendQueue {
+    dashboard: String,
     alerts: BTreeMap<Labels, Scheduled>,
     /// The alerts in flight, and whether each was firing when it was sent.
     sending: Vec<(Labels, bool)>,
@@ -30,14 +32,18 @@ pub(super) struct ResendQueue {
 }
 
 struct Scheduled {
-    alert: Alert,
+    alert: Notification,
     /// When it is sent next; `None` means now.
     next: Option<Instant>,
 }
 
 impl ResendQueue {
+    pub fn new(dashboard: &str) -> Self {
+        Self { dashboard: dashboard.to_owned(), ..Self::default() }
+    }
+
     /// Queues alerts that started firing or were resolved.
-    pub fn notify(&mut self, changed: &[Alert]) {
+    pub fn notify(&mut self, changed: &[Notification]) {
         for alert in changed {
             self.alerts
                 .insert(alert.labels.clone(), Scheduled { alert: alert.clone(), next: None });
@@ -45,7 +51,7 @@ impl ResendQueue {
     }
 
     /// Updates the annotations and values of firing alerts.
-    pub fn refresh(&mut self, firing: &[Alert]) {
+    pub fn refresh(&mut self, firing: &[Notification]) {
         for alert in firing {
             let scheduled = self.alerts.entry(alert.labels.clone());
             let scheduled =
@@ -74,9 +80,13 @@ impl Outbox for ResendQueue {
             .filter(|(_, scheduled)| scheduled.next.is_none_or(|next| next <= now));
         let due: Vec<_> = due.take(MAX_BATCH_ALERTS).collect();
         let until = tidewire_bus::now_ns().saturating_add(RESOLVE_TIMEOUT_NS);
-        let encode = |alert: &Alert| match self.needs_classic_names {
-            true => with_classic_names(alert).to_alertmanager(until),
-            false => alert.to_alertmanager(until),
+        let encode = |alert: &Notification| {
+            let chart_url = alert.chart_url(&self.dashboard);
+            if self.needs_classic_names {
+                with_classic_names(alert).to_alertmanager(until, &chart_url)
+            } else {
+                alert.to_alertmanager(until, &chart_url)
+            }
         };
         let body: Vec<Value> = due.iter().map(|(_, scheduled)| encode(&scheduled.alert)).collect();
         self.sending = due
@@ -127,10 +137,10 @@ impl Outbox for ResendQueue {
 mod tests {
     use super::*;
 
-    fn alert(point: &str, text: &str, ends: Option<i64>) -> Alert {
+    fn alert(point: &str, text: &str, ends: Option<i64>) -> Notification {
         let map = |name: &str, value: &str| Labels::from([(name.to_owned(), value.to_owned())]);
         let (labels, annotations) = (map("point", point), map("summary", text));
-        Alert { labels, annotations, ends, ..Alert::default() }
+        Alert { labels, annotations, ends, ..Alert::default() }.into()
     }
 
     fn texts(outbox: &mut ResendQueue, now: Instant) -> Vec<String> {

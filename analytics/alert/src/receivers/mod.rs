@@ -1,9 +1,14 @@
-//! Receivers of notifications: webhooks and Alertmanagers over HTTP, each with its own thread, and
-//! a topic of the bus.
+//! Receivers of notifications: e-mail, Slack, Teams, webhooks and Alertmanagers, each with its own thread, and a topic of the bus.
 
 mod alertmanager;
+mod email;
+mod message;
 mod post;
+mod queue;
 mod sender;
+mod slack;
+mod smtp;
+mod teams;
 mod topic;
 mod webhook;
 
@@ -12,94 +17,137 @@ use std::time::{Duration, Instant};
 
 use crate::alert::Alert;
 use crate::error::AlertError;
-use crate::rules::{Endpoint, Rules};
+use crate::notification::Notification;
+use crate::rules::Destinations;
 use crate::status::ReceiverStatus;
 
 use alertmanager::ResendQueue;
+use email::Mailer;
 use post::Post;
+use queue::{Format, Queue};
 pub use sender::Pauses;
 use sender::Sender;
 pub(crate) use topic::Topic;
-use webhook::Queue;
 
-/// All HTTP receivers.
+/// All receivers but the bus.
+#[derive(Default)]
 pub(crate) struct Receivers {
-    webhooks: Vec<(String, Sender<Queue>)>,
+    /// Those that get each change once, with their keys in the state file.
+    queued: Vec<(String, Sender<Queue>)>,
     alertmanagers: Vec<Sender<ResendQueue>>,
 }
 
 impl Receivers {
     /// Starts a thread per receiver. `waiting` is an earlier result of [`Receivers::waiting`].
     pub fn start(
-        rules: &Rules,
+        send: &Destinations,
         pauses: Pauses,
-        mut waiting: BTreeMap<String, Vec<Alert>>,
-        firing: &[Alert],
+        mut waiting: BTreeMap<String, Vec<Notification>>,
+        firing: &[Notification],
     ) -> Result<Self, AlertError> {
-        let webhook = |endpoint: &Endpoint| {
-            let queue = Queue::new(waiting.remove(&name(endpoint)).unwrap_or_default(), firing);
-            Ok((name(endpoint), Sender::start(queue, Post::to(endpoint, ""), pauses)?))
+        let dashboard = send.dashboard_url();
+        let mut receivers = Self::default();
+        let mut restored_queue = |format, key: &str| {
+            Queue::new(format, &dashboard, waiting.remove(key).unwrap_or_default(), firing)
         };
-        let webhooks = rules.webhooks.iter().map(webhook).collect::<Result<_, AlertError>>()?;
-        let alertmanager = |endpoint: &Endpoint| {
+        for (format, endpoints) in [
+            (Format::Webhook, &send.webhooks),
+            (Format::Slack, &send.slack),
+            (Format::Teams, &send.teams),
+        ] {
+            for endpoint in endpoints {
+                let key = state_key(endpoint.url.to_string());
+                let sender =
+                    Sender::start(restored_queue(format, &key), Post::to(endpoint, ""), pauses)?;
+                receivers.queued.push((key, sender));
+            }
+        }
+        for settings in &send.emails {
+            for recipient in &settings.to {
+                let key = state_key(format!("mailto:{}", recipient.email));
+                let mailer = Mailer { settings: settings.clone(), recipient: recipient.clone() };
+                let sender = Sender::start(restored_queue(Format::Email, &key), mailer, pauses)?;
+                receivers.queued.push((key, sender));
+            }
+        }
+        for endpoint in &send.alertmanagers {
             let post = Post::to(endpoint, alertmanager::PATH);
-            Sender::start(ResendQueue::default(), post, pauses)
-        };
-        let alertmanagers = rules.alertmanagers.iter().map(alertmanager);
-        Ok(Self { webhooks, alertmanagers: alertmanagers.collect::<Result<_, _>>()? })
+            receivers.alertmanagers.push(Sender::start(
+                ResendQueue::new(&dashboard),
+                post,
+                pauses,
+            )?);
+        }
+        Ok(receivers)
     }
 
-    /// Queues notifications for alerts that started firing or were resolved.
-    pub fn notify(&self, changed: &[Alert]) {
-        for (_, webhook) in &self.webhooks {
-            webhook.change(|queue| changed.iter().for_each(|alert| queue.push(alert.clone())));
+    /// Queues changes for the receivers that get each one once.
+    pub fn enqueue(&self, changes: &[Notification]) {
+        if changes.is_empty() {
+            return;
+        }
+        for (_, sender) in &self.queued {
+            sender.change(|queue| changes.iter().for_each(|change| queue.push(change.clone())));
+        }
+    }
+
+    pub fn notify_alertmanagers(&self, changes: &[Notification]) {
+        if changes.is_empty() {
+            return;
         }
         for alertmanager in &self.alertmanagers {
-            alertmanager.change(|queue| queue.notify(changed));
+            alertmanager.change(|queue| queue.notify(changes));
         }
     }
 
     /// Updates the firing alerts that are resent to Alertmanagers.
-    pub fn refresh(&self, firing: impl Iterator<Item = Alert>) {
+    pub fn refresh(&self, firing: impl Iterator<Item = Notification>) {
         if self.alertmanagers.is_empty() {
             return;
         }
-        let firing: Vec<Alert> = firing.collect();
+        let firing: Vec<Notification> = firing.collect();
         for alertmanager in &self.alertmanagers {
             alertmanager.change(|queue| queue.refresh(&firing));
         }
     }
 
-    /// The notifications that webhooks have not received yet.
-    pub fn waiting(&self) -> BTreeMap<String, Vec<Alert>> {
-        let webhooks = self.webhooks.iter();
-        let waiting =
-            webhooks.map(|(name, webhook)| (name.clone(), webhook.inspect(Queue::waiting)));
+    /// The notifications that receivers have not taken yet.
+    pub fn waiting(&self) -> BTreeMap<String, Vec<Notification>> {
+        let queued = self.queued.iter();
+        let waiting = queued.map(|(name, sender)| (name.clone(), sender.inspect(Queue::waiting)));
         waiting.filter(|(_, alerts)| !alerts.is_empty()).collect()
     }
 
-    /// A counter of changes to the webhooks' queues.
+    /// A counter of changes to the queues.
     pub fn changes(&self) -> u64 {
-        self.webhooks.iter().map(|(_, webhook)| webhook.inspect(|queue| queue.changes)).sum()
+        self.queued.iter().map(|(_, sender)| sender.inspect(|queue| queue.changes)).sum()
     }
 
     pub fn status(&self) -> Vec<ReceiverStatus> {
-        let webhooks = self.webhooks.iter().map(|(_, webhook)| webhook.status());
-        webhooks.chain(self.alertmanagers.iter().map(Sender::status)).collect()
+        let queued = self.queued.iter().map(|(_, sender)| sender.status());
+        queued.chain(self.alertmanagers.iter().map(Sender::status)).collect()
+    }
+
+    /// How many messages each has accepted, in the order of [`Self::status`].
+    pub fn sent(&self) -> impl Iterator<Item = u64> {
+        self.queued
+            .iter()
+            .map(|(_, sender)| sender.sent())
+            .chain(self.alertmanagers.iter().map(Sender::sent))
     }
 
     /// Makes a last attempt to deliver pending notifications, for at most `timeout`.
     pub fn close(&self, timeout: Duration) {
         let until = Instant::now() + timeout;
-        self.webhooks.iter().for_each(|(_, webhook)| webhook.stop());
+        self.queued.iter().for_each(|(_, sender)| sender.stop());
         self.alertmanagers.iter().for_each(Sender::stop);
-        self.webhooks.iter().for_each(|(_, webhook)| webhook.wait(until));
+        self.queued.iter().for_each(|(_, sender)| sender.wait(until));
         self.alertmanagers.iter().for_each(|alertmanager| alertmanager.wait(until));
     }
 }
 
-/// A webhook's key in the state file: its URL may be a secret.
-fn name(endpoint: &Endpoint) -> String {
-    let url = [("url".to_owned(), endpoint.url.to_string())];
+/// A receiver's key in the state file: its URL may be a secret.
+fn state_key(url: String) -> String {
+    let url = [("url".to_owned(), url)];
     Alert { labels: url.into(), ..Alert::default() }.id()
 }

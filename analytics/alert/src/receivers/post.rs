@@ -5,6 +5,7 @@ use std::time::Duration;
 use ureq::Agent;
 use ureq::http::header::{HeaderName, HeaderValue};
 
+use super::sender::{Reply, Transport};
 use crate::rules::Endpoint;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -18,15 +19,7 @@ pub(super) struct Post {
     url: String,
     headers: Vec<(HeaderName, HeaderValue)>,
     /// The receiver's name in messages.
-    pub receiver: String,
-}
-
-pub(super) enum Reply {
-    Accepted,
-    /// A permanent failure, with the reason.
-    Rejected(String),
-    /// A transient failure: the request is retried.
-    Retry(String),
+    receiver: String,
 }
 
 impl Post {
@@ -47,8 +40,14 @@ impl Post {
         let headers = endpoint.headers.clone();
         Self { agent: config.build().into(), url, headers, receiver: endpoint.origin() }
     }
+}
 
-    pub fn send(&self, body: &[u8]) -> Reply {
+impl Transport for Post {
+    fn receiver(&self) -> String {
+        self.receiver.clone()
+    }
+
+    fn send(&self, body: &[u8]) -> Reply {
         let request = self.agent.post(&self.url).content_type("application/json");
         let headers = self.headers.iter();
         let request = headers.fold(request, |request, (name, value)| request.header(name, value));

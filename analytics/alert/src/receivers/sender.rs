@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use tidewire_text::duration::Backoff;
 
-use super::post::{Post, Reply};
 use crate::error::AlertError;
 use crate::status::ReceiverStatus;
 
@@ -24,6 +23,21 @@ impl Default for Pauses {
     fn default() -> Self {
         Self { first: Duration::from_secs(1), most: Duration::from_secs(60) }
     }
+}
+
+/// The way to one receiver.
+pub(super) trait Transport: Send + 'static {
+    /// Its name in messages, which has no secret.
+    fn receiver(&self) -> String;
+    fn send(&self, body: &[u8]) -> Reply;
+}
+
+pub(super) enum Reply {
+    Accepted,
+    /// A permanent failure, with the reason.
+    Rejected(String),
+    /// A transient failure: the request is retried.
+    Retry(String),
 }
 
 /// The pending notifications of one receiver.
@@ -50,18 +64,20 @@ struct State<O> {
     outbox: O,
     stopping: bool,
     ended: bool,
+    /// The messages that the receiver has accepted.
+    sent: u64,
     trouble: Option<String>,
 }
 
 impl<O: Outbox> Sender<O> {
-    pub fn start(outbox: O, post: Post, pauses: Pauses) -> Result<Self, AlertError> {
-        let state = State { outbox, stopping: false, ended: false, trouble: None };
+    pub fn start(outbox: O, transport: impl Transport, pauses: Pauses) -> Result<Self, AlertError> {
+        let state = State { outbox, stopping: false, ended: false, sent: 0, trouble: None };
         let shared =
-            Shared { receiver: post.receiver.clone(), state: state.into(), wakeup: Condvar::new() };
+            Shared { receiver: transport.receiver(), state: state.into(), wakeup: Condvar::new() };
         let shared = Arc::new(shared);
         let work = shared.clone();
         let send_loop = move || {
-            work.send_loop(&post, pauses);
+            work.send_loop(&transport, pauses);
             work.state.lock().ended = true;
             work.wakeup.notify_all();
         };
@@ -93,6 +109,10 @@ impl<O: Outbox> Sender<O> {
         }
     }
 
+    pub fn sent(&self) -> u64 {
+        self.0.state.lock().sent
+    }
+
     /// Asks the thread to exit after one more attempt.
     pub fn stop(&self) {
         self.0.state.lock().stopping = true;
@@ -107,7 +127,7 @@ impl<O: Outbox> Sender<O> {
 }
 
 impl<O: Outbox> Shared<O> {
-    fn send_loop(&self, post: &Post, pauses: Pauses) {
+    fn send_loop(&self, transport: &impl Transport, pauses: Pauses) {
         let backoff = Backoff { initial: pauses.first, max: pauses.most };
         let mut retries = 0u32;
         let mut state = self.state.lock();
@@ -122,7 +142,7 @@ impl<O: Outbox> Shared<O> {
                 }
                 continue;
             };
-            let reply = MutexGuard::unlocked(&mut state, || post.send(&body));
+            let reply = MutexGuard::unlocked(&mut state, || transport.send(&body));
             let (trouble, accepted) = match reply {
                 Reply::Accepted => (None, true),
                 Reply::Rejected(why) => (Some(why), false),
@@ -139,6 +159,7 @@ impl<O: Outbox> Shared<O> {
                     continue;
                 }
             };
+            state.sent += u64::from(accepted);
             state.outbox.acknowledge(accepted, Instant::now());
             self.log_health(&mut state, trouble);
             retries = 0;

@@ -6,6 +6,7 @@ use tidewire_types::event;
 
 use crate::alert::Alert;
 use crate::error::AlertError;
+use crate::notification::Notification;
 
 pub(crate) struct Topic {
     writer: Writer<event::Alert>,
@@ -29,7 +30,7 @@ impl Topic {
     }
 
     /// A full reader must not block evaluation: samples that the bus refuses are only counted.
-    pub fn notify(&mut self, alerts: &[Alert]) {
+    pub fn notify(&mut self, alerts: &[Notification]) {
         for alert in alerts {
             match self.write(alert) {
                 Ok(()) => self.written += 1,

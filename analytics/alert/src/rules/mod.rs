@@ -1,5 +1,6 @@
 //! The rules file: alerting rules and their receivers.
 
+mod email;
 mod query;
 mod read;
 mod send;
@@ -8,13 +9,15 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidewire_yaml::{Source, Unreadable};
+use tidewire_query::outline::Outline;
+use tidewire_yaml::{Problem, Source, Unreadable};
 
 use crate::alert::Labels;
 use crate::error::RulesError;
 use crate::template::Template;
 
-pub(crate) use send::Endpoint;
+pub(crate) use email::{Credentials, Email, Encryption, Mailbox};
+pub(crate) use send::{Destinations, Endpoint};
 
 /// The contents of a rules file.
 ///
@@ -33,14 +36,15 @@ pub(crate) use send::Endpoint;
 #[derive(Clone, Debug)]
 pub struct Rules {
     pub(crate) rules: Vec<Rule>,
-    pub(crate) webhooks: Vec<Endpoint>,
-    pub(crate) alertmanagers: Vec<Endpoint>,
+    pub(crate) send: Destinations,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Rule {
     pub name: String,
     pub rule_source: RuleSource,
+    /// What its query reads.
+    pub outline: Option<Outline>,
     /// A filter expression; without one each row counts.
     pub when: Option<String>,
     /// How long the condition holds before the alert fires.
@@ -54,8 +58,20 @@ pub(crate) struct Rule {
     pub labels: Labels,
     pub text: Option<Template>,
     pub annotations: Vec<(String, Template)>,
-    /// Whether a query without rows raises an alert.
-    pub missing: bool,
+    pub missing: Missing,
+}
+
+/// What the absence of rows means to a rule.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Missing {
+    /// As `Series` if the rule looks at measured values, and as `Ignore` if it looks at events or counts rows.
+    #[default]
+    Automatic,
+    /// A series that stops raises an alert of its own.
+    Series,
+    /// As `Automatic`, and a result without rows raises the rule's alert.
+    Fire,
+    Ignore,
 }
 
 /// Where a rule's rows come from.
@@ -101,10 +117,22 @@ impl Rules {
     }
 
     fn of(source: &Arc<Source>) -> Result<Self, RulesError> {
-        read::file(source).map_err(|mut problems| {
-            problems.sort_by_key(|problem| (problem.span.line, problem.span.column));
-            RulesError::Invalid { problems }
-        })
+        read::file(source).map_err(invalid)
+    }
+
+    pub(crate) fn none() -> Self {
+        Self { rules: Vec::new(), send: Destinations::default() }
+    }
+
+    /// Whether it has neither rules nor receivers.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.rules.is_empty() && self.send.is_empty()
+    }
+
+    /// Makes notifications link to this dashboard, unless the file names one.
+    pub(crate) fn with_default_dashboard(mut self, url: &str) -> Self {
+        self.send.dashboard.get_or_insert_with(|| url.to_owned());
+        self
     }
 
     /// The names of the rules, in the order of the file.
@@ -123,7 +151,17 @@ impl Rules {
     }
 }
 
+fn invalid(mut problems: Vec<Problem>) -> RulesError {
+    problems.sort_by_key(|problem| (problem.span.line, problem.span.column));
+    RulesError::Invalid { problems }
+}
+
 impl Rule {
+    /// Reads what a file would have under the rule's name.
+    pub fn parse(name: &str, text: &str) -> Result<Self, RulesError> {
+        read::single(name, &Source::new(name, text)).map_err(invalid)
+    }
+
     /// The topic whose anomalies it reads.
     pub fn topic(&self) -> Option<&str> {
         match &self.rule_source {

@@ -4,9 +4,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tidewire_query::outline::Outline;
 use tidewire_yaml::{Content, Fields, Key, Node, Problem, Problems, Source, read, suggest};
 
-use super::{Language, Rule, RuleSource, Rules, query, send};
+use super::{Language, Missing, Rule, RuleSource, Rules, query, send};
 use crate::alert::{Labels, NAME};
 use crate::anomalies;
 use crate::template::Template;
@@ -57,15 +58,27 @@ pub(super) fn file(source: &Arc<Source>) -> Result<Rules, Vec<Problem>> {
     if problems.is_empty() { Ok(rules) } else { Err(problems.into_vec()) }
 }
 
-/// Whether the top level of a file has rules.
+/// Reads a text that has one rule without its name.
+pub(super) fn single(name: &str, source: &Arc<Source>) -> Result<Rule, Vec<Problem>> {
+    let root = read(source, Content::Settings("write at least `query:`"))?;
+    let mut problems = Problems::default();
+    match rule(&Key { text: name.to_owned(), span: root.span.clone() }, &root, &mut problems) {
+        Some(rule) if problems.is_empty() => Ok(rule),
+        _ => Err(problems.into_vec()),
+    }
+}
+
+/// Whether the top level of a file has rules or their receivers.
 pub(super) fn has_rules(source: &Arc<Source>) -> bool {
     let root = read(source, Content::Value);
     let fields = root.ok().and_then(|root| Problems::default().map(&root, "a file"));
-    fields.is_some_and(|fields| fields.get("alerts").is_some() && fields.get("nodes").is_none())
+    fields.is_some_and(|fields| {
+        fields.get("alerts").or(fields.get("send")).is_some() && fields.get("nodes").is_none()
+    })
 }
 
 fn top(root: &Node, problems: &mut Problems) -> Rules {
-    let mut rules = Rules { rules: Vec::new(), webhooks: Vec::new(), alertmanagers: Vec::new() };
+    let mut rules = Rules::none();
     let Some(mut fields) = problems.map(root, "a file of alert rules") else { return rules };
     // Keys that start with `x-` are ignored, so that they can hold anchors.
     fields.entries.retain(|(key, _)| !key.text.starts_with("x-"));
@@ -75,6 +88,13 @@ fn top(root: &Node, problems: &mut Problems) -> Rules {
             problems.add(&key.span, what, suggest::remedy(&key.text, &["alerts", "send"]));
         }
     }
+    if let Some(node) = fields.get("send") {
+        rules.send = send::read(node, problems);
+    }
+    let names_receivers = fields
+        .get("send")
+        .and_then(|send| Problems::default().map(send, ""))
+        .is_some_and(|send| !send.entries.is_empty());
     match fields.get("alerts").map(|node| (node, problems.map(node, "`alerts`"))) {
         Some((node, Some(alerts))) if alerts.entries.is_empty() => {
             problems.add(&node.span, "there are no rules", "write one: `name: {query: …}`");
@@ -84,12 +104,11 @@ fn top(root: &Node, problems: &mut Problems) -> Rules {
             rules.rules =
                 entries.iter().filter_map(|(key, node)| rule(key, node, problems)).collect();
         }
+        // A server gets its rules from the dashboard, too.
+        None if names_receivers => {}
         None => {
             problems.add(&fields.span, "the file has no rules", "add `alerts:` with a rule in it")
         }
-    }
-    if let Some(node) = fields.get("send") {
-        (rules.webhooks, rules.alertmanagers) = send::read(node, problems);
     }
     rules
 }
@@ -147,6 +166,11 @@ fn rule(key: &Key, node: &Node, problems: &mut Problems) -> Option<Rule> {
     let names = names.as_deref();
     Some(Rule {
         name: name.clone(),
+        outline: match &rule_source {
+            RuleSource::Query { language: Language::Sql, text } => Outline::of_sql(text),
+            RuleSource::Query { language: Language::InfluxQl, text } => Outline::of_influxql(text),
+            RuleSource::Anomalies(_) => None,
+        },
         rule_source,
         when,
         pending_for,
@@ -156,7 +180,7 @@ fn rule(key: &Key, node: &Node, problems: &mut Problems) -> Option<Rule> {
         labels,
         text: fields.get("text").and_then(|node| template(node, "`text`", names, problems)),
         annotations: annotations(&fields, names, problems),
-        missing: fields.get("missing").is_some_and(|node| missing(node, problems)),
+        missing: fields.get("missing").map(|node| missing(node, problems)).unwrap_or_default(),
     })
 }
 
@@ -278,8 +302,8 @@ fn template(
     }
 }
 
-fn missing(node: &Node, problems: &mut Problems) -> bool {
-    let words = [("fire", true), ("ignore", false)];
+fn missing(node: &Node, problems: &mut Problems) -> Missing {
+    let words = [("fire", Missing::Fire), ("ignore", Missing::Ignore), ("series", Missing::Series)];
     let text = problems.scalar(node, "`missing`").map(|scalar| scalar.text.clone());
     let found =
         text.and_then(|text| problems.choice(&text, &node.span, "policy for missing rows", &words));

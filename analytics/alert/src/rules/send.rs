@@ -1,8 +1,38 @@
-//! `send:`, the HTTP receivers.
+//! `send:`, the receivers.
 
 use tidewire_yaml::{Node, Problems, Span, Value};
 use ureq::http::header::{HeaderName, HeaderValue};
 use ureq::http::uri::{Scheme, Uri};
+
+use super::email::{self, Email};
+
+/// Where `tidewire serve` listens unless it is told otherwise.
+const DEFAULT_DASHBOARD: &str = "http://127.0.0.1:8080";
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Destinations {
+    pub emails: Vec<Email>,
+    pub slack: Vec<Endpoint>,
+    pub teams: Vec<Endpoint>,
+    pub webhooks: Vec<Endpoint>,
+    pub alertmanagers: Vec<Endpoint>,
+    /// The address at which the readers of notifications reach the dashboard.
+    pub dashboard: Option<String>,
+}
+
+impl Destinations {
+    pub fn is_empty(&self) -> bool {
+        self.emails.is_empty()
+            && [&self.slack, &self.teams, &self.webhooks, &self.alertmanagers]
+                .iter()
+                .all(|it| it.is_empty())
+    }
+
+    /// The start of links, which ends with a slash.
+    pub fn dashboard_url(&self) -> String {
+        format!("{}/", self.dashboard.as_deref().unwrap_or(DEFAULT_DASHBOARD).trim_end_matches('/'))
+    }
+}
 
 /// A URL to post to.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,16 +50,26 @@ impl Endpoint {
     }
 }
 
-/// The webhooks and the Alertmanagers.
-pub(super) fn read(node: &Node, problems: &mut Problems) -> (Vec<Endpoint>, Vec<Endpoint>) {
-    let Some(fields) = problems.fields(node, "`send`", &["webhook", "alertmanager"]) else {
-        return Default::default();
+pub(super) fn read(node: &Node, problems: &mut Problems) -> Destinations {
+    let keys = ["email", "slack", "teams", "webhook", "alertmanager", "dashboard"];
+    let Some(fields) = problems.fields(node, "`send`", &keys) else {
+        return Destinations::default();
     };
+    let listed = |name: &str| fields.get(name).map(Node::list).unwrap_or_default();
     let mut endpoints = |name: &str| {
-        let nodes = fields.get(name).map(Node::list).unwrap_or_default();
-        nodes.iter().filter_map(|node| endpoint(node, name, problems)).collect()
+        listed(name).iter().filter_map(|node| endpoint(node, name, problems)).collect()
     };
-    (endpoints("webhook"), endpoints("alertmanager"))
+    Destinations {
+        slack: endpoints("slack"),
+        teams: endpoints("teams"),
+        webhooks: endpoints("webhook"),
+        alertmanagers: endpoints("alertmanager"),
+        emails: listed("email").iter().filter_map(|node| email::read(node, problems)).collect(),
+        dashboard: fields
+            .get("dashboard")
+            .and_then(|node| url(node, "dashboard", problems))
+            .map(|url| url.to_string()),
+    }
 }
 
 /// `URL`, or `{url, headers}`.
@@ -88,7 +128,7 @@ fn url(node: &Node, name: &str, problems: &mut Problems) -> Option<Uri> {
 }
 
 /// Reads a value and expands environment variables, so that secrets stay out of the file.
-fn text(node: &Node, what: &str, problems: &mut Problems) -> Option<String> {
+pub(super) fn text(node: &Node, what: &str, problems: &mut Problems) -> Option<String> {
     let text = &problems.scalar(node, what)?.text;
     let (mut out, mut rest) = (String::new(), text.as_str());
     while let Some((before, after)) = rest.split_once("${") {

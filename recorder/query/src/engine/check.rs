@@ -21,11 +21,15 @@ use crate::sql::limits;
 /// # Ok::<(), tidewire_query::QueryError>(())
 /// ```
 pub fn check_sql(sql: &str) -> Result<Option<Vec<String>>, QueryError> {
+    on_parser_stack(|| select_columns(sql))?
+}
+
+/// The parser recurses deeper than the caller's stack may allow.
+pub(super) fn on_parser_stack<T: Send>(work: impl FnOnce() -> T + Send) -> Result<T, QueryError> {
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().stack_size(limits::STACK_BYTES);
-        let thread =
-            thread.spawn_scoped(scope, || select_columns(sql)).map_err(QueryError::Runtime)?;
-        thread.join().map_err(|_| QueryError::task_died())?
+        let thread = thread.spawn_scoped(scope, work).map_err(QueryError::Runtime)?;
+        thread.join().map_err(|_| QueryError::task_died())
     })
 }
 

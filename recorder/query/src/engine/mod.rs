@@ -3,6 +3,7 @@
 mod check;
 mod execute;
 mod handle;
+pub mod outline;
 mod plan;
 mod planner;
 mod running;

@@ -1,0 +1,167 @@
+//! The loop that the alert node and the server share: evaluate, silence, send, and save.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tidewire_bus::{Participant, now_ns};
+use tidewire_qos::{Profile, Qos};
+
+use crate::anomalies::Anomalies;
+use crate::error::AlertError;
+use crate::evaluator::Evaluator;
+use crate::notification::Notification;
+use crate::receivers::{Pauses, Receivers};
+use crate::recording::Recording;
+use crate::rules::Rules;
+use crate::silence::Silencer;
+use crate::state::{Saved, StateFile};
+use crate::status::Status;
+
+/// How long receivers get for their last notifications.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A recorder that takes over sends the changes of this time again, since the former sender may have died before it could.
+const HANDOVER_TIME: Duration = Duration::from_secs(30);
+
+const MAX_HISTORY: usize = 100;
+
+pub(crate) struct Dispatcher {
+    pub evaluator: Evaluator,
+    pub silencer: Silencer,
+    pub receivers: Receivers,
+    /// The latest changes, the newest first.
+    pub history: VecDeque<Notification>,
+    /// Another recorder of the cluster sends the notifications.
+    pub is_standby: bool,
+    left_to_others: VecDeque<(Instant, Notification)>,
+    anomalies: BTreeMap<String, Anomalies>,
+    /// The changes since the last round.
+    changes: Vec<Notification>,
+    file: Option<StateFile>,
+    /// The sum of all counters of changes when the file was last written.
+    saved_version: Option<u64>,
+}
+
+impl Dispatcher {
+    pub fn start(
+        rules: Arc<Rules>,
+        recording: Recording,
+        pauses: Pauses,
+        state: Option<(StateFile, Saved)>,
+    ) -> Result<Self, AlertError> {
+        let (file, saved) = state.unzip();
+        let saved = saved.unwrap_or_default();
+        let mut changes = Vec::new();
+        let mut evaluator = Evaluator::new(rules.clone(), recording);
+        evaluator.restore(saved.alerts, saved.series, now_ns(), &mut changes);
+        let firing: Vec<Notification> = evaluator.alert_state.firing().collect();
+        Ok(Self {
+            receivers: Receivers::start(&rules.send, pauses, saved.waiting, &firing)?,
+            evaluator,
+            silencer: Silencer::new(saved.withheld),
+            history: saved.history,
+            is_standby: false,
+            left_to_others: VecDeque::new(),
+            anomalies: BTreeMap::new(),
+            changes,
+            file,
+            saved_version: None,
+        })
+    }
+
+    pub fn set_rules(&mut self, rules: Arc<Rules>) {
+        self.evaluator.set_rules(rules, now_ns(), &mut self.changes);
+    }
+
+    /// Keeps a reader for each topic of anomalies that the rules name.
+    pub fn subscribe(
+        &mut self,
+        participant: &Participant,
+        profile: Option<&Profile>,
+    ) -> Result<(), AlertError> {
+        let topics: Vec<&str> =
+            self.evaluator.rules.rules.iter().filter_map(|rule| rule.topic()).collect();
+        self.anomalies.retain(|topic, _| topics.contains(&topic.as_str()));
+        for topic in topics {
+            if !self.anomalies.contains_key(topic) {
+                let qos = profile.map_or_else(Qos::event, |profile| profile.reader_qos(topic));
+                self.anomalies.insert(topic.to_owned(), Anomalies::new(participant, topic, &qos)?);
+            }
+        }
+        Ok(())
+    }
+
+    /// Does what is due. Returns the alerts that have fired or ended, or `None` if nothing was due.
+    pub fn round(&mut self, participant: Option<&Participant>) -> Option<Vec<Notification>> {
+        let mut changes = std::mem::take(&mut self.changes);
+        for anomalies in self.anomalies.values_mut() {
+            for open in participant.map(|it| anomalies.take(it)).unwrap_or_default() {
+                self.evaluator.found(anomalies.topic(), &open, now_ns(), &mut changes);
+            }
+        }
+        let has_evaluated = self.evaluator.evaluate_due(now_ns(), &mut changes);
+        let due = self.silencer.pass(&changes, now_ns());
+        if !due.is_empty() {
+            self.saved_version = None;
+        }
+        self.send(due);
+        if has_evaluated || !changes.is_empty() {
+            let firing = self.evaluator.alert_state.firing();
+            self.receivers
+                .refresh(firing.filter(|it| !self.silencer.is_silenced(&it.labels, now_ns())));
+        }
+        changes.iter().for_each(|change| self.history.push_front(change.clone()));
+        self.history.truncate(MAX_HISTORY);
+        self.save_if_changed();
+        (has_evaluated || !changes.is_empty()).then_some(changes)
+    }
+
+    fn send(&mut self, due: Vec<Notification>) {
+        // Alertmanager drops the duplicates of several senders itself.
+        self.receivers.notify_alertmanagers(&due);
+        self.left_to_others.retain(|(since, _)| since.elapsed() < HANDOVER_TIME);
+        if self.is_standby {
+            self.left_to_others.extend(due.into_iter().map(|change| (Instant::now(), change)));
+        } else {
+            let taken_over = self.left_to_others.drain(..).map(|(_, change)| change);
+            self.receivers.enqueue(&Vec::from_iter(taken_over.chain(due)));
+        }
+    }
+
+    fn save_if_changed(&mut self) {
+        let version = self.evaluator.alert_state.changes + self.receivers.changes();
+        if self.saved_version.replace(version) != Some(version)
+            && let Some(file) = &mut self.file
+        {
+            file.save(&Saved {
+                alerts: self.evaluator.alert_state.entries(),
+                waiting: self.receivers.waiting(),
+                series: self.evaluator.watched.clone(),
+                withheld: self.silencer.withheld(),
+                history: self.history.clone(),
+            });
+        }
+    }
+
+    pub fn close(&mut self) {
+        self.receivers.close(SHUTDOWN_TIMEOUT);
+        self.saved_version = None;
+        self.save_if_changed();
+    }
+
+    pub fn status(&self) -> Status {
+        let (pending, firing) = self.evaluator.alert_state.counts();
+        let failing =
+            self.evaluator.failures().map(|(rule, why)| (rule.to_owned(), why.to_owned()));
+        Status {
+            ready: true,
+            rules: self.evaluator.rules.rules.len(),
+            pending,
+            firing,
+            failing: failing.collect(),
+            receivers: self.receivers.status(),
+            ..Status::default()
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! Remembers the series of a rule, and notices those that stop reporting.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::alert::Labels;
+
+const MINUTE_NS: i64 = 60_000_000_000;
+
+/// A series is given up after this long, so that machines that were retired do not pile up.
+const FORGET_AFTER_NS: i64 = 7 * 24 * 60 * MINUTE_NS;
+
+/// If a query has no window, a series has stopped after this many times its longest pause, and a minute at least.
+const OVERDUE_PAUSES: i64 = 5;
+
+/// The longest pause says little until a series has reported this often.
+const MIN_REPORTS: u64 = 3;
+
+/// The series that a rule has seen, by their labels.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(from = "Vec<(Labels, Reporter)>", into = "Vec<(Labels, Reporter)>")]
+pub(crate) struct Reporters(BTreeMap<Labels, Reporter>);
+
+/// Its times are those of evaluations, so the sensor's clock does not matter.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Reporter {
+    /// The time of its latest row, as the query has returned it.
+    pub latest_row: String,
+    /// When that row was first seen.
+    reported_at: i64,
+    reports: u64,
+    longest_pause: i64,
+    stopped_at: Option<i64>,
+}
+
+impl From<Vec<(Labels, Reporter)>> for Reporters {
+    fn from(all: Vec<(Labels, Reporter)>) -> Self {
+        Self(all.into_iter().collect())
+    }
+}
+
+impl From<Reporters> for Vec<(Labels, Reporter)> {
+    fn from(all: Reporters) -> Self {
+        all.0.into_iter().collect()
+    }
+}
+
+impl Reporter {
+    fn see(&mut self, latest_row: String, now: i64) {
+        if self.latest_row == latest_row {
+            return;
+        }
+        if self.reports > 0 {
+            // An outage may be a slow series' habit, but one long outage must not hide all later ones.
+            let limit = if self.stopped_at.is_some() { self.patience() } else { i64::MAX };
+            self.longest_pause = self.longest_pause.max(limit.min(now - self.reported_at));
+        }
+        self.latest_row = latest_row;
+        self.reported_at = now;
+        self.reports += 1;
+    }
+
+    fn patience(&self) -> i64 {
+        self.longest_pause.saturating_mul(OVERDUE_PAUSES).max(MINUTE_NS)
+    }
+
+    fn is_overdue(&self, now: i64) -> bool {
+        self.reports >= MIN_REPORTS && now - self.reported_at > self.patience()
+    }
+}
+
+impl Reporters {
+    /// Takes the latest row of each series that has any. Returns the series that are given up.
+    pub fn update(
+        &mut self,
+        reports: Vec<(Labels, String)>,
+        has_window: bool,
+        now: i64,
+    ) -> Vec<Labels> {
+        let mut absent = std::mem::take(&mut self.0);
+        for (series, latest_row) in reports {
+            let mut reporter = absent.remove(&series).unwrap_or_default();
+            reporter.see(latest_row, now);
+            let has_stopped = !has_window && reporter.is_overdue(now);
+            reporter.stopped_at = has_stopped.then(|| reporter.stopped_at.unwrap_or(now));
+            self.0.insert(series, reporter);
+        }
+        for (series, mut reporter) in absent {
+            reporter.stopped_at.get_or_insert(now);
+            self.0.insert(series, reporter);
+        }
+        let given_up = self
+            .0
+            .extract_if(.., |_, it| it.stopped_at.is_some_and(|at| now - at > FORGET_AFTER_NS));
+        given_up.map(|(series, _)| series).collect()
+    }
+
+    pub fn count(&self) -> usize {
+        self.0.len()
+    }
+
+    pub fn stopped(&self) -> impl Iterator<Item = (&Labels, &Reporter)> {
+        self.0.iter().filter(|(_, reporter)| reporter.stopped_at.is_some())
+    }
+
+    pub fn has_stopped(&self, series: &Labels) -> bool {
+        self.0.get(series).is_some_and(|reporter| reporter.stopped_at.is_some())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn without_a_window_a_series_stops_after_five_of_its_pauses_and_is_given_up_after_a_week() {
+        let mut reporters = Reporters::default();
+        let mut stopped_and_given_up = |minute: i64, row: &str| {
+            let given_up =
+                reporters.update(vec![(Labels::new(), row.into())], false, minute * MINUTE_NS);
+            (reporters.stopped().count(), given_up.len())
+        };
+        for (minute, row) in [(0, "a"), (9, "a"), (10, "b"), (20, "c"), (70, "c")] {
+            assert_eq!(stopped_and_given_up(minute, row), (0, 0), "{minute}");
+        }
+        assert_eq!(stopped_and_given_up(71, "c"), (1, 0));
+        assert_eq!(stopped_and_given_up(11_000, "c"), (0, 1));
+        assert_eq!(stopped_and_given_up(12_000, "c"), (0, 0));
+    }
+}

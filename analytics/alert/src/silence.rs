@@ -1,0 +1,69 @@
+//! Silences, and the notifications that they hold back.
+
+use std::collections::BTreeMap;
+
+use crate::alert::{Labels, NAME, RULE};
+use crate::notification::Notification;
+
+/// Keeps the alerts that match it from being sent, for a time.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Silence {
+    /// An alert matches if it has all of these. `alertname` also matches the alerts about that rule.
+    pub labels: Labels,
+    /// In ns since the Unix epoch.
+    pub until: i64,
+}
+
+impl Silence {
+    fn matches(&self, labels: &Labels) -> bool {
+        self.labels.iter().all(|(name, value)| {
+            labels.get(name) == Some(value) || name == NAME && labels.get(RULE) == Some(value)
+        })
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Silencer {
+    pub silences: Vec<Silence>,
+    /// The changes that receivers have not been told. They are due when their silence ends.
+    withheld: BTreeMap<Labels, Notification>,
+}
+
+impl Silencer {
+    pub fn new(withheld: Vec<Notification>) -> Self {
+        Self {
+            silences: Vec::new(),
+            withheld: withheld.into_iter().map(|it| (it.labels.clone(), it)).collect(),
+        }
+    }
+
+    pub fn withheld(&self) -> Vec<Notification> {
+        self.withheld.values().cloned().collect()
+    }
+
+    pub fn is_silenced(&self, labels: &Labels, now: i64) -> bool {
+        is_silenced(&self.silences, labels, now)
+    }
+
+    /// Takes new changes, and returns those that are due.
+    pub fn pass(&mut self, changes: &[Notification], now: i64) -> Vec<Notification> {
+        let released =
+            self.withheld.extract_if(.., |labels, _| !is_silenced(&self.silences, labels, now));
+        let mut due: Vec<Notification> = released.map(|(_, change)| change).collect();
+        for change in changes {
+            if !self.is_silenced(&change.labels, now) {
+                due.push(change.clone());
+                continue;
+            }
+            // Two changes of one alert cancel out: it is again as receivers know it.
+            if self.withheld.remove(&change.labels).is_none() {
+                self.withheld.insert(change.labels.clone(), change.clone());
+            }
+        }
+        due
+    }
+}
+
+fn is_silenced(silences: &[Silence], labels: &Labels, now: i64) -> bool {
+    silences.iter().any(|silence| now < silence.until && silence.matches(labels))
+}
