@@ -221,3 +221,32 @@ fn a_live_detector_gives_each_machine_that_writes_over_http_its_incident() {
     });
     assert_ne!(ids[0], ids[1]);
 }
+
+#[test]
+fn a_played_file_is_read_by_the_model_of_its_recording_and_another_model_warns() {
+    let dir = tempfile::tempdir().unwrap();
+    let domain = free_domain().to_string();
+    let command = |line: &str| {
+        let mut command = tidewire(&Vec::from_iter(line.split(' ')));
+        command.current_dir(&dir).env("TIDEWIRE_DOMAIN", &domain);
+        command
+    };
+    let run = |line: &str| CommandOutput::of(&mut command(line)).succeeds();
+    write_pumps(&dir.path().join("pumps.csv"), 0..300);
+    let mut recorder = Child::spawn(&mut command("record -d run --name recorder --interface lo"));
+    run("sim csv pumps.csv --topic pumps --rate inf --wait-for recorder --interface lo");
+    recorder.stop(libc::SIGINT);
+    run("train -d run --topic pumps -o recording.twm");
+    run("train -d pumps.csv --topic pumps -o file.twm");
+
+    let play = "sim csv pumps.csv --topic pumps --interface lo --wait-for detector --rate";
+    let _detector =
+        Child::spawn(&mut command("detect recording.twm --name detector --interface lo"));
+    run(&format!("{play} inf"));
+
+    let log = dir.path().join("log");
+    let _player = Child::spawn(&mut command(&format!("{play} 1")));
+    let mut unfitting = command("detect file.twm --interface lo");
+    let _unfitting = Child::spawn(unfitting.stderr(std::fs::File::create(&log).unwrap()));
+    until("it warns", || std::fs::read_to_string(&log).unwrap().contains("reads nothing"));
+}

@@ -1,4 +1,4 @@
-//! Models of ROS 2 types that this host does not have.
+//! Models of types that this host does not have.
 //!
 //! The office of a fleet has no workspace with the robots' messages. It learns their types from the
 //! bridge's writers, which appear only when a robot connects.
@@ -13,6 +13,9 @@ use tidewire_qos::names::is_ros;
 use crate::discovery::Discovery;
 use crate::lane::Lane;
 use crate::{DetectError, DetectOptions, ModelRef};
+
+/// A played CSV file has a type of this name, which is made from its header and so is in no registry.
+const CSV_TYPE: &str = "csv::Row";
 
 /// A model that starts when a writer of its topic announces the type.
 pub(super) struct AwaitedModel<'a> {
@@ -35,7 +38,9 @@ pub(super) fn load<'a>(
     let mut awaited = Vec::new();
     for model in &options.models {
         match Lane::new(model, options, &|_, type_name| types.get(type_name)) {
-            Err(DetectError::UnknownType { topic, type_name }) if is_ros(&topic, &type_name) => {
+            Err(DetectError::UnknownType { topic, type_name })
+                if is_ros(&topic, &type_name) || type_name == CSV_TYPE =>
+            {
                 tracing::info!(topic, type_name, "waiting for a writer that announces the type");
                 awaited.push(UntypedModel { model, topic });
             }

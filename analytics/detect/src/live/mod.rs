@@ -8,6 +8,7 @@ mod node_names;
 mod outputs;
 mod subscription;
 mod table_tail;
+mod wrong_types;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -190,6 +191,7 @@ pub fn run_with(
     }
     node.count_inputs();
     let mut search = Discovery::new(&options.topics, options.depth, types, profile.as_ref());
+    let mut wrong_types = wrong_types::WrongTypes::default();
     let (mut next_tick, mut ticks) = (Instant::now() + POLL_INTERVAL, 0_u64);
     let (stopwatch, mut last_pass) = (Stopwatch::new(Stage::Work, ""), now_ns());
     while !stop.load(Relaxed) {
@@ -213,6 +215,7 @@ pub fn run_with(
             node.tick(now)?;
             if ticks % REFRESH_TICKS == 0 {
                 node.refresh();
+                wrong_types.check(participant, node.engine.lanes());
             }
             let open = |topic: &str, ty| OnlineDetector::new(topic, ty, &options.fields, options);
             for (topic, reader) in search.poll(participant, open)? {
