@@ -21,12 +21,6 @@ def bus(domain):
     return ["--domain", domain, "--interface", "lo"]
 
 
-async def drop(page, file):
-    data = {"items": [], "files": [str(file)], "dragOperationsMask": 1}
-    for kind in ("dragEnter", "dragOver", "drop"):
-        await page.call("Input.dispatchDragEvent", type=kind, x=700, y=300, data=data)
-
-
 async def test_an_empty_server_says_how_to_send_data_and_takes_files(page, folder):
     server = Server(folder / "run")
     await page.open(server)
@@ -35,7 +29,9 @@ async def test_an_empty_server_says_how_to_send_data_and_takes_files(page, folde
     curl = await page.js(f"{css('.commands pre')}.textContent")
 
     (folder / "<b>tank.csv").write_text("time,level\n2020-05-01T12:00:00Z,1.5\n2020-05-01T12:00:10Z,2.5\n")
-    await drop(page, folder / "<b>tank.csv")
+    await page.drop(folder / "<b>tank.csv")
+    await page.shows("2 rows", ".import-preview")
+    await page.click("Import")
     await page.shows(r"<b>tank.csv imported into \S*tank \(2 rows\)", ".uploads")
     await page.shows(r"Contents .*tank 2 1 table 2020-05-01", ".rates")
     assert await page.texts(".overview b") == []
@@ -43,6 +39,8 @@ async def test_an_empty_server_says_how_to_send_data_and_takes_files(page, folde
     (folder / "broken.parquet").write_text("no table")
     field = await page.call("Runtime.evaluate", expression=css(".drop input"))
     await page.call("DOM.setFileInputFiles", files=[str(folder / "broken.parquet")], objectId=field["result"]["objectId"])
+    await page.shows("broken.parquet", ".import-preview .problem")
+    await page.click("Import")
     await page.shows("broken.parquet", ".uploads .problem")
     page.allow_errors("api/v1/import")
 

@@ -125,6 +125,11 @@ class Page(Tab):
     async def choose(self, label, value):
         await self.js(f"(it => {{ it.value = {json.dumps(value)}; it.dispatchEvent(new Event('change')) }})({await self.control(label)})")
 
+    async def drop(self, *files):
+        data = {"items": [], "files": [str(file) for file in files], "dragOperationsMask": 1}
+        for kind in ("dragEnter", "dragOver", "drop"):
+            await self.call("Input.dispatchDragEvent", type=kind, x=700, y=300, data=data)
+
     async def enter(self):
         await self.press("Enter", 13)
 

@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::Write;
 use std::path::Path;
+use std::sync::{Mutex, PoisonError};
 
 use tidewire_csv::Reading;
 use tidewire_store::Store;
@@ -37,10 +38,35 @@ pub struct Job<'a> {
 pub fn import_all(
     file: &Path,
     job: &Job<'_>,
+    rejects: Option<&mut Rejects>,
+    progress: &mut dyn FnMut(&str, u64),
+) -> Report<FileImport> {
+    import_named(file, file, job, rejects, progress)
+}
+
+/// Imports like [`import_all`], for a process that takes files from several clients. The client knows the file as `name`.
+#[doc(hidden)]
+pub fn import_in_turn(
+    file: &Path,
+    name: &Path,
+    job: &Job<'_>,
+    rejects: Option<&mut Rejects>,
+    progress: &mut dyn FnMut(&str, u64),
+) -> Report<FileImport> {
+    // An import must see the rows of all earlier ones, or it would store the same events twice.
+    static TURN: Mutex<()> = Mutex::new(());
+    let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+    import_named(file, name, job, rejects, progress)
+}
+
+fn import_named(
+    file: &Path,
+    name: &Path,
+    job: &Job<'_>,
     mut rejects: Option<&mut Rejects>,
     progress: &mut dyn FnMut(&str, u64),
 ) -> Report<FileImport> {
-    walk(file, job.rows, job.space, &mut |input| {
+    walk(file, name, job.rows, job.space, &mut |input| {
         let imported = match input.kind {
             Some(kind) => import_rows(input, kind, job, rejects.as_deref_mut(), progress),
             None => import_messages(input, job, progress),
@@ -79,7 +105,7 @@ fn import_messages(
         return Err(ImportError::MessagesInCluster { path: input.name.clone() });
     }
     let mut how = job.messages.clone();
-    if input.path != input.name {
+    if input.path != input.name && !input.stem.is_empty() {
         how.point.get_or_insert_with(|| input.stem.split('.').next().unwrap_or_default().into());
     }
     let progress = &mut |read| progress("messages", read);
@@ -119,7 +145,7 @@ pub fn only_table(
 ) -> Result<Option<tidewire_csv::Options>, ImportError> {
     let settings = Settings::from(rows::Options { reading: options.clone(), ..Default::default() });
     let mut is_first = true;
-    let report = walk(file, &settings, space, &mut |input| {
+    let report = walk(file, file, &settings, space, &mut |input| {
         if input.kind != Some(Kind::Csv) {
             return Ok(None);
         }

@@ -49,7 +49,7 @@ impl Detected {
 pub fn detect(path: &Path, name: &Path) -> Result<Detected, RowsError> {
     let mut file = File::open(path).map_err(RowsError::io("open", name))?;
     if !file.metadata().map_err(RowsError::io("read", name))?.is_file() {
-        let what = "this can be read only once, as a pipe can: write it to a file first";
+        let what = "this can be read only once, as a pipe can: write it to a file first, or pass it as `-` on standard input";
         return Err(RowsError::file(name, what));
     }
     let mut head = read_head(&mut file).map_err(RowsError::io("read", name))?;

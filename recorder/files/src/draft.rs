@@ -1,5 +1,5 @@
 use std::fs::{self, File, OpenOptions};
-use std::io;
+use std::io::{self, Seek};
 use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 
@@ -32,6 +32,8 @@ pub struct Draft {
 enum Backing {
     /// A pipe or a device, which is written directly.
     Direct,
+    /// A pipe or a device, which gets a copy of the complete file.
+    Copied(File),
     Anonymous,
     /// The fallback where the file system has no anonymous files.
     Hidden(TempPath),
@@ -70,6 +72,16 @@ impl Draft {
         Ok(draft)
     }
 
+    /// Begins a file for a writer that goes back in it, which a pipe does not allow.
+    pub(crate) fn seekable(path: &Path) -> io::Result<Self> {
+        let mut draft = Self::new(path)?;
+        if draft.file.stream_position().is_err() {
+            let pipe = std::mem::replace(&mut draft.file, tempfile::tempfile()?);
+            draft.backing = Backing::Copied(pipe);
+        }
+        Ok(draft)
+    }
+
     pub fn file(&self) -> &File {
         &self.file
     }
@@ -79,9 +91,13 @@ impl Draft {
     /// # Errors
     /// An I/O error.
     pub fn finish(self) -> io::Result<()> {
-        let Self { path, file, backing } = self;
+        let Self { path, mut file, backing } = self;
         match backing {
             Backing::Direct => return Ok(()),
+            Backing::Copied(mut pipe) => {
+                file.rewind()?;
+                return io::copy(&mut file, &mut pipe).map(drop);
+            }
             Backing::Hidden(hidden) => {
                 file.sync_all()?;
                 return Ok(hidden.persist(path)?);

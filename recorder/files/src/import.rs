@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use serde::{Deserialize, Serialize};
 use tidewire_idl::TypeRegistry;
 use tidewire_store::Store;
 
@@ -15,7 +16,7 @@ pub struct Import {
     pub types: Option<TypeRegistry>,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Imported {
     /// Messages that are new in the recording.
     pub messages: u64,
@@ -28,7 +29,7 @@ pub struct Imported {
 }
 
 /// A topic with the messages that a file has of it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopicCount {
     pub name: String,
     pub type_name: String,
@@ -39,7 +40,7 @@ pub struct TopicCount {
 }
 
 /// Messages that a recording cannot hold, or a rest of the file that cannot be read.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeftOut {
     /// The topic; empty if it concerns no particular one.
     pub topic: String,

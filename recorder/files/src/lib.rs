@@ -50,7 +50,7 @@ mod panic;
 pub mod rows;
 
 pub use access::Access;
-pub use any::{Counted, FileImport, Job, import_all, only_table};
+pub use any::{Counted, FileImport, Job, import_all, import_in_turn, only_table};
 pub use archive::{Part, Report, TempSpace};
 #[allow(deprecated)]
 pub use deprecated::*;

@@ -61,19 +61,21 @@ pub struct Part<T> {
 type Visit<'a, T> = dyn FnMut(&Input<'_>) -> Result<T, ImportError> + 'a;
 
 /// Passes each input in a file to `visit`. An error of one does not affect the others, unless it is the recording's.
+/// The user knows the file as `name`.
 pub fn walk<T>(
     file: &Path,
+    name: &Path,
     settings: &Settings,
     space: &TempSpace,
     visit: &mut Visit<'_, T>,
 ) -> Report<T> {
     let scratch = Scratch::new(space, file.metadata().map_or(0, |about| about.len()));
     let mut walk = Walk { settings, scratch, visit, parts: Vec::new(), skipped: Vec::new() };
-    let (name, stem) = (file.to_owned(), content::stem(file));
-    let input = Input { path: file, name, stem, kind: None, sheet: None };
+    let stem = content::stem(name);
+    let input = Input { path: file, name: name.to_owned(), stem, kind: None, sheet: None };
     let done = match file.is_dir() {
         true => walk.leaf(&input),
-        false => detect(file, file).map_err(Into::into).and_then(|it| walk.file(input, &it, 0)),
+        false => detect(file, name).map_err(Into::into).and_then(|it| walk.file(input, &it, 0)),
     };
     let Walk { mut parts, mut skipped, .. } = walk;
     let more = skipped.len().saturating_sub(MAX_LISTED_SKIPPED);
@@ -83,7 +85,7 @@ pub fn walk<T>(
         if let ImportError::Nothing { what, .. } = &mut error {
             skipped.drain(..).for_each(|note| *what = format!("{what}; {note}"));
         }
-        parts.push(Part { name: file.to_owned(), result: Err(error) });
+        parts.push(Part { name: name.to_owned(), result: Err(error) });
     }
     Report { parts, skipped }
 }
@@ -128,6 +130,12 @@ impl<T> Walk<'_, '_, T> {
                 refuse("`--sheet` is for Excel workbooks, and this is none")
             }
             Content::Rows(kind) => self.leaf(&Input { kind: Some(kind), ..input }),
+            // SQLite opens a file by its real path, and a copy of standard input has none.
+            Content::Sqlite if input.path.canonicalize().is_err() => {
+                let copy = File::open(input.path).and_then(|file| self.scratch.extract(file));
+                let copy = copy.map_err(ImportError::unreadable(&input.name))?;
+                self.leaf(&Input { path: &copy.path, ..input })
+            }
             Content::Mcap | Content::Sqlite => self.leaf(&input),
         }
     }

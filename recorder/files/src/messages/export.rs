@@ -113,7 +113,7 @@ fn write(
         metas.map(|topic| topic.map(|topic| topic.meta.clone())).collect();
     let offers: Vec<Offers> =
         metas.iter().map(|meta| meta.as_ref().map(|it| it.offers()).unwrap_or_default()).collect();
-    let draft = Draft::new(path).map_err(FilesError::io("write", path))?;
+    let draft = Draft::seekable(path).map_err(FilesError::io("write", path))?;
     let out = draft.file().try_clone().map_err(FilesError::io("write", path))?;
     let options = WriteOptions::new().profile(profile(&metas, reader.dir()));
     let writer = options.create(BufWriter::with_capacity(1 << 20, out));

@@ -145,6 +145,7 @@ impl<'a> Messages<'_, 'a> {
         self.importer.read += 1;
         if self.importer.read.is_multiple_of(PROGRESS_INTERVAL) {
             (self.importer.progress)(self.importer.read);
+            self.importer.access.check_cancelled()?;
         }
         let at = usize::from(number);
         if self.channels.len() <= at {

@@ -41,18 +41,22 @@ mod quality;
 mod rejects;
 mod rerun;
 mod sink;
+mod survey;
 mod times;
 mod typed;
 pub(crate) mod xlsx;
 
 use std::path::Path;
 
+use serde::{Deserialize, Serialize};
 use tidewire_store::{Store, TableName};
 
 pub use error::RowsError;
 pub use kind::Kind;
 pub use options::{Options, Settings};
 pub use rejects::{Rejected, Rejects};
+#[doc(hidden)]
+pub use survey::Survey;
 
 use crate::archive::Input;
 use crate::{Access, content};
@@ -60,7 +64,7 @@ use error::Abort;
 use rejects::RejectLog;
 use sink::Sink;
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Imported {
     /// Rows that are new in the recording.
     pub rows: u64,
@@ -72,13 +76,14 @@ pub struct Imported {
     /// The first 10 of them.
     pub rejections: Vec<Rejected>,
     /// How the file was read: what was detected, and from what.
+    #[serde(skip)]
     pub facts: Vec<(&'static str, String)>,
     /// Ambiguities, and what differs from the file.
     pub notes: Vec<String>,
 }
 
 /// A table with the rows that a file has of it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableCount {
     pub name: String,
     /// How many.

@@ -1,14 +1,17 @@
 //! Rejected rows, with their lines and the reasons.
 
 use std::fs::File;
+use std::io::Read;
 use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
 
 use super::RowsError;
 
 const MAX_LISTED_REJECTS: usize = 10;
 
 /// A row that was not imported.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rejected {
     /// Its line or row number, from 1.
     pub line: u64,
@@ -33,6 +36,16 @@ impl Rejects {
         let head = out.write_record(["file", "line", "reason", "text"]);
         head.map_err(|error| RowsError::io("write", path)(error.into()))?;
         Ok(Self { path: path.to_owned(), out })
+    }
+
+    /// Adds the rows of another such file.
+    #[doc(hidden)]
+    pub fn append(&mut self, other: impl Read) -> Result<(), RowsError> {
+        for record in csv::Reader::from_reader(other).byte_records() {
+            let written = record.and_then(|record| self.out.write_byte_record(&record));
+            written.map_err(|error| RowsError::io("write", &self.path)(error.into()))?;
+        }
+        self.flush()
     }
 
     fn put(&mut self, file: &Path, rejected: &Rejected, text: &str) -> Result<(), RowsError> {

@@ -379,6 +379,7 @@ impl<'a> Sink<'a> {
 
     /// Writes a batch with rows of any tables.
     pub fn write(&mut self, mut batch: Batch) -> Result<(), RowsError> {
+        self.access.check_cancelled()?;
         batch.take_refused().iter().try_for_each(|(table, _)| self.check_access(table))?;
         let has_rules = batch.tables().iter().any(|rows| rows.table().is_watched());
         // Rules may put rows into other tables.

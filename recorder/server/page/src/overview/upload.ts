@@ -3,36 +3,14 @@
 import { button, el } from "../base/dom.js";
 import { formatSi, plural } from "../base/format.js";
 import { iconButton } from "../base/icons.js";
-import { parseError, RequestError, serverEvents, token } from "../base/server.js";
+import { errorMessage } from "../base/server.js";
+import { forgetTables } from "../data/schema.js";
+import { chartsLink } from "../import/charts.js";
+import { askForOptions } from "../import/dialog.js";
+import { askForTokenAfter, type Imported, type ImportOptions, send } from "../import/request.js";
 import { tableUrl } from "../view/url.js";
 
 const MAX_LINKED_TABLES = 20;
-
-interface Imported {
-  tables: { name: string; rows: number }[];
-  notes: string[];
-}
-
-/** `fetch` does not report the progress of an upload. It continues if the user leaves the Overview. */
-function send(file: File, onProgress: (bytes: number) => void): Promise<Imported> {
-  return new Promise((resolve, reject) => {
-    const upload = new XMLHttpRequest();
-    upload.open("POST", `api/v1/import?${new URLSearchParams({ name: file.name }).toString()}`);
-    if (token.get()) {
-      upload.setRequestHeader("Authorization", `Bearer ${token.get()}`);
-    }
-    upload.upload.onprogress = ({ loaded }) => { onProgress(loaded); };
-    upload.onerror = () => { reject(new Error("the upload failed. It must be a file of at most 1 GiB, and the server must be reachable")); };
-    upload.onload = () => {
-      if (upload.status === 200) {
-        resolve(JSON.parse(upload.responseText) as Imported);
-      } else {
-        reject(new RequestError(parseError(upload.responseText) ?? `the server returned HTTP ${String(upload.status)}`, upload.status));
-      }
-    };
-    upload.send(file);
-  });
-}
 
 function outcome({ tables, notes }: Imported): HTMLElement {
   const links = tables.slice(0, MAX_LINKED_TABLES).flatMap(({ name, rows }, at) => [at > 0 ? ", " : "", el("a", { href: tableUrl(name) }, name), ` (${plural(rows, "row")})`]);
@@ -44,6 +22,7 @@ export class Uploads {
   /** The progress and outcome of each file. */
   readonly list = el("ul", { class: "uploads", "aria-label": "Imports", "aria-live": "polite" });
   readonly zone: HTMLElement;
+  private dialogs = Promise.resolve();
   private queue = Promise.resolve();
 
   constructor(private readonly onImported: () => Promise<void>, private readonly signal: AbortSignal) {
@@ -64,33 +43,67 @@ export class Uploads {
     (["dragover", "dragleave", "drop"] as const).forEach((type) => { addEventListener(type, onDrag, { signal }); });
   }
 
-  private add(files: File[]): void {
-    for (const file of files) {
-      const progress = el("progress", { max: String(file.size || 1), value: "0", "aria-label": `Upload of ${file.name}` });
-      const phase = el("span", { class: "quiet" }, formatSi(file.size, "B"));
-      const state = el("div", {}, progress, " ", phase);
-      const item = el("li", { class: "card" }, el("strong", {}, file.name), state);
-      const onProgress = (bytes: number): void => {
-        progress.value = bytes;
-        if (bytes >= file.size) {
-          progress.removeAttribute("value");
-          phase.textContent = "importing …";
+  /** Shows the dialog for one file after the other. Files that come together are mostly alike, so each starts with the last one's options. */
+  private add(files: File[], initial: ImportOptions = {}): void {
+    this.dialogs = this.dialogs.then(async () => {
+      let options = initial;
+      for (const file of files) {
+        const chosen = await askForOptions(file, options, this.signal);
+        if (!chosen) {
+          return;
         }
-      };
-      this.list.append(item);
-      item.scrollIntoView({ block: "nearest" });
-      this.queue = this.queue.then(async () => {
-        state.replaceWith(await send(file, onProgress).then(outcome, (error: unknown) => this.failure(error)));
-        item.append(iconButton("close", `Dismiss ${file.name}`, () => { item.remove(); }));
-        await this.onImported();
-      });
-    }
+        this.upload(file, chosen);
+        options = { ...chosen };
+        // A file that goes to a table of its own gets the tags that its own preview proposes.
+        if (!options["table"]) {
+          delete options["tags"];
+        }
+      }
+    });
   }
 
-  private failure(error: unknown): HTMLElement {
-    if (error instanceof RequestError && [401, 403].includes(error.status) && !this.signal.aborted) {
-      serverEvents.dispatchEvent(new CustomEvent("token", { detail: error }));
+  /** An upload continues if the user leaves the Overview. */
+  private upload(file: File, options: ImportOptions): void {
+    const progress = el("progress", { max: String(file.size || 1), value: "0", "aria-label": `Upload of ${file.name}` });
+    const phase = el("span", { class: "quiet" }, formatSi(file.size, "B"));
+    const state = el("div", {}, progress, " ", phase);
+    const item = el("li", { class: "card" }, el("strong", {}, file.name), state);
+    const onProgress = (bytes: number): void => {
+      progress.value = bytes;
+      if (bytes >= file.size) {
+        progress.removeAttribute("value");
+        phase.textContent = "importing …";
+      }
+    };
+    const retry = button("Change the options", () => {
+      item.remove();
+      this.add([file], options);
+    });
+    this.list.append(item);
+    item.scrollIntoView({ block: "nearest" });
+    this.queue = this.queue.then(async () => {
+      try {
+        state.replaceWith(await this.success(await send(file.name, file, options, { onProgress })));
+      } catch (error) {
+        state.replaceWith(el("div", { class: "problem" }, errorMessage(error), " ", retry));
+        if (!this.signal.aborted) {
+          askForTokenAfter(error);
+        }
+      }
+      item.append(iconButton("close", `Dismiss ${file.name}`, () => { item.remove(); }));
+      await this.onImported();
+    });
+  }
+
+  private async success(imported: Imported): Promise<HTMLElement> {
+    forgetTables();
+    const result = outcome(imported);
+    const [table, ...others] = imported.tables;
+    if (table && others.length === 0) {
+      // The import has succeeded even if its token may not read the table.
+      const link = await chartsLink(table.name, this.signal).catch(() => undefined);
+      result.append(link ? el("p", {}, link) : "");
     }
-    return el("div", { class: "problem" }, error instanceof Error ? error.message : String(error));
+    return result;
   }
 }
