@@ -206,7 +206,7 @@ test)
     grpcio-tools==1.86.0 schemathesis==4.32.5 mcap==1.6.0 mcap-ros2-support==0.6.0 rosbags==0.11.9 \
     'moto[s3]==5.2.7' flask==3.1.3 flask-cors==6.0.5 asammdf==8.8.35 rerun-sdk==0.36.3 robo-ws-bridge==0.11.0 \
     openpyxl==3.1.5 xlsxwriter==3.3.7 pandas==3.1.2 zstandard==0.26.0 \
-    duckdb==2.0.1 flightsql-dbapi==0.2.2 sqlalchemy==1.4.54
+    duckdb==2.0.1 flightsql-dbapi==0.2.2 sqlalchemy==1.4.54 aiosmtpd==1.4.6 slack-sdk==3.53.0 microsoft-teams-cards==2.1.1 pydantic==2.14.4
   command -v cargo-nextest >/dev/null || [[ -e $venv/bin/cargo-nextest ]] ||
     env -u CARGO_TARGET_DIR cargo install --locked --root "$venv" cargo-nextest@0.9.143
   # rosidl compiles against it.

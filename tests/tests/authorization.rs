@@ -71,7 +71,7 @@ fn requests() -> Vec<(Needs, String, &'static str, Vec<u8>)> {
     let collectd = r#"[{"values": [1], "dstypes": ["gauge"], "dsnames": ["value"], "time": 1, "host": "a", "plugin": "secret", "type": "t"}]"#;
     let flux = r#"from(bucket: "tidewire") |> range(start: 0)"#;
     let (plain, protobuf) = ("accept: */*", "content-type: application/x-protobuf");
-    let routes: [(Needs, &str, &str, &[u8]); 44] = [
+    let routes: [(Needs, &str, &str, &[u8]); 58] = [
         (Needs::Nothing, "GET /ping", plain, b""),
         (Needs::Nothing, "GET /health", plain, b""),
         (Needs::Read, "GET /metrics", plain, b""),
@@ -79,6 +79,22 @@ fn requests() -> Vec<(Needs, String, &'static str, Vec<u8>)> {
         (Needs::Read, "POST /api/v1/boards", plain, b"title: a"),
         (Needs::Admin, "PUT /api/v1/boards?name=made", plain, b"charts: []"),
         (Needs::Admin, "DELETE /api/v1/boards?name=kept", plain, b""),
+        (Needs::Read, "GET /api/v1/alerts", plain, b""),
+        (Needs::Admin, "PUT /api/v1/alerts/rules?name=made", plain, b"query: SELECT 1"),
+        (Needs::Admin, "DELETE /api/v1/alerts/rules?name=kept", plain, b""),
+        (Needs::Admin, "POST /api/v1/alerts/test", plain, b""),
+        (Needs::Write, "POST /api/v1/alerts/silences", JSON, br#"{"labels": {}, "for": "1h"}"#),
+        // This needs the id of a silence: `tests/dashboard/notifications.py` tries it with a real one.
+        (Needs::Admin, "DELETE /api/v1/alerts/silences?id=a", plain, b""),
+        (Needs::Read, "GET /api/v1/annotations", plain, b""),
+        (Needs::Write, "POST /api/v1/annotations", JSON, br#"{"text": "a", "table": "secret"}"#),
+        // These two need the id of an annotation: `annotations.rs` tries them with real ones.
+        (Needs::Read, "PUT /api/v1/annotations?id=a", JSON, br#"{"text": "a"}"#),
+        (Needs::Read, "DELETE /api/v1/annotations?id=a", plain, b""),
+        (Needs::Read, "POST /api/v1/links", JSON, br##"{"fragment": "#/look?table=secret"}"##),
+        (Needs::Admin, "GET /api/v1/links", plain, b""),
+        (Needs::Admin, "DELETE /api/v1/links?id=a", plain, b""),
+        (Needs::Read, "GET /api/v1/sql?q=SHOW+DATABASES", plain, b""),
         (Needs::Read, "GET /api/v1/schema", plain, b""),
         (Needs::Read, "GET /api/v1/schema/tags", plain, b""),
         (Needs::Read, "GET /api/v1/graph", plain, b""),
@@ -172,6 +188,8 @@ fn requests_outside_a_token_scope_change_and_reveal_nothing() {
     );
     let board = "charts: [{table: secret, fields: v}]";
     assert_eq!(server.call("PUT /api/v1/boards?name=kept", &[], board).0, 200);
+    let rule = "query: SELECT * FROM secret";
+    assert_eq!(server.call("PUT /api/v1/alerts/rules?name=kept", &[], rule).0, 204);
     let mut tokens = vec![("authorization: Bearer tw_unknown".to_owned(), &[][..])];
     for (at, (options, allowed)) in SCOPES.into_iter().enumerate() {
         let add = ["token", "add", &format!("t{at}"), "-d", text(dir.path()), "--json"];

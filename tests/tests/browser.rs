@@ -18,6 +18,11 @@ fn overview() {
 }
 
 #[test]
+fn upload() {
+    run("upload");
+}
+
+#[test]
 fn explore() {
     run("explore");
 }
@@ -25,6 +30,21 @@ fn explore() {
 #[test]
 fn boards() {
     run("boards");
+}
+
+#[test]
+fn analysis() {
+    run("analysis");
+}
+
+#[test]
+fn alerts() {
+    run("alerts");
+}
+
+#[test]
+fn notifications() {
+    run("notifications");
 }
 
 #[test]

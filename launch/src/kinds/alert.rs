@@ -1,6 +1,6 @@
 //! The `alert` kind: evaluates alert rules.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use serde::Deserialize;
@@ -52,6 +52,20 @@ params::declare! {
 
 const DEFAULT_OUTPUT: &str = "alert";
 
+const ADD_RULES: &str =
+    "add `alerts:` with a rule; a file with only `send:` is for a server's --alerts";
+
+/// Unlike a server, this node cannot get rules later, so its file must have some.
+pub fn load_rules(file: &Path) -> anyhow::Result<Rules> {
+    let rules = Rules::load(file)?;
+    anyhow::ensure!(
+        rules.names().next().is_some(),
+        "{} has no alerts: {ADD_RULES}",
+        file.display()
+    );
+    Ok(rules)
+}
+
 fn defaults(launch: &Launch, params: &mut ParamMap) {
     let state = format!("{}.alerts.json", launch.node.participant_name().replace('/', "-"));
     params.entry("output").or_insert(DEFAULT_OUTPUT.into());
@@ -72,6 +86,9 @@ fn check_files(launch: &Launch, params: &ParamMap) -> Vec<Problem> {
             let remedy = "add a node of kind record or serve, or name a folder: `params: {dir: …}`";
             vec![launch.problem(what, remedy)]
         }
+        Ok(rules) if rules.names().next().is_none() => {
+            vec![launch.problem(format!("{file} has no alerts"), ADD_RULES)]
+        }
         Ok(_) => Vec::new(),
         Err(RulesError::Invalid { problems }) => problems,
         Err(error @ RulesError::Read { .. }) => {
@@ -88,7 +105,7 @@ pub fn run(
     emit: impl FnMut(&Alert),
 ) -> anyhow::Result<()> {
     let params: Params = params::parse(spec)?;
-    let rules = Rules::load(&params.rules)?;
+    let rules = load_rules(&params.rules)?;
     let output = params.output.map(|topic| spec.topic(&topic));
     let on_bus = output.is_some() || rules.needs_bus();
     let participant = on_bus.then(|| spec.join()).transpose()?;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use serde_json::Value;
 use tidewire_store::{StoreError, TableName};
 
+use crate::alerting::Alerting;
 use crate::bus::Bus;
 use crate::groups::GroupName;
 
@@ -22,6 +23,7 @@ pub type FindSnapshots =
 pub struct Embedding {
     pub group: Option<GroupName>,
     pub bus: Option<Arc<dyn Bus>>,
+    pub alerting: Option<Arc<dyn Alerting>>,
     pub units: Option<Units>,
     pub snapshots: Option<FindSnapshots>,
 }

@@ -29,6 +29,8 @@
 //! ```
 
 mod admission;
+#[doc(hidden)]
+pub mod alerting;
 mod auth;
 mod boards;
 #[doc(hidden)]
@@ -36,6 +38,7 @@ pub mod bus;
 mod connection;
 mod connection_limit;
 mod deprecated;
+mod documents;
 mod embedding;
 mod error;
 mod foxglove;

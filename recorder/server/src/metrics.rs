@@ -91,7 +91,7 @@ impl Default for HttpMetrics {
 }
 
 /// The values of the label `path`. Unknown paths share one value, to bound the cardinality.
-const ROUTES: [&str; 27] = [
+const ROUTES: &[&str] = &[
     "/ingest",
     "/write",
     "/query",
@@ -103,10 +103,13 @@ const ROUTES: [&str; 27] = [
     "/api/v1/subscribe",
     "/api/v1/foxglove",
     "/api/v1/boards",
+    "/api/v1/annotations",
+    "/api/v1/links",
     "/api/v1/schema",
     "/api/v1/schema/tags",
     "/api/v1/incidents",
     "/api/v1/incidents/review",
+    "/api/v1/alerts",
     "/api/v1/graph",
     "/api/v1/import",
     "/api/v1/recording.rrd",

@@ -9,6 +9,7 @@ use tidewire_store::{Store, TableName};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::{sleep, timeout};
 
+use crate::alerting::{self, Alerting};
 use crate::bus::Bus;
 use crate::connection_limit::Slots;
 use crate::embedding::{Embedding, FindSnapshots};
@@ -77,6 +78,13 @@ impl Listener {
     #[doc(hidden)]
     pub fn on_bus(mut self, bus: Arc<dyn Bus>) -> Self {
         self.embedding.bus = Some(bus);
+        self
+    }
+
+    /// Evaluates the alert rules of `/api/v1/alerts`. It is stopped with the server.
+    #[doc(hidden)]
+    pub fn with_alerting(mut self, alerting: Arc<dyn Alerting>) -> Self {
+        self.embedding.alerting = Some(alerting);
         self
     }
 
@@ -178,6 +186,7 @@ fn serve(
 ) {
     let (slots, tokens) = (Slots::new(limit), app.clone());
     runtime.spawn(async move { tokens.watch_tokens().await });
+    runtime.spawn(alerting::watch(app.shared()));
     runtime.block_on(async {
         let listener = match tokio::net::TcpListener::from_std(listener) {
             Ok(listener) => listener,
@@ -204,6 +213,10 @@ fn serve(
             }
         }
         drop(listener);
+        // From now on no rows arrive, which must not look like series that have stopped.
+        if let Some(alerting) = &app.shared().embedding.alerting {
+            alerting.stop();
+        }
         let _ = timeout(SHUTDOWN_TIMEOUT, slots.drained()).await;
     });
     runtime.shutdown_timeout(Duration::from_secs(1));

@@ -31,7 +31,7 @@ pub struct Args {
 }
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    let rules = Rules::load(&args.params.rules)?;
+    let rules = alert::load_rules(&args.params.rules)?;
     if rules.needs_recording() && args.params.dir.is_none() {
         let what = "the rules query a recording: name its folder with -d DIR";
         return Err(Usage(what.to_owned()).into());

@@ -36,7 +36,8 @@ pub fn keep(dashboards: &[Dashboard], board: Option<&str>, stop: &Stop) {
 fn server(dashboard: &Dashboard) -> Option<NodeSpec> {
     let own = dashboard.spec.params.as_object().filter(|params| !is_clustered(params))?;
     let mut params = json!({ "dir": own.get("dir")?, "http": dashboard.address });
-    for key in Access::keys() {
+    // Every series has stopped with the run, and nobody needs to be notified of that.
+    for key in Access::keys().iter().filter(|key| key.spec.name != "alerts") {
         if let Some(value) = own.get(key.spec.name) {
             params[key.spec.name] = value.clone();
         }

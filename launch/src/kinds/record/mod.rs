@@ -32,7 +32,6 @@ use super::shared::cluster::{self, ClusterParams};
 use super::shared::database::{self, Config, Database};
 use super::shared::http::{self, Access, Http, HttpServer};
 use super::shared::retention::{Policy, RetentionParams};
-use super::shared::rules;
 use crate::base::control::SOCKET_ENV;
 use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, bus, neighbour};
 
@@ -53,7 +52,7 @@ pub static KIND: Kind = Kind {
     placement: Placement::Local,
     reads: &[TopicHint::ParamOr("topics", "*")],
     writes: &[],
-    hooks: Hooks { check_files: rules::check_file, role: Role::RecordsTopics, ..Hooks::NONE },
+    hooks: Hooks { check_files: database::check_files, role: Role::RecordsTopics, ..Hooks::NONE },
 };
 
 params::declare! {
@@ -146,6 +145,9 @@ impl Params {
     }
 
     fn check_combination(&self) -> Result<(), String> {
+        if self.access.alerts.is_some() && self.http.is_none() {
+            return Err("the HTTP server evaluates `alerts`: give `http` an address, such as 127.0.0.1:8080".to_owned());
+        }
         let takes_snapshots = self.snapshots.options()?.is_some();
         let wrong = match (self.replication.is_alone(), self.durable, takes_snapshots) {
             (false, true, _) => {
@@ -218,14 +220,17 @@ fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyh
     let join = if cluster.is_some() { bus::join_dds } else { bus::join };
     let participant = join(spec.domain, &spec.name, &spec.network, spec.qos.as_deref())?;
     let listener = listener.map(|listener| {
-        listener.on_bus(RecorderBus {
-            participant: participant.clone(),
-            name: spec.name.clone(),
-            counts: counts.clone(),
-            stats: known.clone(),
-            incident_qos: incident::qos(profile.as_ref(), incident::TOPIC),
-            ros: Default::default(),
-        })
+        listener.on_bus(
+            &participant,
+            RecorderBus {
+                participant: participant.clone(),
+                name: spec.name.clone(),
+                counts: counts.clone(),
+                stats: known.clone(),
+                incident_qos: incident::qos(profile.as_ref(), incident::TOPIC),
+                ros: Default::default(),
+            },
+        )
     });
     let server = listener.map(|listener| listener.open(&store, figures)).transpose()?;
     let http = server.as_ref().map_or(Value::Null, HttpServer::details);

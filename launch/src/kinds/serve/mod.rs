@@ -23,7 +23,6 @@ use super::shared::cluster::{self, ClusterParams};
 use super::shared::database::{self, Config, Database};
 use super::shared::http::{self, Access, Http, Meter, StoreStats};
 use super::shared::retention::{Policy, RetentionParams};
-use super::shared::rules;
 use crate::base::{Counts, NodeSpec, Report, Stop, neighbour, output};
 
 pub static KIND: Kind = Kind {
@@ -42,7 +41,7 @@ pub static KIND: Kind = Kind {
     placement: Placement::Local,
     reads: &[],
     writes: &[],
-    hooks: Hooks { check_files: rules::check_file, role: Role::StoresRows, ..Hooks::NONE },
+    hooks: Hooks { check_files: database::check_files, role: Role::StoresRows, ..Hooks::NONE },
 };
 
 params::declare! {
@@ -158,6 +157,7 @@ fn serve(
                     "http": place["http"],
                     "url": place["url"],
                     "hint": place["hint"],
+                    "topics": held.topics,
                     "tables": held.tables,
                     "rows": held.rows,
                     "rows_per_s": held.rate,

@@ -1,5 +1,6 @@
 //! The HTTP server of the nodes that write a recording.
 
+use std::collections::HashSet;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -10,12 +11,15 @@ use anyhow::bail;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use tidewire_alert::Rules;
+use tidewire_bus::Participant;
 use tidewire_cluster::View;
 use tidewire_server::bus::Bus;
 use tidewire_server::tokens::Tokens;
 use tidewire_server::{Listener, MetricSource, Server, ServerOptions, TlsFiles};
 use tidewire_store::{Store, StoreError};
 
+use super::alerts::AlertSetup;
 use super::memory_limit::part;
 use super::rerun::Rerun;
 use super::rules::RowRules;
@@ -43,6 +47,9 @@ params::declare! {
         /// Folder with the dashboard's boards (YAML files)
         #[arg(long, value_name = "DIR")]
         pub boards: Option<PathBuf> => optional(InputFile),
+        /// File with the receivers of alerts, and with rules besides those of the dashboard
+        #[arg(long, value_name = "FILE")]
+        pub alerts: Option<PathBuf> => optional(InputFile),
     }
 }
 
@@ -102,6 +109,7 @@ fn options(access: Access) -> anyhow::Result<ServerOptions> {
 pub struct HttpListener {
     listener: Listener,
     options: ServerOptions,
+    alerts: AlertSetup,
 }
 
 impl HttpListener {
@@ -114,7 +122,8 @@ impl HttpListener {
         self
     }
 
-    pub fn in_group(self, view: Option<View>) -> Self {
+    pub fn in_group(mut self, view: Option<View>) -> Self {
+        self.alerts.cluster = view.clone();
         Self { listener: self.listener.in_group(move || view.as_ref()?.group()), ..self }
     }
 
@@ -123,7 +132,12 @@ impl HttpListener {
         Self { listener, ..self }
     }
 
-    pub fn on_bus(self, bus: impl Bus + 'static) -> Self {
+    pub fn alerts_need_bus(&self) -> bool {
+        self.alerts.file.as_ref().is_some_and(Rules::needs_bus)
+    }
+
+    pub fn on_bus(mut self, participant: &Participant, bus: impl Bus + 'static) -> Self {
+        self.alerts.participant = Some(participant.clone());
         Self { listener: self.listener.on_bus(Arc::new(bus)), ..self }
     }
 
@@ -138,9 +152,18 @@ impl HttpListener {
         }
     }
 
+    /// Where people on other machines reach the server, as far as it can tell.
+    fn url_for_others(&self) -> String {
+        match std::fs::read_to_string("/proc/sys/kernel/hostname") {
+            Ok(host) => self.url().replacen("localhost", host.trim(), 1),
+            Err(_) => self.url(),
+        }
+    }
+
     /// Starts to serve a store.
     pub fn open(self, store: &Arc<Store>, figures: MetricSource) -> anyhow::Result<HttpServer> {
         let url = self.url();
+        let dashboard = self.url_for_others();
         let alone = !self.options.open && Tokens::of(store.dir()).list()?.is_empty();
         // The commands that the dashboard shows must work in any folder.
         let dir = std::path::absolute(store.dir())?;
@@ -148,6 +171,8 @@ impl HttpListener {
             let found = snapshots::of_incident(&dir, point, &times)?;
             Ok(found.iter().map(|snapshot| snapshots::object(snapshot, &dir)).collect())
         }));
+        let alerting = self.alerts.start(store, &dashboard, self.options.max_answer_bytes)?;
+        let listener = listener.with_alerting(alerting);
         let server = listener.serve(store.clone(), ServerOptions { figures, ..self.options })?;
         let near = server.address().ip().is_loopback();
         let hint = (!near && alone).then(|| {
@@ -179,12 +204,16 @@ pub fn bind(
     access: Access,
     was_at: Option<SocketAddr>,
 ) -> anyhow::Result<HttpListener> {
+    let alerts = AlertSetup {
+        file: access.alerts.as_ref().map(Rules::load).transpose()?,
+        ..AlertSetup::default()
+    };
     let options = options(access)?;
     let again = was_at.filter(|was_at| http.port() == 0 && was_at.ip() == http.ip());
     // Another program may have it by now.
     let listener = again.and_then(|again| Listener::bind(again).ok());
     let listener = listener.map_or_else(|| Listener::bind(http), Ok)?;
-    Ok(HttpListener { listener, options })
+    Ok(HttpListener { listener, options, alerts })
 }
 
 /// Closes a store, or syncs it if it is still shared. Either way all its data is on disk.
@@ -197,6 +226,7 @@ pub fn close(store: Arc<Store>) -> Result<(), StoreError> {
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct StoreStats {
+    pub topics: usize,
     pub tables: usize,
     pub rows: u64,
     /// Rows per second.
@@ -211,6 +241,7 @@ impl StoreStats {
     pub fn of(store: &Store) -> Self {
         let stats = store.stats();
         Self {
+            topics: stats.topics.iter().map(|topic| &topic.name).collect::<HashSet<_>>().len(),
             tables: store.catalog().tables.len(),
             rows: stats.rows,
             rate: 0.0,

@@ -79,6 +79,7 @@ pub trait Requirement {
 pub struct Read;
 pub struct Write;
 pub struct ClusterAdmin;
+pub struct AlertAdmin;
 pub struct BoardAdmin;
 pub struct QueryAdmin;
 pub struct RestoreAdmin;
@@ -95,6 +96,11 @@ impl Requirement for Write {
 
 impl Requirement for ClusterAdmin {
     const PERMISSION: Option<Permission<'static>> = Some(Permission::Admin("change the cluster"));
+}
+
+impl Requirement for AlertAdmin {
+    const PERMISSION: Option<Permission<'static>> =
+        Some(Permission::Admin("change or test alert rules"));
 }
 
 impl Requirement for BoardAdmin {

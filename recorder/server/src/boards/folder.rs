@@ -7,8 +7,12 @@ use std::sync::Arc;
 use tidewire_store::files::{Files, OsFiles, replace};
 use tidewire_yaml::{Source, Unreadable};
 
-use super::{Board, Entry, MAX_BOARD_BYTES, MAX_BOARDS, parse, too_many};
+use super::{Board, Entry, MAX_BOARD_BYTES, parse};
+use crate::documents::Collection;
 use crate::response::ApiError;
+
+/// Further files in a folder are ignored.
+const MAX_BOARDS: usize = Collection::Boards.max_count();
 
 const EXTENSIONS: [&str; 2] = ["yaml", "yml"];
 
@@ -56,7 +60,7 @@ pub fn files(folder: &Path, name: &str) -> Vec<PathBuf> {
 pub fn save(folder: &Path, name: &str, text: &str) -> Result<(), ApiError> {
     let path = match files(folder, name).into_iter().next() {
         Some(path) => path,
-        None if paths(folder)?.len() >= MAX_BOARDS => return Err(too_many()),
+        None if paths(folder)?.len() >= MAX_BOARDS => return Err(Collection::Boards.too_many()),
         None => folder.join(format!("{name}.yaml")),
     };
     replace(&OsFiles, &path, text.as_bytes()).map_err(|error| cannot_change(&path, &error))

@@ -29,12 +29,7 @@ use panel::Panel;
 pub use parse::parse;
 pub use saved::SavedBoards;
 
-use crate::response::ApiError;
-
 pub const MAX_BOARD_BYTES: usize = 256 << 10;
-
-/// In a folder or a recording. Further files in a folder are ignored.
-const MAX_BOARDS: usize = 500;
 
 /// Checks a board file, and returns the number of its charts.
 ///
@@ -42,10 +37,6 @@ const MAX_BOARDS: usize = 500;
 /// The file cannot be read, or all its errors, each with its position and a remedy.
 pub fn check_board(path: &Path) -> Result<usize, String> {
     check::check(&folder::source(path)?)
-}
-
-fn too_many() -> ApiError {
-    ApiError::new(409, format!("there are {MAX_BOARDS} boards, which is the limit: delete one"))
 }
 
 /// The contents of a board file.

@@ -51,6 +51,7 @@ fn warnings(shared: &Shared, damage: &[Problem]) -> Vec<String> {
     let mut warnings = Vec::from_iter(damaged);
     warnings.extend(shared.store.activity().failures());
     warnings.extend(cluster.into_iter().flat_map(|cluster| cluster.warnings));
+    warnings.extend(shared.embedding.alerting.iter().flat_map(|alerting| alerting.warnings()));
     warnings
 }
 

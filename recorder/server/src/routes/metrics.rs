@@ -68,6 +68,7 @@ fn write(shared: &Shared, caller: &Caller) -> Result<String, ApiError> {
     let mut figures = server_metrics(shared);
     let cluster = shared.store.replicator().and_then(|replicator| replicator.condition());
     figures.extend(cluster.iter().flat_map(cluster_metrics));
+    figures.extend(shared.embedding.alerting.iter().flat_map(|alerting| alerting.metrics()));
     figures.extend(shared.options.figures.get());
     // A caller with a restricted scope learns nothing about other tables.
     let seen = |(name, value): &(String, String)| name == TOPIC_LABEL && caller.may_read(value);

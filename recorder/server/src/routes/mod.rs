@@ -69,8 +69,6 @@ pub struct Shared {
     pub running: Arc<QueryRegistry>,
     pub streams: Limiter,
     pub uploads: Limiter,
-    /// Held during an import, which must see the rows of all earlier ones.
-    pub importing: parking_lot::Mutex<()>,
     pub hub: Hub,
     pub subscription_slots: Arc<Semaphore>,
     pub foxglove_slots: Arc<Semaphore>,
@@ -186,7 +184,6 @@ impl App {
             running: Arc::default(),
             streams: Limiter::new(options.max_streams),
             uploads: Limiter::new(MAX_UPLOADS),
-            importing: Default::default(),
             subscription_slots: Arc::new(Semaphore::new(options.max_streams)),
             foxglove_slots: Arc::new(Semaphore::new(api::foxglove::MAX_CLIENTS)),
             memory: MemoryPool::new(options.max_waiting_bytes),

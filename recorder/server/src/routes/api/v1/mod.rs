@@ -1,5 +1,7 @@
 //! `/api/v1`: SQL, subscriptions, the cluster, the dashboard's data, and Prometheus.
 
+pub mod alerts;
+pub mod annotations;
 pub mod boards;
 pub mod cluster;
 pub mod collectd;
@@ -7,6 +9,7 @@ pub mod foxglove;
 pub mod graph;
 pub mod import;
 pub mod incidents;
+pub mod links;
 pub mod prom;
 pub mod queries;
 pub mod recording;

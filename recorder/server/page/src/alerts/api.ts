@@ -1,0 +1,72 @@
+/** The server's alert rules, alerts and silences. Times are in µs. */
+
+import { getJson, request } from "../base/server.js";
+
+const PATH = "api/v1/alerts";
+
+export type Labels = Record<string, string>;
+
+export interface Rule {
+  name: string;
+  source: string;
+  when: string | null;
+  /** Its YAML, unless it comes from the server's file. */
+  text: string | null;
+  error: string | null;
+}
+
+export interface Alert {
+  rule: string;
+  state: "pending" | "firing" | "resolved" | "withdrawn";
+  machine: string;
+  text: string;
+  labels: Labels;
+  since: number;
+  silenced: boolean;
+  chart: string;
+}
+
+export interface Silence {
+  id: string;
+  labels: Labels;
+  until: number;
+  comment: string;
+}
+
+export interface Receiver {
+  to: string;
+  sent: number;
+  waiting: number;
+  dropped: number;
+  error: string | null;
+}
+
+export interface AlertOverview {
+  rules: Rule[];
+  alerts: Alert[];
+  history: Alert[];
+  silences: Silence[];
+  receivers: Receiver[];
+}
+
+export const getAlerts = (signal: AbortSignal): Promise<AlertOverview> => getJson(PATH, {}, signal);
+
+export async function saveRule(name: string, yaml: string, isNew: boolean, signal: AbortSignal): Promise<void> {
+  await request(`${PATH}/rules?name=${encodeURIComponent(name)}`, yaml, signal, { method: "PUT", headers: isNew ? { "If-None-Match": "*" } : {} });
+}
+
+export async function deleteRule(name: string, signal: AbortSignal): Promise<void> {
+  await request(`${PATH}/rules?name=${encodeURIComponent(name)}`, undefined, signal, { method: "DELETE" });
+}
+
+export async function addSilence(labels: Labels, duration: string, comment: string, signal: AbortSignal): Promise<void> {
+  await request(`${PATH}/silences`, JSON.stringify({ labels, for: duration, comment }), signal);
+}
+
+export async function endSilence(id: string, signal: AbortSignal): Promise<void> {
+  await request(`${PATH}/silences?id=${encodeURIComponent(id)}`, undefined, signal, { method: "DELETE" });
+}
+
+export async function sendTest(signal: AbortSignal): Promise<void> {
+  await request(`${PATH}/test`, "", signal);
+}

@@ -1,0 +1,240 @@
+//! What people make in the dashboard: boards, annotations, short links, alert rules and silences.
+//!
+//! Each is a named text in the recording's `boards.json`. Backups have that file, and the recorders of a cluster merge theirs. They are
+//! no rows, so they neither expire nor change the recording's time range.
+
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use tidewire_store::files::{OsFiles, replace};
+use tidewire_store::json;
+use tidewire_store::store::now_ns;
+
+use crate::response::ApiError;
+
+const FILE: &str = "boards.json";
+
+/// Each collection forgets older deletions.
+const MAX_DELETIONS: usize = 1000;
+
+/// Held while the file changes. Only the process that has the recording open writes it.
+static CHANGING: Mutex<()> = Mutex::new(());
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Collection {
+    Boards,
+    Annotations,
+    Links,
+    AlertRules,
+    Silences,
+}
+
+impl Collection {
+    /// IMPORTANT: this is also its key in the file.
+    fn name(self) -> &'static str {
+        match self {
+            Self::Boards => "boards",
+            Self::Annotations => "annotations",
+            Self::Links => "links",
+            Self::AlertRules => "alert rules",
+            Self::Silences => "silences",
+        }
+    }
+
+    pub const fn max_count(self) -> usize {
+        match self {
+            Self::Boards | Self::AlertRules | Self::Silences => 500,
+            Self::Annotations | Self::Links => 5000,
+        }
+    }
+
+    /// The size of all its texts is limited, since recorders compare the whole file several times a second.
+    fn max_mebibytes(self) -> usize {
+        if self == Self::Boards { 4 } else { 1 }
+    }
+
+    pub fn too_many(self) -> ApiError {
+        let text = format!(
+            "there are {} {}, which is the limit: delete one",
+            self.max_count(),
+            self.name()
+        );
+        ApiError::new(409, text)
+    }
+
+    fn too_large(self) -> ApiError {
+        let remedy =
+            if self == Self::Boards { "delete some, or use --boards" } else { "delete some" };
+        let text = format!(
+            "the {} of a recording have at most {} MiB: {remedy}",
+            self.name(),
+            self.max_mebibytes()
+        );
+        ApiError::new(409, text)
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+struct FileContent {
+    boards: Versions,
+    /// The other collections by name. Those of a later release are kept and merged, too.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    collections: BTreeMap<String, Versions>,
+}
+
+impl FileContent {
+    fn of(&mut self, collection: Collection) -> &mut Versions {
+        match collection {
+            Collection::Boards => &mut self.boards,
+            other => self.collections.entry(other.name().to_owned()).or_default(),
+        }
+    }
+}
+
+/// The latest version of each name in a collection.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+struct Versions(BTreeMap<String, Version>);
+
+/// The greatest version of a name wins.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+struct Version {
+    /// In ns since the Unix epoch.
+    time: i64,
+    /// `None` if it was deleted, so that another recorder does not bring it back.
+    #[serde(rename = "yaml")]
+    text: Option<String>,
+}
+
+impl Versions {
+    fn texts(&self) -> impl Iterator<Item = (&String, &String)> {
+        self.0.iter().filter_map(|(name, it)| Some((name, it.text.as_ref()?)))
+    }
+
+    fn get(&self, name: &str) -> Option<&String> {
+        self.0.get(name)?.text.as_ref()
+    }
+
+    fn set(&mut self, name: &str, text: Option<String>) {
+        let earlier = self.0.get(name).map_or(0, |it| it.time);
+        let time = now_ns().max(earlier.saturating_add(1));
+        self.0.insert(name.to_owned(), Version { time, text });
+        self.forget_old_deletions();
+    }
+
+    fn merge(&mut self, other: Self) {
+        for (name, theirs) in other.0 {
+            if self.0.get(&name).is_none_or(|own| *own < theirs) {
+                self.0.insert(name, theirs);
+            }
+        }
+        self.forget_old_deletions();
+    }
+
+    fn forget_old_deletions(&mut self) {
+        let deleted = self.0.iter().filter(|(_, it)| it.text.is_none());
+        let mut deleted: Vec<_> = deleted.map(|(name, it)| (it.time, name.clone())).collect();
+        deleted.sort_unstable();
+        for (_, name) in deleted.iter().rev().skip(MAX_DELETIONS) {
+            self.0.remove(name);
+        }
+    }
+}
+
+/// The documents of a recording. Its methods block.
+#[derive(Clone, Debug)]
+pub struct Documents {
+    file: PathBuf,
+}
+
+impl Documents {
+    pub fn of(dir: &Path) -> Self {
+        Self { file: dir.join(FILE) }
+    }
+
+    /// All documents and deletions, for [`Self::merge`] on another recorder. Equal contents give equal bytes.
+    pub fn export(&self) -> Result<Vec<u8>, String> {
+        match std::fs::read(&self.file) {
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                Ok(json::encode(&FileContent::default()))
+            }
+            read => read.map_err(|error| format!("cannot read {}: {error}", self.file.display())),
+        }
+    }
+
+    /// Adds the changes of another recorder. They also replace a damaged file.
+    pub fn merge(&self, export: &[u8]) -> Result<(), String> {
+        let other: FileContent = json::decode(export)?;
+        let _changing = CHANGING.lock();
+        let before = json::decode::<FileContent>(&self.export()?).ok();
+        let mut merged = before.clone().unwrap_or_default();
+        merged.boards.merge(other.boards);
+        for (name, versions) in other.collections {
+            merged.collections.entry(name).or_default().merge(versions);
+        }
+        if before.as_ref() == Some(&merged) { Ok(()) } else { self.write(&merged) }
+    }
+
+    /// The file's time and size, which show cheaply whether it has changed.
+    pub fn stamp(&self) -> Option<(SystemTime, u64)> {
+        let metadata = self.file.metadata().ok()?;
+        Some((metadata.modified().ok()?, metadata.len()))
+    }
+
+    /// The texts of a collection by name.
+    pub fn all(&self, collection: Collection) -> Result<BTreeMap<String, String>, ApiError> {
+        Ok(self
+            .read()?
+            .of(collection)
+            .texts()
+            .map(|(name, text)| (name.clone(), text.clone()))
+            .collect())
+    }
+
+    pub fn get(&self, collection: Collection, name: &str) -> Result<Option<String>, ApiError> {
+        Ok(self.read()?.of(collection).get(name).cloned())
+    }
+
+    /// Adds or replaces a document. A full collection gives status 409.
+    pub fn save(&self, collection: Collection, name: &str, text: &str) -> Result<(), ApiError> {
+        let _changing = CHANGING.lock();
+        let mut content = self.read()?;
+        let versions = content.of(collection);
+        if versions.get(name).is_none() && versions.texts().count() >= collection.max_count() {
+            return Err(collection.too_many());
+        }
+        versions.set(name, Some(text.to_owned()));
+        let bytes: usize = versions.texts().map(|(_, text)| text.len()).sum();
+        if bytes > collection.max_mebibytes() << 20 {
+            return Err(collection.too_large());
+        }
+        self.write(&content).map_err(|text| ApiError::new(500, text))
+    }
+
+    /// Returns whether the document existed.
+    pub fn delete(&self, collection: Collection, name: &str) -> Result<bool, ApiError> {
+        let _changing = CHANGING.lock();
+        let mut content = self.read()?;
+        if content.of(collection).get(name).is_none() {
+            return Ok(false);
+        }
+        content.of(collection).set(name, None);
+        self.write(&content).map(|()| true).map_err(|text| ApiError::new(500, text))
+    }
+
+    fn read(&self) -> Result<FileContent, ApiError> {
+        let bytes = self.export().map_err(|text| ApiError::new(500, text))?;
+        json::decode(&bytes).map_err(|what| {
+            ApiError::new(500, format!("{}: {what}", self.file.display()))
+                .hint("restore it from a backup, or remove it and save the boards again")
+        })
+    }
+
+    fn write(&self, content: &FileContent) -> Result<(), String> {
+        let written = replace(&OsFiles, &self.file, &json::encode(content));
+        written.map_err(|error| format!("cannot write {}: {error}", self.file.display()))
+    }
+}

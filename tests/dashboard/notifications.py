@@ -1,0 +1,195 @@
+"""What receivers get from a server's alert rules. Slack's and Microsoft's own libraries check the messages for them."""
+
+import json
+import os
+import ssl
+import subprocess
+import time
+import urllib.error
+import urllib.request
+
+from aiosmtpd.smtp import AuthResult
+from microsoft_teams import cards
+from receivers import Inbox, Webhook, mail_to, serve
+from slack_sdk.models.blocks import Block
+from support import SECOND, TIMEOUT_SECONDS, Server, free_port, run, tidewire
+
+RECENT = "time > now() - interval '1 hour'"
+HOT = {"query": f"SELECT name, last(celsius) AS celsius FROM oven WHERE {RECENT} GROUP BY name", "when": "celsius > 300"}
+
+
+def add_rule(server, name, rule):
+    server.request(f"api/v1/alerts/rules?name={name}", json.dumps({"every": "1s", **rule}), "PUT")
+
+
+def wait_for(server, is_reached, path="api/v1/alerts"):
+    end = time.monotonic() + TIMEOUT_SECONDS
+    while not is_reached(answer := json.loads(server.request(path))):
+        assert time.monotonic() < end, answer
+        time.sleep(0.1)
+    return answer
+
+
+def firing(overview):
+    return {(it["rule"], it["labels"].get("rule"), it["machine"]) for it in overview["alerts"] if it["state"] == "firing"}
+
+
+async def test_slack_and_teams_get_every_machine_within_their_limits(_page, folder):
+    slack, teams = Webhook(), Webhook()
+    server = serve(folder, {"slack": slack.url, "teams": teams.url, "dashboard": "https://plant.example.com/db"})
+    names = [f"<!channel>*{number:02}*" for number in range(45)]
+    server.write(f"oven,name={name} celsius=320" for name in names)
+    add_rule(server, "hot", {**HOT, "text": "hot " * 2000})
+    chart = "https://plant.example.com/db/#/look?table=oven"
+
+    named = []
+    while len(named) < len(names):
+        message = slack.take()
+        assert len(message["blocks"]) <= 50 and "<!channel>" not in message["text"]
+        for block in message["blocks"]:
+            assert Block.parse(block).to_dict() == block
+        texts = [block["text"] for block in message["blocks"] if block["type"] == "section"]
+        assert json.dumps(message).count(chart) == len(texts)
+        named += [it["text"].split(":")[0] for it in texts if it["type"] == "plain_text"]
+    assert named == names
+
+    named = []
+    while len(named) < len(names):
+        message = teams.take()
+        assert message["type"] == "message" and len(json.dumps(message).encode("utf-16")) < 28_000
+        [attachment] = message["attachments"]
+        assert attachment["contentType"] == "application/vnd.microsoft.card.adaptive"
+        cards.AdaptiveCard.model_validate(attachment["content"])
+        for element in attachment["content"]["body"]:
+            getattr(cards, element["type"]).model_validate(element)
+            assert all(cards.OpenUrlAction.model_validate(it).url.startswith(chart) for it in element.get("actions", []))
+            texts = [cards.TextRun.model_validate(it).text for it in element.get("inlines", [])]
+            named += [text.split(":")[0] for text in texts if ": hot hot" in text]
+    assert named == names
+    assert "secret-path" not in server.request("api/v1/alerts")
+
+
+def certificate(folder, name):
+    key, cert = folder / f"{name}.key", folder / f"{name}.pem"
+    command = "openssl req -x509 -newkey ed25519 -nodes -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE"
+    subprocess.run([*command.split(), "-subj", f"/CN={name}", "-keyout", key, "-out", cert], check=True, capture_output=True)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(cert, key)
+    return context
+
+
+def authenticate(_server, _session, _envelope, _mechanism, login):
+    return AuthResult(success=login == (b"tidewire", "sésame".encode()), handled=False)
+
+
+async def test_mail_is_encrypted_and_each_failure_is_reported(_page, folder):
+    trusted = certificate(folder, "trusted")
+    os.environ["SSL_CERT_FILE"] = str(folder / "trusted.pem")
+    strict = {"tls_context": trusted, "require_starttls": True, "auth_required": True, "authenticator": authenticate}
+    starttls = Inbox(**strict)
+    exchange = Inbox(**strict, auth_exclude_mechanism=["PLAIN"])
+    smtps = Inbox(ssl_context=trusted)
+    relay = Inbox()
+    stranger = Inbox(tls_context=certificate(folder, "stranger"))
+    login = {"user": "tidewire", "password": "sésame"}
+    working = [mail_to(starttls.port, **login), mail_to(exchange.port, **login), mail_to(0, smtp=f"smtps://127.0.0.1:{smtps.port}")]
+    failing = {
+        "check `user` and `password`": mail_to(starttls.port, to="a@example.com", user="tidewire", password="wrong"),
+        "offers no STARTTLS": mail_to(relay.port, to="b@example.com", tls=True),
+        "certificate": mail_to(stranger.port),
+        "550: no such user": mail_to(relay.port, to=["nobody@example.com", "ops@example.com"]),
+    }
+    server = serve(folder, {"email": [*working, *failing.values()]})
+    del os.environ["SSL_CERT_FILE"]
+    server.write(["oven,name=süd celsius=320"])
+    add_rule(server, "hot", {**HOT, "text": "{name}\n.\n..at {celsius:.0} °C"})
+    for inbox in (starttls, exchange, smtps, relay):
+        assert inbox.expect("[Firing] hot: süd").splitlines()[:3] == ["süd", ".", "..at 320 °C"]
+    health = wait_for(server, lambda it: all(problem in it["message"] for problem in failing), "health")
+    assert health["status"] == "warn" and stranger.mails.empty()
+
+
+async def test_a_hot_sensor_that_dies_is_not_resolved(_page, folder):
+    server = Server(folder)
+    rules = {
+        "when": HOT,
+        "where": {"query": f"SELECT * FROM oven WHERE {RECENT} AND celsius > 300"},
+        "having": {"query": f"SELECT o.name AS oven FROM oven o WHERE {RECENT} GROUP BY 1 HAVING max(celsius) > 300"},
+        "nested": {"query": f"WITH recent AS ({HOT['query']}) SELECT name FROM recent WHERE celsius > 300"},
+        "influxql": {"influxql": 'SELECT max(celsius) FROM oven WHERE time > now() - 1h GROUP BY "name"', "when": "max > 300"},
+    }
+    earlier = time.time_ns() - 600 * SECOND
+    server.write([f"oven,name=dies celsius=320 {earlier}", f"oven,name=cools celsius=320 {earlier}"])
+    for name, rule in {**rules, "ignored": {**HOT, "missing": "ignore"}}.items():
+        add_rule(server, name, rule)
+    wait_for(server, lambda it: len(firing(it)) == 2 * (len(rules) + 1))
+
+    # To a rule, rows that are deleted are like rows that have left its window, and this needs no timing.
+    server.write(["oven,name=cools celsius=20", "oven,name=dies battery=3.1"])
+    server.request(f"query?db=tidewire&q=DELETE+FROM+oven+WHERE+time+%3C%3D+{earlier}", method="POST")
+    expected = {alert for name in rules for alert in ((name, None, "dies"), ("NoData", name, "dies"))}
+    history = wait_for(server, lambda it: firing(it) == expected)["history"]
+    assert [it["rule"] for it in history if (it["machine"], it["state"]) == ("dies", "resolved")] == ["ignored"]
+
+    server.stop()
+    server.start()
+    assert wait_for(server, lambda it: firing(it) == expected)["history"] == history
+    server.write(["oven,name=dies celsius=20"])
+    wait_for(server, lambda it: not it["alerts"])
+
+
+async def test_mail_waits_for_its_server_through_a_crash(_page, folder):
+    port = free_port()
+    server = serve(folder, {"email": mail_to(port)})
+    server.write(["oven,name=a celsius=320"])
+    add_rule(server, "hot", HOT)
+    wait_for(server, lambda it: firing(it) and it["receivers"][0]["error"])
+    server.process.kill()
+    server.process.wait()
+    inbox = Inbox(port)
+    server.start()
+    inbox.expect("[Firing] hot: a")
+    server.request("api/v1/alerts/test", method="POST")
+    inbox.expect("[Firing] Test")
+
+
+async def test_a_cluster_notifies_once_and_survives_its_leader(_page, folder):
+    inbox = Inbox()
+    send = {"email": mail_to(inbox.port)}
+    address = f"127.0.0.1:{free_port()}"
+    servers = [serve(folder / "a", send, "--cluster", address)]
+    servers += [serve(folder / name, send, "--cluster", f"127.0.0.1:{free_port()}", "--join", address) for name in "bc"]
+    wait_for(servers[0], lambda it: [node["votes"] for node in it["recorders"]] == [True] * 3, "api/v1/cluster")
+    servers[0].write(["oven,name=a celsius=320"])
+    add_rule(servers[2], "hot", HOT)
+    inbox.expect("[Firing] hot: a")
+    for server in servers:
+        wait_for(server, firing)
+    for server in servers:
+        server.request("api/v1/alerts/test", method="POST")
+        inbox.expect("[Firing] Test")
+
+    servers[0].process.kill()
+    add_rule(servers[1], "later", HOT)
+    while (subject := inbox.take()["Subject"]) != "[Firing] later: a":
+        assert subject == "[Firing] hot: a"
+
+
+def status_of_delete(url, token):
+    request = urllib.request.Request(url, headers={"Authorization": f"Bearer {token}"}, method="DELETE")
+    try:
+        return urllib.request.urlopen(request).status
+    except urllib.error.HTTPError as refusal:
+        return refusal.code
+
+
+async def test_only_a_token_for_alerts_ends_a_silence(_page, folder):
+    tidewire("serve", "-d", folder, "--http", "127.0.0.1:0", "--for", "100ms")
+    tokens = [json.loads(tidewire("token", "add", table, "-d", folder, "--write", table, "--json"))["token"] for table in ("oven", "alert")]
+    server = Server(folder)
+    silence = json.loads(server.request("api/v1/alerts/silences", '{"labels": {}, "for": "1h"}'))
+    url = f"{server.url}api/v1/alerts/silences?id={silence['id']}"
+    assert [status_of_delete(url, token) for token in tokens] == [403, 204]
+
+
+run(globals())
