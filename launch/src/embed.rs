@@ -47,13 +47,28 @@ pub fn run(host: Host, args: Vec<OsString>) -> u8 {
         Err(wrong) => return error::report(&wrong.into()),
     };
     process::prepare(cli.verbose, cli.dds);
-    let code = match cli.run(host.benches) {
+    let code = match run_with_streams(cli, &args, host.benches) {
         Ok(()) => crate::base::output::is_incomplete().into(),
         Err(error) => error::report(&error),
     };
     // A closed standard output is not an error.
     let _ = std::io::stdout().flush();
     code
+}
+
+/// Runs a command with standard input and output in place of the files that it calls `-`.
+fn run_with_streams(
+    cli: cli::Cli,
+    args: &[OsString],
+    benches: Option<Benches>,
+) -> anyhow::Result<()> {
+    let (cli, output) = cli::grammar::dash::resolve(cli, args)?;
+    let outcome = cli.run(benches);
+    // If standard output has failed, the command's own error is only a consequence.
+    if let Some(output) = output {
+        output.finish()?;
+    }
+    outcome
 }
 
 /// Sets up a process that runs no command line: warnings go to standard error, the limit of open files is raised, participants use the

@@ -1,6 +1,7 @@
 //! The tests of this crate from outside, as one program: each is a module below.
 
 mod alerts;
+mod annotations;
 mod api;
 mod architecture;
 mod authorization;
@@ -50,6 +51,7 @@ mod monitoring;
 mod mqtt;
 mod network;
 mod novelty;
+mod own_files;
 mod read_only;
 mod releases;
 mod replay_keyboard;

@@ -13,6 +13,7 @@ pub mod ros;
 pub mod screen;
 pub mod shards;
 pub mod spec;
+pub mod stdio;
 pub mod stop;
 pub mod table;
 pub mod time;

@@ -73,6 +73,14 @@ static UNREAD: AtomicBool = AtomicBool::new(false);
 /// Whether text is missing from standard output.
 static INCOMPLETE: AtomicBool = AtomicBool::new(false);
 
+/// See [`print_to_standard_error`].
+static PRINTS_TO_STANDARD_ERROR: AtomicBool = AtomicBool::new(false);
+
+/// Declares that standard output carries a file, which no text may get into.
+pub fn print_to_standard_error() {
+    PRINTS_TO_STANDARD_ERROR.store(true, Ordering::Relaxed);
+}
+
 /// Declares that the exit code is the command's result, so the command runs to its end even if its output cannot be written.
 pub fn set_exit_code_is_result() {
     EXIT_CODE_IS_RESULT.store(true, Ordering::Relaxed);
@@ -87,6 +95,10 @@ pub fn is_incomplete() -> bool {
 /// other error, such as a full disk, with exit code 1; but see [`set_exit_code_is_result`].
 pub fn print(text: &str) {
     if UNREAD.load(Ordering::Relaxed) {
+        return;
+    }
+    if PRINTS_TO_STANDARD_ERROR.load(Ordering::Relaxed) {
+        let _ = io::stderr().write_all(text.as_bytes());
         return;
     }
     let mut out = io::stdout().lock();

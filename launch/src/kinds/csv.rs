@@ -73,6 +73,7 @@ params::declare! {
 
 params::declare! {
     /// Overrides for what the CSV reader detects.
+    #[derive(serde::Deserialize)]
     #[command(next_help_heading = "CSV format (detected unless given)")]
     pub struct CsvFormat {
         /// Time column, or several: date,time or year,month,day

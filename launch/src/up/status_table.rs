@@ -150,6 +150,13 @@ fn anomalies(nodes: &[Node]) -> u64 {
     detectors.map(written).sum()
 }
 
+fn anomalies_text(nodes: &[Node]) -> String {
+    match anomalies(nodes) {
+        1 => "1 anomaly".to_owned(),
+        number => format!("{number} anomalies"),
+    }
+}
+
 fn lag_ms(nodes: &[Node]) -> f64 {
     nodes.iter().map(|n| n.report.lag_ms).fold(0.0, f64::max)
 }
@@ -192,13 +199,13 @@ fn full(
         ["SITE", "TOPIC", ">RATE", ">P50?", ">P99?", ">RECORDED", ">PAYLOAD?", ">TO DISK"];
     let mut text = table(&headers, cells);
     text.push_str(&format!(
-        "\n{}  {}\n{:.0} samples/s  {} on disk  lag {:.0} ms  {} anomalies\n",
+        "\n{}  {}\n{:.0} samples/s  {} on disk  lag {:.0} ms  {}\n",
         clock(begun, limit),
         states(nodes),
         rates.values().fold(0.0, |sum, rate| sum + rate),
         bytes(disk(nodes)),
         lag_ms(nodes),
-        anomalies(nodes),
+        anomalies_text(nodes),
     ));
     for node in nodes.iter().filter(|n| !n.report.note.is_empty()) {
         let line = format!("{}: {}", node.plan.name, plain(&node.report.note));
@@ -219,7 +226,7 @@ fn brief(
         .fold([0.0f64; 2], |a, b| [a[0].max(b[0]), a[1].max(b[1])]);
     format!(
         "{:4.0} s  {}  {:.0} samples/s  recorded {} ({})\n        \
-         latency p50 {} p99 {}  lag {:.0} ms  {} anomalies\n",
+         latency p50 {} p99 {}  lag {:.0} ms  {}\n",
         begun.elapsed().as_secs_f64(),
         states(nodes),
         rates.values().fold(0.0, |sum, rate| sum + rate),
@@ -228,6 +235,6 @@ fn brief(
         micros(worst[0]),
         micros(worst[1]),
         lag_ms(nodes),
-        anomalies(nodes),
+        anomalies_text(nodes),
     )
 }

@@ -9,7 +9,7 @@ use tidewire_detect::{DetectStats, ForecastNodeOptions, GridSeries};
 use tidewire_models::bolt::{self, Checkpoint, FineTuned, MIN_STEPS, Stage, TuneOptions};
 
 use super::train::Args;
-use crate::base::{Progress, Remedy, Usage, error, output};
+use crate::base::{Progress, Remedy, Usage, error, output, stdio};
 
 pub fn run(args: &Args, from: &Path, json: bool) -> anyhow::Result<()> {
     if let Some(option) = args.detector_option() {
@@ -18,6 +18,12 @@ pub fn run(args: &Args, from: &Path, json: bool) -> anyhow::Result<()> {
         return Err(Usage(what).into());
     }
     let start = Checkpoint::open(from)?;
+    if stdio::is_output(&args.output) {
+        return Err(Usage(
+            "--output cannot be `-`, because a forecaster is a folder: give a path".into(),
+        )
+        .into());
+    }
     let has_model = Checkpoint::is_in(&args.output)
         .remedy("give -o a new folder, or that of a fine-tuned model")
         .with_context(|| format!("cannot write a model to {}", args.output.display()))?;

@@ -6,7 +6,7 @@ pub mod detect;
 mod fine_tune;
 pub mod forecast;
 pub mod incident;
-mod machines;
+pub mod machines;
 pub mod model;
 pub mod series;
 pub mod train;

@@ -10,7 +10,7 @@ use tidewire_models::{Kind, Model, relations};
 
 use super::training_report::TrainingReport;
 use crate::base::time::{Range, instant, millis};
-use crate::base::{Progress, Usage, error, output};
+use crate::base::{Progress, Usage, error, output, stdio};
 use crate::cli::analytics::machines::{MachineColumns, table_of_file};
 
 #[derive(Debug, clap::Args)]
@@ -114,6 +114,7 @@ impl Args {
     }
 
     fn check_output(&self) -> Result<(), Usage> {
+        stdio::refuse_terminal(&self.output, "a model")?;
         let Ok(output) = self.output.canonicalize() else { return Ok(()) };
         if self.dir.canonicalize().is_ok_and(|input| input == output) {
             let what = "has the data to train on: give -o another name, such as model.twm";
@@ -220,8 +221,14 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     line.clear();
     let (Trained { model, damaged }, trial) =
         trained.with_context(|| format!("cannot train on {}", args.dir.display()))?;
-    model.save(&args.output)?;
-    let bytes = std::fs::metadata(&args.output).map_or(0, |m| m.len());
+    let bytes = if stdio::is_output(&args.output) {
+        let content = model.to_bytes()?;
+        std::fs::write(&args.output, &content)?;
+        content.len() as u64
+    } else {
+        model.save(&args.output)?;
+        std::fs::metadata(&args.output).map_or(0, |m| m.len())
+    };
     let header = model.header();
     let report = TrainingReport::of(&model, trial);
     if json {

@@ -45,6 +45,9 @@ pub struct Args {
 
 /// Shows until Ctrl-C; with `--save` until the recording has been played.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    if let Some(file) = &args.params.target.save {
+        crate::base::stdio::refuse_terminal(file, "an .rrd file")?;
+    }
     if args.rate.is_nan() || args.rate <= 0.0 {
         return Err(Usage(format!(
             "--rate {} is not valid: give a playback speed factor",

@@ -5,15 +5,16 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use serde_json::json;
 use tidewire_files::rows::{self, Rejects, Settings};
-use tidewire_files::{
-    Access, FileImport, Import, ImportError, Imported, Job, LeftOut, Part, Report, TempSpace,
-};
+use tidewire_files::{Access, FileImport, Import, Imported, Job, LeftOut, Report, TempSpace};
 use tidewire_store::{Store, StoreOptions};
 
 use super::{influxdb, interrupt};
 use crate::base::output::{self, count};
-use crate::base::{AlreadyReported, Progress, bus, error, shards};
+use crate::base::{AlreadyReported, Progress, error, shards};
 use crate::kinds::csv::CsvFormat;
+use crate::kinds::shared::import::{
+    FileOutcome, ImportOptions, PartOutcome, RunningWriter, error_of,
+};
 use crate::kinds::shared::rules::RowRules;
 
 #[derive(Debug, clap::Args)]
@@ -25,10 +26,10 @@ use crate::kinds::shared::rules::RowRules;
                   tidewire import plant.xlsx -d run1 --sheet Boiler\n  \
                   tidewire import influxdb://localhost:8086 -d run1\n\n\
                   Data that the recording already has from a file is skipped, so an interrupted import resumes.\n\
-                  An error in one file does not affect the others."
+                  An error in one file does not affect the others. The recording may be in use by `serve` or `record`."
 )]
 pub struct Args {
-    /// MCAP files, ROS 2 bags (`.db3` or their folders), and tables: CSV, Excel, Parquet, Arrow, JSON lines, line protocol, MDF 4, Rerun's `.rrd`; also in gzip, zstd or ZIP
+    /// MCAP files, ROS 2 bags (`.db3` or their folders), and tables: CSV, Excel, Parquet, Arrow, JSON lines, line protocol, MDF 4, Rerun's `.rrd`; also in gzip, zstd or ZIP; `-`: standard input
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
     /// Folder of the recording, created if missing
@@ -70,8 +71,25 @@ pub struct Args {
     pub influxdb: influxdb::Args,
 }
 
+impl Args {
+    fn options(&self) -> ImportOptions {
+        ImportOptions {
+            point: self.point.clone(),
+            types: self.types.clone(),
+            table: self.table.clone(),
+            tags: self.tag.clone(),
+            events: self.events,
+            exact: self.exact.clone(),
+            sheet: self.sheet.clone(),
+            database: self.influxdb.db.clone(),
+            replace: self.replace,
+            reading: self.reading.clone(),
+        }
+    }
+}
+
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    let Args { files, dir, point, types, .. } = args;
+    let Args { files, dir, .. } = args;
     if files.iter().any(|file| influxdb::is_url(file)) {
         return influxdb::run(args, json);
     }
@@ -82,15 +100,8 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         dir,
         "send the rows to one of its recorders, with `tidewire write` or POST /ingest",
     )?;
-    let how = Import { point: point.clone(), types: Some(bus::registry(types)?) };
-    let mut settings = Settings::from(rows::Options {
-        table: args.table.clone(),
-        tags: args.tag.clone(),
-        replace: args.replace,
-        reading: args.reading.options(),
-    });
-    (settings.events, settings.exact) = (args.events, args.exact.clone());
-    (settings.sheet, settings.database) = (args.sheet.clone(), args.influxdb.db.clone());
+    let options = args.options();
+    let messages = options.for_messages()?;
     let mut rejects = match &args.rejected {
         Some(path) if files.iter().any(|file| is_same(file, path)) => {
             anyhow::bail!("--rejected would overwrite {}: give another file", path.display())
@@ -98,55 +109,106 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         path => path.as_deref().map(Rejects::create).transpose()?,
     };
     let rules = RowRules::load(args.rules.as_ref())?;
+    let mut progress = Progress::new(json);
+    let mut summary = Summary { args, json, entries: Vec::new(), is_whole: true };
+
+    if let Some(mut writer) = RunningWriter::find(dir, &options, args.rules.as_ref())? {
+        summary.import_each(|file| {
+            let outcome = writer.import(file, rejects.as_mut(), &mut counter(file, &mut progress));
+            progress.clear();
+            outcome.with_context(|| format!("cannot import {}", file.display()))
+        })?;
+        return summary.finish(writer.rule_failures);
+    }
     let store = Store::open(dir, StoreOptions::default());
     let store = store.with_context(|| format!("cannot import into {}", dir.display()))?;
     rules.guard(&store);
-    interrupt::on_interrupt("the data so far is recorded: the same command resumes from there")?;
-    let (mut progress, mut all, mut is_whole) = (Progress::new(json), Vec::new(), true);
-    for (at, file) in files.iter().enumerate() {
-        let Report { parts, skipped } =
-            take(file, &store, &settings, &how, rejects.as_mut(), &mut progress);
-        let first = all.len();
-        for Part { name, result } in parts {
-            let is_fatal = result.as_ref().is_err_and(ImportError::is_of_recording);
-            let mut entry =
-                match result.with_context(|| format!("cannot import {}", name.display())) {
-                    Err(error) if is_fatal => return Err(stopped(error, &files[at + 1..])),
-                    Err(error) => {
-                        error::report(&error);
-                        is_whole = false;
-                        json!({"error": format!("{error:#}")})
-                    }
-                    Ok(FileImport::Messages(taken)) => {
-                        if !json {
-                            say(&taken, &name.display().to_string());
-                        }
-                        object(&taken)
-                    }
-                    Ok(FileImport::Rows(taken)) => {
-                        if !json {
-                            say_rows(&taken, &name.display().to_string(), args.rejected.as_deref());
-                        }
-                        is_whole &= taken.rejected == 0;
-                        object_of_rows(&taken)
-                    }
-                };
-            entry["file"] = name.display().to_string().into();
-            all.push(entry);
+    let rows = options.for_rows();
+    summary.import_each(|file| {
+        Ok(take(file, &store, &rows, &messages, rejects.as_mut(), &mut progress).into())
+    })?;
+    store.close()?;
+    summary.finish(rules.failures())
+}
+
+/// Reports the files of one command, whichever process imports them.
+struct Summary<'a> {
+    args: &'a Args,
+    json: bool,
+    /// The output of `--json`.
+    entries: Vec<serde_json::Value>,
+    /// No file has failed, and no row was rejected.
+    is_whole: bool,
+}
+
+impl Summary<'_> {
+    fn import_each(
+        &mut self,
+        mut import: impl FnMut(&Path) -> anyhow::Result<FileOutcome>,
+    ) -> anyhow::Result<()> {
+        interrupt::on_interrupt(
+            "the data so far is recorded: the same command resumes from there",
+        )?;
+        let files = &self.args.files;
+        for (at, file) in files.iter().enumerate() {
+            let added = import(file).and_then(|outcome| self.add_file(outcome));
+            added.map_err(|error| stopped(error, &files[at + 1..]))?;
         }
-        match all.get_mut(first) {
-            Some(entry) if json && !skipped.is_empty() => entry["skipped"] = skipped.into(),
+        Ok(())
+    }
+
+    fn add_file(&mut self, FileOutcome { parts, skipped }: FileOutcome) -> anyhow::Result<()> {
+        let first = self.entries.len();
+        for (name, outcome) in parts {
+            self.add_part(&name, outcome)?;
+        }
+        match self.entries.get_mut(first) {
+            Some(entry) if self.json && !skipped.is_empty() => entry["skipped"] = skipped.into(),
             _ => skipped.iter().for_each(|note| output::note(note)),
         }
+        Ok(())
     }
-    store.close()?;
-    crate::cli::server::rules::report_failures(&rules.details(), dir);
-    if json {
-        output::json(&all)?;
-    } else if all.iter().any(|entry| entry.get("error").is_none()) {
-        output::note(&format!("next: tidewire info -d {}", dir.display()));
+
+    fn add_part(&mut self, name: &str, outcome: PartOutcome) -> anyhow::Result<()> {
+        let mut entry = match outcome {
+            PartOutcome::Failed { causes, is_fatal } => {
+                let error = error_of(causes).context(format!("cannot import {name}"));
+                if is_fatal {
+                    return Err(error);
+                }
+                error::report(&error);
+                self.is_whole = false;
+                json!({"error": format!("{error:#}")})
+            }
+            PartOutcome::Messages(imported) => {
+                if !self.json {
+                    say(&imported, name);
+                }
+                object(&imported)
+            }
+            PartOutcome::Rows { imported, facts } => {
+                if !self.json {
+                    say_rows(&imported, &facts, name, self.args.rejected.as_deref());
+                }
+                self.is_whole &= imported.rejected == 0;
+                object_of_rows(&imported, &facts)
+            }
+        };
+        entry["file"] = name.into();
+        self.entries.push(entry);
+        Ok(())
     }
-    if is_whole { Ok(()) } else { Err(AlreadyReported.into()) }
+
+    fn finish(self, rule_failures: u64) -> anyhow::Result<()> {
+        let dir = &self.args.dir;
+        crate::cli::server::rules::report_failure_count(rule_failures, dir);
+        if self.json {
+            output::json(&self.entries)?;
+        } else if self.entries.iter().any(|entry| entry.get("error").is_none()) {
+            output::note(&format!("next: tidewire info -d {}", dir.display()));
+        }
+        if self.is_whole { Ok(()) } else { Err(AlreadyReported.into()) }
+    }
 }
 
 /// Adds the files that were not read to an error of the recording.
@@ -169,13 +231,16 @@ pub fn take(
     rejects: Option<&mut Rejects>,
     progress: &mut Progress,
 ) -> Report<FileImport> {
-    let name = file.display();
-    let mut show = |what: &str, read| progress.show(|| format!("{name}: {} {what}", count(read)));
     let (access, space) = (&Access::default(), &TempSpace::new(tidewire_query::spill_directory()));
     let job = Job { store, rows, messages, access, space };
-    let report = tidewire_files::import_all(file, &job, rejects, &mut show);
+    let report = tidewire_files::import_all(file, &job, rejects, &mut counter(file, progress));
     progress.clear();
     report
+}
+
+/// Shows how many rows or messages of a file have been read.
+fn counter(file: &Path, progress: &mut Progress) -> impl FnMut(&str, u64) {
+    move |unit: &str, read| progress.show(|| format!("{}: {} {unit}", file.display(), count(read)))
 }
 
 fn is_same(one: &Path, other: &Path) -> bool {
@@ -205,7 +270,12 @@ fn say(taken: &Imported, file: &str) {
     print_left_out(&taken.left_out);
 }
 
-fn say_rows(taken: &rows::Imported, file: &str, rejected: Option<&Path>) {
+fn say_rows(
+    taken: &rows::Imported,
+    facts: &[(String, String)],
+    file: &str,
+    rejected: Option<&Path>,
+) {
     if !taken.tables.is_empty() {
         let rows = taken.tables.iter().map(|table| vec![table.name.clone(), count(table.rows)]);
         output::print(&output::table(&["TABLE", ">ROWS"], rows));
@@ -216,7 +286,7 @@ fn say_rows(taken: &rows::Imported, file: &str, rejected: Option<&Path>) {
         output::number(taken.rows, "row"),
         known(taken.known)
     ));
-    for (name, fact) in &taken.facts {
+    for (name, fact) in facts {
         output::say(&format!("  {name}: {}", output::plain(fact)));
     }
     taken
@@ -258,11 +328,11 @@ fn object(taken: &Imported) -> serde_json::Value {
     })
 }
 
-fn object_of_rows(taken: &rows::Imported) -> serde_json::Value {
+fn object_of_rows(taken: &rows::Imported, facts: &[(String, String)]) -> serde_json::Value {
     let tables = taken.tables.iter().map(|table| json!({"table": table.name, "rows": table.rows}));
     let rejections =
         taken.rejections.iter().map(|it| json!({"line": it.line, "reason": it.reason}));
-    let facts = taken.facts.iter().map(|(name, fact)| ((*name).to_owned(), json!(fact)));
+    let facts = facts.iter().map(|(name, fact)| (name.clone(), json!(fact)));
     json!({
         "rows": taken.rows, "known": taken.known, "tables": tables.collect::<Vec<_>>(),
         "rejected": taken.rejected, "rejections": rejections.collect::<Vec<_>>(),

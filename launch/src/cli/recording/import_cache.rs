@@ -2,17 +2,19 @@
 
 use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use anyhow::Context;
+use rustix::fs::{FlockOperation, flock};
 use tidewire_files::rows::{Kind, RowsError, Settings};
 use tidewire_files::{Import, ImportError};
 use tidewire_store::store::disk_bytes;
 use tidewire_store::{Store, StoreOptions};
 
 use super::import;
-use crate::base::{Progress, Remedy, output, process};
+use crate::base::{Progress, Remedy, output, process, stdio};
 
 const MAX_CACHE_BYTES: u64 = 16 << 30;
 
@@ -32,12 +34,45 @@ pub fn folder(path: &Path, json: bool) -> anyhow::Result<PathBuf> {
 
 /// The same, with these columns of a file as tags.
 pub fn folder_with_tags(path: &Path, tags: &[String], json: bool) -> anyhow::Result<PathBuf> {
-    let Cached { folder, notes, is_new } = kept_with_tags(path, tags, &mut Progress::new(json))?;
-    if let Some(own) = folder.parent().filter(|_| is_new) {
+    let Cached { folder, notes, is_new } =
+        kept_with_tags(path, tags, Purpose::Read, &mut Progress::new(json))?;
+    if let Some(own) = folder.parent().filter(|_| is_new && !stdio::is_input(path)) {
         output::note(&format!("{} is kept in {} for the next time", path.display(), own.display()));
     }
     notes.iter().for_each(|note| output::note(note));
     Ok(folder)
+}
+
+/// A server writes into its recording, so it gets an entry apart from the one that stands for the file in queries.
+#[derive(Clone, Copy, Hash)]
+enum Purpose {
+    Read,
+    Serve,
+}
+
+/// The recording of a file for a server. It is not evicted while this exists.
+pub struct ServedCopy {
+    pub folder: PathBuf,
+    _lock: fs::File,
+}
+
+pub fn served_copy(path: &Path, tags: &[String], json: bool) -> anyhow::Result<ServedCopy> {
+    let Cached { folder, notes, .. } =
+        kept_with_tags(path, tags, Purpose::Serve, &mut Progress::new(json))?;
+    notes.iter().for_each(|note| output::note(note));
+    let entry = fs::File::open(folder.parent().unwrap_or(&folder))?;
+    flock(&entry, FlockOperation::LockShared)?;
+    Ok(ServedCopy { folder, _lock: entry })
+}
+
+fn is_served(entry: &Path) -> bool {
+    let Ok(entry) = fs::File::open(entry) else { return false };
+    flock(&entry, FlockOperation::NonBlockingLockExclusive) == Err(rustix::io::Errno::WOULDBLOCK)
+}
+
+/// Whether a path is a file or a ROS 2 bag, and so no recording.
+pub fn needs_import(path: &Path) -> bool {
+    path.is_file() || !path.join("tidewire.json").exists() && tidewire_files::is_bag(path)
 }
 
 /// A recording, possibly imported from a file.
@@ -49,17 +84,22 @@ pub struct Cached {
 
 /// As [`folder`], without printing.
 pub fn kept(path: &Path, progress: &mut Progress) -> anyhow::Result<Cached> {
-    kept_with_tags(path, &[], progress)
+    kept_with_tags(path, &[], Purpose::Read, progress)
 }
 
-fn kept_with_tags(path: &Path, tags: &[String], progress: &mut Progress) -> anyhow::Result<Cached> {
-    let is_bag = || !path.join("tidewire.json").exists() && tidewire_files::is_bag(path);
-    if !path.is_file() && !is_bag() {
+fn kept_with_tags(
+    path: &Path,
+    tags: &[String],
+    purpose: Purpose,
+    progress: &mut Progress,
+) -> anyhow::Result<Cached> {
+    if !needs_import(path) {
         return Ok(Cached { folder: path.to_owned(), notes: Vec::new(), is_new: false });
     }
     let cache = cache()?;
-    let own =
-        cache.join(name(path, tags).with_context(|| format!("cannot read {}", path.display()))?);
+    let own = cache.join(
+        name(path, tags, purpose).with_context(|| format!("cannot read {}", path.display()))?,
+    );
     let (recording, notes) = (own.join("recording"), own.join("notes"));
     let is_new = !own.exists();
     if is_new {
@@ -98,8 +138,9 @@ fn make(
         && !matches!(report, Err(ImportError::TooLarge { .. } | ImportError::Nothing { .. }));
     let mut report = report.with_context(|| format!("cannot read {file}"));
     if has_options {
+        let word = if stdio::is_input(path) { "-".to_owned() } else { output::shell_word(&file) };
         report = report.remedy(format!(
-            "`tidewire import {file} -d DIR` has options for its format; then query DIR"
+            "`tidewire import {word} -d DIR` has options for its format; then use `-d DIR` here"
         ));
     }
     let notes = report?.notes(path, output::number);
@@ -112,10 +153,14 @@ fn make(
 }
 
 /// The cache key of a file or folder: its path, and the sizes and modification times of its files.
-fn name(path: &Path, tags: &[String]) -> std::io::Result<String> {
-    let path = path.canonicalize()?;
+fn name(path: &Path, tags: &[String], purpose: Purpose) -> std::io::Result<String> {
     let mut hasher = DefaultHasher::new();
-    (VERSION, &path, tags).hash(&mut hasher);
+    (VERSION, tags, purpose).hash(&mut hasher);
+    if stdio::is_input(path) {
+        return name_of_standard_input(hasher);
+    }
+    let path = path.canonicalize()?;
+    path.hash(&mut hasher);
     let place = hasher.finish();
     let mut files: Vec<PathBuf> = match path.is_dir() {
         true => fs::read_dir(&path)?.flatten().map(|entry| entry.path()).collect(),
@@ -135,6 +180,17 @@ fn name(path: &Path, tags: &[String]) -> std::io::Result<String> {
     let plain = |c: char| if c.is_ascii_alphanumeric() { c } else { '_' };
     let stem: String = stem.chars().map(plain).take(40).collect();
     Ok(format!("{stem}-{place:016x}-{:016x}", hasher.finish()))
+}
+
+/// Standard input is known by its content. It counts as one file that keeps changing, so earlier input is soon evicted.
+fn name_of_standard_input(mut hasher: DefaultHasher) -> std::io::Result<String> {
+    let place = hasher.finish();
+    let mut input = BufReader::new(fs::File::open(stdio::INPUT)?);
+    while !input.fill_buf()?.is_empty() {
+        hasher.write(input.buffer());
+        input.consume(input.buffer().len());
+    }
+    Ok(format!("stdin-{place:016x}-{:016x}", hasher.finish()))
 }
 
 /// The folder of the cache (XDG Base Directory Specification).
@@ -161,6 +217,7 @@ fn clean(cache: &Path, own: &Path) {
         let is_old = used.elapsed().is_ok_and(|since| since > kept);
         if is_old
             && (is_part || is_former || total > MAX_CACHE_BYTES)
+            && !is_served(path)
             && fs::remove_dir_all(path).is_ok()
         {
             total -= size;

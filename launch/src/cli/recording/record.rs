@@ -128,11 +128,11 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             }
             let recorded: u64 = report.topics.values().map(|t| t.recorded).sum();
             format!(
-                "{:.0} s  {} samples on disk, {}, of {} topics",
+                "{:.0} s  {} samples on disk, {}, of {}",
                 elapsed.as_secs_f64(),
                 output::count(recorded),
                 output::bytes(report.bytes_on_disk),
-                report.topics.len(),
+                output::number(report.topics.len() as u64, "topic"),
             )
         });
     });

@@ -5,5 +5,6 @@ mod groups;
 mod replicas;
 pub mod rules;
 pub mod serve;
+mod serve_file;
 pub mod token;
 pub mod write;

@@ -258,7 +258,10 @@ fn value(row: &Trial) -> Value {
 /// Prints how many rows failed, and where they are. `counts` come from a node's report.
 pub fn report_failures(counts: &Value, dir: &Path) {
     let failed = |count: &Value| count["failed"].as_u64().unwrap_or(0);
-    let failed: u64 = counts.as_array().into_iter().flatten().map(failed).sum();
+    report_failure_count(counts.as_array().into_iter().flatten().map(failed).sum(), dir);
+}
+
+pub fn report_failure_count(failed: u64, dir: &Path) {
     if failed > 0 {
         output::note(&format!(
             "the rules found {}: tidewire query -d {} 'SELECT * FROM quarantine'",

@@ -1,19 +1,28 @@
 //! `tidewire serve`: the time-series database server.
 
 use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
 
+use anyhow::anyhow;
+use clap::builder::ArgPredicate;
 use serde_json::{Value, json};
 
 use super::rules;
-use crate::base::{Counts, NodeSpec, Progress, Stop, Usage, output};
+use super::serve_file::ServedFile;
+use crate::base::{Counts, NodeSpec, Progress, Remedy, Stop, Usage, output};
 use crate::cli::bus::ingress::print_subscriptions;
 use crate::cli::foreground::{self, TimeLimit};
+use crate::cli::recording::import_cache;
 use crate::kinds::params::Declared;
 use crate::kinds::serve;
 
+/// The node's parameters always have a folder, so `-d` gets this value beside a file. No path contains a NUL.
+const NO_DIR: &str = "\0";
+
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Examples:\n  tidewire serve -d plant\n  tidewire serve -d plant --http 127.0.0.1:9000 --keep 30d --keep 'cpu*=7d' --max-size 100GB\n  \
+    mut_arg("dir", optional_beside_file),
+    after_help = "Examples:\n  tidewire serve tank.csv\n  tidewire serve -d plant\n  tidewire serve -d plant --http 127.0.0.1:9000 --keep 30d --keep 'cpu*=7d' --max-size 100GB\n  \
                   tidewire serve -d plant --mqtt 'mqtt://localhost/plant/#'\n  \
                   tidewire serve -d n1 --cluster 127.0.0.1:9000\n  \
                   tidewire serve -d n2 --join 127.0.0.1:9000\n  \
@@ -23,37 +32,79 @@ use crate::kinds::serve;
                   An existing recording is continued. TIDEWIRE_CLUSTER_SECRET holds the shared secret of a cluster."
 )]
 pub struct Args {
+    /// A file to open in the dashboard instead of a recording: CSV, Parquet, MCAP or any other that `import` takes; `-`: standard input
+    #[arg(value_name = "FILE")]
+    pub file: Option<PathBuf>,
     #[command(flatten)]
     pub params: serve::Params,
     #[command(flatten)]
     pub limit: TimeLimit,
 }
 
+fn optional_beside_file(dir: clap::Arg) -> clap::Arg {
+    dir.required(false).required_unless_present("file").default_value_if(
+        "file",
+        ArgPredicate::IsPresent,
+        NO_DIR,
+    )
+}
+
+impl Args {
+    /// The file or the recording to serve.
+    fn source(&self) -> anyhow::Result<&Path> {
+        let dir = self.params.dir.as_os_str();
+        let Some(file) = &self.file else { return Ok(&self.params.dir) };
+        let word = output::shell_word(&file.to_string_lossy());
+        // What is typed takes precedence over the environment.
+        if dir != NO_DIR && std::env::var_os("TIDEWIRE_DATA_DIR").as_deref() != Some(dir) {
+            let what = format!(
+                "give a file or -d, not both; `tidewire import {word} -d DIR` adds the file to a recording"
+            );
+            return Err(Usage(what).into());
+        }
+        // A mistyped name must not become a new, empty recording.
+        if !import_cache::needs_import(file) && !file.join("tidewire.json").exists() {
+            return Err(anyhow!("there is no file or recording {}", file.display())).remedy(
+                format!("check the name, or start a new recording with `tidewire serve -d {word}`"),
+            );
+        }
+        Ok(file)
+    }
+}
+
 /// Serves until the time is up or Ctrl-C.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     args.params.retention.check_options()?;
     args.params.replication.check_options()?;
-    args.params.subscription().map_err(Usage)?;
+    let source = args.source()?;
+    let file = if import_cache::needs_import(source) {
+        Some(ServedFile::open(source, &args.params, json)?)
+    } else {
+        None
+    };
+    let dir = file.as_ref().map_or(source, |file| &file.copy.folder);
+    let params = serve::Params { dir: dir.to_owned(), ..args.params.clone() };
+    params.subscription().map_err(Usage)?;
     let spec = NodeSpec {
         name: "serve".into(),
         kind: serve::KIND.name.into(),
-        params: args.params.to_params()?,
+        params: params.to_params()?,
         ..NodeSpec::default()
     };
     let stop = Stop::at_keyboard()?;
     let counts = Counts::default();
     let mut progress = Progress::new(json);
-    let activity =
-        args.limit.of(format!("serving {} and its dashboard", args.params.dir.display()));
+    let activity = args.limit.of(format!("serving {} and its dashboard", source.display()));
     let mut listening = false;
     let (mut refusal, mut cluster) = (Value::Null, Value::Null);
     let outcome = foreground::run(&spec, &stop, &counts, &activity, |elapsed, report| {
         let details = &report.details;
         if !std::mem::replace(&mut listening, true) {
             if json {
-                output::say(
-                    &json!({ "dir": args.params.dir, "http": details["http"] }).to_string(),
-                );
+                output::say(&json!({ "dir": dir, "http": details["http"] }).to_string());
+            } else if let Some(file) = &file {
+                print_listening(details);
+                file.print_link(details["url"].as_str().unwrap_or_default());
             } else {
                 print_address(details);
             }
@@ -72,7 +123,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             format!(
                 "{:.0} s  {}, {:.0}/s, {} on disk{}",
                 elapsed.as_secs_f64(),
-                output::number(details["rows"].as_u64().unwrap_or(0), "row"),
+                contents(details),
                 details["rows_per_s"].as_f64().unwrap_or(0.0),
                 output::bytes(report.bytes_on_disk),
                 if refusal.is_null() { "" } else { ", writes are refused" },
@@ -85,8 +136,9 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let (tables, rows) = (&report.details["tables"], &report.details["rows"]);
     if json {
         let mut end = json!({
-            "dir": args.params.dir,
+            "dir": dir,
             "http": report.details["http"],
+            "topics": report.details["topics"],
             "tables": tables,
             "rows": rows,
             "bytes_on_disk": report.bytes_on_disk,
@@ -103,17 +155,29 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         return Ok(());
     }
     output::say(&format!(
-        "{} in {}, {} in {}",
-        output::number(rows.as_u64().unwrap_or(0), "row"),
-        output::number(tables.as_u64().unwrap_or(0), "table"),
+        "{}, {} in {}",
+        contents(&report.details),
         output::bytes(report.bytes_on_disk),
-        args.params.dir.display()
+        dir.display()
     ));
     for note in report.details["mqtt_notes"].as_array().into_iter().flatten() {
         output::note(note.as_str().unwrap_or_default());
     }
-    rules::report_failures(&report.details["rules"], &args.params.dir);
+    rules::report_failures(&report.details["rules"], dir);
     Ok(())
+}
+
+/// What a recording has: `2 topics and 5 rows in 1 table`.
+fn contents(details: &Value) -> String {
+    let topics = details["topics"].as_u64().unwrap_or(0);
+    let tables = details["tables"].as_u64().unwrap_or(0);
+    let rows = output::number(details["rows"].as_u64().unwrap_or(0), "row");
+    let rows_in_tables = format!("{rows} in {}", output::number(tables, "table"));
+    match (topics, tables) {
+        (0, _) => rows_in_tables,
+        (_, 0) => output::number(topics, "topic"),
+        _ => format!("{} and {rows_in_tables}", output::number(topics, "topic")),
+    }
 }
 
 /// Prints the cluster's size and leader whenever they change.
@@ -125,8 +189,7 @@ pub fn report_cluster(details: &Value, known: &mut Value, progress: &mut Progres
     }
 }
 
-/// Prints the address of the HTTP server, and commands to try.
-pub fn print_address(details: &Value) {
+fn print_listening(details: &Value) {
     let Some(url) = details["url"].as_str() else { return };
     let http = details["http"].as_str().and_then(|http| http.parse::<SocketAddr>().ok());
     match http.filter(|all| all.ip().is_unspecified()) {
@@ -138,6 +201,12 @@ pub fn print_address(details: &Value) {
     if let Some(hint) = details["hint"].as_str() {
         output::note(hint);
     }
+}
+
+/// Prints the address of the HTTP server, and commands to try.
+pub fn print_address(details: &Value) {
+    let Some(url) = details["url"].as_str() else { return };
+    print_listening(details);
     output::note("try:");
     for (path, what) in [
         ("ingest", r#"{"measurement": "cpu", "value": 0.75, "tags": {"host": "server1"}}"#),

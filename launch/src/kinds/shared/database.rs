@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use tidewire_cluster::Cluster;
+use tidewire_graph::Problem;
 use tidewire_query::ShardWorker;
 use tidewire_query::rollup::BackgroundBuilder;
 use tidewire_store::{Scrub, Store};
@@ -13,11 +14,13 @@ use tidewire_tiers::Mover;
 
 use super::cluster::ClusterParams;
 use super::http::{self, Access, Http, HttpListener};
+use super::import::ImportService;
 use super::retention::{self, MaxAges, Policy};
 use super::rules::RowRules;
 use super::settings::Settings;
 use super::{memory_limit, tier};
 use crate::base::NodeSpec;
+use crate::kinds::kind::{Launch, ParamMap};
 
 /// How long a starting member catches up with the leader before it serves clients.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -37,12 +40,23 @@ pub struct Config<'a> {
 
 /// Drop `background` first, then `cluster`, then `store`.
 pub struct Database {
-    /// Rollups, tiering, scrubbing and the queries of other groups, which run until they are dropped.
-    pub background: (Option<BackgroundBuilder>, Option<Mover>, Scrub, Option<ShardWorker>),
+    /// Imports, rollups, tiering, scrubbing and the queries of other groups, which run until they are dropped.
+    pub background: (
+        Option<ImportService>,
+        Option<BackgroundBuilder>,
+        Option<Mover>,
+        Scrub,
+        Option<ShardWorker>,
+    ),
     pub cluster: Option<Cluster>,
     pub store: Arc<Store>,
     pub settings: Settings,
     pub listener: Option<HttpListener>,
+}
+
+/// The errors in the files that a node's parameters name.
+pub fn check_files(_: &Launch, params: &ParamMap) -> Vec<Problem> {
+    [super::rules::check_file(params), super::alerts::check_file(params)].concat()
 }
 
 pub fn open(spec: &NodeSpec, config: Config) -> anyhow::Result<Database> {
@@ -50,6 +64,11 @@ pub fn open(spec: &NodeSpec, config: Config) -> anyhow::Result<Database> {
     // Whatever may be invalid is checked before the folder is created.
     let rules = (config.rules, RowRules::load(config.rules)?);
     let listener = http.map(|(http, access)| http::bind(http, access, spec.was_at)).transpose()?;
+    if !records_topics && listener.as_ref().is_some_and(HttpListener::alerts_need_bus) {
+        anyhow::bail!(
+            "the alert rules read anomalies from the bus, which `serve` does not join: use `record --http`, or query the table `anomaly`"
+        );
+    }
     Cluster::prepare(dir)?;
     let mut options = memory_limit::fit(replication.store(), spec.resources.memory);
     options.commit_interval =
@@ -75,8 +94,14 @@ pub fn open(spec: &NodeSpec, config: Config) -> anyhow::Result<Database> {
         cluster.catch_up(CATCH_UP_TIMEOUT);
     }
     let keep = retention::keep(settings.keep(), policy.max_size, policy.min_free);
-    let background =
-        (settings.rollups.start(&store, keep)?, tier::start(policy.tier, &store)?, scrub, worker);
+    let imports = ImportService::start(&store, &settings.rules, config.rules);
+    let background = (
+        imports,
+        settings.rollups.start(&store, keep)?,
+        tier::start(policy.tier, &store)?,
+        scrub,
+        worker,
+    );
     let view = cluster.as_ref().map(Cluster::view);
     let listener = listener.map(|listener| {
         listener.within(spec.resources.memory).in_group(view).with_units(settings.rules.clone())

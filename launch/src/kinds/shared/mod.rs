@@ -1,8 +1,10 @@
 //! Parameters and parts that several node kinds share.
 
+pub mod alerts;
 pub mod cluster;
 pub mod database;
 pub mod http;
+pub mod import;
 mod memory_limit;
 pub mod rerun;
 pub mod retention;

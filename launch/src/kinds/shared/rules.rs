@@ -11,7 +11,7 @@ use tidewire_rules::{Count, RuleEngine, Rules, RulesError};
 use tidewire_server::Metric;
 use tidewire_store::{Store, TableName};
 
-use crate::kinds::kind::{Launch, ParamMap};
+use crate::kinds::kind::ParamMap;
 
 /// The active rules, if there are any.
 #[derive(Clone, Default)]
@@ -59,6 +59,11 @@ impl RowRules {
         self.0.as_ref().map(|engine| engine.counts()).unwrap_or_default()
     }
 
+    /// How many errors the rules have found so far.
+    pub fn failures(&self) -> u64 {
+        self.counts().iter().map(|count| count.failed).sum()
+    }
+
     /// Their counts as metrics for `/metrics`.
     pub fn figures(&self) -> Vec<Metric> {
         let figure = |count: Count| {
@@ -85,7 +90,7 @@ pub fn object(count: &Count) -> Value {
 }
 
 /// The errors in the file that a node's `rules` names. An unreadable file may exist on the node's host.
-pub fn check_file(_: &Launch, params: &ParamMap) -> Vec<Problem> {
+pub fn check_file(params: &ParamMap) -> Vec<Problem> {
     match params.get("rules").and_then(Value::as_str).map(Path::new).map(Rules::load) {
         Some(Err(RulesError::Invalid { problems })) => problems,
         _ => Vec::new(),

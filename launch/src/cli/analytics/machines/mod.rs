@@ -1,12 +1,11 @@
 //! Keeps the rows of a file's machines from being mixed into one series.
 
 mod rows;
-mod survey;
 
 use std::path::{Path, PathBuf};
 
 use tidewire_csv::{Options, Reading};
-use tidewire_files::rows::Kind;
+use tidewire_files::rows::{Kind, Survey};
 use tidewire_models::Model;
 use tidewire_store::StoreReader;
 use tidewire_types::line::read_tags;
@@ -14,7 +13,6 @@ use tidewire_types::line::read_tags;
 use crate::base::{Progress, Usage, output};
 use crate::cli::recording::import_cache;
 use rows::only_table;
-use survey::Survey;
 
 /// The option that names the columns of a file's machines.
 #[derive(Debug, clap::Args)]
@@ -82,6 +80,11 @@ pub fn table_of_file(input: &Path, recording: &Path) -> Option<String> {
         return None;
     }
     Some(only_table(&StoreReader::open(recording).ok()?)?.to_string())
+}
+
+/// The columns that appear to name the machines of a file.
+pub fn columns_of_file(path: &Path, json: bool) -> anyhow::Result<Vec<String>> {
+    Ok(survey_file(path, json)?.map(|survey| survey.name_columns(&[])).unwrap_or_default())
 }
 
 pub fn note(columns: &[String]) -> String {

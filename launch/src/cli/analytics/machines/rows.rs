@@ -4,18 +4,19 @@ use std::collections::HashMap;
 use std::path::Path;
 
 use tidewire_csv::{Cell, CsvError, Kind, Line, Reading};
+use tidewire_detect::is_measurement;
+use tidewire_files::rows::Survey;
 use tidewire_replay::{Selection, Source, Timeline};
 use tidewire_store::{StoreReader, TableName};
 use tidewire_types::line::{RowRef, ScalarRef};
 
-use super::survey::Survey;
 use crate::cli::analytics::series::point_column;
 
 pub fn of_csv(mut source: Reading) -> Option<Survey> {
     let point = point_column(&source);
     point.iter().for_each(|at| source.take_as_tag(*at));
     let columns = source.columns().iter().map(|column| (&*column.name, column.kind));
-    let mut survey = Survey::new(columns, point);
+    let mut survey = Survey::new(columns, point, is_measurement);
     let read = source.each(&mut |line| {
         if let Line::Row(row, _) = line {
             survey.push(row.time_ns, &row.cells);
@@ -45,7 +46,8 @@ pub fn of_imported(dir: &Path) -> Option<Survey> {
         let is_text = field.kind == tidewire_store::Kind::Text;
         columns.push((field.name.to_string(), if is_text { Kind::Text } else { Kind::Number }));
     }
-    let mut survey = Survey::new(columns.iter().map(|(name, kind)| (&**name, *kind)), Some(0));
+    let mut survey =
+        Survey::new(columns.iter().map(|(name, kind)| (&**name, *kind)), Some(0), is_measurement);
     let places: HashMap<&str, usize> = columns.iter().map(|(name, _)| &**name).zip(0..).collect();
     let empty_row: Vec<Cell> = columns.iter().map(|(_, kind)| empty_cell(*kind)).collect();
 
@@ -75,5 +77,60 @@ fn cell(value: &ScalarRef<'_>) -> Cell {
         ScalarRef::UnsignedInteger(number) => Cell::Number(*number as f64),
         ScalarRef::Flag(flag) => Cell::Flag(*flag),
         ScalarRef::Text(text) => Cell::Text(text.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tidewire_csv::{Options, Reading};
+
+    use super::of_csv;
+
+    /// `row` gives the second and the other cells of each row.
+    fn found(header: &str, row: impl Fn(usize) -> (usize, String)) -> Vec<String> {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("plant.csv");
+        let lines = (0..240)
+            .map(row)
+            .map(|(second, cells)| format!("{},{cells}\n", 1_790_000_000 + second));
+        std::fs::write(&file, format!("time,{header}\n{}", String::from_iter(lines))).unwrap();
+        let source = Reading::open(&file, &Options::default()).unwrap();
+        of_csv(source).unwrap().name_columns(&[])
+    }
+
+    #[test]
+    fn machines_are_found_by_shared_times_or_by_their_levels() {
+        assert_eq!(found("silo,t", |at| (at / 3, format!("s{},{at}.5", at % 3))), ["silo"]);
+        assert_eq!(found("t,silo", |at| (at % 120, format!("{at},{}", at / 120 + 7))), ["silo"]);
+        assert_eq!(
+            found("silo,t", |at| (at, format!("s{0},{0}0.{1}", at % 2 + 1, at % 7))),
+            ["silo"]
+        );
+        let two_sites = |at| (at / 6, format!("p{},s{},1.5", at / 3 % 2, at % 3));
+        assert_eq!(found("site,silo,t", two_sites), ["silo", "site"]);
+    }
+
+    #[test]
+    fn machines_are_found_by_their_title_or_at_unequal_rates() {
+        let alike = |at| (at, format!("{},5.{}", at % 2 + 1, at % 7));
+        assert_eq!(found("Device ID,t", alike), ["Device ID"]);
+        assert!(found("sensor,t", alike).is_empty());
+        let one_after_the_other = |at| (at, format!("m{},5.{}", at / 120, at % 7));
+        assert_eq!(found("machine,t", one_after_the_other), ["machine"]);
+        let one_is_slow = |at: usize| {
+            let (silo, level) = if at % 20 == 10 { ("slow", 80) } else { ("fast", 20) };
+            (at, format!("{silo},{level}.{}", at % 7))
+        };
+        assert_eq!(found("silo,t", one_is_slow), ["silo"]);
+    }
+
+    #[test]
+    fn modes_and_labels_are_no_machines() {
+        let modes = |at| (at, format!("m{0},{0}000.{1}", at / 40 % 2 + 1, at % 7));
+        assert!(found("mode,rpm", modes).is_empty());
+        assert!(found("ms,volts", |at| (at / 10, format!("{}00,1.5", at % 10))).is_empty());
+        assert!(found("side,price", |at| (at / 4, format!("s{},{at}.5", at % 2))).is_empty());
+        assert!(found("side,price", |at| (at, format!("s{},{at}.5", at % 2))).is_empty());
+        assert!(found("point,site,t", |at| (at / 2, format!("p{0},s{0},1.5", at % 2))).is_empty());
     }
 }

@@ -12,7 +12,7 @@ use anyhow::{Context, anyhow};
 use serde_json::json;
 
 use crate::base::output::{self, plain, shell_word};
-use crate::base::{Remedy, Usage};
+use crate::base::{Remedy, Usage, stdio};
 use crate::cli::recording::import_cache;
 use crate::kinds::csv::CsvFormat;
 
@@ -38,6 +38,16 @@ pub struct Args {
 
 /// Writes the launch file, and prints the command that runs it.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    let is_printed = args.output.as_deref().is_some_and(stdio::is_output);
+    if is_printed
+        && (args.source.as_os_str() == fleet::NAME || import_cache::is_other(&args.source))
+    {
+        let source = args.source.display();
+        let what = format!(
+            "--output cannot be `-`, because `init {source}` writes two files: give a path"
+        );
+        return Err(Usage(what).into());
+    }
     // A table in a file of this name is still played.
     if args.source.as_os_str() == fleet::NAME && !args.source.is_file() {
         return fleet::run(args, json);
@@ -59,6 +69,9 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             (csv::launch_file(&source, given, &file)?, "--for 0 --keep-dashboard")
         }
     };
+    if is_printed {
+        return write(&file, &text, true);
+    }
     write(&file, &text, args.force)?;
     let shown = file.display().to_string();
     let next = up_command(&file, options);

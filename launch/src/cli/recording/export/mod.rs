@@ -18,8 +18,8 @@ use tidewire_viewer::Recorded;
 use super::import::{left, print_left_out};
 use super::import_cache;
 use super::period::Period;
-use crate::base::Progress;
 use crate::base::output::{self, count};
+use crate::base::{Progress, Usage, stdio};
 use encode::Format;
 
 #[derive(Clone, Debug, clap::Args)]
@@ -27,6 +27,7 @@ use encode::Format;
                   tidewire export -d run1 -o arm.mcap --topic imu --topic '/arm/*'\n  \
                   tidewire export -d run1 -o incident --bag --from 2026-11-22T10:00:00Z --to 2026-11-22T10:05:00Z\n  \
                   tidewire export -d run1 -o tank.parquet --table tank\n  \
+                  tidewire export -d run1 -o - --table tank --format jsonl\n  \
                   tidewire export -d run1 -o all --format parquet\n  \
                   tidewire export -d run1 -o high.csv --sql 'SELECT time, level FROM tank WHERE level > 4'\n\n\
                   Foxglove, Lichtblick, Rerun and `ros2 bag` open MCAP files; pandas, DuckDB and Excel the others.")]
@@ -34,7 +35,7 @@ pub struct Args {
     /// Folder of the recording, or a file that can be imported
     #[arg(short, long, value_name = "DIR")]
     pub dir: PathBuf,
-    /// The file to write. Its extension selects the format: .mcap, .rrd, .parquet, .arrow, .csv, .json, .jsonl or .lp
+    /// The file to write. Its extension selects the format: .mcap, .rrd, .parquet, .arrow, .csv, .json, .jsonl or .lp; `-`: standard output
     #[arg(short, long, value_name = "FILE")]
     pub output: PathBuf,
     /// Only this topic or table, or those that match a pattern such as '/arm/*' (repeatable)
@@ -43,8 +44,8 @@ pub struct Args {
     /// Write the result of this SQL query
     #[arg(long, value_name = "STATEMENT", conflicts_with_all = ["topic", "from", "to", "order"])]
     pub sql: Option<String>,
-    /// Write each topic and table to a file of its own, in the folder that --output names
-    #[arg(long, value_enum, conflicts_with = "sql")]
+    /// Write each topic and table to a file of its own, in the folder that --output names; with `-o -`, the format of the one table
+    #[arg(long, value_enum)]
     pub format: Option<Format>,
     /// Write a ROS 2 bag: --output names a new folder for an MCAP file and metadata.yaml
     #[arg(long, conflicts_with_all = ["sql", "format"])]
@@ -54,8 +55,19 @@ pub struct Args {
 }
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    let is_printed = stdio::is_output(&args.output);
+    if args.format.is_some() && args.sql.is_some() && !is_printed {
+        let what = "--format cannot be used with --sql, except with `-o -`: the file's extension selects the format";
+        return Err(Usage(what.into()).into());
+    }
+    if args.bag && is_printed {
+        let what =
+            "--output cannot be `-`, because a bag is a folder: give a path, or leave out --bag";
+        return Err(Usage(what.into()).into());
+    }
     let args = &Args { dir: import_cache::folder(&args.dir, json)?, ..args.clone() };
     match (args.format, Format::of(&args.output)) {
+        _ if is_printed => to_standard_output(args, json),
         _ if args.bag => messages(args, json),
         (Some(format), _) => rows::all(args, format, json),
         (None, Some(format)) => rows::one(args, format, json),
@@ -78,6 +90,22 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             messages(args, json)
         }
     }
+}
+
+/// There is no extension to select the format. Without `--format`, topics are written as MCAP and all else as CSV.
+fn to_standard_output(args: &Args, json: bool) -> anyhow::Result<()> {
+    if args.format.is_none() && args.sql.is_none() {
+        let topics = StoreReader::open(&args.dir)?.topics();
+        if topics.iter().any(|topic| is_selected(args, &topic.meta.name)) {
+            stdio::refuse_terminal(&args.output, "MCAP (`--format csv` writes text)")?;
+            return messages(args, json);
+        }
+    }
+    let format = args.format.unwrap_or(Format::Csv);
+    if matches!(format, Format::Parquet | Format::Arrow) {
+        stdio::refuse_terminal(&args.output, format.ending())?;
+    }
+    rows::one(args, format, json)
 }
 
 /// Writes a Rerun file: numbers as curves, and ROS 2 messages as images and shapes.
