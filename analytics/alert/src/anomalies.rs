@@ -1,7 +1,8 @@
 //! Anomalies from the bus, as rows.
 //!
 //! A detector writes an anomaly when it opens and again, with the same start, when it closes. It is
-//! open between these two samples, or until its detector leaves the bus.
+//! open between these two samples, or until its detector leaves the bus. In between, only its
+//! incident tells how its score grows.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,7 @@ use serde_json::Value;
 use tidewire_bus::origin::point_of_key;
 use tidewire_bus::{Guid, Participant, Reader, now_ns};
 use tidewire_qos::Qos;
-use tidewire_types::event::Anomaly;
+use tidewire_types::event::{Anomaly, Incident};
 
 use crate::error::AlertError;
 use crate::find::Finding;
@@ -19,6 +20,10 @@ use crate::result::{Column, Kind, ResultSet};
 /// Tracks the open anomalies of a topic.
 pub(crate) struct Anomalies {
     reader: Reader<Anomaly>,
+    /// Permissions may allow only the topic of anomalies.
+    incident_reader: Option<Reader<Incident>>,
+    /// The ongoing incidents, by their writers and ids.
+    incidents: BTreeMap<(Guid, String), Incident>,
     open: OpenAnomalies,
     /// Earlier samples are history: they update the open set, but raise no alert of their own.
     since: i64,
@@ -27,7 +32,18 @@ pub(crate) struct Anomalies {
 impl Anomalies {
     pub fn new(participant: &Participant, topic: &str, qos: &Qos) -> Result<Self, AlertError> {
         let reader = participant.reader(topic, qos)?;
-        Ok(Self { reader, open: OpenAnomalies::default(), since: now_ns() })
+        let incident_qos = Qos { partition: qos.partition.clone(), ..Qos::event() };
+        let incident_reader = participant
+            .reader(&incident_topic(topic), &incident_qos)
+            .inspect_err(|error| tracing::warn!(%error, "rules see a score only when its anomaly begins and ends"))
+            .ok();
+        Ok(Self {
+            reader,
+            incident_reader,
+            incidents: BTreeMap::new(),
+            open: OpenAnomalies::default(),
+            since: now_ns(),
+        })
     }
 
     pub fn topic(&self) -> &str {
@@ -58,10 +74,35 @@ impl Anomalies {
                 }
             }
         }
-        if self.open.close_orphans(|writer| participant.is_there(writer)) || history {
+        let has_grown = self.follow_incidents(participant);
+        if self.open.close_orphans(|writer| participant.is_there(writer)) || history || has_grown {
             states.push(self.open.result());
         }
         states
+    }
+
+    /// Returns whether the score of an open anomaly has grown.
+    fn follow_incidents(&mut self, participant: &Participant) -> bool {
+        let Some(reader) = &self.incident_reader else { return false };
+        while let Ok(Some(mut sample)) = reader.take() {
+            sample.data.point = point_of_key(&sample.info.point, &sample.data.point).into_owned();
+            self.incidents.insert((sample.info.writer, sample.data.id.clone()), sample.data);
+        }
+        // They are kept, because an incident may arrive before its anomaly.
+        self.incidents.retain(|(writer, _), it| it.ongoing && participant.is_there(writer));
+        let mut has_grown = false;
+        for incident in self.incidents.values() {
+            has_grown |= self.open.raise_score(incident);
+        }
+        has_grown
+    }
+}
+
+/// A detector writes its incidents in the namespace of its anomalies.
+fn incident_topic(anomaly_topic: &str) -> String {
+    match anomaly_topic.rsplit_once('/') {
+        Some((namespace, _)) => format!("{namespace}/incident"),
+        None => "incident".to_owned(),
     }
 }
 
@@ -70,7 +111,7 @@ impl Anomalies {
 struct OpenAnomalies(BTreeMap<Origin, Anomaly>);
 
 /// A detector has one anomaly at a time for each machine and topic.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Origin {
     point: String,
     topic: String,
@@ -80,8 +121,8 @@ struct Origin {
 }
 
 /// The tags of an anomaly's machine, which precede the name of each field: `oven=a/celsius`.
-fn tags_of(anomaly: &Anomaly) -> &str {
-    match anomaly.fields.first().and_then(|field| field.rsplit_once('/')) {
+fn tags_of(field: &str) -> &str {
+    match field.rsplit_once('/') {
         Some((tags, _)) if tags.contains('=') => tags,
         _ => "",
     }
@@ -98,7 +139,7 @@ impl OpenAnomalies {
             topic: anomaly.topic.clone(),
             writer,
             model: model.to_owned(),
-            tags: tags_of(&anomaly).to_owned(),
+            tags: anomaly.fields.first().map_or("", |field| tags_of(field)).to_owned(),
         };
         // Its leading field may have changed, and a slash in that field's name looks like a part of the tags.
         let opened = self.0.iter().find(|(own, open)| {
@@ -116,6 +157,32 @@ impl OpenAnomalies {
             self.0.remove(&key);
             last
         })
+    }
+
+    /// Gives an incident's score to the anomaly of its leading field. Returns whether that is more than it had.
+    fn raise_score(&mut self, incident: &Incident) -> bool {
+        let Some(field) = incident.fields.first() else { return false };
+        let first = Origin {
+            point: incident.point.clone(),
+            topic: field.topic.clone(),
+            ..Origin::default()
+        };
+        let of_topic = self
+            .0
+            .range_mut(first..)
+            .take_while(|(it, _)| it.point == incident.point && it.topic == field.topic);
+        let mut has_grown = false;
+        for (origin, anomaly) in of_topic {
+            // An incident's score is a multiple of the threshold.
+            let score = incident.score * anomaly.threshold;
+            let is_part =
+                origin.tags == tags_of(&field.name) && anomaly.start_ns <= incident.end_ns;
+            if is_part && score > anomaly.score {
+                anomaly.score = score;
+                has_grown = true;
+            }
+        }
+        has_grown
     }
 
     /// Closes the anomalies whose detector is gone. Returns whether there were any.

@@ -17,7 +17,7 @@ use tidewire_bus::{Participant, Reader, now_ns};
 use tidewire_idl::{Encoding, Sample, SampleInfo, TypeSupport};
 use tidewire_qos::Qos;
 use tidewire_store::{Store, StoreOptions, TopicId, TopicMeta};
-use tidewire_types::event::{Alert, AlertState, Anomaly};
+use tidewire_types::event::{Alert, AlertState, Anomaly, Incident, IncidentField};
 use tidewire_types::sensor::Temperature;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -262,4 +262,37 @@ fn anomalies_become_alerts_on_the_bus_that_late_joiners_see() {
             "odd, start_ns = 2, end_ns = 0, score = 9, threshold = 0, fields = , model = pump/pca"
         )
     );
+}
+
+#[test]
+fn an_anomaly_fires_as_soon_as_its_score_has_grown_past_the_limit() {
+    let bus = Participant::builder().domain(free_domain()).build().unwrap();
+    let anomalies = bus.writer::<Anomaly>("anomaly", &Qos::event()).unwrap();
+    let incidents = bus.writer::<Incident>("incident", &Qos::event()).unwrap();
+    let alerts: Reader<Alert> = bus.reader("alert", &Qos::event()).unwrap();
+    let text = "alerts: {odd: {anomaly: anomaly, when: score > 3, text: '{point} {score:.0}'}}";
+    let mut options = Options::new(Rules::parse("rules.yaml", text).unwrap());
+    options.output = Some("alert".into());
+    let running = Running::start(options, Some(bus.clone()));
+    for point in ["calm", "stuck"] {
+        let opened = Anomaly {
+            point: point.into(),
+            topic: "current".into(),
+            score: 2.0,
+            threshold: 2.0,
+            ..Anomaly::default()
+        };
+        anomalies.write(&opened).unwrap();
+    }
+    let fields = vec![IncidentField { topic: "current".into(), ..IncidentField::default() }];
+    let grown = Incident {
+        point: "stuck".into(),
+        ongoing: true,
+        score: 4.0,
+        fields,
+        ..Incident::default()
+    };
+    incidents.write(&grown).unwrap();
+    assert_eq!(alerts.recv_timeout(TIMEOUT).unwrap().unwrap().data.text, "stuck 8");
+    assert_eq!(running.end().firing, 1);
 }
