@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import ssl
 import subprocess
 import time
@@ -116,16 +117,28 @@ async def test_a_hot_sensor_that_dies_is_not_resolved(_page, folder):
         "where": {"query": f"SELECT * FROM oven WHERE {RECENT} AND celsius > 300"},
         "having": {"query": f"SELECT o.name AS oven FROM oven o WHERE {RECENT} GROUP BY 1 HAVING max(celsius) > 300"},
         "nested": {"query": f"WITH recent AS ({HOT['query']}) SELECT name FROM recent WHERE celsius > 300"},
+        "computed": {**HOT, "query": HOT["query"].replace("SELECT name", "SELECT lower(name) AS oven")},
+        "lookup": {**HOT, "query": f"SELECT title, max(celsius) AS celsius FROM titles t JOIN oven o USING (name) WHERE o.{RECENT} GROUP BY 1"},
+        "union": {**HOT, "query": f"SELECT id, celsius FROM kiln WHERE {RECENT} UNION ALL {HOT['query']}"},
+        "null": {**HOT, "query": f"SELECT DISTINCT ON (name) name, celsius FROM oven WHERE {RECENT} ORDER BY name, time DESC"},
+        "empty": {"influxql": "SELECT max(celsius) FROM oven WHERE time > now() - 1h AND celsius > 300 GROUP BY *", "when": "max > 300"},
+        "pattern": {"influxql": "SELECT max(celsius) FROM /^ov/ WHERE time > now() - 1h GROUP BY *", "when": "max > 300"},
+        "outer": {
+            **HOT,
+            "query": f"SELECT t.name, coalesce(max(celsius), 0) AS celsius FROM titles t LEFT JOIN oven o ON o.name = t.name AND o.{RECENT} GROUP BY 1",
+        },
         "influxql": {"influxql": 'SELECT max(celsius) FROM oven WHERE time > now() - 1h GROUP BY "name"', "when": "max > 300"},
     }
     earlier = time.time_ns() - 600 * SECOND
     server.write([f"oven,name=dies celsius=320 {earlier}", f"oven,name=cools celsius=320 {earlier}"])
+    server.write(['titles,name=dies title="dies"', 'titles,name=cools title="cools"', "kiln,id=1 celsius=20"])
     for name, rule in {**rules, "ignored": {**HOT, "missing": "ignore"}}.items():
         add_rule(server, name, rule)
     wait_for(server, lambda it: len(firing(it)) == 2 * (len(rules) + 1))
 
     # To a rule, rows that are deleted are like rows that have left its window, and this needs no timing.
     server.write(["oven,name=cools celsius=20", "oven,name=dies battery=3.1"])
+    wait_for(server, lambda it: ("null", None, "cools") not in firing(it))
     server.request(f"query?db=tidewire&q=DELETE+FROM+oven+WHERE+time+%3C%3D+{earlier}", method="POST")
     expected = {alert for name in rules for alert in ((name, None, "dies"), ("NoData", name, "dies"))}
     history = wait_for(server, lambda it: firing(it) == expected)["history"]
@@ -135,6 +148,21 @@ async def test_a_hot_sensor_that_dies_is_not_resolved(_page, folder):
     server.start()
     assert wait_for(server, lambda it: firing(it) == expected)["history"] == history
     server.write(["oven,name=dies celsius=20"])
+    wait_for(server, lambda it: not it["alerts"])
+
+
+async def test_a_count_that_falls_for_want_of_rows_is_no_recovery(_page, folder):
+    server = Server(folder)
+    earlier = time.time_ns() - 600 * SECOND
+    server.write([f"oven,name=a celsius=320 {earlier}", "oven,name=a celsius=320"])
+    often = {"query": f"SELECT name, count(*) FILTER (WHERE celsius > 300) AS n FROM oven WHERE {RECENT} GROUP BY 1", "when": "n > 1"}
+    add_rule(server, "held", often)
+    wait_for(server, firing)
+    server.request(f"query?db=tidewire&q=DELETE+FROM+oven+WHERE+time+%3C%3D+{earlier}", method="POST")
+    # By the time this rule fires, the other one has been evaluated again.
+    add_rule(server, "later", {**HOT, "for": "2s"})
+    assert ("held", None, "a") in firing(wait_for(server, lambda it: ("later", None, "a") in firing(it)))
+    server.write(["oven,name=a celsius=20"])
     wait_for(server, lambda it: not it["alerts"])
 
 
@@ -153,6 +181,23 @@ async def test_mail_waits_for_its_server_through_a_crash(_page, folder):
     inbox.expect("[Firing] Test")
 
 
+async def test_a_new_receiver_learns_what_is_firing(_page, folder):
+    server = Server(folder / "run")
+    server.write(["oven,name=a celsius=320"])
+    add_rule(server, "hot", HOT)
+    wait_for(server, firing)
+    server.stop()
+    inbox = Inbox()
+    serve(folder, {"email": mail_to(inbox.port)})
+    inbox.expect("[Firing] hot: a")
+
+
+def count_elections(servers):
+    counts = re.findall(r'work_seconds_count{work="election"} (\d+)', "".join(it.request("metrics") for it in servers))
+    assert counts
+    return sum(map(int, counts))
+
+
 async def test_a_cluster_notifies_once_and_survives_its_leader(_page, folder):
     inbox = Inbox()
     send = {"email": mail_to(inbox.port)}
@@ -161,13 +206,18 @@ async def test_a_cluster_notifies_once_and_survives_its_leader(_page, folder):
     servers += [serve(folder / name, send, "--cluster", f"127.0.0.1:{free_port()}", "--join", address) for name in "bc"]
     wait_for(servers[0], lambda it: [node["votes"] for node in it["recorders"]] == [True] * 3, "api/v1/cluster")
     servers[0].write(["oven,name=a celsius=320"])
+    elections = count_elections(servers)
     add_rule(servers[2], "hot", HOT)
-    inbox.expect("[Firing] hot: a")
     for server in servers:
         wait_for(server, firing)
+    # Each server sends its test after whatever else it has to send.
+    subjects = []
     for server in servers:
         server.request("api/v1/alerts/test", method="POST")
-        inbox.expect("[Firing] Test")
+        subjects += iter(lambda: inbox.take()["Subject"], "[Firing] Test")
+    assert set(subjects) == {"[Firing] hot: a"}
+    # An overloaded machine may cause an election, after which a notification is repeated on purpose.
+    assert len(subjects) == 1 or count_elections(servers) > elections
 
     servers[0].process.kill()
     add_rule(servers[1], "later", HOT)

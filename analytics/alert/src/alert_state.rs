@@ -55,7 +55,7 @@ pub(crate) struct Entry {
 
 impl Entry {
     fn alert(&self, starts: i64, ends: Option<i64>) -> Notification {
-        let Finding { labels, annotations, values, place } = self.finding.clone();
+        let Finding { labels, annotations, values, place, .. } = self.finding.clone();
         Notification {
             alert: Alert { labels, annotations, values, starts, ends },
             place,
@@ -130,13 +130,13 @@ impl ActiveAlerts {
     /// Ends alerts whose condition can no longer be known. `reason` is a sentence for those who were notified.
     pub fn withdraw(
         &mut self,
-        is_meant: impl Fn(&Origin, &Labels) -> bool,
+        is_meant: impl Fn(&Origin, &Finding) -> bool,
         reason: &str,
         now: i64,
         out: &mut Vec<Notification>,
     ) {
         for (_, entry) in
-            self.entries.extract_if(.., |labels, entry| is_meant(&entry.origin, labels))
+            self.entries.extract_if(.., |_, entry| is_meant(&entry.origin, &entry.finding))
         {
             self.changes += 1;
             let ended = entry.fired.map(|fired| entry.alert(fired, Some(now)));

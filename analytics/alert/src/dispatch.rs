@@ -55,9 +55,14 @@ impl Dispatcher {
         let mut changes = Vec::new();
         let mut evaluator = Evaluator::new(rules.clone(), recording);
         evaluator.restore(saved.alerts, saved.series, now_ns(), &mut changes);
-        let firing: Vec<Notification> = evaluator.alert_state.firing().collect();
+        let mut firing: Vec<Notification> = evaluator.alert_state.firing().collect();
+        let receivers = Receivers::start(&rules.send, pauses, saved.waiting, &firing)?;
+        if let Some(known) = &saved.receivers {
+            firing.retain(|alert| saved.withheld.iter().all(|it| it.labels != alert.labels));
+            receivers.enqueue_for_new(known, &firing);
+        }
         Ok(Self {
-            receivers: Receivers::start(&rules.send, pauses, saved.waiting, &firing)?,
+            receivers,
             evaluator,
             silencer: Silencer::new(saved.withheld),
             history: saved.history,
@@ -137,6 +142,7 @@ impl Dispatcher {
             file.save(&Saved {
                 alerts: self.evaluator.alert_state.entries(),
                 waiting: self.receivers.waiting(),
+                receivers: Some(self.receivers.keys()),
                 series: self.evaluator.watched.clone(),
                 withheld: self.silencer.withheld(),
                 history: self.history.clone(),

@@ -7,6 +7,7 @@ use serde_json::{Map, Value};
 
 use crate::alert::{Labels, NAME, SUMMARY};
 use crate::condition::Condition;
+use crate::hold::Evidence;
 use crate::notification::Place;
 use crate::result::{Kind, ResultSet};
 use crate::rules::{Missing, Rule};
@@ -23,6 +24,12 @@ pub(crate) struct Finding {
     pub values: Map<String, Value>,
     #[serde(default)]
     pub place: Place,
+    /// The evaluation whose query has returned it.
+    #[serde(default)]
+    pub met_at: i64,
+    /// If it is [held](crate::hold), the first evaluation that has missed it.
+    #[serde(default)]
+    pub missed_at: Option<i64>,
 }
 
 /// The rows that meet the rule's condition. Of rows with equal labels the first is kept.
@@ -58,6 +65,23 @@ pub(crate) fn find(rule: &Rule, result: &ResultSet) -> Result<Vec<Finding>, Stri
         }
     }
     Ok(found.into_values().collect())
+}
+
+/// What the rows of a result say about the alerts with their labels, should those not meet the condition.
+pub(crate) fn evidence(rule: &Rule, result: &ResultSet) -> BTreeMap<Labels, Evidence> {
+    let by = label_columns(rule, result).unwrap_or_default();
+    let tested: Vec<usize> = rule.words_of_when().filter_map(|word| result.column(word)).collect();
+    let mut evidence = BTreeMap::new();
+    for row in &result.rows {
+        let labels = labels(rule, result, &by, row);
+        if tested.iter().any(|at| row[*at].is_null()) {
+            evidence.entry(labels).or_insert(Evidence::Null);
+        } else if !by.is_empty() {
+            // A row without labels sums up a table, and says nothing of a series that has left it.
+            evidence.insert(labels, Evidence::Healthy);
+        }
+    }
+    evidence
 }
 
 /// The columns that become labels, and so identify an alert.
@@ -147,6 +171,7 @@ fn finding(
         annotations,
         values,
         place: Place { machine: names.join(" "), ..Place::default() },
+        ..Finding::default()
     }
 }
 

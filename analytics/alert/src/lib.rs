@@ -43,6 +43,7 @@ mod dispatch;
 mod error;
 mod evaluator;
 mod find;
+mod hold;
 mod notification;
 mod once;
 mod receivers;

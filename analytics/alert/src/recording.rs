@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use tidewire_query::outline::Outline;
 use tidewire_query::{Engine, QueryError, ReadScope, Table, TableSchema};
 use tidewire_store::replication::shards::Share;
 
@@ -73,7 +74,27 @@ impl Recording {
         }
         // A partial result is still worth an alert; `tidewire verify` reports the damage.
         table.damaged().iter().for_each(|part| tracing::debug!(query, part, "damaged"));
-        Ok(ResultSet::from(&table))
+        let result = ResultSet::from(&table);
+        // Without rows, InfluxQL does not say which columns it would have.
+        let is_blank = language == Language::InfluxQl && result.rows.is_empty();
+        Ok(if is_blank { ResultSet::default() } else { result })
+    }
+
+    pub fn is_closing(&self) -> bool {
+        self.server_stop.as_ref().is_some_and(|stop| stop.load(Ordering::Relaxed))
+    }
+
+    /// The outline itself, or one for each table that its pattern matches.
+    pub fn expand(&self, outline: &Outline) -> Vec<Outline> {
+        if !outline.has_pattern() {
+            return vec![outline.clone()];
+        }
+        let schema = self.engine.as_ref().and_then(|engine| engine.schema(&ReadScope::all()).ok());
+        schema
+            .iter()
+            .flat_map(|(tables, _)| tables)
+            .filter_map(|table| outline.for_match(table))
+            .collect()
     }
 
     /// Finds a table by the name that a query has used for it.
@@ -90,10 +111,8 @@ impl Recording {
         let schema = named(&self.schema.as_ref()?.1, name)?.clone();
         let has_event_type =
             schema.type_name.as_ref().is_some_and(|it| it.starts_with("tidewire::event::"));
-        Some(StoredTable {
-            has_events: has_event_type || handle.is_some_and(|it| it.is_events()),
-            schema,
-        })
+        let is_event_table = handle.is_some_and(|it| it.is_events());
+        Some(StoredTable { has_events: has_event_type || is_event_table, schema })
     }
 
     fn run(&mut self, language: Language, query: &str) -> Result<Table, QueryError> {

@@ -28,10 +28,10 @@ pub(crate) struct Reporter {
     /// The time of its latest row, as the query has returned it.
     pub latest_row: String,
     /// When that row was first seen.
-    reported_at: i64,
+    pub reported_at: i64,
     reports: u64,
     longest_pause: i64,
-    stopped_at: Option<i64>,
+    pub stopped_at: Option<i64>,
 }
 
 impl From<Vec<(Labels, Reporter)>> for Reporters {
@@ -65,8 +65,12 @@ impl Reporter {
         self.longest_pause.saturating_mul(OVERDUE_PAUSES).max(MINUTE_NS)
     }
 
+    pub fn has_rhythm(&self) -> bool {
+        self.reports >= MIN_REPORTS
+    }
+
     fn is_overdue(&self, now: i64) -> bool {
-        self.reports >= MIN_REPORTS && now - self.reported_at > self.patience()
+        self.has_rhythm() && now - self.reported_at > self.patience()
     }
 }
 
@@ -104,8 +108,8 @@ impl Reporters {
         self.0.iter().filter(|(_, reporter)| reporter.stopped_at.is_some())
     }
 
-    pub fn has_stopped(&self, series: &Labels) -> bool {
-        self.0.get(series).is_some_and(|reporter| reporter.stopped_at.is_some())
+    pub fn get(&self, series: &Labels) -> Option<&Reporter> {
+        self.0.get(series)
     }
 }
 

@@ -21,6 +21,9 @@ pub(crate) struct Saved {
     pub alerts: Vec<Entry>,
     /// Notifications that receivers have not taken yet.
     pub waiting: BTreeMap<String, Vec<Notification>>,
+    /// The keys of the receivers that know these alerts. Earlier releases did not list them.
+    #[serde(default)]
+    pub receivers: Option<Vec<String>>,
     /// The series of each rule.
     #[serde(default)]
     pub series: BTreeMap<String, Watched>,

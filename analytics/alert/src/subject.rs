@@ -28,6 +28,8 @@ pub(crate) struct Subject {
     scope: Vec<String>,
     /// The query reads only recent rows, so a series that stops drops out of it.
     pub has_window: bool,
+    /// The query counts or sums, so its values fall before a series that stops has dropped out.
+    pub accumulates: bool,
     /// Whether a series that stops is a fault.
     pub expects_reports: bool,
 }
@@ -36,6 +38,14 @@ pub(crate) struct Subject {
 struct SeriesColumn {
     column: String,
     label: String,
+    /// Whether the rule's own alerts have this label, and not only that of a stopped series.
+    is_in_result: bool,
+}
+
+impl SeriesColumn {
+    fn outside_result(column: &str) -> Self {
+        Self { column: column.to_owned(), label: label(column), is_in_result: false }
+    }
 }
 
 impl Subject {
@@ -44,6 +54,7 @@ impl Subject {
         let mut subject = Self {
             table: schema.name.clone(),
             from: outline.from.clone(),
+            accumulates: outline.accumulates,
             series: series_columns(rule, outline, schema, result),
             ..Self::default()
         };
@@ -52,13 +63,10 @@ impl Subject {
         }
 
         // The fields that `when` names come first, since the first one decides whether a series reports.
-        let words = rule
-            .when
-            .iter()
-            .flat_map(|when| when.split(|c: char| !c.is_alphanumeric() && c != '_'));
         let typed: Vec<&str> =
             outline.used_columns.iter().filter_map(|name| column_of(schema, name)).collect();
-        let tested = words.filter(|word| outline.has_wildcard || typed.contains(word));
+        let tested =
+            rule.words_of_when().filter(|word| outline.has_wildcard || typed.contains(word));
         let mut reads_list = false;
         for name in tested.chain(typed.iter().copied()) {
             let Some(field) = schema.fields.iter().find(|field| field.name == name) else {
@@ -71,11 +79,14 @@ impl Subject {
                 subject.signals.push(field.name.clone());
             }
         }
+        // An import without `--tag` makes events of the readings of several machines.
+        let names_machines_in_field = schema.tags.is_empty() && !subject.series.is_empty();
+        let has_readings = !table.has_events || names_machines_in_field;
         subject.expects_reports = match rule.missing {
             Missing::Ignore => false,
             Missing::Series => true,
             Missing::Automatic | Missing::Fire => {
-                !table.has_events && (reads_list || !subject.signals.is_empty())
+                has_readings && (reads_list || !subject.signals.is_empty())
             }
         };
         subject
@@ -102,18 +113,32 @@ impl Subject {
         }
     }
 
+    /// Whether the labels of an alert say which series it is about.
+    pub fn labels_name_series(&self) -> bool {
+        self.series.iter().all(|it| it.is_in_result)
+    }
+
+    /// Those of an alert's labels that have the names of the series' columns, whatever their values come from.
+    pub fn likely_series_of(&self, labels: &Labels) -> Labels {
+        let mut series = labels.clone();
+        series.retain(|name, _| self.series.iter().any(|it| it.label == *name));
+        series
+    }
+
     /// Those of an alert's labels that name its series.
     pub fn series_of(&self, labels: &Labels) -> Labels {
         self.series
             .iter()
+            .filter(|it| it.is_in_result)
             .filter_map(|it| Some((it.label.clone(), labels.get(&it.label)?.clone())))
             .collect()
     }
 
     pub fn place_of(&self, labels: &Labels) -> Place {
         let own = self.series.iter().filter_map(|it| Some((&it.column, labels.get(&it.label)?)));
-        let fixed = self.fixed_tags.iter().filter(|(tag, _)| !self.names_series(tag));
-        let tags: Vec<(&String, &String)> = fixed.chain(own).collect();
+        let fixed =
+            self.fixed_tags.iter().filter(|(tag, _)| own.clone().all(|(column, _)| column != *tag));
+        let tags: Vec<(&String, &String)> = fixed.chain(own.clone()).collect();
         Place {
             machine: Vec::from_iter(tags.iter().map(|(_, value)| value.as_str())).join(" "),
             table: self.table.clone(),
@@ -173,7 +198,7 @@ fn column_of<'a>(schema: &'a TableSchema, typed: &str) -> Option<&'a str> {
     found.or_else(|| column_of(schema, typed.split_once('.')?.1))
 }
 
-/// The tags that become labels. Without any, the fields that the query groups by take their place.
+/// The tags by which the query tells rows apart. Without any, the fields that it groups by take their place, or else all tags.
 fn series_columns(
     rule: &Rule,
     outline: &Outline,
@@ -189,11 +214,23 @@ fn series_columns(
     let labelled = outputs.iter().filter_map(|output| {
         let column = column_of(schema, &output.column)?;
         let label = label_of(rule, output.alias.as_deref().unwrap_or(column), result)?;
-        Some(SeriesColumn { column: column.to_owned(), label })
+        Some(SeriesColumn { column: column.to_owned(), label, is_in_result: true })
     });
-    let (tags, fields): (Vec<_>, Vec<_>) =
+    let (mut tags, fields): (Vec<_>, Vec<_>) =
         labelled.partition(|it| schema.tags.contains(&it.column));
-    if tags.is_empty() && outline.is_grouped { fields } else { tags }
+    for column in outline.shaping_columns.iter().filter_map(|name| column_of(schema, name)) {
+        if schema.tags.iter().any(|tag| tag == column) && tags.iter().all(|it| it.column != column)
+        {
+            tags.push(SeriesColumn::outside_result(column));
+        }
+    }
+    if !tags.is_empty() {
+        return tags;
+    }
+    if outline.is_grouped && !fields.is_empty() {
+        return fields;
+    }
+    schema.tags.iter().map(|tag| SeriesColumn::outside_result(tag)).collect()
 }
 
 /// The label that a column of the result becomes, if any.

@@ -91,6 +91,17 @@ impl Receivers {
         }
     }
 
+    /// Tells the receivers that were added since the last run what is firing already.
+    pub fn enqueue_for_new(&self, known_keys: &[String], firing: &[Notification]) {
+        for (_, sender) in self.queued.iter().filter(|(key, _)| !known_keys.contains(key)) {
+            sender.change(|queue| firing.iter().for_each(|alert| queue.push(alert.clone())));
+        }
+    }
+
+    pub fn keys(&self) -> Vec<String> {
+        self.queued.iter().map(|(key, _)| key.clone()).collect()
+    }
+
     pub fn notify_alertmanagers(&self, changes: &[Notification]) {
         if changes.is_empty() {
             return;

@@ -44,7 +44,7 @@ pub(crate) struct Rule {
     pub name: String,
     pub rule_source: RuleSource,
     /// What its query reads.
-    pub outline: Option<Outline>,
+    pub outlines: Vec<Outline>,
     /// A filter expression; without one each row counts.
     pub when: Option<String>,
     /// How long the condition holds before the alert fires.
@@ -160,6 +160,11 @@ impl Rule {
     /// Reads what a file would have under the rule's name.
     pub fn parse(name: &str, text: &str) -> Result<Self, RulesError> {
         read::single(name, &Source::new(name, text)).map_err(invalid)
+    }
+
+    /// The words of its condition, among which are the columns that it tests.
+    pub fn words_of_when(&self) -> impl Iterator<Item = &str> {
+        self.when.iter().flat_map(|when| when.split(|c: char| !c.is_alphanumeric() && c != '_'))
     }
 
     /// The topic whose anomalies it reads.

@@ -166,10 +166,10 @@ fn rule(key: &Key, node: &Node, problems: &mut Problems) -> Option<Rule> {
     let names = names.as_deref();
     Some(Rule {
         name: name.clone(),
-        outline: match &rule_source {
+        outlines: match &rule_source {
             RuleSource::Query { language: Language::Sql, text } => Outline::of_sql(text),
             RuleSource::Query { language: Language::InfluxQl, text } => Outline::of_influxql(text),
-            RuleSource::Anomalies(_) => None,
+            RuleSource::Anomalies(_) => Vec::new(),
         },
         rule_source,
         when,
