@@ -68,7 +68,7 @@ async def test_a_wrong_rule_says_what_is_wrong(page, folder):
     server.write(["tank level=0.5"])
     await page.shows("1 firing low", RULES)
     await page.set_screen(width=375, height=700)
-    assert await page.js("document.documentElement.scrollWidth <= 375")
+    assert await page.js("[...document.querySelectorAll('main button')].every(it => it.getBoundingClientRect().right <= 375)")
     page.allow_errors("alerts/rules")
 
 

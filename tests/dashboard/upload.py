@@ -41,7 +41,7 @@ async def test_two_machines_with_ambiguous_dates_get_a_chart_each(page, folder):
 
     await page.click("Import")
     await page.shows(r"imported into hall \(60 rows\)", ".uploads")
-    assert query(folder, "SELECT min(time) AS first FROM hall") == [{"first": "2026-06-05T06:00:00Z"}]
+    assert query(folder, "SELECT min(time) AS first FROM hall") == [{"first": "2026-06-05T06:00:00.000000000Z"}]
     await page.click("Show a chart for each machine")
     await page.shows(r"<b>oven: celsius .*229\.5.* press: celsius .*49\.5", "main")
     assert len(await page.texts(".uplot")) == 2

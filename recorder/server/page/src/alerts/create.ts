@@ -120,7 +120,8 @@ async function describeEffect(rule: ThresholdRule, signal: AbortSignal): Promise
   if (rule.threshold === "") {
     return "Enter a threshold to see which series would fire.";
   }
-  const rows = await queryRows(`SELECT *, ${conditionOf(rule)} AS _fires FROM (${queryOf(rule)})`, signal);
+  const all = await queryRows(`SELECT *, ${conditionOf(rule)} AS _fires FROM (${queryOf(rule)})`, signal);
+  const rows = all.filter((row) => typeof row["_fires"] === "boolean");
   if (rows.length === 0) {
     return `No series has a row from the last ${rule.window}. The rule waits for new rows.`;
   }
