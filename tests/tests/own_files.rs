@@ -6,9 +6,10 @@ use std::process::Command;
 
 use serde_json::json;
 use tidewire_bus::testing::free_domain;
-use tidewire_tests::{CommandOutput, Server, binary, query, scratch, text, tidewire};
+use tidewire_tests::{Child, CommandOutput, Server, binary, query, scratch, text, tidewire};
 
-const TANK: &str = "time,level\n2026-05-01T00:00:00Z,41.5\n2026-05-01T00:01:00Z,42.5\n";
+const TANK: &str =
+    "time,level\n2026-05-01T00:00:00.000000000Z,41.5\n2026-05-01T00:01:00.000000000Z,42.5\n";
 
 /// Runs a line of bash in a folder, which also holds the cache.
 fn shell(dir: &Path, line: &str) -> CommandOutput {
@@ -42,6 +43,9 @@ fn a_served_file_has_its_machines_as_tags_and_writes_do_not_reach_its_queries() 
     shell(dir.path(), "tidewire serve - --http 127.0.0.1:0 --for 1s < hall.csv")
         .succeeds()
         .stderr_contains(&["/#/look?table=stdin"]);
+    shell(dir.path(), "python3 -m zipfile -c hall.zip hall.csv; tidewire serve hall.zip --http 127.0.0.1:0 --for 1s")
+        .succeeds()
+        .stderr_contains(&["import hall.zip --tag machine"]);
     shell(dir.path(), "tidewire serve hal.csv").fails_with(1, &["there is no file"]);
     shell(dir.path(), "tidewire serve hall.csv -d run").fails_with(2, &["not both"]);
     shell(dir.path(), "tidewire serve hall.csv --keep 1d")
@@ -75,13 +79,14 @@ fn an_import_beside_a_server_reports_what_it_would_without_one() {
 
 #[test]
 fn messages_pass_through_a_pipe_into_a_running_recorder() {
-    let dir = scratch();
+    let dir = folder_with_tank();
     let domain = free_domain().to_string();
     let run = dir.path().join("run");
-    let mut record = tidewire(&["record", "-d", text(&run), "--http", "127.0.0.1:0", "--json"]);
-    let recorder = Server::start(record.args(["--domain", &domain, "--interface", "lo"]));
+    let mut record = tidewire(&["record", "-d", text(&run), "--name", "recorder"]);
+    let mut recorder = Child::spawn(record.args(["--domain", &domain, "--interface", "lo"]));
     let server = Server::serve(&dir.path().join("copy"));
-    let publish = "tidewire topic pub heat tidewire::sensor::Temperature '{point: oven}' --once";
+    let publish =
+        "tidewire sim csv tank.csv --topic heat --point oven --rate inf --wait-for recorder";
     shell(dir.path(), &format!("{publish} --domain {domain} --interface lo")).succeeds();
     tidewire_tests::until("the sample is recorded", || {
         shell(dir.path(), "tidewire query -d run 'FROM heat'").out.contains("oven")
@@ -89,8 +94,8 @@ fn messages_pass_through_a_pipe_into_a_running_recorder() {
     shell(dir.path(), "tidewire export -d run -o - | tidewire import - -d copy").succeeds();
     assert!(server.sql("SELECT point FROM heat").contains("oven"));
     shell(dir.path(), "echo 'tank level=7 1' | tidewire import - -d run").succeeds();
-    assert!(recorder.sql("SELECT level FROM tank").contains('7'));
-    recorder.stop();
+    assert_eq!(query(&run, "SELECT level FROM tank"), json!([{"level": 7.0}]));
+    recorder.stop(libc::SIGINT);
     let end = shell(dir.path(), "tidewire serve -d run --http 127.0.0.1:0 --for 100ms").succeeds();
     assert!(end.out.starts_with("1 topic and 1 row in 1 table"), "{}", end.out);
 }

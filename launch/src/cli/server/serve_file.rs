@@ -13,8 +13,8 @@ use crate::kinds::shared::http::Access;
 
 pub struct ServedFile {
     pub copy: ServedCopy,
-    /// The file as a word of a command line.
-    word: String,
+    /// The arguments with which `tidewire import` reads the file in the same way.
+    import_arguments: String,
     only_table: Option<String>,
 }
 
@@ -38,7 +38,11 @@ impl ServedFile {
         }
         let copy = import_cache::served_copy(file, &tags, json)?;
         let only_table = machines::table_of_file(file, &copy.folder);
-        Ok(Self { copy, word, only_table })
+        let mut import_arguments = word;
+        for tag in &tags {
+            import_arguments += &format!(" --tag {}", output::shell_word(tag));
+        }
+        Ok(Self { copy, import_arguments, only_table })
     }
 
     pub fn print_link(&self, url: &str) {
@@ -49,7 +53,7 @@ impl ServedFile {
         output::note(&format!("open {url}/#/look{query}"));
         output::note(&format!(
             "What you save or write there goes to a copy in the cache, not to the file. For a recording that lasts, run `tidewire import {} -d DIR`.",
-            self.word
+            self.import_arguments
         ));
     }
 }
@@ -62,7 +66,10 @@ fn option_for_recordings(params: &Params) -> Result<Option<String>, Usage> {
     allowed.extend(Access::keys().iter().map(|key| key.spec.name));
     let unsuitable = Params::keys().into_iter().find(|key| {
         let name = key.spec.name;
-        !allowed.contains(&name) && given.get(name) != defaults.get(name)
+        let option_default =
+            key.option.as_ref().and_then(|it| it.get_default_values().first()?.to_str());
+        let is_option_default = option_default.is_some_and(|default| given[name] == default);
+        !allowed.contains(&name) && !is_option_default && given.get(name) != defaults.get(name)
     });
     Ok(unsuitable.and_then(|key| Some(key.option?.get_long()?.to_owned())))
 }

@@ -98,9 +98,10 @@ fn survey_file(path: &Path, json: bool) -> anyhow::Result<Option<Survey>> {
     }
     Ok(match Kind::of(path) {
         Ok(Some(Kind::Csv)) => Reading::open(path, &Options::default()).ok().and_then(rows::of_csv),
-        Ok(Some(Kind::Json | Kind::Parquet | Kind::Arrow | Kind::ArrowStream | Kind::Xlsx)) => {
-            rows::of_imported(&import_cache::kept(path, &mut Progress::new(json))?.folder)
-        }
+        // A file of no kind may be an archive with one table.
+        Ok(
+            None | Some(Kind::Json | Kind::Parquet | Kind::Arrow | Kind::ArrowStream | Kind::Xlsx),
+        ) => rows::of_imported(&import_cache::kept(path, &mut Progress::new(json))?.folder),
         _ => None,
     })
 }
