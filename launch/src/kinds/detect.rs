@@ -241,6 +241,7 @@ fn report(
         note: notes.join(", "),
         details: json!({
             "reads": reads.map(|topic| &topic.name).collect::<Vec<_>>(),
+            "anomalies": s.opened.saturating_sub(live.withheld),
             "lost": s.lost,
             "recovered": live.recovered,
             "withheld": live.withheld,

@@ -143,11 +143,7 @@ fn states(nodes: &[Node]) -> String {
 
 fn anomalies(nodes: &[Node]) -> u64 {
     let detectors = nodes.iter().filter(|node| node.has_role(Role::WritesAnomalies));
-    let written = |n: &Node| {
-        let anomalies = n.topics().filter(|t| !t.ends_with(tidewire_detect::incident::TOPIC));
-        anomalies.map(|t| n.topic(t).written).max().unwrap_or(0)
-    };
-    detectors.map(written).sum()
+    detectors.filter_map(|node| node.report.details["anomalies"].as_u64()).sum()
 }
 
 fn anomalies_text(nodes: &[Node]) -> String {
