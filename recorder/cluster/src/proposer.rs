@@ -222,6 +222,9 @@ impl Proposer {
         let members = known.membership_config.membership();
         let why = || self.refused.lock().as_ref().map_or(String::new(), |why| format!(" ({why})"));
         if let Err(error) = &known.running_state {
+            if self.is_replaced.load(Ordering::Acquire) {
+                return Some("this recorder is opening the files that its group has sent".into());
+            }
             return Some(format!("this recorder has stopped replicating: {error}"));
         }
         if !members.voter_ids().any(|voter| voter == self.node_id) {
