@@ -237,6 +237,8 @@ impl Drop for Cluster {
             let _ = runtime.block_on(async { timeout(SHUTDOWN_TIMEOUT, tasks.stop()).await });
             runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
         }
+        // A recorder that catches up gets the whole log as one batch, which would hold the store for minutes.
+        self.proposer.is_stopped.store(true, Ordering::Relaxed);
         self.proposer.checksums.stop();
     }
 }

@@ -89,6 +89,8 @@ pub struct Proposer {
     pub condition: Mutex<ClusterCondition>,
     pub share: Arc<OwnShare>,
     pub unapplied: Arc<Unapplied>,
+    /// See [`Shared::is_stopped`].
+    pub is_stopped: Arc<AtomicBool>,
     pub checksums: Arc<Replica>,
     pub comparison_requests: Requests,
     pub link: Arc<Link>,
@@ -110,8 +112,16 @@ impl Proposer {
         shared: Shared,
         store: &Arc<Store>,
     ) -> Arc<Self> {
-        let Shared { applied_index, writers, volumes, seq_index, share, unapplied, checksums } =
-            shared;
+        let Shared {
+            applied_index,
+            writers,
+            volumes,
+            seq_index,
+            share,
+            unapplied,
+            checksums,
+            is_stopped,
+        } = shared;
         let handshaker = link.handshaker.clone();
         Arc::new(Self {
             node_id: handshaker.node,
@@ -138,6 +148,7 @@ impl Proposer {
             condition: Mutex::default(),
             share,
             unapplied,
+            is_stopped,
             checksums,
             comparison_requests: Requests::default(),
             link,

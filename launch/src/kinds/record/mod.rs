@@ -324,6 +324,9 @@ fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyh
         let details = details.clone();
         move || report(&last, details())
     });
+    if again {
+        database::wait_until_unshared(&store, stop);
+    }
     http::close(store)?;
     // Without the journal, which is empty by now.
     let stats = CaptureStats { bytes_on_disk: disk_bytes(&dir), ..stats };
@@ -331,7 +334,7 @@ fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyh
     if let Some(why) = failure {
         bail!("{}: {why}", dir.display());
     }
-    Ok(again)
+    Ok(again && !stop.is_set())
 }
 
 fn queued_bytes() -> Metric {

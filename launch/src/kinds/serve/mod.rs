@@ -4,8 +4,6 @@ mod brokers;
 
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
-use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context, bail};
 use serde::Deserialize;
@@ -203,11 +201,8 @@ fn serve(
         let (report, held) = (report.clone(), held.clone());
         move || report(&held)
     });
-    // A report may still hold a reference while it counts rows.
-    for _ in 0..100 {
-        if again && Arc::strong_count(&store) > 1 {
-            std::thread::sleep(Duration::from_millis(20));
-        }
+    if again {
+        database::wait_until_unshared(&store, stop);
     }
     http::close(store)?;
     held.bytes_on_disk = disk_bytes(&dir);
@@ -216,5 +211,5 @@ fn serve(
         bail!("{}: {why}", dir.display());
     }
     subscribed?;
-    Ok(again)
+    Ok(again && !stop.is_set())
 }

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use tidewire_cluster::Cluster;
@@ -19,11 +19,17 @@ use super::retention::{self, MaxAges, Policy};
 use super::rules::RowRules;
 use super::settings::Settings;
 use super::{memory_limit, tier};
-use crate::base::NodeSpec;
+use crate::base::{NodeSpec, Stop};
 use crate::kinds::kind::{Launch, ParamMap};
 
 /// How long a starting member catches up with the leader before it serves clients.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A wait for the last users of a store is logged after this time.
+const USUAL_RELEASE_TIME: Duration = Duration::from_secs(2);
+
+/// One entry of the Raft log, such as a large DELETE, can take long. After it, the attempt to open the recording again fails.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub struct Config<'a> {
     pub dir: &'a Path,
@@ -107,4 +113,15 @@ pub fn open(spec: &NodeSpec, config: Config) -> anyhow::Result<Database> {
         listener.within(spec.resources.memory).in_group(view).with_units(settings.rules.clone())
     });
     Ok(Database { background, cluster, store, settings, listener })
+}
+
+/// Waits for work that has outlived its server or cluster. While that holds the store, the recording cannot be opened again.
+pub fn wait_until_unshared(store: &Arc<Store>, stop: &Stop) {
+    let began = Instant::now();
+    let is_unshared = || Arc::strong_count(store) == 1;
+    stop.wait_or(|| is_unshared() || began.elapsed() > USUAL_RELEASE_TIME);
+    if !is_unshared() {
+        tracing::warn!("the recording is opened again once the work that still uses it has ended");
+        stop.wait_or(|| is_unshared() || began.elapsed() > RELEASE_TIMEOUT);
+    }
 }

@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -51,6 +51,8 @@ pub struct Shared {
     pub share: Arc<OwnShare>,
     pub unapplied: Arc<Unapplied>,
     pub checksums: Arc<Replica>,
+    /// Once this is set, the rest of a batch of entries is left to the next start.
+    pub is_stopped: Arc<AtomicBool>,
 }
 
 pub struct StateMachine {
@@ -65,6 +67,7 @@ pub struct StateMachine {
     share: Arc<OwnShare>,
     unapplied: Arc<Unapplied>,
     checksums: Arc<Replica>,
+    is_stopped: Arc<AtomicBool>,
     replay: Option<ReplayFilter>,
     checkpointer: Checkpointer,
     applied: watch::Sender<u64>,
@@ -109,6 +112,7 @@ impl StateMachine {
             share,
             unapplied: Arc::default(),
             checksums: Arc::default(),
+            is_stopped: Arc::default(),
             replay,
             checkpointer,
             applied,
@@ -123,6 +127,7 @@ impl StateMachine {
             seq_index: self.seq_index.clone(),
             share: self.share.clone(),
             unapplied: self.unapplied.clone(),
+            is_stopped: self.is_stopped.clone(),
             checksums: self.checksums.clone(),
         }
     }
@@ -426,19 +431,28 @@ impl RaftStateMachine<Types> for StateMachine {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let done: Result<Vec<Vec<Applied>>, (LogId, String)> = block_in_place(|| {
-            let apply_entry = |entry: Entry| {
+        let mut all = Vec::new();
+        let failure = block_in_place(|| {
+            for entry in entries {
                 let id = entry.log_id;
-                let done = self.apply_entry(entry).map_err(|what| (id, what))?;
+                if self.is_stopped.load(Ordering::Relaxed) {
+                    return Some((id, "the recorder has stopped".to_owned()));
+                }
+                match self.apply_entry(entry) {
+                    Ok(applied) => all.push(applied),
+                    Err(what) => {
+                        tracing::error!("this recorder can no longer apply the Raft log: {what}");
+                        return Some((id, what));
+                    }
+                }
                 self.applied.send_replace(id.index);
-                Ok(done)
-            };
-            entries.into_iter().map(apply_entry).collect()
+            }
+            None
         });
-        done.map_err(|(id, what)| {
-            tracing::error!("this recorder can no longer apply the Raft log: {what}");
-            StorageIOError::apply(id, &std::io::Error::other(what)).into()
-        })
+        match failure {
+            Some((id, what)) => Err(StorageIOError::apply(id, &std::io::Error::other(what)).into()),
+            None => Ok(all),
+        }
     }
 
     async fn get_snapshot_builder(&mut self) -> Checkpointer {
