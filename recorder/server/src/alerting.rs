@@ -72,8 +72,14 @@ pub(crate) async fn watch(shared: Arc<Shared>) {
     let mut loaded = None;
     loop {
         let stamp = Some(documents.stamp());
+        let load = {
+            let documents = documents.clone();
+            let alerting = alerting.clone();
+            move || reload(&documents, &*alerting)
+        };
+        // After `block_in_place`, the timer below would panic if the server had stopped meanwhile.
         if loaded != stamp
-            && let Err(error) = tokio::task::block_in_place(|| reload(&documents, &**alerting))
+            && let Ok(Err(error)) = tokio::task::spawn_blocking(load).await
         {
             tracing::error!("the saved alert rules cannot be read: {}", error.text());
             // The rules of the server's own file run all the same.

@@ -40,8 +40,9 @@ pub async fn get(
         ));
     }
     let alerting = alerting_of(&shared)?;
+    let documents = Documents::of(shared.store.dir());
     let mut silences =
-        tokio::task::block_in_place(|| alerting::silences(&Documents::of(shared.store.dir())))?;
+        shared.queries.acquire().await?.work(move || alerting::silences(&documents)).await??;
     silences.retain(|silence| !has_ended(silence));
     let mut overview = alerting.overview();
     overview["silences"] = json!(silences);
