@@ -14,8 +14,8 @@ use super::request::{Action, Correction};
 use super::set_tag::Retagging;
 use crate::base::StoreError;
 use crate::engine::Shared;
-use crate::index::Ranges;
 use crate::index::ranges::ceil;
+use crate::index::{Ranges, Source};
 use crate::rollups::coverage::configured;
 use crate::rows::Tables;
 
@@ -98,16 +98,8 @@ impl Correction {
             ));
         }
         let lost: Ranges = plan.rollups.iter().flat_map(|it| it.lost.iter().cloned()).collect();
-        let Some(lost) = lost.hull() else { return Ok(plan) };
-        let [start, end] = [lost.start, lost.end].map(timestamp_text);
-        Err(StoreError::uncorrectable(
-            format!(
-                "windows of rollups between {start} and {end} would have to be computed again, but their rows have expired"
-            ),
-            format!(
-                "add time < '{start}' or time >= '{end}', or first delete those windows by time and tags"
-            ),
-        ))
+        refuse_expired(&lost)?;
+        Ok(plan)
     }
 
     /// Passes the series with rows in a time range whose name or tags would change to `visit`, table by table.
@@ -159,7 +151,27 @@ impl Shared {
             .filter(|(volume, content)| content.rows > 0 && held.volumes.get(volume.id).is_none());
         let shared_until = elsewhere.map(|(volume, _)| volume.until).max();
         let plan = self.checked_plan(correction, &tables, &held)?;
+        refuse_expired(&self.windows_below_floors(&plan))?;
         shared_until.map_or(Ok(()), |until| require_whole_rows(correction, &plan, until))
+    }
+
+    /// The windows that a plan changes although the log has ordered their rows to expire.
+    ///
+    /// Each replica removes such rows in its own time. One that is down cannot be asked, and may have only the windows left.
+    fn windows_below_floors(&self, plan: &Plan<'_>) -> Ranges {
+        let mut windows = Vec::new();
+        for rollup in &plan.rollups {
+            let floor =
+                self.expiry.floors().of(&Source { name: rollup.source.clone(), is_topic: false });
+            // This replica may not have built the windows of the removed rows yet.
+            let edits = plan.edits.iter().filter(|edit| edit.table == rollup.source);
+            let removed = edits.flat_map(|edit| edit.removed.values().flatten());
+            let changed = removed
+                .map(|rows| rollup.window(rows.start().0))
+                .chain(rollup.dirty.iter().cloned());
+            windows.extend(changed.filter(|window| window.start < floor));
+        }
+        windows.into_iter().collect()
     }
 
     /// `held` is the part of `tables` that this store would rewrite.
@@ -281,6 +293,20 @@ impl Shared {
             "free some space, or limit a DELETE or UPDATE to a shorter time range",
         ))
     }
+}
+
+/// `lost` has the windows that would have to be built again from expired rows.
+fn refuse_expired(lost: &Ranges) -> Result<(), StoreError> {
+    let Some(lost) = lost.hull() else { return Ok(()) };
+    let [start, end] = [lost.start, lost.end].map(timestamp_text);
+    Err(StoreError::uncorrectable(
+        format!(
+            "windows of rollups between {start} and {end} would have to be computed again, but their rows have expired"
+        ),
+        format!(
+            "add time < '{start}' or time >= '{end}', or first delete those windows by time and tags"
+        ),
+    ))
 }
 
 /// Before `until`, the parts of a row and its windows may be on different recorders, each of which would judge only its own.

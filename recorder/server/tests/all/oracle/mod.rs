@@ -513,3 +513,11 @@ fn groups_equal_the_model_after_one_is_lost_and_restored() {
 fn a_cluster_that_gains_groups_equals_the_model() {
     explore(Shape::Cluster(&[3]), 1, |seed| generate_sharded(!seed));
 }
+
+/// The replica that was down had removed expired rows which the others still had, so its rollup kept what they deleted.
+#[test]
+fn rows_that_the_log_has_expired_are_not_deleted_by_value() {
+    let seed = 1_798_791_658;
+    let script = with_corrections(generate_faulty(seed), seed);
+    assert_eq!(run(Shape::Cluster(&[3]), &script[..27], false), Ok(()));
+}
