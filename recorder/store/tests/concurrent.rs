@@ -115,3 +115,27 @@ fn many_threads_may_append() {
     store.close().unwrap();
     assert_eq!(read_all(dir.path(), "a").len(), 2000);
 }
+
+#[test]
+fn a_file_that_is_compacted_after_it_was_verified_counts_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(dir.path(), StoreOptions::default()).unwrap();
+    let topic = store.register_topic(&TopicMeta::raw("a", "A")).unwrap();
+    let add_file = |number: u64| {
+        store.append(topic, &sample("p", number as i64, number, b"data")).unwrap();
+        store.seal().unwrap();
+    };
+    add_file(1);
+    let mut steps = 0;
+    let report = verify(dir.path(), |_| {
+        steps += 1;
+        // The first step is the journal, and the second is the file.
+        if steps == 2 {
+            (2..=40).for_each(add_file);
+            while store.compact_once().unwrap() {}
+        }
+    });
+    let report = report.unwrap();
+    assert!(report.files < 40, "nothing was compacted");
+    assert_eq!(report.samples(), 40);
+}

@@ -20,7 +20,7 @@ mod metadata;
 pub(crate) mod scrub;
 pub(crate) mod shard;
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
 
 use crate::base::{JOURNAL, Manifest, PARTS, StoreError, disk_bytes};
@@ -95,6 +95,7 @@ pub fn verify(
     }
     // A writer may compact meanwhile. Then the new files are read too.
     let mut done_files = HashSet::new();
+    let mut counts_by_file = HashMap::new();
     let mut listing = files::list(dir, &mut report)?;
     let listing = loop {
         let next = listing.parts.iter().find(|entry| !done_files.contains(&entry.number)).copied();
@@ -109,9 +110,8 @@ pub fn verify(
             }
         };
         done_files.insert(entry.number);
-        let before = report.clone();
-        if !files::verify(dir, entry, catalog.as_ref(), &mut report) {
-            report = before;
+        let mut of_file = VerifyReport::default();
+        if !files::verify(dir, entry, catalog.as_ref(), &mut of_file) {
             if files::list(dir, &mut report)?.parts.contains(&entry) {
                 let remedy = "restore the file from a copy";
                 let path = entry.path(dir);
@@ -119,10 +119,18 @@ pub fn verify(
             }
             continue;
         }
-        report.files += 1;
+        report.problems.append(&mut of_file.problems);
+        counts_by_file.insert(entry.number, of_file);
         done += entry.bytes;
         progress(Progress { done: done.min(total), total });
     };
+    // The content of a file that was replaced after it was read is counted in its successor.
+    for of_file in listing.parts.iter().filter_map(|entry| counts_by_file.get(&entry.number)) {
+        report.files += 1;
+        report.blocks += of_file.blocks;
+        report.sealed_samples += of_file.sealed_samples;
+        report.rows += of_file.rows;
+    }
     set_aside(dir, &mut report);
     metadata::verify(dir, &mut report.problems);
     journal::continuity(dir, &segments, &listing, &mut report)?;
