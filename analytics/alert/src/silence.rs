@@ -10,7 +10,7 @@ use crate::notification::Notification;
 pub struct Silence {
     /// An alert matches if it has all of these. `alertname` also matches the alerts about that rule.
     pub labels: Labels,
-    /// In ns since the Unix epoch.
+    /// The silence ends at this time, in ns since the Unix epoch.
     pub until: i64,
 }
 

@@ -45,7 +45,7 @@ pub struct Silence {
     pub id: String,
     /// It covers the alerts that have all of these.
     pub labels: BTreeMap<String, String>,
-    /// In µs since the Unix epoch.
+    /// The silence ends at this time, in µs since the Unix epoch.
     pub until: i64,
     pub comment: String,
 }

@@ -27,7 +27,7 @@ pub(crate) struct Evaluator {
     /// By the name of their rule.
     pub watched: BTreeMap<String, Watched>,
     recording: Recording,
-    /// In the order of the rules.
+    /// Each rule has one entry, at its own index.
     progress: Vec<RuleProgress>,
     /// The open anomalies of each topic.
     anomalies: BTreeMap<String, ResultSet>,

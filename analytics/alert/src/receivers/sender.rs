@@ -27,7 +27,7 @@ impl Default for Pauses {
 
 /// The way to one receiver.
 pub(super) trait Transport: Send + 'static {
-    /// Its name in messages, which has no secret.
+    /// Names the receiver in messages, and so must contain no secret.
     fn receiver(&self) -> String;
     fn send(&self, body: &[u8]) -> Reply;
 }

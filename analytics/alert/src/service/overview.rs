@@ -31,7 +31,7 @@ pub struct Overview {
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct ListedRule {
     pub name: String,
-    /// Its query, or its topic of anomalies.
+    /// The rule reads this query, or this topic of anomalies.
     source: String,
     when: Option<String>,
     /// Its YAML, if it was saved through the server and can be changed there.

@@ -24,7 +24,7 @@ pub(super) const STACK_BYTES: usize = 16 << 20;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// In the recording's folder.
+/// This file in the recording keeps the alerts across restarts.
 const STATE_FILE: &str = "alerts.json";
 
 pub(super) enum Command {
