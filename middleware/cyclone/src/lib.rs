@@ -35,6 +35,7 @@ mod participant;
 mod proxy_writer;
 mod qos;
 mod reader;
+mod request_reader;
 mod security;
 mod serdata;
 mod sertype;

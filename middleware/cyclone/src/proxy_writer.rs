@@ -19,9 +19,6 @@ use crate::sys::{self, DomainState};
 pub(crate) const IS_SUPPORTED: bool =
     cfg!(all(target_os = "linux", target_pointer_width = "64", target_endian = "little"));
 
-/// `offsetof(struct ddsi_domaingv, entity_index)`. Only Cyclone's configuration, of some hundred members, comes before it.
-const ENTITY_INDEX_OFFSET: usize = 1040;
-
 /// Later than any monotonic time, and early enough to add delays to it.
 const FAR_FUTURE: i64 = i64::MAX / 2;
 
@@ -149,8 +146,8 @@ unsafe fn find(domain: DomainState, writer: Guid) -> Option<*mut ProxyWriter> {
     }
     // SAFETY: the caller guarantees it, and the layouts are those of this platform.
     unsafe {
-        let index = domain.as_ptr().byte_add(ENTITY_INDEX_OFFSET).cast::<*const c_void>().read();
-        let proxy = ddsi_entidx_lookup_proxy_writer_guid(index, &sys::inner_guid(writer));
+        let proxy =
+            ddsi_entidx_lookup_proxy_writer_guid(domain.entity_index(), &sys::inner_guid(writer));
         if proxy.is_null() {
             return None;
         }

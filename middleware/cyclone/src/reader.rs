@@ -12,7 +12,7 @@ use crate::cache::Cache;
 use crate::endpoint::{Endpoint, Listener};
 use crate::participant::Owner;
 use crate::sys::{DomainState, check};
-use crate::{qos, security, sertype};
+use crate::{qos, request_reader, security, sertype};
 
 /// A reader on the wire; dropping it leaves the topic.
 pub struct DdsReader {
@@ -49,7 +49,12 @@ fn create(
         }
         created
     };
-    Ok((created?, topic))
+    let reader = created?;
+    if spec.topic.starts_with(request_reader::TOPIC_PREFIX) {
+        // SAFETY: it was just created with that cache.
+        unsafe { request_reader::fetch_from_start(domain, reader, cache.cast()) };
+    }
+    Ok((reader, topic))
 }
 
 impl DdsReader {

@@ -64,6 +64,17 @@ impl DomainState {
         self.0
     }
 
+    /// The index in which Cyclone finds entities by their GUIDs.
+    ///
+    /// # Safety
+    /// The domain is alive, and `proxy_writer::IS_SUPPORTED` holds.
+    pub unsafe fn entity_index(self) -> *const c_void {
+        /// `offsetof(struct ddsi_domaingv, entity_index)`. Only Cyclone's configuration, of some hundred members, comes before it.
+        const OFFSET: usize = 1040;
+        // SAFETY: the caller guarantees it.
+        unsafe { self.0.byte_add(OFFSET).cast::<*const c_void>().read() }
+    }
+
     /// Runs `work` while Cyclone's garbage collector knows that this thread is inside.
     ///
     /// # Safety

@@ -97,6 +97,21 @@ fn rclpy_pauses_the_recorder(release: &str) {
 }
 
 #[test]
+fn a_request_that_overtakes_its_clients_announcement_is_answered() {
+    let domain = free_domain();
+    let scratch = scratch();
+    let operator = Peer::ros("kilted", domain, &["operator"]);
+    let mut record = on(domain, &["record", "--ros", "-d", text(scratch.path())]);
+    // With this, Tidewire's request for a first sample is always too late, as it can be on a busy machine.
+    record
+        .env("CYCLONEDDS_URI", "<Internal><PreEmptiveAckDelay>0s</PreEmptiveAckDelay></Internal>");
+    let recorder = Child::spawn(&mut record);
+    // One request in twenty overtakes on an idle machine, and one in three on a busy one.
+    assert_replies(&operator, "rosbag2_recorder", &vec![("is_paused", json!(false)); 30]);
+    stop(recorder);
+}
+
+#[test]
 fn rclpy_takes_a_snapshot_also_on_rustdds() {
     let domain = free_domain();
     let scratch = scratch();
