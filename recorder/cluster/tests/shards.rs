@@ -202,7 +202,7 @@ fn capture(node: &Node, sequence: u64, source_time: i64) {
     for point in 0..POINTS {
         let info = SampleInfo {
             source_time,
-            reception_time: source_time,
+            reception_time: node.store.now(),
             writer: Guid([point as u8 + 1; 16]),
             sequence,
             key: KeyHash::default(),
@@ -264,4 +264,22 @@ fn each_sample_is_stored_once_whichever_groups_capture_it() {
     until("the remaining group has them", || {
         [5, 6].iter().all(|sequence| recorded(&[&a]).get(sequence) == Some(&POINTS))
     });
+}
+
+#[test]
+fn a_group_that_lags_does_not_repeat_the_samples_of_a_removed_captor() {
+    let dir = tempfile::tempdir().unwrap();
+    let a = group(dir.path(), "a", None, true);
+    let b = group(dir.path(), "b", Some(&a), true);
+    // The first group stays the captor of all that is older than the second.
+    let earlier = a.store.now() - HOUR;
+    capture(&a, 1, earlier);
+    drain(&b, "a");
+    change(&b, GroupChange::Remove { name: "a".into(), is_lost: false }).unwrap();
+    until("it is removed", || map(&b).named("a").is_none());
+
+    capture(&b, 1, earlier);
+    capture(&b, 2, earlier);
+    until("the new samples are stored", || recorded(&[&b]).contains_key(&2));
+    assert_eq!(recorded(&[&b]), [(1, POINTS), (2, POINTS)].into());
 }

@@ -173,7 +173,8 @@ impl Proposer {
 
     /// Whether a drained group captures samples, or may have until a moment ago.
     ///
-    /// Other groups have yet to learn that it has stored them. If it were removed now, they would store them a second time.
+    /// Other groups have yet to learn that it has stored them. If it were removed now, they would write the rows made from
+    /// them a second time, which an event table keeps.
     async fn has_just_captured(&self, name: &str) -> Result<bool, String> {
         let map = self.coordinated_map().ok_or(NOT_LEADER)?;
         let Some(group) = map.named(name).filter(|it| !map.owns_anything(it.id)) else {

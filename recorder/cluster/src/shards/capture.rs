@@ -123,34 +123,15 @@ impl Proposer {
         (count_before - samples.len()) as u64
     }
 
-    /// Relays in place of a captor that was removed. All groups do, and the owners drop the duplicates.
-    fn relay_for(self: &Arc<Self>, captor: GroupId, load: Load) -> Result<(), StoreError> {
-        let (own, map) = self.await_map(deadline(), |_| false)?;
-        for (owner, load) in load.split(&map.owners, own, &self.groups.slots) {
-            self.groups.standby.relay(self, owner, (captor, load));
-        }
-        Ok(())
-    }
-
-    /// Relays the part of an offer whose captor was removed before it confirmed it.
-    pub(super) fn relay_offer(
+    /// Sends captured rows or samples to their owners, and returns the parts that failed.
+    pub(super) fn relay(
         self: &Arc<Self>,
         captor: GroupId,
-        offer: &Offer,
-    ) -> Result<(), StoreError> {
-        let (store, (own, map)) = (self.open_store()?, self.await_map(deadline(), |_| false)?);
-        let load = match offer.from {
-            Some(_) => Load::of_rows(&store, &offer.payload)?,
-            None => Load::Samples(store.unpack(offer.payload.clone())?),
-        };
-        let part = load
-            .split(&offer.map.as_ref().unwrap_or(&map).captors, own, &self.groups.slots)
-            .remove(&captor);
-        part.map_or(Ok(()), |part| self.relay_for(captor, part))
-    }
-
-    /// Sends captured rows or samples to their owners, and returns the parts that failed.
-    pub(super) fn relay(self: &Arc<Self>, captor: GroupId, load: Load) -> Vec<(Load, StoreError)> {
+        mut load: Load,
+    ) -> Vec<(Load, StoreError)> {
+        if let Err(error) = self.drop_stored_by_removed(captor, &mut load) {
+            return vec![(load, error)];
+        }
         let head = |part: Part<'_>| {
             self.announce(part.group, &part.load.topics())?;
             let samples = matches!(part.load, Load::Samples(_));

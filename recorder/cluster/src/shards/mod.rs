@@ -23,6 +23,7 @@ mod report;
 mod restore;
 mod router;
 mod slots;
+mod stand_in;
 mod standby;
 
 use std::sync::Arc;
@@ -48,6 +49,7 @@ pub struct GroupTasks {
     announced: capture::Announced,
     /// Held while a batch is captured, be it this recorder's own or an offer.
     capturing: Mutex<()>,
+    stands_in_since: stand_in::StandInTimes,
     removal_requests: admin::RemovalRequests,
     copy: copy::CopyTask,
     lease: lease::Lease,

@@ -63,14 +63,21 @@ impl Proposer {
         let is_stored = match part {
             Part::Rows(_) => Vec::new(),
             _ => {
-                // An earlier attempt may be committed and not applied yet. It precedes this empty command.
-                let after = self.commit_restored(head.clone(), Vec::new())?;
+                let after = self.commit_barrier(fence)?;
                 self.ask_stored(&part, fence.map(|fence| fence.group), after)?
             }
         };
         let missing = self.open_store()?.without_stored(&part, &is_stored)?;
         let head = CommandHeader { samples: matches!(part, Part::Samples(_)), ..head };
         self.commit_restored(head, missing).map(drop)
+    }
+
+    /// Commits an empty command and returns its index. Earlier attempts that are committed and not applied yet precede it.
+    pub(super) fn commit_barrier(
+        self: &Arc<Self>,
+        fence: Option<Fence>,
+    ) -> Result<u64, StoreError> {
+        self.commit_restored(CommandHeader { fence, moved: true, ..Default::default() }, Vec::new())
     }
 
     fn restore_marks(
@@ -113,7 +120,8 @@ impl Proposer {
         Ok(done.index)
     }
 
-    fn ask_stored(
+    /// For each sample or window of a part, whether a group has it once it has applied an entry.
+    pub(super) fn ask_stored(
         self: &Arc<Self>,
         part: &Part,
         group: Option<GroupId>,
