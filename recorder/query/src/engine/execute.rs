@@ -21,7 +21,7 @@ use crate::sql::{
 use crate::{continuous, distributed};
 
 /// How often a query starts again after a file has moved or its recorder has failed.
-const MAX_RETRIES: usize = 3;
+pub(super) const MAX_RETRIES: usize = 3;
 
 pub(super) enum Outcome {
     Table(Table),

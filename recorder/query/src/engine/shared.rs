@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use tidewire_store::StoreError;
 use tidewire_store::replication::shards::{self, Share};
 
+use super::execute::MAX_RETRIES;
 use crate::distributed::Coordinator;
 use crate::error::QueryError;
 use crate::rollup;
@@ -83,9 +84,12 @@ impl Shared {
         query: impl Fn(Catalog) -> Result<T, QueryError>,
     ) -> Result<T, QueryError> {
         let mut attempt = Attempt::first();
+        let mut retries = 0;
         loop {
+            let lost = self.pool.lost_files();
             match self.catalog(scope, &attempt).and_then(&query) {
                 Err(_) if let Some(next) = attempt.next() => attempt = next,
+                Err(_) if self.pool.lost_files() != lost && retries < MAX_RETRIES => retries += 1,
                 result => return result,
             }
         }

@@ -170,7 +170,7 @@ impl Snapshot {
 
     /// The row tables within the read scope.
     pub(crate) fn tables(&self) -> Tables {
-        self.scope.tables(self.deref().tables())
+        self.scope.tables(self.deref().tables().counting_replaced_files(self.pool.moved.clone()))
     }
 }
 

@@ -137,6 +137,11 @@ fn time(ns: i64) -> jiff::Timestamp {
 }
 
 impl StoreError {
+    /// Whether a file does not exist.
+    pub(crate) fn is_not_found(&self) -> bool {
+        matches!(self, Self::Io { source, .. } if source.kind() == io::ErrorKind::NotFound)
+    }
+
     /// Wraps a system error with the path and the verb.
     pub(crate) fn io(path: &Path, doing: &'static str) -> impl FnOnce(io::Error) -> Self + use<> {
         let path = path.to_owned();

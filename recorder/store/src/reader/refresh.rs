@@ -401,11 +401,9 @@ fn read_index(snapshot: &mut Snapshot, problems: &mut Vec<Problem>) -> Result<u6
     (tables.catalog, tables.marks) = (catalog.into(), listing.marks.clone());
     let parts = tables.parts.next(&snapshot.dir, &listing.parts);
     // Open the newest now, since compaction may remove them before a query needs them.
-    for file in parts.files.iter().rev().take(MAX_OPEN_FILES) {
-        let gone = matches!(
-            file.open_lazily(&snapshot.registry, &snapshot.cache),
-            Err(StoreError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound
-        );
+    for file in parts.newest(MAX_OPEN_FILES) {
+        let opened = file.open_lazily(&snapshot.registry, &snapshot.cache);
+        let gone = opened.is_err_and(|error| error.is_not_found());
         if gone && !Listing::read(&snapshot.dir)?.parts.contains(&file.entry) {
             return read_index(snapshot, problems);
         }
@@ -489,7 +487,7 @@ fn read_samples(
         }
         match SampleFile::open(&snapshot.dir, *entry, at + MAX_OPEN_FILES >= listed.len()) {
             Ok(file) => files.push(file),
-            Err(StoreError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
+            Err(error) if error.is_not_found() => {
                 if Listing::read(&snapshot.dir)?.parts.contains(entry) {
                     broken.push((*entry, 0, "the file is missing".to_owned()));
                     continue;

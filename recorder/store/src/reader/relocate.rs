@@ -1,16 +1,10 @@
 //! Finds a block again after compaction has removed the file that a snapshot knows it from.
 
-use std::io::ErrorKind;
 use std::path::Path;
 
-use crate::base::StoreError;
 use crate::index::{Kind, Listing};
 use crate::samples::block::encode::encode_uncompressed;
 use crate::samples::{Block, Plan, SampleFile, select};
-
-pub fn is_missing_file(error: &StoreError) -> bool {
-    matches!(error, StoreError::Io { source, .. } if source.kind() == ErrorKind::NotFound)
-}
 
 /// The data of a block, from the file that has it now. `None` if the block was merged with others, or deleted.
 pub fn relocate(dir: &Path, block: &Block, plan: Option<&Plan>) -> Option<Vec<u8>> {

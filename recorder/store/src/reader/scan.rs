@@ -9,7 +9,7 @@ use tidewire_idl::{Guid, InstanceState, Sample};
 use tidewire_table::part::Cache;
 use tidewire_table::stream::DecodeError;
 
-use super::relocate::{is_missing_file, relocate};
+use super::relocate::relocate;
 use super::snapshot::{Snapshot, TailSample};
 use crate::base::StoreError;
 use crate::catalog::TopicMeta;
@@ -260,7 +260,7 @@ impl Chunk {
             Source::File { file, block, .. } => {
                 let len = decode::times_len(self.header());
                 match file.read_start(*block, len, |_, data| decode(data)) {
-                    Err(error) if is_missing_file(&error) => self.read(decode)?,
+                    Err(error) if error.is_not_found() => self.read(decode)?,
                     read => read?,
                 }
             }
@@ -297,7 +297,7 @@ impl Chunk {
             Source::Block { snapshot, shard, key, .. } => read_block(snapshot, shard, key, decode),
             Source::File { snapshot, file, block } => {
                 let missing = match file.read(*block, |_, data| decode(data)) {
-                    Err(error) if is_missing_file(&error) => error,
+                    Err(error) if error.is_not_found() => error,
                     read => return read,
                 };
                 let data = relocate(&snapshot.dir, &file.directory.blocks[*block], self.plan());

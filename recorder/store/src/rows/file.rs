@@ -139,6 +139,15 @@ impl Parts {
         Self { files: self.files.iter().map(|file| file.unopened()).collect() }
     }
 
+    /// The files that are likely to be replaced soon: `count` with the newest rows, and as many that were written last.
+    ///
+    /// These differ, since a file that a deletion rewrites keeps its seq.
+    pub(crate) fn newest(&self, count: usize) -> impl Iterator<Item = &Arc<RowFile>> {
+        let mut by_number: Vec<_> = self.files.iter().collect();
+        by_number.sort_by_key(|file| file.entry.number);
+        by_number.into_iter().rev().take(count).chain(self.files.iter().rev().take(count))
+    }
+
     pub(crate) fn rows(&self) -> u64 {
         self.files.iter().map(|file| file.entry.rows).sum()
     }

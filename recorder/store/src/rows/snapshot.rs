@@ -2,6 +2,7 @@
 
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use tidewire_table::part::Cache;
 use tidewire_table::{Layer, Registry, Run, Table, TableName, TableView};
@@ -29,6 +30,8 @@ pub struct Tables {
     pub(crate) marks: Arc<AllMarks>,
     /// The catalog including hidden tables.
     pub(crate) whole: Arc<Catalog>,
+    /// See [`Self::counting_replaced_files`].
+    pub(crate) replaced_files: Option<Arc<AtomicU64>>,
 }
 
 impl Tables {
@@ -50,6 +53,13 @@ impl Tables {
         let source = self.borrowed.source();
         let holds = |volume: u64| source.as_ref().is_some_and(|source| source.holds(volume));
         self.volumes = self.volumes.only(holds).into();
+        self
+    }
+
+    /// Counts the views that fail because the writer has replaced a file since the snapshot. A newer snapshot has its successor.
+    #[doc(hidden)]
+    pub fn counting_replaced_files(mut self, count: Arc<AtomicU64>) -> Self {
+        self.replaced_files = Some(count);
         self
     }
 
@@ -172,18 +182,26 @@ impl Tables {
         }
         // Remote files take the same place in the order of overwrites as local ones.
         files.sort_by_key(|file| file.entry.seq);
+        let mut replaced = None;
         for file in files {
             match file.open(&self.registry, &self.cache) {
                 Ok(part) => {
                     layers.extend(part.of_table(table.id).map(|own| Layer::Part(own.clone())));
                 }
                 Err(error @ StoreError::Damaged { .. }) => damaged(error),
-                // If it is no longer listed, a compaction has replaced it.
                 Err(_) if file.is_missing() => {
                     damaged(StoreError::damaged(&file.path, 0, "the file is missing"));
                 }
+                // The other files are opened all the same, so that the next attempt cannot lose one of them.
+                Err(error) if error.is_not_found() => replaced = Some(error),
                 Err(error) => return Err(error),
             }
+        }
+        if let Some(error) = replaced {
+            if let Some(count) = &self.replaced_files {
+                count.fetch_add(1, Ordering::AcqRel);
+            }
+            return Err(error);
         }
         let runs = self.memtables.iter().flat_map(|memtable| memtable.runs(&table));
         let is_in = |run: &Arc<Run>| run.times().is_some_and(|(first, last)| within(first, last));

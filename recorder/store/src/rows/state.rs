@@ -95,6 +95,7 @@ impl TableState {
             rollups: self.rollups.clone(),
             marks: self.marks.clone(),
             whole: self.catalog.clone(),
+            replaced_files: None,
         }
     }
 
