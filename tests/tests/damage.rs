@@ -6,7 +6,7 @@ use std::process::Command;
 
 use serde_json::Value;
 use tidewire_tests::{
-    CommandOutput, EPOCH, Recording, Server, cli, copy, files, free_address, text, until,
+    CommandOutput, EPOCH, Recording, Server, cli, copy, files, free_address, query, text, until,
 };
 use tidewire_types::sensor::Vibration;
 
@@ -61,6 +61,15 @@ fn record(dir: &Path, archive: Option<&Path>) {
     };
     until("it accepts writes", || server.call("POST /write", &[], "first v=1").0 == 204);
     write(&server, 1);
+    // A member acknowledges rows that are only in its log. With few of them in the journal, the bit would be flipped in its last
+    // record, which is taken for a torn write.
+    until("the journal has the rows", || {
+        let count = format!(
+            "SELECT count(*) n FROM pump WHERE time >= to_timestamp_nanos({})",
+            EPOCH + DAY
+        );
+        query(dir, &count)[0]["n"] == 5000
+    });
 }
 
 #[test]
