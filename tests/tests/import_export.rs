@@ -251,6 +251,17 @@ fn an_export_has_the_format_of_its_extension() {
 }
 
 #[test]
+fn an_export_as_line_protocol_says_that_it_names_no_database() {
+    let dir = tempfile::tempdir().unwrap();
+    let [lines, run, out] = ["pump.lp", "run", "out"].map(|name| dir.path().join(name));
+    std::fs::write(&lines, "pump flow=1 1777615200\n").unwrap();
+    cli(&["import", text(&lines), "-d", text(&run), "--db", "plant"]).succeeds();
+    cli(&["export", "-d", text(&run), "-o", text(&out), "--format", "lp"])
+        .succeeds()
+        .stderr_contains(&["names no database", "say only `pump`"]);
+}
+
+#[test]
 fn measurements_in_mdf_have_the_values_that_asammdf_reads() {
     let dir = tempfile::tempdir().unwrap();
     printed("mdf_peer.py", "write", dir.path());

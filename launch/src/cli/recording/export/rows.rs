@@ -137,6 +137,9 @@ fn write(
         progress.show(|| format!("{}: {} rows", file.display(), count(rows)));
     }
     let mut notes = writer.notes();
+    if format == Format::Lp {
+        notes.extend(source.and_then(note_on_destination));
+    }
     // Which values could not be read as their type is known only after the last row.
     notes.extend_from_slice(&answer.notes()[early_notes..]);
     writer.end().with_context(what)?;
@@ -156,6 +159,18 @@ fn write(
         damaged,
         options,
         notes,
+    })
+}
+
+/// Warns that a rollup, or a table of another database, would be mixed with its namesake when its lines are written again.
+fn note_on_destination(source: &TableHandle) -> Option<String> {
+    let name = source.name();
+    let measurement = source.measurement();
+    (!source.is_topic() && name != measurement).then(|| {
+        format!(
+            "line protocol names no database or retention policy, so the lines of `{name}` say only `{measurement}`: \
+             give their destination when you write them, or copy tables exactly with `tidewire backup` and `tidewire restore`"
+        )
     })
 }
 
