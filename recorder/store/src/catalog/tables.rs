@@ -6,6 +6,9 @@ use std::fmt::Debug;
 use serde::{Deserialize, Serialize};
 use tidewire_table::{DATABASE, POLICY, TableName};
 
+/// The database in which each group has rows of its own. They are neither routed nor moved.
+pub const INTERNAL_DATABASE: &str = "_internal";
+
 /// A table with its short name, as SQL, replay and listings use it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Named {

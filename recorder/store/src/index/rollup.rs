@@ -9,6 +9,7 @@ use tidewire_table::{POLICY, TableName};
 
 use crate::base::StoreError;
 use crate::catalog::selects;
+use crate::catalog::tables::INTERNAL_DATABASE;
 use crate::files::{self, Files};
 
 const FILE: &str = "rollups.json";
@@ -97,9 +98,11 @@ impl Rollup {
         TableName::of(&*of.database, policy, &*of.name)
     }
 
-    /// Whether its pattern matches a topic or table.
+    /// Whether its pattern matches a topic or table. The server's own tables have no rollups, which would outlast their rows.
     pub fn is_for(&self, name: &str) -> bool {
-        selects(&self.tables, name)
+        let is_internal =
+            name.split_once('.').is_some_and(|(database, _)| database == INTERNAL_DATABASE);
+        !is_internal && selects(&self.tables, name)
     }
 
     /// Whether a table is a rollup.
@@ -170,6 +173,13 @@ impl Rollup {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_idempotency_keys_are_not_rolled_up() {
+        let rollup = Rollup::new("*", 1_000_000_000);
+        assert!(rollup.is_for("plant.requests"));
+        assert!(!rollup.is_for("_internal.requests"));
+    }
 
     #[test]
     fn the_name_of_a_rollup_table_tells_its_window_length() {

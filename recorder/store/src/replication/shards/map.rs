@@ -10,8 +10,7 @@ use tidewire_table::TableName;
 use super::key::{SLOTS, Sharding, Slot, TagValues};
 use crate::index::Ranges;
 
-/// The database in which each group has rows of its own. They are neither routed nor moved.
-pub const INTERNAL_DATABASE: &str = "_internal";
+pub use crate::catalog::tables::INTERNAL_DATABASE;
 
 /// No number is used twice in a cluster.
 pub type GroupId = u16;
