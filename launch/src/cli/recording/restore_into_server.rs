@@ -89,7 +89,10 @@ pub fn run(
             return Err(error).context(format!("the server refuses {}", plain(&title)));
         }
         Some((title, error)) => {
-            return Err(error).context(format!("cannot send {}", plain(&title))).remedy(RESUMES);
+            let remedy = format!(
+                "{RESUMES}; if a group of a cluster is lost for good, first run `tidewire cluster remove --group NAME --lost`"
+            );
+            return Err(error).context(format!("cannot send {}", plain(&title))).remedy(remedy);
         }
         None => sent?,
     }
