@@ -16,7 +16,7 @@ use crate::error::text;
 use crate::proposer::Proposer;
 use crate::rpc::{Request, Response};
 
-/// The pause is this many times as long as the last round, so that rounds take 1 % of a core.
+/// The pause is this many times as long as the last round, so that rounds take at most 1 % of a core.
 const REST_FACTOR: u32 = 99;
 const MIN_REST: Duration = Duration::from_secs(60);
 const MAX_REST: Duration = Duration::from_secs(24 * 3600);
@@ -72,7 +72,9 @@ pub async fn run(proposer: Arc<Proposer>) {
         let open = requests.open();
         let has_replicas = proposer.is_leader() && proposer.voter_addresses().len() > 1;
         if !open.is_empty() || (is_due && has_replicas) {
-            let mut comparison = run_round(&proposer).await.unwrap_or_else(|problem| Comparison {
+            let is_routine = open.is_empty();
+            let outcome = run_round(&proposer, is_routine).await;
+            let mut comparison = outcome.unwrap_or_else(|problem| Comparison {
                 problems: vec![problem],
                 ..Comparison::default()
             });
@@ -83,12 +85,12 @@ pub async fn run(proposer: Arc<Proposer>) {
     }
 }
 
-async fn run_round(proposer: &Proposer) -> Result<Comparison, String> {
+async fn run_round(proposer: &Proposer, is_routine: bool) -> Result<Comparison, String> {
     let mut round = Round { proposer, number: rand::random::<u64>() >> 11, problems: Vec::new() };
     let voters = proposer.voter_addresses();
     let (announced, scope) = round.announce(&voters).await?;
 
-    let order = ChecksumOrder { round: round.number, scope: scope.clone() };
+    let order = ChecksumOrder { round: round.number, scope: scope.clone(), is_routine };
     let head = CommandHeader { checksum: Some(order.into()), ..CommandHeader::default() };
     proposer.submit(head, Vec::new()).await.map_err(text)?;
 

@@ -19,6 +19,9 @@ pub struct ChecksumOrder {
     /// A random number.
     pub round: u64,
     pub scope: Scope,
+    /// No user waits for this round, so it yields the CPU to writes and queries.
+    #[serde(default)]
+    pub is_routine: bool,
 }
 
 /// The steps of a round, in order.

@@ -16,6 +16,9 @@ use crate::error::text;
 /// A replica that has not applied the order after this long is left out of the round.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// A routine round gets a tenth of the CPU time of a busy thread. With less, its snapshot would keep obsolete files for too long.
+const ROUTINE_NICENESS: i32 = 10;
+
 type Computed = Result<Vec<Checksum>, String>;
 
 /// The number of the last round that was announced, and how far this replica has come in it.
@@ -100,7 +103,12 @@ impl Computation {
         let activity = store.activity().clone();
         let is_cancelled = Arc::new(AtomicBool::new(false));
         let flag = is_cancelled.clone();
+        let is_routine = order.is_routine;
         let compute = move || {
+            if is_routine {
+                // On Linux this concerns the calling thread alone. If it is refused, the round only ends sooner.
+                let _ = rustix::process::nice(ROUTINE_NICENESS);
+            }
             let checksums = snapshot.checksums(&|| flag.load(Ordering::Relaxed)).map_err(text)?;
             let rows: u64 = checksums.iter().map(|checksum| checksum.rows).sum();
             activity.report(Work::Checksum, began, snapshot.bytes(), format_args!("{rows} rows"));
