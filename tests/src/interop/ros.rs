@@ -6,7 +6,7 @@ use tidewire_qos::Qos;
 
 use super::tools::recorded;
 use super::{Vendor, participant};
-use crate::{Child, TIMEOUT, cli, text, tidewire, until};
+use crate::{Child, TIMEOUT, cli, text, tidewire, until, wait_for};
 
 impl Vendor {
     /// The peers' name for the type of `ros_discovery_info` on this vendor's DDS: with 24-byte GUIDs, as until Humble, or 16-byte
@@ -69,9 +69,16 @@ fn talker(vendor: Vendor) {
         printed.eq(expected.iter().cloned())
     });
 
-    let info = json(&["topic", "info", "rt/chatter"]);
+    // Each tool discovers the peer anew, and on a busy machine may stop before it has heard of the nodes.
+    let discovered = |args: &[&str], node: &str| {
+        wait_for(&format!("{args:?} shows {node}"), || {
+            Some(cli(&[args, &on].concat())).filter(|output| output.out.contains(node))
+        })
+        .succeeds()
+    };
+    let info = discovered(&["topic", "info", "rt/chatter", "--json"], "/talker").json();
     assert_eq!(info["writers"][0]["ros_node"], "/talker", "{info}");
-    let info = json(&["topic", "info", "--ros", "/imu"]);
+    let info = discovered(&["topic", "info", "--ros", "/imu", "--json"], "/arm/driver").json();
     assert_eq!(info["writers"][0]["ros_node"], "/arm/driver", "{info}");
     assert_eq!((&info["topic"], &info["type"]), (&json!("/imu"), &imu), "{info}");
     // One tool less for Fast DDS: see above.
@@ -79,12 +86,12 @@ fn talker(vendor: Vendor) {
         let hz = json(&["topic", "hz", "--ros", "chatter", "--for", "100ms"]);
         assert_eq!(hz["topic"], "/chatter", "{hz}");
     }
-    let shown = tool(&["topic", "info", "--ros", "chatter"]).out;
+    let shown = discovered(&["topic", "info", "--ros", "chatter"], "/talker").out;
     assert!(shown.contains("topic: /chatter") && shown.contains("  /talker"), "{shown}");
 
-    let nodes = json(&["node", "list"]);
+    let nodes = discovered(&["node", "list", "--json"], "/talker").json();
     assert_eq!(nodes[0]["ros_nodes"], json!(["/talker", "/arm/driver"]), "{nodes}");
-    let node = tool(&["node", "info", "/arm/driver"]).out;
+    let node = discovered(&["node", "info", "/arm/driver"], "/talker").out;
     assert!(
         node.contains("rt/imu") && node.contains("ROS 2 nodes: /talker, /arm/driver"),
         "{node}"
