@@ -8,7 +8,6 @@ import contextlib
 import json
 import os
 import pathlib
-import random
 import socket
 import subprocess
 import sys
@@ -24,8 +23,8 @@ from browser import TIMEOUT_SECONDS, Tab, browser, tab
 
 AXE = ROOT / "recorder/server/page/node_modules/axe-core/axe.min.js"
 SECOND = 10**9
-# Below the ports of DDS, and the ephemeral ones that any connection may take before a server binds.
-UNTRIED_PORTS = iter(random.sample(range(4000, 7400), 1000))
+# Below the ports of DDS, and the ephemeral ones that any connection may take before a server binds. Browsers refuse some lower ones.
+UNTRIED_PORTS = iter(range(6700, 7400))
 START = 1_766_000_000 * SECOND
 """2025-12-17T19:33:20Z"""
 
@@ -54,10 +53,12 @@ def spawn(*arguments):
 
 
 def free_port():
-    """Never the same one twice."""
+    """Returns a port that is reserved until this process ends, by the same names as the Rust tests use."""
     for port in UNTRIED_PORTS:
-        with socket.socket() as probe, contextlib.suppress(OSError):
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as reservation, socket.socket() as probe, contextlib.suppress(OSError):
+            reservation.bind(f"\0tidewire-test-port-{port}")
             probe.bind(("127.0.0.1", port))
+            reservation.detach()
             return port
     raise OSError("no port of loopback is free")
 

@@ -1,29 +1,48 @@
-//! Ports for the servers that a test starts.
+//! Reserves ports for the servers that a test starts.
+//!
+//! A server binds its port itself, some time after the test has chosen it. Until then, a Unix socket
+//! that is named after the port keeps other tests off it. `tests/dashboard/support.py` uses the same names.
 
-use std::net::{TcpListener, UdpSocket};
+use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::ops::Range;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::sync::atomic::{AtomicU16, Ordering};
 
-/// Below the ports of DDS, and below the ephemeral ports, which the kernel may give to any socket before the server binds them.
-const PORTS: Range<u32> = 4000..7400;
+/// These lie below the ports of DDS, and below the ephemeral ports, which the kernel may give to any socket.
+const PORTS: Range<u16> = 4200..7400;
 
-/// A port that is free for TCP and UDP. No two calls in a process return the same one.
+/// Browsers refuse to connect to these (Fetch Standard, "Port blocking").
+const BLOCKED_BY_BROWSERS: [u16; 11] =
+    [5060, 5061, 6000, 6566, 6665, 6666, 6667, 6668, 6669, 6679, 6697];
+
+/// Returns a port for TCP and UDP that is reserved until this process ends.
 ///
 /// # Panics
 /// All ports are in use.
 pub fn free_port() -> u16 {
-    static TRIED: AtomicU32 = AtomicU32::new(0);
-    let count = PORTS.end - PORTS.start;
-    // Tests that share a network namespace start far apart.
-    let first = std::process::id() % count * 101;
+    static NEXT: AtomicU16 = AtomicU16::new(PORTS.start);
     loop {
-        let tried = TRIED.fetch_add(1, Ordering::Relaxed);
-        assert!(tried < count, "the ports {PORTS:?} of loopback are taken");
-        let address = ("127.0.0.1", (PORTS.start + (first + tried) % count) as u16);
-        if TcpListener::bind(address).is_ok() && UdpSocket::bind(address).is_ok() {
-            return address.1;
+        let port = NEXT.fetch_add(1, Ordering::Relaxed);
+        assert!(PORTS.contains(&port), "the ports {PORTS:?} of loopback are taken");
+        if !BLOCKED_BY_BROWSERS.contains(&port) && reserve(port) && !has_server(port) {
+            return port;
         }
     }
+}
+
+/// Returns `false` if the port was reserved before.
+fn reserve(port: u16) -> bool {
+    let name = SocketAddr::from_abstract_name(format!("tidewire-test-port-{port}"));
+    let reservation = UnixDatagram::bind_addr(&name.expect("the name is short"));
+    // The kernel frees the name when the process ends, however it ends.
+    reservation.map(std::mem::forget).is_ok()
+}
+
+/// A test without a network namespace of its own shares the ports with the machine's servers.
+fn has_server(port: u16) -> bool {
+    let address = (Ipv4Addr::LOCALHOST, port);
+    TcpListener::bind(address).is_err() || UdpSocket::bind(address).is_err()
 }
 
 #[cfg(test)]
@@ -32,7 +51,12 @@ mod tests {
 
     #[test]
     fn no_port_is_returned_twice() {
-        let ports: BTreeSet<u16> = (0..1000).map(|_| super::free_port()).collect();
-        assert_eq!(ports.len(), 1000);
+        let ports: BTreeSet<u16> = (0..500).map(|_| super::free_port()).collect();
+        assert_eq!(ports.len(), 500);
+    }
+
+    #[test]
+    fn a_returned_port_cannot_be_reserved_again() {
+        assert!(!super::reserve(super::free_port()));
     }
 }
