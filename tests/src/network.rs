@@ -1,4 +1,5 @@
 use std::fs::File;
+use std::io::Read;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Mutex;
@@ -44,7 +45,17 @@ impl Namespace {
         // Or the kernel sends packets of its own on each link. A kernel without IPv6 has no such file.
         let _ =
             namespace.enter(|| std::fs::write("/proc/sys/net/ipv6/conf/default/disable_ipv6", "1"));
+        namespace.inherit_reserved_ports();
         Some(namespace)
+    }
+
+    /// `deploy/isolate.sh` keeps the kernel from giving the ports of DDS to other sockets, but a new namespace starts without that.
+    fn inherit_reserved_ports(&self) {
+        const SETTING: &str = "/proc/sys/net/ipv4/ip_local_reserved_ports";
+        // The kernel answers only the first read of this file, so the buffer must hold all of it.
+        let mut ports = [0; 4096];
+        let length = File::open(SETTING).and_then(|mut file| file.read(&mut ports)).expect(SETTING);
+        self.enter(|| std::fs::write(SETTING, &ports[..length])).expect(SETTING);
     }
 
     /// Runs `work` on a thread in the namespace. Its sockets, threads and interface lookups stay in the namespace.
