@@ -1,13 +1,14 @@
 #!/bin/sh
-# Runs a command in a private network namespace, with loopback and one unconnected link. Parallel tests then cannot interfere, and
-# no multicast leaves the machine. Where that is not permitted, the command runs without isolation.
+# Runs a command with a /dev/shm and a network of its own: loopback and one unconnected link. Parallel tests then cannot interfere,
+# and no multicast leaves the machine. Where that is not permitted, the command runs without isolation.
 #   deploy/isolate.sh COMMAND...
-unshare --net true 2>/dev/null || exec "$@"
+unshare --net --mount true 2>/dev/null || exec "$@"
 # From domain 102 on, the ports of DDS lie in the range of ephemeral ports, where another socket could take one by chance.
-exec unshare --net sh -c 'for domain in $(seq 101 214); do
+exec unshare --net --mount sh -c 'for domain in $(seq 101 214); do
   ports=${ports:+$ports,}$((7400 + 250 * domain))-$((7400 + 250 * domain + 139))
 done
 echo "$ports" >/proc/sys/net/ipv4/ip_local_reserved_ports
+mount -t tmpfs tmpfs /dev/shm
 ip -batch - <<END && exec "$@"
 link set lo up
 link add eth0 type veth peer name peer0
