@@ -7,19 +7,16 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tidewire_store::replication::checksum::{Checksum, Comparison, Floors, Scope};
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep, timeout};
 
+use super::schedule::{self, MIN_REST};
 use super::verdict::{self, Collected, Verdict};
 use super::{ChecksumOrder, ChecksumRequest, ChecksumResponse};
 use crate::command::CommandHeader;
 use crate::error::text;
 use crate::proposer::Proposer;
 use crate::rpc::{Request, Response};
-
-/// The pause is this many times as long as the last round, so that rounds take at most 1 % of a core.
-const REST_FACTOR: u32 = 99;
-const MIN_REST: Duration = Duration::from_secs(60);
-const MAX_REST: Duration = Duration::from_secs(24 * 3600);
 
 /// A replica that is still computing is asked again after a twentieth of the time so far, within these bounds.
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -65,24 +62,40 @@ impl Requests {
 
 pub async fn run(proposer: Arc<Proposer>) {
     let requests = &proposer.comparison_requests;
-    let mut due = Instant::now() + MIN_REST;
+    let mut resting_since = Instant::now();
+    let mut last_round = Duration::ZERO;
     loop {
-        let is_due = timeout_at(due, requests.arrived.notified()).await.is_err();
-        let began = Instant::now();
+        let _ = timeout(MIN_REST, requests.arrived.notified()).await;
         let open = requests.open();
-        let has_replicas = proposer.is_leader() && proposer.voter_addresses().len() > 1;
-        if !open.is_empty() || (is_due && has_replicas) {
-            let is_routine = open.is_empty();
-            let outcome = run_round(&proposer, is_routine).await;
-            let mut comparison = outcome.unwrap_or_else(|problem| Comparison {
-                problems: vec![problem],
-                ..Comparison::default()
-            });
-            comparison.group = proposer.handshaker.group.lock().clone().unwrap_or_default();
-            requests.answer(&open, &comparison);
+        let is_routine = open.is_empty();
+        if is_routine && !is_routine_round_due(&proposer, resting_since, last_round).await {
+            continue;
         }
-        due = Instant::now() + (began.elapsed() * REST_FACTOR).clamp(MIN_REST, MAX_REST);
+        let began = Instant::now();
+        let outcome = run_round(&proposer, is_routine).await;
+        let mut comparison = outcome.unwrap_or_else(|problem| Comparison {
+            problems: vec![problem],
+            ..Comparison::default()
+        });
+        comparison.group = proposer.handshaker.group.lock().clone().unwrap_or_default();
+        requests.answer(&open, &comparison);
+        last_round = began.elapsed();
+        resting_since = Instant::now();
     }
+}
+
+async fn is_routine_round_due(
+    proposer: &Proposer,
+    resting_since: Instant,
+    last_round: Duration,
+) -> bool {
+    if !proposer.is_leader() || proposer.voter_addresses().len() < 2 {
+        return false;
+    }
+    let Ok(store) = proposer.open_store() else { return false };
+    // The size comes from a walk over the recording's folder.
+    let Ok(stats) = spawn_blocking(move || store.stats()).await else { return false };
+    resting_since.elapsed() >= schedule::rest(last_round, stats.bytes_on_disk)
 }
 
 async fn run_round(proposer: &Proposer, is_routine: bool) -> Result<Comparison, String> {

@@ -5,6 +5,7 @@
 
 pub mod leader;
 mod replica;
+mod schedule;
 mod verdict;
 
 use serde::{Deserialize, Serialize};
