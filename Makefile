@@ -11,7 +11,7 @@ FEATURES := $(if $(filter no,$(CYCLONE)),--no-default-features)
 # Build scripts run the IDL compiler, which would otherwise be optimised for them.
 CLIPPY := cargo clippy --locked --profile demo --all-targets --config profile.demo.package.tidewire-idl.opt-level=0
 
-.PHONY: help demo build package wheel release-check test fuzz oracle differential soak day lint manual fmt page screenshot model skab-model bench setup-build setup-lint setup-manual setup-test setup-wheel
+.PHONY: help demo build package wheel release-check test fuzz oracle differential soak day lint advisories manual fmt page screenshot model skab-model bench setup-build setup-lint setup-manual setup-test setup-wheel
 
 help: ## show this list
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -62,6 +62,9 @@ lint: setup-build setup-lint manual ## check Rust, TypeScript, Python, licences,
 	cargo deny --offline --log-level error check licenses bans sources
 	$(CLIPPY) --workspace -- -D warnings
 	$(CLIPPY) -p tidewire-bus -p tidewire-bench -p tidewire-unify -- -D warnings
+
+advisories: setup-lint ## check the dependencies against RustSec's security advisories
+	cargo deny --locked check advisories
 
 manual: setup-manual ## build the manual as a website with search
 	mdbook build docs --dest-dir "$(CARGO_TARGET_DIR)/manual"
