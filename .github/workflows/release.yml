@@ -43,7 +43,8 @@ jobs:
       - name: Demo of the .deb, on Ubuntu 20.04
         run: |
           docker run --rm --shm-size 1g -v "$PWD/packages":/packages:ro -w /tmp ubuntu:20.04 sh -euc '
-            dpkg -i /packages/*.deb
+            apt-get update
+            DEBIAN_FRONTEND=noninteractive apt-get install -y /packages/*.deb
             tidewire demo --for 10s view:=false'
       - uses: actions/upload-artifact@v4
         with:
