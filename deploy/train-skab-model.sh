@@ -3,7 +3,7 @@
 #   deploy/train-skab-model.sh path/to/tidewire [FOLDER WITH skab/]
 set -euo pipefail
 tidewire=${1:?path of the tidewire binary}
-data=${2:-${TIDEWIRE_DATA:-../shared/data}}
+data=${2:-${TIDEWIRE_DATA:-.}}
 file=$data/skab/anomaly-free/anomaly-free.csv
 domain=45
 [[ -f $file ]] || { echo "train-skab-model: no $file; set TIDEWIRE_DATA to the folder that holds skab/" >&2; exit 1; }

@@ -2,14 +2,15 @@
 # A recorded experiment of the Skoltech Anomaly Benchmark on the bus: a valve of a water circuit is
 # closed and opened again. The detector was trained on the anomaly-free part.
 #
-#   tidewire up launch/skab.yaml --for 60s
+#   git clone https://github.com/waico/SKAB
+#   tidewire up launch/skab.yaml data:=$PWD/SKAB/data --for 60s
 #
-# The environment variable TIDEWIRE_DATA names the folder that holds skab/. A relative path starts at the
-# folder of this file where it leads to something, else at the current one.
+# Without `data:=`, the files are in $TIDEWIRE_DATA/skab, or in ./skab. A relative path starts at the
+# folder of this file if it exists there, and otherwise at the current folder.
 version: 1
 
 args:
-  data: {default: "${env:TIDEWIRE_DATA:-../../shared/data}/skab", help: "folder with the SKAB files"}
+  data: {default: "${env:TIDEWIRE_DATA:-.}/skab", help: "folder with the SKAB files"}
   run: {default: valve1/0.csv, help: "which experiment"}
   speed: {default: 60, help: "times faster than recorded"}
 
