@@ -1,4 +1,5 @@
-//! The released names of renamed items.
+//! The old names of public items that were renamed after a release. Each forwards to the new name,
+//! so that existing programs still compile.
 
 use std::sync::Arc;
 

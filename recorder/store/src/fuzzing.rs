@@ -8,7 +8,9 @@ use crate::samples::block::by_instance::InstanceIndex;
 use crate::samples::block::{decode, encode, pick};
 use crate::samples::{BlockHeader, OpenBlock, Plan};
 
-/// Walks a journal segment. Returns the number of records and the end of the last one.
+/// Walks a journal segment. Returns the number of records and the end of the last one, or `None` if
+/// the header is invalid. `next_follows` is the last sequence number that the next segment expects
+/// in this one.
 pub fn journal(bytes: &[u8], next_follows: Option<u64>) -> Option<(usize, u64)> {
     let Head::Good { follows, .. } = read_header(bytes, JOURNAL_MAGIC) else { return None };
     let mut records = 0;
@@ -16,26 +18,34 @@ pub fn journal(bytes: &[u8], next_follows: Option<u64>) -> Option<(usize, u64)> 
     Some((records, walk.end))
 }
 
+/// Runs every decoder over a block of samples, and returns its payloads.
+///
+/// # Panics
+/// If a decoder accepts the block and returns something inconsistent.
 pub fn open(
     header: &BlockHeader,
     data: &[u8],
     ty: Option<&TypeDescriptor>,
 ) -> Result<Vec<Vec<u8>>, &'static str> {
     let plan = ty.and_then(Plan::new);
+
     let names: Vec<&str> = plan.iter().flat_map(Plan::stat_names).collect();
     if let Ok(Some(leaves)) = pick::leaves(header, data, plan.as_ref(), &names) {
         assert_eq!(leaves.values.len(), names.len());
     }
-    if let Some(index) = plan.as_ref().and_then(|plan| InstanceIndex::read(header, data, plan).ok())
+
+    if let Some(plan) = &plan
+        && let Ok(index) = InstanceIndex::read(header, data, plan)
     {
         assert_eq!(index.pages().last().map_or(0, |page| page.rows.end), header.alive as usize);
     }
+
     let rows = decode::rows(header, data, plan.as_ref())?;
     let samples = rows.into_samples(&"fuzz".into());
     Ok(samples.into_iter().map(|sample| sample.payload.to_vec()).collect())
 }
 
-/// Encodes a block with one payload per nanosecond.
+/// Encodes a block with one payload per nanosecond. Returns its header and data, for [`open`].
 pub fn seal(payloads: &[Vec<u8>], ty: Option<&TypeDescriptor>) -> (BlockHeader, Vec<u8>) {
     let mut rows = OpenBlock::new(1, (0, 0));
     for (seq, payload) in (1..).zip(payloads) {
@@ -51,6 +61,7 @@ pub fn seal(payloads: &[Vec<u8>], ty: Option<&TypeDescriptor>) -> (BlockHeader, 
         };
         rows.push(&head, payload);
     }
+
     let plan = ty.and_then(Plan::new);
     let sealed = encode::encode(&rows, plan.as_ref());
     (sealed.header, sealed.data)

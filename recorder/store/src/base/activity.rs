@@ -1,4 +1,5 @@
-//! What a recorder does in the background, as log lines and as metrics.
+//! Reports a recorder's background work, such as flushes and compactions, as log lines and as
+//! Prometheus metrics.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -13,12 +14,15 @@ use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 use tidewire_text::size::format_size;
 
-/// From the sync of a fast disk to the move of a large volume.
+/// The bounds of the duration histogram. They range from the sync of a fast disk to the move of a
+/// large volume.
 const BUCKET_SECONDS: [f64; 10] = [0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1.0, 10.0, 100.0, 1000.0];
 
-/// The checks of a small recording end so often that they would flood the log.
+/// Shorter scrubs and checksums are logged only at the debug level. Those of a small recording end
+/// so often that they would flood the log.
 const MIN_LOGGED_CHECK: Duration = Duration::from_secs(60);
 
+/// A kind of background work. It is the label `work` of the metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Work {
@@ -82,7 +86,7 @@ impl Work {
 
 type Labels = [(&'static str, &'static str); 1];
 
-/// Its copies count together.
+/// The metrics and the failures of one recorder's background work. Clones share them.
 #[derive(Clone, Debug)]
 pub struct Activity {
     seconds: Family<Labels, Histogram, fn() -> Histogram>,
@@ -111,6 +115,7 @@ impl Activity {
     /// Counts and logs a piece of work that ends now.
     pub fn report(&self, work: Work, began: Instant, bytes: u64, subject: impl Display) {
         self.count(work, began, bytes);
+
         let took = began.elapsed();
         let line = format!("{}: {subject}, {} in {took:.1?}", work.name(), format_size(bytes));
         if matches!(work, Work::Scrub | Work::Checksum) && took < MIN_LOGGED_CHECK {
@@ -135,16 +140,19 @@ impl Activity {
         failures.iter().map(|(work, error)| format!("{} fails: {error}", work.name())).collect()
     }
 
-    /// Adds the current metrics. Each has every kind of work, since Prometheus sees no increase in a series that has just appeared.
+    /// Adds the metrics to a registry. `work_failing` keeps the values that it has now.
     pub fn register(&self, registry: &mut Registry) {
         let failing = Family::<Labels, Gauge>::default();
         for work in Work::ALL {
+            // Every kind of work gets its series at once, since Prometheus sees no increase in a
+            // series that has just appeared.
             drop(self.seconds.get_or_create(&work.labels()));
             drop(self.bytes.get_or_create(&work.labels()));
-            failing
-                .get_or_create(&work.labels())
-                .set(self.failures.lock().contains_key(&work).into());
+
+            let is_failing = self.failures.lock().contains_key(&work);
+            failing.get_or_create(&work.labels()).set(is_failing.into());
         }
+
         registry.register("work_seconds", "Duration of background work", self.seconds.clone());
         registry.register("work_bytes", "Bytes of background work", self.bytes.clone());
         registry.register("work_failing", "1 while background work fails", failing);

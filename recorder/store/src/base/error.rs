@@ -16,6 +16,10 @@ use std::{fs, io};
 
 use super::layout::MANIFEST;
 
+/// An error suggests at most this many of the recordings in a folder, so that it stays readable.
+const MAX_SUGGESTED_RECORDINGS: usize = 5;
+
+/// Why an operation on a recording has failed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StoreError {
@@ -30,7 +34,8 @@ pub enum StoreError {
          or a new folder", dir.display()
     )]
     NotEmpty { dir: PathBuf },
-    /// A newer release wrote the recording: its format is `found`, and this program reads up to `supported`.
+    /// A newer release wrote the recording: its format is `found`, and this program reads up to
+    /// `supported`.
     #[error(
         "{}: the recording has format version {found}, this program reads up to {supported}; \
          open it with the Tidewire that wrote it, or a newer one", dir.display()
@@ -46,10 +51,11 @@ pub enum StoreError {
     )]
     Locked { dir: PathBuf, pid: String },
     /// A file system operation failed. `doing` is its verb.
-    #[error("{}: cannot {doing}: {source}{}", path.display(), remedy(.path, .doing, .source))]
+    #[error("{}: cannot {doing}: {source}{}", path.display(), permission_remedy(.path, .doing, .source))]
     Io { path: PathBuf, doing: &'static str, source: io::Error },
-    /// The disk is full, or `free` bytes are less than the `reserve` of `StoreOptions::min_free_bytes`. Nothing acknowledged is
-    /// lost, and recording resumes when space is free.
+    /// The disk is full, or `free` bytes are less than the `reserve` of
+    /// `StoreOptions::min_free_bytes`. Nothing acknowledged is lost, and recording resumes when
+    /// space is free.
     #[error(
         "{}: the disk is full ({free} bytes free, {reserve} kept in reserve): new samples are \
          refused, acknowledged ones are safe; free some space, and recording resumes by itself",
@@ -75,10 +81,10 @@ pub enum StoreError {
     /// The recording has no such topic. `known` lists those that it has.
     #[error("no topic {topic:?} in the recording; it has: {known}")]
     UnknownTopic { topic: String, known: String },
-    /// A [`crate::TopicId`] that this store did not hand out.
+    /// This store did not hand out the [`crate::TopicId`].
     #[error("topic id {0} is not registered in this store; register the topic first")]
     UnknownTopicId(u32),
-    /// A payload beyond the format's limit.
+    /// A payload exceeds the format's limit.
     #[error("a payload of {bytes} bytes is beyond the limit of {max}; split the sample")]
     TooLarge { bytes: usize, max: usize },
     /// An option or argument is invalid.
@@ -96,11 +102,17 @@ pub enum StoreError {
     Alone { what: String },
     /// Data from `first` to `last`, in ns since the Unix epoch, is offloaded, and no
     /// [`RemoteVolumes`](crate::volumes::RemoteVolumes) is set.
-    #[error("rows and samples from {} to {} are on other recorders of the cluster: {what}", time(*first), time(*last))]
+    #[error(
+        "rows and samples from {} to {} are on other recorders of the cluster: {what}",
+        whole_second(*first), whole_second(*last)
+    )]
     #[doc(alias = "Offloaded")]
     Away { first: i64, last: i64, what: String },
     /// Data from `first` to `last` is in offloaded volumes that are unavailable now.
-    #[error("rows and samples from {} to {} are unavailable now: {what}", time(*first), time(*last))]
+    #[error(
+        "rows and samples from {} to {} are unavailable now: {what}",
+        whole_second(*first), whole_second(*last)
+    )]
     #[doc(alias = "VolumeUnavailable")]
     Unlent { first: i64, last: i64, what: String },
     /// A group of a sharded cluster cannot be reached.
@@ -109,45 +121,24 @@ pub enum StoreError {
     /// A correction of history was refused, because its result would be wrong.
     #[error("{what}, so nothing is changed; {remedy}")]
     Uncorrectable { what: String, remedy: String },
+    /// The store was used after it had closed.
     #[error("the store is closed; open it again to resume recording")]
     Closed,
 }
 
-/// The remedy for a denied permission. Usually another user owns the recording.
-fn remedy(path: &Path, doing: &str, source: &io::Error) -> String {
-    if source.kind() != io::ErrorKind::PermissionDenied {
-        return String::new();
-    }
-    let owner = path.ancestors().find_map(|path| fs::metadata(path).ok()).map(|meta| meta.uid());
-    let owner = owner.map_or_else(String::new, |uid| format!("it belongs to user id {uid}: "));
-    if !["read", "open", "list"].contains(&doing) {
-        return format!("; {owner}record into a folder of your own");
-    }
-    let inside = path.ancestors().skip(1);
-    let recording = inside.clone().find(|dir| dir.join(MANIFEST).exists());
-    let recording = recording.or_else(|| inside.clone().next()).unwrap_or(path);
-    format!(
-        "; {owner}read it as that user, or let others read it: `chmod -R a+rX {}`",
-        recording.display()
-    )
-}
-
-fn time(ns: i64) -> jiff::Timestamp {
-    jiff::Timestamp::from_second(ns.div_euclid(1_000_000_000)).unwrap_or_default()
-}
-
 impl StoreError {
-    /// Whether a file does not exist.
+    /// Whether the cause is that a file does not exist.
     pub(crate) fn is_not_found(&self) -> bool {
         matches!(self, Self::Io { source, .. } if source.kind() == io::ErrorKind::NotFound)
     }
 
-    /// Wraps a system error with the path and the verb.
+    /// Returns a function for `map_err` that adds the path and the verb to a system error.
     pub(crate) fn io(path: &Path, doing: &'static str) -> impl FnOnce(io::Error) -> Self + use<> {
         let path = path.to_owned();
         move |source| Self::Io { path, doing, source }
     }
 
+    /// Returns a function for `map_err` that adds the folder and the operation to an LMDB error.
     pub(crate) fn lmdb(
         dir: &Path,
         doing: &'static str,
@@ -173,16 +164,47 @@ impl StoreError {
     }
 }
 
+/// The end of an I/O error's message. It is empty unless a permission was denied, which usually
+/// means that another user owns the recording.
+fn permission_remedy(path: &Path, doing: &str, source: &io::Error) -> String {
+    if source.kind() != io::ErrorKind::PermissionDenied {
+        return String::new();
+    }
+
+    let nearest_accessible = path.ancestors().find_map(|path| fs::metadata(path).ok());
+    let owner = match nearest_accessible {
+        Some(meta) => format!("it belongs to user id {}: ", meta.uid()),
+        None => String::new(),
+    };
+    let was_reading = ["read", "open", "list"].contains(&doing);
+    if !was_reading {
+        return format!("; {owner}record into a folder of your own");
+    }
+
+    let recording = path.ancestors().skip(1).find(|dir| dir.join(MANIFEST).exists());
+    let recording = recording.or(path.parent()).unwrap_or(path);
+    format!(
+        "; {owner}read it as that user, or let others read it: `chmod -R a+rX {}`",
+        recording.display()
+    )
+}
+
+/// Rounds a time in ns since the Unix epoch down, for a message.
+fn whole_second(ns: i64) -> jiff::Timestamp {
+    jiff::Timestamp::from_second(ns.div_euclid(1_000_000_000)).unwrap_or_default()
+}
+
 /// Why a folder is not a recording, and which of its subfolders are.
 fn explain_folder(dir: &Path) -> String {
     if !dir.exists() {
         return "there is no such folder; `tidewire record -d` writes one".into();
     }
-    let inside = std::fs::read_dir(dir).into_iter().flatten().flatten();
-    let recordings = inside.map(|entry| entry.path()).filter(|path| path.join(MANIFEST).exists());
+
+    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
+    let recordings = entries.map(|entry| entry.path()).filter(|path| path.join(MANIFEST).exists());
     let mut names: Vec<String> = recordings.map(|path| format!("`{}`", path.display())).collect();
     names.sort();
-    names.truncate(5);
+    names.truncate(MAX_SUGGESTED_RECORDINGS);
     if names.is_empty() {
         return format!(
             "there is no {MANIFEST} in it; give the folder that `tidewire record -d` wrote"

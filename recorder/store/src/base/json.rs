@@ -1,6 +1,7 @@
 //! Small JSON files with a checksum.
 //!
-//! The last member of the object is `"crc32"`: the CRC-32 of the text before its comma. Files without it are read unchecked.
+//! The last member of the object is `"crc32"`: the CRC-32 of the text before its comma. Files
+//! without it are read unchecked.
 //!
 //! ```
 //! use tidewire_store::json;
@@ -19,7 +20,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-const MEMBER: &str = ",\"crc32\":";
+/// The text between the object's own members and the checksum's digits.
+const CRC_MEMBER: &str = ",\"crc32\":";
 
 /// Serialises a value. Only an object with members gets a checksum.
 ///
@@ -27,15 +29,16 @@ const MEMBER: &str = ",\"crc32\":";
 /// If the value has a map whose keys JSON cannot express.
 pub fn encode(value: &impl Serialize) -> Vec<u8> {
     let text = serde_json::to_string(value).expect("plain data with string keys");
-    match text.strip_suffix('}').filter(|members| members.len() > 1) {
-        Some(members) => {
-            format!("{members}{MEMBER}{}}}", crc32fast::hash(members.as_bytes())).into()
+    match text.strip_suffix('}') {
+        Some(members) if members != "{" => {
+            let crc = crc32fast::hash(members.as_bytes());
+            format!("{members}{CRC_MEMBER}{crc}}}").into()
         }
-        None => text.into(),
+        _ => text.into(),
     }
 }
 
-/// Indented, with the checksum of its compact form.
+/// Serialises a value with indentation. The checksum is that of the compact form.
 pub(crate) fn encode_pretty(value: &impl Serialize) -> String {
     let value: Value =
         serde_json::from_slice(&encode(value)).expect("JSON, as it was just written");
@@ -48,7 +51,7 @@ pub(crate) fn decode_pretty<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Stri
     decode(value.to_string().as_bytes())
 }
 
-/// An array in which each object has its own checksum.
+/// Serialises an array in which each object has a line and a checksum of its own.
 pub(crate) fn encode_each(values: &[impl Serialize]) -> Vec<u8> {
     let lines: Vec<Vec<u8>> = values.iter().map(encode).collect();
     [b"[\n", &lines.join(&b",\n"[..])[..], b"\n]\n"].concat()
@@ -56,18 +59,24 @@ pub(crate) fn encode_each(values: &[impl Serialize]) -> Vec<u8> {
 
 /// The inverse of [`encode_each`]. It also accepts arrays without checksums.
 pub(crate) fn decode_each<T: DeserializeOwned>(bytes: &[u8]) -> Result<Vec<T>, String> {
-    let all: Vec<Value> = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
+    let values: Vec<Value> = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
     // Members keep their order, so this is the text that was written.
-    all.iter().map(|value| decode(value.to_string().as_bytes())).collect()
+    values.iter().map(|value| decode(value.to_string().as_bytes())).collect()
 }
 
 /// Parses a text and verifies its checksum.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     let text = std::str::from_utf8(bytes).map_err(|error| error.to_string())?;
-    let checked = text.strip_suffix('}').and_then(|text| text.rsplit_once(MEMBER));
-    let checked = checked.and_then(|(members, crc)| Some((members, crc.parse::<u64>().ok()?)));
-    if checked.is_some_and(|(members, crc)| u64::from(crc32fast::hash(members.as_bytes())) != crc) {
+    if let Some((members, crc)) = split_checksum(text)
+        && u64::from(crc32fast::hash(members.as_bytes())) != crc
+    {
         return Err("the checksum is wrong".to_owned());
     }
     serde_json::from_str(text).map_err(|error| error.to_string())
+}
+
+/// Splits a text into the part that its checksum covers and that checksum, if it has one.
+fn split_checksum(text: &str) -> Option<(&str, u64)> {
+    let (members, digits) = text.strip_suffix('}')?.rsplit_once(CRC_MEMBER)?;
+    Some((members, digits.parse().ok()?))
 }

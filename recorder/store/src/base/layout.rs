@@ -1,20 +1,23 @@
-//! The names in a recording's folder, and its size.
+//! The names of the files and folders in a recording, and the recording's size on disk.
 
 use std::path::Path;
 
+/// The file that makes a folder a recording, and states its format version.
 pub const MANIFEST: &str = "tidewire.json";
 
+/// The folder of the write-ahead log's segments.
 pub const JOURNAL: &str = "journal";
 
+/// The folder of the LMDB environment that lists the live data files.
 pub const INDEX: &str = "index";
 
-/// What retention remembers across restarts.
+/// The file with what retention remembers across restarts.
 pub const EXPIRY: &str = "expiry.json";
 
-/// It exists if the recording is a replica in a cluster.
+/// This file exists if the recording is a replica in a cluster.
 pub const CLUSTER_IDENTITY: &str = "cluster/node.json";
 
-/// Folder of the data files.
+/// The folder of the data files, which hold rows or samples.
 pub const PARTS: &str = "parts";
 
 /// The size of all files under a folder. Files that vanish meanwhile count as empty.

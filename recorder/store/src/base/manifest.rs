@@ -1,5 +1,8 @@
 //! `tidewire.json`: what makes a folder a recording, and which version of the format it has.
 //!
+//! A recording starts at [`FORMAT_VERSION`]. The version rises only when a newer feature is first
+//! used, so older releases can read the recording until then.
+//!
 //! ```
 //! use tidewire_store::{Manifest, Store, StoreOptions};
 //!
@@ -20,12 +23,14 @@ use crate::files::{self, Files};
 
 pub use super::layout::MANIFEST;
 
+/// The format version of a new recording.
 pub const FORMAT_VERSION: u64 = 2;
 
 /// The format version of a recording that has [volumes](crate::volumes).
 pub const WITH_VOLUMES: u64 = 3;
 
-/// The format version of a recording with excerpts: payloads that stay compressed as they were imported.
+/// The format version of a recording with excerpts: payloads that stay compressed as they were
+/// imported.
 pub const WITH_EXCERPTS: u64 = 4;
 
 /// The format version of a recording with an event table or a decimal field.
@@ -40,6 +45,7 @@ pub const WITH_INSTANCE_BLOCKS: u64 = 6;
 /// This program reads no higher format version.
 pub(crate) const NEWEST_FORMAT: u64 = WITH_TYPED_FIELDS;
 
+/// The contents of `tidewire.json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
     /// Always `"tidewire recording"`.
@@ -66,6 +72,8 @@ impl Manifest {
         }
     }
 
+    /// Reads the manifest of the recording in `dir`. Fails if there is none, if it is invalid, or
+    /// if its format is too new for this program.
     pub fn read(dir: &Path) -> Result<Self, StoreError> {
         let path = path(dir);
         let text = match fs::read(&path) {
@@ -75,15 +83,17 @@ impl Manifest {
             }
             Err(source) => return Err(StoreError::Io { path, doing: "read", source }),
         };
-        let bad = |what: String| StoreError::Manifest { path: path.clone(), what };
+        let invalid = |what: String| StoreError::Manifest { path: path.clone(), what };
         let json: serde_json::Value =
-            serde_json::from_slice(&text).map_err(|e| bad(format!("not JSON: {e}")))?;
+            serde_json::from_slice(&text).map_err(|e| invalid(format!("not JSON: {e}")))?;
+
         // Check the version first: a newer one may have other fields.
         if json["kind"] != KIND {
-            return Err(bad(format!("\"kind\" is {}, not {KIND:?}", json["kind"])));
+            return Err(invalid(format!("\"kind\" is {}, not {KIND:?}", json["kind"])));
         }
-        let found = json["format"].as_u64();
-        let found = found.ok_or_else(|| bad("\"format\" is not a number".into()))?;
+        let Some(found) = json["format"].as_u64() else {
+            return Err(invalid("\"format\" is not a number".into()));
+        };
         if found > NEWEST_FORMAT {
             return Err(StoreError::NewerVersion {
                 dir: dir.to_owned(),
@@ -91,18 +101,21 @@ impl Manifest {
                 supported: NEWEST_FORMAT,
             });
         }
-        let manifest: Self = serde_json::from_value(json).map_err(|e| bad(e.to_string()))?;
+
+        let manifest: Self = serde_json::from_value(json).map_err(|e| invalid(e.to_string()))?;
         if manifest.period_s == 0 {
-            return Err(bad("\"period_s\" is 0".into()));
+            return Err(invalid("\"period_s\" is 0".into()));
         }
         Ok(manifest)
     }
 
-    /// Raises the format version, so that older releases refuse the recording. Returns once that is on disk.
+    /// Raises the format version, so that older releases refuse the recording. Returns once that is
+    /// on disk.
     pub(crate) fn raise(files: &dyn Files, dir: &Path, format: u64) -> Result<(), StoreError> {
-        // Otherwise a lower version could be written last.
+        // If two threads raised the version at once, the lower one could be written last.
         static RAISING: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
         let _raising = RAISING.lock();
+
         let manifest = Self::read(dir)?;
         if manifest.format >= format {
             return Ok(());
@@ -110,6 +123,7 @@ impl Manifest {
         Self { format, ..manifest }.write(files, dir)
     }
 
+    /// Replaces the file atomically and durably.
     pub(crate) fn write(&self, files: &dyn Files, dir: &Path) -> Result<(), StoreError> {
         let path = path(dir);
         let text = crate::base::json::encode_pretty(self);

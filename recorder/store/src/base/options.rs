@@ -1,5 +1,10 @@
 //! The options of a store.
 //!
+//! A write goes to the *journal*, the write-ahead log, in a *group commit* with others. It also
+//! stays in memory, in a sample buffer or a memtable of rows, until it is *flushed* to a data file.
+//! Some options remain from format 1, which kept samples in one LMDB *shard* for each period and
+//! partition.
+//!
 //! ```
 //! use std::time::Duration;
 //! use tidewire_store::{PartitionBy, StoreOptions};
@@ -39,7 +44,10 @@ impl PartitionBy {
         match self {
             Self::Point => escape(point),
             Self::FirstSegment => escape(point.split('/').next().unwrap_or_default()),
-            Self::Hash(n) => format!("{:04}", crc32fast::hash(point.as_bytes()) % (*n).max(1)),
+            Self::Hash(shards) => {
+                let shard = crc32fast::hash(point.as_bytes()) % (*shards).max(1);
+                format!("{shard:04}")
+            }
         }
     }
 }
@@ -47,6 +55,7 @@ impl PartitionBy {
 /// File names have at most 255 bytes. A longer name is truncated and ends in its checksum.
 const MAX_NAME_BYTES: usize = 200;
 
+/// Turns any text into a folder name. A leading dot is escaped too, so that no name is `.` or `..`.
 fn escape(text: &str) -> String {
     let mut name = String::with_capacity(text.len());
     for (i, byte) in text.bytes().enumerate() {
@@ -56,6 +65,7 @@ fn escape(text: &str) -> String {
             _ => name.push_str(&format!("%{byte:02X}")),
         }
     }
+
     if name.is_empty() {
         name.push('%');
     }
@@ -66,18 +76,25 @@ fn escape(text: &str) -> String {
     name
 }
 
+/// The longest [`StoreOptions::period`] is a leap year.
+const MAX_PERIOD_SECONDS: u64 = 366 * 86_400;
+
+/// The upper limit of [`StoreOptions::block_bytes`].
+const MAX_BLOCK_BYTES: usize = 256 << 20;
+
+/// How a [`Store`](crate::Store) batches, buffers and syncs its writes.
 #[derive(Clone, Debug)]
 pub struct StoreOptions {
     /// Longest time a sample waits in memory before its group commit starts.
     pub commit_interval: Duration,
     /// A group commit starts early once this many journal bytes wait.
     pub commit_bytes: usize,
-    /// Backpressure: `append` waits while more journal bytes than this are not yet on disk. A batch of samples that has
-    /// grown to a quarter of it is flushed instead of journalled.
+    /// Backpressure: `append` waits while more journal bytes than this are not yet on disk. A batch
+    /// of samples that has grown to a quarter of it is flushed instead of journalled.
     pub max_backlog_bytes: usize,
-    /// Backpressure: `append` waits while the sample buffers exceed this, and `write` while the memtables do. Samples are flushed
-    /// at a quarter of it and rows at half of it. The backlog and the sample buffers also count against the memory budget of the
-    /// process.
+    /// Backpressure: `append` waits while the sample buffers exceed this, and `write` while the
+    /// memtables do. Samples are flushed at a quarter of it and rows at half of it. The backlog and
+    /// the sample buffers also count against the memory budget of the process.
     pub max_unsealed_bytes: usize,
     /// A journal segment is closed at this size.
     pub segment_bytes: u64,
@@ -85,16 +102,17 @@ pub struct StoreOptions {
     pub period: Duration,
     /// Which points share a shard of format 1. It has no effect on new data.
     pub partition: PartitionBy,
-    /// A block is sealed at this many payload bytes, or at up to 8 times as many during a burst of long samples.
+    /// A block is sealed at this many payload bytes, or at up to 8 times as many during a burst of
+    /// long samples.
     pub block_bytes: usize,
-    /// Samples are flushed after 3 times this at the latest, and rows after 60 times. That bounds the journal, which readers have
-    /// to scan.
+    /// Samples are flushed after 3 times this at the latest, and rows after 60 times. That bounds
+    /// the journal, which readers have to scan.
     pub block_age: Duration,
-    /// Of format 1. It has no effect.
+    /// Only format 1 used this. It has no effect.
     pub shard_interval: Duration,
-    /// Of format 1. It has no effect.
+    /// Only format 1 used this. It has no effect.
     pub map_bytes: usize,
-    /// Of format 1. It has no effect.
+    /// Only format 1 used this. It has no effect.
     pub max_open_shards: usize,
     /// Appends are refused while the file system has less than this free.
     pub min_free_bytes: u64,
@@ -128,15 +146,16 @@ impl Default for StoreOptions {
 }
 
 impl StoreOptions {
+    /// Fails with the first option that is out of range.
     pub(crate) fn check(&self) -> Result<(), StoreError> {
         let bad = |option, what: &str| Err(StoreError::Option { option, what: what.to_owned() });
         if self.period.as_secs() == 0 || self.period.subsec_nanos() != 0 {
             return bad("period", "must be an integer number of seconds, 1 or more");
         }
-        if self.period.as_secs() > 366 * 86400 {
+        if self.period.as_secs() > MAX_PERIOD_SECONDS {
             return bad("period", "may be at most a year, 31622400 seconds");
         }
-        if self.block_bytes == 0 || self.block_bytes > 256 << 20 {
+        if self.block_bytes == 0 || self.block_bytes > MAX_BLOCK_BYTES {
             return bad("block_bytes", "must be between 1 and 268435456");
         }
         if matches!(self.partition, PartitionBy::Hash(0)) {

@@ -3,11 +3,11 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-/// The problem of a file that is newer than the index.
+/// The [`Problem::what`] of a data file that is newer than the index.
 pub(crate) const UNLISTED: &str =
     "the index does not list this file, and the journal does not have its rows";
 
-/// The usual cause of an index that does not fit the files.
+/// The [`Problem::remedy`] of an index that does not fit the files. It names the usual cause.
 pub(crate) const LIVE_COPY: &str = "this seems to be a copy of a running recording, and its last moments may be missing: the next \
      writer lists the files that are there; `tidewire backup` makes consistent copies";
 
@@ -16,7 +16,9 @@ pub(crate) const LIVE_COPY: &str = "this seems to be a copy of a running recordi
 pub struct Problem {
     pub file: PathBuf,
     pub offset: u64,
+    /// What is wrong, in words for the user.
     pub what: String,
+    /// What happens next, or what the user can do.
     pub remedy: String,
 }
 

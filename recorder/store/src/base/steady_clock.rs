@@ -1,16 +1,18 @@
 //! A clock that follows the system's, but believes a jump only after it has lasted.
+//! Retention uses it, so that a system clock that is briefly wrong does not expire data.
 //!
-//! It counts the time that passes while the recorder runs. A jump cannot be told from the time in which a recorder was stopped, so both
-//! are treated alike.
+//! It counts the time that passes while the recorder runs. A jump cannot be told from the time in
+//! which a recorder was stopped, so both are treated alike.
 
 use serde::{Deserialize, Serialize};
 
 /// A smaller difference is believed at once. It covers drift, and a restart.
 const TOLERANCE_NS: i64 = 5 * 60_000_000_000;
 
+/// The state of the clock, which is saved across restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SteadyClock {
-    /// In ns since the Unix epoch.
+    /// The time that the clock believes, in ns since the Unix epoch.
     counted: i64,
     doubt: Option<Doubt>,
 }
@@ -18,8 +20,9 @@ pub struct SteadyClock {
 /// A difference from the system's clock that is not believed yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Doubt {
-    /// How far the system's clock was ahead when the doubt began.
+    /// How many ns the system's clock was ahead when the doubt began.
     offset: i64,
+    /// How many ns have passed since then.
     lasted: i64,
 }
 
@@ -28,14 +31,17 @@ impl SteadyClock {
         Self { counted: time, doubt: None }
     }
 
-    /// Lets `elapsed` ns pass, and returns the time, which is never after `system_time`. A jump has to last for `patience` ns.
-    pub fn advance(&mut self, elapsed: i64, system_time: i64, patience: i64) -> i64 {
+    /// Lets `elapsed` ns pass, and returns the time, which is never after `system_time`. A jump is
+    /// believed once it has lasted for `settle_time` ns.
+    pub fn advance(&mut self, elapsed: i64, system_time: i64, settle_time: i64) -> i64 {
         self.counted = self.counted.saturating_add(elapsed);
         if let Some(doubt) = &mut self.doubt {
             doubt.lasted = doubt.lasted.saturating_add(elapsed);
         }
-        if let Some(doubt) = self.doubt.take_if(|doubt| doubt.lasted >= patience) {
-            // A later and larger jump has not lasted that long.
+
+        if let Some(doubt) = self.doubt.take_if(|doubt| doubt.lasted >= settle_time) {
+            // Follow no further than the jump that began the doubt. A later and larger one has not
+            // lasted that long.
             let offset = system_time.saturating_sub(self.counted);
             self.counted += offset.clamp(doubt.offset.min(0), doubt.offset.max(0));
         }
@@ -59,7 +65,8 @@ mod tests {
     const START: i64 = 20_000 * DAY;
     const YEAR: i64 = 365 * DAY;
 
-    /// Advances a clock by an hour at a time, while the system's is ahead by each of the offsets. Returns how far it was ahead itself.
+    /// Advances a clock by an hour at a time, while the system's is ahead by each of the offsets.
+    /// Returns how far it was ahead itself.
     fn run(offsets: &[i64]) -> Vec<i64> {
         let mut clock = SteadyClock::at(START);
         let hours = (1..).map(|hour| START + hour * HOUR);

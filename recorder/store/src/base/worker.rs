@@ -1,4 +1,7 @@
 //! The status of a background thread that writes to disk.
+//!
+//! The status is part of the engine's locked state. Other threads use it to request work, to see
+//! when that is done, and to refuse new data while the disk fails.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -6,34 +9,31 @@ use std::path::{Path, PathBuf};
 use super::error::StoreError;
 use super::options::StoreOptions;
 
-/// Why writes are refused.
+/// Why writes are refused. Unlike a [`StoreError`], it can be cloned for each refused writer.
 #[derive(Debug, Clone)]
 pub enum Refusal {
+    /// The disk is full, or has only `free` bytes left.
     Full { path: PathBuf, free: u64 },
+    /// Writes fail for another reason.
     Failing { path: PathBuf, what: String },
 }
 
 impl Refusal {
-    /// Classifies the error of a failed write.
+    /// Classifies the error of a failed write to the recording in `dir`.
     pub fn of(options: &StoreOptions, dir: &Path, error: &StoreError) -> Self {
-        let io = match error {
-            StoreError::Io { source, path, .. } => Some((source, path.clone())),
-            StoreError::Shard { source: heed::Error::Io(source), dir, .. } => {
-                Some((source, dir.clone()))
-            }
-            _ => None,
-        };
-        match io {
-            Some((source, path))
+        match error {
+            StoreError::Io { source, path, .. }
+            | StoreError::Shard { source: heed::Error::Io(source), dir: path, .. }
                 if matches!(source.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) =>
             {
                 let free = options.files.free_bytes(dir).unwrap_or(0);
-                Self::Full { path, free }
+                Self::Full { path: path.clone(), free }
             }
             _ => Self::Failing { path: dir.to_owned(), what: error.to_string() },
         }
     }
 
+    /// The error for a refused writer. `reserve` is [`StoreOptions::min_free_bytes`].
     pub fn error(&self, reserve: u64) -> StoreError {
         match self.clone() {
             Self::Full { path, free } => StoreError::DiskFull { path, free, reserve },
@@ -42,7 +42,8 @@ impl Refusal {
     }
 }
 
-/// Requests to a background thread, and its health. Requests are numbered from 1 and complete in order.
+/// Requests to a background thread, and its health. Requests are numbered from 1 and complete in
+/// order.
 #[derive(Debug, Default)]
 pub struct WorkerStatus {
     requested: u64,
@@ -58,10 +59,12 @@ impl WorkerStatus {
         self.requested
     }
 
+    /// The number of the newest request.
     pub fn requested(&self) -> u64 {
         self.requested
     }
 
+    /// The number of the newest request that is complete.
     pub fn completed(&self) -> u64 {
         self.completed
     }
@@ -80,15 +83,18 @@ impl WorkerStatus {
         self.refusal.as_ref()
     }
 
-    /// Returns whether the write before this one had succeeded, so that an outage is logged once.
+    /// Records a failed write. Returns whether the write before it had succeeded, so that an outage
+    /// is logged once.
     pub fn fail(&mut self, refusal: Refusal) -> bool {
         self.refusal.replace(refusal).is_none()
     }
 
+    /// Records a successful write, which ends an outage.
     pub fn succeed(&mut self) {
         self.refusal = None;
     }
 
+    /// Records that the thread has ended, and will complete no more requests.
     pub fn exit(&mut self) {
         self.has_exited = true;
     }
