@@ -1,6 +1,11 @@
 //! The schema of a recording: topics, databases, tables and their retention.
 //!
-//! `catalog.twl` holds the topics, their series, and the reserved journal seqs.
+//! This file reads and encodes `catalog.twl`, which holds the topics, their series, and the
+//! reserved *seqs*, the sequence numbers of the journal. It is a log with the same record format as
+//! the journal.
+//!
+//! Samples refer to their series by id, and series to their topic, so an id must never be reused.
+//! If damage has destroyed a record, a *lost* placeholder keeps its id occupied.
 //!
 //! ```
 //! use tidewire_store::TopicMeta;
@@ -30,10 +35,18 @@ pub(crate) use retention::{Free, Retention, Rule, cutoff, selects};
 pub(crate) use series::Named;
 pub(crate) use tables::{Database, Policy, Table, put_database};
 
+/// The name of the catalog's file.
 pub const CATALOG: &str = "catalog.twl";
 
-/// The problem and the remedy of a truncated catalog.
+/// Ids from here on are damage: they would make a small file allocate gigabytes.
+const MAX_ID: u32 = 1 << 24;
+
+/// The topic id that marks a lost series.
+const NO_TOPIC: TopicId = TopicId(u32::MAX);
+
+/// The problem of a truncated catalog.
 pub const LACKS: &str = "it lacks topics that files of samples have";
+/// The remedy for a truncated catalog.
 pub const RESTORE: &str =
     "restore it from a copy; else the samples have no types until their topics are recorded again";
 
@@ -67,14 +80,15 @@ impl TopicMeta {
         }
     }
 
-    /// Whether both would share a table and a block layout: the QoS may differ.
+    /// Whether both topics would share a table and a block layout. Their QoS may differ.
     pub(crate) fn same_type(&self, other: &Self) -> bool {
         self.name == other.name
             && self.type_name == other.type_name
             && self.keyed == other.keyed
             && match (&self.descriptor, &other.descriptor) {
                 (Some(ours), Some(theirs)) => ours.is_same(theirs),
-                (ours, theirs) => ours.is_none() && theirs.is_none(),
+                (None, None) => true,
+                _ => false,
             }
     }
 }
@@ -87,25 +101,40 @@ pub struct SeriesMeta {
 }
 
 impl SeriesMeta {
-    /// Whether its catalog record is lost.
+    /// Whether this is the placeholder for a series whose record is lost.
     pub fn is_lost(&self) -> bool {
-        self.topic == TopicId(u32::MAX)
+        self.topic == NO_TOPIC
     }
 }
 
+/// The contents of `catalog.twl`, and the damage that was found while it was read.
 #[derive(Clone, Debug, Default)]
 pub struct Catalog {
+    /// The position of a topic is its id.
     pub topics: Vec<Arc<TopicMeta>>,
+    /// The position of a series is its id.
     pub series: Vec<SeriesMeta>,
     /// The highest journal seq that may have been assigned.
     pub reserved: u64,
     pub damage: Vec<Damage>,
-    /// Bytes of a torn tail.
+    /// The number of bytes after the last whole record, which an interrupted write has left.
     pub torn: u64,
     /// Length of the file up to its last whole record.
     pub len: u64,
 }
 
+/// Why a record with a correct checksum cannot be applied to the catalog.
+#[derive(Debug, thiserror::Error)]
+enum InvalidRecord {
+    #[error("topic {id} cannot be read: {source}")]
+    UnreadableTopic { id: u32, source: serde_json::Error },
+    #[error("id {0} is out of range")]
+    IdOutOfRange(u32),
+    #[error("the catalog contains a journal record")]
+    JournalRecord,
+}
+
+/// The path of the catalog of the recording in `dir`.
 pub fn path(dir: &Path) -> PathBuf {
     dir.join(CATALOG)
 }
@@ -120,11 +149,9 @@ impl Catalog {
             Err(e) => return Err(StoreError::io(&path, "read")(e)),
         };
         match segment::read_header(&bytes, CATALOG_MAGIC) {
-            Head::Good { .. } => {}
-            Head::Short => return Ok(Self { torn: bytes.len() as u64, ..Self::default() }),
-            Head::Bad(what) => return Err(StoreError::damaged(&path, 0, what)),
+            Head::Good { .. } | Head::Short => Ok(Self::of(&bytes)),
+            Head::Bad(what) => Err(StoreError::damaged(&path, 0, what)),
         }
-        Ok(Self::of(&bytes))
     }
 
     /// Parses the records of a catalog, ignoring its header.
@@ -133,21 +160,22 @@ impl Catalog {
         if bytes.len() < HEADER {
             return Self { torn: bytes.len() as u64, ..catalog };
         }
-        let mut damage = Vec::new();
+
+        let mut invalid_records = Vec::new();
         let walk = segment::walk(bytes, HEADER, 0, None, |offset, record| {
-            if let Err(what) = catalog.apply(record) {
-                damage.push(Damage { offset, what, lost: 0 });
+            if let Err(error) = catalog.apply(record) {
+                invalid_records.push(Damage { offset, what: error.to_string(), lost: 0 });
             }
         });
+
         // The last topics may be lost while their series are not. Their ids must not be reused.
-        let named = catalog.series.iter().map(|series| series.topic.0).filter(|id| *id < MAX_ID);
-        if let Some(last) = named.max() {
-            while catalog.topics.len() <= last as usize {
-                catalog.topics.push(lost_topic(catalog.topics.len()));
-            }
+        let topic_ids = catalog.series.iter().map(|series| series.topic.0);
+        if let Some(last) = topic_ids.filter(|id| *id < MAX_ID).max() {
+            catalog.occupy_topic_ids(last);
         }
+
         catalog.damage = walk.damage;
-        catalog.damage.append(&mut damage);
+        catalog.damage.append(&mut invalid_records);
         catalog.torn = walk.torn;
         catalog.len = walk.end;
         catalog
@@ -155,54 +183,70 @@ impl Catalog {
 
     /// Prevents the reuse of series ids up to `last`.
     pub fn reserve(&mut self, last: Option<u32>) {
-        let len = last.filter(|last| *last < MAX_ID).map_or(0, |last| last as usize + 1);
-        while self.series.len() < len {
+        if let Some(last) = last
+            && last < MAX_ID
+        {
+            self.occupy_series_ids(last);
+        }
+    }
+
+    /// Restores missing topics and series from the names in a sample file, so that their ids are
+    /// not reused. Such topics have no types. Returns whether a series was missing.
+    pub fn adopt(&mut self, named: &[Named]) -> bool {
+        let mut was_missing = false;
+        for Named { id, topic, name, point } in named {
+            if *id >= MAX_ID || *topic >= MAX_ID {
+                continue;
+            }
+
+            self.occupy_topic_ids(*topic);
+            let known_topic = &mut self.topics[*topic as usize];
+            if known_topic.name == lost_topic(*topic as usize).name {
+                *known_topic = Arc::new(TopicMeta::raw(name.clone(), ""));
+            }
+
+            self.occupy_series_ids(*id);
+            let known_series = &mut self.series[*id as usize];
+            if known_series.is_lost() {
+                *known_series = SeriesMeta { topic: TopicId(*topic), point: point.as_str().into() };
+                was_missing = true;
+            }
+        }
+        was_missing
+    }
+
+    /// Adds placeholders until there is a topic with the id `last`.
+    fn occupy_topic_ids(&mut self, last: u32) {
+        while self.topics.len() <= last as usize {
+            self.topics.push(lost_topic(self.topics.len()));
+        }
+    }
+
+    /// Adds placeholders until there is a series with the id `last`.
+    fn occupy_series_ids(&mut self, last: u32) {
+        while self.series.len() <= last as usize {
             self.series.push(lost_series());
         }
     }
 
-    /// Restores missing topics and series from a sample file, so that their ids are not reused. Returns whether any were missing.
-    pub fn adopt(&mut self, named: &[Named]) -> bool {
-        let mut lacks = false;
-        let named = named.iter().filter(|named| named.id < MAX_ID && named.topic < MAX_ID);
-        for Named { id, topic, name, point } in named {
-            let (id, topic) = (*id as usize, *topic as usize);
-            while self.topics.len() <= topic {
-                self.topics.push(lost_topic(self.topics.len()));
-            }
-            if self.topics.get(topic).is_some_and(|known| known.name == lost_topic(topic).name) {
-                self.topics[topic] = Arc::new(TopicMeta::raw(name.clone(), ""));
-            }
-            while self.series.len() <= id {
-                self.series.push(lost_series());
-            }
-            if self.series[id].is_lost() {
-                self.series[id] =
-                    SeriesMeta { topic: TopicId(topic as u32), point: point.as_str().into() };
-                lacks = true;
-            }
-        }
-        lacks
-    }
-
-    fn apply(&mut self, record: Record<'_>) -> Result<(), String> {
+    /// Applies one record of the file. It replaces an earlier one with the same id.
+    fn apply(&mut self, record: Record<'_>) -> Result<(), InvalidRecord> {
         match record {
             Record::Topic { id, json } => {
                 let meta: TopicMeta = serde_json::from_slice(json)
-                    .map_err(|e| format!("topic {id} cannot be read: {e}"))?;
-                let meta = Arc::new(meta);
-                place(&mut self.topics, id, meta, lost_topic)
+                    .map_err(|source| InvalidRecord::UnreadableTopic { id, source })?;
+                set_by_id(&mut self.topics, id, Arc::new(meta), lost_topic)
             }
             Record::Series { id, topic, point } => {
                 let series = SeriesMeta { topic: TopicId(topic), point: point.into() };
-                place(&mut self.series, id, series, |_| lost_series())
+                set_by_id(&mut self.series, id, series, |_| lost_series())
             }
             Record::Reserve { through } => {
                 self.reserved = self.reserved.max(through);
                 Ok(())
             }
             Record::Sample { .. } | Record::Rows { .. } | Record::Mark { .. } => {
-                Err("the catalog contains a journal record".into())
+                Err(InvalidRecord::JournalRecord)
             }
         }
     }
@@ -220,13 +264,14 @@ impl Catalog {
         out
     }
 
-    /// Series by (topic, point).
+    /// Maps the topic and the collection point of each series to its id.
     pub fn index(&self) -> HashMap<(TopicId, Arc<str>), u32> {
         let pairs = self.series.iter().enumerate();
-        pairs.map(|(id, s)| ((s.topic, s.point.clone()), id as u32)).collect()
+        pairs.map(|(id, series)| ((series.topic, series.point.clone()), id as u32)).collect()
     }
 }
 
+/// Appends the catalog record of a topic to `out`.
 pub fn put_topic(out: &mut Vec<u8>, id: u32, meta: &TopicMeta) {
     let json = serde_json::to_vec(meta).expect("plain data with string keys serialises");
     record::put_topic(out, id, &json);
@@ -234,7 +279,7 @@ pub fn put_topic(out: &mut Vec<u8>, id: u32, meta: &TopicMeta) {
 
 /// The placeholder for a series whose record is damaged.
 fn lost_series() -> SeriesMeta {
-    SeriesMeta { topic: TopicId(u32::MAX), point: "".into() }
+    SeriesMeta { topic: NO_TOPIC, point: "".into() }
 }
 
 /// The placeholder for a topic whose record is damaged.
@@ -242,16 +287,20 @@ fn lost_topic(id: usize) -> Arc<TopicMeta> {
     Arc::new(TopicMeta::raw(format!("(lost topic {id})"), ""))
 }
 
-/// Larger ids are damage: they would make a small file allocate gigabytes.
-const MAX_ID: u32 = 1 << 24;
-
-fn place<T>(list: &mut Vec<T>, id: u32, value: T, hole: impl Fn(usize) -> T) -> Result<(), String> {
+/// Stores `value` at position `id`, and fills any gap before it with placeholders.
+fn set_by_id<T>(
+    list: &mut Vec<T>,
+    id: u32,
+    value: T,
+    placeholder: impl Fn(usize) -> T,
+) -> Result<(), InvalidRecord> {
     if id >= MAX_ID {
-        return Err(format!("id {id} is out of range"));
+        return Err(InvalidRecord::IdOutOfRange(id));
     }
+
     let id = id as usize;
     while list.len() < id {
-        list.push(hole(list.len()));
+        list.push(placeholder(list.len()));
     }
     if id == list.len() {
         list.push(value);
@@ -263,6 +312,6 @@ fn place<T>(list: &mut Vec<T>, id: u32, value: T, hole: impl Fn(usize) -> T) -> 
 
 /// The checksum of a topic's type descriptor, or 0 if it has none.
 pub(crate) fn descriptor_crc(meta: &TopicMeta) -> u32 {
-    let types = meta.descriptor.as_ref().map(|it| serde_json::to_vec(&it.types));
-    types.map_or(0, |types| crc32fast::hash(&types.unwrap_or_default()))
+    let Some(descriptor) = &meta.descriptor else { return 0 };
+    crc32fast::hash(&serde_json::to_vec(&descriptor.types).unwrap_or_default())
 }

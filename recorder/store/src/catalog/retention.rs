@@ -5,7 +5,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tidewire_qos::names::{matches, ros_topic};
 
-/// Limits by age and size. Retention removes whole files, the oldest first. The default keeps everything.
+/// Limits by age and size. Retention removes whole files, the oldest first. The default keeps
+/// everything.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Retention {
     /// Limits by age. The first rule that matches a table applies.
@@ -29,7 +30,7 @@ pub struct Rule {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Free {
     Bytes(u64),
-    /// Of the file system's size.
+    /// A percentage of the file system's size.
     Percent(u8),
 }
 
@@ -53,18 +54,21 @@ impl Retention {
         self.rule(table).map(|rule| rule.age)
     }
 
-    /// The retention of a table that has other names too. Changing the default retention policy changes a table's name, which must
-    /// not expose it to a shorter rule for `*`.
+    /// The retention of a table by its short name, `title`. If only a rule for `*` matches that,
+    /// the longest retention under any of the table's names applies.
+    ///
+    /// Changing the default retention policy changes a table's short name, which must not expose it
+    /// to a shorter rule for `*`.
     pub(crate) fn age_by_any(
         &self,
         title: &str,
-        others: impl FnOnce() -> [String; 2],
+        other_names: impl FnOnce() -> [String; 2],
     ) -> Option<Duration> {
-        let own = self.rule(title)?;
-        if own.tables != "*" || self.rules.len() == 1 {
-            return Some(own.age);
+        let rule = self.rule(title)?;
+        if rule.tables != "*" || self.rules.len() == 1 {
+            return Some(rule.age);
         }
-        others().iter().filter_map(|name| self.age(name)).chain([own.age]).max()
+        other_names().iter().filter_map(|name| self.age(name)).chain([rule.age]).max()
     }
 
     fn rule(&self, table: &str) -> Option<&Rule> {
@@ -87,17 +91,21 @@ pub(crate) fn selects(pattern: &str, name: &str) -> bool {
 /// ```
 pub fn names_database(pattern: &str, database: &str) -> bool {
     pattern == "*"
-        || pattern.match_indices('.').any(|(at, _)| matches_pattern(&pattern[..at], database))
+        || pattern.match_indices('.').any(|(dot, _)| matches_pattern(&pattern[..dot], database))
 }
 
-/// Whether a pattern with `*` matches the name of a topic or table, or its name in ROS 2.
+/// Whether a pattern with `*` matches the name of a topic or table. A pattern that starts with `/`
+/// is compared with the topic's name in ROS 2, if it has one.
 pub fn matches_pattern(pattern: &str, name: &str) -> bool {
-    let name = ros_topic(name).filter(|_| pattern.starts_with('/')).unwrap_or(name);
+    let name = match ros_topic(name) {
+        Some(ros_name) if pattern.starts_with('/') => ros_name,
+        _ => name,
+    };
     tidewire_text::pattern::star_match(pattern, name)
 }
 
-/// The oldest time that is retained now.
+/// The oldest time that a retention of `age` keeps at the time `now`, in ns since the Unix epoch.
 pub fn cutoff(age: Option<Duration>, now: i64) -> i64 {
-    let age = age.map(|age| i64::try_from(age.as_nanos()).unwrap_or(i64::MAX));
-    age.map_or(i64::MIN, |age| now.saturating_sub(age))
+    let Some(age) = age else { return i64::MIN };
+    now.saturating_sub(i64::try_from(age.as_nanos()).unwrap_or(i64::MAX))
 }

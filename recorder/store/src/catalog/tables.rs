@@ -1,70 +1,96 @@
 //! Databases, retention policies, tables, and the names under which users see tables.
+//!
+//! A table's full name has three parts, as in InfluxDB: database, retention policy and name. Its
+//! *title* is a short name that leaves out the default policy, and then the default database too.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
-use std::fmt::Debug;
 
 use serde::{Deserialize, Serialize};
 use tidewire_table::{DATABASE, POLICY, TableName};
 
-/// The database in which each group has rows of its own. They are neither routed nor moved.
+/// The database in which each replica group of a cluster has rows of its own. They are neither
+/// routed nor moved to other groups.
 pub const INTERNAL_DATABASE: &str = "_internal";
 
 /// A table with its short name, as SQL, replay and listings use it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Named {
-    /// `cpu`, `telegraf.cpu` or `telegraf.week.cpu`
+    /// The short name, such as `cpu`, `telegraf.cpu` or `telegraf.week.cpu`.
     pub title: String,
     pub name: TableName,
-}
-
-impl Catalog {
-    /// All tables under their shortest unique names. Topics keep theirs.
-    pub fn named<'a>(&self, topics: impl IntoIterator<Item = &'a str>) -> Vec<Named> {
-        named(self, topics.into_iter().map(str::to_owned).collect())
-    }
-
-    /// The short name of a table, unless a topic has that name.
-    pub fn title(&self, table: &TableName) -> String {
-        let TableName { database, policy, name } = table;
-        match (self.is_default(table), database == DATABASE) {
-            (true, true) => name.clone(),
-            (true, false) => format!("{database}.{name}"),
-            (false, _) => format!("{database}.{policy}.{name}"),
-        }
-    }
-
-    fn is_default(&self, table: &TableName) -> bool {
-        let database = self.databases.get(&table.database);
-        table.policy == database.map_or(POLICY, |database| &database.default)
-    }
-
-    pub fn tables_of<'a>(&'a self, database: &'a str) -> impl Iterator<Item = &'a TableName> {
-        let from = self.tables.range(TableName::of(database, "", "")..);
-        from.take_while(move |table| table.database == database)
-    }
-}
-
-fn named(catalog: &Catalog, mut taken: HashSet<String>) -> Vec<Named> {
-    let tables = catalog.tables.iter().map(|table| {
-        let TableName { database, policy, name } = table;
-        let (medium, long) = (format!("{database}.{name}"), format!("{database}.{policy}.{name}"));
-        let mut free = vec![catalog.title(table)];
-        free.extend(catalog.is_default(table).then_some(medium));
-        let mut title = free.into_iter().find(|title| !taken.contains(title)).unwrap_or(long);
-        while !taken.insert(title.clone()) {
-            title.push('_');
-        }
-        Named { title, name: table.clone() }
-    });
-    tables.collect()
 }
 
 /// The databases and tables of a recording.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Catalog {
-    /// By name; the default one is always there.
+    /// The databases by name. The default one is always there.
     pub databases: BTreeMap<String, Database>,
     pub tables: BTreeSet<TableName>,
+}
+
+impl Catalog {
+    /// All tables under their shortest unique names. No table gets the name of one of `topics`.
+    pub fn named<'a>(&self, topics: impl IntoIterator<Item = &'a str>) -> Vec<Named> {
+        let mut taken: HashSet<String> = topics.into_iter().map(str::to_owned).collect();
+        let mut named = Vec::with_capacity(self.tables.len());
+        for table in &self.tables {
+            let title = self.free_title(table, &taken);
+            taken.insert(title.clone());
+            named.push(Named { title, name: table.clone() });
+        }
+        named
+    }
+
+    /// The shortest name of a table that is not taken.
+    fn free_title(&self, table: &TableName, taken: &HashSet<String>) -> String {
+        let TableName { database, policy, name } = table;
+        let shortest = self.title(table);
+        if !taken.contains(&shortest) {
+            return shortest;
+        }
+
+        let with_database = format!("{database}.{name}");
+        if self.has_default_policy(table) && !taken.contains(&with_database) {
+            return with_database;
+        }
+
+        // Names may contain dots, so even the full name can be taken.
+        let mut full = format!("{database}.{policy}.{name}");
+        while taken.contains(&full) {
+            full.push('_');
+        }
+        full
+    }
+
+    /// The short name of a table. [`Self::named`] gives it a longer one if this one is taken.
+    pub fn title(&self, table: &TableName) -> String {
+        let TableName { database, policy, name } = table;
+        if !self.has_default_policy(table) {
+            format!("{database}.{policy}.{name}")
+        } else if database != DATABASE {
+            format!("{database}.{name}")
+        } else {
+            name.clone()
+        }
+    }
+
+    fn has_default_policy(&self, table: &TableName) -> bool {
+        let database = self.databases.get(&table.database);
+        table.policy == database.map_or(POLICY, |database| &database.default)
+    }
+
+    /// Adds a table. If its database is new, that gets the default settings.
+    pub(crate) fn add_table(&mut self, table: TableName) {
+        self.databases.entry(table.database.clone()).or_default();
+        self.tables.insert(table);
+    }
+
+    /// The tables of one database.
+    pub fn tables_of<'a>(&'a self, database: &'a str) -> impl Iterator<Item = &'a TableName> {
+        // Tables sort by their database first.
+        let from_first = self.tables.range(TableName::of(database, "", "")..);
+        from_first.take_while(move |table| table.database == database)
+    }
 }
 
 /// A namespace for tables.
@@ -78,7 +104,7 @@ pub struct Database {
 /// A retention policy.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Policy {
-    /// In ns. 0 is unlimited.
+    /// How long rows are kept, in ns. 0 is unlimited.
     pub duration: i64,
 }
 
@@ -95,6 +121,7 @@ impl Default for Catalog {
     }
 }
 
+/// A [`TableName`] in the form that is serialised.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs)]
 pub struct Table {
@@ -115,10 +142,15 @@ impl From<Table> for TableName {
     }
 }
 
-pub fn put_database(all: &mut BTreeMap<String, Database>, name: &str, database: Option<Database>) {
+/// Adds or replaces a database, or removes it if `database` is `None`.
+pub fn put_database(
+    databases: &mut BTreeMap<String, Database>,
+    name: &str,
+    database: Option<Database>,
+) {
     match database {
-        Some(database) => all.insert(name.to_owned(), database),
-        None => all.remove(name),
+        Some(database) => databases.insert(name.to_owned(), database),
+        None => databases.remove(name),
     };
 }
 

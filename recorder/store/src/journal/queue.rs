@@ -1,4 +1,9 @@
-//! Sequence numbers, and the records that wait for the next group commit.
+//! Assigns the journal's sequence numbers (*seqs*), and collects records for the next group commit.
+//!
+//! Writers push records under the engine's lock. The commit thread takes them as one [`Batch`], and
+//! writes it behind a *mark*, a record that says which seqs were on disk before. Under heavy load a
+//! batch of samples may *bypass* the journal: the seal thread then writes it straight to a sample
+//! file.
 
 use std::borrow::Cow;
 use std::time::Instant;
@@ -13,22 +18,26 @@ use crate::base::{Refusal, WorkerStatus};
 /// Space for the mark at the head of every group commit.
 pub const MARK: usize = PREFIX + MARK_BODY;
 
+/// The records of one group commit.
 #[derive(Debug, Default)]
 pub struct Batch {
     /// Space for a mark, then journal records. Empty if there is nothing to commit.
     pub bytes: Vec<u8>,
-    /// The records that `bytes` lacks, in order, and their size.
+    /// The records that `bytes` lacks, in order.
     shared: Vec<SharedRecord>,
+    /// The size that those records will have in the journal.
     shared_bytes: usize,
     pub first_seq: u64,
     pub last_seq: u64,
+    /// When the first record was queued.
     pub since: Option<Instant>,
 }
 
-/// A large sample, whose payload its block holds too. It is copied and checksummed only if the batch goes to the journal.
+/// A large sample, whose payload its block holds too. It is copied and checksummed only if the
+/// batch goes to the journal.
 #[derive(Debug)]
 struct SharedRecord {
-    /// Its place in [`Batch::bytes`].
+    /// Where the record belongs in [`Batch::bytes`].
     offset: usize,
     head: SampleHead,
     payload: Bytes,
@@ -40,7 +49,8 @@ impl Batch {
         self.bytes.len() + self.shared_bytes
     }
 
-    /// Adds the mark and the checksums of samples. A batch that bypasses the journal needs neither.
+    /// Adds the checksums of samples, and the mark with `durable`, the last seq on disk. A batch
+    /// that bypasses the journal needs neither.
     pub fn complete(&mut self, durable: u64) {
         if !self.bytes.is_empty() {
             self.bytes[..MARK].copy_from_slice(&mark(durable));
@@ -53,6 +63,7 @@ impl Batch {
         if self.shared.is_empty() {
             return Cow::Borrowed(&self.bytes);
         }
+
         let mut records = Vec::with_capacity(self.size());
         let mut copied = 0;
         for SharedRecord { offset, head, payload } in &self.shared {
@@ -68,15 +79,17 @@ impl Batch {
 /// After this many consecutive small commits, the buffers shrink.
 const SHRINK_AFTER_COMMITS: u32 = 100;
 
-/// The buffer of the last batch, for the next one. A backlog grows it, and it shrinks once that has passed.
+/// The buffer of the last batch, for the next one. A backlog grows it, and it shrinks once that has
+/// passed.
 #[derive(Debug, Default)]
 pub struct SpareBuffer {
     bytes: Vec<u8>,
+    /// How many commits in a row have been small.
     small_commits: u32,
 }
 
 impl SpareBuffer {
-    /// A commit is small if it has at most `usual_bytes`.
+    /// Keeps the buffer of a finished commit. The commit was small if it had at most `usual_bytes`.
     pub fn put(&mut self, mut bytes: Vec<u8>, usual_bytes: usize) {
         self.small_commits =
             if bytes.len() > usual_bytes { 0 } else { self.small_commits.saturating_add(1) };
@@ -87,7 +100,8 @@ impl SpareBuffer {
         self.bytes = bytes;
     }
 
-    /// Shrinks the buffers with the next small commits. An idle store has too few of them to wait for.
+    /// Shrinks the buffers with the next small commits. An idle store has too few of them to wait
+    /// for.
     pub fn shrink_soon(&mut self) {
         self.small_commits = SHRINK_AFTER_COMMITS;
     }
@@ -100,7 +114,7 @@ impl SpareBuffer {
 /// The journal's part of the engine state.
 #[derive(Debug, Default)]
 pub struct CommitQueue {
-    /// The commit thread. Its requests are topic registrations.
+    /// The status of the commit thread. The requests to it are topic registrations.
     pub worker: WorkerStatus,
     last_seq: u64,
     batch: Batch,
@@ -114,11 +128,12 @@ pub struct CommitQueue {
     is_bypassed: bool,
     /// The seal thread may list samples up to this seq although the journal lacks them.
     left_to_files: u64,
-    /// Set while free space is below `StoreOptions::min_free_bytes`.
+    /// This is set while free space is below `StoreOptions::min_free_bytes`.
     low_space: Option<Refusal>,
 }
 
 impl CommitQueue {
+    /// An empty queue that assigns seqs from `last_seq + 1` on.
     pub fn after(last_seq: u64) -> Self {
         Self { last_seq, ..Self::default() }
     }
@@ -135,35 +150,40 @@ impl CommitQueue {
         first
     }
 
-    /// Appends a record to the next group commit. Returns whether to wake the commit thread.
-    pub fn push(&mut self, seq: u64, full: usize, put: impl FnOnce(&mut Vec<u8>)) -> bool {
-        self.push_with(seq, full, |batch| put(&mut batch.bytes))
+    /// Lets `put` append a record to the next group commit, which is due early once it has
+    /// `full_bytes`. Returns whether to wake the commit thread.
+    pub fn push(&mut self, seq: u64, full_bytes: usize, put: impl FnOnce(&mut Vec<u8>)) -> bool {
+        self.push_with(seq, full_bytes, |batch| put(&mut batch.bytes))
     }
 
-    /// As [`Self::push`], for a sample whose payload is not to be copied.
-    pub fn push_shared(&mut self, head: &SampleHead, full: usize, payload: Bytes) -> bool {
-        self.push_with(head.seq, full, |batch| {
+    /// Queues a sample like [`Self::push`], but without copying its payload.
+    pub fn push_shared(&mut self, head: &SampleHead, full_bytes: usize, payload: Bytes) -> bool {
+        self.push_with(head.seq, full_bytes, |batch| {
             batch.shared_bytes += sample_len(payload.len());
             batch.shared.push(SharedRecord { offset: batch.bytes.len(), head: *head, payload });
         })
     }
 
-    fn push_with(&mut self, seq: u64, full: usize, put: impl FnOnce(&mut Batch)) -> bool {
+    fn push_with(&mut self, seq: u64, full_bytes: usize, put: impl FnOnce(&mut Batch)) -> bool {
         let batch = &mut self.batch;
-        let idle = batch.bytes.is_empty();
-        if idle {
+        let is_first = batch.bytes.is_empty();
+        if is_first {
             batch.bytes.resize(MARK, 0);
             batch.first_seq = seq;
             batch.since = Some(Instant::now());
         }
         batch.last_seq = seq;
-        let before = batch.size();
+
+        let size_before = batch.size();
         put(batch);
-        let waiting = batch.size();
-        self.backlog += waiting - before;
-        self.total_bytes += (waiting - before) as u64;
-        // The commit thread sleeps through the interval. A full batch wakes it once.
-        idle || (waiting >= full && before < full)
+        let size = batch.size();
+        self.backlog += size - size_before;
+        self.total_bytes += (size - size_before) as u64;
+
+        // The first record starts the commit interval, through which the commit thread sleeps. A
+        // full batch wakes it once.
+        let has_become_full = size >= full_bytes && size_before < full_bytes;
+        is_first || has_become_full
     }
 
     /// The records of the next group commit.
@@ -184,6 +204,7 @@ impl CommitQueue {
         self.backlog > 0 && self.backlog + bytes > max_bytes
     }
 
+    /// Asks for the next commit to start without waiting for the interval.
     pub fn hurry(&mut self) {
         self.is_urgent = true;
     }
@@ -200,9 +221,11 @@ impl CommitQueue {
 
     /// Removes a batch that is on disk from the backlog.
     pub fn committed(&mut self, batch: &Batch) {
+        // The backlog has never counted the mark.
         self.backlog -= batch.size().saturating_sub(MARK);
         if self.is_bypassed {
-            // Whoever still waits asks again. Those who waited for this batch must not cut the next one short.
+            // Threads that waited for this batch must not cut the next one short. A thread that
+            // still waits asks again.
             self.is_urgent = false;
         }
     }
@@ -223,18 +246,21 @@ impl CommitQueue {
         self.left_to_files
     }
 
+    /// Lets the seal thread list files with samples up to `seq`, which bypass the journal.
     pub fn leave_to_files(&mut self, seq: u64) {
         self.left_to_files = seq;
     }
 
-    /// Returns the previous value.
+    /// Records whether free space is low, and returns the previous value.
     pub fn set_low_space(&mut self, refusal: Option<Refusal>) -> Option<Refusal> {
         std::mem::replace(&mut self.low_space, refusal)
     }
 
-    /// Why new records are refused, if they are.
+    /// Why new records are refused, if they are. Low space does not stop a writer that may use the
+    /// reserve of `StoreOptions::min_free_bytes`.
     pub fn refusal(&self, may_use_reserve: bool) -> Option<&Refusal> {
-        self.worker.refusal().or(self.low_space.as_ref().filter(|_| !may_use_reserve))
+        let low_space = if may_use_reserve { None } else { self.low_space.as_ref() };
+        self.worker.refusal().or(low_space)
     }
 }
 

@@ -1,13 +1,20 @@
-//! One journal record: 8 bytes of prefix, a body, and a checksum over the body.
+//! Encodes and decodes the records of the journal and the catalog.
+//!
+//! A record is a prefix with the length and the CRC-32 of its body, and then the body. The first
+//! byte of the body is its kind, and the modules `*_field` have the offsets of the rest. Numbers
+//! are little-endian. A *seq* is the sequence number of a sample or a batch of rows in the journal.
 
 use tidewire_idl::{Guid, InstanceState, KeyHash, SampleInfo};
 
+/// The size of a record's prefix.
 pub const PREFIX: usize = 8;
+/// The size of a sample's body before its payload.
 pub const SAMPLE_FIXED: usize = 72;
+/// The size of a mark's body. No body is smaller.
 pub const MARK_BODY: usize = 16;
-/// A catalog entry's body before its name or JSON.
+/// The size of the body of a catalog entry or of rows, before its variable part.
 const ENTRY_FIXED: usize = 16;
-/// Largest body a record may have; a larger length is damage.
+/// The largest body that a record may have. A larger length is damage.
 pub const MAX_BODY: usize = 256 << 20;
 
 const KIND_SAMPLE: u8 = 1;
@@ -17,14 +24,51 @@ const KIND_SERIES: u8 = 4;
 const KIND_RESERVE: u8 = 5;
 const KIND_ROWS: u8 = 6;
 
+/// Offsets in the prefix.
+mod prefix_field {
+    pub const LENGTH: usize = 0;
+    pub const CRC: usize = 4;
+}
+
+/// Offsets in the body of a sample.
+mod sample_field {
+    pub const STATE: usize = 1;
+    pub const SERIES: usize = 4;
+    pub const SEQ: usize = 8;
+    pub const SOURCE_TIME: usize = 16;
+    pub const RECEPTION_TIME: usize = 24;
+    pub const SEQUENCE: usize = 32;
+    pub const WRITER: usize = 40;
+    pub const KEY: usize = 56;
+}
+
+/// Offsets in the body of a batch of rows.
+mod rows_field {
+    pub const COUNT: usize = 4;
+    pub const SEQ: usize = 8;
+}
+
+/// Offsets in the body of a mark.
+mod mark_field {
+    pub const DURABLE: usize = 8;
+}
+
+/// Offsets in the body of a catalog entry.
+mod entry_field {
+    pub const ID: usize = 4;
+    pub const TOPIC: usize = 8;
+}
+
+/// Everything that is stored of a sample except its payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SampleHead {
     /// Position in the journal, from 1.
     pub seq: u64,
-    /// Series: (topic, point), see the catalog.
+    /// The catalog's id for the sample's topic and collection point.
     pub series: u32,
     pub source_time: i64,
     pub reception_time: i64,
+    /// The writer's own sequence number.
     pub sequence: u64,
     pub writer: Guid,
     pub key: KeyHash,
@@ -46,6 +90,7 @@ impl SampleHead {
     }
 }
 
+/// A decoded record, which borrows from the bytes that were read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Record<'a> {
     Sample {
@@ -57,7 +102,7 @@ pub enum Record<'a> {
         seq: u64,
         batch: &'a [u8],
     },
-    /// First in every group commit: everything up to this seq was on disk before the commit began.
+    /// A mark begins every group commit. All seqs up to `durable` were on disk before that commit.
     Mark {
         durable: u64,
     },
@@ -79,7 +124,7 @@ pub enum Record<'a> {
 }
 
 impl Record<'_> {
-    /// Its position in the journal, if it has one.
+    /// The record's position in the journal. Only samples and rows have one.
     pub fn seq(&self) -> Option<u64> {
         match self {
             Self::Sample { head, .. } => Some(head.seq),
@@ -93,44 +138,49 @@ impl Record<'_> {
 pub fn put_sample(out: &mut Vec<u8>, head: &SampleHead, payload: &[u8]) {
     let start = out.len();
     put_unchecked_sample(out, head, payload);
-    seal(out, start);
+    write_prefix(&mut out[start..]);
 }
 
-/// As [`put_sample`], but leaves the checksum to [`add_sample_checksums`].
+/// Appends a sample record, but leaves its checksum to [`add_sample_checksums`].
 pub fn put_unchecked_sample(out: &mut Vec<u8>, head: &SampleHead, payload: &[u8]) {
     let mut fixed = [0u8; PREFIX + SAMPLE_FIXED];
-    fixed[..4].copy_from_slice(&((SAMPLE_FIXED + payload.len()) as u32).to_le_bytes());
+    let body_len = (SAMPLE_FIXED + payload.len()) as u32;
+    put_at(&mut fixed, prefix_field::LENGTH, body_len.to_le_bytes());
+
     let body = &mut fixed[PREFIX..];
     body[0] = KIND_SAMPLE;
-    body[1] = head.state as u8;
-    body[4..8].copy_from_slice(&head.series.to_le_bytes());
-    body[8..16].copy_from_slice(&head.seq.to_le_bytes());
-    body[16..24].copy_from_slice(&head.source_time.to_le_bytes());
-    body[24..32].copy_from_slice(&head.reception_time.to_le_bytes());
-    body[32..40].copy_from_slice(&head.sequence.to_le_bytes());
-    body[40..56].copy_from_slice(&head.writer.0);
-    body[56..72].copy_from_slice(&head.key.0);
+    body[sample_field::STATE] = head.state as u8;
+    put_at(body, sample_field::SERIES, head.series.to_le_bytes());
+    put_at(body, sample_field::SEQ, head.seq.to_le_bytes());
+    put_at(body, sample_field::SOURCE_TIME, head.source_time.to_le_bytes());
+    put_at(body, sample_field::RECEPTION_TIME, head.reception_time.to_le_bytes());
+    put_at(body, sample_field::SEQUENCE, head.sequence.to_le_bytes());
+    put_at(body, sample_field::WRITER, head.writer.0);
+    put_at(body, sample_field::KEY, head.key.0);
+
     out.extend_from_slice(&fixed);
     out.extend_from_slice(payload);
 }
 
-/// Completes the sample records among `records`, which are all whole.
+/// Computes the checksum of each sample in `records`, which must consist of whole records.
 pub fn add_sample_checksums(mut records: &mut [u8]) {
     while !records.is_empty() {
-        let (record, rest) = records.split_at_mut(PREFIX + u32_at(records, 0) as usize);
+        let body_len = u32_at(records, prefix_field::LENGTH) as usize;
+        let (record, rest) = records.split_at_mut(PREFIX + body_len);
         if record[PREFIX] == KIND_SAMPLE {
-            seal(record, 0);
+            write_prefix(record);
         }
         records = rest;
     }
 }
 
 /// The size of a rows record with a batch of this size.
-pub fn rows_len(batch: usize) -> usize {
-    PREFIX + ENTRY_FIXED + batch
+pub fn rows_len(batch_bytes: usize) -> usize {
+    PREFIX + ENTRY_FIXED + batch_bytes
 }
 
-/// The checksum of a batch for [`rows_head`]. It is computed beforehand, outside the lock.
+/// The checksum of a batch for [`rows_head`]. A writer computes it before it takes the engine's
+/// lock, under which it gets the seq.
 pub fn batch_crc(batch: &[u8]) -> crc32fast::Hasher {
     let mut crc = crc32fast::Hasher::new();
     crc.update(batch);
@@ -140,36 +190,39 @@ pub fn batch_crc(batch: &[u8]) -> crc32fast::Hasher {
 /// The part of a rows record that precedes its batch.
 pub fn rows_head(
     seq: u64,
-    bytes: usize,
+    batch_bytes: usize,
     rows: usize,
-    batch: &crc32fast::Hasher,
+    batch_crc: &crc32fast::Hasher,
 ) -> [u8; PREFIX + ENTRY_FIXED] {
     let mut head = [0; PREFIX + ENTRY_FIXED];
-    let len = (ENTRY_FIXED + bytes) as u32;
     let body = &mut head[PREFIX..];
     body[0] = KIND_ROWS;
-    body[4..8].copy_from_slice(&(rows as u32).to_le_bytes());
-    body[8..16].copy_from_slice(&seq.to_le_bytes());
+    put_at(body, rows_field::COUNT, (rows as u32).to_le_bytes());
+    put_at(body, rows_field::SEQ, seq.to_le_bytes());
+
     let mut crc = crc32fast::Hasher::new();
     crc.update(body);
-    crc.combine(batch);
-    head[..4].copy_from_slice(&len.to_le_bytes());
-    head[4..8].copy_from_slice(&crc.finalize().to_le_bytes());
+    crc.combine(batch_crc);
+
+    let body_len = (ENTRY_FIXED + batch_bytes) as u32;
+    put_at(&mut head, prefix_field::LENGTH, body_len.to_le_bytes());
+    put_at(&mut head, prefix_field::CRC, crc.finalize().to_le_bytes());
     head
 }
 
-pub fn sample_len(payload: usize) -> usize {
-    PREFIX + SAMPLE_FIXED + payload
+/// The size of a sample record with a payload of this size.
+pub fn sample_len(payload_bytes: usize) -> usize {
+    PREFIX + SAMPLE_FIXED + payload_bytes
 }
 
+/// Encodes a [`Record::Mark`].
 pub fn mark(durable: u64) -> [u8; PREFIX + MARK_BODY] {
-    let mut out = [0u8; PREFIX + MARK_BODY];
-    out[PREFIX] = KIND_MARK;
-    out[PREFIX + 8..].copy_from_slice(&durable.to_le_bytes());
-    let crc = crc32fast::hash(&out[PREFIX..]);
-    out[..4].copy_from_slice(&(MARK_BODY as u32).to_le_bytes());
-    out[4..8].copy_from_slice(&crc.to_le_bytes());
-    out
+    let mut record = [0u8; PREFIX + MARK_BODY];
+    let body = &mut record[PREFIX..];
+    body[0] = KIND_MARK;
+    put_at(body, mark_field::DURABLE, durable.to_le_bytes());
+    write_prefix(&mut record);
+    record
 }
 
 pub fn put_topic(out: &mut Vec<u8>, id: u32, json: &[u8]) {
@@ -184,28 +237,33 @@ pub fn put_reserve(out: &mut Vec<u8>, through: u64) {
     put_entry(out, KIND_RESERVE, 0, 0, &through.to_le_bytes());
 }
 
+/// Appends a catalog entry. A kind that has no `id` or no `topic` stores 0 there.
 fn put_entry(out: &mut Vec<u8>, kind: u8, id: u32, topic: u32, tail: &[u8]) {
-    let start = out.len();
     let mut fixed = [0u8; PREFIX + ENTRY_FIXED];
-    fixed[PREFIX] = kind;
-    fixed[PREFIX + 4..PREFIX + 8].copy_from_slice(&id.to_le_bytes());
-    fixed[PREFIX + 8..PREFIX + 12].copy_from_slice(&topic.to_le_bytes());
+    let body = &mut fixed[PREFIX..];
+    body[0] = kind;
+    put_at(body, entry_field::ID, id.to_le_bytes());
+    put_at(body, entry_field::TOPIC, topic.to_le_bytes());
+
+    let start = out.len();
     out.extend_from_slice(&fixed);
     out.extend_from_slice(tail);
-    seal(out, start);
+    write_prefix(&mut out[start..]);
 }
 
-fn seal(out: &mut [u8], start: usize) {
-    let body = &out[start + PREFIX..];
-    let (len, crc) = (body.len() as u32, crc32fast::hash(body));
-    out[start..start + 4].copy_from_slice(&len.to_le_bytes());
-    out[start + 4..start + 8].copy_from_slice(&crc.to_le_bytes());
+/// Fills in the length and the checksum of a record whose body is complete.
+fn write_prefix(record: &mut [u8]) {
+    let (prefix, body) = record.split_at_mut(PREFIX);
+    put_at(prefix, prefix_field::LENGTH, (body.len() as u32).to_le_bytes());
+    put_at(prefix, prefix_field::CRC, crc32fast::hash(body).to_le_bytes());
 }
 
 /// The result of reading at an offset.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Step<'a> {
+    /// A valid record, and the offset at which it ends.
     Record(Record<'a>, usize),
+    /// The buffer has no more bytes.
     End,
     /// The buffer ends inside what may be a record.
     Cut,
@@ -213,57 +271,65 @@ pub enum Step<'a> {
     Bad,
 }
 
-pub fn step(buffer: &[u8], at: usize) -> Step<'_> {
-    let rest = &buffer[at.min(buffer.len())..];
+/// Reads the record that begins at `offset`.
+pub fn step(buffer: &[u8], offset: usize) -> Step<'_> {
+    let rest = &buffer[offset.min(buffer.len())..];
     if rest.is_empty() {
         return Step::End;
     }
     if rest.len() < PREFIX {
         return Step::Cut;
     }
-    let len = u32_at(rest, 0) as usize;
+
+    let len = u32_at(rest, prefix_field::LENGTH) as usize;
     if !(MARK_BODY..=MAX_BODY).contains(&len) {
         return Step::Bad;
     }
     if rest.len() < PREFIX + len {
         return Step::Cut;
     }
+
     let body = &rest[PREFIX..PREFIX + len];
-    if crc32fast::hash(body) != u32_at(rest, 4) {
+    if crc32fast::hash(body) != u32_at(rest, prefix_field::CRC) {
         return Step::Bad;
     }
     match decode(body) {
-        Some(record) => Step::Record(record, at + PREFIX + len),
+        Some(record) => Step::Record(record, offset + PREFIX + len),
         None => Step::Bad,
     }
 }
 
+/// Decodes a body of at least [`MARK_BODY`] bytes, which covers the fixed part of an entry too.
 fn decode(body: &[u8]) -> Option<Record<'_>> {
     match body[0] {
         KIND_SAMPLE if body.len() >= SAMPLE_FIXED => Some(Record::Sample {
             head: SampleHead {
-                state: InstanceState::from_u8(body[1])?,
-                series: u32_at(body, 4),
-                seq: u64_at(body, 8),
-                source_time: u64_at(body, 16) as i64,
-                reception_time: u64_at(body, 24) as i64,
-                sequence: u64_at(body, 32),
-                writer: Guid(array_at(body, 40)),
-                key: KeyHash(array_at(body, 56)),
+                state: InstanceState::from_u8(body[sample_field::STATE])?,
+                series: u32_at(body, sample_field::SERIES),
+                seq: u64_at(body, sample_field::SEQ),
+                source_time: u64_at(body, sample_field::SOURCE_TIME) as i64,
+                reception_time: u64_at(body, sample_field::RECEPTION_TIME) as i64,
+                sequence: u64_at(body, sample_field::SEQUENCE),
+                writer: Guid(array_at(body, sample_field::WRITER)),
+                key: KeyHash(array_at(body, sample_field::KEY)),
             },
             payload: &body[SAMPLE_FIXED..],
         }),
         KIND_ROWS if body.len() > ENTRY_FIXED => {
-            Some(Record::Rows { seq: u64_at(body, 8), batch: &body[ENTRY_FIXED..] })
+            Some(Record::Rows { seq: u64_at(body, rows_field::SEQ), batch: &body[ENTRY_FIXED..] })
         }
-        KIND_MARK if body.len() == MARK_BODY => Some(Record::Mark { durable: u64_at(body, 8) }),
-        KIND_TOPIC => Some(Record::Topic { id: u32_at(body, 4), json: &body[ENTRY_FIXED..] }),
+        KIND_MARK if body.len() == MARK_BODY => {
+            Some(Record::Mark { durable: u64_at(body, mark_field::DURABLE) })
+        }
+        KIND_TOPIC => {
+            Some(Record::Topic { id: u32_at(body, entry_field::ID), json: &body[ENTRY_FIXED..] })
+        }
         KIND_SERIES => Some(Record::Series {
-            id: u32_at(body, 4),
-            topic: u32_at(body, 8),
+            id: u32_at(body, entry_field::ID),
+            topic: u32_at(body, entry_field::TOPIC),
             point: std::str::from_utf8(&body[ENTRY_FIXED..]).ok()?,
         }),
-        KIND_RESERVE if body.len() == ENTRY_FIXED + 8 => {
+        KIND_RESERVE if body.len() == ENTRY_FIXED + size_of::<u64>() => {
             Some(Record::Reserve { through: u64_at(body, ENTRY_FIXED) })
         }
         _ => None,
@@ -275,26 +341,35 @@ fn decode(body: &[u8]) -> Option<Record<'_>> {
 /// Cheap tests (length in range, known kind, zero reserved bytes) come before the checksum, so a
 /// search over megabytes of payload computes few of them.
 pub fn resync(buffer: &[u8], from: usize) -> Option<usize> {
-    (from + 1..buffer.len().saturating_sub(PREFIX + MARK_BODY - 1)).find(|&at| {
-        let body = &buffer[at + PREFIX..];
+    // From here on, not even the smallest record fits.
+    let end = buffer.len().saturating_sub(PREFIX + MARK_BODY - 1);
+    (from + 1..end).find(|&offset| {
+        let body = &buffer[offset + PREFIX..];
         matches!(body[0], KIND_SAMPLE..=KIND_ROWS)
             && body[2] == 0
             && body[3] == 0
-            && u32_at(buffer, at) as usize <= body.len()
-            && matches!(step(buffer, at), Step::Record(..))
+            && u32_at(buffer, offset + prefix_field::LENGTH) as usize <= body.len()
+            && matches!(step(buffer, offset), Step::Record(..))
     })
 }
 
-pub fn u32_at(bytes: &[u8], at: usize) -> u32 {
-    u32::from_le_bytes(array_at(bytes, at))
+pub fn u32_at(bytes: &[u8], offset: usize) -> u32 {
+    u32::from_le_bytes(array_at(bytes, offset))
 }
 
-pub fn u64_at(bytes: &[u8], at: usize) -> u64 {
-    u64::from_le_bytes(array_at(bytes, at))
+pub fn u64_at(bytes: &[u8], offset: usize) -> u64 {
+    u64::from_le_bytes(array_at(bytes, offset))
 }
 
-pub fn array_at<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
-    bytes[at..at + N].try_into().expect("a slice of N bytes")
+/// Reads a field of a fixed size. Panics if `bytes` is too short.
+pub fn array_at<const N: usize>(bytes: &[u8], offset: usize) -> [u8; N] {
+    bytes[offset..offset + N].try_into().expect("a slice of N bytes")
+}
+
+/// Overwrites a field of a fixed size. Panics if `bytes` is too short.
+#[inline]
+pub fn put_at<const N: usize>(bytes: &mut [u8], offset: usize, value: [u8; N]) {
+    bytes[offset..offset + N].copy_from_slice(&value);
 }
 
 #[cfg(test)]

@@ -1,10 +1,16 @@
 //! A journal segment: its header, its name, and a scan of its records that reports all damage.
+//!
+//! A segment is one file of the write-ahead log, named after the sequence number (*seq*) of its
+//! first record. The catalog has the same format with other magic bytes.
+//!
+//! Invalid bytes at the end of the last segment are a *torn* write, which is normal after a crash.
+//! Invalid bytes before valid records are *damage*.
 
 use std::path::{Path, PathBuf};
 
 use tidewire_log::{Frame, Framing, Scanner, Segments};
 
-use super::record::{Record, Step, resync, step, u32_at, u64_at};
+use super::record::{Record, Step, put_at, resync, step, u32_at, u64_at};
 use crate::base::StoreError;
 
 /// Bytes in front of the first record.
@@ -17,49 +23,63 @@ pub const CATALOG_MAGIC: [u8; 8] = *b"TWCATL\r\n";
 /// File name extension of a segment.
 pub const EXTENSION: &str = "twj";
 
+/// Offsets in the header. The checksum covers everything before it.
+mod header_field {
+    pub const MAGIC: usize = 0;
+    pub const VERSION: usize = 8;
+    pub const LENGTH: usize = 12;
+    pub const FIRST_SEQ: usize = 16;
+    pub const FOLLOWS: usize = 24;
+    pub const CRC: usize = 36;
+}
+
 /// A segment's header. `follows` is the last seq on disk when the segment was made: the segment
 /// before it must hold every seq up to there, and whatever it holds beyond was never acknowledged
 /// and is written again here. Seqs jump between two openings of a recording, so `follows` is not
 /// always `first_seq - 1`.
 pub fn header(magic: [u8; 8], first_seq: u64, follows: u64) -> [u8; HEADER] {
     let mut out = [0u8; HEADER];
-    out[..8].copy_from_slice(&magic);
-    out[8..12].copy_from_slice(&VERSION.to_le_bytes());
-    out[12..16].copy_from_slice(&(HEADER as u32).to_le_bytes());
-    out[16..24].copy_from_slice(&first_seq.to_le_bytes());
-    out[24..32].copy_from_slice(&follows.to_le_bytes());
-    let crc = crc32fast::hash(&out[..HEADER - 4]);
-    out[HEADER - 4..].copy_from_slice(&crc.to_le_bytes());
+    put_at(&mut out, header_field::MAGIC, magic);
+    put_at(&mut out, header_field::VERSION, VERSION.to_le_bytes());
+    put_at(&mut out, header_field::LENGTH, (HEADER as u32).to_le_bytes());
+    put_at(&mut out, header_field::FIRST_SEQ, first_seq.to_le_bytes());
+    put_at(&mut out, header_field::FOLLOWS, follows.to_le_bytes());
+    let crc = crc32fast::hash(&out[..header_field::CRC]);
+    put_at(&mut out, header_field::CRC, crc.to_le_bytes());
     out
 }
 
 /// The result of checking a header.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Head {
-    Good {
-        first_seq: u64,
-        follows: u64,
-    },
-    /// Shorter than a header: created, but no commit reached it.
+    /// The header is valid. [`header`] explains its fields.
+    Good { first_seq: u64, follows: u64 },
+    /// The file is shorter than a header: it was created, but no commit reached it.
     Short,
+    /// The header is damaged, for this reason.
     Bad(String),
 }
 
-/// Checks a header.
+/// Checks the header at the start of a file's bytes.
 pub fn read_header(bytes: &[u8], magic: [u8; 8]) -> Head {
     if bytes.len() < HEADER {
         return Head::Short;
     }
-    if bytes[..8] != magic {
+    if !bytes.starts_with(&magic) {
         return Head::Bad("the first 8 bytes are not those of a Tidewire journal".into());
     }
-    if crc32fast::hash(&bytes[..HEADER - 4]) != u32_at(bytes, HEADER - 4) {
+    if crc32fast::hash(&bytes[..header_field::CRC]) != u32_at(bytes, header_field::CRC) {
         return Head::Bad("the header's checksum is wrong".into());
     }
-    if u32_at(bytes, 8) != VERSION {
-        return Head::Bad(format!("journal version {} is not known", u32_at(bytes, 8)));
+    let version = u32_at(bytes, header_field::VERSION);
+    if version != VERSION {
+        return Head::Bad(format!("journal version {version} is not known"));
     }
-    Head::Good { first_seq: u64_at(bytes, 16), follows: u64_at(bytes, 24) }
+
+    Head::Good {
+        first_seq: u64_at(bytes, header_field::FIRST_SEQ),
+        follows: u64_at(bytes, header_field::FOLLOWS),
+    }
 }
 
 /// A segment as the directory lists it.
@@ -76,8 +96,9 @@ pub fn path(journal: &Path, first_seq: u64) -> PathBuf {
 
 /// The segments of a journal folder in order.
 pub fn list(journal: &Path) -> Result<Vec<SegmentFile>, StoreError> {
-    let all = Segments::new(journal, EXTENSION).list().map_err(StoreError::io(journal, "list"))?;
-    Ok(all.into_iter().map(|(first_seq, path)| SegmentFile { first_seq, path }).collect())
+    let files =
+        Segments::new(journal, EXTENSION).list().map_err(StoreError::io(journal, "list"))?;
+    Ok(files.into_iter().map(|(first_seq, path)| SegmentFile { first_seq, path }).collect())
 }
 
 /// Bytes in the middle of a segment that are no record, with valid records after them, or the loss
@@ -90,6 +111,20 @@ pub struct Damage {
     pub lost: u64,
 }
 
+impl Damage {
+    /// Damage that has cost the records after the seq `last_read`, up to the seq `last_written`.
+    fn between(offset: u64, cause: &str, last_read: u64, last_written: u64) -> Self {
+        let lost = last_written.saturating_sub(last_read);
+        let what = if lost == 0 {
+            format!("{cause}; no sample is missing")
+        } else {
+            let first_lost = last_read + 1;
+            format!("{cause}; {lost} samples are lost (journal seq {first_lost} to {last_written})")
+        };
+        Self { offset, what, lost }
+    }
+}
+
 /// What a walk over a segment found beside its records.
 #[derive(Debug, Default)]
 pub struct Walk {
@@ -98,30 +133,32 @@ pub struct Walk {
     /// Bytes after `end`: a torn write that no commit acknowledged.
     pub torn: u64,
     pub damage: Vec<Damage>,
-    /// Seq of the last sample, or of the header's `first_seq - 1`.
+    /// The seq of the last sample or batch of rows. Without any, it is the one that the walk began
+    /// with.
     pub last_seq: u64,
 }
 
-struct Records<'a>(&'a [u8]);
+/// Tells the generic [`Scanner`] how to find the records in a segment's bytes.
+struct SegmentFraming<'a>(&'a [u8]);
 
-impl<'a> Framing for Records<'a> {
+impl<'a> Framing for SegmentFraming<'a> {
     type Record = Record<'a>;
 
     #[inline]
-    fn read(&self, at: usize) -> Option<(Record<'a>, usize)> {
-        let Step::Record(record, end) = step(self.0, at) else { return None };
+    fn read(&self, offset: usize) -> Option<(Record<'a>, usize)> {
+        let Step::Record(record, end) = step(self.0, offset) else { return None };
         Some((record, end))
     }
 
-    fn resync(&self, at: usize) -> Option<usize> {
-        resync(self.0, at)
+    fn resync(&self, offset: usize) -> Option<usize> {
+        resync(self.0, offset)
     }
 }
 
 /// Walks the records from offset `from`, calling `each(offset, record)`.
 ///
-/// `last_seq` is the last sample seq before `from`; `next_follows` is the header field of the
-/// following segment, where there is one.
+/// `last_seq` is the last seq before `from`. `next_follows` is the field `follows` in the header of
+/// the next segment, if there is one: the seq at which this segment has to end.
 pub fn walk<'a>(
     bytes: &'a [u8],
     from: usize,
@@ -130,19 +167,28 @@ pub fn walk<'a>(
     mut each: impl FnMut(u64, Record<'a>),
 ) -> Walk {
     let mut walk = Walk { last_seq, end: from as u64, ..Walk::default() };
-    let mut scanner = Scanner::new(Records(bytes), from);
+    let mut scanner = Scanner::new(SegmentFraming(bytes), from);
     while let Some(Frame { offset, skipped, record }) = scanner.next() {
         let seq = record.seq();
         if skipped > 0 {
-            let known = match record {
+            // The first record after the damage tells which seqs were written before it.
+            let last_written = match record {
                 Record::Mark { durable } => durable,
                 _ => seq.map_or(walk.last_seq, |seq| seq.saturating_sub(1)),
             };
-            walk.damage.push(lost(offset - skipped, Some(skipped), walk.last_seq, known));
+            let start = (offset - skipped) as u64;
+            let cause = format!("{skipped} bytes are not a journal record");
+            walk.damage.push(Damage::between(start, &cause, walk.last_seq, last_written));
         }
-        if seq.zip(next_follows).is_some_and(|(seq, follows)| seq > follows) {
+
+        // The rest is from a failed commit, which was repeated in the next segment.
+        if let Some(seq) = seq
+            && let Some(follows) = next_follows
+            && seq > follows
+        {
             break;
         }
+
         // A seq may not go back: such a record is a remnant, not a new sample.
         if seq.is_none_or(|seq| seq > walk.last_seq) {
             walk.last_seq = seq.unwrap_or(walk.last_seq);
@@ -150,26 +196,16 @@ pub fn walk<'a>(
         }
         walk.end = scanner.end() as u64;
     }
+
     match next_follows {
         Some(follows) if walk.last_seq < follows => {
-            walk.damage.push(lost(walk.end as usize, None, walk.last_seq, follows));
+            let cause = "the segment ends early";
+            walk.damage.push(Damage::between(walk.end, cause, walk.last_seq, follows));
         }
         Some(_) => {}
         None => walk.torn = bytes.len() as u64 - walk.end,
     }
     walk
-}
-
-fn lost(offset: usize, bytes: Option<usize>, before: u64, through: u64) -> Damage {
-    let extent = match bytes {
-        Some(bytes) => format!("{bytes} bytes are not a journal record"),
-        None => "the segment ends early".to_owned(),
-    };
-    let what = match through.saturating_sub(before) {
-        0 => format!("{extent}; no sample is missing"),
-        n => format!("{extent}; {n} samples are lost (journal seq {} to {through})", before + 1),
-    };
-    Damage { offset: offset as u64, what, lost: through.saturating_sub(before) }
 }
 
 #[cfg(test)]

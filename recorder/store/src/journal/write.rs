@@ -1,4 +1,7 @@
 //! Appends group commits to the journal, rolls its segments and removes them.
+//!
+//! A segment is one file of the write-ahead log, named after the sequence number (*seq*) of its
+//! first record. It is removed once all its records are in data files.
 
 use std::collections::VecDeque;
 use std::io;
@@ -11,19 +14,23 @@ use tidewire_log::files::if_exists;
 use super::segment::{self, JOURNAL_MAGIC, SegmentFile};
 use crate::files::Files;
 
-/// The writing end of the journal: one thread calls it.
+/// The writing end of the journal. Only the commit thread uses it.
 pub struct JournalWriter {
     files: Arc<dyn Files>,
     dir: PathBuf,
     fsync: bool,
+    /// A segment of this size gets no more commits.
     segment_bytes: u64,
+    /// The last segment, unless the next commit has to create a new one.
     open: Option<CommitWriter>,
+    /// All segments, the oldest first.
     segments: VecDeque<SegmentFile>,
+    /// Whether [`Self::remove_all`] has removed segments that a crash could bring back.
     has_unsynced_removals: bool,
 }
 
 impl JournalWriter {
-    /// `segments` are the recovered ones; none of them is appended to again.
+    /// Takes over the `segments` that recovery has found. None of them is appended to again.
     pub fn new(
         files: Arc<dyn Files>,
         dir: PathBuf,
@@ -42,30 +49,38 @@ impl JournalWriter {
         }
     }
 
-    /// Makes a batch of records durable. `first_seq` is its first sample's, `durable` the last seq
-    /// on disk. After an error nothing of the batch counts and the same batch is to be tried again.
+    /// Makes a batch of records durable. `first_seq` is the batch's first seq, and `durable` the
+    /// last seq on disk. After an error nothing of the batch counts, and the caller has to try the
+    /// same batch again.
     ///
-    /// After an error the retry goes to a new segment, whose header makes readers ignore whatever the old one has beyond `durable`.
-    /// That covers a rollback that failed too.
+    /// The retry goes to a new segment, whose header makes readers ignore whatever the old one has
+    /// beyond `durable`. That covers a rollback that failed too.
     pub fn commit(
         &mut self,
         batch: &[u8],
         first_seq: u64,
         durable: u64,
     ) -> Result<(), (PathBuf, io::Error)> {
-        let files = &*self.files;
-        if let Some(open) = self.open.take().filter(|open| open.size() < self.segment_bytes) {
-            let path = || self.segments.back().map(|last| last.path.clone()).unwrap_or_default();
-            self.open = Some(open.commit(files, batch, self.fsync).map_err(|e| (path(), e))?);
+        // The segment is put back only after a commit to it has succeeded.
+        if let Some(open) = self.open.take()
+            && open.size() < self.segment_bytes
+        {
+            let committed = open.commit(&*self.files, batch, self.fsync);
+            self.open = Some(committed.map_err(|error| (self.last_path(), error))?);
             return Ok(());
         }
+
         let path = segment::path(&self.dir, first_seq);
         let header = segment::header(JOURNAL_MAGIC, first_seq, durable);
-        let open = CommitWriter::create(files, path.clone(), &header)
-            .and_then(|open| open.commit(files, batch, self.fsync));
-        self.open = Some(open.map_err(|e| (path.clone(), e))?);
+        let committed = CommitWriter::create(&*self.files, path.clone(), &header)
+            .and_then(|open| open.commit(&*self.files, batch, self.fsync));
+        self.open = Some(committed.map_err(|error| (path.clone(), error))?);
         self.segments.push_back(SegmentFile { first_seq, path });
         Ok(())
+    }
+
+    fn last_path(&self) -> PathBuf {
+        self.segments.back().map(|last| last.path.clone()).unwrap_or_default()
     }
 
     /// Length of the segment that is being written.
@@ -73,11 +88,18 @@ impl JournalWriter {
         self.open.as_ref().map_or(0, CommitWriter::size)
     }
 
-    /// Removes segments whose every seq is below `unsealed`. `damaged` ones are kept under another
-    /// name as evidence. Not synced: a segment that comes back after a crash is skipped by the
-    /// watermarks.
-    pub fn remove_before(&mut self, unsealed: u64, damaged: &mut Vec<PathBuf>) -> io::Result<()> {
-        while self.segments.len() > 1 && self.segments[1].first_seq <= unsealed {
+    /// Removes the segments whose every seq is below `first_needed`. Those in `damaged` are kept
+    /// under another name as evidence.
+    ///
+    /// The removal is not synced. If a segment comes back after a crash, recovery skips its
+    /// records, since data files have them.
+    pub fn remove_before(
+        &mut self,
+        first_needed: u64,
+        damaged: &mut Vec<PathBuf>,
+    ) -> io::Result<()> {
+        // A segment ends before the first seq of the next one, so the last segment always stays.
+        while self.segments.len() > 1 && self.segments[1].first_seq <= first_needed {
             let path = &self.segments[0].path;
             retire(&*self.files, path, damaged)?;
             self.segments.pop_front();
@@ -85,7 +107,7 @@ impl JournalWriter {
         Ok(())
     }
 
-    /// As [`Self::remove_all`], but no segment comes back after a crash.
+    /// Removes every segment like [`Self::remove_all`], but so that none comes back after a crash.
     pub fn remove_all_durably(&mut self, damaged: &mut Vec<PathBuf>) -> io::Result<()> {
         self.remove_all(damaged)?;
         if self.fsync && self.has_unsynced_removals {
@@ -107,11 +129,12 @@ impl JournalWriter {
     }
 }
 
+/// Removes a segment. One that is in `damaged` is renamed instead, and taken off that list.
 fn retire(files: &dyn Files, path: &Path, damaged: &mut Vec<PathBuf>) -> io::Result<()> {
-    match damaged.iter().position(|d| d == path) {
-        Some(i) => {
+    match damaged.iter().position(|damaged_path| damaged_path == path) {
+        Some(position) => {
             files.rename(path, &path.with_extension("damaged"))?;
-            damaged.remove(i);
+            damaged.remove(position);
             Ok(())
         }
         None => if_exists(files.remove(path)).map(drop),
