@@ -1,6 +1,7 @@
-//! The times before which a replica may lack data that others have.
+//! *Floors* are the times before which a replica may lack data that others have.
 //!
-//! Retention removes whole files, and the files of replicas differ. So replicas are compared only from their floors on.
+//! Retention removes whole files, and the files of replicas differ. So replicas are compared only
+//! from their floors on.
 
 use std::collections::BTreeMap;
 
@@ -21,6 +22,7 @@ pub(crate) struct Source {
 #[serde(from = "Vec<Floor>", into = "Vec<Floor>")]
 pub struct Floors(BTreeMap<Source, i64>);
 
+/// An element of the list as which [`Floors`] is serialised, since JSON has only strings as keys.
 #[derive(Serialize, Deserialize)]
 struct Floor {
     table: Table,
@@ -29,6 +31,7 @@ struct Floor {
 }
 
 impl Floors {
+    /// The floor of a table or topic, or `i64::MIN` if it has none.
     pub(crate) fn of(&self, source: &Source) -> i64 {
         self.0.get(source).copied().unwrap_or(i64::MIN)
     }
@@ -45,7 +48,7 @@ impl Floors {
         has_risen
     }
 
-    /// Of several times for one source, the latest counts.
+    /// Collects floors. If a source has several times, the latest counts.
     pub(crate) fn new(times: impl Iterator<Item = (Source, i64)>) -> Self {
         let mut floors = BTreeMap::new();
         for (source, time) in times {
@@ -57,12 +60,11 @@ impl Floors {
 }
 
 impl From<Vec<Floor>> for Floors {
-    fn from(all: Vec<Floor>) -> Self {
-        Self::new(
-            all.into_iter().map(|Floor { table, is_topic, time }| {
-                (Source { name: table.into(), is_topic }, time)
-            }),
-        )
+    fn from(floors: Vec<Floor>) -> Self {
+        Self::new(floors.into_iter().map(|Floor { table, is_topic, time }| {
+            let source = Source { name: table.into(), is_topic };
+            (source, time)
+        }))
     }
 }
 

@@ -1,8 +1,9 @@
 //! `late-rows.json`: when rows were received that were already old by their own times.
 //!
-//! A row has no reception time. So the recorder notes here, by the hour, which times of a table have arrived late, and retention
-//! counts the age of all rows at those times from then. Each inexactness keeps rows longer, never shorter. Samples whose reception times
-//! are simulated count as rows of their topic.
+//! A row has no reception time. So the recorder notes here, by the hour, which times of a table
+//! have arrived late, and retention counts the age of all rows at those times from then. Each
+//! inexactness keeps rows longer, never shorter. Samples whose reception times are simulated count
+//! as rows of their topic.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -32,11 +33,11 @@ struct Arrival {
 }
 
 impl Arrival {
+    /// The arrival of one row, widened to whole hours.
     fn around(time: i64, received: i64) -> Self {
-        let last = end_of_hour(time);
         Self {
             first: time.saturating_sub(time.rem_euclid(HOUR)),
-            last,
+            last: end_of_hour(time),
             received: end_of_hour(received),
         }
     }
@@ -49,8 +50,8 @@ impl Arrival {
         self.first <= *times.end() && self.last >= *times.start()
     }
 
-    /// How inexact both would be if they were joined. The whole span counts: by the gap alone, a steady source would extend one
-    /// arrival for ever, and its oldest rows would never expire.
+    /// How inexact both would be if they were joined. The whole span counts: by the gap alone, a
+    /// steady source would extend one arrival for ever, and its oldest rows would never expire.
     fn distance(&self, other: &Self) -> u64 {
         let span = self.last.max(other.last).abs_diff(self.first.min(other.first));
         span.saturating_add(self.received.abs_diff(other.received))
@@ -63,6 +64,7 @@ impl Arrival {
     }
 }
 
+/// The last nanosecond of the hour that a time is in.
 fn end_of_hour(time: i64) -> i64 {
     time.saturating_add(HOUR - 1 - time.rem_euclid(HOUR))
 }
@@ -73,6 +75,7 @@ struct StoredTable {
     arrivals: Vec<Arrival>,
 }
 
+/// The JSON of the file.
 #[derive(Serialize, Deserialize)]
 struct StoredFile {
     tables: Vec<StoredTable>,
@@ -87,7 +90,8 @@ pub struct LateRows {
 }
 
 impl LateRows {
-    /// Reads those of a recording. Most have none. A damaged file is only logged, since the rows can do without it.
+    /// Reads the late arrivals of a recording. Most have none. A damaged file is only logged, since
+    /// the rows can do without it.
     pub fn read(dir: &Path) -> Result<Self, StoreError> {
         let path = dir.join(FILE);
         let bytes = match std::fs::read(&path) {
@@ -95,18 +99,23 @@ impl LateRows {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::default()),
             Err(error) => return Err(StoreError::io(&path, "read")(error)),
         };
-        let stored = json::decode::<StoredFile>(&bytes).map(|file| file.tables);
-        let stored = stored.unwrap_or_else(|what| {
-            tracing::warn!(
-                "{}: {what}; rows that arrived late expire by their own times",
-                path.display()
-            );
-            Vec::new()
-        });
-        let tables = stored.into_iter().map(|own| (own.table.into(), own.arrivals)).collect();
+
+        let file: StoredFile = match json::decode(&bytes) {
+            Ok(file) => file,
+            Err(what) => {
+                tracing::warn!(
+                    "{}: {what}; rows that arrived late expire by their own times",
+                    path.display()
+                );
+                return Ok(Self::default());
+            }
+        };
+        let tables =
+            file.tables.into_iter().map(|stored| (stored.table.into(), stored.arrivals)).collect();
         Ok(Self { tables, is_unsaved: false })
     }
 
+    /// The contents of the file. The caller writes it.
     pub fn encode(&self) -> Vec<u8> {
         let tables = self
             .tables
@@ -115,22 +124,22 @@ impl LateRows {
         json::encode(&StoredFile { tables: tables.collect() })
     }
 
-    /// Notes that rows with these times were received. Returns whether that is news.
+    /// Notes that rows with these times were received. Returns whether the arrivals have changed.
     pub fn add(&mut self, table: &TableName, times: &[i64], received: i64) -> bool {
         let arrivals = self.tables.entry(table.clone()).or_default();
-        let mut is_news = false;
+        let mut has_changed = false;
         for time in times {
             // The newest arrival is the last, and nearly always the one that covers a row.
             if !arrivals.iter().rev().any(|known| known.covers(*time, received)) {
                 arrivals.push(Arrival::around(*time, received));
-                is_news = true;
+                has_changed = true;
                 if arrivals.len() > MAX_ARRIVALS_PER_TABLE {
                     join_nearest(arrivals);
                 }
             }
         }
-        self.is_unsaved |= is_news;
-        is_news
+        self.is_unsaved |= has_changed;
+        has_changed
     }
 
     /// Gives the arrivals of a table to its new name too.
@@ -143,7 +152,7 @@ impl LateRows {
 
     /// The last reception of late rows of a table at some of these times.
     pub fn received(&self, table: &TableName, times: &RangeInclusive<i64>) -> Option<i64> {
-        let overlapping = self.tables.get(table)?.iter().filter(|it| it.overlaps(times));
+        let overlapping = self.tables.get(table)?.iter().filter(|arrival| arrival.overlaps(times));
         overlapping.map(|arrival| arrival.received).max()
     }
 
@@ -166,6 +175,7 @@ impl LateRows {
     }
 }
 
+/// Replaces the two most similar arrivals with one that covers both, in the place of the later one.
 fn join_nearest(arrivals: &mut Vec<Arrival>) {
     let pairs =
         (0..arrivals.len()).flat_map(|later| (0..later).map(move |earlier| (earlier, later)));

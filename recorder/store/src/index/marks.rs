@@ -1,8 +1,11 @@
-//! Rollup marks: the state of each rollup of each table, by time range. They are in the index, so that they change together with
-//! the files.
+//! Rollup marks: the state of each rollup of each table, by time range. They are in the index, so
+//! that they change together with the files.
+//!
+//! A *rollup* is a table of aggregates over windows of one length, computed from the rows of its
+//! *source*, a table or a topic. It may outlive those rows. The marks tell a query for which times
+//! it can trust the rollup, the rows, or neither.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 use tidewire_table::{POLICY, TableName};
@@ -10,10 +13,12 @@ use tidewire_table::{POLICY, TableName};
 use super::ranges::Ranges;
 use super::rollup::{PREFIX, Rollup};
 
-/// Ranges in each set. More are merged, which only makes the set larger.
+/// Each set of marks has at most this many ranges. More are merged, which only makes the set
+/// larger.
 const MAX_RANGES: usize = 64;
 
-/// One rollup of one table or topic. Rows that are newer than [`Rollup::through`] make windows dirty, too.
+/// The state of one rollup of one table or topic. Rows that are newer than [`Rollup::through`] make
+/// windows dirty, too.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
@@ -21,7 +26,8 @@ pub struct Marks {
     /// The rollup may differ from the rows, and has to be built again.
     #[serde(skip_serializing_if = "Ranges::is_empty")]
     pub dirty: Ranges,
-    /// The rows have what a rollup cannot represent, such as NaN. They are read as long as they exist.
+    /// The rows have what a rollup cannot represent, such as NaN. They are read as long as they
+    /// exist.
     #[serde(skip_serializing_if = "Ranges::is_empty")]
     pub inexact: Ranges,
     /// Rows may have expired, after they were rolled up.
@@ -35,20 +41,21 @@ pub struct Marks {
     pub uncounted: Ranges,
 }
 
+/// The marks of all rollups of one table or topic.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Rolled {
-    /// Its key in the index.
+    /// The key under which the index stores these marks.
     pub(crate) number: u32,
-    /// A table that has the name of a topic has no rollups.
+    /// Whether the source is a topic. A table that has the name of a topic has no rollups.
     pub is_topic: bool,
-    /// Grows whenever windows are marked dirty.
+    /// This number grows whenever windows are marked dirty.
     pub version: u64,
-    /// By the length of their windows in ns.
+    /// The marks of each rollup, by the length of its windows in ns.
     pub rollups: BTreeMap<i64, Marks>,
 }
 
-/// By table. A topic counts as a table of the default database.
+/// The marks of each source. A topic counts as a table of the default database.
 pub type AllMarks = BTreeMap<TableName, Rolled>;
 
 impl Marks {
@@ -57,9 +64,11 @@ impl Marks {
         Self { dirty: Ranges::all(), lost, ..Self::default() }
     }
 
-    /// The marks of an existing rollup that had none. Its table is complete from `complete_from` on.
+    /// The marks of an existing rollup that had none. The source has all its rows from
+    /// `complete_from` on.
     pub(crate) fn adopted(rollup: &Rollup, complete_from: i64) -> Self {
         let expired = Ranges::from(i64::MIN..complete_from.max(rollup.fixed));
+        // Before `rollup.from`, the rollup's own windows may have expired too.
         let lost = expired.within(&(i64::MIN..rollup.from).into());
         Self { uncounted: expired.clone(), expired, ..Self::unbuilt(lost) }
     }
@@ -72,21 +81,21 @@ impl Marks {
     /// Records that the rollup's own rows of these times are removed.
     pub(crate) fn forget(&mut self, times: &Ranges) {
         add(&mut self.dirty, times);
+        // Where the source has expired, the rollup cannot be built again.
         add(&mut self.lost, &self.expired.within(times));
     }
 }
 
-pub(crate) fn add(to: &mut Ranges, more: &Ranges) {
-    *to = to.union(more).coarsened(MAX_RANGES);
+/// Adds times to a set of marks, and keeps it within [`MAX_RANGES`].
+pub(crate) fn add(marked: &mut Ranges, times: &Ranges) {
+    *marked = marked.union(times).coarsened(MAX_RANGES);
 }
 
 impl Rolled {
     /// The times at which rows may have expired.
     pub fn gone(&self) -> Ranges {
-        self.rollups
-            .values()
-            .flat_map(|marks| marks.gone().iter().collect::<Vec<Range<i64>>>())
-            .collect()
+        let by_rollup: Vec<Ranges> = self.rollups.values().map(Marks::gone).collect();
+        by_rollup.iter().flat_map(Ranges::iter).collect()
     }
 }
 
@@ -95,19 +104,25 @@ pub(crate) fn unused_number(marks: &AllMarks) -> u32 {
     marks.values().map(|rolled| rolled.number + 1).max().unwrap_or(0)
 }
 
+/// The table that holds the rollup of `source` with windows of `every` ns.
 pub(crate) fn rollup_table(source: &TableName, every: i64) -> TableName {
     Rollup::new("", every).table(source)
 }
 
 /// The source of a rollup table, judged by its name.
 pub(crate) fn named_source(table: &TableName) -> Option<TableName> {
-    let policy = table.policy.strip_prefix(PREFIX)?.split_once('_').map_or(POLICY, |(_, it)| it);
+    // The policy reads `rollup_1m_week`, or `rollup_1m` for a source in the default policy.
+    let policy = match table.policy.strip_prefix(PREFIX)?.split_once('_') {
+        Some((_length, source_policy)) => source_policy,
+        None => POLICY,
+    };
     Some(TableName::of(&*table.database, policy, &*table.name))
 }
 
-/// The source of a rollup table, and its window length.
+/// The source of a rollup table and its window length, if the rollup has marks.
 pub(crate) fn source_of(marks: &AllMarks, table: &TableName) -> Option<(TableName, i64)> {
     let source = named_source(table)?;
     let mut lengths = marks.get(&source)?.rollups.keys().copied();
-    lengths.find(|every| rollup_table(&source, *every) == *table).map(|every| (source, every))
+    let every = lengths.find(|every| rollup_table(&source, *every) == *table)?;
+    Some((source, every))
 }

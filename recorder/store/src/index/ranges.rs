@@ -1,11 +1,15 @@
-//! Sets of time ranges.
+//! Sets of time ranges, in which the index records where a rollup is out of date or rows have
+//! expired.
+//!
+//! A *window* is one of the intervals of `every` ns that follow each other from the Unix epoch on.
 
 use std::ops::{Range, RangeInclusive};
 
 use serde::{Deserialize, Serialize};
 use tidewire_table::{Layer, TableView};
 
-/// Ranges of time in ns since the Unix epoch: ascending, not empty, and apart. `i64::MIN` and `i64::MAX` are open ends.
+/// Half-open ranges of time in ns since the Unix epoch. They ascend, none is empty, and no two
+/// touch. `i64::MIN` and `i64::MAX` stand for no bound.
 ///
 /// ```
 /// use tidewire_store::rollups::Ranges;
@@ -18,16 +22,18 @@ use tidewire_table::{Layer, TableView};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ranges(Vec<(i64, i64)>);
 
-/// The start of the window that has a time.
+/// Rounds a time down to the start of a window. An unbounded end stays unbounded.
 pub(crate) fn floor(time: i64, every: i64) -> i64 {
     if time == i64::MAX { time } else { time.div_euclid(every).saturating_mul(every) }
 }
 
-/// The first start of a window at or after a time.
+/// Rounds a time up to the start of a window. An unbounded end stays unbounded.
 pub(crate) fn ceil(time: i64, every: i64) -> i64 {
-    match time.rem_euclid(every) {
-        rest if rest == 0 || time == i64::MIN => time,
-        rest => time.saturating_add(every - rest),
+    let into_window = time.rem_euclid(every);
+    if into_window == 0 || time == i64::MIN {
+        time
+    } else {
+        time.saturating_add(every - into_window)
     }
 }
 
@@ -36,7 +42,8 @@ impl Ranges {
         (i64::MIN..i64::MAX).into()
     }
 
-    /// From the first row to the last one of each file and run of a view.
+    /// The times at which a table may have rows: from the first row to the last one of each file
+    /// and each run in memory.
     pub(crate) fn of(view: &TableView) -> Self {
         let times = view.layers().iter().filter_map(|layer| match layer {
             Layer::Run(run) => run.times(),
@@ -53,13 +60,16 @@ impl Ranges {
         self.0.is_empty()
     }
 
-    /// From its first time to its last.
+    /// The smallest range that covers the set, unless that is empty.
     pub fn hull(&self) -> Option<Range<i64>> {
-        Some(self.0.first()?.0..self.0.last()?.1)
+        let (start, _) = self.0.first()?;
+        let (_, end) = self.0.last()?;
+        Some(*start..*end)
     }
 
     pub fn overlaps(&self, range: &Range<i64>) -> bool {
-        let next = self.0.get(self.0.partition_point(|(_, end)| *end <= range.start));
+        let ended_before = self.0.partition_point(|(_, end)| *end <= range.start);
+        let next = self.0.get(ended_before);
         !range.is_empty() && next.is_some_and(|(start, _)| *start < range.end)
     }
 
@@ -80,13 +90,13 @@ impl Ranges {
         self.complement().union(other).complement()
     }
 
-    /// The windows of this length that it touches.
+    /// The windows of this length that the set touches.
     #[must_use]
     pub fn outward(&self, every: i64) -> Self {
         self.iter().map(|range| floor(range.start, every)..ceil(range.end, every)).collect()
     }
 
-    /// The windows of this length that it has whole.
+    /// The windows of this length that the set covers completely.
     #[must_use]
     pub fn inward(&self, every: i64) -> Self {
         self.iter().map(|range| ceil(range.start, every)..floor(range.end, every)).collect()
@@ -95,7 +105,9 @@ impl Ranges {
     /// A superset with at most `max` ranges: the shortest gaps are filled.
     #[must_use]
     pub(crate) fn coarsened(&self, max: usize) -> Self {
-        let mut gaps: Vec<_> = self.0.windows(2).map(|pair| pair[0].1..pair[1].0).collect();
+        let neighbours = self.iter().zip(self.iter().skip(1));
+        let mut gaps: Vec<_> =
+            neighbours.map(|(earlier, later)| earlier.end..later.start).collect();
         gaps.sort_by_key(|gap| gap.start.abs_diff(gap.end));
         gaps.truncate(self.0.len().saturating_sub(max));
         self.iter().chain(gaps).collect()
@@ -111,16 +123,18 @@ impl Ranges {
 impl FromIterator<Range<i64>> for Ranges {
     fn from_iter<I: IntoIterator<Item = Range<i64>>>(ranges: I) -> Self {
         let ranges = ranges.into_iter().filter(|range| !range.is_empty());
-        let mut all: Vec<_> = ranges.map(|range| (range.start, range.end)).collect();
-        all.sort_unstable();
-        all.dedup_by(|next, last| {
-            let touches = next.0 <= last.1;
+        let mut bounds: Vec<_> = ranges.map(|range| (range.start, range.end)).collect();
+        bounds.sort_unstable();
+
+        // Merge in place: a range that touches the one before extends it, and is removed.
+        bounds.dedup_by(|(start, end), (_, previous_end)| {
+            let touches = *start <= *previous_end;
             if touches {
-                last.1 = last.1.max(next.1);
+                *previous_end = (*previous_end).max(*end);
             }
             touches
         });
-        Self(all)
+        Self(bounds)
     }
 }
 

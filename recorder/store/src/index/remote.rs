@@ -1,4 +1,8 @@
 //! The interface to whatever holds offloaded volumes: a cluster or an object store.
+//!
+//! A *volume* is a portion of old data, named by its id. Once it is *offloaded*, the recording has
+//! none of its files, and reads them from their *holder*. The crates for clusters and tiers
+//! implement the interface. Its errors are messages for the user.
 
 use std::fmt::Debug;
 use std::path::Path;
@@ -25,18 +29,20 @@ pub trait RemoteVolumes: Debug + Send + Sync {
         true
     }
 
-    /// Whether this recording has a copy of its own there, to which it applies deletions itself.
+    /// Whether the holder keeps a copy for this recording alone, to which the recording applies
+    /// deletions itself.
     fn holds(&self, volume: u64) -> bool {
         let _ = volume;
         false
     }
 
-    /// As [`Self::borrow`], but the files close when the caller drops them.
+    /// Returns the files like [`Self::borrow`], but they close when the caller drops them.
     fn borrow_once(&self, volume: u64) -> Result<RemoteFiles, String> {
         self.borrow(volume)
     }
 
-    /// Whether it has a copy that may have missed a deletion. Such a copy is neither held nor read.
+    /// Whether the holder has a copy that may have missed a deletion. Such a copy is neither held
+    /// nor read.
     fn is_outdated(&self, volume: u64) -> bool {
         let _ = volume;
         false
@@ -53,13 +59,14 @@ pub trait RemoteVolumes: Debug + Send + Sync {
         Ok(())
     }
 
-    /// Deletes its copy of a volume.
+    /// Deletes the holder's copy of a volume.
     fn discard(&self, volume: u64) -> Result<(), String> {
         let _ = volume;
         Ok(())
     }
 
-    /// Removes data from a volume and returns the remaining content. `None` if its holders apply the removal themselves.
+    /// Removes data from a volume and returns the remaining content. `None` if its holders apply
+    /// the removal themselves.
     fn remove(&self, volume: u64, what: &Removal<'_>) -> Result<Option<Content>, String> {
         let _ = (volume, what);
         Ok(None)
@@ -68,34 +75,21 @@ pub trait RemoteVolumes: Debug + Send + Sync {
 
 /// What to remove. `first` and `last` are inclusive, in ns since the Unix epoch.
 pub enum Removal<'a> {
+    /// All rows of the tables that pass a test.
     Tables(&'a dyn Fn(&TableName) -> bool),
     /// Rows of some series, each named by its tags.
-    Rows {
-        table: &'a TableName,
-        series: &'a [Vec<(String, String)>],
-        first: i64,
-        last: i64,
-    },
+    Rows { table: &'a TableName, series: &'a [Vec<(String, String)>], first: i64, last: i64 },
     /// Samples of a topic, by source time.
-    Samples {
-        topic: &'a str,
-        first: i64,
-        last: i64,
-    },
+    Samples { topic: &'a str, first: i64, last: i64 },
     /// The samples of a topic that pass a test.
-    SomeSamples {
-        topic: &'a str,
-        first: i64,
-        last: i64,
-        which: &'a SampleTest<'a>,
-    },
+    SomeSamples { topic: &'a str, first: i64, last: i64, which: &'a SampleTest<'a> },
 }
 
-/// Takes the topic, the collection point and the payload of a sample.
+/// Selects samples by their topic, their collection point and their payload.
 pub type SampleTest<'a> = dyn Fn(&TopicMeta, &str, &[u8]) -> bool + 'a;
 
 impl Removal<'_> {
-    /// Whether a volume may have some of it.
+    /// Whether a volume with this content may have data to remove.
     pub(crate) fn touches(&self, content: &Content) -> bool {
         let within = |first: i64, last: i64| first <= content.last && last >= content.first;
         match self {
@@ -118,7 +112,7 @@ pub fn set_remote_finder(find: Find) {
     FIND.get_or_init(|| find);
 }
 
-/// The tier of a recording, if it has one.
+/// The holder of a recording's offloaded volumes in an object store, if it has such a tier.
 pub fn find(dir: &Path) -> Option<Arc<dyn RemoteVolumes>> {
     FIND.get().and_then(|find| find(dir))
 }

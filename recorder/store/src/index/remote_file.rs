@@ -1,4 +1,5 @@
-//! Descriptions of the files in offloaded volumes.
+//! Describes the files of an offloaded *volume*, a portion of old data that is no longer in this
+//! recording. Their *holder* is another recorder or an object store.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -11,29 +12,31 @@ use tidewire_table::part::ReadAt;
 use super::{Entry, Kind};
 use crate::catalog::{Table, TopicMeta, descriptor_crc};
 
-/// Numbers for remote files, far above those of local ones.
+/// The next file number for a remote file. These are far above those of local files.
 static NEXT_NUMBER: AtomicU64 = AtomicU64::new(1 << 63);
 
 /// A file of a volume, as its holder describes it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Item {
-    /// Its number at the holder.
+    /// The file's number at the holder.
     pub number: u64,
     /// Whether it has samples of topics, not rows.
     pub samples: bool,
     /// The first and the last time, in ns since the Unix epoch.
     pub first: i64,
     pub last: i64,
-    /// Rows or samples.
+    /// The number of rows or samples.
     pub rows: u64,
     pub bytes: u64,
     /// The topics of its samples, by the holder's ids.
     #[serde(default)]
     pub topics: Vec<(u32, TopicName)>,
-    /// Its tables, if known. Queries for other tables then do not open it.
+    /// The file's tables, or empty if they are unknown. Queries for other tables do not open the
+    /// file.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tables: Vec<Table>,
-    /// Its series, if known. It is then opened only when their samples are read.
+    /// The file's series, or empty if they are unknown. With them, the file is opened only when
+    /// their samples are read.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub series: Vec<SeriesSummary>,
 }
@@ -44,8 +47,9 @@ pub struct SeriesSummary {
     /// The topic's number in [`Item::topics`].
     pub topic: u32,
     pub point: String,
-    /// Samples, disposes and unregisters included.
+    /// The number of samples, including disposes and unregisters.
     pub samples: u64,
+    /// The number of samples that have data.
     pub alive: u64,
     pub bytes: u64,
     /// The first and the last source time, in ns since the Unix epoch.
@@ -67,7 +71,7 @@ pub struct TopicName {
 #[derive(Clone, Debug)]
 pub struct RemoteFile {
     pub item: Item,
-    /// Its location, for error messages.
+    /// The file's location, for error messages.
     pub path: PathBuf,
     pub file: Arc<dyn ReadAt>,
 }
@@ -76,16 +80,20 @@ pub struct RemoteFile {
 pub type RemoteFiles = Arc<Vec<RemoteFile>>;
 
 impl Item {
+    /// Whether the file may have rows of a table.
     pub fn may_have(&self, table: &TableName) -> bool {
-        let is_it = |own: &Table| {
-            (&own.database, &own.policy, &own.name) == (&table.database, &table.policy, &table.name)
+        let is_table = |listed: &Table| {
+            listed.database == table.database
+                && listed.policy == table.policy
+                && listed.name == table.name
         };
-        self.tables.is_empty() || self.tables.iter().any(is_it)
+        self.tables.is_empty() || self.tables.iter().any(is_table)
     }
 }
 
 impl RemoteFile {
-    /// An index entry as if the file were local.
+    /// An index entry as if the file were local, with `seq` as its last journal sequence number.
+    /// Each call assigns a new file number.
     pub fn entry(&self, seq: u64) -> Entry {
         let Item { samples, first: min, last: max, rows, bytes, .. } = self.item;
         let kind = if samples { Kind::Samples } else { Kind::Tables };
@@ -102,13 +110,17 @@ impl RemoteFile {
 }
 
 impl TopicName {
-    /// Whether name and type name are equal, whatever the descriptors.
+    /// Whether both are equal except for their type descriptors.
     pub(crate) fn is_called(&self, other: &Self) -> bool {
-        (&self.name, &self.type_name, self.keyed) == (&other.name, &other.type_name, other.keyed)
+        self.name == other.name && self.type_name == other.type_name && self.keyed == other.keyed
     }
 
     pub fn of(meta: &TopicMeta) -> Self {
-        let (name, type_name) = (meta.name.clone(), meta.type_name.clone());
-        Self { name, type_name, keyed: meta.keyed, sum: descriptor_crc(meta) }
+        Self {
+            name: meta.name.clone(),
+            type_name: meta.type_name.clone(),
+            keyed: meta.keyed,
+            sum: descriptor_crc(meta),
+        }
     }
 }

@@ -1,4 +1,9 @@
 //! `rollups.json`: the configured rollups and their progress.
+//!
+//! A *rollup* aggregates the rows of a table or topic over *windows* of one length. It is stored as
+//! a table of the same name, in a retention policy such as `rollup_1m`. Its progress has two
+//! bounds: a time, and a sequence number of the journal (*seq*), since rows for old windows may
+//! arrive late. Times are ns since the Unix epoch.
 
 use std::collections::BTreeSet;
 use std::ops::{Range, RangeInclusive};
@@ -7,20 +12,20 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use tidewire_table::{POLICY, TableName};
 
-use crate::base::StoreError;
+use crate::base::{StoreError, json};
 use crate::catalog::selects;
 use crate::catalog::tables::INTERNAL_DATABASE;
 use crate::files::{self, Files};
 
 const FILE: &str = "rollups.json";
 
-/// First letters of the retention policies that have rollups.
+/// The names of the retention policies that hold rollups begin with this.
 pub const PREFIX: &str = "rollup_";
 
 /// The column of a rollup that counts the rows of a window.
 pub const ROWS: &str = "_rows";
 
-/// The units in the names of those policies with their lengths in ns, the longest first.
+/// The units in the names of such policies, with their lengths in ns, the longest first.
 const UNITS: [(&str, i64); 7] = [
     ("d", 86_400_000_000_000),
     ("h", 3_600_000_000_000),
@@ -38,14 +43,14 @@ pub struct Rollup {
     pub tables: String,
     /// How long a window is, in ns. Windows follow each other from the Unix epoch on.
     pub every: i64,
-    /// Every row up to this journal seq is in them, as far as its time is before `until`.
+    /// The rollup includes every row up to this journal seq whose time is before `until`.
     pub through: u64,
-    /// Windows before this time are whole, ns since the Unix epoch.
+    /// Windows before this time, in ns since the Unix epoch, are complete.
     pub until: i64,
     /// Rows of all its tables may have expired before this time. Earlier releases wrote it. Now the
     /// [`Marks`](crate::rollups::Marks) record this for each table.
     pub fixed: i64,
-    /// Windows before this time may be gone themselves.
+    /// The rollup's own windows before this time may have expired.
     pub from: i64,
     /// Windows from this time on have sketches for percentiles. Older releases did not write it.
     #[serde(default = "never")]
@@ -56,7 +61,7 @@ fn never() -> i64 {
     i64::MAX
 }
 
-/// Beginnings of windows, ns since the Unix epoch.
+/// A set of windows, each named by its start in ns since the Unix epoch.
 pub type Windows = BTreeSet<i64>;
 
 impl Rollup {
@@ -73,7 +78,8 @@ impl Rollup {
         }
     }
 
-    /// The retention policy that they are in: `rollup_1m`.
+    /// The retention policy of the rollup's tables, such as `rollup_1m`. It uses the longest unit
+    /// that divides the window length.
     pub fn policy(&self) -> String {
         let unit = UNITS.into_iter().find(|(_, length)| self.every % length == 0);
         let (unit, length) = unit.unwrap_or(("ns", 1));
@@ -88,17 +94,19 @@ impl Rollup {
         count.parse::<i64>().ok()?.checked_mul(unit_length)
     }
 
-    /// The table with the rollups of another one, or of a topic in the default database.
-    pub fn table(&self, of: &TableName) -> TableName {
+    /// The table that holds the rollup of `source`. A topic counts as a table of the default
+    /// database.
+    pub fn table(&self, source: &TableName) -> TableName {
         // Tables of one name in two policies have rollups of their own.
-        let policy = match &*of.policy {
+        let policy = match &*source.policy {
             POLICY => self.policy(),
             other => format!("{}_{other}", self.policy()),
         };
-        TableName::of(&*of.database, policy, &*of.name)
+        TableName::of(&*source.database, policy, &*source.name)
     }
 
-    /// Whether its pattern matches a topic or table. The server's own tables have no rollups, which would outlast their rows.
+    /// Whether its pattern matches a topic or table. The server's own tables have no rollups, which
+    /// would outlast their rows.
     pub fn is_for(&self, name: &str) -> bool {
         let is_internal =
             name.split_once('.').is_some_and(|(database, _)| database == INTERNAL_DATABASE);
@@ -110,62 +118,76 @@ impl Rollup {
         table.policy.starts_with(PREFIX)
     }
 
-    /// The window that a time is in.
+    /// The start of the window that a time is in.
     pub fn window(&self, time: i64) -> i64 {
         time.div_euclid(self.every).saturating_mul(self.every)
     }
 
-    /// The part of a time range that the rollup can serve, if it lacks some rows from `since` on. It consists of whole windows.
-    /// Where rows may have expired, a window counts if it begins in the range.
+    /// The start of the first window that begins at or after a time.
+    fn window_from(&self, time: i64) -> i64 {
+        self.window(time.saturating_add(self.every - 1))
+    }
+
+    /// The part of a time range that the rollup can serve, if it lacks some rows from `since` on.
+    /// It consists of whole windows. Where rows may have expired, a window counts if it begins in
+    /// the range.
     pub fn stretch(&self, times: &RangeInclusive<i64>, since: i64) -> Range<i64> {
-        let (first, end) = (*times.start(), times.end().saturating_add(1));
-        let from = self.window(first.saturating_add(self.every - 1)).max(first).max(self.from);
+        let first = *times.start();
+        let from = self.window_from(first).max(first).max(self.from);
+
+        let end = times.end().saturating_add(1);
         let mut until = self.window(end);
         if until < end && until < self.fixed {
+            // The range ends inside a window whose rows may have expired.
             until = until.saturating_add(self.every);
         }
         from..until.min(self.window(since)).min(self.until)
     }
 
-    /// The part of such a range in which rows may have expired.
+    /// The part of a range from [`Self::stretch`] in which rows may have expired.
     pub fn gone(&self, stretch: &Range<i64>) -> Range<i64> {
-        let end = self.window(self.fixed.saturating_add(self.every - 1));
-        stretch.start..stretch.end.min(end)
+        stretch.start..stretch.end.min(self.window_from(self.fixed))
     }
 
-    pub(crate) fn add(&self, times: impl IntoIterator<Item = i64>, to: &mut Windows) {
-        let mut last = None;
+    /// Adds the windows of some times to a set, as far as they are before `until`.
+    pub(crate) fn add(&self, times: impl IntoIterator<Item = i64>, windows: &mut Windows) {
+        // A run of times in one window costs only one insertion.
+        let mut last_added = None;
         for time in times {
             let window = self.window(time);
-            if window < self.until && last.replace(window) != Some(window) {
-                to.insert(window);
+            if window < self.until && last_added != Some(window) {
+                windows.insert(window);
+                last_added = Some(window);
             }
         }
     }
 
-    /// The time from which rows with this seq and time range count: all if they are newer than the rollup, else from `open` on.
-    /// `None` if none count.
-    pub(crate) fn since(&self, seq: u64, (first, last): (i64, i64), open: i64) -> Option<i64> {
-        let from = if seq > self.through { i64::MIN } else { open };
+    /// The time from which the rows of a file or batch, with this seq and time range, make windows
+    /// out of date. If they are newer than the rollup, all do. Otherwise only those from
+    /// `open_from` on do. Returns `None` if there are no such rows.
+    pub(crate) fn since(&self, seq: u64, (first, last): (i64, i64), open_from: i64) -> Option<i64> {
+        let from = if seq > self.through { i64::MIN } else { open_from };
         (first < self.until && last >= from).then_some(from)
     }
 
-    /// The first of some times whose window may still change.
+    /// The earliest of some times whose window may still change, or `i64::MAX` if there is none.
     pub(crate) fn first(&self, times: &[i64]) -> i64 {
         let open = times.iter().filter(|time| **time >= self.fixed);
         open.min().copied().unwrap_or(i64::MAX)
     }
 
-    /// Reads the progress of a recording's rollups. An unreadable file counts as empty, since rollups can be rebuilt.
+    /// Reads the progress of a recording's rollups. An unreadable file counts as empty, since
+    /// rollups can be rebuilt.
     pub(crate) fn read(dir: &Path) -> Vec<Self> {
         let Ok(bytes) = std::fs::read(dir.join(FILE)) else { return Vec::new() };
-        let all: Vec<Self> = crate::base::json::decode_each(&bytes).unwrap_or_default();
-        all.into_iter().filter(|rollup| rollup.every > 0).collect()
+        let rollups: Vec<Self> = json::decode_each(&bytes).unwrap_or_default();
+        rollups.into_iter().filter(|rollup| rollup.every > 0).collect()
     }
 
-    pub(crate) fn write(all: &[Self], dir: &Path, files: &dyn Files) -> Result<(), StoreError> {
+    /// Replaces the file atomically and durably.
+    pub(crate) fn write(rollups: &[Self], dir: &Path, files: &dyn Files) -> Result<(), StoreError> {
         let path = dir.join(FILE);
-        files::replace(files, &path, &crate::base::json::encode_each(all))
+        files::replace(files, &path, &json::encode_each(rollups))
             .map_err(StoreError::io(&path, "write"))
     }
 }

@@ -1,4 +1,8 @@
 //! `volumes.json`: the bounds of each volume, and which volumes are offloaded.
+//!
+//! A *volume* is a portion of old data that moves as a whole. It is bounded by a time and by a
+//! sequence number of the journal (*seq*), so a late row never joins an existing volume. An
+//! *offloaded* volume, which the file calls `away`, is on other recorders or in an object store.
 
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -17,21 +21,22 @@ pub(crate) const FILE: &str = "volumes.json";
 pub struct Volume {
     /// Later volumes have higher ids.
     pub id: u64,
-    /// The last journal seq then: what is newer is in later volumes, or in none.
+    /// The last journal seq when the volume was begun. Newer data is in later volumes, or in none.
     pub seq: u64,
     /// The exclusive end, in ns since the Unix epoch.
     pub until: i64,
-    /// Its content when it was offloaded. `None` while it is local.
+    /// What the volume contained when it was offloaded, or `None` while it is local.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub away: Option<Content>,
 }
 
+/// The totals of a volume's files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Content {
     /// The first and the last time, in ns since the Unix epoch.
     pub first: i64,
     pub last: i64,
-    /// Rows of tables. One that was written twice may count twice.
+    /// The number of rows in tables. A row that was written twice may count twice.
     pub rows: u64,
     pub samples: u64,
     pub bytes: u64,
@@ -58,14 +63,24 @@ pub struct Volumes {
     volumes: Vec<Volume>,
 }
 
-/// Identifies a version of the file.
-pub(crate) type Stamp = Option<(u64, i64, i64, u64)>;
+/// Identifies a version of `volumes.json`, so that a reader notices a change without parsing it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct FileVersion {
+    inode: u64,
+    modified_s: i64,
+    modified_ns: i64,
+    bytes: u64,
+}
+
+/// The version of `volumes.json`, or `None` if there is no such file.
+pub(crate) type Stamp = Option<FileVersion>;
 
 /// Whether `recording` holds a volume that `other` has offloaded.
 pub fn has_more(recording: &Path, other: &Path) -> Result<bool, StoreError> {
-    let (own, other) = (Volumes::read(recording)?, Volumes::read(other)?);
-    let lacks = |volume: &Volume| other.get(volume.id).is_some_and(|other| other.away.is_some());
-    Ok(own.iter().any(|volume| volume.away.is_none() && lacks(volume)))
+    let ours = Volumes::read(recording)?;
+    let theirs = Volumes::read(other)?;
+    let mut local = ours.iter().filter(|volume| volume.away.is_none());
+    Ok(local.any(|volume| theirs.get(volume.id).is_some_and(|same| same.away.is_some())))
 }
 
 impl Volumes {
@@ -89,34 +104,44 @@ impl Volumes {
 
     pub(crate) fn stamp(dir: &Path) -> Stamp {
         let meta = std::fs::metadata(path(dir)).ok()?;
-        Some((meta.ino(), meta.mtime(), meta.mtime_nsec(), meta.len()))
+        Some(FileVersion {
+            inode: meta.ino(),
+            modified_s: meta.mtime(),
+            modified_ns: meta.mtime_nsec(),
+            bytes: meta.len(),
+        })
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &Volume> {
         self.volumes.iter()
     }
 
+    /// The volumes whose ids pass a test.
     pub(crate) fn only(&self, keep: impl Fn(u64) -> bool) -> Self {
         Self { volumes: self.volumes.iter().filter(|volume| keep(volume.id)).copied().collect() }
     }
 
-    /// The volumes up to an id.
+    /// The volumes up to the id `last`. Without one, the list is empty.
     pub(crate) fn through(&self, last: Option<u64>) -> Self {
-        let volumes = self.volumes.iter().filter(|volume| Some(volume.id) <= last);
-        Self { volumes: volumes.copied().collect() }
+        self.only(|id| last.is_some_and(|last| id <= last))
     }
 
     pub(crate) fn get(&self, id: u64) -> Option<&Volume> {
-        self.volumes.binary_search_by_key(&id, |volume| volume.id).ok().map(|at| &self.volumes[at])
+        Some(&self.volumes[self.position(id)?])
     }
 
+    /// Marks a volume as offloaded with some content, or as local with `None`.
     pub(crate) fn set(&mut self, id: u64, away: Option<Content>) {
-        if let Ok(at) = self.volumes.binary_search_by_key(&id, |volume| volume.id) {
-            self.volumes[at].away = away;
+        if let Some(position) = self.position(id) {
+            self.volumes[position].away = away;
         }
     }
 
-    /// Adds a volume, unless it would be empty.
+    fn position(&self, id: u64) -> Option<usize> {
+        self.volumes.binary_search_by_key(&id, |volume| volume.id).ok()
+    }
+
+    /// Adds a volume if its id and its end are beyond those of all others. Returns whether it did.
     pub(crate) fn add(&mut self, volume: Volume) -> bool {
         let is_new =
             self.volumes.last().is_none_or(|last| last.id < volume.id && last.until < volume.until);
@@ -128,14 +153,19 @@ impl Volumes {
 
     /// The volume of the data with this seq and time.
     pub(crate) fn of(&self, seq: u64, time: i64) -> Option<&Volume> {
-        // Most of what comes is newer than all volumes.
-        self.volumes.last().filter(|last| seq <= last.seq && time < last.until)?;
+        // Most data that arrives is newer than all volumes.
+        let last = self.volumes.last()?;
+        if seq > last.seq || time >= last.until {
+            return None;
+        }
+
+        // The data is in the first volume that reaches both its seq and its time.
         let by_seq = self.volumes.partition_point(|volume| volume.seq < seq);
         let by_time = self.volumes.partition_point(|volume| volume.until <= time);
         self.volumes.get(by_seq.max(by_time))
     }
 
-    /// The volume of a file, or of its first part.
+    /// The volume of a file. If the file spans several, it is the first of them.
     pub(crate) fn of_file(&self, entry: &Entry) -> Option<&Volume> {
         self.of(entry.seq, entry.min)
     }
@@ -146,6 +176,7 @@ impl Volumes {
         (entry.max >= volume.until).then_some(volume.until)
     }
 
+    /// Whether a file belongs to an offloaded volume.
     pub(crate) fn is_away(&self, entry: &Entry) -> bool {
         self.of_file(entry).is_some_and(|volume| volume.away.is_some())
     }
@@ -168,6 +199,7 @@ impl Volumes {
 }
 
 impl Content {
+    /// Adds a file to the totals.
     pub(crate) fn add(&mut self, entry: &Entry) {
         self.first = self.first.min(entry.min);
         self.last = self.last.max(entry.max);

@@ -1,7 +1,12 @@
-//! Whether the journal has everything that the index lacks.
+//! Checks whether the journal has everything that the index lacks, before recovery removes the data
+//! files that the index does not list.
 //!
-//! After a crash it has: a segment is removed only when the index lists files with its records. In a copy of a running recording,
-//! or behind an index that has lost its last commits, it may not. Then a file that is not listed can hold the only copy of rows.
+//! After a crash it has: a segment is removed only when the index lists files with its records. In
+//! a copy of a running recording, or behind an index that has lost its last commits, it may not.
+//! Then a file that is not listed can hold the only copy of rows.
+//!
+//! In this file, `segments` are the contents of the journal's files in order, and a *seq* is the
+//! sequence number of a journal record.
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
@@ -17,26 +22,32 @@ use crate::journal::record::Record;
 use crate::journal::segment::{self, HEADER};
 use crate::samples::SampleFile;
 
-/// Exists in `parts/` while a load lists its files. Their samples are in no journal, and the import can be repeated.
+/// This file exists in `parts/` while a bulk load lists its files. Their samples are in no journal,
+/// but they may be removed, since the import can be repeated.
 pub const LOADING: &str = "loading.tmp";
 
 const UNACKNOWLEDGED: &str = "unacknowledged-";
 
-/// Exists while samples are flushed that no journal has. Unlisted sample files above this number were never acknowledged.
+/// The path of a file that exists while samples are flushed that no journal has. Unlisted sample
+/// files above this file number were never acknowledged, so they may be removed.
 pub fn unacknowledged_marker(dir: &Path, number: u64) -> PathBuf {
     dir.join(PARTS).join(format!("{UNACKNOWLEDGED}{number}.tmp"))
 }
 
+/// The inverse of [`unacknowledged_marker`].
 fn marker_number(path: &Path) -> Option<u64> {
     path.file_stem()?.to_str()?.strip_prefix(UNACKNOWLEDGED)?.parse().ok()
 }
 
-/// The last seq before the first segment, if the index does not reach it. The records in between are missing.
+/// The last seq before the first segment, if the index does not reach it. The records in between
+/// are missing.
 pub fn gap(listing: &Listing, segments: &[&[u8]]) -> Option<u64> {
-    follows(segments.first()?).filter(|follows| *follows > listing.through.max(listing.sealed))
+    let before_journal = follows(segments.first()?)?;
+    let last_flushed = listing.through.max(listing.sealed);
+    (before_journal > last_flushed).then_some(before_journal)
 }
 
-/// A file that is newer than the index, and whose rows or samples the journal does not have.
+/// Finds a file that is newer than the index, and whose rows or samples the journal does not have.
 pub fn only_copy(
     dir: &Path,
     listing: &Listing,
@@ -47,30 +58,48 @@ pub fn only_copy(
     let paths = index::files(dir)?;
     let markers = paths.iter().filter_map(|path| marker_number(path));
     let unacknowledged_from = markers.max().unwrap_or(u64::MAX);
+
     for path in paths {
-        let Some(number) = index::number(&path).filter(|it| !listed.contains(it)) else { continue };
-        let (kind, in_files, seq) = match path.extension().and_then(|it| it.to_str()) {
-            Some("twp") => {
-                let part = Part::open(&path, number, &Registry::default(), Arc::new(Cache::new(0)));
-                (Kind::Tables, listing.through, part.ok().map(|part| part.seq()))
-            }
-            Some("tws") if !is_loading && number < unacknowledged_from => (
-                Kind::Samples,
-                listing.sealed,
-                SampleFile::at(&path, number).ok().map(|it| it.entry.seq),
-            ),
-            _ => continue,
+        let Some(number) = index::number(&path) else { continue };
+        let Some(kind) = Kind::of_path(&path) else { continue };
+        let is_unacknowledged =
+            kind == Kind::Samples && (is_loading || number >= unacknowledged_from);
+        if listed.contains(&number) || is_unacknowledged {
+            continue;
+        }
+
+        let last_flushed = match kind {
+            Kind::Tables => listing.through,
+            Kind::Samples => listing.sealed,
         };
-        let is_newer = seq.map_or(number >= listing.next, |seq| seq > in_files);
-        if is_newer && (gap(listing, segments).is_some() || !has_after(segments, kind, in_files)) {
+        let is_newer = match last_seq_of_file(&path, kind, number) {
+            Some(seq) => seq > last_flushed,
+            None => number >= listing.next,
+        };
+        if !is_newer {
+            continue;
+        }
+
+        if gap(listing, segments).is_some() || !has_records_after(segments, kind, last_flushed) {
             return Ok(Some(path));
         }
     }
     Ok(None)
 }
 
-/// Whether the journal has rows or samples beyond a seq.
-fn has_after(segments: &[&[u8]], kind: Kind, seq: u64) -> bool {
+/// The last seq that a data file may contain, or `None` if the file is unreadable.
+fn last_seq_of_file(path: &Path, kind: Kind, number: u64) -> Option<u64> {
+    match kind {
+        Kind::Tables => {
+            let part = Part::open(path, number, &Registry::default(), Arc::new(Cache::new(0)));
+            Some(part.ok()?.seq())
+        }
+        Kind::Samples => Some(SampleFile::at(path, number).ok()?.entry.seq),
+    }
+}
+
+/// Whether the journal has records beyond a seq that belong into files of this kind.
+fn has_records_after(segments: &[&[u8]], kind: Kind, seq: u64) -> bool {
     let mut found = false;
     for bytes in segments.iter().filter(|bytes| bytes.len() >= HEADER) {
         segment::walk(bytes, HEADER, seq, None, |_, record| {

@@ -1,4 +1,8 @@
 //! Opens the index, and rebuilds it from the data files if it is damaged or outdated.
+//!
+//! The contents of the index, a [`Listing`], say which data files are live. Each data file also
+//! states what it holds and which files it has replaced, so the list can be rebuilt. A *seq* is the
+//! sequence number of a journal record.
 
 use std::collections::HashSet;
 use std::fs;
@@ -10,13 +14,15 @@ use tidewire_table::part::{Cache, Part};
 
 use super::{Recovery, coverage};
 use crate::base::{INDEX, JOURNAL, LIVE_COPY, Problem, StoreError, StoreOptions, UNLISTED};
+use crate::files::Files;
 use crate::index::{self, Entry, Index, Kind, Listing, RESTORE, TableEntry, Volumes};
 use crate::journal::segment;
 use crate::rows::Borrowed;
 use crate::samples::SampleFile;
 
-/// Opens the index and removes unlisted files, which were being written at the crash or had been replaced. If one of them may hold
-/// the only copy of rows, the index is rebuilt instead.
+/// Opens the index and removes unlisted files, which were being written at the crash or had been
+/// replaced. If one of them may hold the only copy of rows, the index is rebuilt instead.
+/// `segments` are the contents of the journal's files.
 pub fn open_index(
     dir: &Path,
     options: &StoreOptions,
@@ -32,51 +38,78 @@ pub fn open_index(
             rebuild_index(dir, options, registry, None, report)?
         }
         Ok(listing) => {
-            let missing =
-                listing.parts.iter().map(|entry| entry.path(dir)).find(|path| !path.exists());
-            let numbers = index::files(dir)?;
-            let mut numbers = numbers.iter().filter_map(|path| index::number(path));
-            match (missing, coverage::only_copy(dir, &listing, segments)?) {
-                (Some(path), _) if numbers.any(|number| number >= listing.next) => {
-                    let what = "the index lists this file, and there are newer ones instead";
-                    report.problems.push(Problem::new(&path, 0, what, LIVE_COPY));
-                    rebuild_index(dir, options, registry, Some(listing), report)?
-                }
-                (_, Some(path)) => {
-                    report.problems.push(Problem::new(&path, 0, UNLISTED, LIVE_COPY));
-                    rebuild_index(dir, options, registry, Some(listing), report)?
-                }
-                (Some(path), None) => {
-                    let what = "the index lists this file, and it is not there";
-                    report.problems.push(Problem::new(&path, 0, what, "restore it from a copy"));
-                    listing
-                }
-                (None, None) => listing,
+            if check_needs_rebuild(dir, &listing, segments, &mut report.problems)? {
+                rebuild_index(dir, options, registry, Some(listing), report)?
+            } else {
+                listing
             }
         }
         Err(other) => return Err(other),
     };
-    listing.tables.values().for_each(|table| table.register(registry));
+    for table in listing.tables.values() {
+        table.register(registry);
+    }
+
     let mut index = Index::open(dir, &*options.files, listing)?;
     if index.listing.parts.iter().any(|entry| volumes.is_away(entry)) {
-        // The crash interrupted the offloading or restoring of their volume.
+        // Files of an offloaded volume are listed only if the crash has interrupted its offloading
+        // or restoring.
         let mut kept = index.listing.clone();
         kept.parts.retain(|entry| !volumes.is_away(entry));
         index.commit(kept)?;
     }
-    let listing = &index.listing;
-    let listed: HashSet<PathBuf> = listing.parts.iter().map(|entry| entry.path(dir)).collect();
-    for path in index::files(dir)? {
-        let kept = path.extension().is_some_and(|kind| kind == "damaged");
-        if !listed.contains(&path) && !kept {
-            options.files.remove(&path).map_err(StoreError::io(&path, "remove"))?;
-        }
-    }
+
+    remove_unlisted_files(dir, options, &index.listing)?;
     Ok(index)
 }
 
-/// Rebuilds the index from the data files, and from the `old` one if that is readable. A crash leaves the old index or none, so the
-/// next opening repeats this.
+/// Compares a readable index with the data files, and reports a mismatch. Returns whether the index
+/// is older than the files.
+fn check_needs_rebuild(
+    dir: &Path,
+    listing: &Listing,
+    segments: &[&[u8]],
+    problems: &mut Vec<Problem>,
+) -> Result<bool, StoreError> {
+    let missing = listing.parts.iter().map(|entry| entry.path(dir)).find(|path| !path.exists());
+    let paths = index::files(dir)?;
+    let has_newer_files =
+        paths.iter().filter_map(|path| index::number(path)).any(|number| number >= listing.next);
+    let only_copy = coverage::only_copy(dir, listing, segments)?;
+
+    if has_newer_files && let Some(path) = &missing {
+        let what = "the index lists this file, and there are newer ones instead";
+        problems.push(Problem::new(path, 0, what, LIVE_COPY));
+        return Ok(true);
+    }
+    if let Some(path) = &only_copy {
+        problems.push(Problem::new(path, 0, UNLISTED, LIVE_COPY));
+        return Ok(true);
+    }
+    if let Some(path) = &missing {
+        let what = "the index lists this file, and it is not there";
+        problems.push(Problem::new(path, 0, what, "restore it from a copy"));
+    }
+    Ok(false)
+}
+
+fn remove_unlisted_files(
+    dir: &Path,
+    options: &StoreOptions,
+    listing: &Listing,
+) -> Result<(), StoreError> {
+    let listed: HashSet<PathBuf> = listing.parts.iter().map(|entry| entry.path(dir)).collect();
+    for path in index::files(dir)? {
+        let is_set_aside = path.extension().is_some_and(|extension| extension == "damaged");
+        if !listed.contains(&path) && !is_set_aside {
+            options.files.remove(&path).map_err(StoreError::io(&path, "remove"))?;
+        }
+    }
+    Ok(())
+}
+
+/// Rebuilds the index from the data files, and from the `old` one if that is readable. A crash
+/// leaves the old index or none, so the next opening repeats this.
 fn rebuild_index(
     dir: &Path,
     options: &StoreOptions,
@@ -85,90 +118,130 @@ fn rebuild_index(
     report: &mut Recovery,
 ) -> Result<Listing, StoreError> {
     let files = &*options.files;
-    let rename =
-        |from: &Path, to: &Path| files.rename(from, to).map_err(StoreError::io(from, "rename"));
-    let known = report.problems.len();
+    let earlier_problems = report.problems.len();
     let mut listing = Listing::renew(dir, registry, old, &mut report.problems)?;
+
     // Rows before the journal's first segment are in the files that were found.
-    let rows = listing.parts.iter().filter(|entry| entry.kind == Kind::Tables);
-    let first = segment::list(&dir.join(JOURNAL))?.first().map_or(u64::MAX, |it| it.first_seq);
-    let before_journal = rows.map(|entry| entry.seq.min(first.saturating_sub(1)));
-    listing.through = before_journal.fold(listing.through, u64::max);
-    // Unlisted files are removed, so rename these: they may be readable later, or by another user.
-    for problem in &report.problems[known..] {
-        rename(&problem.file, &problem.file.with_extension("damaged"))?;
+    let segments = segment::list(&dir.join(JOURNAL))?;
+    let journal_start = segments.first().map_or(u64::MAX, |segment| segment.first_seq);
+    let before_journal = journal_start.saturating_sub(1);
+    for entry in listing.parts.iter().filter(|entry| entry.kind == Kind::Tables) {
+        listing.through = listing.through.max(entry.seq.min(before_journal));
     }
-    let (index, new, damaged) = (dir.join(INDEX), dir.join("index.new"), dir.join("index.damaged"));
-    let _ = fs::remove_dir_all(&new);
-    Index::create(dir, &new, files, &listing)?;
-    let _ = fs::remove_dir_all(&damaged);
-    if index.exists() {
-        rename(&index, &damaged)?;
+
+    // Each new problem is an unreadable file, which would be removed as unlisted. Set it aside,
+    // since it may be readable later, or by another user.
+    for problem in &report.problems[earlier_problems..] {
+        rename(files, &problem.file, &problem.file.with_extension("damaged"))?;
     }
-    rename(&new, &index)?;
-    files.sync_dir(dir).map_err(StoreError::io(dir, "sync"))?;
+
+    replace_index(dir, files, &listing)?;
     Ok(listing)
 }
 
+/// Writes a new index beside the old one and then swaps them. The old one stays as `index.damaged`.
+fn replace_index(dir: &Path, files: &dyn Files, listing: &Listing) -> Result<(), StoreError> {
+    let index = dir.join(INDEX);
+    // An earlier rebuild may have left these two folders behind.
+    let new = dir.join("index.new");
+    let damaged = dir.join("index.damaged");
+
+    let _ = fs::remove_dir_all(&new);
+    Index::create(dir, &new, files, listing)?;
+
+    let _ = fs::remove_dir_all(&damaged);
+    if index.exists() {
+        rename(files, &index, &damaged)?;
+    }
+    rename(files, &new, &index)?;
+    files.sync_dir(dir).map_err(StoreError::io(dir, "sync"))
+}
+
+fn rename(files: &dyn Files, from: &Path, to: &Path) -> Result<(), StoreError> {
+    files.rename(from, to).map_err(StoreError::io(from, "rename"))
+}
+
 impl Listing {
-    /// Rebuilds the listing from the data files. Databases without tables and the durations of retention policies are lost.
+    /// Rebuilds the listing from the data files. Databases without tables and the durations of
+    /// retention policies are lost. Each unreadable file adds one problem.
     pub fn rebuild(
         dir: &Path,
         registry: &Registry,
         problems: &mut Vec<Problem>,
     ) -> Result<Self, StoreError> {
-        let mut listing = Self { next: 1, ..Self::default() };
-        let (cache, mut replaced) = (Arc::new(Cache::new(0)), Vec::new());
+        let mut listing = Self::empty();
+        let cache = Arc::new(Cache::new(0));
+        let mut replaced = Vec::new();
         for path in index::files(dir)? {
             let Some(number) = index::number(&path) else { continue };
-            // Also for an unreadable file: it may be restored.
+            // Even the number of an unreadable file is not reused, since the file may be restored.
             listing.next = listing.next.max(number + 1);
-            let is = |kind: &str| path.extension().is_some_and(|own| own == kind);
-            if !is("tws") && !is("twp") {
-                continue;
-            }
-            if is("tws") {
-                match SampleFile::at(&path, number) {
+
+            match Kind::of_path(&path) {
+                Some(Kind::Samples) => match SampleFile::at(&path, number) {
                     Ok(file) => {
                         replaced.extend_from_slice(&file.directory.replaces);
                         listing.sealed = listing.sealed.max(file.entry.seq);
                         listing.parts.push(file.entry);
                     }
-                    Err(error) => {
-                        problems.push(Problem::new(&path, 0, error.to_string(), RESTORE));
+                    Err(error) => problems.push(Problem::new(&path, 0, error.to_string(), RESTORE)),
+                },
+                Some(Kind::Tables) => match Part::open(&path, number, registry, cache.clone()) {
+                    Ok(part) => {
+                        replaced.extend_from_slice(part.replaces());
+                        listing.add_row_file(number, &part);
                     }
-                }
-                continue;
-            }
-            let part = match Part::open(&path, number, registry, cache.clone()) {
-                Ok(part) => part,
-                Err(error) => {
-                    problems.push(Problem::new(&path, 0, error.to_string(), RESTORE));
-                    continue;
-                }
-            };
-            replaced.extend_from_slice(part.replaces());
-            let times = part.tables().iter().filter_map(|table| table.times());
-            let Some((min, max)) = times.reduce(|a, b| (a.0.min(b.0), a.1.max(b.1))) else {
-                continue;
-            };
-            let rows = part.tables().iter().map(|table| table.rows()).sum();
-            let (seq, bytes) = (part.seq(), part.bytes());
-            listing.parts.push(Entry { kind: Kind::Tables, number, seq, min, max, rows, bytes });
-            listing.through = listing.through.max(seq);
-            listing.add_tables(part.tables().iter().map(|table| TableEntry::of(table.table())));
-        }
-        // Tables whose rows are all offloaded. In a cluster, replication restores them.
-        let borrowed = Borrowed::of(dir);
-        for volume in Volumes::read(dir).iter().flat_map(Volumes::iter) {
-            let files = volume.away.and_then(|content| borrowed.tables(volume, &content).ok());
-            for part in files.iter().flatten().filter_map(|file| file.open(registry, &cache).ok()) {
-                listing.add_tables(part.tables().iter().map(|table| TableEntry::of(table.table())));
+                    Err(error) => problems.push(Problem::new(&path, 0, error.to_string(), RESTORE)),
+                },
+                None => {}
             }
         }
+        listing.add_offloaded_tables(dir, registry, &cache);
+
         listing.parts.retain(|entry| !replaced.contains(&entry.number));
         listing.parts.sort_by_key(|entry| (entry.seq, entry.number));
         Ok(listing)
+    }
+
+    /// Lists a row file and its tables, unless it has no rows.
+    fn add_row_file(&mut self, number: u64, part: &Part) {
+        let times = part.tables().iter().filter_map(|table| table.times());
+        let Some((min, max)) =
+            times.reduce(|(min, max), (first, last)| (min.min(first), max.max(last)))
+        else {
+            return;
+        };
+
+        self.parts.push(Entry {
+            kind: Kind::Tables,
+            number,
+            seq: part.seq(),
+            min,
+            max,
+            rows: part.tables().iter().map(|table| table.rows()).sum(),
+            bytes: part.bytes(),
+        });
+        self.through = self.through.max(part.seq());
+        self.add_tables_of(part);
+    }
+
+    /// Lists the tables in the offloaded volumes that can be reached, since a table may have no
+    /// local rows. In a cluster, replication restores such tables.
+    fn add_offloaded_tables(&mut self, dir: &Path, registry: &Registry, cache: &Arc<Cache>) {
+        let remote = Borrowed::of(dir);
+        let Ok(volumes) = Volumes::read(dir) else { return };
+        for (volume, content) in volumes.away() {
+            let Ok(files) = remote.tables(volume, &content) else { continue };
+            for file in &files {
+                if let Ok(part) = file.open(registry, cache) {
+                    self.add_tables_of(&part);
+                }
+            }
+        }
+    }
+
+    fn add_tables_of(&mut self, part: &Part) {
+        self.add_tables(part.tables().iter().map(|table| TableEntry::of(table.table())));
     }
 
     /// Rebuilds the listing, and keeps the databases and tables of a readable `old` one.
@@ -180,12 +253,13 @@ impl Listing {
     ) -> Result<Self, StoreError> {
         let mut listing = Self::rebuild(dir, registry, problems)?;
         if let Some(old) = old {
-            (listing.databases, listing.marks) = (old.databases, old.marks);
+            listing.databases = old.databases;
+            listing.marks = old.marks;
             listing.correction = old.correction;
             listing.mark_rollups_dirty();
             listing.next = listing.next.max(old.next);
             listing.add_tables(old.tables.into_values());
-            // Replaying rows that are in a file too is harmless.
+            // The old seq may be too low, but replaying rows that are in a file too is harmless.
             listing.through = old.through;
             listing.sealed = listing.sealed.max(old.sealed);
         }

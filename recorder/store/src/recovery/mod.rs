@@ -1,37 +1,31 @@
 //! Crash recovery: checks the index, truncates torn writes and replays the write-ahead log.
+//!
+//! [`recover`] runs whenever a store is opened. It restores to memory what the log, the *journal*,
+//! has and the data files lack. A *seq* is the sequence number of a journal record. A *torn* write
+//! is one that a crash has interrupted, so it was never acknowledged.
 
 pub mod coverage;
 mod index;
+mod replay;
+mod report;
 
-use std::fmt::Debug;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use tidewire_table::{Registry, wire};
+use tidewire_table::Registry;
 
 use crate::base::{JOURNAL, Problem, StoreError, StoreOptions};
 use crate::catalog::{self, Catalog};
-use crate::index::{Index, Kind, Rollup, Volumes};
-use crate::journal::follows;
+use crate::index::{Index, Kind, Listing, Rollup, Volumes};
 use crate::journal::record::Record;
-use crate::journal::segment::{self, HEADER, Head, JOURNAL_MAGIC, SegmentFile};
+use crate::journal::segment::{self, HEADER, Head, SegmentFile};
 use crate::rows::{Borrowed, Parts, TableState};
 use crate::samples::{DeferredFiles, SampleBuffers, SampleFile};
-use crate::v1::{Marks, ShardKey, highest_watermark, last_series, period_of};
+use crate::v1::{Marks, highest_watermark, last_series};
 use index::open_index;
+use replay::{JournalReplay, LoadedSegment};
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Recovery {
-    /// Journal records that were replayed because no file had them yet.
-    pub replayed: u64,
-    /// Journal records that were in files already.
-    pub skipped: u64,
-    /// Bytes of torn writes that were truncated. No commit had acknowledged them.
-    pub torn_bytes: u64,
-    /// Damage. A crash causes none, so check the disk.
-    pub problems: Vec<Problem>,
-}
+pub use report::Recovery;
 
 /// The initial state of the engine.
 pub struct Recovered {
@@ -39,6 +33,7 @@ pub struct Recovered {
     pub floor: u64,
     pub catalog: Catalog,
     pub samples: SampleBuffers,
+    /// The sample files whose compression was put off.
     pub deferred: DeferredFiles,
     pub tables: TableState,
     pub registry: Arc<Registry>,
@@ -47,16 +42,18 @@ pub struct Recovered {
     pub report: Recovery,
 }
 
+/// The initial state of the commit thread.
 pub struct RecoveredJournal {
     pub segments: Vec<SegmentFile>,
     /// Segments to keep as evidence once their records are in files.
     pub damaged: Vec<PathBuf>,
-    /// The catalog has damage or a torn tail.
+    /// Whether the catalog on disk is missing, damaged or incomplete, and cannot be appended to.
     pub rewrite_catalog: bool,
-    /// Last seq the journal holds.
+    /// The last seq that the journal holds.
     pub last_seq: u64,
 }
 
+/// Recovers the recording in `dir`. `period_ns` locates its shards, if it began in format 1.
 pub fn recover(
     dir: &Path,
     options: &StoreOptions,
@@ -70,174 +67,123 @@ pub fn recover(
     for damage in &catalog.damage {
         report.problems.push(Problem::journal(&catalog_path, damage));
     }
-    let journal = dir.join(JOURNAL);
-    let mut segments = segment::list(&journal)?;
-    let mut files = Vec::new();
-    for segment in &segments {
-        let path = &segment.path;
-        let bytes = fs::read(path).map_err(StoreError::io(path, "read"))?;
-        files.push((segment::read_header(&bytes, JOURNAL_MAGIC), bytes));
-    }
+
+    let segments = LoadedSegment::read_all(&dir.join(JOURNAL))?;
     let registry = Arc::new(Registry::default());
     let volumes = Volumes::read(dir)?;
-    let contents: Vec<&[u8]> = files.iter().map(|(_, bytes)| &bytes[..]).collect();
+    let contents: Vec<&[u8]> = segments.iter().map(|segment| &segment.bytes[..]).collect();
     let index = open_index(dir, options, &registry, &volumes, &contents, &mut report)?;
-    let mut lacks = false;
+    let listing = &index.listing;
+
     let mut deferred = DeferredFiles::default();
-    for entry in index.listing.parts.iter().filter(|entry| entry.kind == Kind::Samples) {
-        if let Ok(file) = SampleFile::open(dir, *entry, false) {
-            lacks |= catalog.adopt(&file.directory.series);
-            deferred.add(entry.number, &file.directory);
-        }
-    }
-    if lacks {
+    let has_restored_series = scan_sample_files(dir, listing, &mut catalog, &mut deferred);
+    if has_restored_series {
         rewrite_catalog = true;
         report.problems.push(Problem::new(&catalog_path, 0, catalog::LACKS, catalog::RESTORE));
     }
     if rewrite_catalog {
-        let mut last = last_series(dir, period_ns)?;
-        for (_, bytes) in &files {
-            segment::walk(bytes, HEADER, 0, None, |_, record| {
-                if let Record::Sample { head, .. } = record {
-                    last = last.max(Some(head.series));
-                }
-            });
-        }
-        catalog.reserve(last);
+        // The catalog may have lost series that samples still refer to.
+        let last_in_shards = last_series(dir, period_ns)?;
+        catalog.reserve(last_in_shards.max(last_journalled_series(&segments)));
     }
-    let mut tables = TableState {
-        volumes: volumes.into(),
-        borrowed: Borrowed::of(dir),
-        rollups: Rollup::read(dir).into(),
-        marks: index.listing.marks.clone(),
-        catalog: index.listing.catalog().into(),
-        parts: Parts::default().next(dir, &index.listing.parts).into(),
-        ..TableState::default()
-    };
+
+    let mut tables = flushed_tables(dir, listing, volumes);
     let mut samples = SampleBuffers::default();
-    let mut damaged = Vec::new();
-    let mut marks = Marks::new(dir, period_ns);
-    let mut last_seq = 0;
-    for (i, segment) in segments.iter().enumerate() {
-        let path = &segment.path;
-        let (head, bytes) = &files[i];
-        let next_follows = files.get(i + 1).and_then(|(_, bytes)| follows(bytes));
-        match head {
-            Head::Good { .. } => {}
-            Head::Short => {
-                report.torn_bytes += bytes.len() as u64;
-                continue;
-            }
-            Head::Bad(what) => {
-                report.problems.push(Problem::new(path, 0, what.clone(), DAMAGED_JOURNAL));
-                damaged.push(path.clone());
-            }
-        }
-        let mut failure = None;
-        let before = last_seq.max(segment.first_seq.saturating_sub(1));
-        let walk = segment::walk(bytes, HEADER, before, next_follows, |offset, record| {
-            if let Record::Rows { seq, batch } = record {
-                if seq <= index.listing.through {
-                    report.skipped += 1;
-                    return;
-                }
-                match wire::get(batch, &registry) {
-                    Ok(runs) => {
-                        let runs = runs.into_iter().map(|(table, run)| (table, Arc::new(run)));
-                        tables.add(seq, runs.collect());
-                        // The journal does not record whether these rows were replicated.
-                        Arc::make_mut(&mut tables.active).is_own = true;
-                        report.replayed += 1;
-                    }
-                    Err(what) => {
-                        report.problems.push(Problem::new(path, offset, what, DAMAGED_JOURNAL));
-                    }
-                }
-            }
-            let Record::Sample { head, payload } = record else { return };
-            if failure.is_some() {
-                return;
-            }
-            let series = catalog.series.get(head.series as usize);
-            let Some(series) = series.filter(|series| !series.is_lost()) else {
-                let what = format!(
-                    "journal seq {} is of series {}, which the catalog lacks",
-                    head.seq, head.series
-                );
-                report.problems.push(Problem::new(path, offset, what, DAMAGED_JOURNAL));
-                return;
-            };
-            if head.seq <= index.listing.sealed {
-                report.skipped += 1;
-                return;
-            }
-            let partition = options.partition.name(&series.point).into();
-            let shard = ShardKey { period: period_of(head.source_time, period_ns), partition };
-            match marks.get(shard, head.series) {
-                Ok(mark) if head.seq <= mark => report.skipped += 1,
-                Ok(_) => {
-                    samples.push(&tables.volumes, options.block_bytes, &head, payload, |_| None);
-                    report.replayed += 1;
-                }
-                Err(error) => failure = Some(error),
-            }
-        });
-        if let Some(error) = failure {
-            return Err(error);
-        }
-        // The next segment follows the last record, not the name of a segment that has none.
-        if walk.last_seq > before {
-            last_seq = walk.last_seq;
-        }
-        if !walk.damage.is_empty() {
-            damaged.push(path.clone());
-        }
-        report.problems.extend(walk.damage.iter().map(|d| Problem::journal(path, d)));
-        report.torn_bytes += walk.torn;
-        settle(options, path, walk.end, walk.torn)?;
-    }
-    // A segment without a whole header is empty, and a new one may need its name.
-    let mut kept = Vec::new();
-    for (segment, (head, _)) in segments.drain(..).zip(&files) {
-        if *head == Head::Short {
-            let path = &segment.path;
-            options.files.remove(path).map_err(StoreError::io(path, "remove"))?;
-        } else {
-            kept.push(segment);
-        }
-    }
-    // Seqs are never reused. The new reservation begins above all that were assigned and, if the catalog is unreliable, above all
-    // watermarks of format 1.
-    let mut floor =
-        last_seq.max(catalog.reserved).max(index.listing.through).max(index.listing.sealed);
-    if let Some(segment) = kept.last() {
+    let replay = JournalReplay {
+        options,
+        catalog: &catalog,
+        listing,
+        registry: &registry,
+        period_ns,
+        v1_watermarks: Marks::new(dir, period_ns),
+        tables: &mut tables,
+        samples: &mut samples,
+        report: &mut report,
+    };
+    let replayed = replay.run(&segments)?;
+    let journal = RecoveredJournal {
+        segments: remove_headerless(options, segments)?,
+        damaged: replayed.damaged,
+        rewrite_catalog,
+        last_seq: replayed.last_seq,
+    };
+
+    // Seqs are never reused. The new reservation begins above all that were assigned and, if the
+    // catalog is unreliable, above all watermarks of format 1.
+    let mut floor = journal.last_seq.max(catalog.reserved).max(listing.through).max(listing.sealed);
+    if let Some(segment) = journal.segments.last() {
         floor = floor.max(segment.first_seq);
     }
     if rewrite_catalog {
         floor = floor.max(highest_watermark(dir, period_ns)?);
     }
-
     catalog.reserved = floor;
-    let journal = RecoveredJournal { segments: kept, damaged, rewrite_catalog, last_seq };
+
     Ok(Recovered { floor, catalog, samples, deferred, tables, registry, index, journal, report })
 }
 
-const DAMAGED_JOURNAL: &str = "the records around it were recovered; the segment is kept as \
-     *.damaged for inspection, check the disk";
-
-/// Truncates a torn tail and syncs the rest before it counts as acknowledged: the crash may have come between a write and its
-/// fdatasync.
-fn settle(options: &StoreOptions, path: &Path, end: u64, torn: u64) -> Result<(), StoreError> {
-    let mut file = options.files.open(path).map_err(StoreError::io(path, "open"))?;
-    if torn > 0 {
-        file.truncate(end).map_err(StoreError::io(path, "truncate"))?;
+/// Reads the directory of each sample file, to restore series that the catalog has lost and to find
+/// deferred compression. Returns whether it has restored a series.
+fn scan_sample_files(
+    dir: &Path,
+    listing: &Listing,
+    catalog: &mut Catalog,
+    deferred: &mut DeferredFiles,
+) -> bool {
+    let mut has_restored = false;
+    for entry in listing.parts.iter().filter(|entry| entry.kind == Kind::Samples) {
+        if let Ok(file) = SampleFile::open(dir, *entry, false) {
+            has_restored |= catalog.adopt(&file.directory.series);
+            deferred.add(entry.number, &file.directory);
+        }
     }
-    if options.fsync {
-        file.sync().map_err(StoreError::io(path, "sync"))?;
-    }
-    Ok(())
+    has_restored
 }
 
+/// The highest series id of the samples in the journal.
+fn last_journalled_series(segments: &[LoadedSegment]) -> Option<u32> {
+    let mut last = None;
+    for segment in segments {
+        segment::walk(&segment.bytes, HEADER, 0, None, |_, record| {
+            if let Record::Sample { head, .. } = record {
+                last = last.max(Some(head.series));
+            }
+        });
+    }
+    last
+}
+
+/// The state of the tables before the replay, with only the rows that are in files.
+fn flushed_tables(dir: &Path, listing: &Listing, volumes: Volumes) -> TableState {
+    TableState {
+        volumes: volumes.into(),
+        borrowed: Borrowed::of(dir),
+        rollups: Rollup::read(dir).into(),
+        marks: listing.marks.clone(),
+        catalog: listing.catalog().into(),
+        parts: Parts::default().next(dir, &listing.parts).into(),
+        ..TableState::default()
+    }
+}
+
+/// Removes the segments without a whole header, and returns the others. Such a segment is empty,
+/// and a new one may need its name.
+fn remove_headerless(
+    options: &StoreOptions,
+    segments: Vec<LoadedSegment>,
+) -> Result<Vec<SegmentFile>, StoreError> {
+    let mut kept = Vec::new();
+    for LoadedSegment { file, head, .. } in segments {
+        if head == Head::Short {
+            options.files.remove(&file.path).map_err(StoreError::io(&file.path, "remove"))?;
+        } else {
+            kept.push(file);
+        }
+    }
+    Ok(kept)
+}
+
+/// Logs the recovery of the recording in `dir`. After a clean shutdown there is nothing to log.
 pub fn log_recovery(dir: &Path, recovery: &Recovery) {
     if recovery.replayed > 0 || recovery.torn_bytes > 0 {
         tracing::info!(

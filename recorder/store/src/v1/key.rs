@@ -1,4 +1,6 @@
-//! Keys inside a shard's one database, in the order LMDB keeps them, and the watermark's value.
+//! The keys and the watermarks in a *shard*, an LMDB environment in which format 1 kept samples.
+//!
+//! A shard has one database with these entries, in the order in which LMDB keeps them:
 //!
 //! | key | value |
 //! |---|---|
@@ -7,9 +9,11 @@
 //! | `S` series | topic id u32, topic name, NUL, point |
 //! | `W` series | the series' watermark in this shard |
 //!
-//! Numbers are big-endian so that bytes sort as numbers; `start` has its sign bit flipped.
+//! Numbers in keys are big-endian, so that bytes sort as numbers. `seq` is a sequence number of the
+//! journal.
 
-use crate::journal::record::{array_at, u64_at};
+use crate::index::lmdb::{time_from_key, time_to_key};
+use crate::journal::record::{array_at, put_at, u32_at, u64_at};
 use crate::samples::BlockHeader;
 
 /// Tag of a block's data.
@@ -21,8 +25,13 @@ pub const SERIES: u8 = b'S';
 /// Tag of a series' watermark.
 pub const WATERMARK: u8 = b'W';
 
-pub const BLOCK_KEY: usize = 21;
+// The offsets of the fields that follow the tag in a key.
+const SERIES_OFFSET: usize = 1;
+const START_OFFSET: usize = 5;
+const SEQ_OFFSET: usize = 13;
+const BLOCK_KEY_BYTES: usize = 21;
 
+/// Identifies a block of samples in a shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BlockKey {
     pub series: u32,
@@ -33,37 +42,43 @@ pub struct BlockKey {
 }
 
 impl BlockKey {
-    pub fn bytes(&self, tag: u8) -> [u8; BLOCK_KEY] {
-        let mut out = [0; BLOCK_KEY];
+    /// The key of the block's data for the tag [`BLOCK`], or of its header for [`INDEX`].
+    pub fn bytes(&self, tag: u8) -> [u8; BLOCK_KEY_BYTES] {
+        let mut out = [0; BLOCK_KEY_BYTES];
         out[0] = tag;
-        out[1..5].copy_from_slice(&self.series.to_be_bytes());
-        out[5..13].copy_from_slice(&(self.start as u64 ^ (1 << 63)).to_be_bytes());
-        out[13..].copy_from_slice(&self.seq.to_be_bytes());
+        put_at(&mut out, SERIES_OFFSET, self.series.to_be_bytes());
+        put_at(&mut out, START_OFFSET, time_to_key(self.start));
+        put_at(&mut out, SEQ_OFFSET, self.seq.to_be_bytes());
         out
     }
 
+    /// The inverse of [`Self::bytes`]. It ignores the tag.
     pub fn read(bytes: &[u8]) -> Option<Self> {
-        if bytes.len() != BLOCK_KEY {
+        if bytes.len() != BLOCK_KEY_BYTES {
             return None;
         }
         Some(Self {
-            series: u32::from_be_bytes(array_at(bytes, 1)),
-            start: (u64::from_be_bytes(array_at(bytes, 5)) ^ (1 << 63)) as i64,
-            seq: u64::from_be_bytes(array_at(bytes, 13)),
+            series: u32::from_be_bytes(array_at(bytes, SERIES_OFFSET)),
+            start: time_from_key(array_at(bytes, START_OFFSET)),
+            seq: u64::from_be_bytes(array_at(bytes, SEQ_OFFSET)),
         })
     }
 }
 
+/// The series id in a key with any tag.
 pub fn series_of(key: &[u8]) -> Option<u32> {
-    Some(u32::from_be_bytes(key.get(1..5)?.try_into().ok()?))
+    let id = key.get(SERIES_OFFSET..START_OFFSET)?;
+    Some(u32::from_be_bytes(array_at(id, 0)))
 }
 
-/// How far a series is in a shard, with its totals. It changes in the same transaction as the blocks.
+/// How far a series is in a shard, with its totals. It changes in the same transaction as the
+/// blocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Watermark {
     /// Every sample of the series and period with a journal seq up to this one is in a block.
     pub seq: u64,
     pub samples: u64,
+    /// The samples that have data, unlike disposes and unregisters.
     pub alive: u64,
     pub blocks: u64,
     pub payload_bytes: u64,
@@ -85,16 +100,19 @@ impl Default for Watermark {
     }
 }
 
-const WATERMARK_LEN: usize = 60;
+/// A stored watermark is its seven fields as little-endian words, and then their CRC-32.
+const WATERMARK_CRC_OFFSET: usize = 7 * 8;
+const WATERMARK_LEN: usize = WATERMARK_CRC_OFFSET + 4;
 
 impl Watermark {
     pub fn read(bytes: &[u8]) -> Result<Self, String> {
         if bytes.len() != WATERMARK_LEN {
             return Err(format!("a watermark of {} bytes", bytes.len()));
         }
-        if bytes[56..] != crc32fast::hash(&bytes[..56]).to_le_bytes() {
+        if u32_at(bytes, WATERMARK_CRC_OFFSET) != crc32fast::hash(&bytes[..WATERMARK_CRC_OFFSET]) {
             return Err("a watermark's checksum is wrong".into());
         }
+
         Ok(Self {
             seq: u64_at(bytes, 0),
             samples: u64_at(bytes, 8),
@@ -106,6 +124,7 @@ impl Watermark {
         })
     }
 
+    /// Extends the watermark over one more block.
     pub fn add(&mut self, header: &BlockHeader) {
         self.seq = self.seq.max(header.last_seq);
         self.samples += u64::from(header.count);
@@ -128,10 +147,11 @@ impl Watermark {
             self.max_time as u64,
         ];
         for (i, field) in fields.iter().enumerate() {
-            out[i * 8..i * 8 + 8].copy_from_slice(&field.to_le_bytes());
+            put_at(&mut out, i * 8, field.to_le_bytes());
         }
-        let crc = crc32fast::hash(&out[..56]);
-        out[56..].copy_from_slice(&crc.to_le_bytes());
+
+        let crc = crc32fast::hash(&out[..WATERMARK_CRC_OFFSET]);
+        put_at(&mut out, WATERMARK_CRC_OFFSET, crc.to_le_bytes());
         out
     }
 }

@@ -1,4 +1,5 @@
-//! Where a shard lives: `shards/<start of the period>/<partition>/`.
+//! Finds the shards of format 1. A *shard* is an LMDB environment with the samples of one period
+//! and one partition of the collection points, in `shards/<start of the period>/<partition>/`.
 //!
 //! The period comes first so that retention can drop a whole period by removing one folder.
 
@@ -11,15 +12,18 @@ use crate::index::lmdb::DATA;
 
 pub const SHARDS: &str = "shards";
 
+/// Identifies a shard in a recording.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ShardKey {
     /// Source time divided by the period, rounded down.
     pub period: i64,
+    /// The name of the shard's folder.
     pub partition: Arc<str>,
 }
 
 impl ShardKey {
     pub fn dir(&self, recording: &Path, period_ns: i64) -> PathBuf {
+        // The period of the earliest times starts before `i64::MIN` ns.
         let seconds = i128::from(self.period) * i128::from(period_ns) / 1_000_000_000;
         recording.join(SHARDS).join(format_utc(seconds as i64)).join(&*self.partition)
     }
@@ -31,23 +35,28 @@ pub fn period_of(source_time: i64, period_ns: i64) -> i64 {
 
 /// All shards of a recording in (period, partition) order.
 ///
-/// `growing` means that it has a journal. An empty shard is then skipped: its writer is creating it, or crashed doing so. Otherwise
-/// its contents are lost, and it is listed.
-pub fn list(recording: &Path, period_ns: i64, growing: bool) -> Result<Vec<ShardKey>, StoreError> {
+/// If the recording has a journal, an empty shard is skipped: its writer is creating it, or crashed
+/// doing so. Otherwise its contents are lost, and it is listed.
+pub fn list(
+    recording: &Path,
+    period_ns: i64,
+    has_journal: bool,
+) -> Result<Vec<ShardKey>, StoreError> {
     let mut keys = Vec::new();
     for period_dir in folders(&recording.join(SHARDS))? {
-        let name = period_dir.file_name().and_then(|n| n.to_str());
+        let name = period_dir.file_name().and_then(|name| name.to_str());
         let Some(seconds) = name.and_then(parse_utc) else { continue };
         let period = (i128::from(seconds) * 1_000_000_000).div_euclid(period_ns.into()) as i64;
+
         for shard in folders(&period_dir)? {
             match fs::metadata(shard.join(DATA)) {
-                Ok(data) if growing && data.len() == 0 => continue,
+                Ok(data) if has_journal && data.len() == 0 => continue,
                 // A shard that is just being made has a folder but no data yet.
                 Err(e) if e.kind() == std::io::ErrorKind::NotFound => continue,
                 // Other errors are reported when it is read.
                 _ => {}
             }
-            if let Some(partition) = shard.file_name().and_then(|n| n.to_str()) {
+            if let Some(partition) = shard.file_name().and_then(|name| name.to_str()) {
                 keys.push(ShardKey { period, partition: partition.into() });
             }
         }
@@ -59,10 +68,11 @@ pub fn list(recording: &Path, period_ns: i64, growing: bool) -> Result<Vec<Shard
 fn folders(dir: &Path) -> Result<Vec<PathBuf>, StoreError> {
     let entries = match fs::read_dir(dir) {
         Ok(entries) => entries,
-        // Not made yet, or just dropped by retention.
+        // The folder is not made yet, or retention has just dropped it.
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
         Err(e) => return Err(StoreError::io(dir, "list")(e)),
     };
+
     let mut folders = Vec::new();
     for entry in entries {
         let path = entry.map_err(StoreError::io(dir, "list"))?.path();

@@ -1,4 +1,7 @@
 //! Writes an LMDB environment: the index, or the replacement for a shard of format 1.
+//!
+//! A replacement is built as a *scratch* environment in the recording's folder, and its data file
+//! is then renamed over the old one.
 
 use std::fs::{self, OpenOptions};
 use std::io;
@@ -12,44 +15,73 @@ use super::{DATA, read};
 use crate::base::StoreError;
 use crate::files::{Files, OsFiles, sync_names};
 
-type Database = heed::Database<'static, Bytes, Bytes>;
+/// The one database of an environment, whose keys and values are plain bytes.
+pub type RawDatabase = heed::Database<'static, Bytes, Bytes>;
 
 /// An LMDB environment that is open for writing.
 pub struct EnvWriter {
-    /// `None` after a fatal LMDB error, until the next write.
-    open: Option<(Env<WithoutTls>, Database)>,
+    /// This is `None` after a fatal LMDB error, until the next write reopens the environment.
+    open: Option<(Env<WithoutTls>, RawDatabase)>,
+    /// The size of the memory map, which limits that of the file.
     map_bytes: usize,
     dir: PathBuf,
 }
 
-/// Readers of other programs that may hold a transaction at the same time; ours hold none.
+/// This many readers of other programs may hold a transaction at the same time. Ours hold none.
 const MAX_READERS: u32 = 510;
 
+/// LMDB's table of readers, in the folder of an environment.
+const LOCK_FILE: &str = "lock.mdb";
+
+/// The initial size of a scratch environment's map, which grows on demand.
+const SCRATCH_MAP_BYTES: usize = 16 << 20;
+
+/// The size of a map has to be a multiple of the system's page size, which is at most this.
+const MAX_PAGE_BYTES: usize = 64 << 10;
+
+/// The folder of a recording's scratch environment.
+pub fn scratch_dir(recording: &Path) -> PathBuf {
+    recording.join("shard.new")
+}
+
 impl EnvWriter {
-    /// Creates the folder and an empty data file, and syncs their names up to `recording`. LMDB syncs only the contents.
+    /// Creates the folder and an empty data file, and syncs their names up to `recording`. LMDB
+    /// syncs only the contents.
     pub fn make(files: &dyn Files, recording: &Path, dir: &Path) -> io::Result<()> {
         fs::create_dir_all(dir)?;
-        // Created here so that the user's umask sets its permissions, as for all other files of a recording.
+        // The file is created here and not by LMDB, so that the user's umask sets its permissions,
+        // as for all other files of a recording.
         OpenOptions::new().append(true).create(true).open(dir.join(DATA))?;
         sync_names(files, recording, &dir.join(DATA))
     }
 
-    /// Opens the environment in `dir`. LMDB initialises an empty file. Any other is checked before it is mapped.
+    /// Creates an empty environment in [`scratch_dir`], in place of any that a crash has left
+    /// there.
+    pub fn create_scratch(recording: &Path) -> Result<Self, StoreError> {
+        let scratch = scratch_dir(recording);
+        let _ = fs::remove_dir_all(&scratch);
+        Self::make(&OsFiles, recording, &scratch).map_err(StoreError::io(&scratch, "create"))?;
+        Self::open(&scratch, SCRATCH_MAP_BYTES)
+    }
+
+    /// Opens the environment in `dir`. LMDB initialises an empty file. Any other is checked before
+    /// it is mapped.
     pub fn open(dir: &Path, map_bytes: usize) -> Result<Self, StoreError> {
         let data = dir.join(DATA);
         if fs::metadata(&data).map_err(StoreError::io(&data, "open"))?.len() > 0 {
             read::check(dir)?;
         }
-        let opened = open_env(dir, map_bytes);
-        let open = Some(opened.map_err(StoreError::lmdb(dir, "cannot open the LMDB environment"))?);
-        Ok(Self { open, map_bytes, dir: dir.to_owned() })
+
+        let open = open_env(dir, map_bytes)
+            .map_err(StoreError::lmdb(dir, "cannot open the LMDB environment"))?;
+        Ok(Self { open: Some(open), map_bytes, dir: dir.to_owned() })
     }
 
     /// Runs `work` inside a write transaction and commits it: two fsyncs, after which all of it is
     /// on disk. Grows the map and starts over when it is full.
     pub fn write(
         &mut self,
-        mut work: impl FnMut(&mut RwTxn<'_>, Database) -> heed::Result<()>,
+        mut work: impl FnMut(&mut RwTxn<'_>, RawDatabase) -> heed::Result<()>,
     ) -> Result<(), StoreError> {
         let (env, db) = match self.open.take() {
             Some(open) => open,
@@ -59,11 +91,13 @@ impl EnvWriter {
             }
         };
         let written = self.write_to(&env, db, &mut work);
+
         // After a failed write of a meta page, LMDB refuses all writes until it is reopened.
-        if matches!(
+        let is_fatal = matches!(
             &written,
             Err(StoreError::Shard { source: heed::Error::Mdb(MdbError::Panic), .. })
-        ) {
+        );
+        if is_fatal {
             env.prepare_for_closing().wait();
         } else {
             self.map_bytes = self.map_bytes.max(env.info().map_size);
@@ -81,26 +115,27 @@ impl EnvWriter {
     fn write_to(
         &self,
         env: &Env<WithoutTls>,
-        db: Database,
-        work: &mut dyn FnMut(&mut RwTxn<'_>, Database) -> heed::Result<()>,
+        db: RawDatabase,
+        work: &mut dyn FnMut(&mut RwTxn<'_>, RawDatabase) -> heed::Result<()>,
     ) -> Result<(), StoreError> {
-        // A reader that was killed inside a transaction pins every page freed since, and the file grows. LMDB itself clears such
-        // readers only when its reader table is full.
+        // A reader that was killed inside a transaction pins every page freed since, and the file
+        // grows. LMDB itself clears such readers only when its reader table is full.
         env.clear_stale_readers().map_err(self.failed("cannot clear its readers"))?;
+
         loop {
             let result = env.write_txn().and_then(|mut txn| {
                 work(&mut txn, db)?;
                 txn.commit()
             });
-            // 0 takes over the size that another process gave it.
             let size = match result {
                 Ok(()) => return Ok(()),
                 Err(heed::Error::Mdb(MdbError::MapFull)) => env.info().map_size.saturating_mul(2),
+                // Another process has grown the map. A size of 0 adopts its size.
                 Err(heed::Error::Mdb(MdbError::MapResized)) => 0,
                 Err(e) => return Err(self.failed("cannot write")(e)),
             };
-            // SAFETY: LMDB demands that this process has no transaction in the environment. Only `write`
-            // begins one, which borrows `self` exclusively, and has ended its own.
+            // SAFETY: LMDB demands that this process has no transaction in the environment. Only
+            // `write` begins one, which borrows `self` exclusively, and has ended its own.
             unsafe { env.resize(size) }.map_err(self.failed("cannot grow the map"))?;
         }
     }
@@ -112,34 +147,12 @@ impl EnvWriter {
 
 /// Rewrites a closed environment without its free pages, and replaces it atomically.
 pub fn shrink(recording: &Path, dir: &Path) -> Result<(), StoreError> {
-    let (path, new) = (dir.join(DATA), recording.join("shard.new"));
-    let file = PageFile::open(&path).map_err(|error| read::failed(&path, error))?;
-    let _ = fs::remove_dir_all(&new);
-    EnvWriter::make(&OsFiles, recording, &new).map_err(StoreError::io(&new, "create"))?;
-    let mut writer = EnvWriter::open(&new, 1 << 24)?;
-    let mut walked = Ok(());
-    writer.write(|txn, db| {
-        let mut put = Ok(());
-        walked = file.walk(&|_| true, &mut |key, value, _| {
-            if put.is_ok() {
-                put = db.put(txn, key, value);
-            }
-        });
-        put
-    })?;
-    writer.close();
-    walked.map_err(|error| read::failed(&path, error))?;
-    let size = |dir: &Path| fs::metadata(dir.join(DATA)).map(|meta| meta.len());
-    let put = || {
-        if size(&new)? < size(dir)? {
-            fs::rename(new.join(DATA), &path)?;
-            sync_names(&OsFiles, recording, &path)?;
-        }
-        fs::remove_dir_all(&new)
-    };
-    put().map_err(StoreError::io(&path, "write"))?;
-    // The next opening creates a new one.
-    let lock = dir.join("lock.mdb");
+    let path = dir.join(DATA);
+    copy_to_scratch(recording, &path)?;
+    keep_smaller(recording, &path).map_err(StoreError::io(&path, "write"))?;
+
+    // The next opening creates a new lock file.
+    let lock = dir.join(LOCK_FILE);
     match fs::remove_file(&lock) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
             Err(StoreError::io(&lock, "remove")(error))
@@ -148,12 +161,45 @@ pub fn shrink(recording: &Path, dir: &Path) -> Result<(), StoreError> {
     }
 }
 
-/// LMDB makes its lock file sparse, maps it and writes to it: on a full disk that is a SIGBUS. So its blocks are allocated first,
-/// where a full disk is an error.
+/// Copies all entries of the data file at `path` into a new scratch environment.
+fn copy_to_scratch(recording: &Path, path: &Path) -> Result<(), StoreError> {
+    let file = PageFile::open(path).map_err(|error| read::failed(path, error))?;
+    let mut writer = EnvWriter::create_scratch(recording)?;
+
+    // Neither callback can return the errors of the other side, so both results are kept outside.
+    let mut read_result = Ok(());
+    writer.write(|txn, db| {
+        let mut write_result = Ok(());
+        read_result = file.walk(&|_| true, &mut |key, value, _| {
+            if write_result.is_ok() {
+                write_result = db.put(txn, key, value);
+            }
+        });
+        write_result
+    })?;
+    writer.close();
+    read_result.map_err(|error| read::failed(path, error))
+}
+
+/// Replaces the data file at `path` with the scratch copy if that is smaller, and removes the
+/// scratch environment.
+fn keep_smaller(recording: &Path, path: &Path) -> io::Result<()> {
+    let scratch = scratch_dir(recording);
+    let copy = scratch.join(DATA);
+    if fs::metadata(&copy)?.len() < fs::metadata(path)?.len() {
+        fs::rename(&copy, path)?;
+        sync_names(&OsFiles, recording, path)?;
+    }
+    fs::remove_dir_all(&scratch)
+}
+
+/// LMDB makes its lock file sparse, maps it and writes to it: on a full disk that is a SIGBUS. So
+/// its blocks are allocated first, where a full disk is an error.
 fn reserve_lock(dir: &Path) -> io::Result<()> {
-    let path = dir.join("lock.mdb");
+    let path = dir.join(LOCK_FILE);
     let file = OpenOptions::new().write(true).create(true).truncate(false).open(path)?;
-    // A header of three cache lines, and one line per reader but the first.
+    // The file has a header of three cache lines of 64 bytes, and one line per reader but the
+    // first.
     let bytes = u64::from(MAX_READERS + 2) * 64;
     match rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), 0, bytes) {
         // Not every file system supports preallocation.
@@ -162,14 +208,16 @@ fn reserve_lock(dir: &Path) -> io::Result<()> {
     }
 }
 
-fn open_env(dir: &Path, map_bytes: usize) -> heed::Result<(Env<WithoutTls>, Database)> {
+fn open_env(dir: &Path, map_bytes: usize) -> heed::Result<(Env<WithoutTls>, RawDatabase)> {
     reserve_lock(dir)?;
     let mut options = EnvOpenOptions::new().read_txn_without_tls();
-    options.map_size(map_bytes.next_multiple_of(64 << 10)).max_readers(MAX_READERS);
-    // SAFETY: the map stays valid because nothing but LMDB changes the file while it is open (retention removes whole folders,
-    // which keeps the inode), the recording's writer lock and LMDB's own keep two writers apart, and `check` has seen that every
-    // page the trees reach lies inside the file.
+    options.map_size(map_bytes.next_multiple_of(MAX_PAGE_BYTES)).max_readers(MAX_READERS);
+    // SAFETY: the map stays valid because nothing but LMDB changes the file while it is open
+    // (retention removes whole folders, which keeps the inode), the recording's writer lock and
+    // LMDB's own keep two writers apart, and `check` has seen that every page the trees reach lies
+    // inside the file.
     let env = unsafe { options.open(dir) }?;
+
     let txn = env.read_txn()?;
     let opened = env.open_databases_and_commit(txn, |opener, txn| {
         let db = opener.open_database::<Bytes, Bytes>(txn, None)?;
@@ -205,7 +253,7 @@ mod tests {
             writer.write(|txn, db| db.put(txn, &[i], &value)).unwrap();
             assert_eq!(len(dir.path(), i), Some(100_000));
         }
-        // As after a fatal LMDB error.
+        // This is the state after a fatal LMDB error.
         let (env, _) = writer.open.take().unwrap();
         env.prepare_for_closing().wait();
         writer.write(|txn, db| db.put(txn, &[20], &value)).unwrap();
