@@ -1,4 +1,8 @@
-//! The listed row files, opened on first use.
+//! Handles of the row files that the index lists. A file is opened on first use, and an obsolete
+//! one is removed once no snapshot of this process has its handle.
+//!
+//! An open file is a [`Part`]. It is tied to the [`Registry`] that it was opened with, which
+//! numbers the tables, columns and series in memory.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -15,9 +19,11 @@ use crate::index::{Entry, Kind, Listing, RemoteFile};
 pub struct RowFile {
     pub entry: Entry,
     pub path: PathBuf,
-    /// Set if the file is in an offloaded volume.
+    /// This is set if another recorder or an object store has the file.
     remote: Option<RemoteFile>,
+    /// The file, once it is open.
     part: Mutex<Option<Arc<Part>>>,
+    /// All handles of the file share this, whatever their registry.
     removal: Arc<PendingRemoval>,
 }
 
@@ -28,7 +34,8 @@ struct PendingRemoval {
     is_obsolete: AtomicBool,
 }
 
-/// The row files of a recording, by seq. Of two values, the one in the later file wins.
+/// The row files of a recording, in the order in which their rows were written. Of two values for
+/// one cell, the one in the later file wins.
 #[derive(Clone, Debug, Default)]
 pub struct Parts {
     pub files: Vec<Arc<RowFile>>,
@@ -36,15 +43,15 @@ pub struct Parts {
 
 impl RowFile {
     pub fn new(dir: &Path, entry: Entry) -> Arc<Self> {
-        Self::at(entry, entry.path(dir), None)
+        Self::with_path(entry, entry.path(dir), None)
     }
 
     /// A file of an offloaded volume.
     pub fn remote(entry: Entry, remote: &RemoteFile) -> Arc<Self> {
-        Self::at(entry, remote.path.clone(), Some(remote.clone()))
+        Self::with_path(entry, remote.path.clone(), Some(remote.clone()))
     }
 
-    fn at(entry: Entry, path: PathBuf, remote: Option<RemoteFile>) -> Arc<Self> {
+    fn with_path(entry: Entry, path: PathBuf, remote: Option<RemoteFile>) -> Arc<Self> {
         let removal = PendingRemoval { path: path.clone(), is_obsolete: AtomicBool::new(false) };
         Arc::new(Self { entry, path, remote, part: Mutex::new(None), removal: removal.into() })
     }
@@ -64,7 +71,8 @@ impl RowFile {
         self.open_with(Part::open, registry, cache)
     }
 
-    /// Opens it for a reader that may need only some of its tables: see [`Part::open_lazily`].
+    /// Opens the file for a reader that may need only some of its tables. The registry learns the
+    /// series of a table only when that table is asked for.
     pub fn open_lazily(
         &self,
         registry: &Registry,
@@ -79,33 +87,40 @@ impl RowFile {
         registry: &Registry,
         cache: &Arc<Cache>,
     ) -> Result<Arc<Part>, StoreError> {
+        // The lock is held while the file is opened, so that only one thread does it.
         let mut part = self.part.lock();
         if let Some(part) = &*part {
             return Ok(part.clone());
         }
-        let (number, cache) = (self.entry.number, cache.clone());
+
+        let number = self.entry.number;
+        let cache = cache.clone();
         let opened = match &self.remote {
             Some(remote) => Part::read(&self.path, remote.file.clone(), number, registry, cache),
             None => open_local(&self.path, number, registry, cache),
         };
-        Ok(part.insert(Arc::new(opened.map_err(table_error)?)).clone())
+        let opened = Arc::new(opened.map_err(table_error)?);
+        *part = Some(opened.clone());
+        Ok(opened)
     }
 
+    /// Whether the file's times overlap `first..=last`.
     pub fn touches(&self, first: i64, last: i64) -> bool {
         self.entry.min <= last && self.entry.max >= first
     }
 
-    /// Whether it may have rows of a table. It does not open the file.
+    /// Whether the file may have rows of a table, as far as that is known without opening it.
     pub fn may_have(&self, table: &TableName) -> bool {
         self.remote.as_ref().is_none_or(|remote| remote.item.may_have(table))
     }
 
-    /// Whether it is gone, and the index still lists it.
+    /// Whether the file is gone although the index still lists it. That is damage, unlike a file
+    /// that a compaction has replaced.
     pub fn is_missing(&self) -> bool {
-        let listing = self.path.ancestors().nth(2).map(Listing::read);
-        self.remote.is_none()
-            && !self.path.exists()
-            && listing.is_some_and(|l| l.is_ok_and(|l| l.parts.contains(&self.entry)))
+        // The path is `RECORDING/parts/NAME`.
+        let Some(recording) = self.path.ancestors().nth(2) else { return false };
+        let Ok(listing) = Listing::read(recording) else { return false };
+        self.remote.is_none() && !self.path.exists() && listing.parts.contains(&self.entry)
     }
 
     /// Removes the file when its last reader drops it.
@@ -126,11 +141,15 @@ impl Drop for PendingRemoval {
 }
 
 impl Parts {
-    /// The files of a listing; those that were there before stay open.
+    /// The row files among the entries of a newer index. Those that were there before stay open.
     pub fn next(&self, dir: &Path, entries: &[Entry]) -> Self {
-        let known = |entry: &Entry| self.files.iter().find(|file| file.entry == *entry).cloned();
-        let entries = entries.iter().filter(|entry| entry.kind == Kind::Tables);
-        let files = entries.map(|e| known(e).unwrap_or_else(|| RowFile::new(dir, *e))).collect();
+        let mut files = Vec::new();
+        for entry in entries.iter().filter(|entry| entry.kind == Kind::Tables) {
+            match self.files.iter().find(|file| file.entry == *entry) {
+                Some(known) => files.push(known.clone()),
+                None => files.push(RowFile::new(dir, *entry)),
+            }
+        }
         Self { files }
     }
 
@@ -139,19 +158,24 @@ impl Parts {
         Self { files: self.files.iter().map(|file| file.unopened()).collect() }
     }
 
-    /// The files that are likely to be replaced soon: `count` with the newest rows, and as many that were written last.
+    /// The files that are likely to be replaced soon: `count` with the newest rows, and as many
+    /// that were written last.
     ///
-    /// These differ, since a file that a deletion rewrites keeps its seq.
+    /// These differ, since a file that a deletion rewrites keeps its place in the order. A file may
+    /// come twice.
     pub(crate) fn newest(&self, count: usize) -> impl Iterator<Item = &Arc<RowFile>> {
         let mut by_number: Vec<_> = self.files.iter().collect();
         by_number.sort_by_key(|file| file.entry.number);
-        by_number.into_iter().rev().take(count).chain(self.files.iter().rev().take(count))
+        let written_last = by_number.into_iter().rev().take(count);
+        let with_newest_rows = self.files.iter().rev().take(count);
+        written_last.chain(with_newest_rows)
     }
 
     pub(crate) fn rows(&self) -> u64 {
         self.files.iter().map(|file| file.entry.rows).sum()
     }
 
+    /// The files whose times overlap `first..=last`.
     pub fn within(&self, first: i64, last: i64) -> impl Iterator<Item = &Arc<RowFile>> {
         self.files.iter().filter(move |file| file.touches(first, last))
     }

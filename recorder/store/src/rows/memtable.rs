@@ -1,4 +1,8 @@
 //! The memtable: rows that are in the journal but not yet in a file.
+//!
+//! A write only appends its *runs*, which are sorted rows of one table, under its sequence number
+//! in the journal (*seq*). Merging small runs is left to readers. A snapshot is a clone of the
+//! memtable.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,11 +16,15 @@ const MAX_MERGED_ROWS: usize = 1 << 18;
 /// Up to this many runs are read without merging.
 const MAX_UNMERGED_RUNS: usize = 4;
 
+/// A run, after the seq of the write that brought it.
+type WrittenRun = (u64, Arc<Run>);
+
 /// The rows of all tables in order of arrival.
 #[derive(Clone, Debug, Default)]
 pub struct Memtable {
-    /// By table, each with the journal seq of its last rows.
+    /// The runs by table id, each with the journal seq of its last rows.
     pub runs: HashMap<u32, Vec<(u64, Arc<Run>)>>,
+    /// The seq of the oldest write, or `None` if the memtable is empty.
     pub first_seq: Option<u64>,
     pub last_seq: u64,
     pub rows: u64,
@@ -25,8 +33,9 @@ pub struct Memtable {
     pub since: Option<Instant>,
     /// The journal's total bytes when the first rows arrived.
     pub journalled: u64,
+    /// When the last rows arrived.
     pub last: Option<Instant>,
-    /// Some of the rows were not replicated.
+    /// Whether some of the rows were not replicated, so that no other replica's files have them.
     pub is_own: bool,
     /// Runs that readers have merged, by table. All snapshots of this memtable share them.
     merged: Arc<Mutex<HashMap<u32, Vec<MergedWrites>>>>,
@@ -36,8 +45,8 @@ pub struct Memtable {
 #[derive(Clone, Debug)]
 struct MergedWrites {
     /// The journal seq of the first and the last of them.
-    first: u64,
-    last: u64,
+    first_seq: u64,
+    last_seq: u64,
     rows: usize,
     /// One run, unless the rows are sparse.
     runs: Vec<Arc<Run>>,
@@ -45,24 +54,26 @@ struct MergedWrites {
 
 impl MergedWrites {
     /// `runs` all have the same seq.
-    fn of_one_write(runs: &[(u64, Arc<Run>)]) -> Self {
-        let seq = runs[0].0;
+    fn of_one_write(runs: &[WrittenRun]) -> Self {
+        let (seq, _) = runs[0];
         Self::new(seq, seq, runs.iter().map(|(_, run)| run.clone()).collect())
     }
 
+    /// Merges one or more consecutive parts, the oldest first.
     fn merge(parts: &[Self], table: &Table) -> Self {
         if let [one] = parts {
             return one.clone();
         }
+
         let runs: Vec<&Run> = parts.iter().flat_map(|part| &part.runs).map(|run| &**run).collect();
         let fields = table.schema.read().field_of_columns();
         let merged = combine_in_slices(&runs, &(i64::MIN..=i64::MAX), &fields);
-        let last = parts[parts.len() - 1].last;
-        Self::new(parts[0].first, last, merged.into_iter().map(Arc::new).collect())
+        let last_seq = parts[parts.len() - 1].last_seq;
+        Self::new(parts[0].first_seq, last_seq, merged.into_iter().map(Arc::new).collect())
     }
 
-    fn new(first: u64, last: u64, runs: Vec<Arc<Run>>) -> Self {
-        Self { first, last, rows: runs.iter().map(|run| run.len()).sum(), runs }
+    fn new(first_seq: u64, last_seq: u64, runs: Vec<Arc<Run>>) -> Self {
+        Self { first_seq, last_seq, rows: runs.iter().map(|run| run.len()).sum(), runs }
     }
 }
 
@@ -74,6 +85,7 @@ impl Memtable {
         self.last_seq = seq;
         self.since.get_or_insert(now);
         self.last = Some(now);
+
         for (table, run) in runs {
             self.rows += run.len() as u64;
             self.bytes += run.bytes();
@@ -81,47 +93,29 @@ impl Memtable {
         }
     }
 
-    /// The rows of a table in few runs, the oldest first. The first reader merges the runs that arrived since the last query, so
-    /// the cost of a query does not depend on the size of the batches.
+    /// The rows of a table in few runs, the oldest first. The first reader merges the runs that
+    /// arrived since the last query, so the cost of a query does not depend on the size of the
+    /// batches.
     pub fn runs(&self, table: &Table) -> Vec<Arc<Run>> {
-        let Some(own) = self.runs.get(&table.id) else { return Vec::new() };
-        if own.len() <= MAX_UNMERGED_RUNS {
-            return own.iter().map(|(_, run)| run.clone()).collect();
+        let Some(written) = self.runs.get(&table.id) else { return Vec::new() };
+        if written.len() <= MAX_UNMERGED_RUNS {
+            return written.iter().map(|(_, run)| run.clone()).collect();
         }
-        let last = own[own.len() - 1].0;
-        let mut all = self.merged.lock();
-        let merged = all.entry(table.id).or_default();
-        let known = merged.partition_point(|merged| merged.last <= last);
-        let through = known.checked_sub(1).map_or(0, |at| merged[at].last);
-        let fresh = &own[own.partition_point(|(seq, _)| *seq <= through)..];
-        if known < merged.len() {
-            // A newer snapshot has merged runs that this one lacks.
-            let known = merged[..known].iter().flat_map(|merged| merged.runs.iter().cloned());
-            return known.chain(fresh.iter().map(|(_, run)| run.clone())).collect();
+
+        let (last_seq, _) = written[written.len() - 1];
+        let mut merged_by_table = self.merged.lock();
+        let merged = merged_by_table.entry(table.id).or_default();
+        let usable = &merged[..merged.partition_point(|writes| writes.last_seq <= last_seq)];
+        let merged_through = usable.last().map_or(0, |writes| writes.last_seq);
+        let unmerged = &written[written.partition_point(|(seq, _)| *seq <= merged_through)..];
+
+        if usable.len() < merged.len() {
+            // A newer snapshot has merged runs that this one lacks, so the shared list stays as it
+            // is.
+            return runs_of(usable).chain(unmerged.iter().map(|(_, run)| run.clone())).collect();
         }
-        let mut fresh: Vec<MergedWrites> =
-            fresh.chunk_by(|a, b| a.0 == b.0).map(MergedWrites::of_one_write).collect();
-        let mut rows: usize = fresh.iter().map(|write| write.rows).sum();
-        // Each row is copied only a few times, since a run is merged only with runs of similar size.
-        while let Some(before) =
-            merged.pop_if(|before| before.rows < MAX_MERGED_ROWS && before.rows < 2 * rows)
-        {
-            rows += before.rows;
-            fresh.push(before);
-        }
-        fresh.sort_unstable_by_key(|merged| merged.first);
-        let mut rest = &fresh[..];
-        while !rest.is_empty() {
-            let mut rows = 0;
-            let enough = rest.iter().position(|merged| {
-                rows += merged.rows;
-                rows >= MAX_MERGED_ROWS
-            });
-            let (some, others) = rest.split_at(enough.map_or(rest.len(), |at| at + 1));
-            merged.push(MergedWrites::merge(some, table));
-            rest = others;
-        }
-        merged.iter().flat_map(|merged| merged.runs.iter().cloned()).collect()
+        merge_into(merged, unmerged, table);
+        runs_of(merged).collect()
     }
 
     /// Drops the rows up to a seq, which are in files now.
@@ -129,14 +123,59 @@ impl Memtable {
         if self.first_seq.is_none_or(|first| first > through) {
             return;
         }
+
+        // A merged run may have rows from both sides of `through`.
         self.merged = Arc::default();
-        self.runs.values_mut().for_each(|runs| runs.retain(|(seq, _)| *seq > through));
+        for runs in self.runs.values_mut() {
+            runs.retain(|(seq, _)| *seq > through);
+        }
         self.runs.retain(|_, runs| !runs.is_empty());
+
         let left = self.runs.values().flatten();
         self.first_seq = left.clone().map(|(seq, _)| *seq).min();
         self.rows = left.clone().map(|(_, run)| run.len() as u64).sum();
         self.bytes = left.map(|(_, run)| run.bytes()).sum();
     }
+}
+
+fn runs_of(merged: &[MergedWrites]) -> impl Iterator<Item = Arc<Run>> {
+    merged.iter().flat_map(|writes| writes.runs.iter().cloned())
+}
+
+/// Merges new runs with each other and with the small ones at the end of `merged`, and appends the
+/// result there.
+fn merge_into(merged: &mut Vec<MergedWrites>, new_runs: &[WrittenRun], table: &Table) {
+    let writes = new_runs.chunk_by(|(seq, _), (next_seq, _)| seq == next_seq);
+    let mut inputs: Vec<MergedWrites> = writes.map(MergedWrites::of_one_write).collect();
+
+    // Each row is copied only a few times, since a run is merged only with runs of similar size.
+    let mut rows: usize = inputs.iter().map(|input| input.rows).sum();
+    while let Some(before) =
+        merged.pop_if(|before| before.rows < MAX_MERGED_ROWS && before.rows < 2 * rows)
+    {
+        rows += before.rows;
+        inputs.push(before);
+    }
+    inputs.sort_unstable_by_key(|input| input.first_seq);
+
+    let mut rest = &inputs[..];
+    while !rest.is_empty() {
+        let (group, later) = rest.split_at(group_len(rest));
+        merged.push(MergedWrites::merge(group, table));
+        rest = later;
+    }
+}
+
+/// How many of the first inputs it takes to reach [`MAX_MERGED_ROWS`], or all if they have fewer.
+fn group_len(inputs: &[MergedWrites]) -> usize {
+    let mut rows = 0;
+    for (index, input) in inputs.iter().enumerate() {
+        rows += input.rows;
+        if rows >= MAX_MERGED_ROWS {
+            return index + 1;
+        }
+    }
+    inputs.len()
 }
 
 #[cfg(test)]
@@ -154,8 +193,8 @@ mod tests {
         for seq in 1..=300u64 {
             let mut batch = Batch::new(Arc::clone(&registry));
             let rows = batch.rows(&TableName::new("tide"));
-            let (pier, level) =
-                (rows.series([("gauge", "pier")]), rows.column("level", Value::Integer(0).kind()));
+            let pier = rows.series([("gauge", "pier")]);
+            let level = rows.column("level", Value::Integer(0).kind());
             // Every tenth batch corrects a row of the one before.
             for time in [seq as i64, seq as i64 - i64::from(seq % 10 == 0)] {
                 rows.set(level, Value::Integer(seq as i64));

@@ -1,4 +1,8 @@
 //! Rows of tables: memtables, `.twp` files, and snapshots of both.
+//!
+//! A write arrives as a [`batch`], and waits in the [`memtable`] until a flush divides its rows
+//! into [`windows`] of time, with one file each. [`state`] has the current memtables and files, and
+//! a query reads a [`snapshot`] of them. The crate `tidewire_table` has the format of the files.
 
 pub mod batch;
 mod file;

@@ -1,4 +1,7 @@
-//! The open files of offloaded volumes.
+//! Keeps the files of offloaded volumes open between queries.
+//!
+//! A *volume* is a portion of old data. Once it is *offloaded*, its files come from a *source*: the
+//! other recorders of a cluster, or a tier in an object store.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -10,11 +13,18 @@ use super::file::RowFile;
 use crate::base::StoreError;
 use crate::catalog::Named;
 use crate::index::remote::find;
-use crate::index::{Content, RemoteFiles, RemoteVolumes, TopicName, Volume};
+use crate::index::{Content, RemoteFile, RemoteFiles, RemoteVolumes, TopicName, Volume};
 use crate::samples::RemoteSampleFile;
 
-/// Open files by volume, valid while the volume yields the same remote files.
-type OpenFiles<F> = Mutex<HashMap<u64, (RemoteFiles, Vec<Arc<F>>)>>;
+/// The open files of one kind, by volume id.
+type OpenFiles<F> = Mutex<HashMap<u64, OpenVolume<F>>>;
+
+#[derive(Debug)]
+struct OpenVolume<F> {
+    /// The handles in `files` are valid while the source yields this very list.
+    listed: RemoteFiles,
+    files: Vec<Arc<F>>,
+}
 
 /// A cache of open remote files, for one store or reader.
 #[derive(Debug, Default)]
@@ -26,6 +36,7 @@ pub struct Borrowed {
 }
 
 impl Borrowed {
+    /// An empty cache for the recording in `dir`.
     pub fn of(dir: &Path) -> Arc<Self> {
         Arc::new(Self { dir: dir.to_owned(), ..Self::default() })
     }
@@ -34,14 +45,19 @@ impl Borrowed {
         *self.source.write() = source;
     }
 
+    /// The source that was set. Without one, it looks for the recording's tier, and remembers that.
     pub fn source(&self) -> Option<Arc<dyn RemoteVolumes>> {
         let known = self.source.read().clone();
-        known.or_else(|| {
-            let found = find(&self.dir)?;
-            Some(self.source.write().get_or_insert(found).clone())
-        })
+        if known.is_some() {
+            return known;
+        }
+
+        let found = find(&self.dir)?;
+        // A source that was set meanwhile wins.
+        Some(self.source.write().get_or_insert(found).clone())
     }
 
+    /// Asks the source for the files of a volume. `content` gives the error its time range.
     pub(crate) fn remote_files(
         &self,
         volume: &Volume,
@@ -60,6 +76,7 @@ impl Borrowed {
         }
     }
 
+    /// The row files of a volume.
     pub fn tables(
         &self,
         volume: &Volume,
@@ -68,18 +85,10 @@ impl Borrowed {
         if content.rows == 0 {
             return Ok(Vec::new());
         }
-        let remote_files = self.remote_files(volume, content)?;
-        let mut known = self.tables.lock();
-        if let Some((_, files)) =
-            known.get(&volume.id).filter(|(old, _)| Arc::ptr_eq(old, &remote_files))
-        {
-            return Ok(files.clone());
-        }
-        let own = remote_files.iter().filter(|remote| !remote.item.samples);
-        let files = own.map(|remote| RowFile::remote(remote.entry(volume.seq), remote));
-        let files: Vec<Arc<RowFile>> = files.collect();
-        known.insert(volume.id, (remote_files, files.clone()));
-        Ok(files)
+        self.cached(&self.tables, volume, content, |listed| {
+            let row_files = listed.iter().filter(|remote| !remote.item.samples);
+            Ok(row_files.map(|remote| RowFile::remote(remote.entry(volume.seq), remote)).collect())
+        })
     }
 
     /// Closes the files of a volume that has changed, which frees their part of the cache.
@@ -98,18 +107,34 @@ impl Borrowed {
         if content.samples == 0 {
             return Ok(Vec::new());
         }
-        let remote_files = self.remote_files(volume, content)?;
-        let mut known = self.samples.lock();
-        if let Some((_, files)) =
-            known.get(&volume.id).filter(|(old, _)| Arc::ptr_eq(old, &remote_files))
+        self.cached(&self.samples, volume, content, |listed| {
+            let mut files = Vec::new();
+            for remote in listed.iter().filter(|remote| remote.item.samples) {
+                files.push(Arc::new(RemoteSampleFile::new(remote, volume.seq, series)?));
+            }
+            Ok(files)
+        })
+    }
+
+    /// Returns the cached files of a volume, and calls `open` only if the volume is new or has
+    /// changed.
+    fn cached<F>(
+        &self,
+        cache: &OpenFiles<F>,
+        volume: &Volume,
+        content: &Content,
+        open: impl FnOnce(&[RemoteFile]) -> Result<Vec<Arc<F>>, StoreError>,
+    ) -> Result<Vec<Arc<F>>, StoreError> {
+        let listed = self.remote_files(volume, content)?;
+        let mut open_volumes = cache.lock();
+        if let Some(known) = open_volumes.get(&volume.id)
+            && Arc::ptr_eq(&known.listed, &listed)
         {
-            return Ok(files.clone());
+            return Ok(known.files.clone());
         }
-        let mut files = Vec::new();
-        for remote in remote_files.iter().filter(|remote| remote.item.samples) {
-            files.push(Arc::new(RemoteSampleFile::new(remote, volume.seq, series)?));
-        }
-        known.insert(volume.id, (remote_files, files.clone()));
+
+        let files = open(&listed)?;
+        open_volumes.insert(volume.id, OpenVolume { listed, files: files.clone() });
         Ok(files)
     }
 }

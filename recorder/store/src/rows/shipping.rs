@@ -1,5 +1,8 @@
-//! File shipping: one replica flushes its memtable, and the others install its files instead of flushing the same rows. Sorting and
-//! compressing are most of the cost of a write.
+//! File shipping: one replica flushes its memtable, and the others install its files instead of
+//! flushing the same rows. Sorting and compressing are most of the cost of a write.
+//!
+//! This file has the types that a store and its cluster exchange for that. In their names, *packed*
+//! means flushed.
 //!
 //! ```
 //! use std::sync::{Arc, mpsc};
@@ -39,9 +42,9 @@ use crate::index::Entry;
 /// The result of a flush.
 #[derive(Debug)]
 pub struct Packed {
-    /// Counts flushes since the recording was opened.
+    /// The number of this flush since the recording was opened.
     pub number: u64,
-    /// The files have all rows after this journal seq, up to `last`.
+    /// The files have all rows after this sequence number of the journal, up to `last`.
     pub after: u64,
     pub last: u64,
     pub files: Vec<PackedFile>,
@@ -63,10 +66,16 @@ pub struct ShippedFile {
     pub min: i64,
     pub max: i64,
     pub rows: u64,
+    /// The contents of the file.
     pub file: Vec<u8>,
 }
 
 impl PackedFile {
+    fn open(dir: &Path, entry: &Entry) -> std::io::Result<Self> {
+        let Entry { min, max, rows, bytes, .. } = *entry;
+        Ok(Self { min, max, rows, bytes, file: File::open(entry.path(dir))? })
+    }
+
     /// Reads the whole file.
     pub fn read(mut self) -> std::io::Result<ShippedFile> {
         let mut file = Vec::with_capacity(self.bytes as usize);
@@ -84,7 +93,7 @@ pub type OnPacked = Arc<dyn Fn(Packed) + Send + Sync>;
 pub struct Shipping {
     callback: Mutex<Option<OnPacked>>,
     flushes: AtomicU64,
-    /// Rows in files from other replicas.
+    /// The number of rows in files from other replicas.
     received_rows: AtomicU64,
 }
 
@@ -112,14 +121,12 @@ impl Shipping {
         self.received_rows.load(Ordering::Relaxed)
     }
 
-    /// Opens flushed files for the callback, if there is one.
+    /// Opens flushed files for the callback. Returns `None` if there is no callback, or if a file
+    /// cannot be opened.
     pub fn open_files(&self, dir: &Path, entries: &[Entry]) -> Option<(OnPacked, Vec<PackedFile>)> {
         let callback = self.callback.lock().clone()?;
-        let open = |entry: &Entry| {
-            let Entry { min, max, rows, bytes, .. } = *entry;
-            let file = File::open(entry.path(dir)).ok()?;
-            Some(PackedFile { min, max, rows, bytes, file })
-        };
-        Some((callback, entries.iter().map(open).collect::<Option<_>>()?))
+        let files: Result<Vec<_>, _> =
+            entries.iter().map(|entry| PackedFile::open(dir, entry)).collect();
+        Some((callback, files.ok()?))
     }
 }

@@ -1,11 +1,15 @@
-//! Snapshots of all tables.
+//! A snapshot of all tables, from which a query takes the view of each table that it reads.
+//!
+//! A view stacks *layers* of rows, of which later ones overwrite earlier ones: the files in the
+//! order of their writes, and then the runs in the memtables. Files may be local, or in an
+//! *offloaded volume*, a portion of old data on another recorder or in an object store.
 
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use tidewire_table::part::Cache;
-use tidewire_table::{Layer, Registry, Run, Table, TableName, TableView};
+use tidewire_table::{Layer, Registry, Table, TableName, TableView};
 
 use super::file::{Parts, RowFile};
 use super::memtable::Memtable;
@@ -18,15 +22,20 @@ use crate::index::{AllMarks, Rollup, Volumes};
 /// A snapshot of all tables. Later writes do not change it.
 #[derive(Clone, Debug)]
 pub struct Tables {
+    /// The columns and series of each table.
     pub(crate) registry: Arc<Registry>,
+    /// The databases and tables that are visible.
     pub(crate) catalog: Arc<Catalog>,
+    /// The local files.
     pub(crate) parts: Arc<Parts>,
     pub(crate) volumes: Arc<Volumes>,
+    /// The open files of offloaded volumes.
     pub(crate) borrowed: Arc<Borrowed>,
     pub(crate) cache: Arc<Cache>,
-    /// The oldest first.
+    /// The memtables that have rows, the oldest first.
     pub(crate) memtables: Vec<Arc<Memtable>>,
     pub(crate) rollups: Arc<[Rollup]>,
+    /// For which times each rollup is up to date.
     pub(crate) marks: Arc<AllMarks>,
     /// The catalog including hidden tables.
     pub(crate) whole: Arc<Catalog>,
@@ -35,7 +44,7 @@ pub struct Tables {
 }
 
 impl Tables {
-    /// The names of tables whose rows are elsewhere.
+    /// A snapshot with only the names of tables, whose rows are elsewhere.
     #[doc(hidden)]
     pub fn without_rows(catalog: Arc<Catalog>) -> Self {
         let state = TableState { catalog, ..TableState::default() };
@@ -45,10 +54,11 @@ impl Tables {
     /// The columns and series of a table.
     #[doc(hidden)]
     pub fn table(&self, name: &TableName) -> Option<Arc<Table>> {
-        self.registry.find(name).filter(|_| self.catalog.tables.contains(name))
+        if self.catalog.tables.contains(name) { self.registry.find(name) } else { None }
     }
 
-    /// Restricts the snapshot to the data that this replica is responsible for: local files, and its own objects in a tier.
+    /// Restricts the snapshot to the data that this replica is responsible for: local files, and
+    /// its own objects in a tier.
     pub(crate) fn held(mut self) -> Self {
         let source = self.borrowed.source();
         let holds = |volume: u64| source.as_ref().is_some_and(|source| source.holds(volume));
@@ -56,7 +66,8 @@ impl Tables {
         self
     }
 
-    /// Counts the views that fail because the writer has replaced a file since the snapshot. A newer snapshot has its successor.
+    /// Counts the views that fail because the writer has replaced a file since the snapshot. A
+    /// newer snapshot has its successor.
     #[doc(hidden)]
     pub fn counting_replaced_files(mut self, count: Arc<AtomicU64>) -> Self {
         self.replaced_files = Some(count);
@@ -76,6 +87,7 @@ impl Tables {
     /// Hides the tables for which `sees` is false.
     pub fn seen_by(mut self, sees: impl Fn(&Catalog, &TableName) -> bool) -> Self {
         let catalog = self.catalog.clone();
+        // The shared catalog is copied only if there is something to hide.
         if !catalog.tables.iter().all(|table| sees(&catalog, table)) {
             Arc::make_mut(&mut self.catalog).tables.retain(|table| sees(&catalog, table));
         }
@@ -99,17 +111,21 @@ impl Tables {
     }
 
     /// A table with its rows in a range of time, and maybe some outside of it; `None` if there is
-    /// no such table. Its fields and tags are all there ever were: an empty range is enough for them.
+    /// no such table. Its fields and tags are all there ever were: an empty range is enough for
+    /// them.
     pub fn view(
         &self,
         name: &TableName,
         times: &RangeInclusive<i64>,
     ) -> Result<Option<TableView>, StoreError> {
-        let mut first = None;
+        let mut first_damage = None;
         let view = self.view_past_damage(name, times, &mut |error| {
-            first.get_or_insert(error);
+            first_damage.get_or_insert(error);
         })?;
-        first.map_or(Ok(view), Err)
+        match first_damage {
+            Some(error) => Err(error),
+            None => Ok(view),
+        }
     }
 
     /// Restricts the snapshot to local data, without offloaded volumes.
@@ -118,28 +134,35 @@ impl Tables {
         self
     }
 
-    /// The local files, and those of offloaded volumes with rows that a rollup needs.
+    /// The local files, and those of offloaded volumes with rows that a rollup needs: rows that are
+    /// newer than the rollup, or have times from `open_from` on. With a `name`, it skips remote
+    /// files that are known to lack that table.
     pub(crate) fn files_since(
         &self,
         name: Option<&TableName>,
         rollup: &Rollup,
-        open: i64,
+        open_from: i64,
     ) -> Result<Vec<Arc<RowFile>>, StoreError> {
         let mut files = self.parts.files.clone();
-        let away = self.volumes.away().filter(|(volume, own)| {
-            own.rows > 0 && rollup.since(volume.seq, (own.first, own.last), open).is_some()
-        });
-        for (volume, content) in away {
-            let own = self.borrowed.tables(volume, &content)?;
-            files
-                .extend(own.into_iter().filter(|file| name.is_none_or(|name| file.may_have(name))));
+        for (volume, content) in self.volumes.away() {
+            let times = (content.first, content.last);
+            if content.rows == 0 || rollup.since(volume.seq, times, open_from).is_none() {
+                continue;
+            }
+            let mut remote = self.borrowed.tables(volume, &content)?;
+            if let Some(name) = name {
+                remote.retain(|file| file.may_have(name));
+            }
+            files.extend(remote);
         }
         Ok(files)
     }
 
     /// Whether an offloaded volume overlaps a time range.
     pub fn is_away(&self, times: &Range<i64>) -> bool {
-        self.volumes.away().any(|(_, it)| it.first < times.end && it.last >= times.start)
+        self.volumes
+            .away()
+            .any(|(_, content)| content.first < times.end && content.last >= times.start)
     }
 
     /// Whether the recording has volumes, so that files may be remote.
@@ -147,7 +170,8 @@ impl Tables {
         self.volumes.iter().next().is_some()
     }
 
-    /// As [`Self::view`], but skips damaged files and reports each to `damaged`.
+    /// Returns a view like [`Self::view`], but skips damaged files and reports each to `damaged`.
+    /// It does the same with offloaded volumes if this process has no access to any.
     ///
     /// # Errors
     /// A file is unreadable for another reason.
@@ -157,55 +181,84 @@ impl Tables {
         times: &RangeInclusive<i64>,
         damaged: &mut dyn FnMut(StoreError),
     ) -> Result<Option<TableView>, StoreError> {
-        if !self.catalog.tables.contains(name) {
-            return Ok(None);
-        }
-        let Some(table) = self.registry.find(name) else { return Ok(None) };
-        let mut layers = Vec::new();
-        let mut files: Vec<_> = self.parts.within(*times.start(), *times.end()).cloned().collect();
-        let within = |first, last| first <= *times.end() && last >= *times.start();
-        for (volume, content) in self.volumes.away() {
-            if within(content.first, content.last) {
-                let own = match self.borrowed.tables(volume, &content) {
-                    Ok(own) => own,
-                    Err(error @ StoreError::Away { .. }) => {
-                        damaged(error);
-                        continue;
-                    }
-                    Err(error) => return Err(error),
-                };
-                let is_selected = |file: &Arc<RowFile>| {
-                    within(file.entry.min, file.entry.max) && file.may_have(name)
-                };
-                files.extend(own.into_iter().filter(is_selected));
+        let Some(table) = self.table(name) else { return Ok(None) };
+        let files = self.files_within(name, times, damaged)?;
+        let mut layers = self.file_layers(&table, files, damaged)?;
+
+        for run in self.memtables.iter().flat_map(|memtable| memtable.runs(&table)) {
+            if run.times().is_some_and(|(first, last)| overlaps(times, first, last)) {
+                layers.push(Layer::Run(run));
             }
         }
+        Ok(Some(TableView::new(table, layers)))
+    }
+
+    /// The local and remote files that may have rows of a table at some times, the oldest write
+    /// first.
+    fn files_within(
+        &self,
+        name: &TableName,
+        times: &RangeInclusive<i64>,
+        damaged: &mut dyn FnMut(StoreError),
+    ) -> Result<Vec<Arc<RowFile>>, StoreError> {
+        let mut files: Vec<_> = self.parts.within(*times.start(), *times.end()).cloned().collect();
+        for (volume, content) in self.volumes.away() {
+            if !overlaps(times, content.first, content.last) {
+                continue;
+            }
+            match self.borrowed.tables(volume, &content) {
+                Ok(mut remote) => {
+                    remote.retain(|file| {
+                        file.touches(*times.start(), *times.end()) && file.may_have(name)
+                    });
+                    files.extend(remote);
+                }
+                Err(error @ StoreError::Away { .. }) => damaged(error),
+                Err(error) => return Err(error),
+            }
+        }
+
         // Remote files take the same place in the order of overwrites as local ones.
         files.sort_by_key(|file| file.entry.seq);
+        Ok(files)
+    }
+
+    /// Opens files, and returns a layer for each one that has the table. Fails if the writer has
+    /// replaced one since the snapshot.
+    fn file_layers(
+        &self,
+        table: &Table,
+        files: Vec<Arc<RowFile>>,
+        damaged: &mut dyn FnMut(StoreError),
+    ) -> Result<Vec<Layer>, StoreError> {
+        let mut layers = Vec::new();
         let mut replaced = None;
         for file in files {
             match file.open(&self.registry, &self.cache) {
                 Ok(part) => {
-                    layers.extend(part.of_table(table.id).map(|own| Layer::Part(own.clone())));
+                    layers.extend(part.of_table(table.id).map(|rows| Layer::Part(rows.clone())));
                 }
                 Err(error @ StoreError::Damaged { .. }) => damaged(error),
                 Err(_) if file.is_missing() => {
                     damaged(StoreError::damaged(&file.path, 0, "the file is missing"));
                 }
-                // The other files are opened all the same, so that the next attempt cannot lose one of them.
+                // The other files are opened all the same, so that the next attempt cannot lose one
+                // of them.
                 Err(error) if error.is_not_found() => replaced = Some(error),
                 Err(error) => return Err(error),
             }
         }
+
         if let Some(error) = replaced {
             if let Some(count) = &self.replaced_files {
                 count.fetch_add(1, Ordering::AcqRel);
             }
             return Err(error);
         }
-        let runs = self.memtables.iter().flat_map(|memtable| memtable.runs(&table));
-        let is_in = |run: &Arc<Run>| run.times().is_some_and(|(first, last)| within(first, last));
-        layers.extend(runs.filter(is_in).map(Layer::Run));
-        Ok(Some(TableView::new(table, layers)))
+        Ok(layers)
     }
+}
+
+fn overlaps(times: &RangeInclusive<i64>, first: i64, last: i64) -> bool {
+    first <= *times.end() && last >= *times.start()
 }
