@@ -1,14 +1,17 @@
 //! The storage engine of Tidewire, a time-series database.
 //!
-//! A recording is a folder with samples of DDS topics and rows of tables. Writes go to a write-ahead log, the *journal*, and into
-//! memory. Background threads flush them to immutable columnar files, which an LMDB index lists. Compaction merges small files, and
-//! retention removes old ones.
+//! A recording is a folder with samples of DDS topics and rows of tables. Writes go to a
+//! write-ahead log, the *journal*, and into memory. Background threads flush them to immutable
+//! columnar files, which an LMDB index lists. Compaction merges small files, and retention removes
+//! old ones.
 //!
-//! [`Store`] writes a recording. [`StoreReader`] reads it, in this process or another, and [`fn@verify`] checks it.
-//! `docs/reference/file-formats.md` has the bytes on disk, and shows why a crash loses nothing that was acknowledged.
+//! [`Store`] writes a recording. [`StoreReader`] reads it, in this process or another, and
+//! [`fn@verify`] checks it. `docs/reference/file-formats.md` has the bytes on disk, and shows why a
+//! crash loses nothing that was acknowledged.
 //!
-//! The modules are layers, and each imports only earlier ones: `files`, `base`, `lock`, `journal`, `catalog`, `index`, `samples`,
-//! `v1`, `rows`, `recovery`, `reader`, `engine`, `rollups`, `maintenance`, `deletion`, `replication`, `store`, `load`.
+//! The modules are layers, and each imports only earlier ones: `files`, `base`, `lock`, `journal`,
+//! `catalog`, `index`, `samples`, `v1`, `rows`, `recovery`, `reader`, `engine`, `rollups`,
+//! `maintenance`, `deletion`, `correction`, `replication`, `store`, `load`.
 //!
 //! ```
 //! use tidewire_store::{Store, StoreOptions, TopicMeta};
@@ -60,9 +63,9 @@ pub use catalog::{TopicId, TopicMeta};
 pub use deprecated::*;
 pub use load::Load;
 pub use maintenance::verify::{self, Problem, Scrub, VerifyReport, verify};
-pub use reader::latched::MAX_LATCHED_DEPTH;
 #[doc(hidden)]
-pub use reader::scan::{InstanceReader, PageLeaves};
+pub use reader::chunk::{InstanceReader, PageLeaves};
+pub use reader::latched::MAX_LATCHED_DEPTH;
 pub use reader::{
     Chunk, Chunks, Leaf, Leaves, Merged, Order, Position, Scan, SharedLeaves, StoreReader, Texts,
     TopicSummary,

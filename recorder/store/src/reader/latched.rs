@@ -1,4 +1,7 @@
 //! The last samples of latched topics, such as `/tf_static` or a map.
+//!
+//! A *latched* topic hands its last samples to readers that join late, however old they are. So a
+//! replay that starts after them has to send them, and retention has to keep them.
 
 use std::collections::VecDeque;
 
@@ -8,41 +11,49 @@ use super::StoreReader;
 use crate::base::StoreError;
 use crate::catalog::TopicMeta;
 
-/// The deepest history of a latched topic: retention keeps this many samples of one collection point, and replay sends them to late
-/// joiners.
+/// The deepest history of a latched topic: retention keeps this many samples of one collection
+/// point, and replay sends them to late joiners.
 pub const MAX_LATCHED_DEPTH: u32 = 64;
 
-/// The last sample of each writer. A channel of a bag may stand for several writers, so it keeps as many as its history says.
+/// Collects the last sample of each writer, or a `T` that stands for it. An imported channel of a
+/// bag may stand for several writers, so it keeps as many samples as its history says.
 pub struct Latest<T> {
+    /// How many samples an imported channel keeps.
     depth: usize,
+    /// The kept samples with their writers, the oldest first.
     pub all: VecDeque<(Guid, T)>,
 }
 
 impl<T> Latest<T> {
     pub fn new(meta: &TopicMeta) -> Self {
-        let depths = meta.offers().all().iter().filter_map(|qos| qos.history.depth()).max();
-        Self { depth: depths.unwrap_or(1) as usize, all: VecDeque::new() }
+        let deepest = meta.offers().all().iter().filter_map(|qos| qos.history.depth()).max();
+        Self { depth: deepest.unwrap_or(1) as usize, all: VecDeque::new() }
     }
 
+    /// Takes the next sample in time order. `sample` is called only for one that has data.
     pub fn push(&mut self, writer: Guid, state: InstanceState, sample: impl FnOnce() -> T) {
         match state {
             InstanceState::Alive => self.all.push_back((writer, sample())),
             InstanceState::Disposed => self.all.clear(),
             InstanceState::Unregistered => {}
         }
+
         let depth = if writer.is_imported() { self.depth } else { 1 };
-        let own = || (0..self.all.len()).filter(|at| self.all[*at].0 == writer);
-        let oldest = if own().count() > depth {
-            own().next()
-        } else {
-            (self.all.len() > MAX_LATCHED_DEPTH as usize).then_some(0)
-        };
-        oldest.map(|at| self.all.remove(at));
+        let is_from_writer = |(kept_writer, _): &(Guid, T)| *kept_writer == writer;
+        let writer_count = self.all.iter().filter(|kept| is_from_writer(kept)).count();
+        if writer_count > depth
+            && let Some(oldest) = self.all.iter().position(is_from_writer)
+        {
+            self.all.remove(oldest);
+        } else if self.all.len() > MAX_LATCHED_DEPTH as usize {
+            self.all.pop_front();
+        }
     }
 }
 
 impl StoreReader {
-    /// The last samples of each writer of a topic between two times, the second exclusive. What is damaged is left out.
+    /// The last samples of each writer of a topic with times in `start..end`. Damaged blocks are
+    /// left out.
     ///
     /// # Errors
     /// [`StoreError::UnknownTopic`].

@@ -1,5 +1,10 @@
 //! Reads a recording, in any process, also while another one writes it.
 //!
+//! A [`StoreReader`] joins the data files and the *tail* of the journal, the writes that no file
+//! has yet, into one snapshot. Writes are numbered by the journal's sequence number, the *seq*. Use
+//! [`StoreReader::scan`] for the blocks of one topic, [`StoreReader::merged`] for samples in time
+//! order, and [`StoreReader::tables`] for rows.
+//!
 //! ```
 //! use tidewire_idl::{Sample, SampleInfo};
 //! use tidewire_store::{Scan, Store, StoreOptions, StoreReader, TopicMeta};
@@ -30,9 +35,11 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+pub(crate) mod chunk;
 pub(crate) mod latched;
 mod merge;
 mod order;
+mod range;
 mod refresh;
 mod relocate;
 pub(crate) mod scan;
@@ -40,34 +47,34 @@ mod since;
 mod snapshot;
 mod topics;
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
-
-use tidewire_table::part::Cache;
 
 use crate::base::{Manifest, Problem, StoreError};
 use crate::catalog::TopicMeta;
 use crate::index::RemoteVolumes;
-use crate::rows::{Borrowed, TableState, Tables};
-use crate::v1::period_ns;
+use crate::rows::Tables;
+use order::Receptions;
+use range::TimeRange;
 use refresh::Refresher;
 use snapshot::Snapshot;
 
-pub use crate::samples::block::pick::{Leaf, Leaves, SharedLeaves, Texts};
+pub use crate::samples::block::leaves::{Leaf, Leaves, SharedLeaves, Texts};
+pub use chunk::Chunk;
 pub use merge::Merged;
 pub use order::{Order, Position};
-pub use scan::{Chunk, Chunks, Scan};
+pub use scan::{Chunks, Scan};
 pub use topics::TopicSummary;
 
-/// A reader of one consistent snapshot, which [`Self::open`] takes and [`Self::refresh`] renews. It has exactly the writes up to
-/// [`Self::through`]. Methods that read data fail if a file is unreadable or damaged.
+/// A reader of one consistent snapshot, which [`Self::open`] takes and [`Self::refresh`] renews. It
+/// has exactly the writes up to [`Self::through`]. Methods that read data fail if a file is
+/// unreadable or damaged.
 #[derive(Debug)]
 pub struct StoreReader {
     manifest: Manifest,
     snapshot: Arc<Snapshot>,
-    /// Set for the order of reception.
-    receptions: Option<Arc<order::Receptions>>,
+    /// The ranges of reception times. They are set exactly while the order is [`Order::Reception`].
+    receptions: Option<Arc<Receptions>>,
     refresher: Refresher,
     problems: Vec<Problem>,
 }
@@ -76,40 +83,21 @@ impl StoreReader {
     /// Opens a recording for reading. It takes no lock and never blocks the writer.
     ///
     /// # Errors
-    /// [`StoreError::NotARecording`], [`StoreError::NewerVersion`], [`StoreError::Manifest`], or the catalog is unreadable. A
-    /// damaged data file is not an error here: see [`Self::problems`].
+    /// [`StoreError::NotARecording`], [`StoreError::NewerVersion`], [`StoreError::Manifest`], or
+    /// the catalog is unreadable. A damaged data file is not an error here: see [`Self::problems`].
     pub fn open(dir: impl AsRef<Path>) -> Result<Self, StoreError> {
         Self::open_with(dir.as_ref(), None)
     }
 
+    /// Opens a recording whose offloaded volumes, if it has any, are read from `source`.
     pub(crate) fn open_with(
         dir: &Path,
         source: Option<Arc<dyn RemoteVolumes>>,
     ) -> Result<Self, StoreError> {
-        let dir = dir.to_owned();
-        let manifest = Manifest::read(&dir)?;
-        let snapshot = Snapshot {
-            period_ns: period_ns(&manifest),
-            partition: manifest.partition,
-            topics: Vec::new(),
-            series: Vec::new(),
-            shards: BTreeMap::new(),
-            tail: BTreeMap::new(),
-            files: Vec::new(),
-            remote_files: Vec::new(),
-            missing: Vec::new(),
-            broken: Vec::new(),
-            through_files: 0,
-            registry: Arc::default(),
-            cache: Arc::new(Cache::shared()),
-            index: None,
-            volumes: None,
-            corrections: 0,
-            tables: TableState { borrowed: Borrowed::of(&dir), ..TableState::default() },
-            through: 0,
-            dir,
-        };
+        let manifest = Manifest::read(dir)?;
+        let snapshot = Snapshot::empty(dir, &manifest);
         snapshot.tables.borrowed.set_source(source);
+
         let mut reader = Self {
             manifest,
             snapshot: Arc::new(snapshot),
@@ -124,11 +112,12 @@ impl StoreReader {
     /// Advances the snapshot to the newest writes. Existing iterators keep theirs.
     pub fn refresh(&mut self) -> Result<(), StoreError> {
         self.receptions = None;
+        // This copies the snapshot only if an iterator still holds it.
         let snapshot = Arc::make_mut(&mut self.snapshot);
         self.refresher.refresh(snapshot, &mut self.problems)
     }
 
-    /// How many series of tables it has in memory, including those that are gone by now.
+    /// How many series of tables the reader has in memory, including those that are gone by now.
     #[doc(hidden)]
     pub fn known_series(&self) -> usize {
         self.snapshot.registry.series_count()
@@ -152,13 +141,18 @@ impl StoreReader {
         &self.problems
     }
 
-    /// The topics in order of registration, counts exact for the snapshot unless [`Self::require_whole`] says otherwise.
+    /// The topics in order of registration. Their counts are exact for the snapshot, unless
+    /// [`Self::require_whole`] fails.
     pub fn topics(&self) -> Vec<TopicSummary> {
-        let mut all = topics::summaries(&self.snapshot);
-        for (topic, receptions) in all.iter_mut().zip(self.receptions.iter().cycle()) {
-            (topic.first, topic.last) = receptions.topics.get(&topic.meta.name).copied().unzip();
+        let mut summaries = topics::summaries(&self.snapshot);
+        if let Some(receptions) = &self.receptions {
+            for summary in &mut summaries {
+                let span = receptions.of_topic(&summary.meta.name);
+                summary.first = span.map(|span| span.first);
+                summary.last = span.map(|span| span.last);
+            }
         }
-        all
+        summaries
     }
 
     /// The order that users expect of some topics: that of reception if one of them is of ROS 2.
@@ -171,25 +165,31 @@ impl StoreReader {
         }
     }
 
-    /// Sets the time that [`Self::merged`] and [`Self::topics`] use, until the next [`Self::refresh`]. Reception order reads the
-    /// beginning of each block, also in a tier. A recording without reception times stays in source order.
+    /// Sets the time that [`Self::merged`] and [`Self::topics`] use, until the next
+    /// [`Self::refresh`]. Reception order reads the beginning of each block, also in a tier. A
+    /// recording without reception times stays in source order.
     pub fn set_order(&mut self, order: Order) {
-        let receptions = (order == Order::Reception).then(|| order::Receptions::of(&self.snapshot));
-        self.receptions =
-            receptions.filter(|it| it.topics.values().any(|span| *span != (0, 0))).map(Arc::new);
+        self.receptions = match order {
+            Order::Source => None,
+            Order::Reception => {
+                let receptions = Receptions::of(&self.snapshot);
+                receptions.were_recorded().then(|| Arc::new(receptions))
+            }
+        };
     }
 
     pub fn order(&self) -> Order {
         if self.receptions.is_some() { Order::Reception } else { Order::Source }
     }
 
-    /// Each description that a topic had, in the order in which they came: more than one where its type, or what is
-    /// known of it, changed while recording. Empty for an unknown topic.
+    /// Each description that a topic had, in the order in which they came: more than one where its
+    /// type, or what is known of it, changed while recording. Empty for an unknown topic.
     pub fn types(&self, topic: &str) -> Vec<Arc<TopicMeta>> {
-        let all = self.snapshot.topics.iter().map(|topic| &topic.meta);
-        all.filter(|meta| meta.name == topic).cloned().collect()
+        let descriptions = self.snapshot.topics.iter().map(|topic| &topic.meta);
+        descriptions.filter(|meta| meta.name == topic).cloned().collect()
     }
 
+    /// The tables of the snapshot.
     pub fn tables(&self) -> Tables {
         self.snapshot.tables.snapshot(&self.snapshot.registry, &self.snapshot.cache)
     }
@@ -197,27 +197,32 @@ impl StoreReader {
     /// Checks that [`Self::topics`] counts all samples of a topic.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`] names an unreadable file that may have some. [`StoreError::UnknownTopic`].
+    /// [`StoreError::Damaged`] names an unreadable file that may have some.
+    /// [`StoreError::UnknownTopic`].
     pub fn require_whole(&self, topic: &str) -> Result<(), StoreError> {
         topics::require(&self.snapshot, topic)?;
+
         // An unreadable file may have samples of any topic.
-        if let Some(broken) = self.snapshot.broken.first() {
-            return Err(self.snapshot.broken_file(broken));
+        if let Some(broken) = self.snapshot.broken_files.first() {
+            return Err(broken.error(&self.snapshot.dir));
         }
-        if let Some((.., error)) = self.snapshot.unavailable().next() {
-            return Err(error);
+        if let Some(volume) = self.snapshot.unavailable_volumes.first() {
+            return Err(volume.error());
         }
-        // Each statement calls this for every topic, and usually nothing is damaged.
-        if self.snapshot.shards.values().all(|shard| shard.broken.is_none()) {
+
+        // Each SQL statement calls this for every topic, and usually no shard of format 1 is
+        // damaged.
+        if self.snapshot.shards.values().all(|shard| shard.damage.is_none()) {
             return Ok(());
         }
         let series = self.snapshot.series_of(topic, None);
-        let mut shards = scan::shards_in(&self.snapshot, &series, scan::Range::new(None, None));
-        shards.try_for_each(|shard| self.snapshot.whole(&shard))
+        let mut shards = scan::shards_in(&self.snapshot, &series, TimeRange::ALL);
+        shards.try_for_each(|shard| self.snapshot.require_intact(&shard))
     }
 
-    /// The samples of a topic as chunks, one for each block, in time order inside each chunk. The journal's tail comes last. Chunks
-    /// of one series may overlap in time if samples came late: [`Self::merged`] orders them.
+    /// The samples of a topic as chunks, one for each block, in time order inside each chunk. The
+    /// journal's tail comes last. Chunks of one series may overlap in time if samples came late:
+    /// [`Self::merged`] orders them.
     ///
     /// # Errors
     /// [`StoreError::UnknownTopic`].
@@ -226,25 +231,26 @@ impl StoreReader {
         Ok(Chunks::new(self.snapshot.clone(), scan))
     }
 
-    /// All samples of these topics in [order](Self::set_order), by default of source time; with the topic's index in `topics`. An empty list means every topic,
-    /// in the order of [`Self::topics`]. `start` is inclusive, `end` exclusive: ns since the Unix
-    /// epoch.
+    /// All samples of these topics in [order](Self::set_order), by default of source time. Each
+    /// comes with its topic's index in `topics`. An empty list means every topic, in the order of
+    /// [`Self::topics`]. `start` is inclusive, `end` exclusive: ns since the Unix epoch.
     ///
-    /// Streams: it holds the blocks that overlap the current time, not the recording.
+    /// The iterator holds only the blocks that overlap its current time, not the recording.
     pub fn merged<S: AsRef<str>>(
         &self,
         topics: &[S],
         start: Option<i64>,
         end: Option<i64>,
     ) -> Result<Merged, StoreError> {
-        let mut names: Vec<String> = topics.iter().map(|t| t.as_ref().to_owned()).collect();
+        let mut names: Vec<String> = topics.iter().map(|name| name.as_ref().to_owned()).collect();
         if names.is_empty() {
-            names = self.topics().into_iter().map(|t| t.meta.name.clone()).collect();
+            names = self.topics().into_iter().map(|topic| topic.meta.name.clone()).collect();
         }
         self.merged_at(&names, None, start, end)
     }
 
-    /// As [`Self::merged`], for some collection points, without reading the blocks of others. An empty list of topics means none.
+    /// Merges like [`Self::merged`], but only some collection points, without reading the blocks of
+    /// others. An empty list of topics means none.
     ///
     /// # Errors
     /// [`StoreError::UnknownTopic`].

@@ -8,10 +8,16 @@ use std::sync::Arc;
 use serde::Deserialize;
 use tidewire_idl::{Guid, SampleInfo};
 
-use super::scan::{Chunk, Range, file_chunks, files_in, periods, shard_chunks, tail_chunks};
+use super::chunk::Chunk;
+use super::range::{TimeRange, TimeSpan};
+use super::scan::{file_chunks, files_in, periods, shard_chunks, tail_chunks};
 use super::snapshot::Snapshot;
 use crate::samples::SampleSource;
 
+/// The GUID of an imported writer begins with this many bytes that identify its file.
+const GUID_PREFIX_BYTES: usize = 12;
+
+/// The time by which samples are ordered.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Order {
@@ -27,7 +33,10 @@ pub enum Order {
 pub struct Position {
     /// The time that orders, in ns since the Unix epoch.
     pub time: i64,
-    ties: (i64, Guid, u64),
+    // The other fields break ties, in this order.
+    source_time: i64,
+    writer: Guid,
+    sequence: u64,
 }
 
 impl Order {
@@ -39,65 +48,93 @@ impl Order {
         }
     }
 
-    /// Samples of one time come in the order of their file if they were imported, and else by source time, writer and number.
+    /// Samples of one time come in the order of their file if they were imported, and else by
+    /// source time, writer and number.
     pub fn position(self, info: &SampleInfo) -> Position {
-        // A sample without a sequence number ends the instance of a sample with the same time, so it sorts last.
-        let mut ties = (info.source_time, info.writer, info.sequence.wrapping_sub(1));
+        let mut position = Position {
+            time: self.time(info),
+            source_time: info.source_time,
+            writer: info.writer,
+            // A sample without a sequence number ends the instance of a sample with the same time.
+            // Its 0 wraps around, so it sorts last.
+            sequence: info.sequence.wrapping_sub(1),
+        };
         if info.writer.is_imported() {
-            ties.0 = i64::MIN;
-            ties.1.0[12..].fill(0);
+            // Imported samples are numbered across all channels of their file, so only the file and
+            // that number may count.
+            position.source_time = i64::MIN;
+            position.writer.0[GUID_PREFIX_BYTES..].fill(0);
         }
-        Position { time: self.time(info), ties }
+        position
     }
 }
 
-pub type Span = (i64, i64);
-
-/// The reception times of each readable file and topic of a snapshot.
+/// The range of reception times of each readable file and topic of a snapshot.
 #[derive(Debug, Default)]
 pub struct Receptions {
-    files: HashMap<[i64; 4], Span>,
-    pub topics: HashMap<String, Span>,
+    files: HashMap<FileIdentity, TimeSpan>,
+    topics: HashMap<String, TimeSpan>,
 }
 
 impl Receptions {
+    /// Reads the reception times of all blocks. It skips unreadable ones, which the merge reports.
     pub fn of(snapshot: &Arc<Snapshot>) -> Self {
-        let (mut all, range) = (Self::default(), Range::new(None, None));
+        let mut receptions = Self::default();
+        let range = TimeRange::ALL;
         let series: Vec<u32> = (0..snapshot.series.len() as u32).collect();
+
         for stored in files_in(snapshot, &series, range).into_iter().flatten() {
             let Ok(file) = stored.open() else { continue };
-            let span = all.add(&file_chunks(snapshot, &file, &series, range));
-            all.files.extend(span.map(|span| (key(&stored), span)));
+            if let Some(span) = receptions.add(&file_chunks(snapshot, &file, &series, range)) {
+                receptions.files.insert(FileIdentity::of(&stored), span);
+            }
         }
-        all.add(&tail_chunks(snapshot, &series, range, None));
+        receptions.add(&tail_chunks(snapshot, &series, range, None));
         for shard in periods(snapshot, &series, range).values().flatten() {
-            all.add(&shard_chunks(snapshot, shard, &series, range).unwrap_or_default());
+            receptions.add(&shard_chunks(snapshot, shard, &series, range).unwrap_or_default());
         }
-        all
+        receptions
+    }
+
+    /// Whether any sample has a reception time other than 0.
+    pub fn were_recorded(&self) -> bool {
+        self.topics.values().any(|span| *span != TimeSpan::at(0))
+    }
+
+    pub fn of_topic(&self, name: &str) -> Option<TimeSpan> {
+        self.topics.get(name).copied()
     }
 
     /// A file that cannot be read may have samples of any time.
-    pub fn of_file(&self, file: &SampleSource) -> Span {
-        self.files.get(&key(file)).copied().unwrap_or((i64::MIN, i64::MAX))
+    pub fn of_file(&self, file: &SampleSource) -> TimeSpan {
+        self.files.get(&FileIdentity::of(file)).copied().unwrap_or(TimeSpan::ALL)
     }
 
-    fn add(&mut self, chunks: &[Chunk]) -> Option<Span> {
-        let spans = chunks.iter().filter_map(|chunk| {
-            let span = chunk.receptions().ok()?;
-            let own = self.topics.entry(chunk.topic().name.clone()).or_insert(span);
-            *own = hull(*own, span);
-            Some(span)
-        });
-        spans.reduce(hull)
+    /// Adds chunks to the spans of their topics. Returns the span of those that are readable.
+    fn add(&mut self, chunks: &[Chunk]) -> Option<TimeSpan> {
+        let mut total: Option<TimeSpan> = None;
+        for chunk in chunks {
+            let Ok(span) = chunk.receptions() else { continue };
+            let topic_span = self.topics.entry(chunk.topic().name.clone()).or_insert(span);
+            *topic_span = topic_span.hull(span);
+            total = Some(total.map_or(span, |total| total.hull(span)));
+        }
+        total
     }
 }
 
-pub fn hull(a: Span, b: Span) -> Span {
-    (a.0.min(b.0), a.1.max(b.1))
+/// Tells sample files apart. File numbers alone are not unique across replicas.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct FileIdentity {
+    number: u64,
+    bytes: u64,
+    min: i64,
+    max: i64,
 }
 
-/// File numbers alone are not unique across replicas.
-fn key(file: &SampleSource) -> [i64; 4] {
-    let entry = file.entry();
-    [entry.number as i64, entry.bytes as i64, entry.min, entry.max]
+impl FileIdentity {
+    fn of(file: &SampleSource) -> Self {
+        let entry = file.entry();
+        Self { number: entry.number, bytes: entry.bytes, min: entry.min, max: entry.max }
+    }
 }

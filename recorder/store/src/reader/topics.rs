@@ -1,114 +1,158 @@
-//! Summarises topics from file directories, watermarks and the journal's tail, without reading a block.
+//! Summarises the topics of a snapshot without reading a block.
+//!
+//! The directory of each sample file and the watermarks of each shard of format 1 have totals per
+//! series. Only the samples in the journal's tail, which no file has yet, are counted one by one.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+
+use tidewire_idl::InstanceState;
 
 use super::snapshot::Snapshot;
 use crate::base::StoreError;
 use crate::catalog::TopicMeta;
 
+/// What a recording has of one topic.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TopicSummary {
-    /// Name, type and QoS; where the type changed while recording, the last one.
+    /// The name, type and QoS. If the type changed while recording, this is the last one.
     pub meta: Arc<TopicMeta>,
-    /// Samples, disposes and unregisters included.
+    /// The number of samples, including disposes and unregisters.
     pub samples: u64,
-    /// Data samples: what a table of the topic has rows of.
+    /// The number of data samples, which are the rows of the topic's table.
     pub alive: u64,
     /// Payload bytes as received.
     pub bytes: u64,
     /// Smallest source time, ns since the Unix epoch; `None` without samples.
     pub first: Option<i64>,
     pub last: Option<i64>,
-    /// Collection points, sorted; also those that a shard is for that cannot be read.
+    /// The collection points, sorted. They include those that an unreadable shard may have.
     pub points: Vec<String>,
 }
 
-pub fn summaries(snapshot: &Snapshot) -> Vec<TopicSummary> {
-    let mut summaries: Vec<TopicSummary> = Vec::new();
-    let mut place = Vec::with_capacity(snapshot.topics.len());
-    for topic in &snapshot.topics {
-        let at = summaries.iter().position(|s| s.meta.name == topic.meta.name);
-        if let Some(at) = at {
-            summaries[at].meta = topic.meta.clone();
-        } else {
-            summaries.push(TopicSummary {
-                meta: topic.meta.clone(),
-                samples: 0,
-                alive: 0,
-                bytes: 0,
-                first: None,
-                last: None,
-                points: Vec::new(),
-            });
-        }
-        place.push(at.unwrap_or(summaries.len() - 1));
-    }
-    let mut points: Vec<BTreeSet<String>> = vec![BTreeSet::new(); summaries.len()];
-    let at = |series: u32| {
-        let series = snapshot.series.get(series as usize)?;
-        Some((*place.get(series.topic.0 as usize)?, series))
-    };
-    for (key, state) in &snapshot.shards {
-        if state.broken.is_some() {
-            // Its contents are unknown. List its points, so that a scan by point reports the damage.
-            let is_for = |s: &u32| snapshot.shard_of(*s, key.period).as_ref() == Some(key);
-            let held = (0..snapshot.series.len() as u32).filter(is_for);
-            for (at, series) in held.filter_map(at) {
-                points[at].insert(series.point.to_string());
-            }
-        }
-        for (&series, mark) in &state.marks {
-            let Some((at, series)) = at(series) else { continue };
-            points[at].insert(series.point.to_string());
-            let summary = &mut summaries[at];
-            summary.samples += mark.samples;
-            summary.alive += mark.alive;
-            summary.bytes += mark.payload_bytes;
-            summary.see(mark.min_time);
-            summary.see(mark.max_time);
-        }
-    }
-    let remote = snapshot.remote_files.iter().flat_map(|file| &file.totals);
-    for total in snapshot.files.iter().flat_map(|file| &file.totals).chain(remote) {
-        let Some((at, series)) = at(total.series) else { continue };
-        points[at].insert(series.point.to_string());
-        let summary = &mut summaries[at];
-        summary.samples += total.samples;
-        summary.alive += total.alive;
-        summary.bytes += total.bytes;
-        summary.see(total.min);
-        summary.see(total.max);
-    }
-    for (&(series, _), samples) in &snapshot.tail {
-        let Some((at, series)) = at(series) else { continue };
-        points[at].insert(series.point.to_string());
-        let summary = &mut summaries[at];
-        for tail in samples.iter() {
-            summary.samples += 1;
-            summary.alive += u64::from(tail.sample.info.state as u8 == 0);
-            summary.bytes += tail.sample.payload.len() as u64;
-            summary.see(tail.sample.info.source_time);
-        }
-    }
-    for (summary, points) in summaries.iter_mut().zip(points) {
-        summary.points = points.into_iter().collect();
-    }
-    summaries
-}
-
 impl TopicSummary {
-    fn see(&mut self, time: i64) {
+    fn empty(meta: Arc<TopicMeta>) -> Self {
+        Self { meta, samples: 0, alive: 0, bytes: 0, first: None, last: None, points: Vec::new() }
+    }
+
+    fn include_time(&mut self, time: i64) {
         self.first = Some(self.first.map_or(time, |first| first.min(time)));
         self.last = Some(self.last.map_or(time, |last| last.max(time)));
     }
 }
 
+/// One summary for each topic name, in the order of registration.
+pub fn summaries(snapshot: &Snapshot) -> Vec<TopicSummary> {
+    let mut builder = SummaryBuilder::new(snapshot);
+    builder.add_shards();
+    builder.add_files();
+    builder.add_tail();
+    builder.finish()
+}
+
+struct SummaryBuilder<'a> {
+    snapshot: &'a Snapshot,
+    summaries: Vec<TopicSummary>,
+    /// The collection points of each summary.
+    points: Vec<BTreeSet<&'a str>>,
+    /// The position of the summary for each topic id. A name has an id for each type that it had.
+    positions: Vec<usize>,
+}
+
+impl<'a> SummaryBuilder<'a> {
+    fn new(snapshot: &'a Snapshot) -> Self {
+        let mut summaries: Vec<TopicSummary> = Vec::new();
+        let mut positions = Vec::with_capacity(snapshot.topics.len());
+        for topic in &snapshot.topics {
+            match summaries.iter().position(|summary| summary.meta.name == topic.meta.name) {
+                Some(position) => {
+                    positions.push(position);
+                    summaries[position].meta = topic.meta.clone();
+                }
+                None => {
+                    positions.push(summaries.len());
+                    summaries.push(TopicSummary::empty(topic.meta.clone()));
+                }
+            }
+        }
+
+        let points = vec![BTreeSet::new(); summaries.len()];
+        Self { snapshot, summaries, points, positions }
+    }
+
+    /// Lists the collection point of a series, and returns the summary of its topic. There is none
+    /// for a series that the catalog has lost.
+    fn add_series(&mut self, series: u32) -> Option<&mut TopicSummary> {
+        let series = self.snapshot.series.get(series as usize)?;
+        let position = *self.positions.get(series.topic.0 as usize)?;
+        self.points[position].insert(&series.point);
+        Some(&mut self.summaries[position])
+    }
+
+    fn add_shards(&mut self) {
+        for (key, shard) in &self.snapshot.shards {
+            if shard.damage.is_some() {
+                // The contents are unknown. List all points that the shard may have, so that a scan
+                // by point reports the damage.
+                for series in 0..self.snapshot.series.len() as u32 {
+                    if self.snapshot.is_shard_of(key, series) {
+                        self.add_series(series);
+                    }
+                }
+            }
+
+            for (&series, mark) in &shard.marks {
+                let Some(summary) = self.add_series(series) else { continue };
+                summary.samples += mark.samples;
+                summary.alive += mark.alive;
+                summary.bytes += mark.payload_bytes;
+                summary.include_time(mark.min_time);
+                summary.include_time(mark.max_time);
+            }
+        }
+    }
+
+    fn add_files(&mut self) {
+        let local = self.snapshot.files.iter().flat_map(|file| &file.totals);
+        let remote = self.snapshot.remote_files.iter().flat_map(|file| &file.totals);
+        for total in local.chain(remote) {
+            let Some(summary) = self.add_series(total.series) else { continue };
+            summary.samples += total.samples;
+            summary.alive += total.alive;
+            summary.bytes += total.bytes;
+            summary.include_time(total.min);
+            summary.include_time(total.max);
+        }
+    }
+
+    fn add_tail(&mut self) {
+        for (key, samples) in &self.snapshot.tail {
+            let Some(summary) = self.add_series(key.series) else { continue };
+            for tail in samples.iter() {
+                summary.samples += 1;
+                summary.alive += u64::from(tail.sample.info.state == InstanceState::Alive);
+                summary.bytes += tail.sample.payload.len() as u64;
+                summary.include_time(tail.sample.info.source_time);
+            }
+        }
+    }
+
+    fn finish(mut self) -> Vec<TopicSummary> {
+        for (summary, points) in self.summaries.iter_mut().zip(self.points) {
+            summary.points = points.into_iter().map(str::to_owned).collect();
+        }
+        self.summaries
+    }
+}
+
+/// Fails, with the list of all topics, unless the snapshot has one of this name.
 pub fn require(snapshot: &Snapshot, topic: &str) -> Result<(), StoreError> {
-    if snapshot.topics.iter().any(|t| t.meta.name == topic) {
+    if snapshot.topics.iter().any(|known| known.meta.name == topic) {
         return Ok(());
     }
-    let names: BTreeSet<&str> = snapshot.topics.iter().map(|t| t.meta.name.as_str()).collect();
+
+    let names: BTreeSet<&str> =
+        snapshot.topics.iter().map(|known| known.meta.name.as_str()).collect();
     let known = names.into_iter().collect::<Vec<_>>().join(", ");
     let known = if known.is_empty() { "no topics".to_owned() } else { known };
     Err(StoreError::UnknownTopic { topic: topic.to_owned(), known })

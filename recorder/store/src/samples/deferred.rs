@@ -1,4 +1,7 @@
 //! The sample files that have blocks whose compression was deferred, because the store was behind.
+//!
+//! Such blocks were written with their large payloads uncompressed. Maintenance finds their files
+//! here, and rewrites them later.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -8,7 +11,7 @@ use super::directory::Directory;
 /// Deferred compression's part of the engine state.
 #[derive(Debug, Default)]
 pub struct DeferredFiles {
-    /// The bytes of deferred blocks by file number. A file is here from just before it is listed.
+    /// The bytes of deferred blocks by file number. A file is added just before the index lists it.
     files: BTreeMap<u64, u64>,
     /// When an encoder last deferred a block.
     pub last_deferral: Option<Instant>,
@@ -37,6 +40,7 @@ impl DeferredFiles {
         self.files.is_empty()
     }
 
+    /// The size of all blocks that still wait for compression.
     pub fn bytes(&self) -> u64 {
         self.files.values().sum()
     }

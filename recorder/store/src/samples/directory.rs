@@ -1,4 +1,8 @@
-//! The directory at the end of a sample file: its series and blocks.
+//! The directory at the end of a sample file, which lists its series and blocks.
+//!
+//! A *series* is the samples of one topic from one collection point, and a *block* is some of them,
+//! encoded together. The stored directory has the fields of [`Directory`] in order. Numbers are
+//! little-endian. Each list begins with a u64 count, and each string or header with a u32 length.
 
 use super::block::by_instance::is_by_instance;
 use super::block::encode::Sealed;
@@ -12,22 +16,38 @@ const DEFERRED: u32 = 1;
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Directory {
-    /// Last journal seq whose samples may be in it.
+    /// The sequence number of the last journal record that may be in the file.
     pub seq: u64,
-    /// Numbers of the files that it replaces.
+    /// The numbers of the files that this one replaces. A rebuild of the index leaves those out.
     pub replaces: Vec<u64>,
     pub series: Vec<Named>,
-    /// By series, time and arrival.
+    /// The blocks, ordered by series, time and arrival.
     pub blocks: Vec<Block>,
 }
 
+/// Why the bytes of a directory are invalid.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum DirectoryError {
+    #[error("the directory is truncated")]
+    Truncated,
+    #[error("the directory has bytes after its last block")]
+    TrailingBytes,
+    #[error("a name is not UTF-8")]
+    InvalidName,
+    #[error("{0}")]
+    InvalidHeader(String),
+}
+
+/// The directory's entry for a block. The last three fields are stored as flags of the header.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Block {
     pub series: u32,
+    /// Where the block's data begins in the file.
     pub offset: u64,
     pub header: BlockHeader,
-    /// See [`Sealed::is_deferred`].
+    /// Whether the block is uncompressed only for lack of time, and is to be encoded again.
     pub is_deferred: bool,
+    /// Whether its payloads are ordered by key instead of time.
     pub is_by_instance: bool,
     pub lag: ReceptionLag,
 }
@@ -49,7 +69,8 @@ impl Block {
         self.lag.add_to(self.header.min_time)
     }
 
-    /// The time from which retention counts the block's age: its largest source time, or its last reception if that was later.
+    /// The time from which retention counts the block's age: its largest source time, or its last
+    /// reception if that was later.
     pub fn last_date(&self) -> i64 {
         self.lag.add_to(self.header.max_time)
     }
@@ -61,30 +82,40 @@ impl Block {
     }
 }
 
+/// The totals of one series in a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Total {
+pub struct SeriesTotal {
     pub series: u32,
     pub samples: u64,
+    /// The samples that have data, unlike disposes and unregisters.
     pub alive: u64,
+    /// The size of the payloads as they were received.
     pub bytes: u64,
+    /// The first and the last source time.
     pub min: i64,
     pub max: i64,
 }
 
+impl SeriesTotal {
+    /// Adds up the blocks of one series. There must be at least one.
+    fn of(blocks: &[Block]) -> Self {
+        let series = blocks[0].series;
+        let mut total =
+            Self { series, samples: 0, alive: 0, bytes: 0, min: i64::MAX, max: i64::MIN };
+        for Block { header, .. } in blocks {
+            total.samples += u64::from(header.count);
+            total.alive += u64::from(header.alive);
+            total.bytes += header.payload_bytes;
+            total.min = total.min.min(header.min_time);
+            total.max = total.max.max(header.max_time);
+        }
+        total
+    }
+}
+
 impl Directory {
-    pub fn totals(&self) -> Vec<Total> {
-        let add = |total: Total, block: &Block| Total {
-            samples: total.samples + u64::from(block.header.count),
-            alive: total.alive + u64::from(block.header.alive),
-            bytes: total.bytes + block.header.payload_bytes,
-            min: total.min.min(block.header.min_time),
-            max: total.max.max(block.header.max_time),
-            ..total
-        };
-        let none =
-            |series| Total { series, samples: 0, alive: 0, bytes: 0, min: i64::MAX, max: i64::MIN };
-        let own = self.blocks.chunk_by(|a, b| a.series == b.series);
-        own.map(|own| own.iter().fold(none(own[0].series), add)).collect()
+    pub fn totals(&self) -> Vec<SeriesTotal> {
+        self.blocks.chunk_by(|a, b| a.series == b.series).map(SeriesTotal::of).collect()
     }
 
     /// The size of the blocks whose compression was deferred.
@@ -93,95 +124,123 @@ impl Directory {
         deferred.map(|block| u64::from(block.header.data_len)).sum()
     }
 
+    /// The positions in `blocks` of the blocks of a series.
     pub fn of(&self, series: u32) -> std::ops::Range<usize> {
         let start = self.blocks.partition_point(|block| block.series < series);
         start..self.blocks.partition_point(|block| block.series <= series)
     }
 
-    pub fn put(&self) -> Vec<u8> {
+    pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
-        let word = |out: &mut Vec<u8>, word: u64| out.extend_from_slice(&word.to_le_bytes());
-        word(&mut out, self.seq);
-        word(&mut out, self.replaces.len() as u64);
-        self.replaces.iter().for_each(|number| word(&mut out, *number));
-        word(&mut out, self.series.len() as u64);
-        let bytes = |out: &mut Vec<u8>, bytes: &[u8]| {
-            out.extend_from_slice(&(bytes.len() as u32).to_le_bytes());
-            out.extend_from_slice(bytes);
-        };
-        for series in &self.series {
-            out.extend_from_slice(&series.id.to_le_bytes());
-            out.extend_from_slice(&series.topic.to_le_bytes());
-            bytes(&mut out, series.name.as_bytes());
-            bytes(&mut out, series.point.as_bytes());
+        put_u64(&mut out, self.seq);
+
+        put_u64(&mut out, self.replaces.len() as u64);
+        for number in &self.replaces {
+            put_u64(&mut out, *number);
         }
-        word(&mut out, self.blocks.len() as u64);
+
+        put_u64(&mut out, self.series.len() as u64);
+        for series in &self.series {
+            put_u32(&mut out, series.id);
+            put_u32(&mut out, series.topic);
+            put_bytes(&mut out, series.name.as_bytes());
+            put_bytes(&mut out, series.point.as_bytes());
+        }
+
+        put_u64(&mut out, self.blocks.len() as u64);
         for block in &self.blocks {
-            out.extend_from_slice(&block.series.to_le_bytes());
-            word(&mut out, block.offset);
-            bytes(&mut out, &block.header.write_with(block.flags()));
+            put_u32(&mut out, block.series);
+            put_u64(&mut out, block.offset);
+            put_bytes(&mut out, &block.header.write_with(block.flags()));
         }
         out
     }
 
-    pub fn get(bytes: &[u8]) -> Result<Self, String> {
-        let mut rest = Rest(bytes);
-        let mut directory = Self { seq: rest.word()?, ..Self::default() };
-        for _ in 0..rest.word()? {
-            directory.replaces.push(rest.word()?);
+    pub fn decode(bytes: &[u8]) -> Result<Self, DirectoryError> {
+        let mut parser = DirectoryParser { rest: bytes };
+        let directory = Self {
+            seq: parser.u64()?,
+            replaces: parser.list(DirectoryParser::u64)?,
+            series: parser.list(DirectoryParser::series)?,
+            blocks: parser.list(DirectoryParser::block)?,
+        };
+        if !parser.rest.is_empty() {
+            return Err(DirectoryError::TrailingBytes);
         }
-        for _ in 0..rest.word()? {
-            let (id, topic) = (rest.half()?, rest.half()?);
-            directory.series.push(Named { id, topic, name: rest.text()?, point: rest.text()? });
-        }
-        for _ in 0..rest.word()? {
-            let (series, offset) = (rest.half()?, rest.word()?);
-            let bytes = rest.bytes()?;
-            let header = BlockHeader::read(bytes)?;
-            let flags = BlockHeader::flags(bytes);
-            let is_deferred = flags & DEFERRED != 0;
-            let is_by_instance = flags & BY_INSTANCE != 0;
-            let lag = ReceptionLag::from_flags(flags);
-            directory.blocks.push(Block {
-                series,
-                offset,
-                header,
-                is_deferred,
-                is_by_instance,
-                lag,
-            });
-        }
-        match rest.0 {
-            [] => Ok(directory),
-            _ => Err("the directory has bytes after its last block".into()),
-        }
+        Ok(directory)
     }
 }
 
-struct Rest<'a>(&'a [u8]);
+fn put_u32(out: &mut Vec<u8>, number: u32) {
+    out.extend_from_slice(&number.to_le_bytes());
+}
 
-impl<'a> Rest<'a> {
-    fn take(&mut self, len: usize) -> Result<&'a [u8], String> {
-        let (head, rest) = self.0.split_at_checked(len).ok_or("the directory is truncated")?;
-        self.0 = rest;
-        Ok(head)
+fn put_u64(out: &mut Vec<u8>, number: u64) {
+    out.extend_from_slice(&number.to_le_bytes());
+}
+
+fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
+    put_u32(out, bytes.len() as u32);
+    out.extend_from_slice(bytes);
+}
+
+/// Each method consumes the next item of a stored directory.
+struct DirectoryParser<'a> {
+    rest: &'a [u8],
+}
+
+impl<'a> DirectoryParser<'a> {
+    fn list<T>(
+        &mut self,
+        item: impl Fn(&mut Self) -> Result<T, DirectoryError>,
+    ) -> Result<Vec<T>, DirectoryError> {
+        // The count may be damaged, so nothing is reserved for it.
+        let mut items = Vec::new();
+        for _ in 0..self.u64()? {
+            items.push(item(self)?);
+        }
+        Ok(items)
     }
 
-    fn word(&mut self) -> Result<u64, String> {
-        Ok(u64_at(self.take(8)?, 0))
+    fn series(&mut self) -> Result<Named, DirectoryError> {
+        Ok(Named { id: self.u32()?, topic: self.u32()?, name: self.text()?, point: self.text()? })
     }
 
-    fn half(&mut self) -> Result<u32, String> {
-        Ok(u32_at(self.take(4)?, 0))
+    fn block(&mut self) -> Result<Block, DirectoryError> {
+        let series = self.u32()?;
+        let offset = self.u64()?;
+        let header_bytes = self.bytes()?;
+        let header = BlockHeader::read(header_bytes).map_err(DirectoryError::InvalidHeader)?;
+        let flags = BlockHeader::flags(header_bytes);
+        Ok(Block {
+            series,
+            offset,
+            header,
+            is_deferred: flags & DEFERRED != 0,
+            is_by_instance: flags & BY_INSTANCE != 0,
+            lag: ReceptionLag::from_flags(flags),
+        })
     }
 
-    fn bytes(&mut self) -> Result<&'a [u8], String> {
-        let len = self.half()?;
+    fn text(&mut self) -> Result<String, DirectoryError> {
+        String::from_utf8(self.bytes()?.to_vec()).map_err(|_| DirectoryError::InvalidName)
+    }
+
+    fn bytes(&mut self) -> Result<&'a [u8], DirectoryError> {
+        let len = self.u32()?;
         self.take(len as usize)
     }
 
-    fn text(&mut self) -> Result<String, String> {
-        String::from_utf8(self.bytes()?.to_vec()).map_err(|_| "a name is not UTF-8".into())
+    fn u64(&mut self) -> Result<u64, DirectoryError> {
+        Ok(u64_at(self.take(8)?, 0))
+    }
+
+    fn u32(&mut self) -> Result<u32, DirectoryError> {
+        Ok(u32_at(self.take(4)?, 0))
+    }
+
+    fn take(&mut self, len: usize) -> Result<&'a [u8], DirectoryError> {
+        self.rest.split_off(..len).ok_or(DirectoryError::Truncated)
     }
 }
 
@@ -220,11 +279,11 @@ mod tests {
             series: vec![named],
             blocks: vec![block(2), block(2), block(5)],
         };
-        let bytes = directory.put();
-        assert_eq!(Directory::get(&bytes), Ok(directory.clone()));
+        let bytes = directory.encode();
+        assert_eq!(Directory::decode(&bytes), Ok(directory.clone()));
         assert_eq!((directory.of(2), directory.of(3), directory.of(5)), (0..2, 2..2, 2..3));
         for len in 0..bytes.len() {
-            assert!(Directory::get(&bytes[..len]).is_err(), "cut at {len}");
+            assert!(Directory::decode(&bytes[..len]).is_err(), "cut at {len}");
         }
     }
 }

@@ -1,63 +1,19 @@
-//! Merges the small blocks of several files into larger ones.
+//! Merges the small blocks of several sample files into larger ones, for compaction.
+//!
+//! Consecutive blocks of a series are decoded and encoded as one. A *settled* block, which is more
+//! than half full, is only copied. A series with many keys gets larger blocks that are ordered *by
+//! instance*.
 
 use std::sync::Arc;
 
-use tidewire_idl::{Guid, InstanceState, KeyHash};
-
 use super::block::by_instance::{BlockLimit, encode_searchable, is_fast, suits_instances};
-use super::block::decode::Decoded;
 use super::block::encode::Sealed;
-use super::block::header::BlockHeader;
 use super::block::plan::Plan;
-use super::block::rows::OpenBlock;
+use super::block::rows::{NO_PERIOD, OpenBlock};
 use super::directory::Block;
 use super::file::SampleFile;
+use super::unpack::unpack;
 use crate::base::StoreError;
-use crate::journal::record::{SampleHead, array_at};
-
-pub fn unpack(
-    rows: &Decoded,
-    series: u32,
-    header: &BlockHeader,
-    mut take: impl FnMut(&SampleHead, &[u8]),
-) {
-    let mut start = 0;
-    for row in 0..rows.len() {
-        let end = rows.ends[row] as usize;
-        let head = SampleHead {
-            // A block keeps only its first and its last seq.
-            seq: if row + 1 == rows.len() { header.last_seq } else { header.first_seq },
-            series,
-            source_time: rows.source[row],
-            reception_time: rows.reception[row],
-            sequence: rows.sequence[row],
-            writer: Guid(array_at(&rows.writer, row * 16)),
-            key: KeyHash(array_at(&rows.key, row * 16)),
-            state: InstanceState::from_u8(rows.state[row]).unwrap_or_default(),
-        };
-        take(&head, &rows.payload[start..end]);
-        start = end;
-    }
-}
-
-/// Those samples of a block that pass a test.
-///
-/// IMPORTANT: they keep the seqs of the whole block. With a lower last seq, a rollup would take new samples for ones that it has.
-pub fn select(
-    rows: &Decoded,
-    series: u32,
-    header: &BlockHeader,
-    mut test: impl FnMut(&SampleHead, &[u8]) -> bool,
-) -> OpenBlock {
-    let mut own = OpenBlock::new(series, (0, 0));
-    unpack(rows, series, header, |head, payload| {
-        if test(head, payload) {
-            own.push(head, payload);
-        }
-    });
-    (own.first_seq, own.last_seq) = (header.first_seq, header.last_seq);
-    own
-}
 
 /// A block of a file.
 #[derive(Clone, Copy)]
@@ -78,7 +34,7 @@ impl<'f> StoredBlock<'f> {
         Ok(())
     }
 
-    /// Whether it is not worth merging.
+    /// Whether the block is more than half full, and so not worth merging.
     fn is_settled(self, limit: BlockLimit, sizes: MergeSizes) -> bool {
         let Block { header, is_by_instance, .. } = self.entry();
         let is_spared = sizes.spares_fast_series
@@ -97,57 +53,75 @@ pub struct MergeSizes {
     pub block_bytes: usize,
     /// The limit of a block by instance. `None` if no block is to grow.
     pub grown_limit: Option<BlockLimit>,
-    /// Whether full ordinary blocks of a fast series stay as they are. Ordering them would take as long as recording them did.
+    /// Whether full ordinary blocks of a fast series stay as they are. Ordering them would take as
+    /// long as recording them did.
     pub spares_fast_series: bool,
 }
 
-/// Merges the blocks of some files, the oldest file first. `None` if it was interrupted.
+/// Merges the blocks of some files, the oldest file first. Returns each new block with its series
+/// id, or `None` if it was interrupted.
 pub fn merge_blocks(
     files: &[Arc<SampleFile>],
     sizes: MergeSizes,
-    plan: impl Fn(u32) -> Option<Arc<Plan>>,
+    plan_of_series: impl Fn(u32) -> Option<Arc<Plan>>,
     interrupted: &dyn Fn() -> bool,
 ) -> Result<Option<Vec<(u32, Sealed)>>, StoreError> {
     let mut stored = Vec::new();
     for file in files {
         stored.extend((0..file.directory.blocks.len()).map(|number| StoredBlock { file, number }));
     }
-    // In the order of arrival: sorting by time keeps it among equal times.
+    // Blocks are merged in the order of their arrival, which the encoder's sort by time keeps among
+    // equal times.
     stored.sort_by_key(|block| {
         let Block { series, header, .. } = block.entry();
         (*series, header.first_seq, header.min_time)
     });
+
     let mut merged = Vec::new();
-    for own in stored.chunk_by(|a, b| a.entry().series == b.entry().series) {
-        let series = own[0].entry().series;
-        let plan = plan(series);
+    for blocks in stored.chunk_by(|a, b| a.entry().series == b.entry().series) {
+        let series = blocks[0].entry().series;
+        let plan = plan_of_series(series);
         let plan = plan.as_deref();
         let limit = match sizes.grown_limit {
-            Some(limit) if has_many_instances(own, plan)? => limit,
+            Some(limit) if has_many_instances(blocks, plan)? => limit,
             _ => BlockLimit::ordinary(sizes.block_bytes),
         };
-        let mut rest = own;
+
+        let mut rest = blocks;
         while !rest.is_empty() {
             if interrupted() {
                 return Ok(None);
             }
             let (group, later) = rest.split_at(group_len(rest, limit, sizes));
+            merged.push((series, merge_group(group, plan, limit, sizes)?));
             rest = later;
-            if let [only] = group
-                && (only.is_settled(limit, sizes) || only.entry().is_by_instance)
-            {
-                merged.push((series, only.file.copy(only.number)?));
-                continue;
-            }
-            let mut rows = OpenBlock::new(series, (0, 0));
-            group.iter().try_for_each(|block| block.unpack_into(&mut rows, plan))?;
-            merged.push((series, encode_searchable(&rows, plan, sizes.block_bytes)));
         }
     }
     Ok(Some(merged))
 }
 
-/// Whether the blocks of a series are worth ordering by instance, judging by the one with the most samples.
+/// Makes one block of one or more blocks of a series.
+fn merge_group(
+    group: &[StoredBlock<'_>],
+    plan: Option<&Plan>,
+    limit: BlockLimit,
+    sizes: MergeSizes,
+) -> Result<Sealed, StoreError> {
+    if let [only] = group
+        && (only.is_settled(limit, sizes) || only.entry().is_by_instance)
+    {
+        return only.file.copy(only.number);
+    }
+
+    let mut rows = OpenBlock::new(group[0].entry().series, NO_PERIOD);
+    for block in group {
+        block.unpack_into(&mut rows, plan)?;
+    }
+    Ok(encode_searchable(&rows, plan, sizes.block_bytes))
+}
+
+/// Whether the blocks of a series are worth ordering by instance, judging by the one with the most
+/// samples.
 fn has_many_instances(blocks: &[StoredBlock<'_>], plan: Option<&Plan>) -> Result<bool, StoreError> {
     let Some(plan) = plan.filter(|plan| !plan.keys().is_empty()) else { return Ok(false) };
     let largest = blocks.iter().max_by_key(|block| block.entry().header.count);
@@ -155,21 +129,24 @@ fn has_many_instances(blocks: &[StoredBlock<'_>], plan: Option<&Plan>) -> Result
     if largest.entry().is_by_instance {
         return Ok(true);
     }
+
     let mut rows = OpenBlock::default();
     largest.unpack_into(&mut rows, Some(plan))?;
     Ok(suits_instances(&rows, plan))
 }
 
-/// How many of the first blocks make up the next one: at least one.
+/// How many of the first blocks make up the next merged one. It is at least one, unless there are
+/// none.
 fn group_len(blocks: &[StoredBlock<'_>], limit: BlockLimit, sizes: MergeSizes) -> usize {
     let mut samples = 0;
     let mut payload_bytes = 0;
-    let fitting = blocks.iter().take_while(|block| {
+    for (fitting, block) in blocks.iter().enumerate() {
         samples += block.entry().header.count as usize;
         payload_bytes += block.entry().header.payload_bytes as usize;
-        !block.is_settled(limit, sizes)
-            && samples <= limit.samples
-            && payload_bytes <= limit.payload_bytes
-    });
-    fitting.count().max(1)
+        let exceeds_limit = samples > limit.samples || payload_bytes > limit.payload_bytes;
+        if block.is_settled(limit, sizes) || exceeds_limit {
+            return fitting.max(1);
+        }
+    }
+    blocks.len()
 }

@@ -1,6 +1,7 @@
 //! Samples of topics: their buffers, their blocks and the immutable `.tws` files.
 //!
-//! A block holds samples of one series, and a file holds blocks of many series. `docs/reference/file-formats.md` has the bytes.
+//! A *series* is the samples of one topic from one collection point. A *block* holds samples of one
+//! series, and a file holds blocks of many series. `docs/reference/file-formats.md` has the bytes.
 
 pub mod block;
 mod buffer;
@@ -11,6 +12,7 @@ mod merge;
 pub mod packer;
 mod remote;
 mod topics;
+mod unpack;
 
 pub(crate) use block::by_instance::{BlockLimit, encode_searchable};
 pub(crate) use block::encode::Sealed;
@@ -22,6 +24,7 @@ pub(crate) use buffer::{BLOCK_PERIOD_NS, EncodedCut, SampleBuffers, rows_cost};
 pub(crate) use deferred::DeferredFiles;
 pub(crate) use directory::{Block, Directory};
 pub(crate) use file::{SampleFile, image, salvage};
-pub(crate) use merge::{MergeSizes, merge_blocks, select, unpack};
+pub(crate) use merge::{MergeSizes, merge_blocks};
 pub(crate) use remote::{RemoteSampleFile, SampleSource};
 pub(crate) use topics::Topics;
+pub(crate) use unpack::{select, unpack};

@@ -1,4 +1,7 @@
-//! Builds sample files, for holders that store volumes in another format.
+//! Builds a sample file in memory, outside of any store.
+//!
+//! A tier keeps old samples in another format, such as Parquet. It converts them back with this, so
+//! that a reader sees an ordinary file.
 
 use std::sync::Arc;
 
@@ -7,11 +10,13 @@ use tidewire_idl::Sample;
 use super::block::encode::{Sealed, encode};
 use super::block::lag::ReceptionLag;
 use super::block::plan::Plan;
-use super::block::rows::{MAX_BLOCK_SAMPLES, OpenBlock};
+use super::block::rows::{MAX_BLOCK_SAMPLES, NO_PERIOD, OpenBlock};
 use super::file::image;
 use crate::catalog::{Named, TopicMeta};
 use crate::journal::record::SampleHead;
 
+/// The payload bytes of a block. It is no option, since the same samples have to give the same
+/// file.
 const BLOCK_BYTES: usize = 256 << 10;
 
 /// Makes the bytes of a file that has samples of one topic, which is number 0 in it.
@@ -39,6 +44,7 @@ pub struct SamplePacker {
     name: String,
     plan: Option<Plan>,
     seq: u64,
+    /// The collection points. The position of each is the id of its series in the file.
     points: Vec<Arc<str>>,
     open: Option<OpenBlock>,
     blocks: Vec<(u32, Sealed)>,
@@ -46,7 +52,7 @@ pub struct SamplePacker {
 }
 
 impl SamplePacker {
-    /// For samples that came up to a journal seq.
+    /// Starts a file. `seq` is the sequence number of the last journal record that may be in it.
     pub fn new(topic: &TopicMeta, seq: u64) -> Self {
         Self {
             name: topic.name.clone(),
@@ -59,8 +65,8 @@ impl SamplePacker {
         }
     }
 
-    /// Has the file tell retention when its samples were received. That is not the default, since a file has to be rebuilt with the
-    /// very bytes that it had at first.
+    /// Has the file tell retention when its samples were received. That is not the default, since a
+    /// file has to be rebuilt with the very bytes that it had at first.
     #[doc(hidden)]
     #[must_use]
     pub fn with_reception_lag(self, keeps_lag: bool) -> Self {
@@ -69,28 +75,35 @@ impl SamplePacker {
 
     /// Adds a sample. Those of one point are best added one after the other.
     pub fn push(&mut self, sample: &Sample) {
-        let (info, payload) = (&sample.info, &sample.payload);
-        let is_last =
-            |points: &[Arc<str>], rows: &OpenBlock| *points[rows.series as usize] == *info.point;
-        let fits = |rows: &&OpenBlock| {
-            is_last(&self.points, rows)
-                && rows.len() < MAX_BLOCK_SAMPLES
-                && (rows.payload.is_empty() || rows.payload.len() + payload.len() <= BLOCK_BYTES)
-        };
-        if self.open.as_ref().is_none_or(|rows| !fits(&rows)) {
+        if !self.fits_open_block(sample) {
             self.seal();
-            let known = self.points.iter().rposition(|point| **point == *info.point);
-            let series = known.unwrap_or_else(|| {
-                self.points.push(info.point.clone());
-                self.points.len() - 1
-            });
-            self.open = Some(OpenBlock::new(series as u32, (0, 0)));
+            let series = self.series_of(&sample.info.point);
+            self.open = Some(OpenBlock::new(series, NO_PERIOD));
         }
+
         let Some(rows) = &mut self.open else { return };
-        let head = SampleHead::of(info, self.seq, rows.series);
-        rows.push(&head, payload);
+        let head = SampleHead::of(&sample.info, self.seq, rows.series);
+        rows.push(&head, &sample.payload);
     }
 
+    fn fits_open_block(&self, sample: &Sample) -> bool {
+        let Some(rows) = &self.open else { return false };
+        let is_same_series = *self.points[rows.series as usize] == *sample.info.point;
+        let has_room =
+            rows.payload.is_empty() || rows.payload.len() + sample.payload.len() <= BLOCK_BYTES;
+        is_same_series && has_room && rows.len() < MAX_BLOCK_SAMPLES
+    }
+
+    /// The series id of a collection point, which is assigned on first use.
+    fn series_of(&mut self, point: &Arc<str>) -> u32 {
+        if let Some(position) = self.points.iter().rposition(|known| known == point) {
+            return position as u32;
+        }
+        self.points.push(point.clone());
+        (self.points.len() - 1) as u32
+    }
+
+    /// Encodes the open block, if there is one.
     fn seal(&mut self) {
         if let Some(rows) = self.open.take() {
             let mut sealed = encode(&rows, self.plan.as_ref());
@@ -101,8 +114,10 @@ impl SamplePacker {
         }
     }
 
+    /// Returns the bytes of the file.
     pub fn finish(mut self) -> Vec<u8> {
         self.seal();
+
         let named = |(id, point): (u32, &Arc<str>)| Named {
             id,
             topic: 0,
@@ -111,6 +126,7 @@ impl SamplePacker {
         };
         let series = (0..).zip(&self.points).map(named).collect();
         let blocks = self.blocks.iter().map(|(series, sealed)| (*series, sealed)).collect();
-        image(self.seq, Vec::new(), series, blocks).0
+        let (bytes, _times) = image(self.seq, Vec::new(), series, blocks);
+        bytes
     }
 }

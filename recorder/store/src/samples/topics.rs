@@ -1,4 +1,9 @@
-//! The topics and series of an open store, and the catalog records that wait for the next group commit.
+//! The topics and series of an open store, and the catalog records that wait for the next group
+//! commit.
+//!
+//! A *series* is the samples of one topic from one collection point. Each change updates the
+//! catalog in memory and queues a record, which the commit thread writes before the samples that
+//! need it. The catalog also reserves *seqs*, the sequence numbers of the journal.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,7 +22,9 @@ const SEQS_PER_RESERVATION: u64 = 1 << 24;
 #[derive(Debug)]
 pub struct Topic {
     pub meta: Arc<TopicMeta>,
+    /// How payloads are split into columns, if the type allows it.
     pub plan: Option<Arc<Plan>>,
+    /// The id of the series at each collection point.
     pub series: HashMap<Arc<str>, u32>,
     pub samples: u64,
     pub payload_bytes: u64,
@@ -54,7 +61,7 @@ impl Topics {
         Self { topics, catalog, pending: Vec::new() }
     }
 
-    /// In order of their ids.
+    /// The topics in the order of their ids.
     pub fn all(&self) -> &[Topic] {
         &self.topics
     }
@@ -67,32 +74,50 @@ impl Topics {
         &self.catalog
     }
 
-    /// Adds or updates a topic. Returns its id, and whether the catalog has changed.
+    /// Adds or updates a topic. With another type, the same name gets another id. Returns the id,
+    /// and whether the catalog has changed.
     pub fn register(&mut self, meta: &TopicMeta) -> (TopicId, bool) {
-        let known = self.topics.iter().position(|t| t.meta.same_type(meta));
-        // A topic whose type was lost with the catalog gets it back, unless it had several types.
-        let lost = |t: &Topic| t.meta.name == meta.name && t.meta.type_name.is_empty();
-        let alone = self.topics.iter().filter(|t| lost(t)).count() == 1;
-        let known = known.or_else(|| self.topics.iter().position(lost).filter(|_| alone));
-        let id = known.unwrap_or(self.topics.len());
-        let same = |t: &Topic| t.meta.same_type(meta) && t.meta.qos == meta.qos;
-        let changed = !self.topics.get(id).is_some_and(same);
-        if changed {
-            let meta = Arc::new(meta.clone());
-            put_topic(&mut self.pending, id as u32, &meta);
-            match known {
-                Some(_) => {
-                    self.topics[id].plan = Topic::new(meta.clone()).plan;
-                    self.topics[id].meta = meta.clone();
-                    self.catalog.topics[id] = meta;
-                }
-                None => {
-                    self.catalog.topics.push(meta.clone());
-                    self.topics.push(Topic::new(meta));
-                }
-            }
+        let Some(id) = self.find(meta) else { return (self.add(meta), true) };
+
+        let known = &self.topics[id].meta;
+        let is_unchanged = known.same_type(meta) && known.qos == meta.qos;
+        if !is_unchanged {
+            self.update(id, meta);
         }
-        (TopicId(id as u32), changed)
+        (TopicId(id as u32), !is_unchanged)
+    }
+
+    /// The id of the known topic that `meta` describes.
+    fn find(&self, meta: &TopicMeta) -> Option<usize> {
+        if let Some(id) = self.topics.iter().position(|topic| topic.meta.same_type(meta)) {
+            return Some(id);
+        }
+
+        // A topic whose type was lost with the catalog gets it back, unless it had several types.
+        let mut untyped =
+            self.topics.iter().enumerate().filter(|(_, topic)| {
+                topic.meta.name == meta.name && topic.meta.type_name.is_empty()
+            });
+        let (id, _) = untyped.next()?;
+        if untyped.next().is_some() { None } else { Some(id) }
+    }
+
+    fn add(&mut self, meta: &TopicMeta) -> TopicId {
+        let id = self.topics.len() as u32;
+        let meta = Arc::new(meta.clone());
+        put_topic(&mut self.pending, id, &meta);
+        self.catalog.topics.push(meta.clone());
+        self.topics.push(Topic::new(meta));
+        TopicId(id)
+    }
+
+    /// Replaces the description of a topic, which keeps its series and its statistics.
+    fn update(&mut self, id: usize, meta: &TopicMeta) {
+        let meta = Arc::new(meta.clone());
+        put_topic(&mut self.pending, id as u32, &meta);
+        self.topics[id].plan = Topic::new(meta.clone()).plan;
+        self.topics[id].meta = meta.clone();
+        self.catalog.topics[id] = meta;
     }
 
     /// The series of a topic at a collection point. Creates it if it is new.
@@ -103,6 +128,7 @@ impl Topics {
         if let Some(series) = known.series.get(point) {
             return Ok(*series);
         }
+
         let series = self.catalog.series.len() as u32;
         known.series.insert(point.clone(), series);
         record::put_series(&mut self.pending, series, topic.0, point);
@@ -119,16 +145,19 @@ impl Topics {
     }
 
     pub fn of_series(&self, series: u32) -> Option<&Topic> {
-        self.topics.get(self.catalog.series.get(series as usize)?.topic.0 as usize)
+        let TopicId(topic) = self.catalog.series.get(series as usize)?.topic;
+        self.topics.get(topic as usize)
     }
 
-    /// The limit to which blocks by instance grow. `None` if there are too many series for that.
+    /// The limit to which a block grows if it is to be ordered by instance, which means by key.
+    /// Returns `None` if there are too many series for that.
     pub fn grown_limit(&self, block_bytes: usize) -> Option<BlockLimit> {
         let keyed = self.topics.iter().filter(|topic| topic.has_keys());
         BlockLimit::grown(block_bytes, keyed.map(|topic| topic.series.len()).sum())
     }
 
-    /// The limit to which a block of the ordinary size grows on, if it `is_worth` ordering by instance.
+    /// The limit to which a block of the ordinary size grows on, if it `is_worth` ordering by
+    /// instance.
     pub fn grow(
         &self,
         rows: &OpenBlock,
@@ -136,7 +165,7 @@ impl Topics {
         is_worth: fn(&OpenBlock, &Plan) -> bool,
     ) -> Option<BlockLimit> {
         let plan = self.of_series(rows.series)?.plan.as_ref()?;
-        is_worth(rows, plan).then(|| self.grown_limit(block_bytes))?
+        if is_worth(rows, plan) { self.grown_limit(block_bytes) } else { None }
     }
 
     /// The topic name of a series.
@@ -144,6 +173,7 @@ impl Topics {
         self.of_series(series).map_or("(lost topic)", |topic| &topic.meta.name).to_owned()
     }
 
+    /// A series as the directory of a sample file names it.
     pub fn named(&self, id: u32) -> Named {
         let meta = &self.catalog.series[id as usize];
         let name = self.of_series(id).map_or("", |topic| &topic.meta.name);
@@ -162,6 +192,7 @@ impl Topics {
         !self.pending.is_empty()
     }
 
+    /// Hands the queued catalog records to the commit thread.
     pub fn take_pending(&mut self) -> Vec<u8> {
         std::mem::take(&mut self.pending)
     }

@@ -1,4 +1,9 @@
-//! Decodes blocks.
+//! Decodes a block of samples, either whole or only its times or writers.
+//!
+//! A block is a sequence of *streams*, which are encoded columns: the [`Timeline`], the key hashes,
+//! the instance states and the payloads. The payloads of a *columnar* block are split into one
+//! stream per field, and the [`Plan`] of their type joins them again. Blocks that are ordered by
+//! instance are passed on to [`by_instance`].
 
 use std::sync::Arc;
 
@@ -7,25 +12,35 @@ use tidewire_idl::{Guid, InstanceState, KeyHash, Sample, SampleInfo};
 use tidewire_table::stream::{DecodeError, Streams};
 
 use super::by_instance::{self, is_by_instance};
-use super::encode::{SPLIT, WHOLE};
 use super::header::{BlockHeader, Encoding};
+use super::layout::{ENCAPSULATION_BYTES, ID_BYTES, SPLIT, STREAM_HEAD_BYTES, WHOLE, text_range};
 use super::plan::Plan;
 use super::rows::MAX_BLOCK_SAMPLES;
 use crate::journal::record::array_at;
 
+/// No more than this is reserved for payloads on the word of a header, which may be damaged.
+const MAX_RESERVED_BYTES: u64 = 1 << 20;
+
+/// The samples of a block by source time and arrival, with one array per field.
 #[derive(Debug)]
 pub struct Decoded {
+    /// The source times, in ns since the Unix epoch.
     pub source: Vec<i64>,
     pub reception: Vec<i64>,
+    /// The writers' sequence numbers.
     pub sequence: Vec<u64>,
+    /// The writers' GUIDs, with [`ID_BYTES`] for each sample.
     pub writer: Vec<u8>,
+    /// The key hashes, with [`ID_BYTES`] for each sample.
     pub key: Vec<u8>,
+    /// Each byte is an [`InstanceState`].
     pub state: Vec<u8>,
+    /// The end of each payload in `payload`.
     pub ends: Vec<u32>,
     pub payload: Vec<u8>,
 }
 
-/// The first four streams of a block.
+/// The first four streams of a block. The fields are those of [`Decoded`].
 #[derive(Debug)]
 pub struct Timeline {
     pub source: Vec<i64>,
@@ -40,17 +55,29 @@ impl Timeline {
         Self::read(&mut open(header, data)?, header.count as usize)
     }
 
-    fn read(streams: &mut Streams<'_>, n: usize) -> Result<Self, DecodeError> {
-        let source: Vec<i64> = streams.numbers(n)?;
-        let mut reception: Vec<i64> = streams.numbers(n)?;
-        reception.iter_mut().zip(&source).for_each(|(r, s)| *r = r.wrapping_add(*s));
-        let sequence = streams.numbers(n)?;
-        let writer = ids(streams, n)?;
+    fn read(streams: &mut Streams<'_>, count: usize) -> Result<Self, DecodeError> {
+        let source = streams.numbers(count)?;
+        let reception = read_receptions(streams, &source)?;
+        let sequence = streams.numbers(count)?;
+        let writer = read_ids(streams, count)?;
         Ok(Self { source, reception, sequence, writer })
+    }
+
+    pub fn writer_guid(&self, row: usize) -> Guid {
+        Guid(array_at(&self.writer, row * ID_BYTES))
     }
 }
 
-/// The columns of a block's data, after checking its checksum.
+/// Reads the reception times, which are stored as delays after the source times.
+fn read_receptions(streams: &mut Streams<'_>, source: &[i64]) -> Result<Vec<i64>, DecodeError> {
+    let mut times: Vec<i64> = streams.numbers(source.len())?;
+    for (time, source_time) in times.iter_mut().zip(source) {
+        *time = time.wrapping_add(*source_time);
+    }
+    Ok(times)
+}
+
+/// Checks a block's data against its header, and returns a reader of its streams.
 pub fn open<'a>(header: &BlockHeader, data: &'a [u8]) -> Result<Streams<'a>, DecodeError> {
     if data.len() != header.data_len as usize {
         return Err("the block's length does not match its index entry");
@@ -58,14 +85,14 @@ pub fn open<'a>(header: &BlockHeader, data: &'a [u8]) -> Result<Streams<'a>, Dec
     if crc32fast::hash(data) != header.data_crc {
         return Err("the block's checksum is wrong");
     }
-    let n = header.count as usize;
-    if n > MAX_BLOCK_SAMPLES {
+    let count = header.count as usize;
+    if count > MAX_BLOCK_SAMPLES {
         return Err("the block has more rows than blocks can have");
     }
-    Ok(Streams::new(data, n, header.payload_bytes))
+    Ok(Streams::new(data, count, header.payload_bytes))
 }
 
-/// As [`open`], for a reader of no more than the [`Timeline`].
+/// Opens a block of either order, for a reader of no more than the [`Timeline`].
 fn open_timeline<'a>(header: &BlockHeader, data: &'a [u8]) -> Result<Streams<'a>, DecodeError> {
     if !is_by_instance(data) {
         return open(header, data);
@@ -74,33 +101,39 @@ fn open_timeline<'a>(header: &BlockHeader, data: &'a [u8]) -> Result<Streams<'a>
     open(&header, data)
 }
 
+/// Decodes only the source times.
 pub fn times(header: &BlockHeader, data: &[u8]) -> Result<Vec<i64>, DecodeError> {
     open_timeline(header, data)?.numbers(header.count as usize)
 }
 
-/// Bytes at the beginning of a block that have all its times, unless it is ordered by instance.
+/// How many bytes at the beginning of a block are sure to have its source and reception times,
+/// unless it is ordered by instance.
 pub fn times_len(header: &BlockHeader) -> usize {
-    (header.data_len as usize).min(2 * (8 * header.count as usize + 5))
+    let uncompressed_stream = STREAM_HEAD_BYTES + size_of::<i64>() * header.count as usize;
+    (header.data_len as usize).min(2 * uncompressed_stream)
 }
 
-/// Decodes the reception times from that beginning. The checksum is of the whole block, so only a whole one is checked.
+/// Decodes the reception times from a block, or from its first [`times_len`] bytes. The checksum is
+/// of the whole block, so only a whole one is checked.
 pub fn receptions(header: &BlockHeader, data: &[u8]) -> Result<Vec<i64>, DecodeError> {
-    let n = (header.count as usize).min(MAX_BLOCK_SAMPLES);
-    let mut streams = match data.len() < header.data_len as usize {
-        true => Streams::new(data, n, header.payload_bytes),
-        false => open_timeline(header, data)?,
+    let count = (header.count as usize).min(MAX_BLOCK_SAMPLES);
+    let mut streams = if data.len() < header.data_len as usize {
+        Streams::new(data, count, header.payload_bytes)
+    } else {
+        open_timeline(header, data)?
     };
-    let (source, delay): (Vec<i64>, Vec<i64>) = (streams.numbers(n)?, streams.numbers(n)?);
-    Ok(source.iter().zip(delay).map(|(source, delay)| source.wrapping_add(delay)).collect())
+    let source = streams.numbers(count)?;
+    read_receptions(&mut streams, &source)
 }
 
 /// Decodes only the writers and their sequence numbers.
 pub fn writers(header: &BlockHeader, data: &[u8]) -> Result<Vec<(Guid, u64)>, DecodeError> {
-    let n = header.count as usize;
-    let Timeline { sequence, writer, .. } = Timeline::read(&mut open_timeline(header, data)?, n)?;
-    Ok((0..n).map(|i| Guid(array_at(&writer, i * 16))).zip(sequence).collect())
+    let count = header.count as usize;
+    let timeline = Timeline::read(&mut open_timeline(header, data)?, count)?;
+    Ok((0..count).map(|row| (timeline.writer_guid(row), timeline.sequence[row])).collect())
 }
 
+/// Decodes all samples. Only a columnar block needs the plan.
 pub fn rows(
     header: &BlockHeader,
     data: &[u8],
@@ -112,25 +145,29 @@ pub fn rows(
     rows_of(header, open(header, data)?, plan)
 }
 
+/// Decodes all samples from the opened streams of a block in time order, or of one part of a block
+/// by instance.
 pub fn rows_of(
     header: &BlockHeader,
     mut streams: Streams<'_>,
     plan: Option<&Plan>,
 ) -> Result<Decoded, DecodeError> {
-    let n = header.count as usize;
-    let Timeline { source, reception, sequence, writer } = Timeline::read(&mut streams, n)?;
-    let key = ids(&mut streams, n)?;
-    let state = streams.octets(n)?;
-    if state.iter().any(|&s| InstanceState::from_u8(s).is_none()) {
+    let count = header.count as usize;
+    let Timeline { source, reception, sequence, writer } = Timeline::read(&mut streams, count)?;
+    let key = read_ids(&mut streams, count)?;
+    let state = streams.octets(count)?;
+    if state.iter().any(|&state| InstanceState::from_u8(state).is_none()) {
         return Err("an instance state is out of range");
     }
+
     let (ends, payload) = match header.encoding {
-        Encoding::Raw => streams.texts(n)?,
+        Encoding::Raw => streams.texts(count)?,
         Encoding::Columnar => {
             let plan = plan.ok_or("the block is columnar but its topic has no type")?;
-            payloads(header, &mut streams, plan)?
+            join_payloads(header, &mut streams, plan)?
         }
     };
+
     if !streams.is_empty() {
         return Err("the block has bytes after its last column");
     }
@@ -140,39 +177,49 @@ pub fn rows_of(
     Ok(Decoded { source, reception, sequence, writer, key, state, ends, payload })
 }
 
-fn ids(streams: &mut Streams<'_>, n: usize) -> Result<Vec<u8>, DecodeError> {
-    let (ends, bytes) = streams.texts(n)?;
-    match ends.iter().zip(1..).all(|(&end, i)| end == i * 16) {
-        true => Ok(bytes),
-        false => Err("an identifier is not 16 bytes"),
+/// Reads a stream of GUIDs or key hashes.
+fn read_ids(streams: &mut Streams<'_>, count: usize) -> Result<Vec<u8>, DecodeError> {
+    let (ends, bytes) = streams.texts(count)?;
+    if !all_have_length(&ends, ID_BYTES) {
+        return Err("an identifier is not 16 bytes");
     }
+    Ok(bytes)
 }
 
-fn payloads(
+/// Whether the byte strings that end at these offsets all have one length.
+fn all_have_length(ends: &[u32], length: usize) -> bool {
+    ends.iter().zip(1..).all(|(&end, number)| end == number * length as u32)
+}
+
+/// Restores the payloads of a columnar block. Returns the end of each, and their bytes.
+fn join_payloads(
     header: &BlockHeader,
     streams: &mut Streams<'_>,
     plan: &Plan,
 ) -> Result<(Vec<u32>, Vec<u8>), DecodeError> {
     let kinds = streams.octets(header.count as usize)?;
-    let split = kinds.iter().filter(|&&k| k == SPLIT).count();
-    let (head_ends, heads) = streams.texts(split)?;
-    if head_ends.iter().zip(1..).any(|(&end, i)| end != i * 4) {
+    let split_count = kinds.iter().filter(|&&kind| kind == SPLIT).count();
+    let (head_ends, heads) = streams.texts(split_count)?;
+    if !all_have_length(&head_ends, ENCAPSULATION_BYTES) {
         return Err("an encapsulation header is not 4 bytes");
     }
-    let (whole_ends, whole) = streams.texts(kinds.len() - split)?;
-    let mut reader = plan.read(streams, split)?;
+    let (whole_ends, whole) = streams.texts(kinds.len() - split_count)?;
+    let mut joiner = plan.read(streams, split_count)?;
+
+    // The kind of each row says whether it takes the next split payload or the next whole one.
     let mut ends = Vec::with_capacity(kinds.len());
-    let mut payload = Vec::with_capacity(header.payload_bytes.min(1 << 20) as usize);
-    let (mut heads, mut wholes) = (heads.chunks_exact(4), whole_ends.iter());
+    let mut payload = Vec::with_capacity(header.payload_bytes.min(MAX_RESERVED_BYTES) as usize);
+    let mut heads = heads.chunks_exact(ENCAPSULATION_BYTES);
+    let mut whole_ends = whole_ends.iter();
     let mut whole_start = 0;
     for kind in kinds {
         match kind {
             SPLIT => {
                 let head = array_at(heads.next().ok_or("a header is missing")?, 0);
-                reader.join(head, &mut payload)?;
+                joiner.join(head, &mut payload)?;
             }
             WHOLE => {
-                let end = *wholes.next().ok_or("a payload is missing")? as usize;
+                let end = *whole_ends.next().ok_or("a payload is missing")? as usize;
                 payload.extend_from_slice(&whole[whole_start..end]);
                 whole_start = end;
             }
@@ -189,31 +236,28 @@ impl Decoded {
     }
 
     pub fn key_hash(&self, row: usize) -> &[u8] {
-        &self.key[row * size_of::<KeyHash>()..][..size_of::<KeyHash>()]
+        &self.key[row * ID_BYTES..][..ID_BYTES]
     }
 
     pub fn payload(&self, row: usize) -> &[u8] {
-        let start = row.checked_sub(1).map_or(0, |before| self.ends[before]);
-        &self.payload[start as usize..self.ends[row] as usize]
+        &self.payload[text_range(&self.ends, row)]
     }
 
-    /// The samples; their payloads share one buffer.
+    /// Turns the rows into samples of a collection point. Their payloads share one buffer.
     pub fn into_samples(self, point: &Arc<str>) -> Vec<Sample> {
         let payload = Bytes::from(self.payload);
-        let mut start = 0;
-        let ends = self.ends.iter().map(|&end| std::mem::replace(&mut start, end)..end);
-        ends.enumerate()
-            .map(|(i, range)| Sample {
+        (0..self.ends.len())
+            .map(|row| Sample {
                 info: SampleInfo {
-                    source_time: self.source[i],
-                    reception_time: self.reception[i],
-                    writer: Guid(array_at(&self.writer, i * 16)),
-                    sequence: self.sequence[i],
-                    key: KeyHash(array_at(&self.key, i * 16)),
-                    state: InstanceState::from_u8(self.state[i]).unwrap_or_default(),
+                    source_time: self.source[row],
+                    reception_time: self.reception[row],
+                    writer: Guid(array_at(&self.writer, row * ID_BYTES)),
+                    sequence: self.sequence[row],
+                    key: KeyHash(array_at(&self.key, row * ID_BYTES)),
+                    state: InstanceState::from_u8(self.state[row]).unwrap_or_default(),
                     point: point.clone(),
                 },
-                payload: payload.slice(range.start as usize..range.end as usize),
+                payload: payload.slice(text_range(&self.ends, row)),
             })
             .collect()
     }
@@ -224,11 +268,11 @@ mod tests {
     use super::*;
     use crate::journal::record::SampleHead;
     use crate::samples::block::encode::{encode, encode_uncompressed};
-    use crate::samples::block::rows::OpenBlock;
+    use crate::samples::block::rows::{NO_PERIOD, OpenBlock};
 
     /// A block of one sample of these bytes.
     fn block(payload: &[u8]) -> (BlockHeader, Vec<u8>) {
-        let mut rows = OpenBlock::new(0, (0, 0));
+        let mut rows = OpenBlock::new(0, NO_PERIOD);
         let head = SampleHead {
             seq: 1,
             series: 0,

@@ -1,20 +1,21 @@
 //! Encodes (seals) an open block into a header and compressed bytes.
+//!
+//! The bytes are a sequence of *streams*, which are encoded columns. A *raw* block has all payloads
+//! in one stream. In a *columnar* block, the [`Plan`] of their type splits them into one stream per
+//! field, which compresses better and can be read alone. A *text* is any string of bytes.
 
 use tidewire_table::stream::{put_numbers, put_octets};
 
-use super::decode::{self, Decoded};
+use super::decode;
 use super::header::{BlockHeader, Encoding, Stats};
 use super::lag::ReceptionLag;
 use super::large::{are_large, are_slow_to_compress, put_texts, put_texts_uncompressed};
+use super::layout::{ALIVE, ID_BYTES, SPLIT, TextColumn, WHOLE};
 use super::plan::{Columns, Plan, head_of};
 use super::rows::OpenBlock;
 
-/// Row kinds in a columnar block's first payload column.
-pub const SPLIT: u8 = 0;
-/// The payload is in the column of whole payloads.
-pub const WHOLE: u8 = 1;
-
-/// This is enough for the header of a picture or a point cloud, and far from the limits of decoding a block.
+/// This is enough for the header of a picture or a point cloud, and far from the limits of decoding
+/// a block.
 const MAX_BYTES_BESIDE_TEXTS: usize = 1024;
 
 /// An encoded block.
@@ -24,6 +25,7 @@ pub struct Sealed {
     pub data: Vec<u8>,
     /// Whether it is uncompressed only for lack of time, and is to be encoded again.
     pub is_deferred: bool,
+    /// How much later than their source times the samples were received.
     pub lag: ReceptionLag,
 }
 
@@ -34,7 +36,8 @@ impl Sealed {
     }
 }
 
-/// Encodes rows; columnar where a plan is given, fits, and gives back the very same bytes.
+/// Encodes rows in time order. The block is columnar if there is a plan that fits the payloads and
+/// gives back the very same bytes.
 pub fn encode(rows: &OpenBlock, plan: Option<&Plan>) -> Sealed {
     let sorted = rows.sorted();
     let rows = sorted.as_ref().unwrap_or(rows);
@@ -43,13 +46,14 @@ pub fn encode(rows: &OpenBlock, plan: Option<&Plan>) -> Sealed {
     {
         return sealed;
     }
+
     let mut data = Vec::new();
     put_info(&mut data, rows);
     put_texts(&mut data, &rows.ends, rows.payloads());
     seal(rows, rows.payloads().len(), Encoding::Raw, data, Vec::new())
 }
 
-/// As [`encode`], but leaves large payloads uncompressed if that saves much time.
+/// Encodes rows like [`encode`], but leaves large payloads uncompressed if that saves much time.
 pub fn encode_or_defer(rows: &OpenBlock, plan: Option<&Plan>) -> Sealed {
     if are_slow_to_compress(rows.len(), rows.payloads()) {
         Sealed { is_deferred: true, ..encode_uncompressed(rows) }
@@ -58,116 +62,153 @@ pub fn encode_or_defer(rows: &OpenBlock, plan: Option<&Plan>) -> Sealed {
     }
 }
 
+/// Encodes a raw block whose payloads are only copied.
 pub fn encode_uncompressed(rows: &OpenBlock) -> Sealed {
     let sorted = rows.sorted();
-    let (rows, mut data) = (sorted.as_ref().unwrap_or(rows), Vec::new());
+    let rows = sorted.as_ref().unwrap_or(rows);
+
+    let mut data = Vec::new();
     put_info(&mut data, rows);
     put_texts_uncompressed(&mut data, &rows.ends, rows.payloads());
     seal(rows, rows.payloads().len(), Encoding::Raw, data, Vec::new())
 }
 
+/// Encodes rows as a columnar block, in the order that they have. Returns `None` if most payloads
+/// cannot be split, or if they would not come back exactly.
 pub(super) fn columnar(rows: &OpenBlock, plan: &Plan) -> Option<Sealed> {
-    let n = rows.len();
-    let mut columns = plan.columns();
-    let mut kinds = Vec::with_capacity(n);
-    let (mut head_ends, mut heads) = (Vec::new(), Vec::new());
-    let (mut whole_ends, mut whole) = (Vec::new(), Vec::new());
-    let mut covered = true;
-    for i in 0..n {
-        let payload = rows.payload(i);
-        if rows.state[i] == 0 && plan.split(payload, &mut columns) {
-            if i == 0 {
-                columns.reserve_texts(n, rows.payloads().len());
-            }
-            kinds.push(SPLIT);
-            heads.extend_from_slice(&head_of(payload));
-            head_ends.push(heads.len() as u32);
-        } else {
-            covered &= rows.state[i] != 0;
-            kinds.push(WHOLE);
-            whole.extend_from_slice(payload);
-            whole_ends.push(whole.len() as u32);
-        }
-    }
-    if whole_ends.len() * 2 > n {
+    let SplitPayloads { kinds, heads, whole, columns, has_all_data } =
+        SplitPayloads::of(rows, plan);
+    if whole.ends.len() * 2 > rows.len() {
         return None;
     }
+
     let mut data = Vec::new();
     put_info(&mut data, rows);
     put_octets(&mut data, &kinds);
-    put_texts(&mut data, &head_ends, &heads);
-    put_texts(&mut data, &whole_ends, &whole);
+    put_texts(&mut data, &heads.ends, &heads.bytes);
+    put_texts(&mut data, &whole.ends, &whole.bytes);
     plan.write(&columns, &mut data, None);
-    let stats = if covered { plan.stats(&columns) } else { Vec::new() };
+    // Queries use statistics in place of the samples, so partial ones would give wrong answers.
+    let stats = if has_all_data { plan.stats(&columns) } else { Vec::new() };
     let sealed = seal(rows, rows.payloads().len(), Encoding::Columnar, data, stats);
+
     // What cannot be read back exactly is not allowed to replace what was received.
-    let is_exact = if whole_ends.is_empty() && are_mostly_large_texts(rows, &columns) {
+    let is_exact = if whole.ends.is_empty() && are_mostly_large_texts(rows, &columns) {
         joins_back(rows, plan, columns)
     } else {
-        decode::rows(&sealed.header, &sealed.data, Some(plan)).is_ok_and(|back| same(rows, &back))
+        decodes_back(rows, plan, &sealed)
     };
     is_exact.then_some(sealed)
 }
 
-/// Whether the samples are like pictures: a few members beside bytes that are compressed just as in a raw block.
+/// The payloads of a block, split into columns as far as possible.
+struct SplitPayloads {
+    /// Each row is [`SPLIT`] or [`WHOLE`].
+    kinds: Vec<u8>,
+    /// The encapsulation headers of the split payloads.
+    heads: TextColumn,
+    /// The payloads that were not split.
+    whole: TextColumn,
+    columns: Columns,
+    /// Whether all data samples were split. Disposes and unregisters never are.
+    has_all_data: bool,
+}
+
+impl SplitPayloads {
+    fn of(rows: &OpenBlock, plan: &Plan) -> Self {
+        let mut split = Self {
+            kinds: Vec::with_capacity(rows.len()),
+            heads: TextColumn::default(),
+            whole: TextColumn::default(),
+            columns: plan.columns(),
+            has_all_data: true,
+        };
+        for row in 0..rows.len() {
+            let payload = rows.payload(row);
+            if rows.is_alive(row) && plan.split(payload, &mut split.columns) {
+                if row == 0 {
+                    split.columns.reserve_texts(rows.len(), rows.payloads().len());
+                }
+                split.kinds.push(SPLIT);
+                split.heads.push(&head_of(payload));
+            } else {
+                split.has_all_data &= !rows.is_alive(row);
+                split.kinds.push(WHOLE);
+                split.whole.push(payload);
+            }
+        }
+        split
+    }
+}
+
+/// Whether the samples are like pictures: a few members beside bytes that are compressed just as in
+/// a raw block.
 fn are_mostly_large_texts(rows: &OpenBlock, columns: &Columns) -> bool {
     let other_bytes = rows.payloads().len() - columns.text_bytes();
     are_large(rows.len(), rows.payloads()) && other_bytes <= MAX_BYTES_BESIDE_TEXTS * rows.len()
 }
 
-/// Whether the columns give the payloads back. Unlike decoding the block, this decompresses nothing.
+/// Whether the columns give the payloads back. Unlike decoding the block, this decompresses
+/// nothing.
 fn joins_back(rows: &OpenBlock, plan: &Plan, columns: Columns) -> bool {
-    let mut reader = plan.reader_of(columns);
+    let mut joiner = plan.joiner_of(columns);
     let mut joined = Vec::with_capacity(rows.payload(0).len());
     (0..rows.len()).map(|row| rows.payload(row)).all(|payload| {
         joined.clear();
-        reader.join(head_of(payload), &mut joined).is_ok() && joined == payload
+        joiner.join(head_of(payload), &mut joined).is_ok() && joined == payload
     })
 }
 
-fn same(rows: &OpenBlock, back: &Decoded) -> bool {
-    rows.payloads() == back.payload && rows.ends == back.ends
+/// Whether decoding the block gives the payloads back.
+fn decodes_back(rows: &OpenBlock, plan: &Plan, sealed: &Sealed) -> bool {
+    let Ok(decoded) = decode::rows(&sealed.header, &sealed.data, Some(plan)) else { return false };
+    rows.payloads() == decoded.payload && rows.ends == decoded.ends
 }
 
+/// Writes the streams with which raw and columnar blocks both begin: everything but the payloads.
 pub(super) fn put_info(out: &mut Vec<u8>, rows: &OpenBlock) {
     put_timeline(out, rows);
-    put_ids(out, rows.key.iter().map(|k| k.0));
+    put_ids(out, rows.key.iter().map(|key| key.0));
     put_octets(out, &rows.state);
 }
 
 /// Writes when each sample was written and received, and by whom.
 pub(super) fn put_timeline(out: &mut Vec<u8>, rows: &OpenBlock) {
+    let times = rows.source.iter().zip(&rows.reception);
     let delay: Vec<i64> =
-        rows.source.iter().zip(&rows.reception).map(|(s, r)| r.wrapping_sub(*s)).collect();
+        times.map(|(source, reception)| reception.wrapping_sub(*source)).collect();
     put_numbers(out, &rows.source);
     put_numbers(out, &delay);
     put_numbers(out, &rows.sequence);
-    put_ids(out, rows.writer.iter().map(|w| w.0));
+    put_ids(out, rows.writer.iter().map(|writer| writer.0));
 }
 
-fn put_ids(out: &mut Vec<u8>, ids: impl Iterator<Item = [u8; 16]>) {
+fn put_ids(out: &mut Vec<u8>, ids: impl Iterator<Item = [u8; ID_BYTES]>) {
     let bytes: Vec<u8> = ids.flatten().collect();
-    let ends: Vec<u32> = (1..=bytes.len() as u32 / 16).map(|i| i * 16).collect();
+    let ends: Vec<u32> = (1..=bytes.len() / ID_BYTES).map(|i| (i * ID_BYTES) as u32).collect();
     put_texts(out, &ends, &bytes);
 }
 
+/// Adds the header to the encoded `data` of some rows. It takes the time range from the first and
+/// the last row.
 pub(super) fn seal(
     rows: &OpenBlock,
-    payload: usize,
+    payload_bytes: usize,
     encoding: Encoding,
     mut data: Vec<u8>,
     stats: Vec<Stats>,
 ) -> Sealed {
     // A compressor reserves space for the worst case, and no limit counts the excess.
     data.shrink_to_fit();
+
     let header = BlockHeader {
         count: rows.len() as u32,
-        alive: rows.state.iter().filter(|&&s| s == 0).count() as u32,
+        alive: rows.state.iter().filter(|&&state| state == ALIVE).count() as u32,
         first_seq: rows.first_seq,
         last_seq: rows.last_seq,
         min_time: rows.source.first().copied().unwrap_or_default(),
         max_time: rows.source.last().copied().unwrap_or_default(),
-        payload_bytes: payload as u64,
+        payload_bytes: payload_bytes as u64,
         data_len: data.len() as u32,
         data_crc: crc32fast::hash(&data),
         encoding,

@@ -1,4 +1,8 @@
 //! Blocks whose payloads were imported as zstd frames, which are stored without recompression.
+//!
+//! An MCAP file has its messages in compressed chunks. A block can keep those frames, and refer to
+//! *excerpts* of their content: either to whole payloads, or, if the [`Plan`] of their type splits
+//! them into columns, to the one byte string that takes most of each, such as a picture's pixels.
 
 use std::ops::Range;
 
@@ -6,13 +10,14 @@ use bytes::Bytes;
 use tidewire_table::stream::{Frame, Streams, put_excerpts, put_octets, put_texts};
 
 use super::decode;
-use super::encode::{SPLIT, Sealed, encode, put_info, seal};
+use super::encode::{Sealed, encode, put_info, seal};
 use super::header::Encoding;
-use super::plan::{Plan, head_of};
-use super::rows::OpenBlock;
+use super::layout::{ALIVE, SPLIT, TextColumn};
+use super::plan::{ColumnOverride, Plan, head_of};
+use super::rows::{NO_PERIOD, OpenBlock};
 use crate::journal::record::SampleHead;
 
-/// Capacity for the streams besides the frames.
+/// A block reserves this much for its other columns, so that the frames are not copied again.
 const EXTRA_BYTES: usize = 64 << 10;
 
 /// A sample without its payload, and the payload's position in the decompressed frames.
@@ -25,111 +30,141 @@ pub struct FramedSample {
 /// Samples of one series whose payloads are in zstd frames.
 #[derive(Debug)]
 pub struct Framed {
-    /// By (source time, arrival).
-    framed: Vec<FramedSample>,
+    /// The samples by source time and arrival.
+    samples: Vec<FramedSample>,
+    /// The frames.
     packed: Bytes,
+    /// The decompressed content of the frames.
     plain: Bytes,
 }
 
+/// The blocks that were made of some imported samples.
 #[derive(Debug)]
 pub struct Encoded {
     pub blocks: Vec<Sealed>,
+    /// Whether a block refers to excerpts, which needs a newer format version.
     pub has_excerpts: bool,
 }
 
 impl Framed {
-    pub fn new(mut framed: Vec<FramedSample>, packed: Bytes, plain: Bytes) -> Self {
-        framed.sort_by_key(|framed| framed.head.source_time);
-        Self { framed, packed, plain }
+    pub fn new(mut samples: Vec<FramedSample>, packed: Bytes, plain: Bytes) -> Self {
+        samples.sort_by_key(|sample| sample.head.source_time);
+        Self { samples, packed, plain }
     }
 
-    /// Keeps the frames as they are, unless columns are better: where payloads have many values and no large text, such as a
-    /// picture. Those become blocks with `enough` bytes each.
-    pub fn encode(&self, plan: Option<&Plan>, enough: usize) -> Encoded {
+    /// Encodes one block that keeps the frames as they are, unless the first payload has many
+    /// values and no large byte string. Columns are better for such payloads, so they become
+    /// ordinary blocks of `block_bytes`.
+    pub fn encode(&self, plan: Option<&Plan>, block_bytes: usize) -> Encoded {
         let first = self.payloads().next().unwrap_or_default();
-        let widest = match plan.and_then(|plan| Some((plan, plan.widest(first)?))) {
-            Some((_, None)) => {
-                let blocks = self.columns(plan, enough);
-                return Encoded { blocks, has_excerpts: false };
-            }
-            Some((plan, Some(widest))) => Some((plan, widest)),
-            None => None,
-        };
-        let mut rows = OpenBlock::new(0, (0, 0));
-        self.framed.iter().for_each(|framed| rows.push(&framed.head, &[]));
-        let sealed = widest.and_then(|(plan, widest)| self.columnar(&rows, plan, widest));
-        let sealed = sealed.unwrap_or_else(|| {
-            let mut data = Vec::with_capacity(self.packed.len() + EXTRA_BYTES);
-            put_info(&mut data, &rows);
-            let places: Vec<_> = self.framed.iter().map(|framed| framed.place.clone()).collect();
-            put_excerpts(&mut data, &places, self.frame());
-            seal(&rows, self.bytes(), Encoding::Raw, data, Vec::new())
-        });
-        Encoded { blocks: vec![sealed], has_excerpts: true }
+        let mut columnar = None;
+        if let Some(plan) = plan
+            && let Some(columns) = plan.split_one(first)
+        {
+            let Some(widest) = columns.text_column_larger_than(first.len() / 2) else {
+                return Encoded { blocks: self.recompress(plan, block_bytes), has_excerpts: false };
+            };
+            columnar = self.columnar_block(plan, widest);
+        }
+
+        let block = columnar.unwrap_or_else(|| self.raw_block());
+        Encoded { blocks: vec![block], has_excerpts: true }
     }
 
-    fn columns(&self, plan: Option<&Plan>, enough: usize) -> Vec<Sealed> {
-        let (mut blocks, mut rows) = (Vec::new(), OpenBlock::new(0, (0, 0)));
-        for (framed, payload) in self.framed.iter().zip(self.payloads()) {
-            if rows.payload.len() >= enough {
-                blocks.push(encode(&rows, plan));
-                rows.reset(0, (0, 0));
+    /// Encodes ordinary blocks, without the frames.
+    fn recompress(&self, plan: &Plan, block_bytes: usize) -> Vec<Sealed> {
+        let mut blocks = Vec::new();
+        let mut rows = OpenBlock::new(0, NO_PERIOD);
+        for (sample, payload) in self.samples.iter().zip(self.payloads()) {
+            if rows.payload.len() >= block_bytes {
+                blocks.push(encode(&rows, Some(plan)));
+                rows.reset(0, NO_PERIOD);
             }
-            rows.push(&framed.head, payload);
+            rows.push(&sample.head, payload);
         }
-        blocks.push(encode(&rows, plan));
+        blocks.push(encode(&rows, Some(plan)));
         blocks
     }
 
-    /// One text of each payload stays in its frame.
-    fn columnar(&self, rows: &OpenBlock, plan: &Plan, widest: usize) -> Option<Sealed> {
-        if rows.state.iter().any(|state| *state != 0) {
+    /// Encodes a block whose whole payloads are excerpts.
+    fn raw_block(&self) -> Sealed {
+        let rows = self.rows_without_payloads();
+        let excerpts: Vec<_> = self.samples.iter().map(|sample| sample.place.clone()).collect();
+
+        let mut data = Vec::with_capacity(self.packed.len() + EXTRA_BYTES);
+        put_info(&mut data, &rows);
+        put_excerpts(&mut data, &excerpts, self.frame());
+        seal(&rows, self.payload_bytes(), Encoding::Raw, data, Vec::new())
+    }
+
+    /// Encodes a columnar block in which the values of one column are excerpts. Returns `None`
+    /// unless every payload can be split and comes back exactly.
+    fn columnar_block(&self, plan: &Plan, excerpt_column: usize) -> Option<Sealed> {
+        let rows = self.rows_without_payloads();
+        if rows.state.iter().any(|state| *state != ALIVE) {
             return None;
         }
+
         let mut columns = plan.columns();
-        let (mut ends, mut heads) = (Vec::new(), Vec::new());
-        let mut texts = Vec::new();
-        for (payload, FramedSample { place, .. }) in self.payloads().zip(&self.framed) {
-            let own = plan.split_but(Some(widest), payload, &mut columns)?;
-            let place =
-                |own: Range<usize>| own.start as u32 + place.start..own.end as u32 + place.start;
-            texts.extend(own.into_iter().map(place));
-            heads.extend_from_slice(&head_of(payload));
-            ends.push(heads.len() as u32);
+        let mut heads = TextColumn::default();
+        let mut excerpts = Vec::new();
+        for (sample, payload) in self.samples.iter().zip(self.payloads()) {
+            let offset = sample.place.start;
+            for range in plan.split_except(Some(excerpt_column), payload, &mut columns)? {
+                excerpts.push(offset + range.start as u32..offset + range.end as u32);
+            }
+            heads.push(&head_of(payload));
         }
+
         let mut data = Vec::with_capacity(self.packed.len() + EXTRA_BYTES);
-        put_info(&mut data, rows);
+        put_info(&mut data, &rows);
         put_octets(&mut data, &vec![SPLIT; rows.len()]);
-        put_texts(&mut data, &ends, &heads);
+        put_texts(&mut data, &heads.ends, &heads.bytes);
+        // The column of whole payloads is empty.
         put_texts(&mut data, &[], &[]);
-        let excerpts = |out: &mut Vec<u8>| put_excerpts(out, &texts, self.frame());
-        plan.write(&columns, &mut data, Some((widest, &excerpts)));
+        let write = &|out: &mut Vec<u8>| put_excerpts(out, &excerpts, self.frame());
+        plan.write(&columns, &mut data, Some(ColumnOverride { column: excerpt_column, write }));
+
         let stats = plan.stats(&columns);
-        let sealed = seal(rows, self.bytes(), Encoding::Columnar, data, stats);
-        // As for other blocks, but what the frame holds is known: the payloads came from there.
-        let streams = Streams::new(&sealed.data, rows.len(), sealed.header.payload_bytes);
-        let back =
-            decode::rows_of(&sealed.header, streams.knowing(&self.plain), Some(plan)).ok()?;
-        let mut at = 0;
-        let same = self.payloads().all(|payload| {
-            let own = back.payload.get(at..at + payload.len());
-            at += payload.len();
-            own == Some(payload)
-        });
-        same.then_some(sealed)
+        let sealed = seal(&rows, self.payload_bytes(), Encoding::Columnar, data, stats);
+        self.decodes_back(&sealed, plan).then_some(sealed)
+    }
+
+    /// Whether decoding the block gives the payloads back. The frames are not decompressed for it,
+    /// since the payloads came from there.
+    fn decodes_back(&self, sealed: &Sealed, plan: &Plan) -> bool {
+        let streams = Streams::new(&sealed.data, self.samples.len(), sealed.header.payload_bytes)
+            .knowing(&self.plain);
+        let Ok(decoded) = decode::rows_of(&sealed.header, streams, Some(plan)) else {
+            return false;
+        };
+
+        let mut rest = &decoded.payload[..];
+        for payload in self.payloads() {
+            let Some(after) = rest.strip_prefix(payload) else { return false };
+            rest = after;
+        }
+        true
+    }
+
+    fn rows_without_payloads(&self) -> OpenBlock {
+        let mut rows = OpenBlock::new(0, NO_PERIOD);
+        for sample in &self.samples {
+            rows.push(&sample.head, &[]);
+        }
+        rows
     }
 
     fn payloads(&self) -> impl Iterator<Item = &[u8]> {
-        let payload =
-            |framed: &FramedSample| framed.place.start as usize..framed.place.end as usize;
-        self.framed.iter().map(move |framed| &self.plain[payload(framed)])
+        let places = self.samples.iter().map(|sample| &sample.place);
+        places.map(|place| &self.plain[place.start as usize..place.end as usize])
     }
 
     fn frame(&self) -> Frame<'_> {
         Frame { packed: &self.packed, plain: &self.plain }
     }
 
-    fn bytes(&self) -> usize {
+    fn payload_bytes(&self) -> usize {
         self.payloads().map(<[u8]>::len).sum()
     }
 }

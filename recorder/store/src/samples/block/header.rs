@@ -1,17 +1,40 @@
-//! The header of a block: counts, time range and statistics.
+//! The header of a block of samples: counts, time range and statistics.
+//!
+//! Headers are stored apart from the blocks, in the directory of their file, so a query can skip or
+//! count a block without reading it. A stored header has a fixed part, the statistics of each
+//! numeric column, and the CRC-32 of both. Numbers are little-endian.
 
 use crate::journal::record::{array_at, u32_at, u64_at};
 
 const VERSION: u8 = 1;
-/// The version of a block by instance. An earlier release then refuses the file of a peer, and does not copy what it cannot decode.
+/// The version of a block by instance. An earlier release then refuses the file of a peer, and does
+/// not copy what it cannot decode.
 const BY_INSTANCE_VERSION: u8 = 2;
 /// The flag of a block that is ordered by instance. Its data says so too.
 pub(crate) const BY_INSTANCE: u32 = 2;
-const FIXED: usize = 64;
-const STAT: usize = 28;
-/// The offset of the flags, which earlier releases write as zero and ignore.
-const FLAGS: usize = 12;
+const FIXED_BYTES: usize = 64;
+const STATS_BYTES: usize = 28;
+const CRC_BYTES: usize = 4;
 
+/// Offsets in the fixed part.
+mod field {
+    pub const VERSION: usize = 0;
+    pub const ENCODING: usize = 1;
+    pub const STATS_COUNT: usize = 2;
+    pub const COUNT: usize = 4;
+    pub const ALIVE: usize = 8;
+    /// Earlier releases write the flags as zero, and ignore them.
+    pub const FLAGS: usize = 12;
+    pub const FIRST_SEQ: usize = 16;
+    pub const LAST_SEQ: usize = 24;
+    pub const MIN_TIME: usize = 32;
+    pub const MAX_TIME: usize = 40;
+    pub const PAYLOAD_BYTES: usize = 48;
+    pub const DATA_LEN: usize = 56;
+    pub const DATA_CRC: usize = 60;
+}
+
+/// How a block stores its payloads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Encoding {
     /// Payload bytes, compressed.
@@ -20,26 +43,46 @@ pub enum Encoding {
     Columnar,
 }
 
+/// The statistics of one numeric column of a block.
 #[derive(Clone, Copy, Debug, PartialEq, Default)]
 pub struct Stats {
-    /// Values: one per data sample.
+    /// The number of values, which is one per data sample.
     pub count: u32,
-    /// Smallest value; rounded down where a 64-bit integer has no exact `f64`. `-inf` where the
-    /// block holds a NaN, so that it is never pruned.
+    /// The smallest value, rounded down where a 64-bit integer has no exact `f64`. It is `-inf` if
+    /// the block holds a NaN, so that the block is never pruned.
     pub min: f64,
-    /// Largest value; rounded up, `inf` likewise.
+    /// The largest value, rounded up. It is `inf` if the block holds a NaN.
     pub max: f64,
-    /// Sum of the values; NaN where the block holds one.
+    /// The sum of the values. It is NaN if the block holds one.
     pub sum: f64,
+}
+
+impl Stats {
+    fn write(&self, out: &mut Vec<u8>) {
+        out.extend_from_slice(&self.count.to_le_bytes());
+        out.extend_from_slice(&self.min.to_le_bytes());
+        out.extend_from_slice(&self.max.to_le_bytes());
+        out.extend_from_slice(&self.sum.to_le_bytes());
+    }
+
+    fn read(bytes: &[u8]) -> Self {
+        Self {
+            count: u32_at(bytes, 0),
+            min: f64::from_le_bytes(array_at(bytes, 4)),
+            max: f64::from_le_bytes(array_at(bytes, 12)),
+            sum: f64::from_le_bytes(array_at(bytes, 20)),
+        }
+    }
 }
 
 /// What is known of a block without decoding it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct BlockHeader {
+    /// The number of samples.
     pub count: u32,
     /// Data samples among them; the rest are disposes and unregisters.
     pub alive: u32,
-    /// Journal seq of the first sample that arrived.
+    /// The journal's sequence number (seq) of the first sample that arrived.
     pub first_seq: u64,
     /// Journal seq of the last sample that arrived.
     pub last_seq: u64,
@@ -49,10 +92,13 @@ pub struct BlockHeader {
     pub max_time: i64,
     /// Sum of the payload sizes.
     pub payload_bytes: u64,
+    /// The size of the encoded block.
     pub data_len: u32,
+    /// The CRC-32 of the encoded block.
     pub data_crc: u32,
     pub encoding: Encoding,
-    /// Statistics, in the order of the type's numeric columns; empty where they do not cover every data sample of the block.
+    /// Statistics, in the order of the type's numeric columns; empty where they do not cover every
+    /// data sample of the block.
     pub stats: Vec<Stats>,
 }
 
@@ -63,11 +109,12 @@ impl BlockHeader {
 
     /// The flags in the bytes of a valid header.
     pub(crate) fn flags(bytes: &[u8]) -> u32 {
-        u32_at(bytes, FLAGS)
+        u32_at(bytes, field::FLAGS)
     }
 
+    /// Encodes the header with flags, which the directory of a sample file defines.
     pub(crate) fn write_with(&self, flags: u32) -> Vec<u8> {
-        let mut out = Vec::with_capacity(FIXED + self.stats.len() * STAT + 4);
+        let mut out = Vec::with_capacity(FIXED_BYTES + self.stats.len() * STATS_BYTES + CRC_BYTES);
         out.push(if flags & BY_INSTANCE == 0 { VERSION } else { BY_INSTANCE_VERSION });
         out.push(self.encoding as u8);
         out.extend_from_slice(&(self.stats.len() as u16).to_le_bytes());
@@ -81,56 +128,50 @@ impl BlockHeader {
         out.extend_from_slice(&self.payload_bytes.to_le_bytes());
         out.extend_from_slice(&self.data_len.to_le_bytes());
         out.extend_from_slice(&self.data_crc.to_le_bytes());
-        for stat in &self.stats {
-            out.extend_from_slice(&stat.count.to_le_bytes());
-            out.extend_from_slice(&stat.min.to_le_bytes());
-            out.extend_from_slice(&stat.max.to_le_bytes());
-            out.extend_from_slice(&stat.sum.to_le_bytes());
+        for stats in &self.stats {
+            stats.write(&mut out);
         }
+
         let crc = crc32fast::hash(&out);
         out.extend_from_slice(&crc.to_le_bytes());
         out
     }
 
     pub(crate) fn read(bytes: &[u8]) -> Result<Self, String> {
-        if bytes.len() < FIXED + 4 {
+        if bytes.len() < FIXED_BYTES + CRC_BYTES {
             return Err(format!("a block header of {} bytes is too short", bytes.len()));
         }
-        let (body, crc) = bytes.split_at(bytes.len() - 4);
+        let (body, crc) = bytes.split_at(bytes.len() - CRC_BYTES);
         if crc32fast::hash(body) != u32_at(crc, 0) {
             return Err("the block header's checksum is wrong".into());
         }
-        if !matches!(body[0], VERSION | BY_INSTANCE_VERSION) {
-            return Err(format!("block version {} is not known", body[0]));
+
+        let version = body[field::VERSION];
+        if !matches!(version, VERSION | BY_INSTANCE_VERSION) {
+            return Err(format!("block version {version} is not known"));
         }
-        let encoding = match body[1] {
+        let encoding = match body[field::ENCODING] {
             0 => Encoding::Raw,
             1 => Encoding::Columnar,
             other => return Err(format!("block encoding {other} is not known")),
         };
-        let n = u16::from_le_bytes([body[2], body[3]]) as usize;
-        if body.len() != FIXED + n * STAT {
+        let stats_count = u16::from_le_bytes(array_at(body, field::STATS_COUNT)) as usize;
+        if body.len() != FIXED_BYTES + stats_count * STATS_BYTES {
             return Err("the block header's length does not fit its statistics".into());
         }
-        let f64_at = |at| f64::from_le_bytes(array_at(body, at));
-        let stats = (0..n).map(|i| FIXED + i * STAT).map(|at| Stats {
-            count: u32_at(body, at),
-            min: f64_at(at + 4),
-            max: f64_at(at + 12),
-            sum: f64_at(at + 20),
-        });
+
         Ok(Self {
-            count: u32_at(body, 4),
-            alive: u32_at(body, 8),
-            first_seq: u64_at(body, 16),
-            last_seq: u64_at(body, 24),
-            min_time: u64_at(body, 32) as i64,
-            max_time: u64_at(body, 40) as i64,
-            payload_bytes: u64_at(body, 48),
-            data_len: u32_at(body, 56),
-            data_crc: u32_at(body, 60),
+            count: u32_at(body, field::COUNT),
+            alive: u32_at(body, field::ALIVE),
+            first_seq: u64_at(body, field::FIRST_SEQ),
+            last_seq: u64_at(body, field::LAST_SEQ),
+            min_time: u64_at(body, field::MIN_TIME) as i64,
+            max_time: u64_at(body, field::MAX_TIME) as i64,
+            payload_bytes: u64_at(body, field::PAYLOAD_BYTES),
+            data_len: u32_at(body, field::DATA_LEN),
+            data_crc: u32_at(body, field::DATA_CRC),
             encoding,
-            stats: stats.collect(),
+            stats: body[FIXED_BYTES..].chunks_exact(STATS_BYTES).map(Stats::read).collect(),
         })
     }
 }

@@ -1,4 +1,8 @@
-//! Columns of large byte strings, such as pictures and point clouds. They have their own settings of zstd.
+//! Writes columns of large byte strings, such as pictures and point clouds, with their own settings
+//! of zstd.
+//!
+//! The result is an ordinary *stream*, an encoded column, so it needs no special reader. A *trial*
+//! compresses a few pieces first, to learn cheaply whether compressing everything pays.
 
 use std::cell::RefCell;
 use std::io::{self, Cursor};
@@ -7,16 +11,14 @@ use tidewire_table::stream::{self, put_numbers};
 use zstd::bulk::Compressor;
 use zstd::zstd_safe::{CParameter, compress_bound};
 
+use super::layout::{STREAM_HEAD_BYTES, codec};
+
 /// Strings of this average size are large.
 const MIN_LARGE_BYTES: usize = 32 << 10;
 
-/// Codecs of streams, and the bytes before a stream's content.
-const ZSTD: u8 = 2;
-const PLAIN: u8 = 3;
-const STREAM_HEAD: usize = 5;
-
-/// Sensor data repeats only in short runs, which zstd's level 1 does not look for. With these two changes it stores a noisy picture
-/// in 59 % of its size instead of 90 %. Level 3 needs 66 %, and more time.
+/// Sensor data repeats only in short runs, which zstd's level 1 does not look for. With these two
+/// changes it stores a noisy picture in 59 % of its size instead of 90 %. Level 3 needs 66 %, and
+/// more time.
 const LEVEL: i32 = 1;
 const TUNING: [CParameter; 2] = [CParameter::MinMatch(4), CParameter::HashLog(16)];
 
@@ -40,6 +42,7 @@ enum Redundancy {
     None,
 }
 
+/// Whether `count` strings, which are concatenated in `bytes`, are large on average.
 pub fn are_large(count: usize, bytes: &[u8]) -> bool {
     count > 0 && bytes.len() / count >= MIN_LARGE_BYTES
 }
@@ -58,7 +61,8 @@ pub fn put_texts(out: &mut Vec<u8>, ends: &[u32], bytes: &[u8]) {
     put_joined(out, ends, bytes, is_compressible);
 }
 
-/// As [`put_texts`], with a single copy. There is at least one string.
+/// Writes a column like [`put_texts`], but only copies the bytes, once. There must be at least one
+/// string.
 pub fn put_texts_uncompressed(out: &mut Vec<u8>, ends: &[u32], bytes: &[u8]) {
     put_joined(out, ends, bytes, false);
 }
@@ -69,27 +73,30 @@ fn put_joined(out: &mut Vec<u8>, ends: &[u32], bytes: &[u8], compresses: bool) {
     let lengths: Vec<u32> = ends.iter().zip(starts).map(|(end, start)| end - start).collect();
     let outer = begin_stream(out);
     put_numbers(out, &lengths);
+
     let inner = begin_stream(out);
     let start = out.len();
     if compresses && compress(bytes, out).is_ok_and(|size| size < bytes.len()) {
-        end_stream(out, inner, ZSTD);
+        end_stream(out, inner, codec::ZSTD);
     } else {
         out.truncate(start);
         out.extend_from_slice(bytes);
-        end_stream(out, inner, PLAIN);
+        end_stream(out, inner, codec::PLAIN);
     }
-    end_stream(out, outer, PLAIN);
+    end_stream(out, outer, codec::PLAIN);
 }
 
+/// Leaves room for the head of a stream, and returns its offset for [`end_stream`].
 fn begin_stream(out: &mut Vec<u8>) -> usize {
-    out.extend_from_slice(&[0; STREAM_HEAD]);
-    out.len() - STREAM_HEAD
+    out.extend_from_slice(&[0; STREAM_HEAD_BYTES]);
+    out.len() - STREAM_HEAD_BYTES
 }
 
+/// Fills in the head of the stream that runs from `start` to the end of `out`.
 fn end_stream(out: &mut [u8], start: usize, codec: u8) {
-    let length = (out.len() - start - STREAM_HEAD) as u32;
+    let length = (out.len() - start - STREAM_HEAD_BYTES) as u32;
     out[start] = codec;
-    out[start + 1..start + STREAM_HEAD].copy_from_slice(&length.to_le_bytes());
+    out[start + 1..start + STREAM_HEAD_BYTES].copy_from_slice(&length.to_le_bytes());
 }
 
 /// Appends a zstd frame and returns its size.
@@ -120,12 +127,14 @@ fn has_reliable_trial(bytes: &[u8]) -> bool {
     bytes.len() / TRIAL_PIECE_FRACTION >= MAX_TRIAL_PIECE_BYTES
 }
 
+/// Compresses pieces that are spread evenly over some large strings.
 fn trial(bytes: &[u8]) -> Redundancy {
     let piece_bytes = (bytes.len() / TRIAL_PIECE_FRACTION).min(MAX_TRIAL_PIECE_BYTES);
     let mut pieces = Vec::with_capacity(TRIAL_PIECES * piece_bytes);
     for part in bytes.chunks_exact(bytes.len() / TRIAL_PIECES) {
         pieces.extend_from_slice(&part[part.len() / 2..][..piece_bytes]);
     }
+
     let size = compress(&pieces, &mut Vec::new()).unwrap_or(pieces.len());
     if size <= pieces.len() / 8 {
         Redundancy::High

@@ -1,154 +1,58 @@
 //! Projection: decodes some leaf fields of a block and skips the other columns.
+//!
+//! A columnar block has a *stream*, an encoded column, for each field in the [`Plan`] of its type.
+//! Reading those directly must give the same result as decoding each payload as CDR. So the columns
+//! are first checked for anything that the CDR decoder would refuse, such as a boolean of 2. If
+//! there is any, the caller falls back to whole samples.
 
-use std::fmt::Write;
-use std::ops::Range;
-use std::sync::Arc;
-
-use tidewire_idl::FixedType;
 use tidewire_table::stream::{DecodeError, Streams};
 
 use super::by_instance::is_by_instance;
 use super::decode::open;
-use super::encode::SPLIT;
 use super::header::BlockHeader;
-use super::plan::{Check, Column, Count, LeafKind, Plan};
+use super::layout::{ENCAPSULATION_BYTES, SPLIT, STREAM_HEAD_BYTES, TextColumn, codec, stream};
+use super::leaves::{Leaf, Leaves, Texts};
+use super::plan::{Column, LeafKind, Plan, ValueCheck, ValueCount, declared_padding};
 use crate::journal::record::u32_at;
 
-/// The source times of some samples, ascending, and leaves of theirs.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Leaves {
-    /// ns since the Unix epoch.
-    pub times: Vec<i64>,
-    /// In the order of the names that were asked for, each as long as the times.
-    pub values: Vec<Leaf>,
-}
-
-/// The source times and some leaves of a whole block, shared with the cache.
-#[derive(Clone, Debug)]
-pub struct SharedLeaves {
-    /// ns since the Unix epoch, ascending.
-    pub times: Arc<Vec<i64>>,
-    /// In the order of the names that were asked for.
-    pub values: Vec<Arc<Leaf>>,
-    /// The samples in the scan's time range.
-    pub rows: Range<usize>,
-}
-
-#[derive(Clone, Debug, PartialEq)]
-pub enum Leaf {
-    Bool(Vec<bool>),
-    /// Every integer that fits `i64`.
-    I64(Vec<i64>),
-    /// `unsigned long long`.
-    U64(Vec<u64>),
-    F32(Vec<f32>),
-    F64(Vec<f64>),
-    Text(Texts),
-}
-
-impl Leaf {
-    pub(crate) fn bytes(&self) -> usize {
-        match self {
-            Self::Bool(values) => values.len(),
-            Self::I64(values) => size_of_val(&values[..]),
-            Self::U64(values) => size_of_val(&values[..]),
-            Self::F32(values) => size_of_val(&values[..]),
-            Self::F64(values) => size_of_val(&values[..]),
-            Self::Text(texts) => texts.text.len() + 4 * (texts.ends.len() + texts.numbers.len()),
-        }
-    }
-}
-
-/// Dictionary-encoded strings.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Texts {
-    /// The dictionary's strings, concatenated, and the end of each.
-    pub(super) text: String,
-    pub(super) ends: Vec<u32>,
-    pub(super) numbers: Vec<u32>,
-}
-
-impl Texts {
-    /// The size of the dictionary. It may have duplicates and unused entries.
-    pub fn count(&self) -> usize {
-        self.ends.len()
-    }
-
-    /// A dictionary entry. Empty beyond [`Self::count`].
-    pub fn get(&self, number: u32) -> &str {
-        let at = number as usize;
-        let start = at.checked_sub(1).map_or(0, |before| self.ends[before] as usize);
-        self.ends.get(at).map_or("", |end| &self.text[start..*end as usize])
-    }
-
-    /// The dictionary index of each sample.
-    pub fn numbers(&self) -> &[u32] {
-        &self.numbers
-    }
-}
-
-impl Leaves {
-    /// Leaves out what is not in an inclusive range of time.
-    pub fn within(&mut self, low: i64, high: i64) {
-        let Range { start, end } = rows_within(&self.times, low, high);
-        cut(&mut self.times, start, end);
-        for leaf in &mut self.values {
-            match leaf {
-                Leaf::Bool(values) => cut(values, start, end),
-                Leaf::I64(values) => cut(values, start, end),
-                Leaf::U64(values) => cut(values, start, end),
-                Leaf::F32(values) => cut(values, start, end),
-                Leaf::F64(values) => cut(values, start, end),
-                Leaf::Text(texts) => cut(&mut texts.numbers, start, end),
-            }
-        }
-    }
-}
-
-/// The positions of ascending times that are in an inclusive range.
-pub fn rows_within(times: &[i64], low: i64, high: i64) -> Range<usize> {
-    let end = times.partition_point(|time| *time <= high);
-    times.partition_point(|time| *time < low).min(end)..end
-}
-
-fn cut<T>(values: &mut Vec<T>, start: usize, end: usize) {
-    values.truncate(end);
-    values.drain(..start);
-}
-
-/// Decodes some leaves of a block whose samples are all data. `None` where payloads have to be made:
-/// if some were kept whole, or may not decode as their type. Without any leaf the times are enough.
+/// Decodes some leaves of a block whose samples are all data. Returns `None` if the caller has to
+/// decode whole samples, because some payloads were not split or may not decode as their type.
 pub fn leaves(
     header: &BlockHeader,
     data: &[u8],
     plan: Option<&Plan>,
     names: &[&str],
 ) -> Result<Option<Leaves>, DecodeError> {
-    let block = Block::open(header, data)?;
+    let block = BlockStreams::open(header, data)?;
     let times = block.times()?;
     if !times.is_sorted() {
         return Ok(None);
     }
-    let values = match (names, plan) {
-        ([], _) => Some(Vec::new()),
-        (_, None) => None,
-        (_, Some(plan)) if block.decodes(plan)? => {
-            let leaves: Result<Vec<_>, _> =
-                names.iter().map(|name| block.leaf(plan, name, &times)).collect();
-            leaves?.into_iter().collect()
-        }
-        _ => None,
-    };
+    if names.is_empty() {
+        return Ok(Some(Leaves { times, values: Vec::new() }));
+    }
+
+    let Some(plan) = plan else { return Ok(None) };
+    if !block.decodes(plan)? {
+        return Ok(None);
+    }
+
+    let mut leaves = Vec::with_capacity(names.len());
+    for name in names {
+        leaves.push(block.leaf(plan, name, &times)?);
+    }
+    let values: Option<Vec<Leaf>> = leaves.into_iter().collect();
     Ok(values.map(|values| Leaves { times, values }))
 }
 
 /// Whether all payloads of a block decode as their type.
 pub fn decodes(header: &BlockHeader, data: &[u8], plan: &Plan) -> Result<bool, DecodeError> {
     if is_by_instance(data) {
-        // It would not have been ordered by instance otherwise.
-        return open(header, data).map(|_| true);
+        // A block is ordered by instance only if they do, so a correct checksum is enough.
+        open(header, data)?;
+        return Ok(true);
     }
-    Block::open(header, data)?.decodes(plan)
+    BlockStreams::open(header, data)?.decodes(plan)
 }
 
 /// Whether all payloads of a block decode as their type, and all its strings are UTF-8.
@@ -157,7 +61,7 @@ pub(super) fn has_all_leaves(
     data: &[u8],
     plan: &Plan,
 ) -> Result<bool, DecodeError> {
-    let block = Block::open(header, data)?;
+    let block = BlockStreams::open(header, data)?;
     if !block.decodes(plan)? {
         return Ok(false);
     }
@@ -169,94 +73,72 @@ pub(super) fn has_all_leaves(
     Ok(true)
 }
 
-const SOURCE: usize = 0;
-const DELAY: usize = 1;
-const SEQUENCE: usize = 2;
-const KINDS: usize = 6;
-const HEADS: usize = 7;
-const FIRST: usize = 9;
-
-/// Codecs of streams with repeated values.
-const CONST: u8 = 0;
-const DICTIONARY: u8 = 4;
-
 /// The streams of an ordinary block, or of a part of a block by instance.
-pub struct Block<'a> {
+pub struct BlockStreams<'a> {
     header: &'a BlockHeader,
+    /// The bytes of each stream, including its head.
     streams: Vec<&'a [u8]>,
 }
 
-fn split_streams(mut data: &[u8]) -> Result<Vec<&[u8]>, DecodeError> {
-    let mut streams = Vec::new();
-    while !data.is_empty() {
-        let head = data.get(..5).ok_or("a column is missing")?;
-        let len = 5 + u32_at(head, 1) as usize;
-        let (stream, rest) = data.split_at_checked(len).ok_or("a column is truncated")?;
-        streams.push(stream);
-        data = rest;
-    }
-    Ok(streams)
-}
-
-impl<'a> Block<'a> {
-    /// Verifies the checksum.
+impl<'a> BlockStreams<'a> {
+    /// Verifies the checksum and finds the streams, without decoding any.
     pub fn open(header: &'a BlockHeader, data: &'a [u8]) -> Result<Self, DecodeError> {
         open(header, data)?;
         Ok(Self { header, streams: split_streams(data)? })
     }
 
+    /// Decodes the source times.
     pub fn times(&self) -> Result<Vec<i64>, DecodeError> {
-        self.stream(SOURCE)?.numbers(self.header.count as usize)
+        self.decoder(stream::SOURCE_TIMES)?.numbers(self.header.count as usize)
     }
 
-    fn raw(&self, at: usize) -> Result<&'a [u8], DecodeError> {
-        self.streams.get(at).copied().ok_or("a column is missing")
-    }
+    /// Decodes one leaf. Returns `None` if the type has no such leaf, or a string is not UTF-8.
+    /// Only the reception times need the source `times`.
+    pub fn leaf(
+        &self,
+        plan: &Plan,
+        name: &str,
+        times: &[i64],
+    ) -> Result<Option<Leaf>, DecodeError> {
+        let Some(leaf) = plan.leaf(name) else { return Ok(None) };
+        let number = stream::FIRST_COLUMN + leaf.column;
+        let count = self.value_count(plan, leaf.count)?;
 
-    fn over(&self, bytes: &'a [u8]) -> Streams<'a> {
-        Streams::new(bytes, self.header.count as usize, self.header.payload_bytes)
-    }
-
-    fn stream(&self, at: usize) -> Result<Streams<'a>, DecodeError> {
-        Ok(self.over(self.raw(at)?))
-    }
-
-    /// The number of values of a column.
-    fn count(&self, plan: &Plan, count: Count) -> Result<usize, DecodeError> {
-        let elements = match count.lengths {
-            None => self.header.count as usize,
-            Some(column) => {
-                let sequences = self.count(plan, plan.count(column))?;
-                let lengths: Vec<u32> = self.stream(FIRST + column)?.numbers(sequences)?;
-                lengths.iter().map(|length| *length as usize).sum()
+        Ok(match leaf.kind {
+            LeafKind::Length(length) => Some(Leaf::I64(vec![length.into(); count])),
+            LeafKind::SequenceNumber => {
+                Some(Leaf::U64(self.decoder(stream::SEQUENCE_NUMBERS)?.numbers(count)?))
             }
-        };
-        // Each value has at least one byte in a payload.
-        let total = elements.checked_mul(count.times);
-        total.filter(|total| *total as u64 <= self.header.payload_bytes).ok_or("a list is too long")
+            LeafKind::ReceptionTime => {
+                let delays: Vec<i64> = self.decoder(stream::DELAYS)?.numbers(count)?;
+                let times = times.iter().zip(delays).map(|(time, delay)| time.wrapping_add(delay));
+                Some(Leaf::I64(times.collect()))
+            }
+            LeafKind::Text => {
+                let entries = self.text_entries(number, count)?;
+                let indices = self.text_indices(number, count, &entries)?;
+                Texts::from_strings(entries.iter(), indices).map(Leaf::Text)
+            }
+            LeafKind::Fixed(fixed) => {
+                let entries = self.text_entries(number, count)?;
+                let indices = self.text_indices(number, count, &entries)?;
+                Texts::from_decimals(fixed, &entries, indices).map(Leaf::Text)
+            }
+            LeafKind::Number | LeafKind::Signed | LeafKind::Bool => {
+                let mut column = plan.empty_column(leaf.column);
+                column.read(&mut self.decoder(number)?, count)?;
+                Leaf::from_column(column, leaf.kind)
+            }
+        })
     }
 
-    /// How many of the `rows` of a stream to decode in order to see all values: one if it is constant.
-    fn distinct(&self, at: usize, rows: usize) -> Result<usize, DecodeError> {
-        Ok(if self.raw(at)?[0] == CONST { rows.min(1) } else { rows })
-    }
-
-    /// Whether every payload was taken apart, and decodes as its type.
+    /// Whether every payload was split into columns, and decodes as its type.
     fn decodes(&self, plan: &Plan) -> Result<bool, DecodeError> {
         let Some(checks) = plan.checks() else { return Ok(false) };
-        if self.streams.len() != FIRST + plan.width() {
+        if self.streams.len() != stream::FIRST_COLUMN + plan.column_count() {
             return Ok(false);
         }
-        let rows = self.header.count as usize;
-        let kinds = self.stream(KINDS)?.octets(self.distinct(KINDS, rows)?)?;
-        if kinds.iter().any(|kind| *kind != SPLIT) {
-            return Ok(false);
-        }
-        // A header may declare padding that is absent. Then the decoder lacks the last bytes.
-        let (_, heads) = self.stream(HEADS)?.texts(self.distinct(HEADS, rows)?)?;
-        let padding = |head: &[u8]| usize::from(head[3] & 3);
-        let padded = |head: &[u8]| padding(head) == 0 || Some(padding(head)) == plan.lacking();
-        if !heads.chunks_exact(4).all(padded) {
+        if !self.are_all_split()? || !self.have_declared_padding(plan)? {
             return Ok(false);
         }
         for (column, check) in checks {
@@ -267,155 +149,151 @@ impl<'a> Block<'a> {
         Ok(true)
     }
 
-    fn passes(&self, plan: &Plan, column: usize, check: Check) -> Result<bool, DecodeError> {
-        let (at, rows) = (FIRST + column, self.count(plan, plan.count(column))?);
-        let mut values = plan.empty(column);
-        if !matches!(values, Column::Text(..)) {
-            values.read(&mut self.stream(at)?, self.distinct(at, rows)?)?;
+    fn are_all_split(&self) -> Result<bool, DecodeError> {
+        let count = self.stored_count(stream::ROW_KINDS, self.header.count as usize)?;
+        let kinds = self.decoder(stream::ROW_KINDS)?.octets(count)?;
+        Ok(kinds.iter().all(|kind| *kind == SPLIT))
+    }
+
+    /// Whether the payloads are known to have the padding that their encapsulation headers declare.
+    /// If it is absent, the CDR decoder cuts off their last bytes instead.
+    fn have_declared_padding(&self, plan: &Plan) -> Result<bool, DecodeError> {
+        let count = self.stored_count(stream::ENCAPSULATIONS, self.header.count as usize)?;
+        let (_, heads) = self.decoder(stream::ENCAPSULATIONS)?.texts(count)?;
+        let mut paddings = heads.chunks_exact(ENCAPSULATION_BYTES).map(declared_padding);
+        Ok(paddings.all(|padding| padding == 0 || Some(padding) == plan.fixed_end_padding()))
+    }
+
+    /// Whether all values of a column pass a check.
+    fn passes(&self, plan: &Plan, column: usize, check: ValueCheck) -> Result<bool, DecodeError> {
+        let number = stream::FIRST_COLUMN + column;
+        let count = self.value_count(plan, plan.count(column))?;
+        let mut values = plan.empty_column(column);
+        if matches!(values, Column::Text(..)) {
+            let entries = self.text_entries(number, count)?;
+            return Ok(entries.iter().all(|text| check.accepts_bytes(text)));
         }
+
+        values.read(&mut self.decoder(number)?, self.stored_count(number, count)?)?;
         Ok(match (&values, check) {
-            (Column::U8(bytes), Check::Flags) => bytes.iter().all(|byte| *byte <= 1),
-            (Column::U32(lens), Check::MaxLen(max)) => lens.iter().all(|len| *len as usize <= max),
-            (Column::Text(..), check) => {
-                let (ends, bytes) = self.texts(at, rows)?;
-                each(&ends, &bytes).all(|text| match check {
-                    Check::Flags => text.iter().all(|byte| *byte <= 1),
-                    Check::MaxLen(max) => text.len() <= max,
-                    Check::Fixed(fixed) => fixed.unpack(text).is_some(),
-                    Check::Text(max) => match text {
-                        [] => true,
-                        [text @ .., 0] => text.len() <= max,
-                        _ => false,
-                    },
-                })
+            (Column::U8(bytes), ValueCheck::Booleans) => check.accepts_bytes(bytes),
+            (Column::U32(lens), ValueCheck::MaxLen(max)) => {
+                lens.iter().all(|len| *len as usize <= max)
             }
             _ => false,
         })
     }
 
-    /// The different texts of a column, or all: where they end, and their bytes.
-    fn texts(&self, at: usize, rows: usize) -> Result<(Vec<u32>, Vec<u8>), DecodeError> {
-        let stream = self.raw(at)?;
-        if stream[0] != DICTIONARY {
-            return self.over(stream).texts(self.distinct(at, rows)?);
+    /// The number of values of a column. Inside a sequence, it follows from that one's lengths.
+    fn value_count(&self, plan: &Plan, count: ValueCount) -> Result<usize, DecodeError> {
+        let elements = match count.lengths {
+            None => self.header.count as usize,
+            Some(column) => {
+                let sequences = self.value_count(plan, plan.count(column))?;
+                let lengths: Vec<u32> =
+                    self.decoder(stream::FIRST_COLUMN + column)?.numbers(sequences)?;
+                lengths.iter().map(|length| *length as usize).sum()
+            }
+        };
+
+        match elements.checked_mul(count.repeats) {
+            // Each value has at least one byte in a payload.
+            Some(total) if total as u64 <= self.header.payload_bytes => Ok(total),
+            _ => Err("a list is too long"),
         }
-        let (mut ends, mut bytes) = (Vec::new(), Vec::new());
-        for entry in dictionary(stream)?.0 {
-            bytes.extend_from_slice(entry);
-            ends.push(bytes.len() as u32);
-        }
-        Ok((ends, bytes))
     }
 
-    /// `None` if the type has no such leaf, or a text is no UTF-8. Only the reception times need the source `times`.
-    pub fn leaf(
+    /// How many of the `count` values of a stream to decode in order to see all different ones.
+    fn stored_count(&self, number: usize, count: usize) -> Result<usize, DecodeError> {
+        Ok(if self.codec(number)? == codec::CONSTANT { count.min(1) } else { count })
+    }
+
+    /// The texts that a stream stores: its constant, its dictionary, or else all `count` values.
+    fn text_entries(&self, number: usize, count: usize) -> Result<TextColumn, DecodeError> {
+        if self.codec(number)? != codec::DICTIONARY {
+            let (ends, bytes) = self.decoder(number)?.texts(self.stored_count(number, count)?)?;
+            return Ok(TextColumn { ends, bytes });
+        }
+
+        let mut entries = TextColumn::default();
+        for entry in DictionaryStream::parse(self.bytes(number)?)?.entries {
+            entries.push(entry);
+        }
+        Ok(entries)
+    }
+
+    /// The index into [`Self::text_entries`] of each of the `count` values of a stream.
+    fn text_indices(
         &self,
-        plan: &Plan,
-        name: &str,
-        times: &[i64],
-    ) -> Result<Option<Leaf>, DecodeError> {
-        let Some((_, leaf)) = plan.leaf(name) else { return Ok(None) };
-        let (at, rows) = (FIRST + leaf.column, self.count(plan, leaf.count)?);
-        match leaf.is {
-            LeafKind::Length(length) => return Ok(Some(Leaf::I64(vec![length.into(); rows]))),
-            LeafKind::SequenceNumber => {
-                return Ok(Some(Leaf::U64(self.stream(SEQUENCE)?.numbers(rows)?)));
+        number: usize,
+        count: usize,
+        entries: &TextColumn,
+    ) -> Result<Vec<u32>, DecodeError> {
+        let indices = match self.codec(number)? {
+            codec::CONSTANT => vec![0; count],
+            codec::DICTIONARY => {
+                let dictionary = DictionaryStream::parse(self.bytes(number)?)?;
+                let indices = self.decoder_of(dictionary.indices).octets(count)?;
+                indices.into_iter().map(u32::from).collect()
             }
-            LeafKind::ReceptionTime => {
-                let delays: Vec<i64> = self.stream(DELAY)?.numbers(rows)?;
-                let times = times.iter().zip(delays).map(|(time, delay)| time.wrapping_add(delay));
-                return Ok(Some(Leaf::I64(times.collect())));
-            }
-            _ => {}
+            _ => (0..count as u32).collect(),
+        };
+        if indices.iter().any(|index| *index as usize >= entries.ends.len()) {
+            return Err("a dictionary index is wrong");
         }
-        if matches!(leaf.is, LeafKind::Text | LeafKind::Fixed(_)) {
-            let (ends, bytes) = self.texts(at, rows)?;
-            let numbers = match self.raw(at)?[0] {
-                CONST => vec![0; rows],
-                DICTIONARY => {
-                    let indices = self.over(dictionary(self.raw(at)?)?.1).octets(rows)?;
-                    indices.into_iter().map(u32::from).collect()
-                }
-                _ => (0..rows as u32).collect(),
-            };
-            if numbers.iter().any(|number| *number as usize >= ends.len()) {
-                return Err("a dictionary index is wrong");
-            }
-            let texts = match leaf.is {
-                LeafKind::Fixed(fixed) => decimals(fixed, &ends, &bytes, numbers),
-                _ => texts(&ends, &bytes, numbers),
-            };
-            return Ok(texts.map(Leaf::Text));
+        Ok(indices)
+    }
+
+    fn bytes(&self, number: usize) -> Result<&'a [u8], DecodeError> {
+        self.streams.get(number).copied().ok_or("a column is missing")
+    }
+
+    fn codec(&self, number: usize) -> Result<u8, DecodeError> {
+        Ok(self.bytes(number)?[0])
+    }
+
+    fn decoder(&self, number: usize) -> Result<Streams<'a>, DecodeError> {
+        Ok(self.decoder_of(self.bytes(number)?))
+    }
+
+    /// A decoder that allocates no more than the block's header justifies.
+    fn decoder_of(&self, bytes: &'a [u8]) -> Streams<'a> {
+        Streams::new(bytes, self.header.count as usize, self.header.payload_bytes)
+    }
+}
+
+fn split_streams(mut data: &[u8]) -> Result<Vec<&[u8]>, DecodeError> {
+    let mut streams = Vec::new();
+    while !data.is_empty() {
+        let head = data.get(..STREAM_HEAD_BYTES).ok_or("a column is missing")?;
+        // The length follows the byte of the codec.
+        let len = STREAM_HEAD_BYTES + u32_at(head, 1) as usize;
+        let (stream, rest) = data.split_at_checked(len).ok_or("a column is truncated")?;
+        streams.push(stream);
+        data = rest;
+    }
+    Ok(streams)
+}
+
+/// A stream of texts in [`codec::DICTIONARY`].
+struct DictionaryStream<'a> {
+    entries: Vec<&'a [u8]>,
+    /// A stream of octets with the entry of each value.
+    indices: &'a [u8],
+}
+
+impl<'a> DictionaryStream<'a> {
+    /// Parses the number of entries, and then the length and the bytes of each.
+    fn parse(stream: &'a [u8]) -> Result<Self, DecodeError> {
+        let mut rest = &stream[STREAM_HEAD_BYTES..];
+        let mut take = |len: usize| rest.split_off(..len).ok_or("a dictionary is truncated");
+
+        let count = u32_at(take(size_of::<u32>())?, 0);
+        let mut entries = Vec::new();
+        for _ in 0..count {
+            let len = u32_at(take(size_of::<u32>())?, 0) as usize;
+            entries.push(take(len)?);
         }
-        let mut column = plan.empty(leaf.column);
-        column.read(&mut self.stream(at)?, rows)?;
-        Ok(leaf_of(column, leaf.is))
+        Ok(Self { entries, indices: rest })
     }
-}
-
-/// `None` if a text is no UTF-8.
-pub(super) fn leaf_of(column: Column, kind: LeafKind) -> Option<Leaf> {
-    Some(match column {
-        Column::U8(bytes) => match kind {
-            LeafKind::Bool => Leaf::Bool(bytes.iter().map(|byte| *byte != 0).collect()),
-            LeafKind::Signed => {
-                Leaf::I64(bytes.iter().map(|byte| i64::from(*byte as i8)).collect())
-            }
-            _ => integers(bytes),
-        },
-        Column::I16(values) => integers(values),
-        Column::U16(values) => integers(values),
-        Column::I32(values) => integers(values),
-        Column::U32(values) => integers(values),
-        Column::I64(values) => Leaf::I64(values),
-        Column::U64(values) => Leaf::U64(values),
-        Column::F32(values) => Leaf::F32(values),
-        Column::F64(values) => Leaf::F64(values),
-        Column::Text(ends, bytes) => {
-            Leaf::Text(texts(&ends, &bytes, (0..ends.len() as u32).collect())?)
-        }
-    })
-}
-
-fn integers<T: Into<i64>>(values: Vec<T>) -> Leaf {
-    Leaf::I64(values.into_iter().map(Into::into).collect())
-}
-
-pub(super) fn each<'a>(ends: &'a [u32], bytes: &'a [u8]) -> impl Iterator<Item = &'a [u8]> {
-    let mut start = 0;
-    ends.iter().map(move |end| &bytes[std::mem::replace(&mut start, *end as usize)..*end as usize])
-}
-
-fn texts(ends: &[u32], bytes: &[u8], numbers: Vec<u32>) -> Option<Texts> {
-    let mut texts = Texts { numbers, ..Texts::default() };
-    for text in each(ends, bytes) {
-        texts.text.push_str(std::str::from_utf8(text.strip_suffix(&[0]).unwrap_or(text)).ok()?);
-        texts.ends.push(texts.text.len() as u32);
-    }
-    Some(texts)
-}
-
-fn decimals(fixed: FixedType, ends: &[u32], bytes: &[u8], numbers: Vec<u32>) -> Option<Texts> {
-    let mut texts = Texts { numbers, ..Texts::default() };
-    for octets in each(ends, bytes) {
-        write!(texts.text, "{}", fixed.unpack(octets)?).ok()?;
-        texts.ends.push(texts.text.len() as u32);
-    }
-    Some(texts)
-}
-
-/// The entries of a stream that is a dictionary, and the stream of the indices.
-fn dictionary(stream: &[u8]) -> Result<(Vec<&[u8]>, &[u8]), DecodeError> {
-    let mut rest = &stream[5..];
-    let mut take = |len: usize| {
-        let (head, tail) = rest.split_at_checked(len).ok_or("a dictionary is truncated")?;
-        rest = tail;
-        Ok::<_, DecodeError>(head)
-    };
-    let mut entries = Vec::new();
-    for _ in 0..u32_at(take(4)?, 0) {
-        let len = u32_at(take(4)?, 0) as usize;
-        entries.push(take(len)?);
-    }
-    Ok((entries, rest))
 }

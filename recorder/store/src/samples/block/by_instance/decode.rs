@@ -1,8 +1,12 @@
-//! Puts the samples of a block by instance back into the order of its timeline.
+//! Decodes a whole block by instance, and puts its samples back into time order.
+//!
+//! Such a block consists of *parts*. The first, the *timeline*, has the times and writers of all
+//! samples. The others have the payloads by key, and store each sample's *position* in the timeline
+//! in place of its source time.
 
 use tidewire_table::stream::DecodeError;
 
-use super::index::Parts;
+use super::index::BlockParts;
 use crate::samples::block::decode::{Decoded, Timeline, open, rows_of};
 use crate::samples::block::header::BlockHeader;
 use crate::samples::block::plan::Plan;
@@ -13,17 +17,18 @@ pub fn timeline<'d>(
     data: &'d [u8],
 ) -> Result<(BlockHeader, &'d [u8]), DecodeError> {
     open(header, data)?;
-    let (Parts { timeline, .. }, _) = Parts::read(header, data)?;
+    let (BlockParts { timeline, .. }, _) = BlockParts::read(header, data)?;
     Ok((timeline.header, &data[timeline.bytes]))
 }
 
+/// Decodes all samples, with the same result as if the block were an ordinary one.
 pub fn rows(
     header: &BlockHeader,
     data: &[u8],
     plan: Option<&Plan>,
 ) -> Result<Decoded, DecodeError> {
     open(header, data)?;
-    let (parts, _) = Parts::read(header, data)?;
+    let (parts, _) = BlockParts::read(header, data)?;
     let timeline = Timeline::of_part(&parts.timeline.header, &data[parts.timeline.bytes])?;
     let mut decoded = Vec::with_capacity(parts.samples.len());
     for part in parts.samples {
@@ -35,7 +40,7 @@ pub fn rows(
     let mut state = Vec::with_capacity(count);
     let mut ends = Vec::with_capacity(count);
     let mut payload = Vec::with_capacity(decoded.iter().map(|part| part.payload.len()).sum());
-    for Place { part, row } in places(&decoded, count)? {
+    for SampleLocation { part, row } in locate_samples(&decoded, count)? {
         let part = &decoded[part as usize];
         let row = row as usize;
         key.extend_from_slice(part.key_hash(row));
@@ -43,27 +48,30 @@ pub fn rows(
         payload.extend_from_slice(part.payload(row));
         ends.push(payload.len() as u32);
     }
+
     let Timeline { source, reception, sequence, writer } = timeline;
     Ok(Decoded { source, reception, sequence, writer, key, state, ends, payload })
 }
 
+/// Where a sample is among the decoded parts.
 #[derive(Clone, Copy, PartialEq)]
-struct Place {
+struct SampleLocation {
     part: u32,
     row: u32,
 }
 
-/// The place of the sample at each position. The parts have `count` samples, so if none shares a position, none is missing.
-fn places(parts: &[Decoded], count: usize) -> Result<Vec<Place>, DecodeError> {
-    const FREE: Place = Place { part: u32::MAX, row: 0 };
-    let mut places = vec![FREE; count];
+/// Finds the sample at each position of the timeline. The parts have `count` samples, so if none
+/// shares a position, none is missing.
+fn locate_samples(parts: &[Decoded], count: usize) -> Result<Vec<SampleLocation>, DecodeError> {
+    const UNKNOWN: SampleLocation = SampleLocation { part: u32::MAX, row: 0 };
+    let mut locations = vec![UNKNOWN; count];
     for (part, samples) in (0..).zip(parts) {
         for (row, position) in (0..).zip(&samples.source) {
-            match usize::try_from(*position).ok().and_then(|position| places.get_mut(position)) {
-                Some(place) if *place == FREE => *place = Place { part, row },
+            match usize::try_from(*position).ok().and_then(|position| locations.get_mut(position)) {
+                Some(location) if *location == UNKNOWN => *location = SampleLocation { part, row },
                 _ => return Err("a sample's position in the block is wrong"),
             }
         }
     }
-    Ok(places)
+    Ok(locations)
 }

@@ -1,119 +1,147 @@
-//! Reassembles payloads from columns.
+//! Reassembles CDR payloads from columns, which is the inverse of splitting them.
+//!
+//! The [`FieldOp`]s of a type list its fields in the order of a payload. Each takes the next value
+//! of its column. Padding is not stored, since a payload is split only if all its padding is zero.
 
 use tidewire_table::stream::{DecodeError, Num, Streams};
 
-use super::split::end_padding;
-use super::values::{Column, each_number};
-use super::{Op, Plan};
+use super::encapsulation::{end_padding, is_little_endian, max_alignment};
+use super::op::FieldOp;
+use super::values::{Column, match_column};
+use crate::samples::block::layout::ENCAPSULATION_BYTES;
 
-/// Streams stand in column order, and a length column before what it counts.
-pub(super) fn read(
-    ops: &[Op],
-    times: usize,
+/// Decodes the columns of `ops`, which occur `count` times in a block. The streams are in column
+/// order, so the lengths of a sequence come before its elements, and tell their number.
+pub(super) fn read_columns(
+    ops: &[FieldOp],
+    count: usize,
     columns: &mut [Column],
     streams: &mut Streams<'_>,
 ) -> Result<(), DecodeError> {
     for op in ops {
         match op {
-            Op::Number { column } | Op::Text { column } | Op::Octets { column, .. } => {
-                columns[*column].read(streams, times)?;
+            FieldOp::Number { column }
+            | FieldOp::Text { column }
+            | FieldOp::Octets { column, .. } => {
+                columns[*column].read(streams, count)?;
             }
-            Op::Sequence { length, body } => {
-                columns[*length].read(streams, times)?;
-                let Column::U32(lengths) = &columns[*length] else {
+            FieldOp::Sequence { length_column, body } => {
+                columns[*length_column].read(streams, count)?;
+                let Column::U32(lengths) = &columns[*length_column] else {
                     return Err("a length column holds no lengths");
                 };
-                let total = lengths.iter().map(|&n| n as usize).sum();
+                let total = lengths.iter().map(|&length| length as usize).sum();
+                // Each element takes at least a byte, which bounds a damaged length.
                 streams.fits(total, 1)?;
-                read(body, total, columns, streams)?;
+                read_columns(body, total, columns, streams)?;
             }
-            Op::Repeat { times: n, body } => {
-                let total = times.checked_mul(*n).ok_or("an array is too long")?;
+            FieldOp::Array { length, body } => {
+                let total = count.checked_mul(*length).ok_or("an array is too long")?;
                 streams.fits(total, 1)?;
-                read(body, total, columns, streams)?;
+                read_columns(body, total, columns, streams)?;
             }
         }
     }
     Ok(())
 }
 
-/// Reassembles the payloads of one block.
-pub struct Reader<'a> {
-    plan: &'a Plan,
+/// Reassembles the payloads of one block, one after the other.
+pub struct PayloadJoiner<'a> {
+    ops: &'a [FieldOp],
     columns: Vec<Column>,
+    /// The index of the next value in each column.
     next: Vec<usize>,
 }
 
-impl<'a> Reader<'a> {
-    pub(super) fn new(plan: &'a Plan, columns: Vec<Column>) -> Self {
+impl<'a> PayloadJoiner<'a> {
+    pub(super) fn new(ops: &'a [FieldOp], columns: Vec<Column>) -> Self {
         let next = vec![0; columns.len()];
-        Self { plan, columns, next }
+        Self { ops, columns, next }
     }
 
     /// Appends the next payload; `head` is its encapsulation header.
-    pub fn join(&mut self, head: [u8; 4], out: &mut Vec<u8>) -> Result<(), DecodeError> {
+    pub fn join(
+        &mut self,
+        head: [u8; ENCAPSULATION_BYTES],
+        out: &mut Vec<u8>,
+    ) -> Result<(), DecodeError> {
         out.extend_from_slice(&head);
-        let start = out.len();
-        let max_align = if head[1] >= 6 { 4 } else { 8 };
-        let mut joiner = Joiner { out, start, max_align, little: head[1] & 1 == 1 };
-        join(&self.plan.ops, &mut joiner, &self.columns, &mut self.next)
+        let body_start = out.len();
+        let mut writer = CdrWriter {
+            out,
+            body_start,
+            max_alignment: max_alignment(&head),
+            is_little_endian: is_little_endian(&head),
+        };
+        join(self.ops, &mut writer, &self.columns, &mut self.next)
             .ok_or("a column ends before its rows")?;
-        let padding = end_padding(out.len() - start, head[3]);
+
+        let padding = end_padding(out.len() - body_start, &head);
         out.resize(out.len() + padding, 0);
         Ok(())
     }
 }
 
-struct Joiner<'a> {
+/// Appends the body of one payload.
+struct CdrWriter<'a> {
     out: &'a mut Vec<u8>,
-    start: usize,
-    max_align: usize,
-    little: bool,
+    /// CDR aligns numbers relative to this offset, the first after the encapsulation header.
+    body_start: usize,
+    max_alignment: usize,
+    is_little_endian: bool,
 }
 
-impl Joiner<'_> {
+impl CdrWriter<'_> {
     fn number<T: Num>(&mut self, value: &T) {
-        let at = self.out.len() - self.start;
-        let padding = at.next_multiple_of(T::SIZE.min(self.max_align)) - at;
+        let offset = self.out.len() - self.body_start;
+        let padding = offset.next_multiple_of(T::SIZE.min(self.max_alignment)) - offset;
         self.out.resize(self.out.len() + padding, 0);
+
         value.put(self.out);
-        if !self.little {
+        if !self.is_little_endian {
             let from = self.out.len() - T::SIZE;
             self.out[from..].reverse();
         }
     }
 }
 
-fn join(ops: &[Op], out: &mut Joiner<'_>, columns: &[Column], next: &mut [usize]) -> Option<()> {
+/// Writes one value for each of `ops`. Returns `None` if a column has no more values.
+fn join(
+    ops: &[FieldOp],
+    writer: &mut CdrWriter<'_>,
+    columns: &[Column],
+    next: &mut [usize],
+) -> Option<()> {
     for op in ops {
         match op {
-            Op::Number { column } => {
+            FieldOp::Number { column } => {
                 let i = advance(next, *column);
-                each_number!(&columns[*column], values => out.number(values.get(i)?),
+                match_column!(&columns[*column],
+                    numbers(values) => writer.number(values.get(i)?),
                     text(_ends, _bytes) => return None,
-                    octets(values) => out.out.push(*values.get(i)?));
+                    octets(values) => writer.out.push(*values.get(i)?));
             }
-            Op::Text { column } => {
+            FieldOp::Text { column } => {
                 let text = text_at(&columns[*column], advance(next, *column))?;
-                out.number(&(text.len() as u32));
-                out.out.extend_from_slice(text);
+                writer.number(&(text.len() as u32));
+                writer.out.extend_from_slice(text);
             }
-            Op::Octets { column, .. } => {
+            FieldOp::Octets { column, .. } => {
                 let text = text_at(&columns[*column], advance(next, *column))?;
-                out.out.extend_from_slice(text);
+                writer.out.extend_from_slice(text);
             }
-            Op::Sequence { length, body } => {
-                let i = advance(next, *length);
-                let Column::U32(lengths) = &columns[*length] else { return None };
-                let times = *lengths.get(i)?;
-                out.number(&times);
-                for _ in 0..times {
-                    join(body, out, columns, next)?;
+            FieldOp::Sequence { length_column, body } => {
+                let i = advance(next, *length_column);
+                let Column::U32(lengths) = &columns[*length_column] else { return None };
+                let length = *lengths.get(i)?;
+                writer.number(&length);
+                for _ in 0..length {
+                    join(body, writer, columns, next)?;
                 }
             }
-            Op::Repeat { times, body } => {
-                for _ in 0..*times {
-                    join(body, out, columns, next)?;
+            FieldOp::Array { length, body } => {
+                for _ in 0..*length {
+                    join(body, writer, columns, next)?;
                 }
             }
         }
@@ -121,6 +149,7 @@ fn join(ops: &[Op], out: &mut Joiner<'_>, columns: &[Column], next: &mut [usize]
     Some(())
 }
 
+/// Returns the index of a column's next value, and moves past it.
 fn advance(next: &mut [usize], column: usize) -> usize {
     let i = next[column];
     next[column] += 1;

@@ -1,57 +1,70 @@
-//! Splits a payload into columns.
+//! Splits a CDR payload into columns, by following the [`FieldOp`]s of its type.
+//!
+//! Everything here returns `None` for a payload that could not be joined again byte for byte: one
+//! that is too short, or has padding that is not zero. A *text* is any string of bytes.
 
 use std::ops::Range;
 
 use tidewire_table::stream::Num;
 
-use super::Op;
-use super::values::{Column, each_number};
+use super::encapsulation::{is_little_endian, is_plain_cdr, max_alignment};
+use super::op::FieldOp;
+use super::values::{Column, match_column};
+use crate::samples::block::layout::ENCAPSULATION_BYTES;
 
-/// A place in a payload, aligned as CDR aligns: from the first byte after the header.
-pub(super) struct Cursor<'a> {
+/// Reads a payload from front to back.
+pub(super) struct CdrCursor<'a> {
+    /// The payload after its encapsulation header. CDR aligns numbers relative to its start.
     pub(super) body: &'a [u8],
-    pub(super) at: usize,
-    pub(super) max_align: usize,
-    little: bool,
-    /// A column whose texts stay where they are, and the places of those that were passed.
-    pub(super) left: Option<usize>,
-    pub(super) places: Vec<Range<usize>>,
+    pub(super) offset: usize,
+    max_alignment: usize,
+    is_little_endian: bool,
+    /// A column whose texts are not copied.
+    pub(super) skipped_column: Option<usize>,
+    /// Where those texts are in `body`.
+    pub(super) skipped_texts: Vec<Range<usize>>,
 }
 
-impl<'a> Cursor<'a> {
-    /// `None` for an encapsulation that is not plain CDR (RTPS 2.5, 10.2; XTypes 1.3, 7.6.3.1.2).
+impl<'a> CdrCursor<'a> {
+    /// Returns `None` unless the payload is plain CDR.
     pub(super) fn new(payload: &'a [u8]) -> Option<Self> {
-        let (head, body) = payload.split_at_checked(4)?;
-        let max_align = match (head[0], head[1]) {
-            (0, 0 | 1) => 8,
-            (0, 6 | 7) => 4,
-            _ => return None,
-        };
-        let little = head[1] & 1 == 1;
-        Some(Self { body, at: 0, max_align, little, left: None, places: Vec::new() })
+        let (head, body) = payload.split_at_checked(ENCAPSULATION_BYTES)?;
+        if !is_plain_cdr(head) {
+            return None;
+        }
+        Some(Self {
+            body,
+            offset: 0,
+            max_alignment: max_alignment(head),
+            is_little_endian: is_little_endian(head),
+            skipped_column: None,
+            skipped_texts: Vec::new(),
+        })
     }
 
+    /// Skips the padding before a number of `size` bytes.
     fn align(&mut self, size: usize) -> Option<()> {
-        let padded = self.at.next_multiple_of(size.min(self.max_align));
-        let padding = self.body.get(self.at..padded)?;
-        self.at = padded;
-        padding.iter().all(|&b| b == 0).then_some(())
+        let aligned = self.offset.next_multiple_of(size.min(self.max_alignment));
+        let padding = self.body.get(self.offset..aligned)?;
+        self.offset = aligned;
+        padding.iter().all(|&byte| byte == 0).then_some(())
     }
 
-    fn take(&mut self, n: usize) -> Option<&'a [u8]> {
-        let bytes = self.body.get(self.at..self.at.checked_add(n)?)?;
-        self.at += n;
+    fn take(&mut self, len: usize) -> Option<&'a [u8]> {
+        let bytes = self.body.get(self.offset..self.offset.checked_add(len)?)?;
+        self.offset += len;
         Some(bytes)
     }
 
     fn number<T: Num>(&mut self) -> Option<T> {
-        if !self.at.is_multiple_of(T::SIZE.min(self.max_align)) {
+        if !self.offset.is_multiple_of(T::SIZE.min(self.max_alignment)) {
             self.align(T::SIZE)?;
         }
         let bytes = self.take(T::SIZE)?;
-        if self.little {
+        if self.is_little_endian {
             return Some(T::get(bytes));
         }
+
         let mut swapped = [0u8; 8];
         swapped[..T::SIZE].copy_from_slice(bytes);
         swapped[..T::SIZE].reverse();
@@ -59,34 +72,41 @@ impl<'a> Cursor<'a> {
     }
 }
 
-pub(super) fn split(ops: &[Op], cursor: &mut Cursor<'_>, columns: &mut [Column]) -> Option<()> {
+/// Appends one value for each of `ops` to its column. After a failure, the columns keep the values
+/// that were appended before it.
+pub(super) fn split(
+    ops: &[FieldOp],
+    cursor: &mut CdrCursor<'_>,
+    columns: &mut [Column],
+) -> Option<()> {
     for op in ops {
         match op {
-            Op::Number { column } => {
-                each_number!(&mut columns[*column], values => values.push(cursor.number()?),
+            FieldOp::Number { column } => {
+                match_column!(&mut columns[*column],
+                    numbers(values) => values.push(cursor.number()?),
                     text(_ends, _bytes) => return None,
                     octets(values) => values.push(cursor.take(1)?[0]));
             }
-            Op::Text { column } => {
+            FieldOp::Text { column } => {
                 let len = cursor.number::<u32>()? as usize;
-                text(*column, len, cursor, columns)?;
+                split_text(*column, len, cursor, columns)?;
             }
-            Op::Octets { len, column } => text(*column, *len, cursor, columns)?,
-            Op::Sequence { length, body } => {
-                let times = cursor.number::<u32>()?;
-                let Column::U32(lengths) = &mut columns[*length] else { return None };
-                lengths.push(times);
-                for _ in 0..times {
+            FieldOp::Octets { len, column } => split_text(*column, *len, cursor, columns)?,
+            FieldOp::Sequence { length_column, body } => {
+                let length = cursor.number::<u32>()?;
+                let Column::U32(lengths) = &mut columns[*length_column] else { return None };
+                lengths.push(length);
+                for _ in 0..length {
                     // An element of no bytes would let a length of 2^32 spin here.
-                    let before = cursor.at;
+                    let before = cursor.offset;
                     split(body, cursor, columns)?;
-                    if cursor.at == before {
+                    if cursor.offset == before {
                         return None;
                     }
                 }
             }
-            Op::Repeat { times, body } => {
-                for _ in 0..*times {
+            FieldOp::Array { length, body } => {
+                for _ in 0..*length {
                     split(body, cursor, columns)?;
                 }
             }
@@ -95,20 +115,18 @@ pub(super) fn split(ops: &[Op], cursor: &mut Cursor<'_>, columns: &mut [Column])
     Some(())
 }
 
-fn text(column: usize, len: usize, cursor: &mut Cursor<'_>, columns: &mut [Column]) -> Option<()> {
+fn split_text(
+    column: usize,
+    len: usize,
+    cursor: &mut CdrCursor<'_>,
+    columns: &mut [Column],
+) -> Option<()> {
     let text = cursor.take(len)?;
-    if cursor.left == Some(column) {
-        cursor.places.push(cursor.at - len..cursor.at);
+    if cursor.skipped_column == Some(column) {
+        cursor.skipped_texts.push(cursor.offset - len..cursor.offset);
     } else if let Column::Text(ends, bytes) = &mut columns[column] {
         bytes.extend_from_slice(text);
         ends.push(bytes.len() as u32);
     }
     Some(())
-}
-
-/// Bytes after the last member: a writer may pad the end to a multiple of 4 and say so in the
-/// header's last two bits (RTPS 2.5, 10.2.1.2).
-pub(super) fn end_padding(body_len: usize, options: u8) -> usize {
-    let needed = body_len.next_multiple_of(4) - body_len;
-    if needed == usize::from(options & 3) { needed } else { 0 }
 }

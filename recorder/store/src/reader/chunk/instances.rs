@@ -1,45 +1,49 @@
 //! Reads some instances of a block that is ordered by instance, page by page.
+//!
+//! An *instance* is the samples with one key. Such a block has an index of its instances, a
+//! *timeline* with the times and writers of all samples, and *pages* with the payloads of whole
+//! instances. So a data sample has two numbers: its *row*, which counts through the pages, and its
+//! *position* in the timeline, which its page stores in place of a time. A *leaf* is one field of
+//! the type, as a column.
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
 use std::ops::Range;
 use std::sync::Arc;
 
-use tidewire_idl::{Guid, Sample};
-use tidewire_table::part::Cache;
+use tidewire_idl::Sample;
 
-use super::{Chunk, Source};
-use crate::journal::record::array_at;
-use crate::samples::block::by_instance::{INDEX_PREFIX_BYTES, InstanceIndex, Part, index_len};
+use super::cache::{BlockCache, INSTANCE_INDEX, PAGE_POSITIONS, PAGE_TIMES};
+use super::{Chunk, ChunkSource};
+use crate::samples::block::by_instance::{BlockPart, INDEX_PREFIX_BYTES, InstanceIndex, index_len};
 use crate::samples::block::decode::{self, Timeline};
 use crate::samples::block::gather::{gather, gather_leaf, value_order};
-use crate::samples::block::pick::{self, Leaf, Leaves, SharedLeaves};
+use crate::samples::block::leaves::{Leaf, Leaves, SharedLeaves, rows_within};
+use crate::samples::block::pick::BlockStreams;
 use crate::samples::block::plan::LeafKind;
 use crate::samples::{Plan, Stats};
 
-/// The numbers of what the cache has besides leaves: the index of a block, and the positions and times of a page.
-const INDEX: u32 = u32::MAX - 1;
-const POSITIONS: u32 = u32::MAX - 2;
-const TIMES: u32 = u32::MAX - 3;
-
-/// Fewer than this fraction of a block's rows are sorted by position. More are placed into a table of all positions.
+/// Fewer than this fraction of a block's rows are sorted by position. More are placed into a table
+/// of all positions.
 const SORTED_FRACTION: usize = 16;
 
-/// Reads a chunk by instance. If a method returns `None`, the caller has to use [`Chunk::samples`], which also reports damage.
+/// Reads a chunk by instance. If a method returns `None`, the caller has to use [`Chunk::samples`],
+/// which also reports damage.
 pub struct InstanceReader<'c> {
     chunk: &'c Chunk,
     plan: &'c Plan,
     index: Arc<InstanceIndex>,
-    access: Access<'c>,
+    access: BlockAccess<'c>,
     /// Most reads need only the source times of the timeline.
     times: OnceCell<Option<Vec<i64>>>,
     timeline: OnceCell<Option<Timeline>>,
 }
 
-enum Access<'c> {
+/// How the bytes of the block are read.
+enum BlockAccess<'c> {
     /// Pages are read from the file when they are needed, and their leaves are cached.
-    Pages { cache: &'c Cache, block: usize },
-    /// All pages are needed once.
+    Pages(BlockCache<'c>),
+    /// All pages are needed once, so the block is in memory and nothing is cached.
     Whole(Vec<u8>),
 }
 
@@ -47,41 +51,44 @@ enum Access<'c> {
 pub struct PageLeaves {
     /// The source times ascend within each instance.
     pub times: Arc<Vec<i64>>,
-    /// In the order of the names that were asked for.
+    /// The leaves in the order of the names that were asked for.
     pub values: Vec<Arc<Leaf>>,
     positions: Arc<Vec<u32>>,
 }
 
+/// A row that was asked for. It sorts by its position.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct PickedRow {
+    position: u32,
+    /// The index among all rows of the pages that were read.
+    index: u32,
+}
+
 impl Chunk {
-    /// `None` unless its payloads are ordered by instance.
+    /// A reader of single instances, or `None` unless the payloads are ordered by instance.
     #[doc(hidden)]
     pub fn by_instance(&self) -> Option<InstanceReader<'_>> {
-        let Source::File { file, block, .. } = &self.source else { return None };
+        let ChunkSource::File { file, block, .. } = &self.source else { return None };
         if !self.is_by_instance() {
             return None;
         }
+
         let plan = self.plan()?;
-        let cache = file.cache.get_or_init(Cache::shared);
-        let key = (*block as u64, INDEX);
-        let index = match cache.lookup(key) {
-            Some(index) => index,
-            None => {
-                let len = index_len(&self.read_bytes(0..INDEX_PREFIX_BYTES)?).ok()?;
-                let data = self.read_bytes(0..len)?;
-                let index = Arc::new(InstanceIndex::read(self.header(), &data, plan).ok()?);
-                cache.insert(key, index.clone(), index.bytes());
-                index
-            }
-        };
-        Some(InstanceReader::new(self, plan, index, Access::Pages { cache, block: *block }))
+        let cache = BlockCache::of(file, *block);
+        let index = cache.get_or_decode(INSTANCE_INDEX, InstanceIndex::bytes, || {
+            let len = index_len(&self.read_bytes(0..INDEX_PREFIX_BYTES)?).ok()?;
+            let data = self.read_bytes(0..len)?;
+            InstanceIndex::read(self.header(), &data, plan).ok()
+        })?;
+        Some(InstanceReader::new(self, plan, index, BlockAccess::Pages(cache)))
     }
 
     /// Whether its payloads are ordered by instance. This reads nothing.
     #[doc(hidden)]
     pub fn is_by_instance(&self) -> bool {
         match &self.source {
-            Source::File { file, block, .. } => file.directory.blocks[*block].is_by_instance,
-            Source::Block { .. } | Source::Tail(..) => false,
+            ChunkSource::File { file, block, .. } => file.directory.blocks[*block].is_by_instance,
+            ChunkSource::Shard { .. } | ChunkSource::Tail { .. } => false,
         }
     }
 
@@ -89,24 +96,28 @@ impl Chunk {
     pub(super) fn leaves_in_time_order(&self, names: &[&str]) -> Option<Leaves> {
         let header = self.header();
         if names.is_empty() && header.alive == header.count {
+            // Without disposes, the timeline has exactly the times of the data samples.
             return Some(Leaves { times: self.times().ok()?, values: Vec::new() });
         }
+
         let plan = self.plan()?;
         let data = self.read_bytes(0..header.data_len as usize)?;
         let index = InstanceIndex::read(header, &data, plan).ok()?;
-        let reader = InstanceReader::new(self, plan, Arc::new(index), Access::Whole(data));
+        let reader = InstanceReader::new(self, plan, Arc::new(index), BlockAccess::Whole(data));
         reader.gather(&Vec::from_iter(0..header.alive), names)
     }
 
     /// Some bytes of the block, whose checksum the caller has to verify.
     fn read_bytes(&self, bytes: Range<usize>) -> Option<Vec<u8>> {
-        let Source::File { file, block, .. } = &self.source else { return None };
+        let ChunkSource::File { file, block, .. } = &self.source else { return None };
         if bytes.end > self.header().data_len as usize {
             return None;
         }
-        // If a compaction has removed the file, reading the whole block finds it again.
-        let read = file.read_bytes(*block, bytes.clone());
-        read.or_else(|_| self.read(|data| Ok(data[bytes.clone()].to_vec()))).ok()
+        match file.read_bytes(*block, bytes.clone()) {
+            Ok(data) => Some(data),
+            // If a compaction has removed the file, reading the whole block finds it again.
+            Err(_) => self.read(|data| Ok(data[bytes.clone()].to_vec())).ok(),
+        }
     }
 }
 
@@ -115,7 +126,7 @@ impl<'c> InstanceReader<'c> {
         chunk: &'c Chunk,
         plan: &'c Plan,
         index: Arc<InstanceIndex>,
-        access: Access<'c>,
+        access: BlockAccess<'c>,
     ) -> Self {
         Self { chunk, plan, index, access, times: OnceCell::new(), timeline: OnceCell::new() }
     }
@@ -129,34 +140,42 @@ impl<'c> InstanceReader<'c> {
         self.plan.stat(&self.index.pages()[page].part.header, name)
     }
 
-    /// The rows of an instance that are in the scan's time range, counted from the start of its page, which has these `times`.
+    /// The rows of an instance that are in the scan's time range, counted from the start of its
+    /// page, which has these `times`.
     pub fn rows_in_range(&self, page: usize, instance: usize, times: &[i64]) -> Range<usize> {
         let page_start = self.index.pages()[page].rows.start;
-        let all = self.index.rows_of(instance);
-        let start = all.start - page_start;
+        let rows = self.index.rows_of(instance);
+        let start = rows.start - page_start;
+
         let range = self.chunk.range;
-        let own = pick::rows_within(&times[start..start + all.len()], range.low, range.high);
-        start + own.start..start + own.end
+        let in_range = rows_within(&times[start..start + rows.len()], range.low, range.high);
+        start + in_range.start..start + in_range.end
     }
 
     /// Leaves of all rows of a page, named as for [`Chunk::shared_leaves`].
     pub fn page(&self, page: usize, names: &[&str]) -> Option<PageLeaves> {
-        let leaves = names.iter().map(|name| self.plan.leaf(name));
+        let leaves = names.iter().map(|name| self.plan.numbered_leaf(name));
         let leaves: Vec<_> = leaves.collect::<Option<_>>()?;
+
         let part = &self.index.pages()[page].part;
         let data = OnceCell::new();
         let decoder = OnceCell::new();
         // The page is read and checked only if something is not cached, and then once.
         let open_page = || {
             let data = data.get_or_init(|| self.read(part)).as_ref()?;
-            decoder.get_or_init(|| pick::Block::open(&part.header, data).ok()).as_ref()
+            decoder.get_or_init(|| BlockStreams::open(&part.header, data).ok()).as_ref()
         };
-        let positions = self.cached(page, POSITIONS, vec_bytes, || self.positions(open_page()?))?;
-        let times = self
-            .cached(page, TIMES, vec_bytes, || Some(gather(&[self.source_times()?], &positions)))?;
+
+        let positions =
+            self.cached(page, PAGE_POSITIONS, vec_bytes, || self.positions(open_page()?))?;
+        let times = self.cached(page, PAGE_TIMES, vec_bytes, || {
+            Some(gather(&[self.source_times()?], &positions))
+        })?;
+
         let mut values = Vec::with_capacity(names.len());
         for (name, (number, leaf)) in names.iter().zip(leaves) {
-            values.push(self.cached(page, number as u32, Leaf::bytes, || match leaf.is {
+            let decode = || match leaf.kind {
+                // These two are in the timeline, not in the page.
                 LeafKind::ReceptionTime => {
                     Some(Leaf::I64(gather(&[&self.timeline()?.reception[..]], &positions)))
                 }
@@ -164,20 +183,19 @@ impl<'c> InstanceReader<'c> {
                     Some(Leaf::U64(gather(&[&self.timeline()?.sequence[..]], &positions)))
                 }
                 _ => open_page()?.leaf(self.plan, name, &[]).ok()?,
-            })?);
+            };
+            values.push(self.cached(page, number, Leaf::bytes, decode)?);
         }
         Some(PageLeaves { times, values, positions })
     }
 
-    /// As [`Chunk::shared_leaves`], of some ascending rows. They come by source time and arrival.
+    /// Reads leaves like [`Chunk::shared_leaves`], but only of some ascending rows. They come by
+    /// source time and arrival.
     pub fn leaves(&self, rows: &[u32], names: &[&str]) -> Option<SharedLeaves> {
-        let Leaves { times, values } = self.gather(rows, names)?;
-        let rows = pick::rows_within(&times, self.chunk.range.low, self.chunk.range.high);
-        let values = values.into_iter().map(Arc::new).collect();
-        Some(SharedLeaves { times: Arc::new(times), values, rows })
+        Some(self.chunk.share(self.gather(rows, names)?))
     }
 
-    /// As [`Chunk::samples`], of some ascending rows.
+    /// Reads samples like [`Chunk::samples`], but only those of some ascending rows.
     pub fn samples(&self, rows: &[u32]) -> Option<Vec<Sample>> {
         let timeline = self.timeline()?;
         let mut found = Vec::with_capacity(rows.len());
@@ -187,49 +205,55 @@ impl<'c> InstanceReader<'c> {
             let streams = decode::open(&page.part.header, &data).ok()?;
             let decoded = decode::rows_of(&page.part.header, streams, Some(self.plan)).ok()?;
             let samples = decoded.into_samples(&self.chunk.point);
+
             for row in rows {
                 let mut sample = samples[*row as usize - page.rows.start].clone();
+                // The page has the position in place of everything that is in the timeline.
                 let position = usize::try_from(sample.info.source_time).ok()?;
                 sample.info.source_time = *timeline.source.get(position)?;
                 sample.info.reception_time = timeline.reception[position];
                 sample.info.sequence = timeline.sequence[position];
-                sample.info.writer = Guid(array_at(&timeline.writer, position * size_of::<Guid>()));
+                sample.info.writer = timeline.writer_guid(position);
                 if self.chunk.range.contains(sample.info.source_time) {
                     found.push((position, sample));
                 }
             }
         }
+
         found.sort_unstable_by_key(|(position, _)| *position);
         Some(found.into_iter().map(|(_, sample)| sample).collect())
     }
 
     /// Leaves of some ascending rows, by source time and arrival.
     fn gather(&self, rows: &[u32], names: &[&str]) -> Option<Leaves> {
+        // A leaf inside a sequence can be reordered only with that sequence's lengths.
         let all_names = self.plan.with_lengths(names)?;
         let mut pages = Vec::new();
-        // The position of each row, and its index among the rows of `pages`.
-        let mut placed = Vec::with_capacity(rows.len());
+        let mut picked = Vec::with_capacity(rows.len());
         let mut rows_before = 0;
         for (page, rows) in self.by_page(rows) {
             let leaves = self.page(page, &all_names)?;
             let page_start = self.index.pages()[page].rows.start as u32;
-            let own = rows.iter().map(|row| row - page_start);
-            placed.extend(own.map(|row| (leaves.positions[row as usize], rows_before + row)));
+            let rows_in_page = rows.iter().map(|row| row - page_start);
+            picked.extend(rows_in_page.map(|row| PickedRow {
+                position: leaves.positions[row as usize],
+                index: rows_before + row,
+            }));
             rows_before += leaves.positions.len() as u32;
             pages.push(leaves);
         }
-        let order = by_position(placed, self.chunk.header().count as usize);
+        let order = time_order(picked, self.chunk.header().count as usize);
 
         let times: Vec<&[i64]> = pages.iter().map(|page| &page.times[..]).collect();
         let lengths = |column: usize| {
             let name = self.plan.lengths_name(column)?;
-            Some(parts_of(&pages, all_names.iter().position(|own| *own == name)?))
+            let leaf = all_names.iter().position(|read| *read == name)?;
+            Some(leaf_of_each(&pages, leaf))
         };
         let mut values = Vec::with_capacity(names.len());
-        for (at, name) in names.iter().enumerate() {
-            let own_order =
-                value_order(self.plan, self.plan.leaf(name)?.1.count, &order, &lengths)?;
-            values.push(gather_leaf(&parts_of(&pages, at), &own_order)?);
+        for (leaf, name) in names.iter().enumerate() {
+            let leaf_order = value_order(self.plan, self.plan.leaf(name)?.count, &order, &lengths)?;
+            values.push(gather_leaf(&leaf_of_each(&pages, leaf), &leaf_order)?);
         }
         Some(Leaves { times: gather(&times, &order), values })
     }
@@ -240,14 +264,15 @@ impl<'c> InstanceReader<'c> {
         while let Some(first) = rows.first() {
             let page = self.index.page_of(*first as usize);
             let end = self.index.pages()[page].rows.end;
-            let (own, later) = rows.split_at(rows.partition_point(|row| (*row as usize) < end));
-            pages.push((page, own));
+            let (in_page, later) = rows.split_at(rows.partition_point(|row| (*row as usize) < end));
+            pages.push((page, in_page));
             rows = later;
         }
         pages
     }
 
-    fn positions(&self, page: &pick::Block<'_>) -> Option<Vec<u32>> {
+    /// The position of each row of a page, or `None` if one is outside of the timeline.
+    fn positions(&self, page: &BlockStreams<'_>) -> Option<Vec<u32>> {
         let stored = page.times().ok()?;
         let valid = 0..i64::from(self.chunk.header().count);
         let are_valid = stored.iter().all(|position| valid.contains(position));
@@ -258,7 +283,7 @@ impl<'c> InstanceReader<'c> {
         let part = &self.index.timeline;
         let times = self.times.get_or_init(|| {
             let data = self.read(part)?;
-            pick::Block::open(&part.header, &data).and_then(|block| block.times()).ok()
+            BlockStreams::open(&part.header, &data).and_then(|block| block.times()).ok()
         });
         times.as_deref()
     }
@@ -270,28 +295,25 @@ impl<'c> InstanceReader<'c> {
             .as_ref()
     }
 
-    fn read(&self, part: &Part) -> Option<Cow<'_, [u8]>> {
+    fn read(&self, part: &BlockPart) -> Option<Cow<'_, [u8]>> {
         match &self.access {
-            Access::Pages { .. } => self.chunk.read_bytes(part.bytes.clone()).map(Cow::Owned),
-            Access::Whole(data) => data.get(part.bytes.clone()).map(Cow::Borrowed),
+            BlockAccess::Pages { .. } => self.chunk.read_bytes(part.bytes.clone()).map(Cow::Owned),
+            BlockAccess::Whole(data) => data.get(part.bytes.clone()).map(Cow::Borrowed),
         }
     }
 
+    /// Decodes an item of a page, through the cache if this reader uses it.
     fn cached<T: Send + Sync + 'static>(
         &self,
         page: usize,
-        number: u32,
+        item: u32,
         bytes: fn(&T) -> usize,
         decode: impl FnOnce() -> Option<T>,
     ) -> Option<Arc<T>> {
-        let Access::Pages { cache, block } = &self.access else { return decode().map(Arc::new) };
-        // The leaves of the whole block are cached under its number alone.
-        let key = (((page as u64 + 1) << u32::BITS) | *block as u64, number);
-        cache.lookup(key).or_else(|| {
-            let value = Arc::new(decode()?);
-            cache.insert(key, value.clone(), bytes(&value));
-            Some(value)
-        })
+        match &self.access {
+            BlockAccess::Pages(cache) => cache.page(page).get_or_decode(item, bytes, decode),
+            BlockAccess::Whole(_) => decode().map(Arc::new),
+        }
     }
 }
 
@@ -299,21 +321,22 @@ fn vec_bytes<T>(values: &Vec<T>) -> usize {
     values.capacity() * size_of::<T>()
 }
 
-fn parts_of(pages: &[PageLeaves], leaf: usize) -> Vec<&Leaf> {
+fn leaf_of_each(pages: &[PageLeaves], leaf: usize) -> Vec<&Leaf> {
     pages.iter().map(|page| &*page.values[leaf]).collect()
 }
 
-/// Orders rows, each with its position before it, by those positions.
-fn by_position(mut placed: Vec<(u32, u32)>, positions: usize) -> Vec<u32> {
-    const FREE: u32 = u32::MAX;
-    if placed.len() < positions / SORTED_FRACTION {
-        placed.sort_unstable();
-        return placed.into_iter().map(|(_, row)| row).collect();
+/// The indices of some rows, in the order of their positions.
+fn time_order(mut picked: Vec<PickedRow>, timeline_len: usize) -> Vec<u32> {
+    if picked.len() < timeline_len / SORTED_FRACTION {
+        picked.sort_unstable();
+        return picked.into_iter().map(|row| row.index).collect();
     }
-    let mut rows = vec![FREE; positions];
-    for (position, row) in placed {
-        rows[position as usize] = row;
+
+    const NOT_PICKED: u32 = u32::MAX;
+    let mut indices = vec![NOT_PICKED; timeline_len];
+    for PickedRow { position, index } in picked {
+        indices[position as usize] = index;
     }
-    rows.retain(|row| *row != FREE);
-    rows
+    indices.retain(|index| *index != NOT_PICKED);
+    indices
 }
