@@ -1,8 +1,8 @@
 //! Reads and rewrites a whole *shard*, an LMDB environment in which format 1 kept blocks of
 //! samples.
 //!
-//! Repair, compaction and deletion load a shard into a [`Content`], change that, and put it back. A
-//! shard's *watermarks* say up to which journal record it has the samples of each series.
+//! Repair and deletion load a shard into a [`Content`], change that, and put it back. A shard's
+//! *watermarks* say up to which journal record it has the samples of each series.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
