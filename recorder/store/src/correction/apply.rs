@@ -9,17 +9,17 @@ use std::time::Instant;
 
 use tidewire_table::{Registry, Table, TableName};
 
-use super::plan::Plan;
+use super::plan::CorrectionPlan;
 use super::request::{Action, Correction};
 use super::rewrite::Replacement;
 use crate::base::{StoreError, Work};
-use crate::deletion::Pause;
+use crate::deletion::WritePause;
 use crate::engine::Shared;
 use crate::index::marks::add;
 use crate::index::{
     AllMarks, Floors, LastCorrection, Listing, LogPosition, Ranges, Source, TableEntry,
 };
-use crate::rollups::coverage::{configured, spans};
+use crate::rollups::coverage::{configured_rollups, window_ranges};
 use crate::rows::{RowFile, TableState, Tables};
 
 /// Where the last correction of a recording was in the replicated log. The recording has the effect of all commands up to there.
@@ -45,10 +45,10 @@ impl Shared {
         let began = Instant::now();
         let _numbers = self.series_numbers.read();
         let _deleting = self.begin_deletion();
-        let _rewrite = self.rewrite.foreground();
+        let _rewrite = self.rewrite_lock.foreground();
         // IMPORTANT: samples too. A replica applies no entry before a correction again.
         self.sync()?;
-        self.flush_all()?;
+        self.flush_rows()?;
         let mut tables = if position.is_some() { self.tables().held() } else { self.tables() };
         // These rows have arrived since the flush, and count as written after the correction.
         tables.memtables.clear();
@@ -60,17 +60,18 @@ impl Shared {
         let mut files = tables.parts.files.clone();
         for volume in plan.offloaded_volumes(&tables)? {
             let recalled = self.recall_volume(&volume)?;
-            files.extend(self.files().into_iter().filter(|file| recalled.contains(&file.entry)));
+            files
+                .extend(self.row_files().into_iter().filter(|file| recalled.contains(&file.entry)));
         }
         let mut replacement = Replacement::new(self);
         rewrite_files(&files, &plan, &tables, &mut replacement)?;
 
         // No row may keep an old name. Writers wait only while those that they have added meanwhile are corrected.
-        let pause = correction.action.changes_schema().then(|| Pause::begin(self));
+        let pause = correction.action.changes_schema().then(|| WritePause::begin(self));
         if pause.is_some() {
-            self.flush_all()?;
+            self.flush_rows()?;
             let done: HashSet<u64> = files.iter().map(|file| file.entry.number).collect();
-            let mut newer = self.files();
+            let mut newer = self.row_files();
             newer.retain(|file| !done.contains(&file.entry.number));
             rewrite_files(&newer, &plan, &tables, &mut replacement)?;
         }
@@ -84,7 +85,7 @@ impl Shared {
         &self,
         correction: &Correction,
         position: Option<LogPosition>,
-        plan: &Plan<'_>,
+        plan: &CorrectionPlan<'_>,
         mut replacement: Replacement<'_>,
     ) -> Result<(), StoreError> {
         let tables = self.tables();
@@ -114,7 +115,7 @@ impl Shared {
             }
         })?;
         // A copy of a volume that began during the correction may be from before it.
-        self.changed.fetch_add(1, Ordering::AcqRel);
+        self.change_count.fetch_add(1, Ordering::AcqRel);
         Ok(())
     }
 
@@ -136,9 +137,10 @@ impl Shared {
             let successor = Source { name: to.clone(), is_topic: false };
             self.raise_floors(&Floors::new([(successor, floor)].into_iter()));
             let mut unbuilt = Ranges::default();
-            for (every, rollup) in configured(&tables.rollups, &tables.catalog.title(&from)) {
+            for (every, rollup) in configured_rollups(&tables.rollups, &tables.catalog.title(&from))
+            {
                 let changed = tables.clone().own().changed(&from, rollup, i64::MAX)?;
-                unbuilt = unbuilt.union(&spans(&changed, every));
+                unbuilt = unbuilt.union(&window_ranges(&changed, every));
                 unbuilt = unbuilt.union(&(rollup.until..i64::MAX).into());
             }
             renamed.push(RenamedMarks { from, to, unbuilt });
@@ -188,7 +190,7 @@ impl Shared {
 
 fn rewrite_files(
     files: &[Arc<RowFile>],
-    plan: &Plan<'_>,
+    plan: &CorrectionPlan<'_>,
     tables: &Tables,
     replacement: &mut Replacement<'_>,
 ) -> Result<(), StoreError> {
@@ -196,7 +198,7 @@ fn rewrite_files(
 }
 
 /// The tables whose name, columns or tags change, as they are afterwards.
-fn successors(action: &Action, plan: &Plan<'_>, tables: &Tables) -> Vec<Arc<Table>> {
+fn successors(action: &Action, plan: &CorrectionPlan<'_>, tables: &Tables) -> Vec<Arc<Table>> {
     let registry = Registry::default();
     let mut successors = Vec::new();
     for edit in &plan.edits {
@@ -223,7 +225,7 @@ fn successors(action: &Action, plan: &Plan<'_>, tables: &Tables) -> Vec<Arc<Tabl
     successors
 }
 
-fn update_marks(all: &mut AllMarks, plan: &Plan<'_>, renamed: Vec<RenamedMarks>) {
+fn update_marks(all: &mut AllMarks, plan: &CorrectionPlan<'_>, renamed: Vec<RenamedMarks>) {
     for rollup in &plan.rollups {
         let Some(rolled) = all.get_mut(&rollup.source) else { continue };
         rolled.version += 1;

@@ -9,14 +9,14 @@ use tidewire_text::size::format_size;
 use super::condition::Matcher;
 use super::delete_rows::RowDeletion;
 use super::edit::TableEdit;
-use super::plan::{Plan, RollupEffect};
+use super::plan::{CorrectionPlan, RollupEffect};
 use super::request::{Action, Correction};
 use super::set_tag::Retagging;
 use crate::base::StoreError;
 use crate::engine::Shared;
 use crate::index::ranges::ceil;
 use crate::index::{Ranges, Source};
-use crate::rollups::coverage::configured;
+use crate::rollups::coverage::configured_rollups;
 use crate::rows::Tables;
 
 /// So many stretches of deleted rows take about 300 MB.
@@ -54,9 +54,9 @@ impl Correction {
         &self,
         tables: &Tables,
         max_stretches: usize,
-    ) -> Result<Plan<'_>, StoreError> {
+    ) -> Result<CorrectionPlan<'_>, StoreError> {
         let action = &self.action;
-        let mut plan = Plan::default();
+        let mut plan = CorrectionPlan::default();
         for table in self.tables() {
             match action {
                 Action::DeleteRows(rows) | Action::SetTag { rows, .. } if rows.times.is_empty() => {
@@ -84,7 +84,7 @@ impl Correction {
     }
 
     /// Refuses a plan that would lose rows, or leave a rollup wrong.
-    fn exact_plan(&self, tables: &Tables) -> Result<Plan<'_>, StoreError> {
+    fn exact_plan(&self, tables: &Tables) -> Result<CorrectionPlan<'_>, StoreError> {
         let plan = self.plan(tables, MAX_STRETCHES)?;
         if let Some((first, last)) = plan.collisions {
             let [first, last] = [first, last].map(timestamp_text);
@@ -158,7 +158,7 @@ impl Shared {
     /// The windows that a plan changes although the log has ordered their rows to expire.
     ///
     /// Each replica removes such rows in its own time. One that is down cannot be asked, and may have only the windows left.
-    fn windows_below_floors(&self, plan: &Plan<'_>) -> Ranges {
+    fn windows_below_floors(&self, plan: &CorrectionPlan<'_>) -> Ranges {
         let mut windows = Vec::new();
         for rollup in &plan.rollups {
             let floor =
@@ -180,7 +180,7 @@ impl Shared {
         correction: &'c Correction,
         tables: &Tables,
         held: &Tables,
-    ) -> Result<Plan<'c>, StoreError> {
+    ) -> Result<CorrectionPlan<'c>, StoreError> {
         for table in correction.tables() {
             self.require_free_names(correction, tables, &table)?;
             self.require_same_keeping(tables, &table, &correction.action.name_of(&table))?;
@@ -230,9 +230,9 @@ impl Shared {
         old: &TableName,
         new: &TableName,
     ) -> Result<(), StoreError> {
-        let retention = self.state.lock().tables.keep.clone();
+        let retention = self.retention();
         let [old_age, new_age] =
-            [old, new].map(|it| self.age(&retention, it).unwrap_or(Duration::MAX));
+            [old, new].map(|it| self.table_max_age(&retention, it).unwrap_or(Duration::MAX));
         if new_age < old_age {
             return Err(StoreError::uncorrectable(
                 format!("rows of `{}` expire sooner than those of `{}`", new.name, old.name),
@@ -240,7 +240,7 @@ impl Shared {
             ));
         }
         let [old_rollups, new_rollups] =
-            [old, new].map(|it| configured(&tables.rollups, &tables.catalog.title(it)));
+            [old, new].map(|it| configured_rollups(&tables.rollups, &tables.catalog.title(it)));
         match old_rollups.iter().find(|(every, _)| !new_rollups.contains_key(every)) {
             Some((_, rollup)) => Err(StoreError::uncorrectable(
                 format!("`{}` would no longer be updated for `{}`", rollup.policy(), new.name),
@@ -253,8 +253,8 @@ impl Shared {
     /// A limit on size removes the oldest local data, which would be what has come back from the tier.
     fn require_within_limits(&self, added: u64, free: u64) -> Result<(), StoreError> {
         let stored: u64 = self.index.lock().listing.parts.iter().map(|entry| entry.bytes).sum();
-        let retention = self.state.lock().tables.keep.clone();
-        if self.excess(&retention, stored + added, Some(free.saturating_sub(added))) == 0 {
+        let retention = self.retention();
+        if self.excess_bytes(&retention, stored + added, Some(free.saturating_sub(added))) == 0 {
             return Ok(());
         }
         Err(StoreError::uncorrectable(
@@ -267,7 +267,7 @@ impl Shared {
     }
 
     /// The old files stay until all new ones are written.
-    fn require_space(&self, plan: &Plan<'_>, held: &Tables) -> Result<(), StoreError> {
+    fn require_space(&self, plan: &CorrectionPlan<'_>, held: &Tables) -> Result<(), StoreError> {
         let volumes = plan.offloaded_volumes(held)?;
         let recalled: u64 = volumes.iter().filter_map(|it| it.away).map(|it| it.bytes).sum();
         let mut needed = 2 * recalled;
@@ -312,7 +312,7 @@ fn refuse_expired(lost: &Ranges) -> Result<(), StoreError> {
 /// Before `until`, the parts of a row and its windows may be on different recorders, each of which would judge only its own.
 fn require_whole_rows(
     correction: &Correction,
-    plan: &Plan<'_>,
+    plan: &CorrectionPlan<'_>,
     until: i64,
 ) -> Result<(), StoreError> {
     let until = plan.rollups.iter().map(|it| ceil(until, it.every)).max().unwrap_or(until);

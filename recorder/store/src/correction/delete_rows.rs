@@ -9,7 +9,7 @@ use tidewire_table::{Piece, TableName, TableView, Value};
 
 use super::condition::{Matcher, Selection};
 use super::edit::{TableEdit, tags};
-use super::plan::{Plan, RollupEffect, each_row};
+use super::plan::{CorrectionPlan, RollupEffect, each_row};
 use super::request::Action;
 use crate::base::StoreError;
 use crate::rows::Tables;
@@ -46,7 +46,11 @@ pub struct RowDeletion<'a, 'c> {
 }
 
 impl<'c> RowDeletion<'_, 'c> {
-    pub fn add_to(&self, plan: &mut Plan<'c>, table: &TableName) -> Result<(), StoreError> {
+    pub fn add_to(
+        &self,
+        plan: &mut CorrectionPlan<'c>,
+        table: &TableName,
+    ) -> Result<(), StoreError> {
         let Some(view) = self.tables.view(table, &self.selection.times)? else { return Ok(()) };
         let rollups = RollupEffect::all(self.tables, table);
         let windows = self.remove_rows(plan, &view, &rollups)?;
@@ -60,7 +64,7 @@ impl<'c> RowDeletion<'_, 'c> {
     /// Returns the affected windows of each rollup.
     fn remove_rows(
         &self,
-        plan: &mut Plan<'c>,
+        plan: &mut CorrectionPlan<'c>,
         view: &TableView,
         rollups: &[RollupEffect],
     ) -> Result<Vec<WindowsBySeries>, StoreError> {
@@ -113,7 +117,7 @@ impl<'c> RowDeletion<'_, 'c> {
 
     fn remove_windows(
         &self,
-        plan: &mut Plan<'c>,
+        plan: &mut CorrectionPlan<'c>,
         rollup: &mut RollupEffect,
         rows: &TableView,
         affected: &WindowsBySeries,

@@ -11,7 +11,7 @@ use crate::index::{Ranges, Rollup, Volume, floor};
 use crate::rows::{RowFile, Tables, table_error};
 
 #[derive(Default)]
-pub struct Plan<'c> {
+pub struct CorrectionPlan<'c> {
     pub edits: Vec<TableEdit<'c>>,
     pub rollups: Vec<RollupEffect>,
     pub removed_rows: u64,
@@ -85,7 +85,7 @@ impl RollupEffect {
     }
 }
 
-impl Plan<'_> {
+impl CorrectionPlan<'_> {
     /// The edits that may change rows of a local file.
     pub fn edits_of(
         &self,

@@ -10,7 +10,7 @@ use super::edit::{TableEdit, tags};
 use crate::base::StoreError;
 use crate::engine::Shared;
 use crate::index::Entry;
-use crate::maintenance::compaction::rewrite::Omit;
+use crate::maintenance::compaction::rewrite::OmittedRows;
 use crate::rows::{RowFile, table_error};
 
 /// New tags change the order of rows, so they are sorted in memory. Each portion of this size becomes a file.
@@ -30,7 +30,7 @@ pub struct Replacement<'s> {
 
 impl Drop for Replacement<'_> {
     fn drop(&mut self) {
-        self.shared.discard(&self.new);
+        self.shared.discard_files(&self.new);
     }
 }
 
@@ -51,7 +51,7 @@ impl<'s> Replacement<'s> {
             &ALL_TIMES,
             file.entry.seq,
             vec![file.entry.number],
-            |table| edit_of(table).map(|_| Omit::All),
+            |table| edit_of(table).map(|_| OmittedRows::All),
             &|| false,
         )?;
         self.new.extend(other_tables.ok_or(StoreError::Closed)?);
@@ -97,7 +97,7 @@ impl<'s> Replacement<'s> {
         let runs = batch.into_runs();
         let Some(table) = runs.first().map(|(table, _)| table.clone()) else { return Ok(()) };
         let layers = runs.into_iter().map(|(_, run)| Layer::Run(Arc::new(run))).collect();
-        let entry = self.shared.write_part(old.seq, vec![old.number], |writer, output| {
+        let entry = self.shared.write_row_file(old.seq, vec![old.number], |writer, output| {
             part::merge(writer, &table, layers, &ALL_TIMES, None, &mut |it| output.drain(it))
                 .map_err(table_error)
         })?;

@@ -7,7 +7,7 @@ use tidewire_table::{Series, TableName, TableView};
 
 use super::condition::Matcher;
 use super::edit::TableEdit;
-use super::plan::{Plan, RollupEffect, each_row};
+use super::plan::{CorrectionPlan, RollupEffect, each_row};
 use super::request::Action;
 use crate::base::StoreError;
 use crate::index::Ranges;
@@ -21,7 +21,11 @@ pub struct Retagging<'a, 'c> {
 }
 
 impl<'c> Retagging<'_, 'c> {
-    pub fn add_to(&self, plan: &mut Plan<'c>, table: &TableName) -> Result<(), StoreError> {
+    pub fn add_to(
+        &self,
+        plan: &mut CorrectionPlan<'c>,
+        table: &TableName,
+    ) -> Result<(), StoreError> {
         if let Some(view) = self.tables.view(table, self.times)? {
             let (edit, unions) = self.select(&view, self.times);
             for union in unions.iter().filter(|union| union.len() > 1) {

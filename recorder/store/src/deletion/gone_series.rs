@@ -10,7 +10,7 @@ use std::time::Instant;
 
 use tidewire_table::Table;
 
-use super::tables::Pause;
+use super::tables::WritePause;
 use crate::base::{StoreError, Work};
 use crate::engine::Shared;
 
@@ -73,12 +73,12 @@ impl Shared {
         // IMPORTANT: it must not wait. A holder may wait for a replicated entry, which needs the same lock.
         let Some(_numbers) = self.series_numbers.try_write() else { return Ok(false) };
         let _deleting = self.begin_deletion();
-        let _rewrite = self.rewrite.foreground();
+        let _rewrite = self.rewrite_lock.foreground();
         renewed.retain(|table| !table.is_dropped());
         // The first flush runs beside the writers, so that they wait only for the second.
-        self.flush_all()?;
-        let _pause = Pause::begin(self);
-        self.flush_all()?;
+        self.flush_rows()?;
+        let _pause = WritePause::begin(self);
+        self.flush_rows()?;
 
         let _index = self.index.lock();
         let mut state = self.state.lock();

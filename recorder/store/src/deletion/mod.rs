@@ -51,7 +51,7 @@ use keys::SampleFilter;
 use predicate::Predicate;
 
 pub use predicate::{Deletion, Target, Term, Text};
-pub(crate) use tables::Pause;
+pub(crate) use tables::WritePause;
 
 impl Deletion {
     /// All rows of a table, or samples of a topic, in a range of time.
@@ -73,7 +73,7 @@ impl Deletion {
 }
 
 /// A table or topic that a deletion selects.
-pub(crate) struct Selected {
+pub(crate) struct SelectedSource {
     pub table: TableName,
     pub is_topic: bool,
     pub keeps_rollups: bool,
@@ -86,10 +86,10 @@ pub(crate) struct Selected {
 impl Shared {
     /// Blocks the building of rollups until the guard is dropped, and invalidates those that are being computed.
     pub fn begin_deletion(&self) -> MutexGuard<'_, ()> {
-        let deleting = self.deleting.lock();
-        self.deletions.fetch_add(1, Ordering::AcqRel);
+        let deleting = self.deletion_lock.lock();
+        self.deletion_count.fetch_add(1, Ordering::AcqRel);
         // IMPORTANT: a concurrent restore of a volume must be discarded.
-        self.changed.fetch_add(1, Ordering::AcqRel);
+        self.change_count.fetch_add(1, Ordering::AcqRel);
         deleting
     }
 
@@ -133,7 +133,7 @@ impl Shared {
         tables: &Tables,
         predicate: &Predicate<'_>,
         with_rollups: bool,
-    ) -> Result<Vec<Selected>, StoreError> {
+    ) -> Result<Vec<SelectedSource>, StoreError> {
         let (deletion, catalog) = (predicate.deletion, tables.catalog());
         let default = catalog.databases.get(DATABASE).map_or(POLICY, |it| &it.default);
         let mut selected = Vec::new();
@@ -149,12 +149,18 @@ impl Shared {
             let extent = if series.is_empty() { Ranges::default() } else { Ranges::of(&view) };
             let extent = extent.within(&deletion.times().into());
             let table = table.clone();
-            selected.push(Selected { table, is_topic: false, keeps_rollups, series, extent });
+            selected.push(SelectedSource { table, is_topic: false, keeps_rollups, series, extent });
         }
         for table in self.topic_names().into_iter().map(TableName::new) {
             if let Some(&Target { keeps_rollups, .. }) = predicate.target(&table, true, default) {
                 let (series, extent) = (Vec::new(), deletion.times().into());
-                selected.push(Selected { table, is_topic: true, keeps_rollups, series, extent });
+                selected.push(SelectedSource {
+                    table,
+                    is_topic: true,
+                    keeps_rollups,
+                    series,
+                    extent,
+                });
             }
         }
         Ok(selected)

@@ -10,7 +10,7 @@ use std::ops::{ControlFlow, RangeInclusive};
 use tidewire_table::{TableName, Value, Want};
 
 use super::predicate::{Deletion, Predicate};
-use super::{Selected, matching};
+use super::{SelectedSource, matching};
 use crate::base::StoreError;
 use crate::engine::Shared;
 use crate::index::marks::add;
@@ -22,10 +22,10 @@ impl Shared {
     pub(super) fn mark_deleted(
         &self,
         tables: &Tables,
-        selected: &[Selected],
+        selected: &[SelectedSource],
         deletion: &Deletion,
     ) -> Result<(), StoreError> {
-        let is_marked = |it: &Selected| {
+        let is_marked = |it: &SelectedSource| {
             tables.marks.contains_key(&it.table) || source_of(&tables.marks, &it.table).is_some()
         };
         if !selected.iter().any(is_marked) {
@@ -65,7 +65,7 @@ impl Shared {
     pub(super) fn unmark_deleted(
         &self,
         before: &Tables,
-        selected: &[Selected],
+        selected: &[SelectedSource],
         deletion: &Deletion,
     ) -> Result<(), StoreError> {
         let selected = selected.iter().filter(|one| !one.keeps_rollups);
@@ -100,7 +100,7 @@ impl Shared {
     pub(super) fn delete_windows(
         &self,
         tables: &Tables,
-        one: &Selected,
+        one: &SelectedSource,
         predicate: &Predicate<'_>,
     ) -> Result<(), StoreError> {
         let rolled = tables.marks.get(&one.table).filter(|it| it.is_topic == one.is_topic);

@@ -32,7 +32,7 @@ impl Shared {
         times: &RangeInclusive<i64>,
         which: Option<&SampleTest<'_>>,
     ) -> Result<u64, StoreError> {
-        let _rewrite = self.rewrite.foreground();
+        let _rewrite = self.rewrite_lock.foreground();
         let (own, through) = {
             let state = self.state.lock();
             let topics = state.topics.all().iter().filter(|own| own.meta.name == topic);
@@ -50,7 +50,7 @@ impl Shared {
             None => Removal::Samples { topic, first, last },
         })?;
         self.seal_all()?;
-        let listed = self.index.lock().listing.parts.clone();
+        let listed = self.listed_files();
         for entry in listed {
             if entry.kind != Kind::Samples || entry.min > *times.end() || entry.max < *times.start()
             {

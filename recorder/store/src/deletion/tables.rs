@@ -8,20 +8,20 @@ use tidewire_table::{POLICY, TableName, part};
 use crate::base::StoreError;
 use crate::engine::Shared;
 use crate::index::{Ranges, Removal, Rolled, rollup_table, source_of};
-use crate::maintenance::compaction::rewrite::Omit;
+use crate::maintenance::compaction::rewrite::OmittedRows;
 use crate::rows::{Memtable, tags_of};
 
 /// Holds back writers of rows until it is dropped.
-pub(crate) struct Pause<'a>(&'a Shared);
+pub(crate) struct WritePause<'a>(&'a Shared);
 
-impl<'a> Pause<'a> {
+impl<'a> WritePause<'a> {
     pub(crate) fn begin(shared: &'a Shared) -> Self {
         shared.state.lock().flush.pause_writes();
         Self(shared)
     }
 }
 
-impl Drop for Pause<'_> {
+impl Drop for WritePause<'_> {
     fn drop(&mut self) {
         self.0.state.lock().flush.resume_writes();
         self.0.progress.notify_all();
@@ -51,7 +51,7 @@ impl Shared {
     /// Removes tables with their rows, columns and rollups.
     pub fn drop_tables(&self, named: impl Fn(&TableName) -> bool) -> Result<(), StoreError> {
         let _deleting = self.begin_deletion();
-        let _rewrite = self.rewrite.foreground();
+        let _rewrite = self.rewrite_lock.foreground();
         let marks = self.state.lock().tables.marks.clone();
         let is_rollup = |table: &TableName| {
             source_of(&marks, table)
@@ -78,7 +78,7 @@ impl Shared {
         self.remove_offloaded(&Removal::Tables(&which))?;
         // The first pass runs beside the writers. The second removes what they wrote to these tables meanwhile.
         self.drop_rows(&which)?;
-        let _pause = Pause::begin(self);
+        let _pause = WritePause::begin(self);
         self.drop_rows(&which)?;
         self.forget(&which)
     }
@@ -101,12 +101,13 @@ impl Shared {
     }
 
     fn drop_rows(&self, which: &impl Fn(&TableName) -> bool) -> Result<(), StoreError> {
-        self.flush_all()?;
-        for file in self.files() {
+        self.flush_rows()?;
+        for file in self.row_files() {
             let part = file.open(&self.registry(), &self.cache)?;
             if part.tables().iter().any(|table| which(&table.table().name)) {
-                let omit = |table: &tidewire_table::Table| which(&table.name).then_some(Omit::All);
-                self.rewrite(&[file], omit, &|| false)?;
+                let omit =
+                    |table: &tidewire_table::Table| which(&table.name).then_some(OmittedRows::All);
+                self.rewrite_row_files(&[file], omit, &|| false)?;
             }
         }
         Ok(())
@@ -124,7 +125,7 @@ impl Shared {
         let mut series = series.to_vec();
         series.sort_unstable();
         let without = part::Without { series: &series, times: times.clone() };
-        let _rewrite = self.rewrite.foreground();
+        let _rewrite = self.rewrite_lock.foreground();
         if self.registry().find(name).is_none_or(|now| now.id != table.id) {
             // The table was dropped meanwhile, so these series ids are stale.
             return Ok(());
@@ -132,8 +133,8 @@ impl Shared {
         let (first, last) = (*times.start(), *times.end());
         let tags = tags_of(&table.series.read(), &series);
         self.remove_offloaded(&Removal::Rows { table: name, series: &tags, first, last })?;
-        self.flush_all()?;
-        for file in self.files() {
+        self.flush_rows()?;
+        for file in self.row_files() {
             if !file.touches(*times.start(), *times.end()) {
                 continue;
             }
@@ -144,9 +145,9 @@ impl Shared {
                 .any(|own| series.binary_search(own).is_ok())
             {
                 let omit = |own: &tidewire_table::Table| {
-                    (own.id == table.id).then(|| Omit::Some(without.clone()))
+                    (own.id == table.id).then(|| OmittedRows::Some(without.clone()))
                 };
-                self.rewrite(&[file], omit, &|| false)?;
+                self.rewrite_row_files(&[file], omit, &|| false)?;
             }
         }
         // InfluxQL's times end just short of the integers'.
@@ -162,7 +163,7 @@ impl Shared {
             return Ok(());
         }
         // A concurrent writer waits until this table is gone, and then creates a new one.
-        let _pause = Pause::begin(self);
+        let _pause = WritePause::begin(self);
         if self.has_rows(table.id)? { Ok(()) } else { self.forget(&|other| other == name) }
     }
 

@@ -9,8 +9,8 @@ use tidewire_idl::Sample;
 use super::bypass::full_batch_bytes;
 use super::encoder::ENCODER_BATCH_BYTES;
 use super::shared::Shared;
-use super::state::State;
-use super::write::Origin;
+use super::state::EngineState;
+use super::write::WriteOrigin;
 use crate::base::StoreError;
 use crate::catalog::{TopicId, TopicMeta};
 use crate::journal::record::{self, MAX_BODY, SAMPLE_FIXED, SampleHead, sample_len};
@@ -37,7 +37,7 @@ pub struct AppendedSamples {
 }
 
 impl Shared {
-    pub fn register(&self, meta: &TopicMeta) -> Result<TopicId, StoreError> {
+    pub fn register_topic(&self, meta: &TopicMeta) -> Result<TopicId, StoreError> {
         let mut state = self.state.lock();
         if state.closing {
             return Err(StoreError::Closed);
@@ -45,7 +45,7 @@ impl Shared {
         let (id, changed) = state.topics.register(meta);
         if changed {
             state.journal.worker.request();
-            self.commit.notify_one();
+            self.wake_commit.notify_one();
         }
         // Registrations are rare enough to wait for the disk. Readers then know a topic before its first sample.
         self.await_worker(state, |state| &state.journal.worker).map(|()| id)
@@ -55,7 +55,7 @@ impl Shared {
         &self,
         topic: TopicId,
         sample: &Sample,
-        origin: Origin,
+        origin: WriteOrigin,
     ) -> Result<u64, StoreError> {
         self.append_run(topic, std::slice::from_ref(sample), origin).map(|run| run.last_seq)
     }
@@ -65,7 +65,7 @@ impl Shared {
         &self,
         topic: TopicId,
         samples: &[Sample],
-        origin: Origin,
+        origin: WriteOrigin,
     ) -> Result<AppendedSamples, StoreError> {
         let size = samples[0].payload.len();
         if size > MAX_BODY - SAMPLE_FIXED {
@@ -76,7 +76,7 @@ impl Shared {
         let large = run.iter().filter(|sample| self.is_shared(sample));
         let copies: Vec<Bytes> = large.map(|it| Bytes::copy_from_slice(&it.payload)).collect();
         let mut copies = copies.into_iter();
-        let mut guard = self.wait_for_capacity(record_bytes, origin != Origin::Client)?;
+        let mut guard = self.wait_for_capacity(record_bytes, origin != WriteOrigin::Client)?;
         let state = &mut *guard;
         let mut wakes_commit = false;
         for same_point in run.chunk_by(|a, b| a.info.point == b.info.point) {
@@ -90,23 +90,23 @@ impl Shared {
                     None => self.push(state, &head, &sample.payload),
                 };
                 let topic = state.topics.count(topic, 1, sample.payload.len() as u64);
-                if origin != Origin::Moved {
+                if origin != WriteOrigin::Moved {
                     state.subscribers.sample(head.seq, &topic.meta, sample);
                 }
             }
         }
         state.update_charge();
-        if origin != Origin::Moved {
+        if origin != WriteOrigin::Moved {
             self.written.fetch_add(run.len() as u64, Ordering::Relaxed);
         }
         let last_seq = state.journal.last_seq();
         let wakes_encoder = state.samples.queued_bytes() >= ENCODER_BATCH_BYTES;
         drop(guard);
         if wakes_encoder {
-            self.encode.notify_one();
+            self.wake_encoders.notify_one();
         }
         if wakes_commit {
-            self.commit.notify_one();
+            self.wake_commit.notify_one();
         }
         Ok(AppendedSamples { count: run.len(), last_seq })
     }
@@ -116,7 +116,7 @@ impl Shared {
     }
 
     /// Copies a sample into the journal's queue and into its block. Returns whether to wake the commit thread.
-    fn push(&self, state: &mut State, head: &SampleHead, payload: &[u8]) -> bool {
+    fn push(&self, state: &mut EngineState, head: &SampleHead, payload: &[u8]) -> bool {
         let block_bytes = self.options.block_bytes;
         state.samples.push(&state.tables.volumes, block_bytes, head, payload, |rows| {
             state.topics.grow(rows, block_bytes, is_worth_recording_by_instance)
@@ -126,7 +126,7 @@ impl Shared {
     }
 
     /// As [`Self::push`], without a copy.
-    fn push_shared(&self, state: &mut State, head: &SampleHead, payload: Bytes) -> bool {
+    fn push_shared(&self, state: &mut EngineState, head: &SampleHead, payload: Bytes) -> bool {
         state.samples.push_shared(head, payload.clone());
         let full = full_batch_bytes(&self.options, state);
         state.journal.push_shared(head, full, payload)
@@ -138,7 +138,7 @@ impl Shared {
         &self,
         bytes: usize,
         is_committed: bool,
-    ) -> Result<MutexGuard<'_, State>, StoreError> {
+    ) -> Result<MutexGuard<'_, EngineState>, StoreError> {
         let options = &self.options;
         let mut state = self.state.lock();
         loop {
@@ -166,12 +166,12 @@ impl Shared {
                     // No flush is under way that would free memory.
                     state.samples.worker.request();
                 }
-                self.seal.notify_one();
+                self.wake_seal.notify_one();
             }
             if behind {
                 state.journal.hurry();
             }
-            self.commit.notify_one();
+            self.wake_commit.notify_one();
             self.progress.wait(&mut state);
         }
     }
@@ -199,21 +199,21 @@ impl Shared {
                 return Err(StoreError::Closed);
             }
             state.journal.hurry();
-            self.commit.notify_one();
+            self.wake_commit.notify_one();
             self.progress.wait(&mut state);
         }
     }
 
     pub fn seal_all(&self) -> Result<(), StoreError> {
         self.seal_samples()?;
-        self.flush_all()
+        self.flush_rows()
     }
 
     /// Returns once all samples appended so far are in files.
     pub fn seal_samples(&self) -> Result<(), StoreError> {
         let mut state = self.state.lock();
         state.samples.worker.request();
-        self.seal.notify_one();
+        self.wake_seal.notify_one();
         self.await_worker(state, |state| &state.samples.worker)
     }
 }

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use super::shared::Shared;
-use super::state::State;
+use super::state::EngineState;
 use crate::base::StoreOptions;
 use crate::journal::queue::CommitQueue;
 
@@ -60,18 +60,18 @@ impl FloodWatch {
 }
 
 /// How long the first record of a batch waits for others.
-pub fn batch_interval(shared: &Shared, state: &State) -> Duration {
+pub fn batch_interval(shared: &Shared, state: &EngineState) -> Duration {
     let interval = *shared.commit_interval.lock();
     if state.journal.is_bypassed() { interval.max(BYPASS_INTERVAL) } else { interval }
 }
 
 /// The size at which a batch is committed early. During a bypass, two batches share the backlog: one is flushed, and one fills.
-pub fn full_batch_bytes(options: &StoreOptions, state: &State) -> usize {
+pub fn full_batch_bytes(options: &StoreOptions, state: &EngineState) -> usize {
     if state.journal.is_bypassed() { options.max_backlog_bytes / 2 } else { options.commit_bytes }
 }
 
 /// Decides whether the batch that is about to be taken bypasses the journal. If so, it ends the current flush with that batch.
-pub fn begin(shared: &Shared, state: &mut State, flood: &mut FloodWatch) -> bool {
+pub fn begin(shared: &Shared, state: &mut EngineState, flood: &mut FloodWatch) -> bool {
     let is_flooded = flood.is_flooded(&state.journal, Instant::now());
     // For a client that waits, the journal is the quicker way as long as it keeps up.
     let saves_work = is_flooded && !state.journal.is_empty() && !state.journal.is_urgent();
@@ -86,17 +86,17 @@ pub fn begin(shared: &Shared, state: &mut State, flood: &mut FloodWatch) -> bool
     state.journal.set_bypassed(bypasses);
     if bypasses {
         state.cut_samples();
-        shared.encode.notify_all();
-        shared.seal.notify_one();
+        shared.wake_encoders.notify_all();
+        shared.wake_seal.notify_one();
     }
     bypasses
 }
 
-fn is_journal_behind(shared: &Shared, state: &State) -> bool {
+fn is_journal_behind(shared: &Shared, state: &EngineState) -> bool {
     state.journal.batch().size() > shared.options.max_backlog_bytes / BEHIND_FRACTION
 }
 
-fn may_bypass(shared: &Shared, state: &State) -> bool {
+fn may_bypass(shared: &Shared, state: &EngineState) -> bool {
     // Rows need the journal until their own flush.
     let has_only_samples = state.tables.first_unsealed().is_none();
     // In a cluster the replicated log sets the pace, not the journal.
@@ -106,7 +106,7 @@ fn may_bypass(shared: &Shared, state: &State) -> bool {
     has_only_samples && !is_replica && !encoders_lag && can_flush(state)
 }
 
-fn can_flush(state: &State) -> bool {
+fn can_flush(state: &EngineState) -> bool {
     state.samples.worker.refusal().is_none() && !state.samples.worker.has_exited()
 }
 

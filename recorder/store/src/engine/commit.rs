@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use super::bypass::{self, FloodWatch, batch_interval, full_batch_bytes};
 use super::shared::Shared;
-use super::state::State;
+use super::state::EngineState;
 use crate::base::{JOURNAL, Refusal, StoreOptions, activity};
 use crate::catalog;
 use crate::files::{self, LogFile};
@@ -84,7 +84,7 @@ impl Committer {
         }
         self.shared.state.lock().journal.worker.exit();
         self.shared.progress.notify_all();
-        self.shared.seal.notify_all();
+        self.shared.wake_seal.notify_all();
     }
 
     /// While closing: whether all is written. Removes the journal if all is in files too.
@@ -123,7 +123,7 @@ impl Committer {
             }
             // The timeout bounds how long a full disk or an obsolete segment goes unnoticed.
             let until = due.filter(|_| !state.closing).unwrap_or(now + FREE_SPACE_INTERVAL);
-            let timed_out = shared.commit.wait_until(&mut state, until).timed_out();
+            let timed_out = shared.wake_commit.wait_until(&mut state, until).timed_out();
             if timed_out && state.journal.is_empty() {
                 self.spare.shrink_soon();
                 return self.take(&mut state);
@@ -132,11 +132,11 @@ impl Committer {
     }
 
     /// While closing, the seal and flush threads finish first. Until then there may be nothing to commit.
-    fn closing_work(state: &State) -> bool {
+    fn closing_work(state: &EngineState) -> bool {
         state.has_stopped_writing_files() || state.journal.is_urgent() || state.has_uncommitted()
     }
 
-    fn take(&mut self, state: &mut State) -> Work {
+    fn take(&mut self, state: &mut EngineState) -> Work {
         Work {
             bypasses: bypass::begin(&self.shared, state, &mut self.flood),
             batch: state.journal.take(self.spare.take()),
@@ -175,7 +175,7 @@ impl Committer {
                     let give_up = state.closing;
                     drop(state);
                     self.shared.progress.notify_all();
-                    self.shared.seal.notify_one();
+                    self.shared.wake_seal.notify_one();
                     if give_up || self.shared.is_abandoned() {
                         return false;
                     }
@@ -218,7 +218,7 @@ impl Committer {
         state.subscribers.publish(work.last_seq);
         drop(state);
         self.shared.progress.notify_all();
-        self.shared.seal.notify_one();
+        self.shared.wake_seal.notify_one();
     }
 
     /// The catalog goes first: a journal record must never name a series that is not on disk.

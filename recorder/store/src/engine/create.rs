@@ -7,7 +7,7 @@ use crate::base::{JOURNAL, MANIFEST, Manifest, StoreError, StoreOptions, now_ns}
 use crate::files;
 
 /// Creates the folder if needed, and returns whether it is a recording already.
-pub fn prepare(dir: &Path, options: &StoreOptions) -> Result<bool, StoreError> {
+pub fn prepare_folder(dir: &Path, options: &StoreOptions) -> Result<bool, StoreError> {
     files::make_root(&*options.files, dir).map_err(StoreError::io(dir, "create"))?;
     if dir.join(MANIFEST).exists() {
         return Ok(true);

@@ -13,7 +13,7 @@ impl Shared {
         name: &str,
         change: impl FnOnce(&mut Option<Database>),
     ) -> Result<(), StoreError> {
-        let _rewrite = self.rewrite.foreground();
+        let _rewrite = self.rewrite_lock.foreground();
         let mut database = self.state.lock().tables.catalog.databases.get(name).cloned();
         change(&mut database);
         self.index.lock().set_database(name, database.clone())?;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use super::shared::Shared;
-use super::state::State;
+use super::state::EngineState;
 use crate::samples::block::by_instance::encode_by_instance;
 use crate::samples::block::encode::{encode, encode_or_defer};
 use crate::samples::{OpenBlock, Plan, Sealed};
@@ -53,7 +53,7 @@ pub fn run_encoder(shared: &Shared) {
 fn next_work(shared: &Shared) -> Option<Work> {
     let mut state = shared.state.lock();
     while state.samples.queued_bytes() == 0 && !state.samples.worker.has_exited() {
-        shared.encode.wait(&mut state);
+        shared.wake_encoders.wait(&mut state);
     }
     if state.samples.worker.has_exited() {
         return None;
@@ -68,7 +68,7 @@ fn next_work(shared: &Shared) -> Option<Work> {
 }
 
 /// A camera does not wait, so its frames would be lost if the store fell further behind.
-fn is_behind(shared: &Shared, state: &State) -> bool {
+fn is_behind(shared: &Shared, state: &EngineState) -> bool {
     let lags = state.samples.queued_bytes() > shared.max_sample_bytes() / LAG_FRACTION;
     lags || state.journal.is_bypassed()
 }
@@ -85,7 +85,7 @@ fn hand_over(shared: &Shared, encoded: Vec<(OpenBlock, Sealed)>) {
     let wakes_seal = state.samples.has_encoded_cut();
     drop(state);
     if wakes_seal {
-        shared.seal.notify_one();
+        shared.wake_seal.notify_one();
     }
     shared.progress.notify_all();
 }

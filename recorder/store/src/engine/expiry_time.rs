@@ -107,7 +107,7 @@ impl Shared {
 
     /// The system's time, without the jumps ahead that have not lasted yet.
     pub fn steady_now(&self) -> i64 {
-        if self.clock.is_some() {
+        if self.simulated_clock.is_some() {
             return self.now();
         }
         let shortest = self.shortest_age();
@@ -143,7 +143,7 @@ impl Shared {
         }
         let order = state.order.clone();
         drop(state);
-        let retention = self.state.lock().tables.keep.clone();
+        let retention = self.retention();
         order.filter(|order| order.rules == retention.rules).map_or(i64::MIN, |order| order.time)
     }
 

@@ -49,7 +49,7 @@ impl Flusher {
                     if state.closing {
                         break;
                     }
-                    self.shared.flush.wait_for(&mut state, RETRY_INTERVAL);
+                    self.shared.wake_flush.wait_for(&mut state, RETRY_INTERVAL);
                 }
             }
             drop(state);
@@ -57,8 +57,8 @@ impl Flusher {
         }
         self.shared.state.lock().flush.worker.exit();
         self.shared.progress.notify_all();
-        self.shared.commit.notify_one();
-        self.shared.maintenance.notify_all();
+        self.shared.wake_commit.notify_one();
+        self.shared.wake_maintenance.notify_all();
     }
 
     /// Waits until a flush is due and freezes the active memtable. Returns it with the last request that its flush completes.
@@ -87,7 +87,7 @@ impl Flusher {
             if state.closing {
                 return None;
             }
-            self.shared.flush.wait_for(&mut state, POLL_INTERVAL);
+            self.shared.wake_flush.wait_for(&mut state, POLL_INTERVAL);
         }
     }
 
@@ -118,7 +118,7 @@ impl Flusher {
                 if table.is_dropped() || runs.is_empty() {
                     continue;
                 }
-                let age = shared.age(&retention, &table.name);
+                let age = shared.table_max_age(&retention, &table.name);
                 classes.entry(age).or_default().push((table, runs));
             }
             let times: Vec<i64> = volumes.ends(end).collect();
@@ -126,7 +126,7 @@ impl Flusher {
             from = end;
         }
         if let Err(error) = written {
-            shared.discard(&entries);
+            shared.discard_files(&entries);
             return Err(error);
         }
         if shared.is_abandoned() {
@@ -152,7 +152,7 @@ impl Flusher {
             |tables| tables.frozen = None,
         )?;
         shared.activity.report(Work::Flush, began, bytes, format_args!("{rows} rows"));
-        shared.maintenance.notify_one();
+        shared.wake_maintenance.notify_one();
         if let Some((callback, files)) = shipped {
             callback(Packed {
                 number,
@@ -176,7 +176,7 @@ impl Flusher {
         for (age, mut tables) in classes {
             tables.sort_by(|a, b| a.0.name.cmp(&b.0.name));
             for times in cut(windows(&tables, age), ends) {
-                let entry = self.shared.write_part(seq, Vec::new(), |writer, output| {
+                let entry = self.shared.write_row_file(seq, Vec::new(), |writer, output| {
                     for (table, runs) in &tables {
                         let fields = table.schema.read().field_of_columns();
                         let mut each = |run: &Run, order: &[u32]| {

@@ -48,16 +48,16 @@ use encoder::run_encoder;
 use expiry_time::ExpiryTime;
 use flush::Flusher;
 use seal::Sealer;
-use state::State;
+use state::EngineState;
 
 pub use append::AppendedSamples;
-pub(crate) use create::prepare;
+pub(crate) use create::prepare_folder;
 pub(crate) use encoder::encoder_count;
 pub use expiry_time::ExpiryOrder;
 pub(crate) use output::NewFile;
 pub(crate) use sample_writer::SampleFileWriter;
 pub(crate) use shared::Shared;
-pub(crate) use write::Origin;
+pub(crate) use write::WriteOrigin;
 
 /// A recording with its lock and its background threads. Dropping it stops them.
 #[derive(Debug)]
@@ -105,11 +105,11 @@ impl Engine {
         }
         let shared = Arc::new(Shared {
             acknowledged: AtomicU64::new(recovered.floor),
-            loading: AtomicU64::new(u64::MAX),
-            changed: AtomicU64::new(0),
+            first_loading_seq: AtomicU64::new(u64::MAX),
+            change_count: AtomicU64::new(0),
             known_format: manifest.format.into(),
             sealed_below: AtomicU64::new(0),
-            state: Mutex::new(State {
+            state: Mutex::new(EngineState {
                 journal: CommitQueue::after(recovered.floor),
                 topics: Topics::new(recovered.catalog),
                 samples: recovered.samples,
@@ -120,20 +120,20 @@ impl Engine {
                 subscribers: Default::default(),
                 closing: false,
             }),
-            commit: Condvar::new(),
-            encode: Condvar::new(),
-            seal: Condvar::new(),
-            flush: Condvar::new(),
-            maintenance: Condvar::new(),
-            next_part: AtomicU64::new(recovered.index.listing.next.max(1)),
+            wake_commit: Condvar::new(),
+            wake_encoders: Condvar::new(),
+            wake_seal: Condvar::new(),
+            wake_flush: Condvar::new(),
+            wake_maintenance: Condvar::new(),
+            next_file_number: AtomicU64::new(recovered.index.listing.next.max(1)),
             shipping: Default::default(),
             index: Mutex::new(recovered.index),
             cache: Arc::new(Cache::shared()),
-            rewrite: Default::default(),
-            deleting: Mutex::new(()),
-            deletions: AtomicU64::new(0),
+            rewrite_lock: Default::default(),
+            deletion_lock: Mutex::new(()),
+            deletion_count: AtomicU64::new(0),
             is_replica: AtomicBool::new(false),
-            clock,
+            simulated_clock: clock,
             expiry: ExpiryTime::read(&dir),
             registry: recovered.registry.into(),
             series_numbers: Default::default(),
@@ -183,8 +183,9 @@ impl Engine {
 
     pub fn shut(&self) -> Result<(), StoreError> {
         self.shared.state.lock().closing = true;
-        let Shared { commit, seal, flush, maintenance, progress, .. } = &*self.shared;
-        for condvar in [commit, seal, flush, maintenance, progress] {
+        let Shared { wake_commit, wake_seal, wake_flush, wake_maintenance, progress, .. } =
+            &*self.shared;
+        for condvar in [wake_commit, wake_seal, wake_flush, wake_maintenance, progress] {
             condvar.notify_all();
         }
         for thread in self.threads.lock().drain(..) {

@@ -39,7 +39,7 @@ pub struct NewFile<'a> {
 impl<'a> NewFile<'a> {
     pub fn create(shared: &'a Shared) -> Result<Self, StoreError> {
         shared.confirm_index()?;
-        let number = shared.next_part.fetch_add(1, Ordering::Relaxed);
+        let number = shared.next_file_number.fetch_add(1, Ordering::Relaxed);
         let path = shared.make_parts_dir()?.join(format!("{number}.tmp"));
         let file = shared.options.files.create(&path).map_err(StoreError::io(&path, "create"))?;
         Ok(Self {
@@ -120,7 +120,7 @@ impl Drop for NewFile<'_> {
 
 impl Shared {
     /// Writes a row file durably, without listing it. `None` if it would have no rows.
-    pub fn write_part(
+    pub fn write_row_file(
         &self,
         seq: u64,
         replaces: Vec<u64>,
@@ -163,7 +163,7 @@ impl Shared {
     }
 
     /// Removes files that are not listed.
-    pub fn discard(&self, entries: &[Entry]) {
+    pub fn discard_files(&self, entries: &[Entry]) {
         for entry in entries {
             self.state.lock().deferred.remove(entry.number);
             // If this fails too, the next opening removes the file.
@@ -194,7 +194,7 @@ impl Shared {
         let mut index = self.index.lock();
         let mut listing = index.listing.clone();
         change(&mut listing);
-        listing.next = self.next_part.load(Ordering::Relaxed);
+        listing.next = self.next_file_number.load(Ordering::Relaxed);
         listing.parts.sort_by_key(|entry| (entry.seq, entry.number));
         let old = index.listing.parts.clone();
         let added = missing_in(&old, &listing.parts);
@@ -202,11 +202,11 @@ impl Shared {
             index.unconfirmed.get_or_insert_default().extend(added);
             return Err(error);
         }
-        self.discard(&index.unconfirmed.take().unwrap_or_default());
+        self.discard_files(&index.unconfirmed.take().unwrap_or_default());
         let mut gone = missing_in(&index.listing.parts, &old);
         // Readers hold sample files open, or find their blocks again.
         gone.retain(|entry| entry.kind == Kind::Samples);
-        self.discard(&gone);
+        self.discard_files(&gone);
         let mut state = self.state.lock();
         let before = state.tables.parts.clone();
         let new = before.next(&self.dir, &index.listing.parts);
@@ -222,7 +222,7 @@ impl Shared {
         let below = state.first_unsealed();
         drop(state);
         if self.sealed_below.swap(below, Ordering::AcqRel) != below {
-            self.commit.notify_one();
+            self.wake_commit.notify_one();
         }
         self.progress.notify_all();
         Ok(())

@@ -26,7 +26,7 @@ impl Shared {
         for (series, _) in blocks {
             names.entry(*series).or_insert_with(|| self.state.lock().topics.named(*series));
         }
-        let retention = self.state.lock().tables.keep.clone();
+        let retention = self.retention();
         let mut classes: BTreeMap<Option<Duration>, Vec<usize>> = BTreeMap::new();
         for (at, (series, _)) in blocks.iter().enumerate() {
             let age = retention.age(&names[series].name);
@@ -53,7 +53,7 @@ impl Shared {
             for group in groups {
                 let own = group.iter().map(|at| (blocks[*at].0, blocks[*at].1.borrow())).collect();
                 let written = self.write_sample_file(seq, replaces, &names, own);
-                entries.push(written.inspect_err(|_| self.discard(&entries))?);
+                entries.push(written.inspect_err(|_| self.discard_files(&entries))?);
             }
         }
         Ok(entries)

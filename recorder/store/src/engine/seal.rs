@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use super::shared::Shared;
-use super::state::State;
+use super::state::EngineState;
 use crate::base::{Refusal, StoreError, Work};
 use crate::recovery::coverage::unacknowledged_marker;
 use crate::samples::{EncodedCut, Sealed};
@@ -45,9 +45,9 @@ impl Sealer {
             self.report_written();
         }
         self.shared.state.lock().samples.worker.exit();
-        self.shared.encode.notify_all();
+        self.shared.wake_encoders.notify_all();
         self.shared.progress.notify_all();
-        self.shared.commit.notify_one();
+        self.shared.wake_commit.notify_one();
     }
 
     /// Sleeps until a flush is due or requested, and its blocks are encoded. `None` once the store has closed.
@@ -69,18 +69,18 @@ impl Sealer {
                 }
             }
             if state.samples.queued_bytes() > 0 {
-                shared.encode.notify_all();
+                shared.wake_encoders.notify_all();
             }
             if let Some(cut) = state.samples.take_encoded_cut() {
                 return Some(cut);
             }
             self.release_spare_if_idle(&mut state);
-            shared.seal.wait_for(&mut state, tick);
+            shared.wake_seal.wait_for(&mut state, tick);
         }
         None
     }
 
-    fn release_spare_if_idle(&mut self, state: &mut State) {
+    fn release_spare_if_idle(&mut self, state: &mut EngineState) {
         let (checked_at, seq_then) = self.rate_checked;
         if checked_at.elapsed() < IDLE_INTERVAL {
             return;
@@ -111,7 +111,7 @@ impl Sealer {
                 return false;
             }
             if has_failed {
-                self.shared.seal.wait_for(&mut state, RETRY_INTERVAL);
+                self.shared.wake_seal.wait_for(&mut state, RETRY_INTERVAL);
             }
         }
         false
@@ -130,7 +130,7 @@ impl Sealer {
                 return false;
             }
             state.journal.hurry();
-            self.shared.commit.notify_one();
+            self.shared.wake_commit.notify_one();
             if self.shared.progress.wait_until(&mut state, until).timed_out() {
                 return false;
             }
@@ -148,7 +148,7 @@ impl Sealer {
         self.unannounced_bytes += written?;
         if is_journalled || self.unannounced_bytes >= MAINTENANCE_BYTES {
             self.unannounced_bytes = 0;
-            self.shared.maintenance.notify_one();
+            self.shared.wake_maintenance.notify_one();
         }
         Ok(())
     }
@@ -156,7 +156,7 @@ impl Sealer {
     /// Without the marker, recovery would take an unlisted file whose samples are in no journal for a sign of a damaged index.
     fn mark_unacknowledged(&self) -> Result<PathBuf, StoreError> {
         // The number is used up, so that a retry gets another name.
-        let number = self.shared.next_part.fetch_add(1, Ordering::Relaxed);
+        let number = self.shared.next_file_number.fetch_add(1, Ordering::Relaxed);
         let path = unacknowledged_marker(&self.shared.dir, number);
         self.shared.make_parts_dir()?;
         self.shared.options.files.create(&path).map_err(StoreError::io(&path, "create"))?;
@@ -178,7 +178,7 @@ impl Sealer {
         let mut entries = Vec::new();
         for ((_, seq), blocks) in groups {
             let written = self.shared.write_samples(seq, &[], &blocks);
-            entries.extend(written.inspect_err(|_| self.shared.discard(&entries))?);
+            entries.extend(written.inspect_err(|_| self.shared.discard_files(&entries))?);
         }
         let bytes = entries.iter().map(|entry| entry.bytes).sum();
         let samples: u64 = entries.iter().map(|entry| entry.rows).sum();
@@ -211,7 +211,7 @@ impl Sealer {
         let below = state.first_unsealed();
         drop(state);
         if self.shared.sealed_below.swap(below, Ordering::AcqRel) != below {
-            self.shared.commit.notify_one();
+            self.shared.wake_commit.notify_one();
         }
         self.shared.progress.notify_all();
     }

@@ -12,10 +12,10 @@ use tidewire_table::{DATABASE, Registry, TableName};
 
 use super::expiry_time::ExpiryTime;
 use super::rewrite_lock::RewriteLock;
-use super::state::State;
+use super::state::EngineState;
 use crate::base::{Activity, Problem, StoreError, StoreOptions, WorkerStatus, now_ns};
 use crate::catalog::{Retention, cutoff};
-use crate::index::{Index, LateRows, Rollup};
+use crate::index::{Entry, Index, LateRows, Rollup};
 use crate::rows::{RowFile, Shipping, Tables};
 use crate::samples::Plan;
 
@@ -27,37 +27,37 @@ pub struct Shared {
     pub commit_interval: Mutex<Duration>,
     /// The period of the shards of format 1.
     pub period_ns: i64,
-    pub state: Mutex<State>,
+    pub state: Mutex<EngineState>,
     /// Wakes the commit thread.
-    pub commit: Condvar,
+    pub wake_commit: Condvar,
     /// Wakes the encoder threads.
-    pub encode: Condvar,
+    pub wake_encoders: Condvar,
     /// Wakes the seal thread.
-    pub seal: Condvar,
+    pub wake_seal: Condvar,
     /// Wakes the flush thread.
-    pub flush: Condvar,
+    pub wake_flush: Condvar,
     /// Wakes the maintenance thread.
-    pub maintenance: Condvar,
+    pub wake_maintenance: Condvar,
     /// IMPORTANT: lock it before `state`, never while holding that.
     pub index: Mutex<Index>,
-    pub next_part: AtomicU64,
+    pub next_file_number: AtomicU64,
     pub shipping: Shipping,
     pub cache: Arc<Cache>,
-    pub rewrite: RewriteLock,
-    /// Held during a deletion, so that no rollup is built from a partial one. Lock it before `rewrite`.
-    pub deleting: Mutex<()>,
+    pub rewrite_lock: RewriteLock,
+    /// Held during a deletion, so that no rollup is built from a partial one. Lock it before `rewrite_lock`.
+    pub deletion_lock: Mutex<()>,
     /// Counts new rows and samples.
     pub written: AtomicU64,
     /// Counts deletions.
-    pub deletions: AtomicU64,
+    pub deletion_count: AtomicU64,
     /// A format version that the manifest is known to have reached.
     pub known_format: AtomicU64,
     /// Whether it is in a cluster.
     pub is_replica: AtomicBool,
     /// The clock of a simulation.
-    pub clock: Option<Arc<AtomicI64>>,
+    pub simulated_clock: Option<Arc<AtomicI64>>,
     pub expiry: ExpiryTime,
-    /// It is replaced only under `deleting`, `rewrite`, `index` and `state`, together with the row files.
+    /// It is replaced only under `deletion_lock`, `rewrite_lock`, `index` and `state`, together with the row files.
     pub registry: RwLock<Arc<Registry>>,
     /// Is read-locked by those who keep the numbers of series without any of these locks.
     pub series_numbers: RwLock<()>,
@@ -73,9 +73,9 @@ pub struct Shared {
     /// The last seq of the last group commit.
     pub acknowledged: AtomicU64,
     /// The first seq of a bulk load whose files are not listed yet, or `u64::MAX`.
-    pub loading: AtomicU64,
+    pub first_loading_seq: AtomicU64,
     /// Counts changes to stored data, so that a restore of a volume can detect them.
-    pub changed: AtomicU64,
+    pub change_count: AtomicU64,
     /// Every seq below this one is in a file.
     pub sealed_below: AtomicU64,
     /// Retention has removed rows before this time to free space. In ns since the Unix epoch.
@@ -88,14 +88,14 @@ pub struct Shared {
 
 impl Shared {
     pub fn now(&self) -> i64 {
-        self.clock.as_ref().map_or_else(now_ns, |clock| clock.load(Ordering::Acquire))
+        self.simulated_clock.as_ref().map_or_else(now_ns, |clock| clock.load(Ordering::Acquire))
     }
 
     /// The highest seq that is on disk with all before it, in the journal or in loaded files.
     pub fn durable_seq(&self) -> u64 {
         let journalled = self.acknowledged.load(Ordering::Acquire);
         // IMPORTANT: read last. A bulk load gets its seqs before the journal passes them.
-        journalled.min(self.loading.load(Ordering::Acquire) - 1)
+        journalled.min(self.first_loading_seq.load(Ordering::Acquire) - 1)
     }
 
     /// What the sample buffers can hold: their own limit, or the most that one queue gets of the process's budget.
@@ -115,8 +115,8 @@ impl Shared {
     /// Waits until a worker has completed all requests so far. Fails while it or the journal cannot write.
     pub(super) fn await_worker(
         &self,
-        mut state: MutexGuard<'_, State>,
-        worker: fn(&State) -> &WorkerStatus,
+        mut state: MutexGuard<'_, EngineState>,
+        worker: fn(&EngineState) -> &WorkerStatus,
     ) -> Result<(), StoreError> {
         let request = worker(&state).requested();
         while worker(&state).completed() < request {
@@ -132,7 +132,7 @@ impl Shared {
     }
 
     /// The retention of a table. Its retention policy overrides the rules.
-    pub fn age(&self, retention: &Retention, name: &TableName) -> Option<Duration> {
+    pub fn table_max_age(&self, retention: &Retention, name: &TableName) -> Option<Duration> {
         let catalog = self.state.lock().tables.catalog.clone();
         let policy =
             catalog.databases.get(&name.database).and_then(|d| d.policies.get(&name.policy));
@@ -160,7 +160,17 @@ impl Shared {
         self.registry.read().clone()
     }
 
-    pub fn files(&self) -> Vec<Arc<RowFile>> {
+    /// The current retention limits. This locks `state`.
+    pub fn retention(&self) -> Arc<Retention> {
+        self.state.lock().tables.keep.clone()
+    }
+
+    /// The index entries of all row and sample files. This locks `index`.
+    pub fn listed_files(&self) -> Vec<Entry> {
+        self.index.lock().listing.parts.clone()
+    }
+
+    pub fn row_files(&self) -> Vec<Arc<RowFile>> {
         self.state.lock().tables.parts.files.clone()
     }
 

@@ -10,7 +10,7 @@
 //! - A volume begins at the current seq, closes the open blocks, and requests a seal and a flush.
 //! - Backpressure waits on one condition variable for the journal backlog, the sample buffers and the memtables.
 //!
-//! Lock order: `Shared::deleting`, `Shared::rewrite`, `Shared::index`, then this one.
+//! Lock order: `Shared::deletion_lock`, `Shared::rewrite_lock`, `Shared::index`, then this one.
 
 use tidewire_memory::Charge;
 
@@ -20,7 +20,7 @@ use crate::rows::{FlushControl, TableState};
 use crate::samples::{DeferredFiles, SampleBuffers, Topics};
 
 #[derive(Debug)]
-pub struct State {
+pub struct EngineState {
     pub journal: CommitQueue,
     pub topics: Topics,
     pub samples: SampleBuffers,
@@ -33,7 +33,7 @@ pub struct State {
     pub closing: bool,
 }
 
-impl State {
+impl EngineState {
     /// Assigns `count` seqs and returns the first.
     pub fn take_seqs(&mut self, count: u64) -> u64 {
         let first = self.journal.assign_seqs(count);

@@ -51,6 +51,11 @@ impl Shared {
         refusal.map(|refusal| refusal.error(self.options.min_free_bytes))
     }
 
+    /// Fails while the journal refuses the writes of clients.
+    pub fn require_writable(&self) -> Result<(), StoreError> {
+        self.refusal().map_or(Ok(()), Err)
+    }
+
     pub fn deferred_compression(&self) -> DeferredCompression {
         let deferred = &self.state.lock().deferred;
         DeferredCompression {

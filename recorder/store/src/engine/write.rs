@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use tidewire_table::{Batch, Run, Table, wire};
 
 use super::shared::Shared;
-use super::state::State;
+use super::state::EngineState;
 use crate::base::{Manifest, StoreError, WITH_EVENTS, WITH_TYPED_FIELDS};
 use crate::journal::record::{batch_crc, rows_head, rows_len};
 use crate::rows::batch::encode;
@@ -18,7 +18,7 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Where rows come from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Origin {
+pub enum WriteOrigin {
     /// A client of this store, which may refuse them.
     Client,
     /// This replica alone, which has to accept them.
@@ -32,10 +32,10 @@ pub enum Origin {
 impl Shared {
     /// Writes rows and returns their seq.
     pub fn write(&self, batch: Batch) -> Result<u64, StoreError> {
-        self.write_from(Origin::Client, batch)
+        self.write_from(WriteOrigin::Client, batch)
     }
 
-    pub fn write_from(&self, origin: Origin, batch: Batch) -> Result<u64, StoreError> {
+    pub fn write_from(&self, origin: WriteOrigin, batch: Batch) -> Result<u64, StoreError> {
         match encode(batch)? {
             Some((batch, runs)) => self.insert(&batch, runs, origin),
             None => Ok(self.state.lock().journal.last_seq()),
@@ -43,7 +43,7 @@ impl Shared {
     }
 
     /// Applies a committed batch.
-    pub fn write_bytes(&self, batch: &[u8], origin: Origin) -> Result<u64, StoreError> {
+    pub fn write_bytes(&self, batch: &[u8], origin: WriteOrigin) -> Result<u64, StoreError> {
         let runs = wire::get(batch, &self.registry()).map_err(invalid_batch)?;
         self.insert(batch, runs, origin)
     }
@@ -52,7 +52,7 @@ impl Shared {
         &self,
         batch: &[u8],
         runs: Vec<(Arc<Table>, Run)>,
-        origin: Origin,
+        origin: WriteOrigin,
     ) -> Result<u64, StoreError> {
         self.raise_format(&runs)?;
         let rows: usize = runs.iter().map(|(_, run)| run.len()).sum();
@@ -60,7 +60,7 @@ impl Shared {
         let mut runs: Vec<_> =
             runs.into_iter().map(|(table, run)| (table, Arc::new(run))).collect();
         let mut state =
-            self.wait_for_row_capacity(rows_len(batch.len()), origin != Origin::Client)?;
+            self.wait_for_row_capacity(rows_len(batch.len()), origin != WriteOrigin::Client)?;
         if runs.iter().any(|(table, _)| table.is_dropped()) {
             // A table was dropped since the batch was begun. These rows create a new one.
             let again = wire::get(batch, &self.registry()).map_err(invalid_batch)?;
@@ -77,20 +77,20 @@ impl Shared {
             let journalled = state.journal.total_bytes();
             Arc::make_mut(&mut state.tables.active).journalled = journalled;
         }
-        if origin != Origin::Moved {
+        if origin != WriteOrigin::Moved {
             state.subscribers.rows(seq, &runs);
             self.written.fetch_add(rows as u64, Ordering::Relaxed);
         }
         state.tables.add(seq, runs);
-        if matches!(origin, Origin::Client | Origin::Local) {
+        if matches!(origin, WriteOrigin::Client | WriteOrigin::Local) {
             Arc::make_mut(&mut state.tables.active).is_own = true;
         }
         let full = state.tables.active.bytes >= state.tables.limits(&self.options).0;
         if full && state.tables.frozen.is_none() {
-            self.flush.notify_one();
+            self.wake_flush.notify_one();
         }
         if wake {
-            self.commit.notify_one();
+            self.wake_commit.notify_one();
         }
         Ok(seq)
     }
@@ -112,7 +112,7 @@ impl Shared {
         &self,
         bytes: usize,
         is_committed: bool,
-    ) -> Result<parking_lot::MutexGuard<'_, State>, StoreError> {
+    ) -> Result<parking_lot::MutexGuard<'_, EngineState>, StoreError> {
         let until = Instant::now() + WRITE_TIMEOUT;
         loop {
             let mut state = self.wait_for_capacity(bytes, is_committed)?;
@@ -123,7 +123,7 @@ impl Shared {
             if let Some(refusal) = state.flush.worker.refusal().filter(|_| full) {
                 return Err(refusal.error(self.options.min_free_bytes));
             }
-            self.flush.notify_one();
+            self.wake_flush.notify_one();
             if self.progress.wait_until(&mut state, until).timed_out() {
                 return Err(StoreError::Busy { dir: self.dir.clone() });
             }
@@ -131,10 +131,10 @@ impl Shared {
     }
 
     /// Returns once all rows written so far are in files.
-    pub fn flush_all(&self) -> Result<(), StoreError> {
+    pub fn flush_rows(&self) -> Result<(), StoreError> {
         let mut state = self.state.lock();
         state.flush.worker.request();
-        self.flush.notify_all();
+        self.wake_flush.notify_all();
         self.await_worker(state, |state| &state.flush.worker)
     }
 }

@@ -62,7 +62,7 @@ impl<'a> Writer<'a> {
         // A closed channel aborts the load and discards what is not listed yet.
         while let Ok(next) = due.recv() {
             let Some(PendingBlocks { series, encoded, cost }) = next else { return self.publish() };
-            self.shared.refusal().map_or(Ok(()), Err)?;
+            self.shared.require_writable()?;
             let Encoded { blocks, has_excerpts } =
                 encoded.recv().map_err(|_| StoreError::Closed)?;
             self.has_excerpts |= has_excerpts;
@@ -106,16 +106,16 @@ impl<'a> Writer<'a> {
         let first = {
             let mut state = shared.state.lock();
             let first = state.take_seqs(self.samples);
-            shared.loading.store(first, Ordering::Release);
+            shared.first_loading_seq.store(first, Ordering::Release);
             first
         };
         let mut entries = Vec::new();
         let marker = shared.dir.join(PARTS).join(LOADING);
         let marked = std::fs::write(&marker, "").map_err(StoreError::io(&marker, "write"));
         let listed = marked.and_then(|()| self.list(first, first + self.samples - 1, &mut entries));
-        shared.loading.store(u64::MAX, Ordering::Release);
+        shared.first_loading_seq.store(u64::MAX, Ordering::Release);
         if listed.is_err() {
-            shared.discard(&entries);
+            shared.discard_files(&entries);
         }
         // The next opening removes it otherwise.
         let _ = std::fs::remove_file(marker);
@@ -153,7 +153,7 @@ impl<'a> Writer<'a> {
             },
             |_| {},
         )?;
-        shared.maintenance.notify_one();
+        shared.wake_maintenance.notify_one();
         let topics = &mut shared.state.lock().topics;
         for (series, (samples, bytes)) in counts {
             topics.count(topics.catalog().series[series as usize].topic, samples, bytes);

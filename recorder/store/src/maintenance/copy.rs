@@ -11,7 +11,7 @@ use crate::index::Index;
 impl Shared {
     pub fn copy_to(&self, dir: &Path) -> Result<(), StoreError> {
         // IMPORTANT: a copy that has a correction must have everything before it, so none may follow the flush.
-        let _deleting = self.deleting.lock();
+        let _deleting = self.deletion_lock.lock();
         // A volume that begins during the flush may be incomplete in the files. The copy begins it again from the replicated log.
         let before = self.state.lock().tables.volumes.iter().last().map(|volume| volume.id);
         self.seal_all()?;

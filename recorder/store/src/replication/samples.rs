@@ -113,7 +113,7 @@ impl Shared {
                     let name = text(&mut packed).ok_or_else(bad)?;
                     let type_name = text(&mut packed).ok_or_else(bad)?;
                     let meta = TopicMeta { keyed, ..TopicMeta::raw(name, type_name) };
-                    topics.push(self.topic_of(&meta, Some(sum))?);
+                    topics.push(self.find_or_register_topic(&meta, Some(sum))?);
                 }
                 SAMPLE => {
                     let (id, sample) = sample(&mut packed, &topics, &mut last).ok_or_else(bad)?;
@@ -126,7 +126,7 @@ impl Shared {
     }
 
     /// Finds or registers a topic by name and type. It prefers the one whose descriptor has this checksum.
-    pub(crate) fn topic_of(
+    pub(crate) fn find_or_register_topic(
         &self,
         meta: &TopicMeta,
         wanted: Option<u32>,
@@ -146,7 +146,7 @@ impl Shared {
             }
             own.last().map(|(_, at)| *at)
         };
-        known.map_or_else(|| self.register(meta), |at| Ok(TopicId(at as u32)))
+        known.map_or_else(|| self.register_topic(meta), |at| Ok(TopicId(at as u32)))
     }
 }
 

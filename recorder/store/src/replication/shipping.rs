@@ -22,7 +22,7 @@ impl Shared {
         let mut entries = Vec::new();
         let taken = self.install(after, through, files, &mut entries);
         if !matches!(taken, Ok(true)) {
-            self.discard(&entries);
+            self.discard_files(&entries);
         }
         taken
     }
@@ -49,7 +49,7 @@ impl Shared {
             known.extend(part.tables().iter().map(|table| TableEntry::of(table.table())));
         }
         // IMPORTANT: a deletion flushes first, so check again under its lock. Deleted rows must not come back.
-        let _rewrite = self.rewrite.foreground();
+        let _rewrite = self.rewrite_lock.foreground();
         {
             let mut state = self.state.lock();
             if !state.tables.accepts_shipped(after, through) {
@@ -77,7 +77,7 @@ impl Shared {
         self.shipping.next_flush();
         let rows = entries.iter().map(|entry| entry.rows).sum();
         self.shipping.add_received(rows);
-        self.maintenance.notify_one();
+        self.wake_maintenance.notify_one();
         Ok(true)
     }
 }

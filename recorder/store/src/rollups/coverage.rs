@@ -43,12 +43,12 @@ pub struct Coverage {
     pub uncounted: Ranges,
 }
 
-pub(crate) fn spans(windows: &Windows, every: i64) -> Ranges {
+pub(crate) fn window_ranges(windows: &Windows, every: i64) -> Ranges {
     windows.iter().map(|start| *start..start.saturating_add(every)).collect()
 }
 
 /// The rollups that are configured for a name, by the length of their windows.
-pub fn configured<'r>(rollups: &'r [Rollup], title: &str) -> BTreeMap<i64, &'r Rollup> {
+pub fn configured_rollups<'r>(rollups: &'r [Rollup], title: &str) -> BTreeMap<i64, &'r Rollup> {
     let mut found: Vec<&Rollup> = rollups.iter().filter(|it| it.is_for(title)).collect();
     found.sort_by_key(|rollup| rollup.through);
     found.into_iter().map(|rollup| (rollup.every, rollup)).collect()
@@ -85,7 +85,7 @@ impl Tables {
         if rolled.is_some_and(|rolled| rolled.is_topic != is_topic) {
             return Ok(Vec::new());
         }
-        let configured = configured(&self.rollups, title);
+        let configured = configured_rollups(&self.rollups, title);
         let mut all = rolled.map(|rolled| rolled.rollups.clone()).unwrap_or_default();
         let exists = |every: i64| self.whole.tables.contains(&rollup_table(name, every));
         for (every, rollup) in configured.iter().filter(|(every, _)| exists(**every)) {
@@ -105,7 +105,7 @@ impl Tables {
                 Some(rollup) => {
                     (from, sketched) = (rollup.from, rollup.sketched);
                     built = Ranges::from(from..rollup.until).inward(every);
-                    marks.dirty = marks.dirty.union(&spans(&changed(rollup)?, every));
+                    marks.dirty = marks.dirty.union(&window_ranges(&changed(rollup)?, every));
                     marks.expired = marks.expired.union(&(i64::MIN..rollup.fixed).into());
                 }
                 // It is not updated any more, and is the last resort for expired rows.

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use tidewire_table::TableName;
 
-use super::coverage::{configured, spans};
+use super::coverage::{configured_rollups, window_ranges};
 use crate::base::StoreError;
 use crate::engine::Shared;
 use crate::index::marks::add;
@@ -44,17 +44,18 @@ impl Tables {
                     && times.end <= rollup.until
                     && !marks.dirty.outward(every).overlaps(&times);
             if has && !is_topic {
-                has = !spans(&self.changed(table, rollup, i64::MAX)?, every).overlaps(&times);
+                has =
+                    !window_ranges(&self.changed(table, rollup, i64::MAX)?, every).overlaps(&times);
             }
             Ok((every, has))
         };
-        configured(&self.rollups, &title).into_iter().map(has).collect()
+        configured_rollups(&self.rollups, &title).into_iter().map(has).collect()
     }
 }
 
 impl Shared {
     /// Marks rows as expired unless a rollup still needs them. With `must`, such rows are marked as lost.
-    pub fn release(&self, all: &[Expiring], must: bool) -> Result<bool, StoreError> {
+    pub fn mark_expiring(&self, all: &[Expiring], must: bool) -> Result<bool, StoreError> {
         let tables = self.tables();
         let mut rolled_up = Vec::with_capacity(all.len());
         for rows in all {
@@ -101,7 +102,7 @@ impl Shared {
 
     /// Whether a file may have samples that came after a rollup, in the windows of some that are about to expire. Those windows are dirty.
     fn has_late_samples(&self, tables: &Tables, rows: &Expiring) -> bool {
-        let rollups = configured(&tables.rollups, &rows.table.name);
+        let rollups = configured_rollups(&tables.rollups, &rows.table.name);
         rows.is_topic
             && rollups.into_iter().any(|(every, rollup)| {
                 let windows = Ranges::from(rows.times.clone()).outward(every);
@@ -115,7 +116,7 @@ impl Shared {
 
     /// Marks data in other recorders' volumes that is past its retention. They remove it without notice.
     pub fn mark_expired_offloaded(&self) -> Result<(), StoreError> {
-        let (tables, retention) = (self.tables(), self.state.lock().tables.keep.clone());
+        let (tables, retention) = (self.tables(), self.retention());
         let away = tables.volumes.away().map(|(_, it)| it.first..it.last.saturating_add(1));
         let away: Ranges = away.collect();
         if away.is_empty() || !self.is_replica.load(Ordering::Acquire) {
@@ -126,7 +127,7 @@ impl Shared {
             let age = if rolled.is_topic {
                 retention.age(&source.name)
             } else {
-                self.age(&retention, source)
+                self.table_max_age(&retention, source)
             };
             let Some(age) = age else { continue };
             // Rounded up, so that the marks change seldom.

@@ -7,7 +7,7 @@ use tidewire_table::TableName;
 
 use super::Store;
 use crate::base::StoreError;
-use crate::deletion::Selected;
+use crate::deletion::SelectedSource;
 use crate::deletion::predicate::{Deletion, Predicate};
 use crate::replication::command::deletion as resolved;
 use crate::rollups::expiry::Expiring;
@@ -33,7 +33,7 @@ impl Store {
         let selected = self.shared.select(&self.tables(), &predicate, true)?;
         let tables = selected.iter().filter(|it| !it.is_topic && !it.series.is_empty());
         let change =
-            |it: &Selected| resolved(&self.shared, &it.table, &it.series, &deletion.times());
+            |it: &SelectedSource| resolved(&self.shared, &it.table, &it.series, &deletion.times());
         let resolved = tables.filter_map(change).collect();
         drop(numbers);
         replicator.delete(deletion.clone(), resolved)
@@ -86,7 +86,7 @@ impl Store {
         let (seq, began, now) = (self.sync()?, Instant::now(), predicate.deletion.now);
         let closed = self.rollups().iter().map(|rollup| rollup.window(now)).min().unwrap_or(now);
         let selected = self.shared.select(&self.tables(), predicate, false)?;
-        for Selected { table, is_topic, extent, .. } in
+        for SelectedSource { table, is_topic, extent, .. } in
             selected.into_iter().filter(|it| it.keeps_rollups)
         {
             let Some(times) = extent.hull() else { continue };

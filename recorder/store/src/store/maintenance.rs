@@ -20,7 +20,7 @@ impl Store {
     /// Sets the retention limits. Retention removes whole files, the oldest first, and logs each removal.
     pub fn set_retention(&self, retention: Retention) {
         self.shared.state.lock().tables.keep = Arc::new(retention);
-        self.shared.maintenance.notify_all();
+        self.shared.wake_maintenance.notify_all();
     }
 
     /// Has retention count the age of a table's rows at these times from their reception. In ns since the Unix epoch.
@@ -29,13 +29,13 @@ impl Store {
         let is_news = self.shared.late_rows.lock().add(table, times, received);
         // Without limits there is no hurry to save it.
         if is_news && *self.shared.state.lock().tables.keep != Retention::default() {
-            self.shared.maintenance.notify_all();
+            self.shared.wake_maintenance.notify_all();
         }
     }
 
     /// Runs one compaction step, and returns whether there was work.
     pub fn compact_once(&self) -> Result<bool, StoreError> {
-        let _work = self.shared.rewrite.background();
+        let _work = self.shared.rewrite_lock.background();
         Compactor::new(self.shared.clone()).compact_step()
     }
 
@@ -64,14 +64,14 @@ impl Store {
             (state.tables.keep.clone(), state.tables.catalog.clone())
         };
         let table = catalog.tables.iter().find(|table| catalog.title(table) == name);
-        table.map_or_else(|| retention.age(name), |table| shared.age(&retention, table))
+        table.map_or_else(|| retention.age(name), |table| shared.table_max_age(&retention, table))
     }
 
     /// Rows of a table before this time are past their retention. In ns since the Unix epoch.
     pub fn table_expired_before(&self, table: &TableName) -> i64 {
         let now = self.shared.expiry_time();
-        let retention = self.shared.state.lock().tables.keep.clone();
-        cutoff(self.shared.age(&retention, table), now)
+        let retention = self.shared.retention();
+        cutoff(self.shared.table_max_age(&retention, table), now)
     }
 
     /// As [`Self::now`], but it follows a jump ahead only once that has lasted.
@@ -84,7 +84,7 @@ impl Store {
     /// have overwritten rows that still exist, or they were received within their retention.
     pub fn release(&self, rows: &[Expiring]) -> Result<bool, StoreError> {
         let must_stay = self.shared.must_stay(rows, self.shared.expiry_time());
-        Ok(!must_stay && self.shared.release(rows, false)?)
+        Ok(!must_stay && self.shared.mark_expiring(rows, false)?)
     }
 
     /// Creates a recording in a new folder with everything written so far, and maybe some concurrent writes. The data files are
@@ -114,7 +114,7 @@ impl Store {
     /// The damage that scrubs have found, in files that are still part of the recording, and any that its cluster has found.
     pub fn damage(&self) -> Vec<Problem> {
         let mut found = self.shared.damage.lock().clone();
-        found.retain(|path, _| path.exists() || self.shared.lists(path));
+        found.retain(|path, _| path.exists() || self.shared.is_listed(path));
         if let Some(problem) = self.shared.divergence.lock().clone() {
             found.insert(problem.file.clone(), problem);
         }

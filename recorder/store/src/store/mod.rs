@@ -50,7 +50,7 @@ use tidewire_table::{Batch, Registry, TableName};
 use crate::base::{Manifest, StoreError, StoreOptions};
 use crate::catalog::tables::Catalog;
 use crate::catalog::{Policy, TopicId, TopicMeta};
-use crate::engine::{Engine, Origin, Shared, prepare};
+use crate::engine::{Engine, Shared, WriteOrigin, prepare_folder};
 use crate::lock::WriterLock;
 use crate::maintenance::compaction::Compactor;
 use crate::replication::Replicator;
@@ -117,9 +117,10 @@ impl Store {
         clock: Option<Arc<AtomicI64>>,
     ) -> Result<Self, StoreError> {
         options.check()?;
-        let existed = prepare(&dir, &options)?;
+        let existed = prepare_folder(&dir, &options)?;
         let lock = WriterLock::take(&dir)?;
-        let engine = Engine::start(dir, options, existed, lock, clock, Compactor::run_on)?;
+        let engine =
+            Engine::start(dir, options, existed, lock, clock, Compactor::run_maintenance_thread)?;
         Ok(Self {
             shared: engine.shared.clone(),
             staging: Registry::staging(engine.shared.registry()).into(),
@@ -156,7 +157,7 @@ impl Store {
     /// Registers a topic durably, or finds the one with the same name and type and updates its QoS. A topic with the same name and
     /// another type or descriptor gets an id of its own.
     pub fn register_topic(&self, meta: &TopicMeta) -> Result<TopicId, StoreError> {
-        let id = self.shared.register(meta)?;
+        let id = self.shared.register_topic(meta)?;
         self.add_inspector(id, meta);
         Ok(id)
     }
@@ -175,7 +176,7 @@ impl Store {
         let batch = self.run_write_hook(batch)?;
         self.log_late_rows(&batch);
         let Some(replicator) = self.replicator() else { return self.shared.write(batch) };
-        self.refusal().map_or(Ok(()), Err)?;
+        self.shared.require_writable()?;
         replicator.write(batch, None)?;
         // It is durable already.
         Ok(0)
@@ -321,7 +322,7 @@ impl Store {
 
     /// Flushes the memtable: returns once all rows are in files.
     pub fn flush(&self) -> Result<(), StoreError> {
-        self.shared.flush_all()
+        self.shared.flush_rows()
     }
 
     /// Appends a sample and returns its journal seq. It is durable once [`Self::acknowledged`] has reached that. Blocks under
@@ -333,7 +334,7 @@ impl Store {
     /// [`StoreError::DiskFull`] and [`StoreError::Refusing`] while the disk refuses writes. The sample may be appended again.
     pub fn append(&self, topic: TopicId, sample: &Sample) -> Result<u64, StoreError> {
         self.screen(topic, sample)?
-            .map_or_else(|| self.shared.append(topic, sample, Origin::Client), Ok)
+            .map_or_else(|| self.shared.append(topic, sample, WriteOrigin::Client), Ok)
     }
 
     /// Appends samples of one topic in order, as [`Self::append`] does, but with one lock and one wake-up for many of them.
@@ -355,7 +356,7 @@ impl Store {
             let run = if is_inspected {
                 self.append(topic, next).map(|last_seq| AppendedSamples { count: 1, last_seq })
             } else {
-                self.shared.append_run(topic, rest, Origin::Client)
+                self.shared.append_run(topic, rest, WriteOrigin::Client)
             };
             match run {
                 Ok(run) => {

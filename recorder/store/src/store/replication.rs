@@ -10,7 +10,7 @@ use tidewire_table::{Batch, TableName};
 use super::Store;
 use crate::base::StoreError;
 use crate::catalog::{TopicId, TopicMeta};
-use crate::engine::{ExpiryOrder, Origin};
+use crate::engine::{ExpiryOrder, WriteOrigin};
 use crate::index::RemoteVolumes;
 use crate::replication::Replicator;
 use crate::replication::checksum::{ReplicaSnapshot, Scope};
@@ -44,7 +44,7 @@ impl Store {
         key: IdempotencyKey,
     ) -> Result<Option<WriteOutcome>, StoreError> {
         let Some(replicator) = self.replicator() else { return Ok(None) };
-        self.refusal().map_or(Ok(()), Err)?;
+        self.shared.require_writable()?;
         let batch = self.run_write_hook(std::mem::replace(batch, self.batch()))?;
         replicator.write(batch, Some(key)).map(Some)
     }
@@ -54,22 +54,22 @@ impl Store {
     /// # Errors
     /// As [`Store::write`], and if the bytes are not a batch.
     pub fn apply_rows(&self, batch: &[u8]) -> Result<u64, StoreError> {
-        self.shared.write_bytes(batch, Origin::Replicated)
+        self.shared.write_bytes(batch, WriteOrigin::Replicated)
     }
 
     /// Applies rows that every replica derives from committed entries.
     pub fn apply_batch(&self, batch: Batch) -> Result<u64, StoreError> {
-        self.shared.write_from(Origin::Replicated, batch)
+        self.shared.write_from(WriteOrigin::Replicated, batch)
     }
 
     /// Applies rows that only this replica has. They may use the disk's reserve.
     pub fn apply_local(&self, batch: Batch) -> Result<u64, StoreError> {
-        self.shared.write_from(Origin::Local, batch)
+        self.shared.write_from(WriteOrigin::Local, batch)
     }
 
     /// Applies a committed sample.
     pub fn apply_sample(&self, topic: TopicId, sample: &Sample) -> Result<u64, StoreError> {
-        self.shared.append(topic, sample, Origin::Replicated)
+        self.shared.append(topic, sample, WriteOrigin::Replicated)
     }
 
     /// From now on, data expires by age only as far as [`Self::apply_expiry`] allows.
@@ -90,7 +90,7 @@ impl Store {
     #[doc(hidden)]
     pub fn apply_expiry(&self, order: ExpiryOrder) {
         self.shared.expiry.apply(order);
-        self.shared.maintenance.notify_all();
+        self.shared.wake_maintenance.notify_all();
     }
 
     /// The data of which this replica should have exactly what the log says.
@@ -109,7 +109,7 @@ impl Store {
     pub fn apply_change(&self, change: Change) -> Result<(), StoreError> {
         let shared = &self.shared;
         // IMPORTANT: first, so that a concurrent restore of a volume is discarded.
-        shared.changed.fetch_add(1, Ordering::AcqRel);
+        shared.change_count.fetch_add(1, Ordering::AcqRel);
         if let Change::DropPolicy { .. } | Change::DropDatabase { .. } | Change::DropTable { .. } =
             change
         {
@@ -131,7 +131,7 @@ impl Store {
                 let name = TableName::from(table);
                 let Some(table) = shared.registry().find(&name) else { return Ok(()) };
                 // Series get their ids when the files that name them are opened.
-                for file in shared.files().iter().filter(|file| file.touches(first, last)) {
+                for file in shared.row_files().iter().filter(|file| file.touches(first, last)) {
                     file.open(&shared.registry(), &shared.cache)?;
                 }
                 shared.tables().held().view(&name, &(first..=last))?;
@@ -200,9 +200,9 @@ impl Store {
     /// Registers a committed topic. One without a descriptor does not replace a known one.
     fn apply_topic(&self, meta: &TopicMeta) -> Result<(), StoreError> {
         if meta.descriptor.is_none() {
-            return self.shared.topic_of(meta, None).map(drop);
+            return self.shared.find_or_register_topic(meta, None).map(drop);
         }
-        self.shared.register(meta).map(drop)
+        self.shared.register_topic(meta).map(drop)
     }
 
     /// Decodes [`Samples`] from any replica, and maps their topics to local ids.

@@ -48,7 +48,7 @@ impl SampleId {
 impl Store {
     /// Adds a part of another recording, on all replicas, and returns once it is on disk. Subscribers and write hooks do not see it.
     pub fn restore_part(&self, part: Part) -> Result<(), StoreError> {
-        self.refusal().map_or(Ok(()), Err)?;
+        self.shared.require_writable()?;
         match &part {
             Part::Description(Description::Database { name, database }) => {
                 return self.restore_database(name, database);

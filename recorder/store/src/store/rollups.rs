@@ -12,7 +12,7 @@ use crate::catalog::Retention;
 use crate::index::marks::{add, named_source, unused_number};
 use crate::index::{AllMarks, Marks, ROWS, Ranges, Rolled, Rollup, rollup_table, source_of};
 use crate::reader::StoreReader;
-use crate::rollups::coverage::configured;
+use crate::rollups::coverage::configured_rollups;
 use crate::rollups::{Basis, Built};
 use crate::rows::{invalid_batch, to_bytes};
 
@@ -24,7 +24,7 @@ impl Store {
         wanted: &[(String, i64)],
         retention: Option<Retention>,
     ) -> Result<(), StoreError> {
-        let _rewrite = self.shared.rewrite.foreground();
+        let _rewrite = self.shared.rewrite_lock.foreground();
         // Before retention is set: after a refusal no rollup would hold rows back.
         let known = self.rollups();
         for (_, every) in wanted.iter().filter(|it| known.iter().all(|own| own.every != it.1)) {
@@ -121,7 +121,7 @@ impl Store {
         if tables.rollups.is_empty() && tables.marks.is_empty() {
             return Ok(());
         }
-        let (topics, retention) = (shared.topic_names(), shared.state.lock().tables.keep.clone());
+        let (topics, retention) = (shared.topic_names(), shared.retention());
         let topics: HashSet<TableName> = topics.into_iter().map(TableName::new).collect();
         let reader = LazyCell::new(|| StoreReader::open_among(self.dir(), self.replicator()));
         let rows =
@@ -130,7 +130,8 @@ impl Store {
         for source in rows.chain(&topics) {
             let is_topic = topics.contains(source);
             let title = if is_topic { source.name.clone() } else { tables.catalog.title(source) };
-            let (wanted, known) = (configured(&tables.rollups, &title), tables.marks.get(source));
+            let (wanted, known) =
+                (configured_rollups(&tables.rollups, &title), tables.marks.get(source));
             let is_other_kind = known.is_some_and(|known| known.is_topic != is_topic);
             for (every, marks) in known.iter().flat_map(|known| &known.rollups) {
                 if is_other_kind || !wanted.contains_key(every) && marks.dirty != Ranges::all() {
@@ -146,7 +147,9 @@ impl Store {
                             reader.as_ref().ok().and_then(|it| it.first_time(&title)),
                             retention.age(&title),
                         ),
-                        false => (tables.first_time(source), shared.age(&retention, source)),
+                        false => {
+                            (tables.first_time(source), shared.table_max_age(&retention, source))
+                        }
                     };
                     // A limit on size may have cut the first window.
                     let may_be_cut = retention.max_bytes.is_some() || retention.min_free.is_some();
@@ -199,22 +202,23 @@ impl Store {
 
     /// Lets `snapshot` run while nothing is being deleted.
     pub fn between_deletions<T>(&self, snapshot: impl FnOnce() -> T) -> T {
-        let _deleting = self.shared.deleting.lock();
+        let _deleting = self.shared.deletion_lock.lock();
         snapshot()
     }
 
     /// The state now, for [`Self::write_rollups`]. Snapshots that are taken afterwards have all rows up to it.
     pub fn rollup_basis(&self) -> Result<Basis, StoreError> {
         let entry = self.replicator().map_or(0, |replicator| replicator.reached());
-        let deletions = self.between_deletions(|| self.shared.deletions.load(Ordering::Acquire));
+        let deletions =
+            self.between_deletions(|| self.shared.deletion_count.load(Ordering::Acquire));
         self.sync().map(|_| Basis { deletions, entry })
     }
 
     /// Writes rows of rollups, on disk when this returns. `false` if rows were deleted since `basis`, or another recorder of the
     /// cluster has written rollups: then they have to be computed again.
     pub fn write_rollups(&self, batch: Batch, basis: &mut Basis) -> Result<bool, StoreError> {
-        let deleting = self.shared.deleting.lock();
-        if self.shared.deletions.load(Ordering::Acquire) != basis.deletions {
+        let deleting = self.shared.deletion_lock.lock();
+        if self.shared.deletion_count.load(Ordering::Acquire) != basis.deletions {
             return Ok(false);
         }
         match self.replicator() {
@@ -223,7 +227,7 @@ impl Store {
                 // IMPORTANT: the log may have a deletion before these rows.
                 drop(deleting);
                 let Some(batch) = to_bytes(batch)? else { return Ok(true) };
-                self.refusal().map_or(Ok(()), Err)?;
+                self.shared.require_writable()?;
                 match replicator.rollups(batch, basis.entry)? {
                     Some(entry) => basis.entry = entry,
                     None => return Ok(false),
@@ -246,7 +250,7 @@ impl Store {
             add(&mut marks.inexact, &built.inexact);
             (marks != *before).then_some(marks)
         };
-        let (_deleting, now) = (self.shared.deleting.lock(), self.tables().marks);
+        let (_deleting, now) = (self.shared.deletion_lock.lock(), self.tables().marks);
         if built.iter().all(|one| after(&now, one).is_none()) {
             return Ok(());
         }

@@ -12,7 +12,7 @@ use super::Store;
 use crate::base::StoreError;
 use crate::catalog::TopicId;
 use crate::deletion::predicate::{Deletion, Predicate};
-use crate::engine::Origin;
+use crate::engine::WriteOrigin;
 use crate::index::Kind;
 use crate::reader::StoreReader;
 use crate::replication::shards::{GroupId, MovedMarks, ShardMap, Shards, transfer};
@@ -57,7 +57,7 @@ impl Store {
 
     /// About how many rows and samples it has. A row that was written twice may count twice.
     pub fn stored(&self) -> u64 {
-        let files = self.shared.index.lock().listing.parts.clone();
+        let files = self.shared.listed_files();
         let samples = files.iter().filter(|it| it.kind == Kind::Samples).map(|it| it.rows);
         let state = self.shared.state.lock();
         let away = state.tables.volumes.away().map(|(_, it)| it.samples);
@@ -72,7 +72,7 @@ impl Store {
     /// The first time, the last time and the row count of each file and offloaded volume. It flushes first.
     pub fn extents(&self) -> Result<Vec<(i64, i64, u64)>, StoreError> {
         self.seal()?;
-        let files = self.shared.index.lock().listing.parts.clone();
+        let files = self.shared.listed_files();
         let volumes = self.shared.state.lock().tables.volumes.clone();
         let away = volumes.away().map(|(_, it)| (it.first, it.last, it.rows + it.samples));
         let all = files.iter().map(|it| (it.min, it.max, it.rows)).chain(away);
@@ -98,12 +98,12 @@ impl Store {
 
     /// As [`Self::apply_rows`], but subscribers do not see them.
     pub fn apply_moved_rows(&self, batch: &[u8]) -> Result<u64, StoreError> {
-        self.shared.write_bytes(batch, Origin::Moved)
+        self.shared.write_bytes(batch, WriteOrigin::Moved)
     }
 
     /// As [`Self::apply_sample`], but subscribers do not see it.
     pub fn apply_moved_sample(&self, topic: TopicId, sample: &Sample) -> Result<u64, StoreError> {
-        self.shared.append(topic, sample, Origin::Moved)
+        self.shared.append(topic, sample, WriteOrigin::Moved)
     }
 
     pub fn apply_moved_marks(&self, marks: &MovedMarks) -> Result<(), StoreError> {

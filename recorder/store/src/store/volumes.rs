@@ -10,7 +10,7 @@ use crate::replication::volumes::local::Present;
 impl Store {
     /// All volumes, the oldest first.
     pub fn volumes(&self) -> Vec<VolumeState> {
-        self.shared.volumes()
+        self.shared.volume_states()
     }
 
     /// The end time at which the next volume would have `enough` bytes. `None` if there are fewer before `latest`.
@@ -40,7 +40,7 @@ impl Store {
 
     /// Counts changes to stored rows and samples. A copy that was made while it grew may lack one.
     pub fn changed(&self) -> u64 {
-        self.shared.changed.load(Ordering::Acquire)
+        self.shared.change_count.load(Ordering::Acquire)
     }
 
     /// Removes the local files of a volume that is stored elsewhere. Returns `false` if it is not ready. It may be retried after an
@@ -57,7 +57,7 @@ impl Store {
 
     /// Declares an offloaded volume lost, so that queries no longer need it. It may be retried after an error.
     pub fn discard_volume(&self, id: u64) -> Result<(), StoreError> {
-        let _rewrite = self.shared.rewrite.foreground();
+        let _rewrite = self.shared.rewrite_lock.foreground();
         self.shared.set_offloaded_content(id, Content::default())
     }
 
@@ -67,7 +67,7 @@ impl Store {
         id: u64,
         remove: impl FnOnce() -> Result<Content, E>,
     ) -> Result<(), E> {
-        let _rewrite = self.shared.rewrite.foreground();
+        let _rewrite = self.shared.rewrite_lock.foreground();
         Ok(self.shared.set_offloaded_content(id, remove()?)?)
     }
 

@@ -80,7 +80,7 @@ impl Store {
     ) -> Result<bool, StoreError> {
         let inspector = self.hooks.inspectors.read().get(&topic).cloned();
         let Some(inspector) = inspector else { return Ok(true) };
-        self.refusal().map_or(Ok(()), Err)?;
+        self.shared.require_writable()?;
         let passes = inspector.lock().passes(sample, findings.get_or_insert_with(|| self.batch()));
         Ok(passes)
     }

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use super::Compactor;
-use super::picker::Threshold;
+use super::picker::MergeThreshold;
 use crate::base::{INDEX, Manifest, StoreError, StoreOptions, disk_bytes};
 use crate::engine::{Engine, Shared};
 use crate::index::lmdb::DATA;
@@ -62,7 +62,7 @@ pub fn compact(
         true,
         lock,
         None,
-        Compactor::run_on,
+        Compactor::run_maintenance_thread,
     )?;
     engine.shared.seal_all()?;
     let files_before = engine.shared.files_listed();
@@ -92,10 +92,10 @@ impl Shared {
     ) -> Result<(), StoreError> {
         let mut compactor = Compactor::new(self.clone());
         // Files of similar size first, so that each row is rewritten only a few times.
-        for threshold in [Threshold::SIMILAR_PAIR, Threshold::ANY_PAIR] {
+        for threshold in [MergeThreshold::SIMILAR_PAIR, MergeThreshold::ANY_PAIR] {
             compactor.threshold = threshold;
             loop {
-                let work = self.rewrite.background();
+                let work = self.rewrite_lock.background();
                 let merged = match compactor.compact_step() {
                     // The damaged file is excluded from now on. Continue with the others.
                     Err(StoreError::Damaged { .. }) => true,

@@ -18,7 +18,7 @@ use crate::engine::Shared;
 use crate::index::{Entry, Kind, Volumes};
 use crate::rows::{RowFile, TableState};
 use crate::samples::{MergeSizes, SampleFile, merge_blocks};
-use picker::{Candidate, MAX_FILE_ROWS, Threshold, bystanders, pick, shortlist};
+use picker::{Candidate, MAX_FILE_ROWS, MergeThreshold, bystanders, pick, shortlist};
 
 /// How often an idle thread checks for work.
 const IDLE_INTERVAL: Duration = Duration::from_secs(10);
@@ -34,7 +34,7 @@ pub struct Compactor {
     shared: Arc<Shared>,
     /// Files that are not compacted, because one of them is damaged.
     excluded: HashSet<u64>,
-    pub threshold: Threshold,
+    pub threshold: MergeThreshold,
     /// Whether recording comes first: deferred compression waits while the store is behind, and fast series are not ordered by instance.
     awaits_calm: bool,
 }
@@ -44,19 +44,19 @@ impl Compactor {
         Self {
             shared,
             excluded: HashSet::new(),
-            threshold: Threshold::BACKGROUND,
+            threshold: MergeThreshold::BACKGROUND,
             awaits_calm: false,
         }
     }
 
     /// The body of the maintenance thread.
-    pub fn run_on(shared: Arc<Shared>) {
+    pub fn run_maintenance_thread(shared: Arc<Shared>) {
         let mut this = Self { awaits_calm: true, ..Self::new(shared.clone()) };
         let mut memo = RetentionMemo::default();
-        while !this.is_stopping() && shared.clock.is_none() {
+        while !this.is_stopping() && shared.simulated_clock.is_none() {
             shared.save_late_rows();
             shared.save_steady_clock(false);
-            let work = shared.rewrite.background();
+            let work = shared.rewrite_lock.background();
             let step = this.compact_step();
             let has_failed = step.is_err();
             shared.activity.note_outcome(Work::Compaction, step.as_ref().err());
@@ -75,7 +75,7 @@ impl Compactor {
                 let has_work = !state.deferred.is_empty() && !has_failed;
                 let interval = if has_work { CALM_INTERVAL } else { IDLE_INTERVAL };
                 if !state.closing {
-                    shared.maintenance.wait_for(&mut state, interval);
+                    shared.wake_maintenance.wait_for(&mut state, interval);
                 }
             }
         }
@@ -88,7 +88,7 @@ impl Compactor {
     /// Compacts until no files are worth merging, then applies retention.
     pub fn maintain(mut self) -> Result<(), StoreError> {
         let shared = self.shared.clone();
-        let _work = shared.rewrite.background();
+        let _work = shared.rewrite_lock.background();
         while self.compact_step()? {}
         shared.expire(&mut RetentionMemo::default())
     }
@@ -109,7 +109,7 @@ impl Compactor {
         let Some(entry) = self.next_deferred() else { return Ok(false) };
         let shared = self.shared.clone();
         let interrupted =
-            || self.is_stopping() || shared.rewrite.has_waiters() || self.must_yield();
+            || self.is_stopping() || shared.rewrite_lock.has_waiters() || self.must_yield();
         let began = Instant::now();
         let compressed = shared.compress_deferred(entry, &interrupted);
         if matches!(compressed, Ok(true)) {
@@ -187,7 +187,7 @@ impl Compactor {
             let candidate = match file.open(&shared.registry(), &shared.cache) {
                 Ok(part) => {
                     let tables = part.tables().iter().map(|table| table.table().id).collect();
-                    let age = shared.age_of(&file)?;
+                    let age = shared.row_file_max_age(&file)?;
                     Candidate::new(&volumes, entries[at], age, Some(tables))
                 }
                 Err(_) => {
@@ -202,8 +202,9 @@ impl Compactor {
         let Some(chosen) = pick(&files, u64::MAX, self.threshold) else { return Ok(false) };
         let chosen: Vec<Arc<RowFile>> = chosen.into_iter().map(|at| near[at].clone()).collect();
         let began = Instant::now();
-        let merged = shared
-            .rewrite(&chosen, |_| None, &|| self.is_stopping() || shared.rewrite.has_waiters());
+        let merged = shared.rewrite_row_files(&chosen, |_| None, &|| {
+            self.is_stopping() || shared.rewrite_lock.has_waiters()
+        });
         if matches!(merged, Ok(true)) {
             self.report(began, &Vec::from_iter(chosen.iter().map(|file| file.entry)));
         }
@@ -213,7 +214,7 @@ impl Compactor {
     /// Merges one set of sample files, if any is worth it.
     fn compact_samples(&mut self) -> Result<bool, StoreError> {
         let shared = self.shared.clone();
-        let listed = shared.index.lock().listing.parts.clone();
+        let listed = shared.listed_files();
         let state = shared.state.lock();
         // A file with deferred blocks is about to be rewritten anyway.
         let is_settled =
@@ -231,7 +232,7 @@ impl Compactor {
             }
         }
         let candidate = |file: &Arc<SampleFile>| {
-            let (entry, age) = (self.entry(&volumes, file.entry), shared.age_of_samples(file));
+            let (entry, age) = (self.entry(&volumes, file.entry), shared.sample_file_max_age(file));
             // Samples never overwrite each other.
             Candidate::new(&volumes, entry, age, Some(Vec::new()))
         };
@@ -246,7 +247,7 @@ impl Compactor {
         let block_bytes = shared.options.block_bytes;
         let grown_limit = shared.state.lock().topics.grown_limit(block_bytes);
         let sizes = MergeSizes { block_bytes, grown_limit, spares_fast_series: self.awaits_calm };
-        let interrupted = || self.is_stopping() || shared.rewrite.has_waiters();
+        let interrupted = || self.is_stopping() || shared.rewrite_lock.has_waiters();
         let began = Instant::now();
         let merged = merge_blocks(&chosen, sizes, plan, &interrupted);
         let merged = self.exclude_damaged(chosen.iter().map(|file| file.entry.number), merged)?;

@@ -8,14 +8,14 @@ use crate::rows::max_days;
 
 /// When files are worth merging.
 #[derive(Clone, Copy, Debug)]
-pub struct Threshold {
+pub struct MergeThreshold {
     /// The minimum number of files.
     count: usize,
     /// Only if the largest is no larger than all others together.
     similar_size: bool,
 }
 
-impl Threshold {
+impl MergeThreshold {
     pub const BACKGROUND: Self = Self { count: 4, similar_size: true };
     /// Two files of similar size.
     pub const SIMILAR_PAIR: Self = Self { count: 2, similar_size: true };
@@ -58,7 +58,7 @@ pub fn shortlist(
     entries: &[Entry],
     volumes: &Volumes,
     limit: u64,
-    threshold: Threshold,
+    threshold: MergeThreshold,
 ) -> Vec<usize> {
     let alike = |entry: &Entry| Candidate::new(volumes, *entry, None, Some(Vec::new()));
     let files: Vec<Candidate> = entries.iter().map(alike).collect();
@@ -87,7 +87,7 @@ pub fn bystanders(entries: &[Entry], shortlist: &[usize]) -> Vec<Candidate> {
 
 /// Picks several files of similar size that are close in time, and returns their positions. A row is rewritten only when its file
 /// grows severalfold, so write amplification is logarithmic.
-pub fn pick(files: &[Candidate], limit: u64, threshold: Threshold) -> Option<Vec<usize>> {
+pub fn pick(files: &[Candidate], limit: u64, threshold: MergeThreshold) -> Option<Vec<usize>> {
     let small = (0..files.len()).filter(|at| files[*at].entry.rows < MAX_FILE_ROWS);
     // Try neighbours by seq, and by time for backfill that arrives beside new data.
     let (mut by_seq, mut by_time): (Vec<usize>, Vec<usize>) = small.map(|at| (at, at)).unzip();
@@ -171,7 +171,7 @@ mod tests {
         let mut written = 0;
         for quarter in 0..96 {
             files.push(file(quarter as u64, quarter / 4..quarter / 4 + 1, 90_000));
-            while let Some(chosen) = pick(&files, u64::MAX, Threshold::BACKGROUND) {
+            while let Some(chosen) = pick(&files, u64::MAX, MergeThreshold::BACKGROUND) {
                 let rows = chosen.iter().map(|at| files[*at].entry.rows).sum();
                 let min = chosen.iter().map(|at| files[*at].entry.min).min().unwrap();
                 let max = chosen.iter().map(|at| files[*at].entry.max).max().unwrap();
@@ -196,32 +196,32 @@ mod tests {
         let all = [long(), correction].into_iter().chain(recent());
         let entries: Vec<Entry> = all.map(|file| file.entry).collect();
         let mut files: Vec<Candidate> = [long()].into_iter().chain(recent()).collect();
-        assert_eq!(pick(&files, u64::MAX, Threshold::BACKGROUND), Some(vec![0, 1, 2, 3, 4]));
+        assert_eq!(pick(&files, u64::MAX, MergeThreshold::BACKGROUND), Some(vec![0, 1, 2, 3, 4]));
 
         files.extend(bystanders(&entries, &[0, 2, 3, 4, 5]));
-        assert_eq!(pick(&files, u64::MAX, Threshold::BACKGROUND), Some(vec![1, 2, 3, 4]));
+        assert_eq!(pick(&files, u64::MAX, MergeThreshold::BACKGROUND), Some(vec![1, 2, 3, 4]));
     }
 
     #[test]
     fn a_newer_file_in_between_stays_newer() {
         let mut files: Vec<_> = (0..4).map(|number| file(number * 10, 0..1, 1000)).collect();
-        assert_eq!(pick(&files, u64::MAX, Threshold::BACKGROUND), Some(vec![0, 1, 2, 3]));
+        assert_eq!(pick(&files, u64::MAX, MergeThreshold::BACKGROUND), Some(vec![0, 1, 2, 3]));
         // Full, so that it is no member, and between them in age and time.
         files.push(file(15, 0..1, MAX_FILE_ROWS));
-        assert_eq!(pick(&files, u64::MAX, Threshold::BACKGROUND), None);
+        assert_eq!(pick(&files, u64::MAX, MergeThreshold::BACKGROUND), None);
         // Written by the same flush, and with a higher number than the last member.
         files[4].entry.seq = files[3].entry.seq;
         files[4].entry.number = 31;
-        assert_eq!(pick(&files, u64::MAX, Threshold::BACKGROUND), None);
+        assert_eq!(pick(&files, u64::MAX, MergeThreshold::BACKGROUND), None);
         files[4].tables = None;
-        assert_eq!(pick(&files, u64::MAX, Threshold::BACKGROUND), None);
+        assert_eq!(pick(&files, u64::MAX, MergeThreshold::BACKGROUND), None);
         files[4].tables = Some(vec![2]);
-        assert_eq!(pick(&files, u64::MAX, Threshold::BACKGROUND), Some(vec![0, 1, 2, 3]));
+        assert_eq!(pick(&files, u64::MAX, MergeThreshold::BACKGROUND), Some(vec![0, 1, 2, 3]));
         files[4] = file(15, 5..6, MAX_FILE_ROWS);
-        assert_eq!(pick(&files, u64::MAX, Threshold::BACKGROUND), Some(vec![0, 1, 2, 3]));
+        assert_eq!(pick(&files, u64::MAX, MergeThreshold::BACKGROUND), Some(vec![0, 1, 2, 3]));
         // Files far apart stay apart.
         let far: Vec<_> =
             (0..5).map(|i| file(i, i as i64 * 9000..i as i64 * 9000 + 1, 1000)).collect();
-        assert_eq!(pick(&far, u64::MAX, Threshold::BACKGROUND), None);
+        assert_eq!(pick(&far, u64::MAX, MergeThreshold::BACKGROUND), None);
     }
 }

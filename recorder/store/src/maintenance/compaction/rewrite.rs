@@ -12,17 +12,17 @@ use crate::index::Entry;
 use crate::rows::{RowFile, table_error};
 
 /// The rows of a table that a rewrite omits: all, or those of some series in a time range.
-pub enum Omit<'a> {
+pub enum OmittedRows<'a> {
     All,
     Some(part::Without<'a>),
 }
 
 impl Shared {
     /// Replaces several files by one, without some rows. Returns `false` if it was interrupted.
-    pub fn rewrite<'a>(
+    pub fn rewrite_row_files<'a>(
         &self,
         files: &[Arc<RowFile>],
-        omit: impl Fn(&Table) -> Option<Omit<'a>>,
+        omit: impl Fn(&Table) -> Option<OmittedRows<'a>>,
         interrupted: &dyn Fn() -> bool,
     ) -> Result<bool, StoreError> {
         let seq = files.iter().map(|file| file.entry.seq).max().unwrap_or_default();
@@ -44,7 +44,7 @@ impl Shared {
         times: &RangeInclusive<i64>,
         seq: u64,
         numbers: Vec<u64>,
-        omit: impl Fn(&Table) -> Option<Omit<'a>>,
+        omit: impl Fn(&Table) -> Option<OmittedRows<'a>>,
         interrupted: &dyn Fn() -> bool,
     ) -> Result<Option<Option<Entry>>, StoreError> {
         let mut open = Vec::with_capacity(files.len());
@@ -60,11 +60,11 @@ impl Shared {
         let mut tables: Vec<_> = by_id.into_values().collect();
         tables.sort_by(|a, b| a.0.name.cmp(&b.0.name));
         let mut whole = true;
-        let entry = self.write_part(seq, numbers, |writer, output| {
+        let entry = self.write_row_file(seq, numbers, |writer, output| {
             for (table, layers) in tables {
                 let without = match omit(&table) {
-                    Some(Omit::All) => continue,
-                    Some(Omit::Some(without)) => Some(without),
+                    Some(OmittedRows::All) => continue,
+                    Some(OmittedRows::Some(without)) => Some(without),
                     None => None,
                 };
                 let each = &mut |writer: &mut part::PartWriter| {

@@ -38,7 +38,7 @@ impl Shared {
             match half {
                 Ok(Some(half)) => halves.extend(half),
                 other => {
-                    self.discard(&halves);
+                    self.discard_files(&halves);
                     return Err(other.err().unwrap_or(StoreError::Closed));
                 }
             }
@@ -69,7 +69,7 @@ impl Shared {
         let mut entries = Vec::new();
         for half in &halves {
             let written = self.write_samples(entry.seq, &[entry.number], half);
-            entries.extend(written.inspect_err(|_| self.discard(&entries))?);
+            entries.extend(written.inspect_err(|_| self.discard_files(&entries))?);
         }
         Ok(entries)
     }

@@ -154,7 +154,7 @@ pub fn repair(
             true,
             lock,
             None,
-            Compactor::run_on,
+            Compactor::run_maintenance_thread,
         )?
         .shut()?;
         for path in set_aside(dir)? {

@@ -67,7 +67,7 @@ impl Shared {
         };
         // Samples from the future would never expire. Their reception times may be simulated, but none arrived after its file was
         // written. That holds only of the system's clock.
-        if entry.max > self.now() && self.clock.is_none() {
+        if entry.max > self.now() && self.simulated_clock.is_none() {
             dates.whole = self.written_at(entry).unwrap_or(dates.whole);
         }
         Some(dates)
@@ -95,11 +95,13 @@ impl Shared {
 
     /// Whether some of these rows or samples may have been received within their retention.
     pub(super) fn has_late_rows(&self, all: &[Expiring], now: i64) -> bool {
-        let retention = self.state.lock().tables.keep.clone();
+        let retention = self.retention();
         all.iter().any(|Expiring { table, times, .. }| {
             let times = times.start..=times.end.saturating_sub(1);
             let received = self.late_rows.lock().received(table, &times);
-            received.is_some_and(|received| received >= cutoff(self.age(&retention, table), now))
+            received.is_some_and(|received| {
+                received >= cutoff(self.table_max_age(&retention, table), now)
+            })
         })
     }
 
@@ -109,10 +111,10 @@ impl Shared {
             return;
         }
         let now = self.expiry_time();
-        let retention = self.state.lock().tables.keep.clone();
+        let retention = self.retention();
         let tables = self.late_rows.lock().tables();
         for table in tables {
-            let expired_before = cutoff(self.age(&retention, &table), now);
+            let expired_before = cutoff(self.table_max_age(&retention, &table), now);
             self.late_rows.lock().forget_before(&table, expired_before);
         }
         let bytes = self.late_rows.lock().encode();

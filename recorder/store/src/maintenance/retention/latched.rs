@@ -42,7 +42,7 @@ impl Shared {
     }
 
     fn has_later(&self, series: u32, time: i64) -> bool {
-        let listed = self.index.lock().listing.parts.clone();
+        let listed = self.listed_files();
         let later =
             listed.into_iter().filter(|entry| entry.kind == Kind::Samples && entry.max > time);
         let mut files = later.filter_map(|entry| SampleFile::open(&self.dir, entry, false).ok());

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use tidewire_table::TableName;
 use tidewire_table::part::Without;
 
-use super::compaction::rewrite::Omit;
+use super::compaction::rewrite::OmittedRows;
 use crate::base::{DAY, StoreError, Work, disk_bytes, format_utc};
 use crate::catalog::{Free, Named, Retention, cutoff};
 use crate::engine::Shared;
@@ -102,7 +102,7 @@ impl Shared {
     /// Applies the retention limits and logs what is removed.
     pub fn expire(&self, memo: &mut RetentionMemo) -> Result<(), StoreError> {
         let expiry_time = self.expiry_time();
-        let retention = self.state.lock().tables.keep.clone();
+        let retention = self.retention();
         let all = self.old(&retention, expiry_time, memo)?;
         let pending = &mut memo.pending;
         let bytes: u64 = all.iter().map(|old| old.bytes).sum();
@@ -113,7 +113,7 @@ impl Shared {
             .as_ref()
             .map(|pending| pending.free.saturating_sub(bytes.saturating_sub(pending.bytes)));
         let soon = free.max(soon);
-        let excess = self.excess(&retention, bytes, soon);
+        let excess = self.excess_bytes(&retention, bytes, soon);
         let mut gone = 0;
         self.mark_expired_offloaded()?;
         let now = self.now();
@@ -137,7 +137,7 @@ impl Shared {
             }
             let rows = self.expiring(&retention, &old, &action, expiry_time);
             let must = why == NO_SPACE;
-            if !must && self.must_stay(&rows, expiry_time) || !self.release(&rows, must)? {
+            if !must && self.must_stay(&rows, expiry_time) || !self.mark_expiring(&rows, must)? {
                 continue;
             }
             if why == NO_SPACE && !old.is_rollup && old.min <= now {
@@ -198,11 +198,12 @@ impl Shared {
                 file.directory.series.iter().filter_map(of_series).collect()
             }
             Target::File(entry) => {
-                let file = self.files().into_iter().find(|file| file.entry == *entry);
+                let file = self.row_files().into_iter().find(|file| file.entry == *entry);
                 let part = file.and_then(|file| file.open(&self.registry(), &self.cache).ok());
                 let tables = part.iter().flat_map(|part| part.tables()).filter_map(|own| {
                     let ((first, last), name) = (own.times()?, &own.table().name);
-                    let end = before(self.age(retention, name)).min(last.saturating_add(1));
+                    let end =
+                        before(self.table_max_age(retention, name)).min(last.saturating_add(1));
                     Some(rows(name.clone(), false, first..end))
                 });
                 tables.collect()
@@ -219,7 +220,7 @@ impl Shared {
 
     /// Whether some rows may have overwritten others that would outlast them.
     fn hides_older(&self, all: &[Expiring], now: i64) -> bool {
-        let (tables, retention) = (self.tables(), self.state.lock().tables.keep.clone());
+        let (tables, retention) = (self.tables(), self.retention());
         all.iter().filter(|rows| !rows.is_topic).any(|Expiring { table, times, seq, .. }| {
             let overlaps = |(first, last): (i64, i64)| first < times.end && last >= times.start;
             let id = self.registry().find(table).map(|table| table.id);
@@ -227,7 +228,7 @@ impl Shared {
                 (Ok(part), Some(id)) => part.of_table(id).filter_map(|it| it.times()).any(overlaps),
                 _ => false,
             };
-            let kept_from = cutoff(self.age(&retention, table), now);
+            let kept_from = cutoff(self.table_max_age(&retention, table), now);
             let mut away = tables.volumes.away().filter(|(volume, _)| volume.seq < *seq);
             tables
                 .parts
@@ -284,7 +285,9 @@ impl Shared {
                         let table =
                             catalog.tables.iter().find(|table| catalog.title(table) == **name);
                         table
-                            .map_or(retention.age(name), |table| self.age(&retention, table))
+                            .map_or(retention.age(name), |table| {
+                                self.table_max_age(&retention, table)
+                            })
                             .is_some()
                     };
                     names.retain(has_age);
@@ -348,7 +351,7 @@ impl Shared {
         let Some(file) = parts.files.iter().find(|file| file.entry == entry) else {
             return Ok(false);
         };
-        let retention = self.state.lock().tables.keep.clone();
+        let retention = self.retention();
         let part = file.open(&self.registry(), &self.cache)?;
         let own = part.tables().iter().map(|table| {
             let mut series = table.series().to_vec();
@@ -358,10 +361,10 @@ impl Shared {
         let own: HashMap<u32, Vec<u32>> = own.collect();
         let gone = |table: &tidewire_table::Table| {
             let series = own.get(&table.id)?;
-            let before = before.max(cutoff(self.age(&retention, &table.name), now));
-            Some(Omit::Some(Without { series, times: i64::MIN..=before.saturating_sub(1) }))
+            let before = before.max(cutoff(self.table_max_age(&retention, &table.name), now));
+            Some(OmittedRows::Some(Without { series, times: i64::MIN..=before.saturating_sub(1) }))
         };
-        self.rewrite(std::slice::from_ref(file), gone, &|| false)
+        self.rewrite_row_files(std::slice::from_ref(file), gone, &|| false)
     }
 
     fn old(
@@ -381,7 +384,7 @@ impl Shared {
         let has_rollups = (retention.max_bytes.is_some() || retention.min_free.is_some())
             && catalog.tables.iter().any(Rollup::is_one);
         let mut all = Vec::new();
-        let listed = self.index.lock().listing.parts.clone();
+        let listed = self.listed_files();
         memo.dates.retain_listed(&listed);
         for entry in listed {
             let dates = self.dates_of(entry, &parts, &mut memo.dates);
@@ -392,11 +395,11 @@ impl Shared {
             let known = match entry.kind {
                 _ if shortest.is_none_or(young) => Ok((None, false)),
                 Kind::Samples => SampleFile::open(&self.dir, entry, false).map(|file| {
-                    (self.age_of_samples(&file), is_due_of_samples(retention, &file, now))
+                    (self.sample_file_max_age(&file), is_due_of_samples(retention, &file, now))
                 }),
                 Kind::Tables => match parts.files.iter().find(|file| file.entry == entry) {
                     Some(file) => self
-                        .age_of(file)
+                        .row_file_max_age(file)
                         .and_then(|age| Ok((age, self.is_due(retention, file, now)?))),
                     None => Ok((None, false)),
                 },
@@ -459,7 +462,7 @@ impl Shared {
 
     /// The oldest retained time for each series of a sample file.
     fn cutoffs_of_samples(&self, file: &SampleFile, now: i64) -> HashMap<u32, i64> {
-        let retention = self.state.lock().tables.keep.clone();
+        let retention = self.retention();
         let series = file.directory.series.iter();
         series.map(|own| (own.id, cutoff(retention.age(&own.name), now))).collect()
     }
@@ -468,13 +471,13 @@ impl Shared {
     fn is_due(&self, retention: &Retention, file: &RowFile, now: i64) -> Result<bool, StoreError> {
         let part = file.open(&self.registry(), &self.cache)?;
         Ok(part.tables().iter().any(|own| {
-            let age = self.age(retention, &own.table().name);
+            let age = self.table_max_age(retention, &own.table().name);
             own.times().is_some_and(|(first, _)| is_far_beyond(age, first, now))
         }))
     }
 
     /// How many of `bytes` have to be removed.
-    pub(crate) fn excess(&self, retention: &Retention, bytes: u64, free: Option<u64>) -> u64 {
+    pub(crate) fn excess_bytes(&self, retention: &Retention, bytes: u64, free: Option<u64>) -> u64 {
         // The journal does not count: it empties itself.
         let over = retention.max_bytes.map_or(0, |max| bytes.saturating_sub(max));
         let Some((least, free)) = retention.min_free.zip(free) else { return over };
@@ -502,8 +505,8 @@ impl Shared {
     }
 
     /// The longest retention of the topics in a file.
-    pub fn age_of_samples(&self, file: &SampleFile) -> Option<Duration> {
-        let retention = self.state.lock().tables.keep.clone();
+    pub fn sample_file_max_age(&self, file: &SampleFile) -> Option<Duration> {
+        let retention = self.retention();
         let series = file.directory.series.iter();
         let mut ages = series.map(|series| retention.age(&series.name));
         let first = ages.next().flatten();
@@ -511,10 +514,11 @@ impl Shared {
     }
 
     /// The longest retention of the tables in a file.
-    pub fn age_of(&self, file: &RowFile) -> Result<Option<Duration>, StoreError> {
-        let retention = self.state.lock().tables.keep.clone();
+    pub fn row_file_max_age(&self, file: &RowFile) -> Result<Option<Duration>, StoreError> {
+        let retention = self.retention();
         let part = file.open(&self.registry(), &self.cache)?;
-        let mut ages = part.tables().iter().map(|table| self.age(&retention, &table.table().name));
+        let mut ages =
+            part.tables().iter().map(|table| self.table_max_age(&retention, &table.table().name));
         let first = ages.next().flatten();
         Ok(ages.fold(first, |longest, age| longest.zip(age).map(|(a, b)| a.max(b))))
     }

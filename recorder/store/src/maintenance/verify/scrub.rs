@@ -66,14 +66,14 @@ fn run(shared: &Weak<Shared>, stopped: &Receiver<()>) {
 }
 
 impl Shared {
-    pub fn lists(&self, path: &PathBuf) -> bool {
+    pub fn is_listed(&self, path: &PathBuf) -> bool {
         self.index.lock().listing.parts.iter().any(|entry| entry.path(&self.dir) == *path)
     }
 
     /// One pass. It calls `proceed` before each file, and stops if that returns `false`.
     pub fn scrub(&self, proceed: &mut dyn FnMut() -> bool) {
         let began = Instant::now();
-        let entries: Vec<Entry> = self.index.lock().listing.parts.clone();
+        let entries: Vec<Entry> = self.listed_files();
         let bytes = entries.iter().map(|entry| entry.bytes).sum();
         // After the listing, so that it has the series of all these files.
         let catalog = Catalog::read(&self.dir).ok();
@@ -87,7 +87,8 @@ impl Shared {
                 return;
             }
             let (mut report, path) = (VerifyReport::default(), entry.path(&self.dir));
-            if !files::verify(&self.dir, entry, catalog.as_ref(), &mut report) && self.lists(&path)
+            if !files::verify(&self.dir, entry, catalog.as_ref(), &mut report)
+                && self.is_listed(&path)
             {
                 let remedy = "restore the file from a copy";
                 report.problems = vec![Problem::new(&path, 0, "the file is missing", remedy)];

@@ -120,7 +120,7 @@ impl Shared {
         let shards = path::list(&self.dir, self.period_ns, false)?;
         let unreplicated = shards.iter().map(|it| (it.period + 1).saturating_mul(self.period_ns));
         let start = offloaded.chain(unreplicated).max().unwrap_or(i64::MIN);
-        let retention = self.state.lock().tables.keep.clone();
+        let retention = self.retention();
         let has_size_limit = retention.max_bytes.is_some() || retention.min_free.is_some();
         Ok(Scope { now, start, floors: self.expiry.floors(), has_size_limit })
     }
@@ -140,7 +140,7 @@ impl Shared {
         let mut scope = self.checksum_scope(agreed.now)?;
         scope.narrow_to(agreed);
 
-        let retention = self.state.lock().tables.keep.clone();
+        let retention = self.retention();
         let mut starts = Vec::new();
         let mut registered = HashMap::new();
         let mut add = |source: Source, age| {
@@ -149,7 +149,10 @@ impl Shared {
         };
         for name in tables.catalog().tables.iter().filter(|name| is_compared(name)) {
             registered.extend(tables.table(name).map(|table| (name.clone(), table)));
-            add(Source { name: name.clone(), is_topic: false }, self.age(&retention, name));
+            add(
+                Source { name: name.clone(), is_topic: false },
+                self.table_max_age(&retention, name),
+            );
         }
         for topic in &topics {
             add(Source { name: TableName::new(topic), is_topic: true }, retention.age(topic));

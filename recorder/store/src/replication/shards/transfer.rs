@@ -14,7 +14,7 @@ use crate::catalog::{Table, TopicMeta};
 use crate::engine::Shared;
 use crate::index::marks::{add, unused_number};
 use crate::index::{Marks, Ranges, Removal, Rolled, Rollup, TableEntry, source_of};
-use crate::maintenance::compaction::rewrite::Omit;
+use crate::maintenance::compaction::rewrite::OmittedRows;
 use crate::reader::{Scan, StoreReader};
 use crate::replication::samples::Samples;
 use crate::rows::{Tables, table_error, tags_of, to_bytes};
@@ -254,7 +254,7 @@ pub(crate) fn send_samples(
 impl Shared {
     pub(crate) fn apply_moved_marks(&self, moved: &MovedMarks) -> Result<(), StoreError> {
         let _deleting = self.begin_deletion();
-        let _rewrite = self.rewrite.foreground();
+        let _rewrite = self.rewrite_lock.foreground();
         let source = TableName::from(moved.source.clone());
         if let Some(entry) = &moved.table {
             entry.register(&self.registry());
@@ -354,18 +354,19 @@ impl Shared {
         if series.is_empty() {
             return Ok(());
         }
-        let (_rewrite, first, last) = (self.rewrite.foreground(), *times.start(), *times.end());
+        let (_rewrite, first, last) =
+            (self.rewrite_lock.foreground(), *times.start(), *times.end());
         for (view, series) in series.values() {
             let (table, series) = (&view.table().name, &tags_of(view.all_series(), series));
             self.remove_offloaded(&Removal::Rows { table, series, first, last })?;
         }
-        self.flush_all()?;
-        for file in self.files().into_iter().filter(|file| file.touches(first, last)) {
+        self.flush_rows()?;
+        for file in self.row_files().into_iter().filter(|file| file.touches(first, last)) {
             let omit = |table: &tidewire_table::Table| {
                 let (_, series) = series.get(&table.id)?;
-                Some(Omit::Some(Without { series, times: times.clone() }))
+                Some(OmittedRows::Some(Without { series, times: times.clone() }))
             };
-            self.rewrite(&[file], omit, &|| false)?;
+            self.rewrite_row_files(&[file], omit, &|| false)?;
         }
         Ok(())
     }

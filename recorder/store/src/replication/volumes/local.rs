@@ -37,7 +37,7 @@ pub struct Topic {
 
 impl Shared {
     pub fn open_volume(&self, id: u64) -> Result<Option<Present>, StoreError> {
-        let all = self.volumes();
+        let all = self.volume_states();
         let Some(own) = all.iter().find(|own| own.volume.id == id && own.is_ready) else {
             return Ok(None);
         };

@@ -20,7 +20,7 @@ use crate::samples::SampleFile;
 impl Shared {
     pub fn begin_volume(&self, id: u64, until: i64) -> Result<(), StoreError> {
         // IMPORTANT: the lock keeps other threads from changing the list while it is written.
-        let _rewrite = self.rewrite.foreground();
+        let _rewrite = self.rewrite_lock.foreground();
         // Once the volume is listed, a replica takes all earlier entries to be on disk, whichever thread writes the list.
         self.sync()?;
         let volumes = {
@@ -43,14 +43,14 @@ impl Shared {
         // Older releases would merge files of different volumes.
         Manifest::raise(&*self.options.files, &self.dir, WITH_VOLUMES)?;
         volumes.write(&self.dir, &*self.options.files)?;
-        self.seal.notify_one();
-        self.flush.notify_one();
-        self.maintenance.notify_all();
+        self.wake_seal.notify_one();
+        self.wake_flush.notify_one();
+        self.wake_maintenance.notify_all();
         Ok(())
     }
 
     pub fn serve_volume(&self, id: u64) -> Result<Option<Vec<(Item, std::fs::File)>>, StoreError> {
-        if !self.volumes().iter().any(|own| own.volume.id == id && own.is_ready) {
+        if !self.volume_states().iter().any(|own| own.volume.id == id && own.is_ready) {
             return Ok(None);
         }
         // IMPORTANT: while the index is locked, no listed file is removed.
@@ -73,8 +73,8 @@ impl Shared {
     }
 
     pub fn offload(&self, id: u64, known: Option<(&Present, Content)>) -> Result<bool, StoreError> {
-        let _rewrite = self.rewrite.foreground();
-        let all = self.volumes();
+        let _rewrite = self.rewrite_lock.foreground();
+        let all = self.volume_states();
         let Some(own) = all.iter().find(|own| own.volume.id == id && own.is_ready) else {
             return Ok(false);
         };
@@ -113,10 +113,10 @@ impl Shared {
         };
         let mut entries = Vec::new();
         let copied = self.copy(volume, remote_files, &mut entries);
-        let known = copied.inspect_err(|_| self.discard(&entries))?;
-        let _rewrite = self.rewrite.foreground();
-        if self.changed.load(Ordering::Acquire) != changed || self.is_abandoned() {
-            self.discard(&entries);
+        let known = copied.inspect_err(|_| self.discard_files(&entries))?;
+        let _rewrite = self.rewrite_lock.foreground();
+        if self.change_count.load(Ordering::Acquire) != changed || self.is_abandoned() {
+            self.discard_files(&entries);
             return Ok(false);
         }
         self.list_restored(id, &entries, known)?;
@@ -129,7 +129,7 @@ impl Shared {
         let remote_files = borrowed.remote_files(volume, &volume.away.unwrap_or_default())?;
         let mut entries = Vec::new();
         let copied = self.copy(volume, &remote_files, &mut entries);
-        let known = copied.inspect_err(|_| self.discard(&entries))?;
+        let known = copied.inspect_err(|_| self.discard_files(&entries))?;
         self.list_restored(volume.id, &entries, known)?;
         if let Some(Err(error)) = borrowed.source().map(|tier| tier.discard(volume.id)) {
             tracing::warn!("{error}; the next move to the tier removes these outdated objects");
@@ -212,11 +212,11 @@ impl Shared {
     fn series_of(&self, topic: &TopicName, point: &str) -> Result<u32, StoreError> {
         let TopicName { name, type_name, keyed, sum } = topic;
         let meta = TopicMeta { keyed: *keyed, ..TopicMeta::raw(name.clone(), type_name.clone()) };
-        let topic = self.topic_of(&meta, Some(*sum))?;
+        let topic = self.find_or_register_topic(&meta, Some(*sum))?;
         self.state.lock().topics.series_at(topic, &point.into())
     }
 
-    pub fn volumes(&self) -> Vec<VolumeState> {
+    pub fn volume_states(&self) -> Vec<VolumeState> {
         let index = self.index.lock();
         let state = self.state.lock();
         let volumes = state.tables.volumes.clone();
