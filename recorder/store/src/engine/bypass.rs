@@ -1,8 +1,9 @@
 //! Commits that bypass the journal.
 //!
-//! A sample is normally written twice: to the journal, and later to a sample file. If the journal falls behind, or under a flood of
-//! long samples, the commit thread has its batch flushed instead, and acknowledges it once the file is listed. That halves the disk's work
-//! or better, when it matters. Nothing else is journalled meanwhile, so a crash still loses only the newest samples.
+//! A sample is normally written twice: to the journal, and later to a sample file. If the journal
+//! falls behind, or under a flood of long samples, the commit thread has its batch flushed instead,
+//! and acknowledges it once the file is listed. That halves the disk's work or better, when it
+//! matters. Nothing else is journalled meanwhile, so a crash still loses only the newest samples.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -15,24 +16,27 @@ use crate::journal::queue::CommitQueue;
 /// The journal is behind if one batch has this fraction of the largest backlog.
 const BEHIND_FRACTION: usize = 4;
 
-/// A file costs several syncs. So after a bypass, the next batch may collect for this long, unless a thread waits for it.
+/// A file costs several syncs. So after a bypass, the next batch may collect for this long, unless
+/// a thread waits for it.
 const BYPASS_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A flood brings this many bytes per second, for at least this time. A single large sample is none.
+/// A flood brings this many bytes per second, for at least this time. A single large sample is
+/// none.
 const FLOOD_BYTES_PER_S: f64 = 100e6;
 const FLOOD_WINDOW: Duration = Duration::from_millis(250);
 
 /// With shorter records, the journal is a small part of the work.
 const FLOOD_RECORD_BYTES: u64 = 512;
 
-/// Notices a flood of long samples. Journalling it would take a good part of the disk and of a core, even where both keep up.
+/// Notices a flood of long samples. Journalling it would take a good part of the disk and of a
+/// core, even where both keep up.
 #[derive(Debug)]
 pub struct FloodWatch {
     window_start: Instant,
-    /// The journal's totals at that time.
+    /// The journal's totals at `window_start`.
     bytes_before: u64,
     seq_before: u64,
-    /// The verdict on the window before.
+    /// Whether the last complete window was a flood.
     is_flooded: bool,
 }
 
@@ -46,6 +50,7 @@ impl FloodWatch {
         }
     }
 
+    /// Judges the current window if it is over, and returns the latest verdict.
     fn is_flooded(&mut self, journal: &CommitQueue, now: Instant) -> bool {
         let elapsed = now - self.window_start;
         if elapsed >= FLOOD_WINDOW {
@@ -65,12 +70,14 @@ pub fn batch_interval(shared: &Shared, state: &EngineState) -> Duration {
     if state.journal.is_bypassed() { interval.max(BYPASS_INTERVAL) } else { interval }
 }
 
-/// The size at which a batch is committed early. During a bypass, two batches share the backlog: one is flushed, and one fills.
+/// The size at which a batch is committed early. During a bypass, two batches share the backlog:
+/// one is flushed, and one fills.
 pub fn full_batch_bytes(options: &StoreOptions, state: &EngineState) -> usize {
     if state.journal.is_bypassed() { options.max_backlog_bytes / 2 } else { options.commit_bytes }
 }
 
-/// Decides whether the batch that is about to be taken bypasses the journal. If so, it ends the current flush with that batch.
+/// Decides whether the batch that is about to be taken bypasses the journal. If so, it has the seal
+/// thread write all buffered samples, which include that batch.
 pub fn begin(shared: &Shared, state: &mut EngineState, flood: &mut FloodWatch) -> bool {
     let is_flooded = flood.is_flooded(&state.journal, Instant::now());
     // For a client that waits, the journal is the quicker way as long as it keeps up.
@@ -83,6 +90,7 @@ pub fn begin(shared: &Shared, state: &mut EngineState, flood: &mut FloodWatch) -
             "bypass of the journal"
         );
     }
+
     state.journal.set_bypassed(bypasses);
     if bypasses {
         state.cut_samples();
@@ -110,7 +118,8 @@ fn can_flush(state: &EngineState) -> bool {
     state.samples.worker.refusal().is_none() && !state.samples.worker.has_exited()
 }
 
-/// Returns whether all samples up to `seq` have reached files. The catalog on disk must cover them.
+/// Lets the seal thread list the samples up to `seq` although no journal has them, and waits until
+/// it has. Returns `false` if it cannot write. The catalog on disk must cover the samples.
 pub fn await_flush(shared: &Shared, seq: u64) -> bool {
     let mut state = shared.state.lock();
     state.journal.leave_to_files(seq);

@@ -1,4 +1,4 @@
-//! Creates a recording in a folder.
+//! Turns a new or empty folder into a recording. A folder is a recording once it has a manifest.
 
 use std::fs;
 use std::path::Path;
@@ -6,16 +6,20 @@ use std::path::Path;
 use crate::base::{JOURNAL, MANIFEST, Manifest, StoreError, StoreOptions, now_ns};
 use crate::files;
 
+/// A folder with only these names still counts as empty. An interrupted creation leaves the first
+/// three, and a bridge may deliver uploads before a recorder starts.
+const TOLERATED_NAMES: [&str; 4] = ["lock", JOURNAL, "tidewire.tmp", "uploads"];
+
 /// Creates the folder if needed, and returns whether it is a recording already.
 pub fn prepare_folder(dir: &Path, options: &StoreOptions) -> Result<bool, StoreError> {
     files::make_root(&*options.files, dir).map_err(StoreError::io(dir, "create"))?;
     if dir.join(MANIFEST).exists() {
         return Ok(true);
     }
+
     for entry in fs::read_dir(dir).map_err(StoreError::io(dir, "list"))? {
         let name = entry.map_err(StoreError::io(dir, "list"))?.file_name();
-        // An interrupted creation leaves the first three. A bridge may deliver uploads before a recorder starts.
-        if !["lock", JOURNAL, "tidewire.tmp", "uploads"].iter().any(|ours| name == *ours) {
+        if !TOLERATED_NAMES.iter().any(|tolerated| name == *tolerated) {
             return Err(StoreError::NotEmpty { dir: dir.to_owned() });
         }
     }

@@ -1,4 +1,7 @@
-//! Creating and changing databases and retention policies.
+//! Creates and changes databases and their retention policies.
+//!
+//! These changes do not pass through the journal. They go to the index on disk first, and then to
+//! the catalog in memory.
 
 use std::sync::Arc;
 
@@ -17,6 +20,7 @@ impl Shared {
         let mut database = self.state.lock().tables.catalog.databases.get(name).cloned();
         change(&mut database);
         self.index.lock().set_database(name, database.clone())?;
+
         let catalog = &mut self.state.lock().tables.catalog;
         if catalog.databases.get(name) != database.as_ref() {
             put_database(&mut Arc::make_mut(catalog).databases, name, database);
@@ -25,20 +29,23 @@ impl Shared {
     }
 
     pub fn create_database(&self, name: &str) -> Result<(), StoreError> {
-        self.change_database(name, |database| *database = Some(database.take().unwrap_or_default()))
+        self.change_database(name, |database| {
+            database.get_or_insert_default();
+        })
     }
 
+    /// Creates or replaces a retention policy, and creates its database if needed.
     pub fn set_policy(
         &self,
         database: &str,
         name: &str,
         policy: Policy,
-        default: bool,
+        is_default: bool,
     ) -> Result<(), StoreError> {
         self.change_database(database, |database| {
             let database = database.get_or_insert_default();
             database.policies.insert(name.to_owned(), policy);
-            if default {
+            if is_default {
                 database.default = name.to_owned();
             }
         })

@@ -1,7 +1,11 @@
 //! The time from which retention counts ages.
 //!
-//! A single recorder takes it from a [`SteadyClock`]. A replica takes it from the log, so that it applies a retention policy only at
-//! times at which that policy held. See `docs/decisions/0039-replicas-follow-the-log.md`.
+//! A single recorder takes it from a [`SteadyClock`]. A replica takes it from the log, so that it
+//! applies a retention policy only at times at which that policy held. See
+//! `docs/decisions/0039-replicas-follow-the-log.md`.
+//!
+//! `expiry.json` stores that clock, and a replica's *floors*: for each table and topic, the time
+//! before which it may have removed data that other replicas still have.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -16,12 +20,16 @@ use crate::catalog::Rule;
 use crate::files::replace;
 use crate::index::Floors;
 
-/// Bounds of the time for which a jump of the clock is doubted. Within them it is the shortest retention, since new data cannot
-/// expire meanwhile.
-const MIN_PATIENCE_NS: i64 = DAY / 24;
+const HOUR: i64 = DAY / 24;
+const MINUTE: i64 = HOUR / 60;
+
+/// The *patience* is the time for which a jump of the clock is doubted. Within these bounds it is
+/// the shortest retention, since new data cannot expire meanwhile.
+const MIN_PATIENCE_NS: i64 = HOUR;
 const MAX_PATIENCE_NS: i64 = DAY;
 
-/// It is well below the difference that the clock believes at once, so that a restart after a crash is no jump.
+/// This is well below the jump that the clock believes at once, so that a restart after a crash
+/// does not look like a jump.
 const SAVE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// An entry of the log that lets the replicas expire data.
@@ -36,38 +44,42 @@ pub struct ExpiryOrder {
 #[derive(Debug)]
 pub struct ExpiryTime {
     state: Mutex<ExpiryState>,
-    /// When `expiry.json` was last written. It is held meanwhile, and locked before `state`.
+    /// When `expiry.json` was last written. The lock is held during a write, and taken before
+    /// `state`.
     saved_at: Mutex<Option<Instant>>,
 }
 
 #[derive(Debug)]
 struct ExpiryState {
-    stored: Stored,
+    stored: ExpiryFile,
+    /// When the steady clock was last advanced.
     advanced_at: Instant,
+    /// The steady clock is behind the system's, and that has been logged.
     is_delayed: bool,
     /// The last attempt to write the file has failed.
     is_unsaved: bool,
+    /// The store is a replica, so only an [`ExpiryOrder`] lets data expire by age.
     follows_log: bool,
-    /// The latest one that was applied since the start.
+    /// The latest order that was applied since the store was opened.
     order: Option<ExpiryOrder>,
 }
 
 /// The content of `expiry.json`.
 #[derive(Debug, Serialize, Deserialize)]
-struct Stored {
+struct ExpiryFile {
     clock: SteadyClock,
-    /// Only a replica has any.
+    /// Only a replica has floors.
     #[serde(default)]
     floors: Floors,
 }
 
 impl ExpiryTime {
-    /// A damaged file counts as none. The scrub reports it.
+    /// Reads `expiry.json`. A damaged file counts as a missing one, and the scrub reports it.
     pub fn read(dir: &Path) -> Self {
         let bytes = std::fs::read(dir.join(EXPIRY)).unwrap_or_default();
         let stored = json::decode(&bytes);
         let state = ExpiryState {
-            stored: stored.unwrap_or_else(|_| Stored {
+            stored: stored.unwrap_or_else(|_| ExpiryFile {
                 clock: SteadyClock::at(now_ns()),
                 floors: Floors::default(),
             }),
@@ -124,8 +136,8 @@ impl Shared {
         if is_delayed && !state.is_delayed {
             tracing::warn!(
                 "the clock has jumped ahead by {} minutes, or the recorder was stopped that long: retention believes it after {} hours",
-                (system_time - time) / 60_000_000_000,
-                patience / MIN_PATIENCE_NS
+                (system_time - time) / MINUTE,
+                patience / HOUR
             );
         }
         state.is_delayed = is_delayed;
@@ -134,7 +146,8 @@ impl Shared {
 
     /// The time from which ages are counted. It is `i64::MIN` while nothing may expire.
     ///
-    /// IMPORTANT: read it before the ages. A later time may be one at which a retention policy had become longer.
+    /// IMPORTANT: read it before the ages. A later time may be one at which a retention policy had
+    /// become longer.
     pub fn expiry_time(&self) -> i64 {
         let state = self.expiry.state.lock();
         if !state.follows_log {
@@ -143,22 +156,30 @@ impl Shared {
         }
         let order = state.order.clone();
         drop(state);
+
         let retention = self.retention();
-        order.filter(|order| order.rules == retention.rules).map_or(i64::MIN, |order| order.time)
+        match order {
+            // A replica whose rules differ from the leader's might remove what the others keep.
+            Some(order) if order.rules == retention.rules => order.time,
+            _ => i64::MIN,
+        }
     }
 
-    /// Saves the clock now and then, or at once if the store is closing. Without a retention by age it is not needed.
+    /// Saves the clock now and then, or at once if the store is closing. Without a retention by age
+    /// it is not needed.
     pub fn save_steady_clock(&self, is_closing: bool) {
         let saved_at = *self.expiry.saved_at.lock();
-        let is_due = is_closing || saved_at.is_none_or(|at| at.elapsed() >= SAVE_INTERVAL);
+        let is_due =
+            is_closing || saved_at.is_none_or(|saved_at| saved_at.elapsed() >= SAVE_INTERVAL);
         let is_unsaved = self.expiry.state.lock().is_unsaved;
         if is_due && (is_unsaved || self.shortest_age().is_some()) {
+            // Reading the clock advances it.
             self.steady_now();
             self.save_expiry();
         }
     }
 
-    /// Notes that this replica may lack data. It has to precede the removal.
+    /// Notes that this replica may lack data before these times. Call it before removing the data.
     pub fn raise_floors(&self, floors: &Floors) {
         let mut state = self.expiry.state.lock();
         if state.follows_log && state.stored.floors.raise_to(floors) {
@@ -167,7 +188,7 @@ impl Shared {
         }
     }
 
-    /// A failure is only logged, since retention has to work on a full disk.
+    /// Writes `expiry.json`. A failure is only logged, since retention has to work on a full disk.
     fn save_expiry(&self) {
         let mut saved_at = self.expiry.saved_at.lock();
         *saved_at = Some(Instant::now());

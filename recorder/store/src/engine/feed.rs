@@ -74,66 +74,76 @@ impl Feed {
     }
 }
 
+/// The sending end of a [`Feed`].
 #[derive(Debug)]
 struct Subscriber {
     commits: SyncSender<Arc<[FeedEvent]>>,
     lost: Arc<AtomicU64>,
 }
 
+impl Subscriber {
+    /// Queues the events of a commit, or counts them as lost if the queue is full. Returns `false`
+    /// if the [`Feed`] was dropped.
+    fn offer(&self, events: Arc<[FeedEvent]>) -> bool {
+        match self.commits.try_send(events) {
+            Ok(()) => true,
+            Err(TrySendError::Full(events)) => {
+                let lost = events.iter().map(FeedEvent::count).sum();
+                self.lost.fetch_add(lost, Ordering::Relaxed);
+                true
+            }
+            Err(TrySendError::Disconnected(_)) => false,
+        }
+    }
+}
+
 /// The feed's part of the engine state: subscribers, and events that are not on disk yet.
 #[derive(Debug, Default)]
 pub struct Subscribers {
-    all: Vec<Subscriber>,
-    waiting: VecDeque<(u64, FeedEvent)>,
+    subscribers: Vec<Subscriber>,
+    /// Each event has its journal seq, and they ascend by it.
+    uncommitted: VecDeque<(u64, FeedEvent)>,
 }
 
 impl Subscribers {
     pub fn add(&mut self) -> Feed {
         let (sender, commits) = sync_channel(MAX_QUEUED_COMMITS);
         let lost = Arc::new(AtomicU64::new(0));
-        self.all.push(Subscriber { commits: sender, lost: lost.clone() });
+        self.subscribers.push(Subscriber { commits: sender, lost: lost.clone() });
         Feed { commits, lost }
     }
 
     /// Queues rows that have just been given a seq.
     pub fn rows(&mut self, seq: u64, runs: &[(Arc<Table>, Arc<Run>)]) {
-        if !self.all.is_empty() {
-            let events = |(table, run): &(Arc<Table>, Arc<Run>)| {
-                (seq, FeedEvent::Rows(table.clone(), run.clone()))
-            };
-            self.waiting.extend(runs.iter().map(events));
+        if !self.subscribers.is_empty() {
+            for (table, run) in runs {
+                self.uncommitted.push_back((seq, FeedEvent::Rows(table.clone(), run.clone())));
+            }
         }
     }
 
     /// Queues a sample. Its payload is copied, since it may be a loan from shared memory.
     #[inline]
     pub fn sample(&mut self, seq: u64, topic: &Arc<TopicMeta>, sample: &Sample) {
-        if !self.all.is_empty() {
+        if !self.subscribers.is_empty() {
             let payload = Bytes::copy_from_slice(&sample.payload);
             let sample = Sample { info: sample.info.clone(), payload };
-            self.waiting.push_back((seq, FeedEvent::Sample(topic.clone(), sample)));
+            self.uncommitted.push_back((seq, FeedEvent::Sample(topic.clone(), sample)));
         }
     }
 
     /// Sends the events that are on disk by now.
     pub fn publish(&mut self, acknowledged: u64) {
-        let count = self.waiting.partition_point(|(seq, _)| *seq <= acknowledged);
+        let count = self.uncommitted.partition_point(|(seq, _)| *seq <= acknowledged);
         if count == 0 {
             return;
         }
+
         let events: Arc<[FeedEvent]> =
-            self.waiting.drain(..count).map(|(_, events)| events).collect();
-        self.all.retain(|subscriber| match subscriber.commits.try_send(events.clone()) {
-            Ok(()) => true,
-            Err(TrySendError::Full(events)) => {
-                let lost = events.iter().map(FeedEvent::count).sum();
-                subscriber.lost.fetch_add(lost, Ordering::Relaxed);
-                true
-            }
-            Err(TrySendError::Disconnected(_)) => false,
-        });
-        if self.all.is_empty() {
-            self.waiting = VecDeque::new();
+            self.uncommitted.drain(..count).map(|(_, event)| event).collect();
+        self.subscribers.retain(|subscriber| subscriber.offer(events.clone()));
+        if self.subscribers.is_empty() {
+            self.uncommitted = VecDeque::new();
         }
     }
 }

@@ -1,8 +1,9 @@
 //! The write path of an open recording: the state that its threads share, and those threads.
 //!
-//! Writers put samples (`append`) and rows (`write`) into the commit queue and into memory. `commit` writes the queue to the
-//! journal, or lets it `bypass` that. `encoder` encodes samples, `seal` writes them to files, and `flush` does both for rows.
-//! `output` lists new files in the index.
+//! Writers put samples (`append`) and rows (`write`) into the commit queue and into memory.
+//! `commit` writes the queue to the journal, or lets it `bypass` that. `encoder` encodes samples,
+//! `seal` writes them to files, and `flush` does both for rows. `output` writes a data file, and
+//! `publish` lists it in the index. This file starts and stops the threads.
 
 mod append;
 mod bypass;
@@ -14,6 +15,7 @@ mod expiry_time;
 pub mod feed;
 mod flush;
 mod output;
+mod publish;
 mod rewrite_lock;
 mod sample_files;
 mod sample_writer;
@@ -39,7 +41,7 @@ use crate::base::{
 use crate::index::LateRows;
 use crate::journal::queue::CommitQueue;
 use crate::lock::WriterLock;
-use crate::recovery::{Recovery, log_recovery, recover};
+use crate::recovery::{RecoveredJournal, Recovery, log_recovery, recover};
 use crate::samples::Topics;
 use crate::v1::period_ns;
 use commit::Committer;
@@ -51,6 +53,7 @@ use seal::Sealer;
 use state::EngineState;
 
 pub use append::AppendedSamples;
+pub(crate) use append::check_sample_size;
 pub(crate) use create::prepare_folder;
 pub(crate) use encoder::encoder_count;
 pub use expiry_time::ExpiryOrder;
@@ -70,7 +73,10 @@ pub struct Engine {
 }
 
 impl Engine {
-    /// Recovers the recording and starts the threads. One of them runs `maintain`.
+    /// Recovers the recording, or creates it unless it `existed`, and starts the threads.
+    ///
+    /// `maintain` is the body of the maintenance thread. It is passed in because it belongs to a
+    /// higher layer. `clock` replaces the system's clock in a simulation.
     pub fn start(
         dir: PathBuf,
         options: StoreOptions,
@@ -79,19 +85,7 @@ impl Engine {
         clock: Option<Arc<AtomicI64>>,
         maintain: fn(Arc<Shared>),
     ) -> Result<Self, StoreError> {
-        // Copies omit empty folders, and the journal of a closed recording is empty.
-        let journal = dir.join(JOURNAL);
-        fs::create_dir_all(&journal).map_err(StoreError::io(&journal, "create"))?;
-        options.files.sync_dir(&dir).map_err(StoreError::io(&dir, "sync"))?;
-        let mut manifest = if existed { Manifest::read(&dir)? } else { create(&dir, &options)? };
-        if manifest.format < FORMAT_VERSION {
-            // The shards stay where they are. New data is in a format that older releases cannot read.
-            manifest.format = FORMAT_VERSION;
-            manifest.write(&*options.files, &dir)?;
-        }
-        // A running copy lists the folders when it begins. It has to find the files that replace the journal meanwhile.
-        let parts = dir.join(PARTS);
-        fs::create_dir_all(&parts).map_err(StoreError::io(&parts, "create"))?;
+        let manifest = open_folder(&dir, &options, existed)?;
         let options = StoreOptions { partition: manifest.partition, ..options };
         let period_ns = period_ns(&manifest);
         let recovered = recover(&dir, &options, period_ns)?;
@@ -103,6 +97,7 @@ impl Engine {
                 dir.display()
             );
         }
+
         let shared = Arc::new(Shared {
             acknowledged: AtomicU64::new(recovered.floor),
             first_loading_seq: AtomicU64::new(u64::MAX),
@@ -151,21 +146,9 @@ impl Engine {
             period_ns,
             dir,
         });
-        let committer = Committer::new(shared.clone(), recovered.journal);
-        let sealer = Sealer::new(shared.clone());
-        let (flusher, maintained) = (Flusher::new(shared.clone()), shared.clone());
-        let mut threads = vec![
-            spawn("store-commit", move || committer.run()).map_err(start_failed(&shared.dir))?,
-            spawn("store-seal", move || sealer.run()).map_err(start_failed(&shared.dir))?,
-            spawn("store-flush", move || flusher.run()).map_err(start_failed(&shared.dir))?,
-            spawn("store-merge", move || maintain(maintained))
-                .map_err(start_failed(&shared.dir))?,
-        ];
-        for _ in 0..encoder_count() {
-            let encoded = shared.clone();
-            let thread = spawn("store-encode", move || run_encoder(&encoded));
-            threads.push(thread.map_err(start_failed(&shared.dir))?);
-        }
+
+        let threads = spawn_threads(&shared, recovered.journal, maintain)
+            .map_err(StoreError::io(&shared.dir, "start a thread for"))?;
         Ok(Self {
             shared,
             threads: Mutex::new(threads),
@@ -181,6 +164,8 @@ impl Engine {
         self.shut().map(|()| lock)
     }
 
+    /// Lets the threads write what is left, joins them and releases the lock. Fails if the disk has
+    /// kept some data from reaching a file. It may be called again.
     pub fn shut(&self) -> Result<(), StoreError> {
         self.shared.state.lock().closing = true;
         let Shared { wake_commit, wake_seal, wake_flush, wake_maintenance, progress, .. } =
@@ -192,12 +177,13 @@ impl Engine {
             let _ = thread.join();
         }
         drop(self.lock.lock().take());
+
         let state = self.shared.state.lock();
         let workers = [&state.journal.worker, &state.samples.worker, &state.flush.worker];
         let refusal = workers.into_iter().find_map(WorkerStatus::refusal);
-        let unsafe_still = state.journal.last_seq() > self.shared.durable_seq();
+        let has_undurable_writes = state.journal.last_seq() > self.shared.durable_seq();
         match refusal {
-            Some(refusal) if unsafe_still || !state.is_all_in_files() => {
+            Some(refusal) if has_undurable_writes || !state.is_all_in_files() => {
                 Err(refusal.error(self.shared.options.min_free_bytes))
             }
             _ => Ok(()),
@@ -205,13 +191,52 @@ impl Engine {
     }
 }
 
-fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<JoinHandle<()>> {
-    std::thread::Builder::new().name(name.to_owned()).spawn(work)
+/// Creates what the recording's folder lacks, and returns its manifest.
+fn open_folder(dir: &Path, options: &StoreOptions, existed: bool) -> Result<Manifest, StoreError> {
+    // Copies omit empty folders, and the journal of a closed recording is empty.
+    let journal = dir.join(JOURNAL);
+    fs::create_dir_all(&journal).map_err(StoreError::io(&journal, "create"))?;
+    options.files.sync_dir(dir).map_err(StoreError::io(dir, "sync"))?;
+
+    let mut manifest = if existed { Manifest::read(dir)? } else { create(dir, options)? };
+    if manifest.format < FORMAT_VERSION {
+        // The shards of format 1 stay where they are. New data is in a format that older releases
+        // cannot read.
+        manifest.format = FORMAT_VERSION;
+        manifest.write(&*options.files, dir)?;
+    }
+
+    // A running copy lists the folders when it begins. It has to find the files that replace the
+    // journal meanwhile.
+    let parts = dir.join(PARTS);
+    fs::create_dir_all(&parts).map_err(StoreError::io(&parts, "create"))?;
+    Ok(manifest)
 }
 
-fn start_failed(dir: &Path) -> impl Fn(io::Error) -> StoreError {
-    let path: PathBuf = dir.to_owned();
-    move |source| StoreError::Io { path: path.clone(), doing: "start a thread for", source }
+fn spawn_threads(
+    shared: &Arc<Shared>,
+    journal: RecoveredJournal,
+    maintain: fn(Arc<Shared>),
+) -> io::Result<Vec<JoinHandle<()>>> {
+    let committer = Committer::new(shared.clone(), journal);
+    let sealer = Sealer::new(shared.clone());
+    let flusher = Flusher::new(shared.clone());
+    let maintained = shared.clone();
+    let mut threads = vec![
+        spawn("store-commit", move || committer.run())?,
+        spawn("store-seal", move || sealer.run())?,
+        spawn("store-flush", move || flusher.run())?,
+        spawn("store-merge", move || maintain(maintained))?,
+    ];
+    for _ in 0..encoder_count() {
+        let shared = shared.clone();
+        threads.push(spawn("store-encode", move || run_encoder(&shared))?);
+    }
+    Ok(threads)
+}
+
+fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<JoinHandle<()>> {
+    std::thread::Builder::new().name(name.to_owned()).spawn(work)
 }
 
 impl Drop for Engine {

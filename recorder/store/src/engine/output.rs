@@ -1,11 +1,14 @@
-//! Writes data files and publishes them in the index.
+//! Writes new data files durably.
+//!
+//! A file grows under a temporary name, and gets its final name once it is synced. It is still no
+//! part of the recording then: the caller *lists* the returned [`Entry`] in the index with
+//! [`Shared::publish`], or discards it. A file's `seq` is the last journal number that may be in
+//! it.
 
-use std::collections::HashSet;
 use std::fs::File;
 use std::num::NonZeroU64;
 use std::ops::ControlFlow;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use rustix::fs::{Advice, fadvise};
@@ -14,10 +17,9 @@ use tidewire_table::part::PartWriter;
 use super::shared::Shared;
 use crate::base::{PARTS, StoreError};
 use crate::files::LogFile;
-use crate::index::{AllMarks, Entry, Kind, Listing};
-use crate::rows::TableState;
-use crate::samples::Sealed;
+use crate::index::{Entry, Kind};
 
+/// Encoded rows are collected up to this size before they are written.
 const WRITE_BUFFER_BYTES: usize = 4 << 20;
 /// The disk is told to start writing after each stretch of this size.
 const WRITEBACK_BYTES: u64 = 4 << 20;
@@ -57,24 +59,28 @@ impl<'a> NewFile<'a> {
     /// Appends bytes and returns their offset.
     pub fn append(&mut self, bytes: &[u8]) -> Result<u64, StoreError> {
         self.file.append(bytes).map_err(StoreError::io(&self.path, "write"))?;
+        let offset = self.len;
         self.len += bytes.len() as u64;
-        Ok(self.len - bytes.len() as u64)
+        Ok(offset)
     }
 
-    /// Lets the disk work on what is appended while the rest is still being copied, instead of leaving all to the sync.
+    /// Lets the disk work on what is appended while the rest is still being copied, instead of
+    /// leaving all to the sync.
     pub fn start_writeback(&mut self) {
         let bytes = self.len - self.written_back;
         if bytes < WRITEBACK_BYTES || !self.shared.options.fsync {
             return;
         }
-        // Linux starts to write the dirty pages of such a range, and keeps them. If it does not, the sync takes longer.
+        // Linux starts to write the dirty pages of such a range, and keeps them. If it does not,
+        // the sync takes longer.
         if let Ok(file) = File::open(&self.path) {
             let _ = fadvise(file, self.written_back, NonZeroU64::new(bytes), Advice::DontNeed);
         }
         self.written_back = self.len;
     }
 
-    /// Writes the writer's buffer once it is large enough. Breaks after a write error, or if the store is abandoned.
+    /// Writes the writer's buffer once it is large enough. Breaks after a write error, or if the
+    /// store is abandoned.
     pub fn drain(&mut self, writer: &mut PartWriter) -> ControlFlow<()> {
         if writer.waiting() >= WRITE_BUFFER_BYTES && self.error.is_none() {
             self.error = self.append(&writer.take()).err();
@@ -83,7 +89,8 @@ impl<'a> NewFile<'a> {
         if stops { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
 
-    /// Syncs the file and gives it its final name, without listing it.
+    /// Syncs the file and gives it its final name, without listing it. `rows` counts its rows or
+    /// samples, and `min` and `max` bound their times.
     pub fn finish(
         mut self,
         kind: Kind,
@@ -95,9 +102,11 @@ impl<'a> NewFile<'a> {
         if options.fsync {
             self.file.sync().map_err(StoreError::io(&self.path, "write"))?;
         }
+
         let entry = Entry { kind, number: self.number, seq, min, max, rows, bytes: self.len };
         let path = entry.path(dir);
         options.files.rename(&self.path, &path).map_err(StoreError::io(&path, "rename"))?;
+
         // IMPORTANT: the name must be durable before the index lists it.
         if options.fsync {
             for dir in [&dir.join(PARTS), dir] {
@@ -119,16 +128,21 @@ impl Drop for NewFile<'_> {
 }
 
 impl Shared {
-    /// Writes a row file durably, without listing it. `None` if it would have no rows.
+    /// Writes a row file with the rows that `fill` passes to the writer. `replaces` has the numbers
+    /// of the files that it succeeds. Returns `None` if there are no rows.
     pub fn write_row_file(
         &self,
         seq: u64,
         replaces: Vec<u64>,
         fill: impl FnOnce(&mut PartWriter, &mut NewFile<'_>) -> Result<(), StoreError>,
     ) -> Result<Option<Entry>, StoreError> {
-        let (mut file, mut writer) = (NewFile::create(self)?, PartWriter::new(seq, replaces));
+        let mut file = NewFile::create(self)?;
+        let mut writer = PartWriter::new(seq, replaces);
         fill(&mut writer, &mut file)?;
-        file.error.take().map_or(Ok(()), Err)?;
+        if let Some(error) = file.error.take() {
+            return Err(error);
+        }
+
         let finished = writer.finish();
         let Some(times) = finished.times else { return Ok(None) };
         file.append(&finished.bytes)?;
@@ -156,12 +170,6 @@ impl Shared {
         Ok(dir)
     }
 
-    /// Checks that the index accepts commits again. Files that cannot be listed would only fill the disk.
-    fn confirm_index(&self) -> Result<(), StoreError> {
-        let unconfirmed = self.index.lock().unconfirmed.is_some();
-        if unconfirmed { self.publish(|_| {}, |_| {}) } else { Ok(()) }
-    }
-
     /// Removes files that are not listed.
     pub fn discard_files(&self, entries: &[Entry]) {
         for entry in entries {
@@ -170,72 +178,4 @@ impl Shared {
             let _ = self.options.files.remove(&entry.path(&self.dir));
         }
     }
-
-    /// Lists `new` files in place of `old` ones.
-    pub fn replace_files(&self, old: &[Entry], new: Vec<Entry>) -> Result<(), StoreError> {
-        let change = |listing: &mut Listing| {
-            listing.parts.retain(|entry| !old.contains(entry));
-            listing.parts.extend(new);
-        };
-        self.publish(change, |_| {})
-    }
-
-    /// Replaces a sample file by files with these blocks.
-    pub fn replace_blocks(&self, old: Entry, blocks: &[(u32, Sealed)]) -> Result<(), StoreError> {
-        self.replace_files(&[old], self.write_samples(old.seq, &[old.number], blocks)?)
-    }
-
-    /// Commits a change to the index, then makes it visible to new snapshots.
-    pub fn publish(
-        &self,
-        change: impl FnOnce(&mut Listing),
-        settle: impl FnOnce(&mut TableState),
-    ) -> Result<(), StoreError> {
-        let mut index = self.index.lock();
-        let mut listing = index.listing.clone();
-        change(&mut listing);
-        listing.next = self.next_file_number.load(Ordering::Relaxed);
-        listing.parts.sort_by_key(|entry| (entry.seq, entry.number));
-        let old = index.listing.parts.clone();
-        let added = missing_in(&old, &listing.parts);
-        if let Err(error) = index.commit(listing) {
-            index.unconfirmed.get_or_insert_default().extend(added);
-            return Err(error);
-        }
-        self.discard_files(&index.unconfirmed.take().unwrap_or_default());
-        let mut gone = missing_in(&index.listing.parts, &old);
-        // Readers hold sample files open, or find their blocks again.
-        gone.retain(|entry| entry.kind == Kind::Samples);
-        self.discard_files(&gone);
-        let mut state = self.state.lock();
-        let before = state.tables.parts.clone();
-        let new = before.next(&self.dir, &index.listing.parts);
-        for file in before.files.iter().filter(|file| !index.listing.parts.contains(&file.entry)) {
-            file.remove();
-        }
-        if new.rows() < before.rows() {
-            self.has_lost_rows.store(true, Ordering::Release);
-        }
-        state.tables.parts = new.into();
-        state.tables.marks = index.listing.marks.clone();
-        settle(&mut state.tables);
-        let below = state.first_unsealed();
-        drop(state);
-        if self.sealed_below.swap(below, Ordering::AcqRel) != below {
-            self.wake_commit.notify_one();
-        }
-        self.progress.notify_all();
-        Ok(())
-    }
-
-    /// Changes the rollup marks durably.
-    pub fn update_marks(&self, change: impl FnOnce(&mut AllMarks)) -> Result<(), StoreError> {
-        self.publish(|listing| change(Arc::make_mut(&mut listing.marks)), |_| {})
-    }
-}
-
-/// Those of `entries` that are not in `others`. Files are immutable, so comparing their numbers is enough.
-fn missing_in(others: &[Entry], entries: &[Entry]) -> Vec<Entry> {
-    let numbers: HashSet<u64> = others.iter().map(|entry| entry.number).collect();
-    entries.iter().filter(|entry| !numbers.contains(&entry.number)).copied().collect()
 }

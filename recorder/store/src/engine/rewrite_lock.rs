@@ -1,4 +1,7 @@
-//! The lock for replacing or removing data files. Background compaction yields to those who wait for it.
+//! The lock for replacing or removing data files.
+//!
+//! *Foreground* work, such as a deletion, should not wait for a long compaction in the
+//! *background*. So it announces itself, and the compaction polls for that and gives up.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -7,19 +10,25 @@ use parking_lot::{Mutex, MutexGuard};
 #[derive(Debug, Default)]
 pub struct RewriteLock {
     lock: Mutex<()>,
+    /// The foreground threads that hold the lock or wait for it.
     waiters: AtomicUsize,
 }
 
-/// Counts a foreground user of the lock.
-pub struct Waiter<'a>(&'a AtomicUsize);
+/// Holds the lock, and counts as a waiter until it is dropped.
+pub struct ForegroundGuard<'a> {
+    waiters: &'a AtomicUsize,
+    _lock: MutexGuard<'a, ()>,
+}
 
 impl RewriteLock {
-    /// Interrupts a running compaction.
-    pub fn foreground(&self) -> (Waiter<'_>, MutexGuard<'_, ()>) {
+    /// Interrupts a running compaction, and takes the lock.
+    pub fn foreground(&self) -> ForegroundGuard<'_> {
         self.waiters.fetch_add(1, Ordering::AcqRel);
-        (Waiter(&self.waiters), self.lock.lock())
+        ForegroundGuard { waiters: &self.waiters, _lock: self.lock.lock() }
     }
 
+    /// Takes the lock without interrupting its holder. Long work under it polls
+    /// [`Self::has_waiters`].
     pub fn background(&self) -> MutexGuard<'_, ()> {
         self.lock.lock()
     }
@@ -29,8 +38,8 @@ impl RewriteLock {
     }
 }
 
-impl Drop for Waiter<'_> {
+impl Drop for ForegroundGuard<'_> {
     fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::AcqRel);
+        self.waiters.fetch_sub(1, Ordering::AcqRel);
     }
 }

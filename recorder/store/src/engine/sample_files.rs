@@ -1,4 +1,7 @@
-//! Writes blocks to sample files. Topics with equal retention share a file, unless they are far apart in time.
+//! Divides encoded blocks of samples among new sample files.
+//!
+//! Retention removes whole files. So blocks share a file only if their topics are kept equally
+//! long, and if they are close in time.
 
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
@@ -6,16 +9,21 @@ use std::time::Duration;
 
 use super::sample_writer::SampleFileWriter;
 use super::shared::Shared;
-use crate::base::StoreError;
+use crate::base::{DAY, StoreError};
 use crate::catalog::Named;
 use crate::index::Entry;
 use crate::samples::Sealed;
 
 /// Blocks further apart than this get separate files, except in a compaction.
-const MAX_GAP_NS: i64 = 32 * 86_400_000_000_000;
+const MAX_GAP_NS: i64 = 32 * DAY;
+
+/// A block with the id of its series.
+type SeriesBlock<'a> = (u32, &'a Sealed);
 
 impl Shared {
-    /// Writes blocks, each with its series, to files durably, without listing them.
+    /// Writes blocks, each with its series, to files durably, without listing them in the index.
+    /// `seq` is the last journal number that may be in them, and `replaces` has the numbers of the
+    /// files that they succeed.
     pub fn write_samples(
         &self,
         seq: u64,
@@ -26,33 +34,20 @@ impl Shared {
         for (series, _) in blocks {
             names.entry(*series).or_insert_with(|| self.state.lock().topics.named(*series));
         }
+
         let retention = self.retention();
-        let mut classes: BTreeMap<Option<Duration>, Vec<usize>> = BTreeMap::new();
-        for (at, (series, _)) in blocks.iter().enumerate() {
-            let age = retention.age(&names[series].name);
-            classes.entry(age).or_default().push(at);
+        let mut by_max_age: BTreeMap<Option<Duration>, Vec<SeriesBlock<'_>>> = BTreeMap::new();
+        for (series, block) in blocks {
+            let max_age = retention.age(&names[series].name);
+            by_max_age.entry(max_age).or_default().push((*series, block.borrow()));
         }
+
         let mut entries = Vec::new();
-        for mut own in classes.into_values() {
-            own.sort_by_key(|at| blocks[*at].1.borrow().header.min_time);
-            let mut end = i64::MIN;
-            let mut groups: Vec<Vec<usize>> = Vec::new();
-            for at in own {
-                let header = &blocks[at].1.borrow().header;
-                match groups.last_mut() {
-                    Some(group)
-                        if !replaces.is_empty()
-                            || header.min_time <= end.saturating_add(MAX_GAP_NS) =>
-                    {
-                        group.push(at);
-                    }
-                    _ => groups.push(vec![at]),
-                }
-                end = end.max(header.max_time);
-            }
+        for mut blocks in by_max_age.into_values() {
+            blocks.sort_by_key(|(_, block)| block.header.min_time);
+            let groups = if replaces.is_empty() { split_at_gaps(blocks) } else { vec![blocks] };
             for group in groups {
-                let own = group.iter().map(|at| (blocks[*at].0, blocks[*at].1.borrow())).collect();
-                let written = self.write_sample_file(seq, replaces, &names, own);
+                let written = self.write_sample_file(seq, replaces, &names, group);
                 entries.push(written.inspect_err(|_| self.discard_files(&entries))?);
             }
         }
@@ -64,15 +59,35 @@ impl Shared {
         seq: u64,
         replaces: &[u64],
         names: &BTreeMap<u32, Named>,
-        mut blocks: Vec<(u32, &Sealed)>,
+        mut blocks: Vec<SeriesBlock<'_>>,
     ) -> Result<Entry, StoreError> {
-        blocks.sort_by_key(|(series, it)| (*series, it.header.min_time, it.header.first_seq));
-        let series =
-            blocks.chunk_by(|a, b| a.0 == b.0).map(|own| names[&own[0].0].clone()).collect();
+        blocks.sort_by_key(|(series, block)| {
+            (*series, block.header.min_time, block.header.first_seq)
+        });
+        let mut series_ids: Vec<u32> = blocks.iter().map(|(series, _)| *series).collect();
+        series_ids.dedup();
+        let series = series_ids.iter().map(|id| names[id].clone()).collect();
+
         let mut file = SampleFileWriter::create(self)?;
         for (series, sealed) in blocks {
             file.add(series, sealed)?;
         }
         file.finish(seq, replaces.to_vec(), series)
     }
+}
+
+/// Begins a new group after each gap of more than [`MAX_GAP_NS`]. The blocks ascend by their first
+/// time.
+fn split_at_gaps(blocks: Vec<SeriesBlock<'_>>) -> Vec<Vec<SeriesBlock<'_>>> {
+    let mut groups: Vec<Vec<SeriesBlock<'_>>> = Vec::new();
+    let mut last_time = i64::MIN;
+    for (series, block) in blocks {
+        let is_close = block.header.min_time <= last_time.saturating_add(MAX_GAP_NS);
+        match groups.last_mut() {
+            Some(group) if is_close => group.push((series, block)),
+            _ => groups.push(vec![(series, block)]),
+        }
+        last_time = last_time.max(block.header.max_time);
+    }
+    groups
 }

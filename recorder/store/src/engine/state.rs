@@ -1,14 +1,19 @@
 //! The state behind the engine's lock. Each part is defined in the folder of its owner.
 //!
+//! A *seq* is the number that the journal gives each write. A *seal* writes buffered samples to
+//! files, and a *flush* does that for rows.
+//!
 //! All parts share one lock, because an invariant or a wait spans each of them:
 //!
-//! - A write gets its seq, its journal record, its place in a buffer and its feed event in one step. So all of them are in seq order,
-//!   and a seal or flush that takes "everything up to this seq" misses nothing.
-//! - A new series or seq reservation enters `topics` in that step too, and the commit thread takes both queues at once. So the
-//!   catalog reaches the disk before any record that depends on it.
+//! - A write gets its seq, its journal record, its place in a buffer and its feed event in one
+//!   step. So all of them are in seq order, and a seal or flush that takes "everything up to this
+//!   seq" misses nothing.
+//! - A new series or seq reservation enters `topics` in that step too, and the commit thread takes
+//!   both queues at once. So the catalog reaches the disk before any record that depends on it.
 //! - A journal segment is removed by the smallest seq in `samples` and `tables` together.
 //! - A volume begins at the current seq, closes the open blocks, and requests a seal and a flush.
-//! - Backpressure waits on one condition variable for the journal backlog, the sample buffers and the memtables.
+//! - Backpressure waits on one condition variable for the journal backlog, the sample buffers and
+//!   the memtables.
 //!
 //! Lock order: `Shared::deletion_lock`, `Shared::rewrite_lock`, `Shared::index`, then this one.
 
@@ -21,15 +26,20 @@ use crate::samples::{DeferredFiles, SampleBuffers, Topics};
 
 #[derive(Debug)]
 pub struct EngineState {
+    /// The records that wait for the next group commit.
     pub journal: CommitQueue,
     pub topics: Topics,
+    /// The samples that are not in a file yet.
     pub samples: SampleBuffers,
+    /// The sample files with blocks that still have to be compressed.
     pub deferred: DeferredFiles,
     /// What the journal's backlog and the sample buffers hold of the process's memory budget.
     pub charge: Charge,
+    /// The memtables, row files and metadata of tables.
     pub tables: TableState,
     pub flush: FlushControl,
     pub subscribers: Subscribers,
+    /// The store takes no more writes, and its threads finish their work.
     pub closing: bool,
 }
 
@@ -41,12 +51,13 @@ impl EngineState {
         first
     }
 
-    /// To be called after the journal's backlog or the sample buffers have changed.
+    /// Books the memory in use. Call it after the journal's backlog or the sample buffers have
+    /// changed.
     pub fn update_charge(&mut self) {
         self.charge.set(self.journal.backlog() + self.samples.bytes());
     }
 
-    /// Ends the current flush of samples.
+    /// Sets all buffered samples aside for the next seal. Later samples go into later files.
     pub fn cut_samples(&mut self) {
         self.samples.cut(self.journal.last_seq());
     }

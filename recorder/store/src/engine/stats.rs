@@ -1,4 +1,4 @@
-//! Statistics of an open store.
+//! What an open store reports about itself: its counters, and whether it refuses writes.
 
 use std::sync::atomic::Ordering;
 
@@ -11,14 +11,16 @@ use crate::base::{StoreError, disk_bytes};
 pub struct DeferredCompression {
     /// Bytes that wait for compaction.
     pub waiting_bytes: u64,
-    /// Bytes that it has compressed since the store was opened.
+    /// Bytes that compaction has compressed since the store was opened.
     pub done_bytes: u64,
 }
 
+/// The counters of an open store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StoreStats {
     /// Samples appended since the store was opened.
     pub samples: u64,
+    /// The size of those samples' payloads.
     pub bytes_in: u64,
     /// Size of the whole recording on disk, journal included.
     pub bytes_on_disk: u64,
@@ -26,25 +28,29 @@ pub struct StoreStats {
     pub lag: u64,
     /// Bytes of samples that are buffered until they are in a file.
     pub unsealed_bytes: u64,
-    /// Rows of tables, those of earlier sessions included. One that was written twice may count twice.
+    /// Rows of tables, those of earlier sessions included. One that was written twice may count
+    /// twice.
     pub rows: u64,
     /// Why appends are refused right now, if they are.
     pub refusal: Option<String>,
-    /// In order of registration.
+    /// The topics, in order of registration.
     pub topics: Vec<TopicStats>,
 }
 
+/// The counters of one topic.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TopicStats {
     pub name: String,
     /// Samples appended since the store was opened.
     pub samples: u64,
+    /// The size of those samples' payloads.
     pub bytes_in: u64,
     /// Collection points it has come from, earlier sessions included.
     pub points: usize,
 }
 
 impl Shared {
+    /// Why the journal refuses the writes of clients now, if it does.
     pub fn refusal(&self) -> Option<StoreError> {
         let state = self.state.lock();
         let refusal = state.journal.refusal(false);
@@ -69,6 +75,7 @@ impl Shared {
         let reserve = self.options.min_free_bytes;
         let refusal = state.journal.refusal(false).or(state.samples.worker.refusal());
         let refusal = refusal.or(state.flush.worker.refusal());
+
         let topics = state.topics.all().iter().map(|topic| TopicStats {
             name: topic.meta.name.clone(),
             samples: topic.samples,
@@ -83,9 +90,11 @@ impl Shared {
             lag: state.journal.last_seq().saturating_sub(acknowledged),
             unsealed_bytes: state.samples.bytes() as u64,
             rows: state.tables.rows(),
-            refusal: refusal.map(|r| r.error(reserve).to_string()),
+            refusal: refusal.map(|refusal| refusal.error(reserve).to_string()),
             topics: topics.collect(),
         };
+
+        // Measuring the folder is slow, so writers must not wait for it.
         drop(state);
         stats.bytes_on_disk = disk_bytes(&self.dir);
         stats

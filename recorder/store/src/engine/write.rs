@@ -1,4 +1,8 @@
-//! The write path of rows: one journal record, and the same rows in the memtable.
+//! The write path of rows.
+//!
+//! A batch becomes one journal record, whose number is its *seq*. In the same hold of the lock its
+//! rows enter the memtable, where queries see them until they are flushed to a file. So a batch is
+//! needed in two forms: encoded for the journal, and as *runs* (columns of one table each).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -16,7 +20,7 @@ use crate::rows::invalid_batch;
 /// How long a writer waits under backpressure before it gets [`StoreError::Busy`].
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Where rows come from.
+/// Where rows or samples come from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WriteOrigin {
     /// A client of this store, which may refuse them.
@@ -29,12 +33,32 @@ pub enum WriteOrigin {
     Moved,
 }
 
+impl WriteOrigin {
+    /// Only a client's write can be refused. The others may take the last free space.
+    #[inline]
+    pub(super) fn may_use_disk_reserve(self) -> bool {
+        self != Self::Client
+    }
+
+    /// Whether subscribers see the data, and it counts as written.
+    #[inline]
+    pub(super) fn is_new_data(self) -> bool {
+        self != Self::Moved
+    }
+
+    /// Whether the other replicas of the group have the same data.
+    fn is_replicated(self) -> bool {
+        matches!(self, Self::Replicated | Self::Moved)
+    }
+}
+
 impl Shared {
-    /// Writes rows and returns their seq.
+    /// Writes a client's rows and returns their seq.
     pub fn write(&self, batch: Batch) -> Result<u64, StoreError> {
         self.write_from(WriteOrigin::Client, batch)
     }
 
+    /// Writes rows and returns their seq. An empty batch gets the last seq that was assigned.
     pub fn write_from(&self, origin: WriteOrigin, batch: Batch) -> Result<u64, StoreError> {
         match encode(batch)? {
             Some((batch, runs)) => self.insert(&batch, runs, origin),
@@ -42,7 +66,7 @@ impl Shared {
         }
     }
 
-    /// Applies a committed batch.
+    /// Writes a batch that is encoded already, as in the replicated log.
     pub fn write_bytes(&self, batch: &[u8], origin: WriteOrigin) -> Result<u64, StoreError> {
         let runs = wire::get(batch, &self.registry()).map_err(invalid_batch)?;
         self.insert(batch, runs, origin)
@@ -50,52 +74,59 @@ impl Shared {
 
     fn insert(
         &self,
-        batch: &[u8],
+        encoded: &[u8],
         runs: Vec<(Arc<Table>, Run)>,
         origin: WriteOrigin,
     ) -> Result<u64, StoreError> {
         self.raise_format(&runs)?;
-        let rows: usize = runs.iter().map(|(_, run)| run.len()).sum();
-        let crc = batch_crc(batch);
+        let row_count: usize = runs.iter().map(|(_, run)| run.len()).sum();
+        let crc = batch_crc(encoded);
         let mut runs: Vec<_> =
             runs.into_iter().map(|(table, run)| (table, Arc::new(run))).collect();
-        let mut state =
-            self.wait_for_row_capacity(rows_len(batch.len()), origin != WriteOrigin::Client)?;
+
+        let mut state = self.wait_for_row_capacity(rows_len(encoded.len()), origin)?;
         if runs.iter().any(|(table, _)| table.is_dropped()) {
             // A table was dropped since the batch was begun. These rows create a new one.
-            let again = wire::get(batch, &self.registry()).map_err(invalid_batch)?;
-            runs = again.into_iter().map(|(table, run)| (table, Arc::new(run))).collect();
+            let new_runs = wire::get(encoded, &self.registry()).map_err(invalid_batch)?;
+            runs = new_runs.into_iter().map(|(table, run)| (table, Arc::new(run))).collect();
         }
+
         let seq = state.take_seqs(1);
-        let head = rows_head(seq, batch.len(), rows, &crc);
-        let wake = state.journal.push(seq, self.options.commit_bytes, |out| {
+        let head = rows_head(seq, encoded.len(), row_count, &crc);
+        let wakes_commit = state.journal.push(seq, self.options.commit_bytes, |out| {
             out.extend_from_slice(&head);
-            out.extend_from_slice(batch);
+            out.extend_from_slice(encoded);
         });
         state.update_charge();
+
         if state.tables.active.first_seq.is_none() {
+            // The memtable pins the journal from here on, and is flushed before that grows too
+            // long.
             let journalled = state.journal.total_bytes();
             Arc::make_mut(&mut state.tables.active).journalled = journalled;
         }
-        if origin != WriteOrigin::Moved {
+        if origin.is_new_data() {
             state.subscribers.rows(seq, &runs);
-            self.written.fetch_add(rows as u64, Ordering::Relaxed);
+            self.written.fetch_add(row_count as u64, Ordering::Relaxed);
         }
         state.tables.add(seq, runs);
-        if matches!(origin, WriteOrigin::Client | WriteOrigin::Local) {
+        if !origin.is_replicated() {
+            // This memtable can no longer be exchanged for the files of another replica.
             Arc::make_mut(&mut state.tables.active).is_own = true;
         }
-        let full = state.tables.active.bytes >= state.tables.limits(&self.options).0;
-        if full && state.tables.frozen.is_none() {
+
+        let (flush_bytes, _) = state.tables.limits(&self.options);
+        if state.tables.active.bytes >= flush_bytes && state.tables.frozen.is_none() {
             self.wake_flush.notify_one();
         }
-        if wake {
+        if wakes_commit {
             self.wake_commit.notify_one();
         }
         Ok(seq)
     }
 
-    /// Older releases would merge the rows of an event table, and misread decimals, timestamps and lists.
+    /// Raises the manifest's format if these tables need it. Older releases would merge the rows of
+    /// an event table, and misread decimals, timestamps and lists.
     fn raise_format(&self, runs: &[(Arc<Table>, Run)]) -> Result<(), StoreError> {
         let needed = runs.iter().filter_map(|(table, _)| needed_format(table)).max();
         if let Some(needed) = needed
@@ -111,16 +142,18 @@ impl Shared {
     fn wait_for_row_capacity(
         &self,
         bytes: usize,
-        is_committed: bool,
+        origin: WriteOrigin,
     ) -> Result<parking_lot::MutexGuard<'_, EngineState>, StoreError> {
         let until = Instant::now() + WRITE_TIMEOUT;
         loop {
-            let mut state = self.wait_for_capacity(bytes, is_committed)?;
-            let full = state.tables.bytes() > state.tables.limits(&self.options).1;
-            if !state.flush.is_paused() && !full {
+            let mut state = self.wait_for_capacity(bytes, origin)?;
+            let (_, max_bytes) = state.tables.limits(&self.options);
+            let is_full = state.tables.bytes() > max_bytes;
+            if !state.flush.is_paused() && !is_full {
                 return Ok(state);
             }
-            if let Some(refusal) = state.flush.worker.refusal().filter(|_| full) {
+
+            if is_full && let Some(refusal) = state.flush.worker.refusal() {
                 return Err(refusal.error(self.options.min_free_bytes));
             }
             self.wake_flush.notify_one();
