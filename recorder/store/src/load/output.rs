@@ -1,4 +1,7 @@
-//! A sample file that is written block by block.
+//! A sample file of a bulk load, which is written block by block.
+//!
+//! Unlike in a flush, the blocks come in any order, and their journal numbers (seqs) are not
+//! assigned yet. Both are settled in the directory at the end of the file.
 
 use crate::base::StoreError;
 use crate::engine::{NewFile, Shared};
@@ -6,16 +9,16 @@ use crate::index::{Entry, Kind};
 use crate::samples::file::{end, start};
 use crate::samples::{Block, Directory, Sealed};
 
-pub struct Output<'a> {
+pub struct LoadedFile<'a> {
     shared: &'a Shared,
     file: NewFile<'a>,
     len: u64,
-    /// Their seqs are relative to the file's first seq.
+    /// The seqs of these blocks count from 0 until the file is finished.
     blocks: Vec<Block>,
 }
 
-impl<'a> Output<'a> {
-    pub fn begin(shared: &'a Shared) -> Result<Self, StoreError> {
+impl<'a> LoadedFile<'a> {
+    pub fn create(shared: &'a Shared) -> Result<Self, StoreError> {
         let mut file = NewFile::create(shared)?;
         let head = start();
         file.append(&head)?;
@@ -26,7 +29,7 @@ impl<'a> Output<'a> {
         &self.blocks
     }
 
-    /// Appends a block whose seqs are relative to the file's first seq.
+    /// Appends a block whose seqs are relative to the `first_seq` of [`Self::finish`].
     pub fn add(&mut self, series: u32, sealed: Sealed) -> Result<(), StoreError> {
         let offset = self.file.append(&sealed.data)?;
         self.len = offset + sealed.data.len() as u64;
@@ -34,24 +37,28 @@ impl<'a> Output<'a> {
         Ok(())
     }
 
-    /// Completes the file durably, without listing it.
-    pub fn end(mut self, first: u64, seq: u64) -> Result<Entry, StoreError> {
+    /// Completes the file durably, without listing it in the index.
+    pub fn finish(mut self, first_seq: u64, last_seq: u64) -> Result<Entry, StoreError> {
         self.shared.raise_format_for(&self.blocks)?;
+
         let mut blocks = self.blocks;
         for Block { header, .. } in &mut blocks {
-            header.first_seq += first;
-            header.last_seq += first;
+            header.first_seq += first_seq;
+            header.last_seq += first_seq;
         }
-        blocks.sort_by_key(|it| (it.series, it.header.min_time, it.header.first_seq));
-        let min = blocks.iter().map(|it| it.header.min_time).min().unwrap_or_default();
-        let max = blocks.iter().map(|it| it.header.max_time).max().unwrap_or_default();
-        let rows = blocks.iter().map(|it| u64::from(it.header.count)).sum();
+        blocks.sort_by_key(|block| (block.series, block.header.min_time, block.header.first_seq));
+
+        let min = blocks.iter().map(|block| block.header.min_time).min().unwrap_or_default();
+        let max = blocks.iter().map(|block| block.header.max_time).max().unwrap_or_default();
+        let samples = blocks.iter().map(|block| u64::from(block.header.count)).sum();
+
         let state = self.shared.state.lock();
-        let series = blocks.chunk_by(|a, b| a.series == b.series);
-        let series = series.map(|it| state.topics.named(it[0].series)).collect();
+        let by_series = blocks.chunk_by(|a, b| a.series == b.series);
+        let series = by_series.map(|blocks| state.topics.named(blocks[0].series)).collect();
         drop(state);
-        self.file
-            .append(&end(&Directory { seq, replaces: Vec::new(), series, blocks }, self.len))?;
-        self.file.finish(Kind::Samples, seq, rows, (min, max))
+
+        let directory = Directory { seq: last_seq, replaces: Vec::new(), series, blocks };
+        self.file.append(&end(&directory, self.len))?;
+        self.file.finish(Kind::Samples, last_seq, samples, (min, max))
     }
 }
