@@ -1,4 +1,8 @@
-//! For which times a query may read a rollup.
+//! Tells a query for which times it may read a rollup instead of the rows.
+//!
+//! A rollup aggregates its *source*, a table or topic, in windows of `every` ns. A [`Coverage`]
+//! combines three things: the rollup's progress, the rows that were written since, and its
+//! [`Marks`], which record where rows were deleted or have expired.
 
 use std::collections::BTreeMap;
 
@@ -10,6 +14,7 @@ use crate::index::{AllMarks, Marks, Ranges, Rollup, Windows, rollup_table};
 use crate::reader::StoreReader;
 use crate::rows::Tables;
 
+/// Lets serde handle [`TableName`], which belongs to another crate.
 #[derive(Deserialize, Serialize)]
 #[serde(remote = "TableName")]
 struct TableNameFields {
@@ -18,18 +23,20 @@ struct TableNameFields {
     name: String,
 }
 
+/// What one rollup of one table or topic is good for, by time.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[non_exhaustive]
 pub struct Coverage {
+    /// The table that has the rollup's rows.
     #[serde(with = "TableNameFields")]
     pub table: TableName,
     /// The length of a window in ns.
     pub every: i64,
     /// Windows before this time have expired themselves.
     pub from: i64,
-    /// As [`Rollup::sketched`].
+    /// Windows from this time on have sketches for percentiles.
     pub sketched: i64,
-    /// Where rows may have expired. It does not end with windows.
+    /// Where rows may have expired. These ranges are not aligned to windows.
     pub gone: Ranges,
     /// Windows that equal their rows, all of which exist.
     pub clean: Ranges,
@@ -39,22 +46,79 @@ pub struct Coverage {
     pub partial: Ranges,
     /// Windows of `kept` whose late rows are not in them yet.
     pub pending: Ranges,
-    /// As [`Marks::uncounted`].
+    /// Where rows had expired before rollups counted them.
     pub uncounted: Ranges,
 }
 
+impl Coverage {
+    /// Classifies the `built` windows by their marks. `progress` is `None` for a rollup that is no
+    /// longer configured.
+    fn from_marks(
+        table: TableName,
+        every: i64,
+        progress: Option<&Rollup>,
+        built: &Ranges,
+        marks: Marks,
+    ) -> Self {
+        let gone = marks.gone();
+        let dirty = marks.dirty.outward(every);
+        let unclean = gone.union(&dirty).union(&marks.inexact).outward(every);
+        let partial = marks.lost.outward(every).within(built);
+        let kept = marks.expired.outward(every).within(built).minus(&partial);
+        Self {
+            table,
+            every,
+            from: progress.map_or(i64::MIN, |rollup| rollup.from),
+            sketched: progress.map_or(i64::MIN, |rollup| rollup.sketched),
+            gone,
+            clean: built.minus(&unclean),
+            pending: kept.within(&dirty),
+            kept,
+            partial,
+            uncounted: marks.uncounted,
+        }
+    }
+}
+
+/// A table or topic, with the questions that are answered differently for the two.
+struct CoveredSource<'a> {
+    name: &'a TableName,
+    /// The name that the patterns of rollups are matched against.
+    title: &'a str,
+    is_topic: bool,
+    /// Finds the windows with data that is newer than a rollup.
+    changed: &'a dyn Fn(&Rollup) -> Result<Windows, StoreError>,
+    first_time: &'a dyn Fn() -> Option<i64>,
+}
+
+impl CoveredSource<'_> {
+    /// Stands in for the marks of a rollup that has none. No recorder has checked it against the
+    /// rows yet, so it is read only where they are gone.
+    fn provisional_marks(&self, rollup: &Rollup) -> Marks {
+        let complete_from = (self.first_time)().map_or(rollup.until, |first| rollup.window(first));
+        Marks {
+            dirty: Ranges::default(),
+            inexact: Ranges::all(),
+            ..Marks::adopted(rollup, complete_from)
+        }
+    }
+}
+
+/// The times that windows of `every` ns cover, given their starts.
 pub(crate) fn window_ranges(windows: &Windows, every: i64) -> Ranges {
     windows.iter().map(|start| *start..start.saturating_add(every)).collect()
 }
 
 /// The rollups that are configured for a name, by the length of their windows.
 pub fn configured_rollups<'r>(rollups: &'r [Rollup], title: &str) -> BTreeMap<i64, &'r Rollup> {
-    let mut found: Vec<&Rollup> = rollups.iter().filter(|it| it.is_for(title)).collect();
-    found.sort_by_key(|rollup| rollup.through);
-    found.into_iter().map(|rollup| (rollup.every, rollup)).collect()
+    let mut matching: Vec<&Rollup> = rollups.iter().filter(|rollup| rollup.is_for(title)).collect();
+    // If several have the same length, the map keeps the last: the one that has got furthest.
+    matching.sort_by_key(|rollup| rollup.through);
+    matching.into_iter().map(|rollup| (rollup.every, rollup)).collect()
 }
 
 impl Tables {
+    /// The rollup marks of all tables and topics.
     pub fn marks(&self) -> &AllMarks {
         &self.marks
     }
@@ -64,9 +128,13 @@ impl Tables {
         if Rollup::is_one(name) {
             return Ok(Vec::new());
         }
-        let changed = |rollup: &Rollup| self.changed(name, rollup, i64::MAX);
-        let title = self.catalog.title(name);
-        self.coverage_of((name, &title, false), &changed, &|| self.first_time(name))
+        self.coverage_of(&CoveredSource {
+            name,
+            title: &self.catalog.title(name),
+            is_topic: false,
+            changed: &|rollup| self.changed(name, rollup, i64::MAX),
+            first_time: &|| self.first_time(name),
+        })
     }
 
     /// The time of a table's first row. `None` if it has none or is unreadable.
@@ -75,74 +143,62 @@ impl Tables {
         Some(Ranges::of(&view).hull()?.start)
     }
 
-    fn coverage_of(
-        &self,
-        (name, title, is_topic): (&TableName, &str, bool),
-        changed: &dyn Fn(&Rollup) -> Result<Windows, StoreError>,
-        first_time: &dyn Fn() -> Option<i64>,
-    ) -> Result<Vec<Coverage>, StoreError> {
-        let rolled = self.marks.get(name);
-        if rolled.is_some_and(|rolled| rolled.is_topic != is_topic) {
+    fn coverage_of(&self, source: &CoveredSource<'_>) -> Result<Vec<Coverage>, StoreError> {
+        // If a table and a topic have the same name, the rollups belong to only one of them.
+        let rolled = self.marks.get(source.name);
+        if rolled.is_some_and(|rolled| rolled.is_topic != source.is_topic) {
             return Ok(Vec::new());
         }
-        let configured = configured_rollups(&self.rollups, title);
-        let mut all = rolled.map(|rolled| rolled.rollups.clone()).unwrap_or_default();
-        let exists = |every: i64| self.whole.tables.contains(&rollup_table(name, every));
-        for (every, rollup) in configured.iter().filter(|(every, _)| exists(**every)) {
-            // No recorder has checked it against the rows yet.
-            all.entry(*every).or_insert_with(|| {
-                let first = first_time().map_or(rollup.until, |first| rollup.window(first));
-                Marks {
-                    dirty: Ranges::default(),
-                    inexact: Ranges::all(),
-                    ..Marks::adopted(rollup, first)
-                }
-            });
+
+        let configured = configured_rollups(&self.rollups, source.title);
+        let mut marks_by_length = rolled.map(|rolled| rolled.rollups.clone()).unwrap_or_default();
+        for (&every, rollup) in &configured {
+            if self.whole.tables.contains(&rollup_table(source.name, every)) {
+                marks_by_length.entry(every).or_insert_with(|| source.provisional_marks(rollup));
+            }
         }
-        let coverage = |(every, mut marks): (i64, Marks)| {
-            let (mut from, mut sketched, mut built) = (i64::MIN, i64::MIN, Ranges::all());
-            match configured.get(&every) {
-                Some(rollup) => {
-                    (from, sketched) = (rollup.from, rollup.sketched);
-                    built = Ranges::from(from..rollup.until).inward(every);
-                    marks.dirty = marks.dirty.union(&window_ranges(&changed(rollup)?, every));
-                    marks.expired = marks.expired.union(&(i64::MIN..rollup.fixed).into());
-                }
-                // It is not updated any more, and is the last resort for expired rows.
-                None => (marks.lost, marks.inexact) = (marks.gone(), Ranges::all()),
+
+        let mut coverages = Vec::new();
+        for (every, mut marks) in marks_by_length.into_iter().rev() {
+            let progress = configured.get(&every).copied();
+            if let Some(rollup) = progress {
+                // Writes mark nothing, so their windows are found here.
+                let changed = (source.changed)(rollup)?;
+                marks.dirty = marks.dirty.union(&window_ranges(&changed, every));
+                marks.expired = marks.expired.union(&(i64::MIN..rollup.fixed).into());
+            } else {
+                // The rollup is not updated any more, and is the last resort for expired rows.
+                marks.lost = marks.gone();
+                marks.inexact = Ranges::all();
             }
-            if !exists(every) {
-                built = Ranges::default();
-            }
-            let (gone, dirty) = (marks.gone(), marks.dirty.outward(every));
-            let partial = marks.lost.outward(every).within(&built);
-            let kept = marks.expired.outward(every).within(&built).minus(&partial);
-            Ok(Coverage {
-                table: rollup_table(name, every),
-                clean: built.minus(&gone.union(&dirty).union(&marks.inexact).outward(every)),
-                pending: kept.within(&dirty),
-                uncounted: marks.uncounted,
-                every,
-                from,
-                sketched,
-                gone,
-                kept,
-                partial,
-            })
-        };
-        all.into_iter().rev().map(coverage).collect()
+
+            let table = rollup_table(source.name, every);
+            let built = if !self.whole.tables.contains(&table) {
+                Ranges::default()
+            } else if let Some(rollup) = progress {
+                Ranges::from(rollup.from..rollup.until).inward(every)
+            } else {
+                Ranges::all()
+            };
+            coverages.push(Coverage::from_marks(table, every, progress, &built, marks));
+        }
+        Ok(coverages)
     }
 }
 
 impl StoreReader {
-    /// As [`Tables::coverage`], for a topic.
+    /// The rollups of a topic, the longest windows first.
     pub fn coverage(&self, topic: &str) -> Result<Vec<Coverage>, StoreError> {
-        let changed = |rollup: &Rollup| self.changed(topic, rollup, i64::MAX);
-        let source = (&TableName::new(topic), topic, true);
-        self.tables().coverage_of(source, &changed, &|| self.first_time(topic))
+        self.tables().coverage_of(&CoveredSource {
+            name: &TableName::new(topic),
+            title: topic,
+            is_topic: true,
+            changed: &|rollup| self.changed(topic, rollup, i64::MAX),
+            first_time: &|| self.first_time(topic),
+        })
     }
 
     pub(crate) fn first_time(&self, topic: &str) -> Option<i64> {
-        self.topics().iter().find(|it| it.meta.name == topic)?.first
+        self.topics().iter().find(|summary| summary.meta.name == topic)?.first
     }
 }

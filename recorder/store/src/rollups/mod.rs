@@ -1,7 +1,12 @@
 //! Rollups (downsampling): aggregates for each window of time, which outlive the rows.
 //!
-//! A rollup is an ordinary table in a retention policy of its own. `rollups.json` records its progress. The [`Marks`] in the index
-//! record, for each table, which windows are dirty and where rows have expired (`docs/decisions/0021-rollup-marks.md`).
+//! A rollup is an ordinary table in a retention policy of its own. `rollups.json` records its
+//! progress. The [`Marks`] in the index record, for each table, which windows are dirty and where
+//! rows have expired (`docs/decisions/0021-rollup-marks.md`).
+//!
+//! The query crate computes the aggregates. This module tells it which windows are out of date
+//! (`changed`) and which may stand in for rows (`coverage`), and it keeps rows from expiring before
+//! they are rolled up (`expiry`).
 
 mod changed;
 pub(crate) mod coverage;
@@ -13,11 +18,13 @@ pub use crate::index::rollup::{ROWS, Rollup, Windows};
 pub use coverage::Coverage;
 pub use expiry::Expiring;
 
-/// The state that rows of rollups were computed from.
+/// The state of the store from which rows of rollups were computed. They are not written if a
+/// deletion has followed it.
 #[derive(Clone, Copy, Debug)]
 pub struct Basis {
+    /// How many deletions had begun.
     pub(crate) deletions: u64,
-    /// The last entry of a cluster's log.
+    /// The last entry of a cluster's log that had been applied.
     pub(crate) entry: u64,
 }
 

@@ -91,7 +91,7 @@ impl Store {
         {
             let Some(times) = extent.hull() else { continue };
             let rows = Expiring { table, is_topic, times: times.start..times.end.min(closed), seq };
-            while self.tables().rolled_up(&rows)?.iter().any(|(_, has)| !has) {
+            while !self.tables().rollup_status(&rows)?.lacking.is_empty() {
                 if began.elapsed() > ROLLUP_TIMEOUT {
                     let what = format!(
                         "the rollups of `{}` lack some of these rows; try again later",
