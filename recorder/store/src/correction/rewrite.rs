@@ -54,7 +54,7 @@ impl<'s> Replacement<'s> {
             |table| edit_of(table).map(|_| OmittedRows::All),
             &|| false,
         )?;
-        self.new.extend(other_tables.ok_or(StoreError::Closed)?);
+        self.new.extend(other_tables.into_file()?);
         for stored in file.open(&shared.registry(), &shared.cache)?.tables() {
             if let Some(edit) = edit_of(stored.table()) {
                 let view =

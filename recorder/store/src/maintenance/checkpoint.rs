@@ -1,7 +1,9 @@
-//! A consistent set of a recording's files for a backup, taken without a lock while another process writes.
+//! A consistent set of a recording's files for a backup, taken without a lock while another process
+//! writes.
 //!
-//! Data files are immutable, so they can be copied beforehand: see [`data_files`]. A [`Checkpoint`] holds the remaining files open,
-//! including the journal. It has everything that was acknowledged before it was taken.
+//! Data files are immutable, so they can be copied beforehand: see [`data_files`]. A [`Checkpoint`]
+//! holds the remaining files open, including the journal. It has everything that was acknowledged
+//! before it was taken.
 //!
 //! ```
 //! use tidewire_store::checkpoint::Checkpoint;
@@ -19,8 +21,8 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::verify::files::verify as verify_file;
-use super::verify::{VerifyReport, logs_and_metadata};
+use super::verify::files::verify_file;
+use super::verify::{VerifyReport, verify_logs_and_metadata};
 use crate::base::{INDEX, JOURNAL, MANIFEST, Manifest, Problem, StoreError};
 use crate::catalog::{self, Catalog};
 use crate::files::OsFiles;
@@ -28,7 +30,7 @@ use crate::index::lmdb::DATA;
 use crate::index::{Entry, Index, Listing, Volume, Volumes, late_rows, volumes};
 use crate::journal::segment;
 
-/// Retries when the index changes meanwhile.
+/// An attempt is repeated if the writer changes the index during it.
 const MAX_ATTEMPTS: usize = 1000;
 
 /// Metadata that is replaced or appended to. It may not be newer than the journal.
@@ -44,13 +46,14 @@ const METADATA: [&str; 9] = [
     "snapshots.jsonl",
 ];
 
-/// Folders whose files are only ever replaced as a whole, with the ending of their names: the shards of format 1, and the attachments
-/// and metadata of imported files.
+/// Folders whose files are only ever replaced as a whole, with the ending of their names: the
+/// shards of format 1, and the attachments and metadata of imported files.
 const REPLACED_FILES: [(&str, &str); 2] = [("shards", DATA), ("extras", ".mcap")];
 
 /// A data file that the index lists.
 #[derive(Clone, Debug)]
 pub struct DataFile {
+    /// The path within the recording.
     pub name: String,
     entry: Entry,
 }
@@ -66,19 +69,20 @@ impl DataFile {
         Self { name: entry.path(Path::new("")).to_string_lossy().into_owned(), entry }
     }
 
-    /// Reads it back as [`verify`](fn@crate::verify) does. A file that is gone has no problems.
+    /// Reads the file back as [`verify`](fn@crate::verify) does. A file that is gone has no
+    /// problems.
     pub fn verify(&self, dir: &Path) -> Vec<Problem> {
         let mut report = VerifyReport::default();
-        match verify_file(dir, self.entry, Catalog::read(dir).ok().as_ref(), &mut report) {
-            true => report.problems,
-            false => Vec::new(),
-        }
+        let catalog = Catalog::read(dir).ok();
+        let exists = verify_file(dir, self.entry, catalog.as_ref(), &mut report);
+        if exists { report.problems } else { Vec::new() }
     }
 }
 
 /// An open file of a checkpoint. Its first `len` bytes do not change any more.
 #[derive(Debug)]
 pub struct OpenFile {
+    /// The path within the recording.
     pub name: String,
     /// The file, which stays readable after it was removed.
     pub file: File,
@@ -89,8 +93,9 @@ pub struct OpenFile {
 /// The files of a recording as of one moment.
 #[derive(Debug)]
 pub struct Checkpoint {
-    /// Those that the caller has copied already are not open.
+    /// The listed data files. Those that the caller has copied already are not open.
     pub data: Vec<(DataFile, Option<OpenFile>)>,
+    /// All other files: metadata, journal, catalog, manifest and index.
     pub files: Vec<OpenFile>,
     /// Volumes that are in a tier or on other recorders.
     pub away: Vec<Volume>,
@@ -104,48 +109,32 @@ impl Checkpoint {
         is_copied: &dyn Fn(&DataFile) -> bool,
     ) -> Result<Self, StoreError> {
         Manifest::read(dir)?;
-        let mut opened: HashMap<String, Option<OpenFile>> = HashMap::new();
+        let mut secured = SecuredFiles::default();
         for _ in 0..MAX_ATTEMPTS {
-            let (volumes, listing) = (Volumes::read(dir)?, Listing::read(dir)?);
+            let volumes = Volumes::read(dir)?;
+            let listing = Listing::read(dir)?;
             let data: Vec<DataFile> = listing.parts.iter().copied().map(DataFile::new).collect();
-            let mut missing = None;
-            for file in &data {
-                if !opened.contains_key(&file.name) {
-                    let own =
-                        if is_copied(file) { Some(None) } else { open(dir, &file.name)?.map(Some) };
-                    match own {
-                        Some(own) => drop(opened.insert(file.name.clone(), own)),
-                        None => missing = Some(dir.join(&file.name)),
-                    }
-                }
-            }
-            let mut files = Vec::new();
-            let mut names = METADATA.map(str::to_owned).to_vec();
-            for (folder, ending) in REPLACED_FILES {
-                names.extend(files_below(dir, Path::new(folder), ending)?);
-            }
-            for name in names {
-                files.extend(open(dir, &name)?);
-            }
-            files.extend(journal(dir)?);
+            let missing = secured.add(dir, &data, is_copied)?;
+            let mut files = open_metadata(dir)?;
+            files.extend(open_journal(dir)?);
+
             // If the index has not changed, no segment was removed whose records these files lack.
             if Listing::read(dir)? != listing || Volumes::read(dir)? != volumes {
                 continue;
             }
+            // The index still lists the file, so no compaction has removed it.
             if let Some(path) = missing {
                 return Err(StoreError::damaged(&path, 0, "the file is missing"));
             }
-            // After the journal, so that they describe all of it.
+
+            // The catalog and the manifest come after the journal, so that they describe all of it.
             for path in [catalog::path(Path::new("")), MANIFEST.into()] {
                 files.extend(open(dir, &path.to_string_lossy())?);
             }
             Index::create(scratch, &scratch.join(INDEX), &OsFiles, &listing)?;
             files.extend(open(scratch, &format!("{INDEX}/{DATA}"))?);
-            let with_file = |file: DataFile| {
-                let own = opened.remove(&file.name).flatten();
-                (file, own)
-            };
-            let data = data.into_iter().map(with_file).collect();
+
+            let data = data.into_iter().map(|file| secured.take(file)).collect();
             let away = volumes.away().map(|(volume, _)| *volume).collect();
             return Ok(Self { data, files, away });
         }
@@ -154,15 +143,52 @@ impl Checkpoint {
     }
 }
 
+/// The data files that a compaction can no longer take away, by name: each is open, or `None` if
+/// the caller has copied it. They are kept from one attempt to the next.
+#[derive(Default)]
+struct SecuredFiles(HashMap<String, Option<OpenFile>>);
+
+impl SecuredFiles {
+    /// Secures those of `files` that are new. If some are missing, it returns the path of one.
+    fn add(
+        &mut self,
+        dir: &Path,
+        files: &[DataFile],
+        is_copied: &dyn Fn(&DataFile) -> bool,
+    ) -> Result<Option<PathBuf>, StoreError> {
+        let mut missing = None;
+        for file in files {
+            if self.0.contains_key(&file.name) {
+                continue;
+            }
+            if is_copied(file) {
+                self.0.insert(file.name.clone(), None);
+            } else if let Some(opened) = open(dir, &file.name)? {
+                self.0.insert(file.name.clone(), Some(opened));
+            } else {
+                missing = Some(dir.join(&file.name));
+            }
+        }
+        Ok(missing)
+    }
+
+    fn take(&mut self, file: DataFile) -> (DataFile, Option<OpenFile>) {
+        let opened = self.0.remove(&file.name).flatten();
+        (file, opened)
+    }
+}
+
 /// Verifies the files of a checkpoint other than its [`DataFile`]s.
 pub fn verify_other_files(dir: &Path) -> Result<Vec<Problem>, StoreError> {
-    let mut problems = logs_and_metadata(dir)?;
-    problems
-        .retain(|it| ["cluster", "tiers"].iter().all(|own| !it.file.starts_with(dir.join(own))));
+    let mut problems = verify_logs_and_metadata(dir)?;
+    // A checkpoint has no files of these folders.
+    for folder in ["cluster", "tiers"] {
+        problems.retain(|problem| !problem.file.starts_with(dir.join(folder)));
+    }
     Ok(problems)
 }
 
-/// `None` if the file is not there.
+/// Opens a file and notes its present length. Returns `None` if it is not there.
 fn open(dir: &Path, name: &str) -> Result<Option<OpenFile>, StoreError> {
     let path = dir.join(name);
     match File::open(&path).and_then(|file| Ok((file.metadata()?.len(), file))) {
@@ -172,12 +198,27 @@ fn open(dir: &Path, name: &str) -> Result<Option<OpenFile>, StoreError> {
     }
 }
 
-/// The segments. The oldest are removed first, so those before a missing one are in files, too.
-fn journal(dir: &Path) -> Result<Vec<OpenFile>, StoreError> {
+/// Opens those of the [`METADATA`] and [`REPLACED_FILES`] that exist.
+fn open_metadata(dir: &Path) -> Result<Vec<OpenFile>, StoreError> {
+    let mut names = METADATA.map(str::to_owned).to_vec();
+    for (folder, ending) in REPLACED_FILES {
+        names.extend(files_below(dir, Path::new(folder), ending)?);
+    }
+
+    let mut files = Vec::new();
+    for name in names {
+        files.extend(open(dir, &name)?);
+    }
+    Ok(files)
+}
+
+fn open_journal(dir: &Path) -> Result<Vec<OpenFile>, StoreError> {
     let mut files = Vec::new();
     for segment in segment::list(&dir.join(JOURNAL))? {
-        match open(dir, &segment::path(Path::new(JOURNAL), segment.first_seq).to_string_lossy())? {
+        let name = segment::path(Path::new(JOURNAL), segment.first_seq);
+        match open(dir, &name.to_string_lossy())? {
             Some(file) => files.push(file),
+            // The oldest segments are removed first, so those before this one are obsolete too.
             None => files.clear(),
         }
     }
@@ -186,7 +227,8 @@ fn journal(dir: &Path) -> Result<Vec<OpenFile>, StoreError> {
 
 /// The files below a folder whose names have this ending.
 fn files_below(dir: &Path, folder: &Path, ending: &str) -> Result<Vec<String>, StoreError> {
-    let (path, mut names) = (dir.join(folder), Vec::new());
+    let path = dir.join(folder);
+    let mut names = Vec::new();
     let entries = match fs::read_dir(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(names),
         entries => entries.map_err(StoreError::io(&path, "list"))?,

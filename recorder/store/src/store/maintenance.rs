@@ -13,6 +13,7 @@ use super::Store;
 use crate::base::{Activity, Problem, StoreError};
 use crate::catalog::{Retention, cutoff};
 use crate::maintenance::compaction::Compactor;
+use crate::maintenance::thread::maintain_now;
 use crate::maintenance::verify::scrub::Scrub;
 use crate::rollups::expiry::Expiring;
 
@@ -41,7 +42,7 @@ impl Store {
 
     /// Runs compaction and retention now, as the background thread does.
     pub fn maintain(&self) -> Result<(), StoreError> {
-        Compactor::new(self.shared.clone()).maintain()
+        maintain_now(&self.shared)
     }
 
     /// Retention may have removed rows of a topic or table before this time. In ns since the Unix epoch.

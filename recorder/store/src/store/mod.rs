@@ -52,7 +52,7 @@ use crate::catalog::tables::Catalog;
 use crate::catalog::{Policy, TopicId, TopicMeta};
 use crate::engine::{Engine, Shared, WriteOrigin, prepare_folder};
 use crate::lock::WriterLock;
-use crate::maintenance::compaction::Compactor;
+use crate::maintenance::thread::run_maintenance_thread;
 use crate::replication::Replicator;
 use crate::replication::command::Change;
 use crate::rows::Tables;
@@ -119,8 +119,7 @@ impl Store {
         options.check()?;
         let existed = prepare_folder(&dir, &options)?;
         let lock = WriterLock::take(&dir)?;
-        let engine =
-            Engine::start(dir, options, existed, lock, clock, Compactor::run_maintenance_thread)?;
+        let engine = Engine::start(dir, options, existed, lock, clock, run_maintenance_thread)?;
         Ok(Self {
             shared: engine.shared.clone(),
             staging: Registry::staging(engine.shared.registry()).into(),

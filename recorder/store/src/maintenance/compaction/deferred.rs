@@ -1,4 +1,7 @@
-//! Compresses the blocks that were stored uncompressed while the store was behind.
+//! Compresses *deferred* blocks: those that were stored uncompressed while the store was behind.
+//!
+//! One sample file is rewritten at a time. Threads of low priority take its blocks in turn, and the
+//! calling thread writes their results in the original order.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -19,11 +22,14 @@ const NICENESS: i32 = 10;
 /// A thread holds a block in about this many forms while it decodes, encodes and checks it.
 const COPIES_PER_THREAD: usize = 5;
 
-/// A block, and its position in the directory.
-type Compressed = (usize, Result<Sealed, StoreError>);
+struct CompressedBlock {
+    /// The block's position in the file's directory.
+    position: usize,
+    result: Result<Sealed, StoreError>,
+}
 
 /// What the threads that compress one file share.
-struct Compression<'a> {
+struct FileCompression<'a> {
     shared: &'a Shared,
     file: &'a SampleFile,
     next_block: AtomicUsize,
@@ -31,8 +37,8 @@ struct Compression<'a> {
 }
 
 impl Shared {
-    /// Replaces a file by one with the same blocks, all compressed. Returns `false` if it was interrupted. The caller holds the
-    /// rewrite lock.
+    /// Replaces a file by one with the same blocks, all compressed. Returns `false` if it was
+    /// interrupted. The caller holds the rewrite lock.
     pub fn compress_deferred(
         &self,
         entry: Entry,
@@ -42,7 +48,7 @@ impl Shared {
         let file = SampleFile::open(&self.dir, entry, true)?;
         let _charge = charge_for(&file);
         let mut output = SampleFileWriter::create(self)?;
-        let compression = Compression {
+        let compression = FileCompression {
             shared: self,
             file: &file,
             next_block: AtomicUsize::new(0),
@@ -51,11 +57,13 @@ impl Shared {
         if !compression.run(&mut output, interrupted)? {
             return Ok(false);
         }
+
         let new = output.finish(entry.seq, vec![entry.number], file.directory.series.clone())?;
         if self.is_abandoned() {
             return Ok(false);
         }
         self.replace_files(&[entry], vec![new])?;
+
         let mut state = self.state.lock();
         state.deferred.compressed_bytes += file.directory.deferred_bytes();
         let bytes_left = state.deferred.bytes();
@@ -72,7 +80,8 @@ impl Shared {
     }
 }
 
-/// Books the working memory. It takes a quarter of the budget at most, so that it never starves the queues.
+/// Books the working memory. It takes a quarter of the budget at most, so that it never starves the
+/// queues.
 fn charge_for(file: &SampleFile) -> Charge {
     let sizes = file.directory.blocks.iter().map(|block| block.header.data_len as usize);
     let bytes = sizes.max().unwrap_or_default() * COPIES_PER_THREAD * encoder_count();
@@ -81,8 +90,8 @@ fn charge_for(file: &SampleFile) -> Charge {
     charge
 }
 
-impl Compression<'_> {
-    /// Compresses on all cores, and writes on this thread.
+impl FileCompression<'_> {
+    /// Compresses on all cores, and writes on this thread. Returns `false` if it was interrupted.
     fn run(
         &self,
         output: &mut SampleFileWriter<'_>,
@@ -97,53 +106,59 @@ impl Compression<'_> {
                     .spawn_scoped(scope, move || self.compress_blocks(&sender))
                     .map_err(StoreError::io(&self.shared.dir, "start a thread for"))?;
             }
+            // Without this sender, the channel closes when the last thread ends.
             drop(sender);
+
             let written = self.write_blocks(&compressed, output, interrupted);
             self.is_stopped.store(true, Ordering::Relaxed);
             written
         })
     }
 
-    fn compress_blocks(&self, compressed: &SyncSender<Compressed>) {
+    fn compress_blocks(&self, compressed: &SyncSender<CompressedBlock>) {
         // On Linux this concerns the calling thread alone. The work is the same at any priority.
         let _ = rustix::process::nice(NICENESS);
         while !self.is_stopped.load(Ordering::Relaxed) {
-            let at = self.next_block.fetch_add(1, Ordering::Relaxed);
-            if at >= self.file.directory.blocks.len()
-                || compressed.send((at, self.compress_block(at))).is_err()
-            {
+            let position = self.next_block.fetch_add(1, Ordering::Relaxed);
+            if position >= self.file.directory.blocks.len() {
+                return;
+            }
+            let result = self.compress_block(position);
+            if compressed.send(CompressedBlock { position, result }).is_err() {
                 return;
             }
         }
     }
 
-    fn compress_block(&self, at: usize) -> Result<Sealed, StoreError> {
-        let block = &self.file.directory.blocks[at];
+    fn compress_block(&self, position: usize) -> Result<Sealed, StoreError> {
+        let block = &self.file.directory.blocks[position];
         if !block.is_deferred {
-            return self.file.copy(at);
+            return self.file.copy(position);
         }
-        let rows = select(&self.file.rows(at, None)?, block.series, &block.header, |_, _| true);
+        let rows =
+            select(&self.file.rows(position, None)?, block.series, &block.header, |_, _| true);
         Ok(encode(&rows, self.shared.plan_of(block.series).as_deref()))
     }
 
     /// Writes the blocks in their old order. Returns whether all have arrived.
     fn write_blocks(
         &self,
-        compressed: &Receiver<Compressed>,
+        compressed: &Receiver<CompressedBlock>,
         output: &mut SampleFileWriter<'_>,
         interrupted: &dyn Fn() -> bool,
     ) -> Result<bool, StoreError> {
+        // A block that is finished before its turn waits here.
         let mut early = HashMap::new();
-        for (at, block) in self.file.directory.blocks.iter().enumerate() {
+        for (position, block) in self.file.directory.blocks.iter().enumerate() {
             let sealed = loop {
-                if let Some(sealed) = early.remove(&at) {
+                if let Some(sealed) = early.remove(&position) {
                     break sealed;
                 }
-                let Ok((position, sealed)) = compressed.recv() else { return Ok(false) };
+                let Ok(next) = compressed.recv() else { return Ok(false) };
                 if interrupted() {
                     return Ok(false);
                 }
-                early.insert(position, sealed?);
+                early.insert(next.position, next.result?);
             };
             output.add(block.series, &sealed)?;
         }

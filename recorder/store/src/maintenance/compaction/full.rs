@@ -1,15 +1,18 @@
-//! Offline compaction of a whole recording.
+//! Offline compaction, which makes a closed recording as small as it can be.
+//!
+//! It takes the same steps as the maintenance thread, but merges any two files that may be merged.
 
 use std::fs;
 use std::path::Path;
 
 use super::Compactor;
 use super::picker::MergeThreshold;
-use crate::base::{INDEX, Manifest, StoreError, StoreOptions, disk_bytes};
-use crate::engine::{Engine, Shared};
+use crate::base::{INDEX, Manifest, StoreError, disk_bytes};
+use crate::engine::Shared;
 use crate::index::lmdb::DATA;
 use crate::index::lmdb::write::shrink;
 use crate::lock::WriterLock;
+use crate::maintenance::thread::start_engine;
 use crate::v1::{path, period_ns};
 
 /// The size of a recording before and after a compaction.
@@ -22,8 +25,8 @@ pub struct Compacted {
     pub files_after: usize,
 }
 
-/// Compacts a closed recording fully: flushes the journal, merges small and late files, and drops LMDB's free pages. `progress`
-/// gets the current number of files.
+/// Compacts a closed recording fully: flushes the journal, merges small and late files, and drops
+/// LMDB's free pages. `progress` gets the current number of files.
 ///
 /// ```
 /// use tidewire_store::{Store, StoreOptions, TableName, Value};
@@ -47,7 +50,8 @@ pub struct Compacted {
 /// ```
 ///
 /// # Errors
-/// [`StoreError::Locked`] while a writer has it open, and as for [`Store::open`](crate::Store::open).
+/// [`StoreError::Locked`] while a writer has it open, and as for
+/// [`Store::open`](crate::Store::open).
 pub fn compact(
     dir: impl AsRef<Path>,
     mut progress: impl FnMut(usize),
@@ -56,24 +60,21 @@ pub fn compact(
     let manifest = Manifest::read(dir)?;
     let lock = WriterLock::take(dir)?;
     let before = disk_bytes(dir);
-    let engine = Engine::start(
-        dir.to_owned(),
-        StoreOptions::default(),
-        true,
-        lock,
-        None,
-        Compactor::run_maintenance_thread,
-    )?;
+
+    let engine = start_engine(dir, lock)?;
     engine.shared.seal_all()?;
-    let files_before = engine.shared.files_listed();
+    let files_before = engine.shared.listed_file_count();
     engine.shared.compact_all(&mut progress)?;
-    let files_after = engine.shared.files_listed();
+    let files_after = engine.shared.listed_file_count();
+
+    // The lock keeps writers out while the LMDB files are replaced: the index, and any shards of
+    // format 1.
     let lock = engine.close_locked()?;
     let period_ns = period_ns(&manifest);
     let shards = path::list(dir, period_ns, true)?.into_iter().map(|key| key.dir(dir, period_ns));
-    for shard in shards.chain([dir.join(INDEX)]) {
-        if fs::metadata(shard.join(DATA)).is_ok_and(|meta| meta.len() > 0) {
-            shrink(dir, &shard)?;
+    for environment in shards.chain([dir.join(INDEX)]) {
+        if fs::metadata(environment.join(DATA)).is_ok_and(|meta| meta.len() > 0) {
+            shrink(dir, &environment)?;
         }
     }
     drop(lock);
@@ -81,7 +82,7 @@ pub fn compact(
 }
 
 impl Shared {
-    fn files_listed(&self) -> usize {
+    pub(crate) fn listed_file_count(&self) -> usize {
         self.index.lock().listing.parts.len()
     }
 
@@ -91,19 +92,19 @@ impl Shared {
         progress: &mut dyn FnMut(usize),
     ) -> Result<(), StoreError> {
         let mut compactor = Compactor::new(self.clone());
-        // Files of similar size first, so that each row is rewritten only a few times.
+        // Files of similar size go first, so that each row is rewritten only a few times.
         for threshold in [MergeThreshold::SIMILAR_PAIR, MergeThreshold::ANY_PAIR] {
             compactor.threshold = threshold;
             loop {
-                let work = self.rewrite_lock.background();
-                let merged = match compactor.compact_step() {
+                let rewrite = self.rewrite_lock.background();
+                let has_more = match compactor.compact_step() {
                     // The damaged file is excluded from now on. Continue with the others.
                     Err(StoreError::Damaged { .. }) => true,
-                    merged => merged?,
+                    has_more => has_more?,
                 };
-                drop(work);
-                progress(self.files_listed());
-                if !merged {
+                drop(rewrite);
+                progress(self.listed_file_count());
+                if !has_more {
                     break;
                 }
             }

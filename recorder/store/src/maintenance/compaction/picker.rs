@@ -1,4 +1,11 @@
-//! Size-tiered selection of the files to compact.
+//! Size-tiered selection of the files to merge. It reads no files.
+//!
+//! The caller gets a [`shortlist`] from the index entries, opens those files for their tables and
+//! retention, and lets [`pick`] decide. Files are removed and offloaded as a whole, so only those
+//! of the same retention and volume are merged.
+//!
+//! If two files have a value for the same row, the one with the higher *seq* (journal number) wins,
+//! then the one with the higher file number. No merge may change a winner.
 
 use std::time::Duration;
 
@@ -11,7 +18,7 @@ use crate::rows::max_days;
 pub struct MergeThreshold {
     /// The minimum number of files.
     count: usize,
-    /// Only if the largest is no larger than all others together.
+    /// Whether the largest file must be no larger than all others together.
     similar_size: bool,
 }
 
@@ -21,6 +28,11 @@ impl MergeThreshold {
     pub const SIMILAR_PAIR: Self = Self { count: 2, similar_size: true };
     /// Any two files.
     pub const ANY_PAIR: Self = Self { count: 2, similar_size: false };
+
+    fn is_met_by(self, merge: &MergeTotals) -> bool {
+        let is_balanced = merge.largest_bytes * 2 <= merge.bytes;
+        merge.files >= self.count && (is_balanced || !self.similar_size)
+    }
 }
 
 /// Merging more files at once saves no time.
@@ -33,123 +45,190 @@ pub const MAX_FILE_ROWS: u64 = 1 << 25;
 const MAX_SPARSE_ROWS: u64 = 1 << 18;
 
 /// A file that may be compacted.
-pub struct Candidate {
+pub struct MergeCandidate {
     entry: Entry,
-    /// Its volume, if it is in one.
+    /// The id of the file's volume, if it is in one.
     volume: Option<u64>,
-    age: Option<Duration>,
-    /// `None` if unknown: it may have any table.
+    /// The longest retention of the file's data.
+    max_age: Option<Duration>,
+    /// The ids of the file's tables. With `None` it may have any table.
     tables: Option<Vec<u32>>,
 }
 
-impl Candidate {
+impl MergeCandidate {
     pub fn new(
         volumes: &Volumes,
         entry: Entry,
-        age: Option<Duration>,
+        max_age: Option<Duration>,
         tables: Option<Vec<u32>>,
     ) -> Self {
-        Self { volume: volumes.of_file(&entry).map(|volume| volume.id), entry, age, tables }
+        Self { volume: volumes.of_file(&entry).map(|volume| volume.id), entry, max_age, tables }
+    }
+
+    /// Only files of the same class are merged.
+    fn class(&self) -> (Option<Duration>, Option<u64>) {
+        (self.max_age, self.volume)
+    }
+
+    /// The file with the higher precedence overwrites the other.
+    fn precedence(&self) -> (u64, u64) {
+        (self.entry.seq, self.entry.number)
+    }
+
+    fn may_share_rows(&self, other: &Self) -> bool {
+        if self.entry.min > other.entry.max || self.entry.max < other.entry.min {
+            return false;
+        }
+        match (&self.tables, &other.tables) {
+            (Some(ours), Some(theirs)) => ours.iter().any(|table| theirs.contains(table)),
+            _ => true,
+        }
     }
 }
 
-/// The positions of the files that have to be opened to pick a compaction. Empty if the index alone shows that there is none.
+/// What the files of a possible merge add up to.
+#[derive(Clone, Copy)]
+struct MergeTotals {
+    files: usize,
+    rows: u64,
+    bytes: u64,
+    largest_bytes: u64,
+    first_time: i64,
+    last_time: i64,
+}
+
+impl MergeTotals {
+    const EMPTY: Self = Self {
+        files: 0,
+        rows: 0,
+        bytes: 0,
+        largest_bytes: 0,
+        first_time: i64::MAX,
+        last_time: i64::MIN,
+    };
+
+    fn add(&mut self, entry: &Entry) {
+        self.files += 1;
+        self.rows += entry.rows;
+        self.bytes += entry.bytes;
+        self.largest_bytes = self.largest_bytes.max(entry.bytes);
+        self.first_time = self.first_time.min(entry.min);
+        self.last_time = self.last_time.max(entry.max);
+    }
+
+    /// A file spans less than a day, unless its data is sparse.
+    fn fits_one_file(&self, max_bytes: u64, max_age: Option<Duration>) -> bool {
+        let days = (i128::from(self.last_time) - i128::from(self.first_time)) / i128::from(DAY);
+        let is_sparse = self.rows <= MAX_SPARSE_ROWS;
+        let is_short = days < 1 || (is_sparse && days < i128::from(max_days(max_age)));
+        is_short && self.rows <= MAX_FILE_ROWS && self.bytes <= max_bytes
+    }
+
+    /// A merge is better if it takes more files, or as many with less work.
+    fn is_better_than(&self, other: &Self) -> bool {
+        self.files > other.files || (self.files == other.files && self.bytes < other.bytes)
+    }
+}
+
+/// The positions of the files that have to be opened to pick a compaction. Empty if the index alone
+/// shows that there is none.
 pub fn shortlist(
     entries: &[Entry],
     volumes: &Volumes,
-    limit: u64,
+    max_bytes: u64,
     threshold: MergeThreshold,
 ) -> Vec<usize> {
-    let alike = |entry: &Entry| Candidate::new(volumes, *entry, None, Some(Vec::new()));
-    let files: Vec<Candidate> = entries.iter().map(alike).collect();
-    let Some(chosen) = pick(&files, limit, threshold) else { return Vec::new() };
-    let first = chosen.iter().map(|at| entries[*at].min).min().unwrap_or(i64::MIN);
-    let last = chosen.iter().map(|at| entries[*at].max).max().unwrap_or(i64::MAX);
-    let near = |entry: &Entry| {
+    // The first pick is optimistic: it assumes equal retention and no overwrites.
+    let optimistic = |entry: &Entry| MergeCandidate::new(volumes, *entry, None, Some(Vec::new()));
+    let files: Vec<MergeCandidate> = entries.iter().map(optimistic).collect();
+    let Some(chosen) = pick(&files, max_bytes, threshold) else { return Vec::new() };
+
+    let first = chosen.iter().map(|position| entries[*position].min).min().unwrap_or(i64::MIN);
+    let last = chosen.iter().map(|position| entries[*position].max).max().unwrap_or(i64::MAX);
+    let is_near = |entry: &Entry| {
         entry.min <= last.saturating_add(DAY) && entry.max >= first.saturating_sub(DAY)
     };
-    (0..entries.len()).filter(|at| near(&entries[*at])).collect()
+    (0..entries.len()).filter(|position| is_near(&entries[*position])).collect()
 }
 
-/// The files that are not on a shortlist, which ascends. They are never picked, but [`pick`] has to know of them: a long file on the
-/// list may have rows that one of them has overwritten, and merging it with newer files would bring those back.
-pub fn bystanders(entries: &[Entry], shortlist: &[usize]) -> Vec<Candidate> {
-    let others = (0..entries.len()).filter(|at| shortlist.binary_search(at).is_err());
-    let bystander = |at: usize| Candidate {
+/// The files that are not on a shortlist, which ascends. They are never picked, but [`pick`] has to
+/// know of them: a long file on the list may have rows that one of them has overwritten, and
+/// merging it with newer files would bring those back.
+pub fn bystanders(entries: &[Entry], shortlist: &[usize]) -> Vec<MergeCandidate> {
+    let others = (0..entries.len()).filter(|position| shortlist.binary_search(position).is_err());
+    let bystander = |position: usize| MergeCandidate {
         // A full file is no member of any compaction.
-        entry: Entry { rows: MAX_FILE_ROWS, ..entries[at] },
+        entry: Entry { rows: MAX_FILE_ROWS, ..entries[position] },
         volume: None,
-        age: None,
+        max_age: None,
         tables: None,
     };
     others.map(bystander).collect()
 }
 
-/// Picks several files of similar size that are close in time, and returns their positions. A row is rewritten only when its file
-/// grows severalfold, so write amplification is logarithmic.
-pub fn pick(files: &[Candidate], limit: u64, threshold: MergeThreshold) -> Option<Vec<usize>> {
-    let small = (0..files.len()).filter(|at| files[*at].entry.rows < MAX_FILE_ROWS);
-    // Try neighbours by seq, and by time for backfill that arrives beside new data.
-    let (mut by_seq, mut by_time): (Vec<usize>, Vec<usize>) = small.map(|at| (at, at)).unzip();
-    let kind = |at: &usize| (files[*at].age, files[*at].volume);
-    by_seq.sort_by_key(|at| (kind(at), files[*at].entry.seq, files[*at].entry.number));
-    by_time.sort_by_key(|at| (kind(at), files[*at].entry.min, files[*at].entry.seq));
-    let mut best: Option<(usize, u64, Vec<usize>)> = None;
-    for order in [by_seq, by_time] {
-        for from in 0..order.len() {
-            let (age, volume) = kind(&order[from]);
-            let (mut rows, mut bytes, mut largest) = (0, 0, 0);
-            let (mut first, mut last) = (i64::MAX, i64::MIN);
-            for to in from..order.len().min(from + MAX_INPUT_FILES) {
-                let entry = &files[order[to]].entry;
-                (first, last) = (first.min(entry.min), last.max(entry.max));
-                (rows, bytes) = (rows + entry.rows, bytes + entry.bytes);
-                largest = entry.bytes.max(largest);
-                let days = (i128::from(last) - i128::from(first)) / i128::from(DAY);
-                let short =
-                    days < 1 || (rows <= MAX_SPARSE_ROWS && days < i128::from(max_days(age)));
-                if kind(&order[to]) != (age, volume)
-                    || rows > MAX_FILE_ROWS
-                    || !short
-                    || bytes > limit
+/// Picks several files of similar size that are close in time, and returns their positions. A row
+/// is rewritten only when its file grows severalfold, so write amplification is logarithmic.
+pub fn pick(
+    files: &[MergeCandidate],
+    max_bytes: u64,
+    threshold: MergeThreshold,
+) -> Option<Vec<usize>> {
+    // The members of a merge are neighbours by seq, or by time for backfill that arrives beside new
+    // data.
+    let mut by_seq: Vec<usize> =
+        (0..files.len()).filter(|&i| files[i].entry.rows < MAX_FILE_ROWS).collect();
+    let mut by_time = by_seq.clone();
+    by_seq.sort_by_key(|&i| (files[i].class(), files[i].precedence()));
+    by_time.sort_by_key(|&i| (files[i].class(), files[i].entry.min, files[i].entry.seq));
+
+    let mut best_totals = MergeTotals::EMPTY;
+    let mut best_members = None;
+    for order in [&by_seq, &by_time] {
+        for start in 0..order.len() {
+            let first = &files[order[start]];
+            let mut totals = MergeTotals::EMPTY;
+            for end in start..order.len().min(start + MAX_INPUT_FILES) {
+                let next = &files[order[end]];
+                totals.add(&next.entry);
+                if next.class() != first.class() || !totals.fits_one_file(max_bytes, first.max_age)
                 {
                     break;
                 }
-                let (count, members) = (to - from + 1, &order[from..=to]);
-                let better = best.as_ref().is_none_or(|(best_count, best_bytes, _)| {
-                    (count, std::cmp::Reverse(bytes))
-                        > (*best_count, std::cmp::Reverse(*best_bytes))
-                });
-                let worth_it =
-                    count >= threshold.count && (!threshold.similar_size || largest * 2 <= bytes);
-                if worth_it && better && in_order(files, members) {
-                    best = Some((count, bytes, members.to_vec()));
+
+                let members = &order[start..=end];
+                if threshold.is_met_by(&totals)
+                    && totals.is_better_than(&best_totals)
+                    && keeps_overwrites(files, members)
+                {
+                    best_totals = totals;
+                    best_members = Some(members);
                 }
             }
         }
     }
-    let mut members = best?.2;
+
+    let mut members = best_members?.to_vec();
     members.sort_unstable();
     Some(members)
 }
 
-/// Whether merging keeps the order of overwrites. The result takes the newest seq of its inputs, so no other file may lie between
-/// them by seq and overlap them in time.
-fn in_order(files: &[Candidate], members: &[usize]) -> bool {
-    let place = |file: &Candidate| (file.entry.seq, file.entry.number);
-    let own = || members.iter().map(|at| &files[*at]);
-    let newest = own().map(|file| file.entry.seq).max();
-    let shares = |a: &Candidate, b: &Candidate| {
-        let (ours, theirs) = (&a.entry, &b.entry);
-        let together = ours.min <= theirs.max && ours.max >= theirs.min;
-        let one = a.tables.as_ref().zip(b.tables.as_ref());
-        together && one.is_none_or(|(a, b)| a.iter().any(|table| b.contains(table)))
-    };
-    let mut others = (0..).zip(files).filter(|(at, _)| !members.contains(at)).map(|(_, file)| file);
-    others.all(|other| {
-        Some(other.entry.seq) > newest
-            || own().all(|file| place(file) > place(other) || !shares(file, other))
-    })
+/// Whether merging keeps the order of overwrites. The result takes the newest seq of its inputs, so
+/// no other file may lie between them by seq and overlap them in time.
+fn keeps_overwrites(files: &[MergeCandidate], members: &[usize]) -> bool {
+    let inputs = || members.iter().map(|position| &files[*position]);
+    let merged_seq = inputs().map(|input| input.entry.seq).max().unwrap_or_default();
+    for (position, other) in files.iter().enumerate() {
+        if members.contains(&position) || other.entry.seq > merged_seq {
+            continue;
+        }
+        // The result will overwrite `other`. That is wrong for rows in which `other` wins today.
+        if inputs()
+            .any(|input| input.precedence() <= other.precedence() && input.may_share_rows(other))
+        {
+            return false;
+        }
+    }
+    true
 }
 
 #[cfg(test)]
@@ -157,31 +236,36 @@ mod tests {
     use super::*;
     use crate::index::Kind;
 
-    fn file(number: u64, hours: std::ops::Range<i64>, rows: u64) -> Candidate {
+    fn file(number: u64, hours: std::ops::Range<i64>, rows: u64) -> MergeCandidate {
         let hour = 3_600_000_000_000;
         let (min, max) = (hours.start * hour, hours.end * hour - 1);
         let entry =
             Entry { kind: Kind::Tables, number, seq: number, min, max, rows, bytes: rows * 3 };
-        Candidate { entry, volume: None, age: None, tables: Some(vec![1]) }
+        MergeCandidate { entry, volume: None, max_age: None, tables: Some(vec![1]) }
     }
 
     #[test]
     fn small_neighbours_are_merged_until_a_day_is_one_file() {
-        let mut files: Vec<Candidate> = Vec::new();
+        let mut files: Vec<MergeCandidate> = Vec::new();
         let mut written = 0;
         for quarter in 0..96 {
             files.push(file(quarter as u64, quarter / 4..quarter / 4 + 1, 90_000));
             while let Some(chosen) = pick(&files, u64::MAX, MergeThreshold::BACKGROUND) {
-                let rows = chosen.iter().map(|at| files[*at].entry.rows).sum();
-                let min = chosen.iter().map(|at| files[*at].entry.min).min().unwrap();
-                let max = chosen.iter().map(|at| files[*at].entry.max).max().unwrap();
-                let seq = chosen.iter().map(|at| files[*at].entry.seq).max().unwrap();
+                let rows = chosen.iter().map(|position| files[*position].entry.rows).sum();
+                let min = chosen.iter().map(|position| files[*position].entry.min).min().unwrap();
+                let max = chosen.iter().map(|position| files[*position].entry.max).max().unwrap();
+                let seq = chosen.iter().map(|position| files[*position].entry.seq).max().unwrap();
                 written += rows;
-                chosen.iter().rev().for_each(|at| drop(files.remove(*at)));
+                chosen.iter().rev().for_each(|position| drop(files.remove(*position)));
                 let number = 1000 + written;
                 let entry =
                     Entry { kind: Kind::Tables, number, seq, min, max, rows, bytes: rows * 3 };
-                files.push(Candidate { entry, volume: None, age: None, tables: Some(vec![1]) });
+                files.push(MergeCandidate {
+                    entry,
+                    volume: None,
+                    max_age: None,
+                    tables: Some(vec![1]),
+                });
             }
             assert!(files.len() < 16, "{} files", files.len());
         }
@@ -195,7 +279,7 @@ mod tests {
         let recent = || (3..7).map(|number| file(number, 1000..1001, 1000));
         let all = [long(), correction].into_iter().chain(recent());
         let entries: Vec<Entry> = all.map(|file| file.entry).collect();
-        let mut files: Vec<Candidate> = [long()].into_iter().chain(recent()).collect();
+        let mut files: Vec<MergeCandidate> = [long()].into_iter().chain(recent()).collect();
         assert_eq!(pick(&files, u64::MAX, MergeThreshold::BACKGROUND), Some(vec![0, 1, 2, 3, 4]));
 
         files.extend(bystanders(&entries, &[0, 2, 3, 4, 5]));

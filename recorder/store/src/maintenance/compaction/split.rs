@@ -1,13 +1,17 @@
 //! Splits files that span two volumes.
+//!
+//! A volume is a partition of old data that is offloaded file by file. A file that was written
+//! before the volume began may have data from both sides of the volume's end time. Its halves keep
+//! its journal number (seq), and so its place among overwrites.
 
 use std::collections::HashSet;
-use std::sync::Arc;
 
+use super::rewrite::MergeOutcome;
 use crate::base::StoreError;
 use crate::engine::Shared;
 use crate::index::{Entry, Kind};
 use crate::rows::RowFile;
-use crate::samples::{Plan, SampleFile, Sealed, encode_searchable, select};
+use crate::samples::{SampleFile, Sealed, encode_searchable, select};
 
 impl Shared {
     /// The next file to split, and the time to split it at. It skips `excluded` files.
@@ -18,7 +22,8 @@ impl Shared {
         parts.filter_map(|entry| Some((*entry, volumes.split_time(entry)?))).next()
     }
 
-    /// Replaces a file by two: the data before a time, and the rest. The caller holds the rewrite lock.
+    /// Replaces a file by two: the data before a time, and the rest. The caller holds the rewrite
+    /// lock.
     pub fn split_at(&self, entry: Entry, time: i64) -> Result<(), StoreError> {
         let halves = match entry.kind {
             Kind::Tables => self.split_rows(entry, time),
@@ -28,46 +33,44 @@ impl Shared {
     }
 
     fn split_rows(&self, entry: Entry, time: i64) -> Result<Vec<Entry>, StoreError> {
-        let parts = self.state.lock().tables.parts.clone();
-        let file = parts.files.iter().find(|file| file.entry == entry).cloned();
-        let file = file.unwrap_or_else(|| RowFile::new(&self.dir, entry));
+        let file = self.find_row_file(entry).unwrap_or_else(|| RowFile::new(&self.dir, entry));
+        let files = std::slice::from_ref(&file);
+
         let mut halves = Vec::new();
         for times in [i64::MIN..=time - 1, time..=i64::MAX] {
-            let (files, numbers) = (std::slice::from_ref(&file), vec![entry.number]);
-            let half = self.merge_rows(files, &times, entry.seq, numbers, |_| None, &|| false);
-            match half {
-                Ok(Some(half)) => halves.extend(half),
-                other => {
-                    self.discard_files(&halves);
-                    return Err(other.err().unwrap_or(StoreError::Closed));
-                }
-            }
+            let replaces = vec![entry.number];
+            let merged = self.merge_rows(files, &times, entry.seq, replaces, |_| None, &|| false);
+            let half = merged.and_then(MergeOutcome::into_file);
+            halves.extend(half.inspect_err(|_| self.discard_files(&halves))?);
         }
         Ok(halves)
     }
 
     fn split_samples(&self, entry: Entry, time: i64) -> Result<Vec<Entry>, StoreError> {
         let file = SampleFile::open(&self.dir, entry, true)?;
-        let mut halves: [Vec<(u32, Sealed)>; 2] = Default::default();
-        for (at, block) in file.directory.blocks.iter().enumerate() {
-            let (series, header) = (block.series, &block.header);
-            if header.max_time < time || header.min_time >= time {
-                let half = usize::from(header.min_time >= time);
-                halves[half].push((series, file.copy(at)?));
-                continue;
-            }
-            let plan: Option<Arc<Plan>> = self.plan_of(series);
-            let rows = file.rows(at, plan.as_deref())?;
-            let is_late = |source: i64| source >= time;
-            for (half, late) in halves.iter_mut().zip([false, true]) {
-                let own =
-                    select(&rows, series, header, |head, _| is_late(head.source_time) == late);
-                let sealed = encode_searchable(&own, plan.as_deref(), self.options.block_bytes);
-                half.push((series, sealed));
+        let block_bytes = self.options.block_bytes;
+        let mut earlier: Vec<(u32, Sealed)> = Vec::new();
+        let mut later: Vec<(u32, Sealed)> = Vec::new();
+        for (position, block) in file.directory.blocks.iter().enumerate() {
+            let series = block.series;
+            let header = &block.header;
+            if header.min_time >= time {
+                later.push((series, file.copy(position)?));
+            } else if header.max_time < time {
+                earlier.push((series, file.copy(position)?));
+            } else {
+                // Only a block that spans the time has to be decoded.
+                let plan = self.plan_of(series);
+                let samples = file.rows(position, plan.as_deref())?;
+                let before = select(&samples, series, header, |head, _| head.source_time < time);
+                earlier.push((series, encode_searchable(&before, plan.as_deref(), block_bytes)));
+                let after = select(&samples, series, header, |head, _| head.source_time >= time);
+                later.push((series, encode_searchable(&after, plan.as_deref(), block_bytes)));
             }
         }
+
         let mut entries = Vec::new();
-        for half in &halves {
+        for half in [&earlier, &later] {
             let written = self.write_samples(entry.seq, &[entry.number], half);
             entries.extend(written.inspect_err(|_| self.discard_files(&entries))?);
         }

@@ -1,9 +1,12 @@
-//! Repairs the catalog from the sample files and shards, which also name their series.
+//! The step of a repair for the catalog, the log that names all topics and their series.
+//!
+//! What the catalog has lost is taken from the sample files and the shards of format 1, which also
+//! name the series that they have.
 
 use std::fs;
 use std::io::ErrorKind;
+use std::path::Path;
 
-use super::journal::FLIPPED;
 use super::{Damage, Repair, log};
 use crate::base::StoreError;
 use crate::catalog::{self, Catalog, Named};
@@ -18,55 +21,40 @@ use crate::samples::SampleFile;
 use crate::v1::{SERIES, WATERMARK, Watermark, path, series_of};
 
 impl Repair<'_> {
-    pub fn catalog(&mut self, segments: &[Segment], listing: &Listing) -> Result<(), StoreError> {
+    /// Fills `self.catalog`, and rewrites the file if anything was wrong with it.
+    pub fn repair_catalog(
+        &mut self,
+        segments: &[Segment],
+        listing: &Listing,
+    ) -> Result<(), StoreError> {
         let path = catalog::path(self.dir);
-        let (mut bytes, mut damage) = (Vec::new(), Vec::new());
-        match fs::read(&path) {
-            Ok(found) => bytes = found,
-            Err(error) if error.kind() == ErrorKind::NotFound => {}
+        let bytes = match fs::read(&path) {
+            Ok(bytes) => bytes,
+            Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
             Err(error) => return Err(StoreError::io(&path, "read")(error)),
-        }
-        let (flips, has_file) = (log::correct_bit_flips(&mut bytes), !bytes.is_empty());
-        damage.extend(flips.iter().map(|at| Damage::new(&path, *at, FLIPPED)));
-        if let Head::Bad(what) = segment::read_header(&bytes, CATALOG_MAGIC) {
-            damage.push(Damage::new(&path, 0, what));
-        }
-        self.catalog = Catalog::of(&bytes);
-        let gaps = self.catalog.damage.iter();
-        damage.extend(gaps.map(|gap| Damage::new(&path, gap.offset, gap.what.clone())));
-        if self.catalog.torn > 0 {
-            let what = format!("the last {} bytes are not a complete record", self.catalog.torn);
-            damage.push(Damage::new(&path, self.catalog.len, what));
-        }
+        };
+        let has_file = !bytes.is_empty();
+        let mut damage = self.load_catalog(&path, bytes);
+
         let mut named = Vec::new();
         for entry in listing.parts.iter().filter(|entry| entry.kind == Kind::Samples) {
             if let Ok(file) = SampleFile::open(self.dir, *entry, false) {
                 named.extend(file.directory.series.iter().cloned());
             }
         }
-        let (own, highest) = self.named_in_shards()?;
-        named.extend(own);
-        if self.catalog.adopt(&named) {
+        let last_shard_seq = self.add_series_of_shards(&mut named)?;
+        let lacked_series = self.catalog.adopt(&named);
+        if lacked_series {
             let what = if has_file { catalog::LACKS } else { "it is missing" };
             damage.push(Damage::new(&path, 0, what));
         }
-        damage.extend(self.types(&path, listing)?);
+        damage.extend(self.recover_types(&path, listing)?);
         if damage.is_empty() {
             return Ok(());
         }
-        // The series ids and seqs that were lost with it must not be reused.
-        let mut last = named.iter().map(|own| own.id).max();
-        let mut seq = self.catalog.reserved.max(listing.through).max(listing.sealed).max(highest);
-        for segment in segments {
-            segment::walk(&segment.bytes, HEADER, 0, None, |_, record| {
-                seq = seq.max(record.seq().unwrap_or_default());
-                if let Record::Sample { head, .. } = record {
-                    last = last.max(Some(head.series));
-                }
-            });
-        }
-        self.catalog.reserve(last);
-        self.catalog.reserved = seq;
+
+        let last_stored_seq = listing.through.max(listing.sealed).max(last_shard_seq);
+        self.reserve_used_numbers(&named, last_stored_seq, segments);
         if self.quarantine(&path, damage)? {
             let image = self.catalog.image();
             replace(&OsFiles, &path, &image).map_err(StoreError::io(&path, "write"))?;
@@ -74,29 +62,74 @@ impl Repair<'_> {
         Ok(())
     }
 
-    /// The series of the shards that a recording of format 1 has, and the highest seq in them.
-    fn named_in_shards(&self) -> Result<(Vec<Named>, u64), StoreError> {
-        let (mut named, mut highest) = (Vec::new(), 0);
-        for key in path::list(self.dir, self.period_ns, true)? {
-            let data = key.dir(self.dir, self.period_ns).join(DATA);
-            let Ok(file) = PageFile::past_damage(&data) else { continue };
-            let _ =
-                file.salvage(&|key| key.first() == Some(&SERIES), &mut |key, value, _| match key
-                    .first()
-                {
-                    Some(&SERIES) => named.extend(series_of(key).and_then(|id| name(id, value))),
-                    Some(&WATERMARK) => {
-                        highest = highest.max(Watermark::read(value).map_or(0, |mark| mark.seq));
-                    }
-                    _ => {}
-                });
+    /// Takes all readable records into `self.catalog`, and returns the damage.
+    fn load_catalog(&mut self, path: &Path, mut bytes: Vec<u8>) -> Vec<Damage> {
+        let mut damage = Vec::new();
+        for offset in log::correct_bit_flips(&mut bytes) {
+            damage.push(Damage::flipped_bit(path, offset));
         }
-        Ok((named, highest))
+        if let Head::Bad(what) = segment::read_header(&bytes, CATALOG_MAGIC) {
+            damage.push(Damage::new(path, 0, what));
+        }
+
+        self.catalog = Catalog::of(&bytes);
+        for gap in &self.catalog.damage {
+            damage.push(Damage::new(path, gap.offset, gap.what.clone()));
+        }
+        if self.catalog.torn > 0 {
+            let what = format!("the last {} bytes are not a complete record", self.catalog.torn);
+            damage.push(Damage::new(path, self.catalog.len, what));
+        }
+        damage
+    }
+
+    /// Keeps the series ids and journal seqs in files and segments from being assigned again. The
+    /// records that reserved them may be lost.
+    fn reserve_used_numbers(
+        &mut self,
+        stored_series: &[Named],
+        last_stored_seq: u64,
+        segments: &[Segment],
+    ) {
+        let mut last_series = stored_series.iter().map(|series| series.id).max();
+        let mut last_seq = self.catalog.reserved.max(last_stored_seq);
+        for segment in segments {
+            segment::walk(&segment.bytes, HEADER, 0, None, |_, record| {
+                last_seq = last_seq.max(record.seq().unwrap_or_default());
+                if let Record::Sample { head, .. } = record {
+                    last_series = last_series.max(Some(head.series));
+                }
+            });
+        }
+        self.catalog.reserve(last_series);
+        self.catalog.reserved = last_seq;
+    }
+
+    /// Adds the series in the shards of format 1 to `named`, and returns the highest seq there.
+    fn add_series_of_shards(&self, named: &mut Vec<Named>) -> Result<u64, StoreError> {
+        let mut last_seq = 0;
+        for shard in path::list(self.dir, self.period_ns, true)? {
+            let data = shard.dir(self.dir, self.period_ns).join(DATA);
+            let Ok(file) = PageFile::past_damage(&data) else { continue };
+            let is_series = |key: &[u8]| key.first() == Some(&SERIES);
+            // A later step reports the damage of shards.
+            let _ = file.salvage(&is_series, &mut |key, value, _| {
+                if is_series(key) {
+                    named.extend(decode_series(key, value));
+                } else if key.first() == Some(&WATERMARK)
+                    && let Ok(watermark) = Watermark::read(value)
+                {
+                    last_seq = last_seq.max(watermark.seq);
+                }
+            });
+        }
+        Ok(last_seq)
     }
 }
 
-/// Decodes the name record of a series.
-fn name(id: u32, value: &[u8]) -> Option<Named> {
+/// Decodes a shard's record of a series: topic id u32, topic name, NUL, collection point.
+fn decode_series(key: &[u8], value: &[u8]) -> Option<Named> {
+    let id = series_of(key)?;
     let topic = u32::from_le_bytes(array_at(value.get(..4)?, 0));
     let (name, point) = std::str::from_utf8(&value[4..]).ok()?.split_once('\0')?;
     Some(Named { id, topic, name: name.to_owned(), point: point.to_owned() })

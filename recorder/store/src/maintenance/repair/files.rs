@@ -1,4 +1,12 @@
-//! Repairs data files: a damaged one is rewritten with everything that is readable.
+//! The step of a repair for the data files. Each is read completely, and a damaged one ends in one
+//! of three ways:
+//!
+//! - A missing or truncated file is taken out of the index.
+//! - A file with only flipped bits that its checksums locate is corrected under its own name.
+//! - Any other is replaced by a new file with the readable blocks.
+//!
+//! [`Repair::quarantine`] saves the original first. It returns `false` in a dry run, and then
+//! nothing is written.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Write};
@@ -10,35 +18,38 @@ use tidewire_table::part::{
     Cache, Cost, Part, PartWriter, ReadAt, Repaired, repair as salvage_rows,
 };
 
-use super::index::{Listed, whole};
-use super::journal::FLIPPED;
+use super::index::RepairedIndex;
 use super::{Damage, Repair};
 use crate::base::{PARTS, StoreError};
 use crate::files::{OsFiles, sync_names};
 use crate::index::{Entry, Kind};
-use crate::maintenance::verify::shard::check_rows;
+use crate::maintenance::verify::block::check_block;
 use crate::rows::table_error;
 use crate::samples::{Encoding, SampleFile, image, salvage as salvage_samples};
 
 const WRITE_BUFFER_BYTES: usize = 4 << 20;
 
 impl Repair<'_> {
-    pub fn files(&mut self, index: &mut Listed) -> Result<(), StoreError> {
+    pub fn repair_data_files(&mut self, index: &mut RepairedIndex) -> Result<(), StoreError> {
         for entry in index.listing.parts.clone() {
-            self.file(index, entry)?;
+            self.repair_data_file(index, entry)?;
             self.advance(entry.bytes);
         }
         Ok(())
     }
 
-    fn file(&mut self, index: &mut Listed, entry: Entry) -> Result<(), StoreError> {
+    fn repair_data_file(
+        &mut self,
+        index: &mut RepairedIndex,
+        entry: Entry,
+    ) -> Result<(), StoreError> {
         let path = entry.path(self.dir);
         let file: Arc<dyn ReadAt> = match File::open(&path) {
             Ok(file) => Arc::new(file),
             Err(error) if error.kind() == ErrorKind::NotFound => {
-                let lost = whole(&entry, Damage::new(&path, 0, "the file is missing"));
+                let lost = Damage::new(&path, 0, "the file is missing").losing_file(&entry);
                 if self.quarantine(&path, vec![lost])? {
-                    index.change(self.dir, |listing| listing.parts.retain(|it| *it != entry))?;
+                    index.unlist(self.dir, entry)?;
                 }
                 return Ok(());
             }
@@ -47,16 +58,30 @@ impl Repair<'_> {
         if self.survey(&path, entry, &file, None)?.is_empty() {
             return Ok(());
         }
+
         let size = file.size().map_err(StoreError::io(&path, "read"))?;
         if size < entry.bytes {
             // The directory is at the end, and no flipped bit explains its absence.
             let what = format!("the file is truncated: {size} of {} bytes are there", entry.bytes);
-            if self.quarantine(&path, vec![whole(&entry, Damage::new(&path, size, what))])? {
-                index.change(self.dir, |listing| listing.parts.retain(|it| *it != entry))?;
+            let lost = Damage::new(&path, size, what).losing_file(&entry);
+            if self.quarantine(&path, vec![lost])? {
+                index.unlist(self.dir, entry)?;
                 fs::remove_file(&path).map_err(StoreError::io(&path, "remove"))?;
             }
             return Ok(());
         }
+        self.salvage(index, entry, file)
+    }
+
+    /// Keeps what can be kept of a damaged file that has its full length.
+    fn salvage(
+        &mut self,
+        index: &mut RepairedIndex,
+        entry: Entry,
+        file: Arc<dyn ReadAt>,
+    ) -> Result<(), StoreError> {
+        let path = entry.path(self.dir);
+        // `mended` reads as the file would without its flipped bits.
         let mended = match entry.kind {
             Kind::Tables => salvage_rows(file.clone()),
             Kind::Samples => salvage_samples(file.clone()),
@@ -68,17 +93,19 @@ impl Repair<'_> {
         if lost.is_empty() {
             return self.write_corrected(&path, &mended);
         }
-        let flips = mended.flips.iter().map(|(at, _)| Damage::new(&path, *at, FLIPPED));
+
+        let flips = mended.flips.iter().map(|(offset, _)| Damage::flipped_bit(&path, *offset));
         if !self.quarantine(&path, flips.chain(lost).collect())? {
             return Ok(());
         }
+
         let number = index.listing.next;
-        let mut new = Output::new(self.dir, number)?;
+        let mut new = SalvagedFile::new(self.dir, number)?;
         self.survey(&path, entry, &file, Some(&mut new))?;
         let new = new.finish(self.dir, entry, number)?;
         index.change(self.dir, |listing| {
             listing.next = number + 1;
-            listing.parts.retain(|it| *it != entry);
+            listing.parts.retain(|listed| *listed != entry);
             listing.parts.extend(new);
             listing.parts.sort_by_key(|entry| (entry.seq, entry.number));
         })?;
@@ -88,105 +115,104 @@ impl Repair<'_> {
 
     /// Replaces a file by a copy with its flipped bits corrected.
     pub fn write_corrected(&mut self, path: &Path, mended: &Repaired) -> Result<(), StoreError> {
-        let flips = mended.flips.iter().map(|(at, _)| Damage::new(path, *at, FLIPPED)).collect();
+        let flips =
+            mended.flips.iter().map(|(offset, _)| Damage::flipped_bit(path, *offset)).collect();
         if !self.quarantine(path, flips)? {
             return Ok(());
         }
+
         let temporary = path.with_extension("tmp");
         let write = || -> io::Result<()> {
-            let mut out = File::create(&temporary)?;
-            let (size, mut at) = (mended.size()?, 0);
-            let mut piece = vec![0; WRITE_BUFFER_BYTES];
-            while at < size {
-                let own = &mut piece[..(size - at).min(WRITE_BUFFER_BYTES as u64) as usize];
-                mended.read_at(own, at)?;
-                out.write_all(own)?;
-                at += own.len() as u64;
+            let mut output = File::create(&temporary)?;
+            let size = mended.size()?;
+            let mut offset = 0;
+            let mut buffer = vec![0; WRITE_BUFFER_BYTES];
+            while offset < size {
+                let chunk = &mut buffer[..(size - offset).min(WRITE_BUFFER_BYTES as u64) as usize];
+                mended.read_at(chunk, offset)?;
+                output.write_all(chunk)?;
+                offset += chunk.len() as u64;
             }
-            out.sync_all()?;
+            output.sync_all()?;
             fs::rename(&temporary, path)?;
             sync_names(&OsFiles, self.dir, path)
         };
         write().map_err(StoreError::io(path, "write"))
     }
 
-    /// Reads a whole file, copies what is readable to `out`, and returns the damage.
+    /// Reads a whole file and returns its damage. With an `output`, it also copies what is
+    /// readable. If the file's directory cannot be read, all its data is lost.
     fn survey(
         &self,
         path: &Path,
         entry: Entry,
         file: &Arc<dyn ReadAt>,
-        out: Option<&mut Output>,
+        output: Option<&mut SalvagedFile>,
     ) -> Result<Vec<Damage>, StoreError> {
         let found = match entry.kind {
-            Kind::Tables => rows(path, entry, file, out),
-            Kind::Samples => self.samples(path, entry, file, out),
+            Kind::Tables => survey_rows(path, entry, file, output),
+            Kind::Samples => self.survey_samples(path, entry, file, output),
         };
         match found {
             Err(StoreError::Damaged { offset, what, .. }) => {
-                Ok(vec![whole(&entry, Damage::new(path, offset, what))])
+                Ok(vec![Damage::new(path, offset, what).losing_file(&entry)])
             }
             Err(StoreError::Io { source, .. }) if source.raw_os_error() == Some(libc::EIO) => {
                 let what = format!("the disk cannot read it: {source}");
-                Ok(vec![whole(&entry, Damage::new(path, 0, what))])
+                Ok(vec![Damage::new(path, 0, what).losing_file(&entry)])
             }
             other => other,
         }
     }
 
-    fn samples(
+    fn survey_samples(
         &self,
         path: &Path,
         entry: Entry,
         file: &Arc<dyn ReadAt>,
-        out: Option<&mut Output>,
+        output: Option<&mut SalvagedFile>,
     ) -> Result<Vec<Damage>, StoreError> {
-        let file = SampleFile::remote(path.to_owned(), entry, file.clone(), |own| Some(own.id))?;
-        let (mut lost, mut kept) = (Vec::new(), Vec::new());
-        for (number, block) in file.directory.blocks.iter().enumerate() {
+        let file =
+            SampleFile::remote(path.to_owned(), entry, file.clone(), |series| Some(series.id))?;
+        let mut lost = Vec::new();
+        let mut kept = Vec::new();
+        for (position, block) in file.directory.blocks.iter().enumerate() {
             let plan = self.plan_of(block.series);
-            if plan.is_none() && block.header.encoding == Encoding::Columnar {
-                // Keep it: it is readable once the type is known again.
-                if out.is_some() {
-                    kept.push((block.series, file.copy(number)?));
-                }
-                continue;
-            }
-            let rows = file.rows(number, plan.as_ref()).map_err(|error| error.into_damage().1);
-            match rows.and_then(|rows| check_rows(&block.header, &rows)) {
-                Ok(_) if out.is_some() => kept.push((block.series, file.copy(number)?)),
-                Ok(_) => {}
-                Err(what) => {
-                    let mut damage = Damage::new(path, block.offset, what);
-                    damage.names.extend(self.name_of(block.series));
-                    damage.samples = block.header.count.into();
-                    damage.first = Some(block.header.min_time);
-                    damage.last = Some(block.header.max_time);
-                    lost.push(damage);
-                }
+            // Such a block is kept unchecked: it is readable once its type is known again.
+            let lacks_type = plan.is_none() && block.header.encoding == Encoding::Columnar;
+            if !lacks_type && let Err(fault) = check_block(&file, position, plan.as_ref()) {
+                let damage = Damage::new(path, block.offset, fault.to_string());
+                lost.push(damage.losing_block(self.topic_name(block.series), &block.header));
+            } else if output.is_some() {
+                kept.push((block.series, file.copy(position)?));
             }
         }
-        if let Some(out) = out.filter(|_| !kept.is_empty()) {
+
+        if let Some(output) = output
+            && !kept.is_empty()
+        {
             let blocks: Vec<_> = kept.iter().map(|(series, sealed)| (*series, sealed)).collect();
-            out.rows = blocks.iter().map(|(_, sealed)| u64::from(sealed.header.count)).sum();
+            output.rows = blocks.iter().map(|(_, sealed)| u64::from(sealed.header.count)).sum();
             let series = file.directory.series.clone();
             let (bytes, times) = image(entry.seq, vec![entry.number], series, blocks);
-            out.times = Some(times);
-            out.write(&bytes)?;
+            output.times = Some(times);
+            output.write(&bytes)?;
         }
         Ok(lost)
     }
 }
 
-fn rows(
+fn survey_rows(
     path: &Path,
     entry: Entry,
     file: &Arc<dyn ReadAt>,
-    mut out: Option<&mut Output>,
+    mut output: Option<&mut SalvagedFile>,
 ) -> Result<Vec<Damage>, StoreError> {
-    let (registry, cache) = (Registry::default(), Arc::new(Cache::new(0)));
+    let registry = Registry::default();
+    let cache = Arc::new(Cache::new(0));
     let part =
         Part::read(path, file.clone(), entry.number, &registry, cache).map_err(table_error)?;
+
     let mut writer = PartWriter::new(entry.seq, vec![entry.number]);
     let mut lost = Vec::new();
     for table in part.tables() {
@@ -194,41 +220,43 @@ fn rows(
             let (first, last) = table.block_times(block);
             let run = table.salvage(block, &mut |error, cost| {
                 let (offset, what) = table_error(error).into_damage();
-                let mut damage = Damage::new(path, offset, what);
+                let mut damage = Damage::new(path, offset, what).between(first, last);
                 damage.names.push(table.table().name.to_string());
-                (damage.first, damage.last) = (Some(first), Some(last));
                 match cost {
                     Cost::Rows(rows) => damage.rows = rows,
                     Cost::Values(values) => damage.values = values,
                 }
                 lost.push(damage);
             });
-            if let (Some(run), Some(out)) = (run, &mut out) {
+            if let (Some(run), Some(output)) = (run, &mut output) {
                 writer.write(table.table(), &run);
                 if writer.waiting() >= WRITE_BUFFER_BYTES {
-                    out.write(&writer.take())?;
+                    output.write(&writer.take())?;
                 }
             }
         }
     }
-    if let Some(out) = out {
+
+    if let Some(output) = output {
         let finished = writer.finish();
-        (out.rows, out.times) = (finished.rows, finished.times);
-        out.write(&finished.bytes)?;
+        output.rows = finished.rows;
+        output.times = finished.times;
+        output.write(&finished.bytes)?;
     }
     Ok(lost)
 }
 
-/// A new file under its temporary name.
-struct Output {
+/// The successor of a damaged file, under its temporary name.
+struct SalvagedFile {
     temporary: PathBuf,
     file: File,
     bytes: u64,
     rows: u64,
+    /// The first and the last time of the data. It is `None` if nothing was readable.
     times: Option<(i64, i64)>,
 }
 
-impl Output {
+impl SalvagedFile {
     fn new(dir: &Path, number: u64) -> Result<Self, StoreError> {
         let temporary = dir.join(PARTS).join(format!("{number}.tmp"));
         let file = OpenOptions::new().write(true).create(true).truncate(true).open(&temporary);
@@ -247,14 +275,15 @@ impl Output {
             fs::remove_file(&self.temporary).map_err(StoreError::io(&self.temporary, "remove"))?;
             return Ok(None);
         };
+
         let entry = Entry { number, min, max, rows: self.rows, bytes: self.bytes, ..old };
         let path = entry.path(dir);
-        let name = || {
+        let sync_and_rename = || {
             self.file.sync_all()?;
             fs::rename(&self.temporary, &path)?;
             sync_names(&OsFiles, dir, &path)
         };
-        name().map_err(StoreError::io(&path, "write"))?;
+        sync_and_rename().map_err(StoreError::io(&path, "write"))?;
         Ok(Some(entry))
     }
 }

@@ -1,4 +1,8 @@
-//! Rebuilds a damaged index, and updates it as files are repaired.
+//! The step of a repair for the index, the LMDB file that lists the data files.
+//!
+//! A damaged index is rebuilt from the directories at the ends of those files. Later steps update
+//! it through [`RepairedIndex`]. [`Repair::quarantine`] saves a damaged file, and returns `false`
+//! in a dry run, when nothing may be written.
 
 use std::fs;
 use std::path::Path;
@@ -8,7 +12,7 @@ use tidewire_table::part::{Repaired, repair as salvage_rows};
 use tidewire_table::{Registry, TableName};
 
 use super::{Damage, Repair};
-use crate::base::{INDEX, StoreError};
+use crate::base::{INDEX, Problem, StoreError};
 use crate::catalog::Catalog;
 use crate::files::{OsFiles, sync_names};
 use crate::index::lmdb::DATA;
@@ -16,13 +20,13 @@ use crate::index::lmdb::read::check;
 use crate::index::{self, Entry, Index, Listing, number};
 use crate::samples::salvage as salvage_samples;
 
-/// The listing, and the index once it has to be changed.
-pub struct Listed {
+/// The contents of the index. The index itself is opened only at the first change.
+pub struct RepairedIndex {
     pub listing: Listing,
     open: Option<Index>,
 }
 
-impl Listed {
+impl RepairedIndex {
     /// Commits a change atomically and durably.
     pub fn change(
         &mut self,
@@ -35,8 +39,13 @@ impl Listed {
         };
         let index = self.open.insert(index);
         change(&mut self.listing);
+        // The rollups may include rows that are lost now.
         self.listing.mark_rollups_dirty();
         index.commit(self.listing.clone())
+    }
+
+    pub fn unlist(&mut self, dir: &Path, entry: Entry) -> Result<(), StoreError> {
+        self.change(dir, |listing| listing.parts.retain(|listed| *listed != entry))
     }
 
     pub fn close(self) {
@@ -47,111 +56,120 @@ impl Listed {
 }
 
 impl Repair<'_> {
-    pub fn index(&mut self) -> Result<Listed, StoreError> {
-        let (path, registry) = (self.dir.join(INDEX).join(DATA), Registry::default());
-        let (listing, old, what) = match Listing::read(self.dir) {
-            Ok(listing) => {
-                let missing = listing.parts.iter().find(|entry| !entry.path(self.dir).exists());
-                let numbers = index::files(self.dir)?;
-                let newer = numbers.iter().filter_map(|it| number(it)).any(|it| it >= listing.next);
-                let has_index = path.exists();
-                match (missing, check(&self.dir.join(INDEX))) {
-                    (Some(_), _) if newer => {
-                        let what = "it is older than the files: the recording was copied while it was being written";
-                        (None, Some(listing), what.to_owned())
-                    }
-                    (_, Err(StoreError::Damaged { what, .. })) if has_index => {
-                        (Some(listing), None, what)
-                    }
-                    _ => return Ok(Listed { listing, open: None }),
-                }
+    pub fn repair_index(&mut self) -> Result<RepairedIndex, StoreError> {
+        let path = self.dir.join(INDEX).join(DATA);
+        let (listing, what) = match Listing::read(self.dir) {
+            Ok(listing) if self.is_older_than_files(&listing)? => {
+                let what = "it is older than the files: the recording was copied while it was being written";
+                (self.rebuild_outdated(listing)?, what.to_owned())
             }
-            Err(StoreError::Damaged { what, .. }) => (None, None, what),
+            Ok(listing) => match check(&self.dir.join(INDEX)) {
+                // The damage has spared all entries, so they only need a new file.
+                Err(StoreError::Damaged { what, .. }) if path.exists() => (listing, what),
+                _ => return Ok(RepairedIndex { listing, open: None }),
+            },
+            Err(StoreError::Damaged { what, .. }) => (self.rebuild_unreadable()?, what),
             Err(other) => return Err(other),
         };
-        let is_whole = listing.is_some() || old.is_some();
-        let damage = vec![Damage::new(&path, 0, format!("{what}; it is rebuilt from the files"))];
-        let known = if is_whole { Listing::default() } else { Listing::salvage(self.dir) };
-        let listing = match listing {
-            Some(listing) => listing,
-            None => {
-                self.correct_directories()?;
-                let mut problems = Vec::new();
-                let mut new = Listing::renew(self.dir, &registry, old, &mut problems)?;
-                if !is_whole {
-                    (new.databases, new.marks) = (known.databases, known.marks);
-                    new.mark_rollups_dirty();
-                    new.next = new.next.max(known.next);
-                    new.add_tables(known.tables.into_values());
-                    let topics = Catalog::read(self.dir).unwrap_or_default().topics;
-                    new.add_rollup_sources(|name| {
-                        topics.iter().any(|it| *name == TableName::new(&*it.name))
-                    });
-                }
-                for problem in problems {
-                    let entry =
-                        known.parts.iter().find(|it| Some(it.number) == number(&problem.file));
-                    let mut lost = Damage::new(&problem.file, problem.offset, problem.what);
-                    lost = match entry {
-                        Some(entry) => whole(entry, lost),
-                        None => lost.uncounted(),
-                    };
-                    if self.quarantine(&problem.file, vec![lost])? {
-                        // Nothing lists it any more.
-                        fs::remove_file(&problem.file)
-                            .map_err(StoreError::io(&problem.file, "remove"))?;
-                    }
-                }
-                new
-            }
-        };
-        if self.quarantine(&path, damage)? {
+
+        let damage = Damage::new(&path, 0, format!("{what}; it is rebuilt from the files"));
+        if self.quarantine(&path, vec![damage])? {
             self.write_index(&listing)?;
         }
-        Ok(Listed { listing, open: None })
+        Ok(RepairedIndex { listing, open: None })
+    }
+
+    /// Whether listed files are missing while newer ones exist, which may have replaced them.
+    fn is_older_than_files(&self, listing: &Listing) -> Result<bool, StoreError> {
+        let lacks_files = listing.parts.iter().any(|entry| !entry.path(self.dir).exists());
+        let paths = index::files(self.dir)?;
+        let mut numbers = paths.iter().filter_map(|path| number(path));
+        Ok(lacks_files && numbers.any(|number| number >= listing.next))
+    }
+
+    /// Lists the files anew, and keeps the databases and tables of `old`.
+    fn rebuild_outdated(&mut self, old: Listing) -> Result<Listing, StoreError> {
+        self.correct_directories()?;
+        let mut problems = Vec::new();
+        let listing = Listing::renew(self.dir, &Registry::default(), Some(old), &mut problems)?;
+        self.remove_unreadable_files(problems, &[])?;
+        Ok(listing)
+    }
+
+    /// Lists the files anew. What they do not tell comes from the entries that are still readable.
+    fn rebuild_unreadable(&mut self) -> Result<Listing, StoreError> {
+        let salvaged = Listing::salvage(self.dir);
+        self.correct_directories()?;
+        let mut problems = Vec::new();
+        let mut listing = Listing::renew(self.dir, &Registry::default(), None, &mut problems)?;
+
+        listing.databases = salvaged.databases;
+        listing.marks = salvaged.marks;
+        listing.mark_rollups_dirty();
+        listing.next = listing.next.max(salvaged.next);
+        listing.add_tables(salvaged.tables.into_values());
+        let topics = Catalog::read(self.dir).unwrap_or_default().topics;
+        listing.add_rollup_sources(|name| {
+            topics.iter().any(|topic| *name == TableName::new(&*topic.name))
+        });
+
+        self.remove_unreadable_files(problems, &salvaged.parts)?;
+        Ok(listing)
+    }
+
+    /// Moves the files that a rebuild has left out into the quarantine. Their `old_entries`, as far
+    /// as those are known, tell how much is lost.
+    fn remove_unreadable_files(
+        &mut self,
+        problems: Vec<Problem>,
+        old_entries: &[Entry],
+    ) -> Result<(), StoreError> {
+        for Problem { file, offset, what, .. } in problems {
+            let damage = Damage::new(&file, offset, what);
+            let lost = match old_entries.iter().find(|entry| Some(entry.number) == number(&file)) {
+                Some(entry) => damage.losing_file(entry),
+                None => damage.uncounted(),
+            };
+            if self.quarantine(&file, vec![lost])? {
+                fs::remove_file(&file).map_err(StoreError::io(&file, "remove"))?;
+            }
+        }
+        Ok(())
     }
 
     /// Replaces the index atomically.
     fn write_index(&self, listing: &Listing) -> Result<(), StoreError> {
-        let (index, new) = (self.dir.join(INDEX), self.dir.join("index.new"));
+        let index = self.dir.join(INDEX);
+        let new = self.dir.join("index.new");
+        // An interrupted repair may have left this folder.
         let _ = fs::remove_dir_all(&new);
         Index::create(self.dir, &new, &OsFiles, listing)?;
+
         let path = index.join(DATA);
-        let put = || {
+        let move_into_place = || {
             fs::create_dir_all(&index)?;
             fs::rename(new.join(DATA), &path)?;
             fs::remove_dir_all(&new)?;
             sync_names(&OsFiles, self.dir, &path)
         };
-        put().map_err(StoreError::io(&path, "write"))
+        move_into_place().map_err(StoreError::io(&path, "write"))
     }
 
     /// Corrects flipped bits in the directories of the data files, from which the index is rebuilt.
     fn correct_directories(&mut self) -> Result<(), StoreError> {
         for path in index::files(self.dir)? {
-            let kind = path.extension().and_then(|kind| kind.to_str()).unwrap_or_default();
-            if !["twp", "tws"].contains(&kind) {
-                continue;
-            }
-            let file = fs::File::open(&path).map_err(StoreError::io(&path, "open"))?;
-            let mended = match kind {
-                "twp" => salvage_rows(Arc::new(file)),
-                _ => salvage_samples(Arc::new(file)),
+            let salvage = match path.extension().and_then(|extension| extension.to_str()) {
+                Some("twp") => salvage_rows,
+                Some("tws") => salvage_samples,
+                _ => continue,
             };
-            let mended: Repaired = mended.map_err(StoreError::io(&path, "read"))?;
+            let file = fs::File::open(&path).map_err(StoreError::io(&path, "open"))?;
+            let mended: Repaired =
+                salvage(Arc::new(file)).map_err(StoreError::io(&path, "read"))?;
             if !mended.flips.is_empty() {
                 self.write_corrected(&path, &mended)?;
             }
         }
         Ok(())
     }
-}
-
-/// The loss of a whole file.
-pub fn whole(entry: &Entry, damage: Damage) -> Damage {
-    let (rows, samples) = match entry.kind {
-        index::Kind::Tables => (entry.rows, 0),
-        index::Kind::Samples => (0, entry.rows),
-    };
-    Damage { rows, samples, first: Some(entry.min), last: Some(entry.max), ..damage }
 }

@@ -1,4 +1,7 @@
-//! Finds what the journal has lost. The next opening replays the rest.
+//! The steps of a repair for the journal, the write-ahead log.
+//!
+//! They correct flipped bits, and find out what else its segments have lost. They drop no record:
+//! at its end the repair opens the recording, which replays all that are readable.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -9,17 +12,25 @@ use crate::files::{OsFiles, replace};
 use crate::journal::follows;
 use crate::journal::record::{PREFIX, Record, SAMPLE_FIXED, u32_at, u64_at};
 use crate::journal::segment::{self, HEADER, Head, JOURNAL_MAGIC};
-use crate::maintenance::verify::journal::Segment;
+use crate::maintenance::verify::journal::{FIRST_SEQ_OFFSET, Segment};
+
+// The body of a sample's record begins with its kind, and has these fields.
+const SAMPLE_KIND: u8 = 1;
+const SERIES_OFFSET: usize = 4;
+const SEQ_OFFSET: usize = 8;
+const SOURCE_TIME_OFFSET: usize = 16;
 
 impl Repair<'_> {
+    /// Reads all segments with their flipped bits corrected, and writes the corrections back.
     pub fn read_journal(&mut self) -> Result<Vec<Segment>, StoreError> {
         let mut segments = Vec::new();
         for file in segment::list(&self.dir.join(JOURNAL))? {
             let path = file.path;
             let mut bytes = fs::read(&path).map_err(StoreError::io(&path, "read"))?;
             self.advance(bytes.len() as u64);
+
             let flips = log::correct_bit_flips(&mut bytes);
-            let mended = flips.iter().map(|at| Damage::new(&path, *at, FLIPPED)).collect();
+            let mended = flips.iter().map(|offset| Damage::flipped_bit(&path, *offset)).collect();
             if !flips.is_empty() && self.quarantine(&path, mended)? {
                 replace(&OsFiles, &path, &bytes).map_err(StoreError::io(&path, "write"))?;
             }
@@ -28,36 +39,48 @@ impl Repair<'_> {
         Ok(segments)
     }
 
-    pub fn journal(&mut self, segments: &[Segment]) -> Result<(), StoreError> {
+    /// Records the losses of each segment. The catalog has to be repaired first.
+    pub fn check_journal(&mut self, segments: &[Segment]) -> Result<(), StoreError> {
         let mut last_seq = 0;
-        for (at, segment) in segments.iter().enumerate() {
+        for (position, segment) in segments.iter().enumerate() {
             let mut damage = Vec::new();
             match segment::read_header(&segment.bytes, JOURNAL_MAGIC) {
                 Head::Good { first_seq, .. } if first_seq == segment.first_seq => {}
                 Head::Good { .. } => {
                     let what = "the file name does not match its header";
-                    damage.push(Damage::new(&segment.path, 16, what));
+                    damage.push(Damage::new(&segment.path, FIRST_SEQ_OFFSET, what));
                 }
                 Head::Short => continue,
                 Head::Bad(what) => damage.push(Damage::new(&segment.path, 0, what)),
             }
-            let follows = segments.get(at + 1).and_then(|next| follows(&next.bytes));
-            let before = last_seq.max(segment.first_seq.saturating_sub(1));
-            let mut lost: BTreeMap<u32, Damage> = BTreeMap::new();
-            let walk = segment::walk(&segment.bytes, HEADER, before, follows, |offset, record| {
+
+            // The header of the next segment tells up to which seq this one was on disk.
+            let next_follows = segments.get(position + 1).and_then(|next| follows(&next.bytes));
+            let seq_before = last_seq.max(segment.first_seq.saturating_sub(1));
+            let mut lost_by_series: BTreeMap<u32, Damage> = BTreeMap::new();
+            let count_unknown_series = |offset, record: Record<'_>| {
                 let Record::Sample { head, .. } = record else { return };
-                let known = self.catalog.series.get(head.series as usize);
-                if known.is_none_or(|series| series.is_lost()) {
-                    let what = format!("series {} is not in the catalog", head.series);
-                    let new = || Damage::new(&segment.path, offset, what);
-                    let own = lost.entry(head.series).or_insert_with(new);
-                    own.samples += 1;
-                    spread(own, head.source_time);
+                let series = self.catalog.series.get(head.series as usize);
+                if series.is_none_or(|series| series.is_lost()) {
+                    let loss = lost_by_series.entry(head.series).or_insert_with(|| {
+                        let what = format!("series {} is not in the catalog", head.series);
+                        Damage::new(&segment.path, offset, what)
+                    });
+                    loss.samples += 1;
+                    loss.include_time(head.source_time);
                 }
-            });
+            };
+            let walk = segment::walk(
+                &segment.bytes,
+                HEADER,
+                seq_before,
+                next_follows,
+                count_unknown_series,
+            );
             last_seq = walk.last_seq;
-            damage.extend(lost.into_values());
-            damage.extend(walk.damage.iter().map(|gap| self.gap(segment, gap)));
+
+            damage.extend(lost_by_series.into_values());
+            damage.extend(walk.damage.iter().map(|gap| self.loss_in_gap(segment, gap)));
             if walk.torn > 0 {
                 let what = format!(
                     "the last {} bytes are not a complete record: a write that was interrupted before it was acknowledged",
@@ -66,47 +89,50 @@ impl Repair<'_> {
                 damage.push(Damage::new(&segment.path, walk.end, what));
             }
             if !damage.is_empty() {
-                self.replays |= self.quarantine(&segment.path, damage)?;
+                self.needs_replay |= self.quarantine(&segment.path, damage)?;
             }
         }
         Ok(())
     }
 
     /// Attributes the records in a damaged range to a topic and times, as far as possible.
-    fn gap(&self, segment: &Segment, gap: &segment::Damage) -> Damage {
+    fn loss_in_gap(&self, segment: &Segment, gap: &segment::Damage) -> Damage {
         let mut damage = Damage::new(&segment.path, gap.offset, gap.what.clone());
         damage.samples = gap.lost;
-        let bytes = segment.bytes.get(gap.offset as usize + PREFIX..).unwrap_or_default();
-        // The first of them may be readable but for its payload.
-        if bytes.len() > SAMPLE_FIXED && bytes[0] == 1 && gap.lost > 0 {
-            let (series, seq) = (u32_at(bytes, 4), u64_at(bytes, 8));
+        if gap.lost == 0 {
+            return damage;
+        }
+
+        // The first record may be intact but for its payload. It is trusted if it has the first
+        // lost seq, which only the gap's description tells.
+        let body = segment.bytes.get(gap.offset as usize + PREFIX..).unwrap_or_default();
+        if body.len() > SAMPLE_FIXED && body[0] == SAMPLE_KIND {
+            let seq = u64_at(body, SEQ_OFFSET);
             if gap.what.contains(&format!("journal seq {seq} to ")) {
-                damage.names.extend(self.name_of(series));
-                spread(&mut damage, u64_at(bytes, 16) as i64);
+                damage.names.extend(self.topic_name(u32_at(body, SERIES_OFFSET)));
+                damage.include_time(u64_at(body, SOURCE_TIME_OFFSET) as i64);
+                return damage;
             }
         }
-        if damage.first.is_none() && gap.lost > 0 {
-            // They came between these two.
-            let (mut before, mut after) = (None, None);
-            segment::walk(&segment.bytes, HEADER, 0, None, |offset, record| {
-                if let Record::Sample { head, .. } = record {
-                    match offset < gap.offset {
-                        true => before = Some(head.source_time),
-                        false => after = after.or(Some(head.source_time)),
-                    }
-                }
-            });
-            before.into_iter().chain(after).for_each(|time| spread(&mut damage, time));
+
+        for time in neighbouring_times(segment, gap.offset) {
+            damage.include_time(time);
         }
         damage
     }
 }
 
-/// The report of one flipped bit under a checksum.
-pub const FLIPPED: &str = "a flipped bit; it is corrected";
-
-/// Extends the time range of a loss.
-pub fn spread(damage: &mut Damage, time: i64) {
-    damage.first = Some(damage.first.map_or(time, |first| first.min(time)));
-    damage.last = Some(damage.last.map_or(time, |last| last.max(time)));
+/// The source times of the last sample before a gap and of the first one after it, if they exist.
+fn neighbouring_times(segment: &Segment, gap_offset: u64) -> impl Iterator<Item = i64> {
+    let mut before = None;
+    let mut after = None;
+    segment::walk(&segment.bytes, HEADER, 0, None, |offset, record| {
+        let Record::Sample { head, .. } = record else { return };
+        if offset < gap_offset {
+            before = Some(head.source_time);
+        } else if after.is_none() {
+            after = Some(head.source_time);
+        }
+    });
+    before.into_iter().chain(after)
 }

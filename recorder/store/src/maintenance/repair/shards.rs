@@ -1,26 +1,71 @@
-//! Repairs shards of format 1: a damaged one is rewritten with every readable block.
+//! The step of a repair for the shards of format 1. A damaged one is rewritten with every readable
+//! block.
+//!
+//! Such a shard is an LMDB file with the samples of one period. A block's header and its data are
+//! separate entries. Each series also has a name, and a *watermark* with the totals of its blocks.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
 use tidewire_table::part::flipped;
 
-use super::journal::spread;
 use super::{Damage, Repair};
-use crate::base::StoreError;
+use crate::base::{Problem, StoreError};
 use crate::index::lmdb::DATA;
 use crate::index::lmdb::pages::{PageError, PageFile};
 use crate::maintenance::verify::VerifyReport;
-use crate::maintenance::verify::shard::{check_rows, verify as verify_shard};
-use crate::samples::block::decode;
+use crate::maintenance::verify::block::{BlockFault, check_block_data};
+use crate::maintenance::verify::shard::verify_shard;
 use crate::samples::{BlockHeader, Encoding};
 use crate::v1::key::INDEX;
 use crate::v1::{
     BLOCK, BlockKey, Content, SERIES, ShardKey, WATERMARK, Watermark, path, series_of,
 };
 
+/// The readable entries of a shard.
+#[derive(Default)]
+struct ShardEntries {
+    headers: BTreeMap<BlockKey, BlockHeader>,
+    /// The data of each block, after its offset in the file.
+    data: BTreeMap<BlockKey, (u64, Vec<u8>)>,
+    names: BTreeMap<u32, Vec<u8>>,
+    watermarks: BTreeMap<u32, Watermark>,
+}
+
+impl ShardEntries {
+    /// Takes an entry, unless it is malformed.
+    fn add(&mut self, key: &[u8], value: &[u8], offset: u64) {
+        match (key.first(), BlockKey::read(key)) {
+            (Some(&INDEX), Some(block)) => {
+                if let Ok(header) = BlockHeader::read(value) {
+                    self.headers.insert(block, header);
+                }
+            }
+            (Some(&BLOCK), Some(block)) => {
+                self.data.insert(block, (offset, value.to_vec()));
+            }
+            (Some(&SERIES), _) => {
+                if let Some(series) = series_of(key) {
+                    self.names.insert(series, value.to_vec());
+                }
+            }
+            (Some(&WATERMARK), _) => {
+                if let (Some(series), Ok(watermark)) = (series_of(key), Watermark::read(value)) {
+                    self.watermarks.insert(series, watermark);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn has_all_watermarks(&self) -> bool {
+        !self.names.is_empty()
+            && self.names.keys().all(|series| self.watermarks.contains_key(series))
+    }
+}
+
 impl Repair<'_> {
-    pub fn shards(&mut self) -> Result<(), StoreError> {
+    pub fn repair_shards(&mut self) -> Result<(), StoreError> {
         for key in path::list(self.dir, self.period_ns, true)? {
             let dir = key.dir(self.dir, self.period_ns);
             let mut report = VerifyReport::default();
@@ -28,13 +73,13 @@ impl Repair<'_> {
             let bytes = verify_shard(&dir, &key, catalog, &mut Default::default(), &mut report);
             self.advance(bytes);
             if !report.is_clean() {
-                self.shard(&dir, &key, &report)?;
+                self.repair_shard(&dir, &key, &report)?;
             }
         }
         Ok(())
     }
 
-    fn shard(
+    fn repair_shard(
         &mut self,
         dir: &Path,
         key: &ShardKey,
@@ -45,21 +90,24 @@ impl Repair<'_> {
             Ok(file) => self.read_shard(&path, &file)?,
             Err(PageError::Io(error)) => return Err(StoreError::io(&path, "read")(error)),
             Err(PageError::Bad(page)) => {
-                let mut lost = Damage::new(&path, page.offset, page.what).uncounted();
-                let start = key.period.saturating_mul(self.period_ns);
-                spread(&mut lost, start);
-                spread(&mut lost, start.saturating_add(self.period_ns - 1));
+                let first = key.period.saturating_mul(self.period_ns);
+                let last = first.saturating_add(self.period_ns - 1);
+                let lost =
+                    Damage::new(&path, page.offset, page.what).uncounted().between(first, last);
                 (Content::default(), vec![lost])
             }
         };
-        let lacks_type = |it: &crate::base::Problem| it.what.contains("its topic has no type");
-        if damage.is_empty() && report.problems.iter().all(lacks_type) {
-            return Ok(());
-        }
+
         if damage.is_empty() {
-            // Its parts do not agree with each other, and all can be read.
-            let found = report.problems.iter();
-            damage.extend(found.map(|it| Damage::new(&path, it.offset, it.what.clone())));
+            // Rewriting the shard would not bring a lost type back.
+            let lacks_type = |problem: &Problem| problem.what.contains("its topic has no type");
+            if report.problems.iter().all(lacks_type) {
+                return Ok(());
+            }
+            // All entries can be read, but they do not agree with each other.
+            for problem in &report.problems {
+                damage.push(Damage::new(&path, problem.offset, problem.what.clone()));
+            }
         }
         if !self.quarantine(&path, damage)? {
             return Ok(());
@@ -67,89 +115,74 @@ impl Repair<'_> {
         kept.put(self.dir, dir)
     }
 
+    /// Returns what can be kept of a shard, and what is lost.
     fn read_shard(
         &self,
         path: &Path,
         file: &PageFile,
     ) -> Result<(Content, Vec<Damage>), StoreError> {
-        let (mut headers, mut data, mut marks) =
-            (BTreeMap::new(), BTreeMap::new(), BTreeMap::<u32, Watermark>::new());
-        let mut kept = Content::default();
-        let pages = file.salvage(&|_| true, &mut |key, value, offset| match (
-            key.first(),
-            BlockKey::read(key),
-        ) {
-            (Some(&INDEX), Some(key)) => {
-                headers.extend(BlockHeader::read(value).ok().map(|header| (key, header)));
-            }
-            (Some(&BLOCK), Some(key)) => drop(data.insert(key, (offset, value.to_vec()))),
-            (Some(&SERIES), _) => {
-                kept.names.extend(series_of(key).map(|series| (series, value.to_vec())));
-            }
-            (Some(&WATERMARK), _) => {
-                marks.extend(series_of(key).zip(Watermark::read(value).ok()));
-            }
-            _ => {}
-        });
-        let pages = match pages {
+        let mut entries = ShardEntries::default();
+        let salvaged =
+            file.salvage(&|_| true, &mut |key, value, offset| entries.add(key, value, offset));
+        let bad_pages = match salvaged {
             Ok(pages) => pages,
             Err(PageError::Io(error)) => return Err(StoreError::io(path, "read")(error)),
             Err(PageError::Bad(page)) => vec![page],
         };
-        let mut damage: Vec<Damage> =
-            pages.into_iter().map(|page| Damage::new(path, page.offset, page.what)).collect();
-        // What a page had is known as far as the watermarks are.
-        let is_known =
-            !kept.names.is_empty() && kept.names.keys().all(|own| marks.contains_key(own));
-        damage.iter_mut().for_each(|page| page.uncounted = !is_known);
-        for (key, header) in headers {
-            if let Some(mark) = marks.get_mut(&key.series) {
-                mark.samples = mark.samples.saturating_sub(header.count.into());
+
+        // Only the watermarks tell how many samples the bad pages had.
+        let uncounted = !entries.has_all_watermarks();
+        let mut damage = Vec::new();
+        for page in bad_pages {
+            damage.push(Damage { uncounted, ..Damage::new(path, page.offset, page.what) });
+        }
+
+        let mut kept = Content { names: entries.names, ..Content::default() };
+        for (key, header) in entries.headers {
+            if let Some(watermark) = entries.watermarks.get_mut(&key.series) {
+                watermark.samples = watermark.samples.saturating_sub(header.count.into());
             }
-            let (offset, found) = data.remove(&key).unwrap_or_default();
-            match self.block(&key, &header, found) {
-                Ok(found) => drop(kept.blocks.insert(key, (header, found))),
-                Err(what) => {
-                    let mut lost = Damage::new(path, offset, what);
-                    lost.names.extend(self.name_of(key.series));
-                    lost.samples = header.count.into();
-                    (lost.first, lost.last) = (Some(header.min_time), Some(header.max_time));
-                    damage.push(lost);
-                }
+            let (offset, mut data) = entries.data.remove(&key).unwrap_or_default();
+            if let Err(fault) = self.mend_block(key.series, &header, &mut data) {
+                let lost = Damage::new(path, offset, fault.to_string());
+                damage.push(lost.losing_block(self.topic_name(key.series), &header));
+            } else {
+                kept.blocks.insert(key, (header, data));
             }
         }
-        for (series, mark) in marks.into_iter().filter(|(_, mark)| mark.samples > 0) {
-            let mut lost = Damage::new(path, 0, "blocks are missing, or their headers are");
-            lost.names.extend(self.name_of(series));
-            lost.samples = mark.samples;
-            (lost.first, lost.last) = (Some(mark.min_time), Some(mark.max_time));
-            damage.push(lost);
+
+        // The samples that a watermark still counts are those that no header accounts for.
+        for (series, watermark) in entries.watermarks {
+            if watermark.samples > 0 {
+                let mut lost = Damage::new(path, 0, "blocks are missing, or their headers are");
+                lost.names.extend(self.topic_name(series));
+                lost.samples = watermark.samples;
+                damage.push(lost.between(watermark.min_time, watermark.max_time));
+            }
         }
         Ok((kept, damage))
     }
 
-    /// A block's bytes if they are readable, with a flipped bit corrected.
-    fn block(
+    /// Corrects a flipped bit in a block's data, and checks that the block is readable.
+    fn mend_block(
         &self,
-        key: &BlockKey,
+        series: u32,
         header: &BlockHeader,
-        mut data: Vec<u8>,
-    ) -> Result<Vec<u8>, String> {
+        data: &mut [u8],
+    ) -> Result<(), BlockFault> {
         if data.is_empty() {
-            return Err("a block is missing".into());
+            return Err(BlockFault::Missing);
         }
-        if let Some((at, mask)) = flipped(&data, header.data_crc) {
-            data[at] ^= mask;
+        if let Some((offset, mask)) = flipped(data, header.data_crc) {
+            data[offset] ^= mask;
         }
-        let plan = self.plan_of(key.series);
+
+        let plan = self.plan_of(series);
         if plan.is_none() && header.encoding == Encoding::Columnar {
-            // Keep it: it is readable once the type is known again.
-            return match crc32fast::hash(&data) == header.data_crc {
-                true => Ok(data),
-                false => Err("the block's checksum is wrong".into()),
-            };
+            // An intact block is kept: it is readable once its type is known again.
+            let is_intact = crc32fast::hash(data) == header.data_crc;
+            return if is_intact { Ok(()) } else { Err(BlockFault::WrongChecksum) };
         }
-        let rows = decode::rows(header, &data, plan.as_ref())?;
-        check_rows(header, &rows).map(|_| data)
+        check_block_data(header, data, plan.as_ref()).map(drop)
     }
 }

@@ -1,6 +1,10 @@
-//! The times from which retention counts ages. They are the data's own, unless the clock of its source was wrong.
+//! *Dates*: the times from which retention counts ages.
+//!
+//! They are the data's own times, unless the clock of its source was wrong. Data that arrived late
+//! counts from its reception: blocks of samples store that themselves, and for rows it is in
+//! `late-rows.json`. Samples from the future count from when their file was written.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::time::UNIX_EPOCH;
 
 use tidewire_text::duration::saturating_nanos;
@@ -30,14 +34,16 @@ impl FileDates {
     }
 }
 
-/// The dates of the blocks in each sample file, by its number. A file never changes, so it is opened for them only once.
+/// The dates of the blocks in each sample file, by its number. A file never changes, so it is
+/// opened for them only once.
 #[derive(Default)]
 pub struct KnownDates(HashMap<u64, FileDates>);
 
 impl KnownDates {
+    /// Forgets the files that are gone.
     pub fn retain_listed(&mut self, listed: &[Entry]) {
-        let known = listed.iter().filter_map(|entry| self.0.remove_entry(&entry.number));
-        self.0 = known.collect();
+        let numbers: HashSet<u64> = listed.iter().map(|entry| entry.number).collect();
+        self.0.retain(|number, _| numbers.contains(number));
     }
 }
 
@@ -65,8 +71,9 @@ impl Shared {
                 *known.0.entry(entry.number).or_insert(FileDates::between(first, last))
             }
         };
-        // Samples from the future would never expire. Their reception times may be simulated, but none arrived after its file was
-        // written. That holds only of the system's clock.
+
+        // Samples from the future would never expire. Their reception times may be simulated, but
+        // none arrived after its file was written. That holds only of the system's clock.
         if entry.max > self.now() && self.simulated_clock.is_none() {
             dates.whole = self.written_at(entry).unwrap_or(dates.whole);
         }
@@ -83,20 +90,21 @@ impl Shared {
         if !self.late_rows.lock().overlaps(&(entry.min..=entry.max)) {
             return Some(dates);
         }
+
         let file = parts.files.iter().find(|file| file.entry == entry)?;
-        let part = file.open(&self.registry(), &self.cache).ok()?;
-        for own in part.tables() {
-            let Some((first, last)) = own.times() else { continue };
-            let received = self.late_rows.lock().received(&own.table().name, &(first..=last));
+        let part = self.open_row_file(file).ok()?;
+        for stored in part.tables() {
+            let Some((first, last)) = stored.times() else { continue };
+            let received = self.late_rows.lock().received(&stored.table().name, &(first..=last));
             dates.whole = dates.whole.max(received.unwrap_or(i64::MIN));
         }
         Some(dates)
     }
 
     /// Whether some of these rows or samples may have been received within their retention.
-    pub(super) fn has_late_rows(&self, all: &[Expiring], now: i64) -> bool {
+    pub(super) fn has_late_rows(&self, expiring: &[Expiring], now: i64) -> bool {
         let retention = self.retention();
-        all.iter().any(|Expiring { table, times, .. }| {
+        expiring.iter().any(|Expiring { table, times, .. }| {
             let times = times.start..=times.end.saturating_sub(1);
             let received = self.late_rows.lock().received(table, &times);
             received.is_some_and(|received| {
@@ -105,11 +113,15 @@ impl Shared {
         })
     }
 
-    /// Writes `late-rows.json` if it is outdated. A failure is logged, and the next call tries again.
+    /// Writes `late-rows.json` if it is outdated. A failure is logged, and the next call tries
+    /// again.
     pub fn save_late_rows(&self) {
-        if !std::mem::take(&mut self.late_rows.lock().is_unsaved) {
+        let is_unsaved = std::mem::take(&mut self.late_rows.lock().is_unsaved);
+        if !is_unsaved {
             return;
         }
+
+        // `late_rows` is locked for each step alone, since no other lock may be taken under it.
         let now = self.expiry_time();
         let retention = self.retention();
         let tables = self.late_rows.lock().tables();
@@ -117,6 +129,7 @@ impl Shared {
             let expired_before = cutoff(self.table_max_age(&retention, &table), now);
             self.late_rows.lock().forget_before(&table, expired_before);
         }
+
         let bytes = self.late_rows.lock().encode();
         let path = self.dir.join(late_rows::FILE);
         if let Err(error) = replace(&*self.options.files, &path, &bytes) {

@@ -1,5 +1,9 @@
-//! Retention keeps the last samples of latched topics.
+//! Saves the last samples of latched topics from retention.
+//!
+//! A *latched* topic, such as a map or `/tf_static`, may be published only once. Its last samples
+//! hold however old they are, until later ones replace them.
 
+use crate::catalog::Named;
 use crate::engine::Shared;
 use crate::index::Kind;
 use crate::reader::latched::Latest;
@@ -7,41 +11,62 @@ use crate::samples::block::encode::encode;
 use crate::samples::{Block, OpenBlock, SampleFile, Sealed, unpack};
 
 impl Shared {
-    /// New blocks with the latched samples in those blocks of a file that expire. A series with later samples has none.
-    pub fn latched(
+    /// New blocks, each with its series, for the latched samples that would go with the expiring
+    /// blocks of a file.
+    pub fn latched_blocks(
         &self,
         file: &SampleFile,
         expires: &dyn Fn(&Block) -> bool,
     ) -> Vec<(u32, Sealed)> {
         let mut kept = Vec::new();
         for series in &file.directory.series {
-            let meta = self.state.lock().topics.meta(series.topic);
-            let last = file
-                .directory
-                .of(series.id)
-                .max_by_key(|at| file.directory.blocks[*at].header.max_time);
-            let Some((meta, at)) = meta.zip(last) else { continue };
-            let block = &file.directory.blocks[at];
-            if !expires(block)
-                || !meta.is_latched()
-                || self.has_later(series.id, block.header.max_time)
-            {
-                continue;
+            if let Some(block) = self.latched_block(file, series, expires) {
+                kept.push((series.id, block));
             }
-            let (plan, mut latest) = (self.plan_of(series.id), Latest::new(&meta));
-            // A damaged block expires as any other.
-            let Ok(rows) = file.rows(at, plan.as_deref()) else { continue };
-            unpack(&rows, series.id, &block.header, |head, payload| {
-                latest.push(head.writer, head.state, || (*head, payload.to_vec()));
-            });
-            let mut rest = OpenBlock::new(series.id, (0, 0));
-            latest.all.iter().for_each(|(_, (head, payload))| rest.push(head, payload));
-            kept.extend((rest.len() > 0).then(|| (series.id, encode(&rest, plan.as_deref()))));
         }
         kept
     }
 
-    fn has_later(&self, series: u32, time: i64) -> bool {
+    fn latched_block(
+        &self,
+        file: &SampleFile,
+        series: &Named,
+        expires: &dyn Fn(&Block) -> bool,
+    ) -> Option<Sealed> {
+        let meta = self.state.lock().topics.meta(series.topic)?;
+        let blocks = &file.directory.blocks;
+        let last = file
+            .directory
+            .of(series.id)
+            .max_by_key(|&position| blocks[position].header.max_time)?;
+        let block = &blocks[last];
+        if !expires(block)
+            || !meta.is_latched()
+            || self.has_later_samples(series.id, block.header.max_time)
+        {
+            return None;
+        }
+
+        let plan = self.plan_of(series.id);
+        // A damaged block expires as any other.
+        let samples = file.rows(last, plan.as_deref()).ok()?;
+        let mut latest = Latest::new(&meta);
+        unpack(&samples, series.id, &block.header, |head, payload| {
+            latest.push(head.writer, head.state, || (*head, payload.to_vec()));
+        });
+        if latest.all.is_empty() {
+            return None;
+        }
+
+        let mut kept = OpenBlock::new(series.id, (0, 0));
+        for (_writer, (head, payload)) in &latest.all {
+            kept.push(head, payload);
+        }
+        Some(encode(&kept, plan.as_deref()))
+    }
+
+    /// Whether any readable file has samples of a series after a time.
+    fn has_later_samples(&self, series: u32, time: i64) -> bool {
         let listed = self.listed_files();
         let later =
             listed.into_iter().filter(|entry| entry.kind == Kind::Samples && entry.max > time);

@@ -1,10 +1,13 @@
-//! Verifies the journal's records, also against the catalog and the index.
+//! Verifies the journal (the write-ahead log), also against the catalog and the index.
+//!
+//! Records are numbered by *seqs*. The header of each segment has its first seq, and the seq that
+//! it *follows*: the last one on disk when it was created. That exposes missing records.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use super::VerifyReport;
-use super::shard::Marks;
+use super::shard::SealedSeqs;
 use crate::base::{JOURNAL, LIVE_COPY, Manifest, Problem, StoreError, UNLISTED};
 use crate::catalog::Catalog;
 use crate::index::Listing;
@@ -15,8 +18,14 @@ use crate::lock::WriterLock;
 use crate::recovery::coverage;
 use crate::v1::{ShardKey, period_ns, period_of};
 
+// The offsets of two fields in a segment's header, at which problems are reported.
+pub const FIRST_SEQ_OFFSET: u64 = 16;
+const FOLLOWS_OFFSET: u64 = 24;
+
+/// A file of the journal, in memory.
 pub struct Segment {
     pub path: PathBuf,
+    /// The seq in the file's name.
     pub first_seq: u64,
     pub bytes: Vec<u8>,
 }
@@ -29,9 +38,9 @@ pub fn read(dir: &Path, report: &mut VerifyReport) -> Result<Vec<Segment>, Store
             Ok(bytes) => {
                 segments.push(Segment { path: file.path, first_seq: file.first_seq, bytes });
             }
-            Err(e) if e.kind() == io::ErrorKind::NotFound => {}
-            Err(e) => {
-                let what = format!("cannot be read: {e}");
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Err(error) => {
+                let what = format!("cannot be read: {error}");
                 let remedy = "check the disk and the file's permissions";
                 report.problems.push(Problem::new(&file.path, 0, what, remedy));
             }
@@ -40,8 +49,9 @@ pub fn read(dir: &Path, report: &mut VerifyReport) -> Result<Vec<Segment>, Store
     Ok(segments)
 }
 
-/// Checks that the journal begins where the index ends. The listing must be newer than the segments.
-pub fn continuity(
+/// Checks that the journal begins where the index ends. The listing must be newer than the
+/// segments.
+pub fn verify_continuity(
     dir: &Path,
     segments: &[Segment],
     listing: &Listing,
@@ -51,27 +61,34 @@ pub fn continuity(
     // A running writer has files that it is about to list.
     let is_settled =
         || WriterLock::look(dir).is_ok() && Listing::read(dir).is_ok_and(|now| now == *listing);
-    if let Some(path) = coverage::only_copy(dir, listing, &contents)?.filter(|_| is_settled()) {
+    if let Some(path) = coverage::only_copy(dir, listing, &contents)?
+        && is_settled()
+    {
         report.problems.push(Problem::new(&path, 0, UNLISTED, LIVE_COPY));
     }
-    // Shards of format 1 keep their own watermarks.
-    if let Some(follows) = coverage::gap(listing, &contents).filter(|_| report.shards == 0) {
+
+    // The index does not know which seqs are in shards of format 1, so with those a gap is normal.
+    if let Some(follows) = coverage::gap(listing, &contents)
+        && report.shards == 0
+    {
         let from = listing.through.max(listing.sealed) + 1;
         let what = format!(
             "the journal has a gap: seq {from} to {follows} are neither in a segment nor in a listed file"
         );
         let remedy = "put the missing segment back, or restore a backup";
-        report.problems.push(Problem::new(&segments[0].path, 24, what, remedy));
+        report.problems.push(Problem::new(&segments[0].path, FOLLOWS_OFFSET, what, remedy));
     }
     Ok(())
 }
 
-pub fn verify(
+/// Checks every record, and counts the samples that only the journal has: those after both
+/// `sealed_seq`, up to which sample files have all, and their entry in `shard_seqs`.
+pub fn verify_segments(
     segments: &[Segment],
     manifest: &Manifest,
     catalog: Option<&Catalog>,
-    marks: &Marks,
-    sealed: u64,
+    shard_seqs: &SealedSeqs,
+    sealed_seq: u64,
     report: &mut VerifyReport,
 ) {
     let period_ns = period_ns(manifest);
@@ -79,46 +96,59 @@ pub fn verify(
     for (i, segment) in segments.iter().enumerate() {
         report.segments += 1;
         let path = &segment.path;
-        match segment::read_header(&segment.bytes, JOURNAL_MAGIC) {
-            Head::Good { first_seq, .. } if first_seq == segment.first_seq => {}
-            Head::Good { first_seq, .. } => {
-                let what = format!("its header says it begins at journal seq {first_seq}");
-                let remedy = "restore the file's name: the 20-digit seq";
-                report.problems.push(Problem::new(path, 16, what, remedy));
-            }
-            Head::Short => {
-                report.torn_bytes += segment.bytes.len() as u64;
-                continue;
-            }
-            Head::Bad(what) => {
-                let remedy = "its records are still read on the next opening";
-                report.problems.push(Problem::new(path, 0, what, remedy));
-            }
+        if !verify_header(segment, report) {
+            continue;
         }
+
         let next_follows = segments.get(i + 1).and_then(|next| follows(&next.bytes));
-        let before = last_seq.max(segment.first_seq.saturating_sub(1));
-        let (mut waiting, mut unknown) = (0, None);
-        let each = |offset, record: Record<'_>| {
+        let seq_before = last_seq.max(segment.first_seq.saturating_sub(1));
+        let mut only_in_journal = 0;
+        let mut first_unknown = None;
+        let count_sample = |offset, record: Record<'_>| {
             let Record::Sample { head, .. } = record else { return };
-            let series = catalog.and_then(|c| c.series.get(head.series as usize));
+            let series = catalog.and_then(|catalog| catalog.series.get(head.series as usize));
             let Some(series) = series else {
-                unknown.get_or_insert((offset, head.series));
+                first_unknown.get_or_insert((offset, head.series));
                 return;
             };
             let partition = manifest.partition.name(&series.point).into();
             let key = ShardKey { period: period_of(head.source_time, period_ns), partition };
-            let mark = marks.get(&(key, head.series)).copied().unwrap_or(0);
-            waiting += u64::from(head.seq > mark.max(sealed));
+            let shard_seq = shard_seqs.get(&(key, head.series)).copied().unwrap_or(0);
+            only_in_journal += u64::from(head.seq > shard_seq.max(sealed_seq));
         };
-        let walk = segment::walk(&segment.bytes, HEADER, before, next_follows, each);
+        let walk = segment::walk(&segment.bytes, HEADER, seq_before, next_follows, count_sample);
         last_seq = walk.last_seq;
-        report.journal_samples += waiting;
+
+        report.journal_samples += only_in_journal;
         report.torn_bytes += walk.torn;
-        report.problems.extend(walk.damage.iter().map(|d| Problem::journal(path, d)));
-        if let (Some((offset, series)), true) = (unknown, catalog.is_some()) {
+        report.problems.extend(walk.damage.iter().map(|damage| Problem::journal(path, damage)));
+        if catalog.is_some()
+            && let Some((offset, series)) = first_unknown
+        {
             let what = format!("a record is of series {series}, which the catalog lacks");
             let remedy = "restore catalog.twl from a copy of the recording";
             report.problems.push(Problem::new(path, offset, what, remedy));
         }
     }
+}
+
+/// Returns `false` if the segment ends within its header, and so has no records.
+fn verify_header(segment: &Segment, report: &mut VerifyReport) -> bool {
+    match segment::read_header(&segment.bytes, JOURNAL_MAGIC) {
+        Head::Good { first_seq, .. } if first_seq == segment.first_seq => {}
+        Head::Good { first_seq, .. } => {
+            let what = format!("its header says it begins at journal seq {first_seq}");
+            let remedy = "restore the file's name: the 20-digit seq";
+            report.problems.push(Problem::new(&segment.path, FIRST_SEQ_OFFSET, what, remedy));
+        }
+        Head::Short => {
+            report.torn_bytes += segment.bytes.len() as u64;
+            return false;
+        }
+        Head::Bad(what) => {
+            let remedy = "its records are still read on the next opening";
+            report.problems.push(Problem::new(&segment.path, 0, what, remedy));
+        }
+    }
+    true
 }

@@ -1,4 +1,6 @@
-//! Verifies the small text files of a recording.
+//! Verifies the small text files of a recording: their syntax, and their checksum if they have one.
+//!
+//! Many of them belong to other crates, so their contents are not interpreted.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,47 +10,55 @@ use serde::de::IgnoredAny;
 use crate::base::{EXPIRY, MANIFEST, Problem, json};
 use crate::index::{late_rows, volumes};
 
+/// The recording's own folder, and those in it that have such files.
 const FOLDERS: [&str; 3] = ["", "cluster", "tiers"];
 
-/// Checks that each is well-formed, and its checksum if it has one.
 pub fn verify(dir: &Path, problems: &mut Vec<Problem>) {
-    let folders = FOLDERS.iter().flat_map(|folder| fs::read_dir(dir.join(folder)));
-    let mut paths: Vec<PathBuf> = folders.flatten().flatten().map(|file| file.path()).collect();
+    let mut paths: Vec<PathBuf> = Vec::new();
+    for folder in FOLDERS {
+        let Ok(entries) = fs::read_dir(dir.join(folder)) else { continue };
+        paths.extend(entries.flatten().map(|entry| entry.path()));
+    }
     paths.sort();
+
     for path in paths {
         let name = path.strip_prefix(dir).unwrap_or(&path).to_string_lossy();
-        let (remedy, is_json) = match &*name {
-            "rollups.json" => {
-                ("remove it: the recorder builds the rollups again from the rows", true)
-            }
-            late_rows::FILE => {
-                ("remove it: rows that arrived late then expire by their own times", true)
-            }
-            EXPIRY => ("remove it: retention then believes the system's clock", true),
-            "tokens.json" => {
-                ("restore it from a backup, or remove it and add the tokens again", true)
-            }
-            "boards.json" => {
-                ("restore it from a backup, or remove it and save the boards again", true)
-            }
-            "imports.jsonl" | "unfinished.txt" => {
-                ("remove the damaged line: it only helps to recognise a repeated import", false)
-            }
-            MANIFEST | volumes::FILE => ("restore the recording from a backup", true),
-            "tiers/owner.json" => ("if this folder is not a copy: `tidewire tier --adopt`", true),
-            _ if !name.ends_with(".json") => continue,
-            _ if name.starts_with("cluster/") => ("join the cluster with an empty folder", true),
-            _ if name.starts_with("tiers/") => ("copy it from `_tidewire/` in the tier", true),
-            _ => continue,
-        };
-        // A file that is gone was replaced. `tokens.json` is private to its owner.
+        let Some(remedy) = remedy_for(&name) else { continue };
+        // A failure is no damage: a file that is gone was replaced, and `tokens.json` is private to
+        // its owner.
         let Ok(bytes) = fs::read(&path) else { continue };
-        let checked = match is_json {
-            true if name == "rollups.json" => json::decode_each::<IgnoredAny>(&bytes).map(drop),
-            true if name == MANIFEST => json::decode_pretty::<IgnoredAny>(&bytes).map(drop),
-            true => json::decode::<IgnoredAny>(&bytes).map(drop),
-            false => std::str::from_utf8(&bytes).map(drop).map_err(|error| error.to_string()),
-        };
-        problems.extend(checked.err().map(|what| Problem::new(&path, 0, what, remedy)));
+        if let Some(what) = describe_damage(&name, &bytes) {
+            problems.push(Problem::new(&path, 0, what, remedy));
+        }
+    }
+}
+
+/// What the user should do if a file is damaged. Files without a remedy are not checked.
+fn remedy_for(name: &str) -> Option<&'static str> {
+    Some(match name {
+        "rollups.json" => "remove it: the recorder builds the rollups again from the rows",
+        late_rows::FILE => "remove it: rows that arrived late then expire by their own times",
+        EXPIRY => "remove it: retention then believes the system's clock",
+        "tokens.json" => "restore it from a backup, or remove it and add the tokens again",
+        "boards.json" => "restore it from a backup, or remove it and save the boards again",
+        "imports.jsonl" | "unfinished.txt" => {
+            "remove the damaged line: it only helps to recognise a repeated import"
+        }
+        MANIFEST | volumes::FILE => "restore the recording from a backup",
+        "tiers/owner.json" => "if this folder is not a copy: `tidewire tier --adopt`",
+        _ if !name.ends_with(".json") => return None,
+        _ if name.starts_with("cluster/") => "join the cluster with an empty folder",
+        _ if name.starts_with("tiers/") => "copy it from `_tidewire/` in the tier",
+        _ => return None,
+    })
+}
+
+/// Returns `None` if the file is intact.
+fn describe_damage(name: &str, bytes: &[u8]) -> Option<String> {
+    match name {
+        "rollups.json" => json::decode_each::<IgnoredAny>(bytes).err(),
+        MANIFEST => json::decode_pretty::<IgnoredAny>(bytes).err(),
+        _ if name.ends_with(".json") => json::decode::<IgnoredAny>(bytes).err(),
+        _ => std::str::from_utf8(bytes).err().map(|error| error.to_string()),
     }
 }

@@ -14,6 +14,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+pub(crate) mod block;
 pub(crate) mod files;
 pub(crate) mod journal;
 mod metadata;
@@ -25,12 +26,13 @@ use std::path::{Path, PathBuf};
 
 use crate::base::{JOURNAL, Manifest, PARTS, StoreError, disk_bytes};
 use crate::catalog::{self, Catalog};
-use crate::index;
+use crate::index::{self, Entry, Listing};
 use crate::v1::{path, period_ns};
 
 pub use crate::base::problem::Problem;
 pub use scrub::Scrub;
 
+/// What a verification has read, and the problems that it has found.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VerifyReport {
     /// Samples in sealed blocks, each decoded.
@@ -40,12 +42,14 @@ pub struct VerifyReport {
     pub blocks: u64,
     /// Rows of tables in files, each decoded.
     pub rows: u64,
-    /// Files of samples and of tables read.
+    /// Sample files and row files.
     pub files: u64,
+    /// Shards of format 1.
     pub shards: u64,
+    /// Files of the journal.
     pub segments: u64,
     /// Bytes after the journal's last whole record: a write that a crash tore and that was never
-    /// acknowledged, or one that is going on now. No damage.
+    /// acknowledged, or one that is going on now. They are no damage.
     pub torn_bytes: u64,
     pub problems: Vec<Problem>,
 }
@@ -60,15 +64,17 @@ impl VerifyReport {
     }
 }
 
+/// How many bytes have been read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Progress {
     pub done: u64,
-    /// Bytes of the recording when it began.
+    /// The size of the recording when the work began.
     pub total: u64,
 }
 
-/// Verifies a whole recording, also beside a writer: the metadata files, the catalog, the checksums and continuity of the journal,
-/// every block of every data file, and the shards of format 1. It uses plain reads, so no damage can crash the process.
+/// Verifies a whole recording, also beside a writer: the metadata files, the catalog, the checksums
+/// and continuity of the journal, every block of every data file, and the shards of format 1. It
+/// uses plain reads, so no damage can crash the process.
 ///
 /// # Errors
 /// Only if the manifest is missing or of a newer version. All else is a [`Problem`] in the report.
@@ -82,87 +88,133 @@ pub fn verify(
     let mut report = VerifyReport::default();
     let total = disk_bytes(dir);
     let mut done = 0;
-    // Journal first: what is flushed meanwhile is then found in a file as well, and counted once by its seq.
+    let mut advance = |bytes: u64| {
+        done += bytes;
+        progress(Progress { done: u64::min(done, total), total });
+    };
+
+    // The journal is read first. What is flushed meanwhile is then found in a file as well, and
+    // counted once by its seq.
     let segments = journal::read(dir, &mut report)?;
-    done += segments.iter().map(|s| s.bytes.len() as u64).sum::<u64>();
-    progress(Progress { done: done.min(total), total });
+    advance(segments.iter().map(|segment| segment.bytes.len() as u64).sum());
     let catalog = read_catalog(dir, &mut report);
-    let mut marks = shard::Marks::new();
+    let catalog = catalog.as_ref();
+
+    let mut shard_seqs = shard::SealedSeqs::new();
     for key in path::list(dir, period_ns, !segments.is_empty())? {
         let shard = key.dir(dir, period_ns);
-        done += shard::verify(&shard, &key, catalog.as_ref(), &mut marks, &mut report);
-        progress(Progress { done: done.min(total), total });
+        let bytes = shard::verify_shard(&shard, &key, catalog, &mut shard_seqs, &mut report);
+        advance(bytes);
     }
-    // A writer may compact meanwhile. Then the new files are read too.
-    let mut done_files = HashSet::new();
-    let mut counts_by_file = HashMap::new();
-    let mut listing = files::list(dir, &mut report)?;
-    let listing = loop {
-        let next = listing.parts.iter().find(|entry| !done_files.contains(&entry.number)).copied();
-        let Some(entry) = next else {
-            let known = report.problems.len();
-            listing = files::list(dir, &mut report)?;
-            // Report a damaged index only once.
-            report.problems.truncate(known);
-            match listing.parts.iter().all(|entry| done_files.contains(&entry.number)) {
-                true => break listing,
-                false => continue,
-            }
-        };
-        done_files.insert(entry.number);
-        let mut of_file = VerifyReport::default();
-        if !files::verify(dir, entry, catalog.as_ref(), &mut of_file) {
-            if files::list(dir, &mut report)?.parts.contains(&entry) {
-                let remedy = "restore the file from a copy";
-                let path = entry.path(dir);
-                report.problems.push(Problem::new(&path, 0, "the file is missing", remedy));
-            }
-            continue;
-        }
-        report.problems.append(&mut of_file.problems);
-        counts_by_file.insert(entry.number, of_file);
-        done += entry.bytes;
-        progress(Progress { done: done.min(total), total });
-    };
-    // The content of a file that was replaced after it was read is counted in its successor.
-    for of_file in listing.parts.iter().filter_map(|entry| counts_by_file.get(&entry.number)) {
-        report.files += 1;
-        report.blocks += of_file.blocks;
-        report.sealed_samples += of_file.sealed_samples;
-        report.rows += of_file.rows;
-    }
-    set_aside(dir, &mut report);
+    let listing = verify_data_files(dir, catalog, &mut report, &mut advance)?;
+    report_files_set_aside(dir, &mut report);
     metadata::verify(dir, &mut report.problems);
-    journal::continuity(dir, &segments, &listing, &mut report)?;
-    journal::verify(&segments, &manifest, catalog.as_ref(), &marks, listing.sealed, &mut report);
+
+    journal::verify_continuity(dir, &segments, &listing, &mut report)?;
+    journal::verify_segments(
+        &segments,
+        &manifest,
+        catalog,
+        &shard_seqs,
+        listing.sealed,
+        &mut report,
+    );
     progress(Progress { done: total, total });
     Ok(report)
 }
 
-/// Damage in the journal, the catalog and the metadata files.
-pub(crate) fn logs_and_metadata(dir: &Path) -> Result<Vec<Problem>, StoreError> {
-    let (manifest, mut report) = (Manifest::read(dir)?, VerifyReport::default());
+/// Verifies the listed files. A writer may flush and compact meanwhile, so this repeats until the
+/// index has no new ones. Returns that last listing.
+fn verify_data_files(
+    dir: &Path,
+    catalog: Option<&Catalog>,
+    report: &mut VerifyReport,
+    advance: &mut impl FnMut(u64),
+) -> Result<Listing, StoreError> {
+    let mut visited = HashSet::new();
+    let mut counts_by_file = HashMap::new();
+    let mut listing = files::read_listing(dir, report)?;
+    loop {
+        for &entry in &listing.parts {
+            let is_new = visited.insert(entry.number);
+            if is_new && let Some(counts) = verify_listed_file(dir, entry, catalog, report)? {
+                counts_by_file.insert(entry.number, counts);
+                advance(entry.bytes);
+            }
+        }
+
+        // A damaged index is reported only once.
+        let problem_count = report.problems.len();
+        listing = files::read_listing(dir, report)?;
+        report.problems.truncate(problem_count);
+        if listing.parts.iter().all(|entry| visited.contains(&entry.number)) {
+            break;
+        }
+    }
+
+    // The content of a file that was replaced after it was read is counted in its successor.
+    for counts in listing.parts.iter().filter_map(|entry| counts_by_file.get(&entry.number)) {
+        report.files += 1;
+        report.blocks += counts.blocks;
+        report.sealed_samples += counts.sealed_samples;
+        report.rows += counts.rows;
+    }
+    Ok(listing)
+}
+
+/// Adds the problems of a file to `report`, and returns its counts unless it is gone.
+fn verify_listed_file(
+    dir: &Path,
+    entry: Entry,
+    catalog: Option<&Catalog>,
+    report: &mut VerifyReport,
+) -> Result<Option<VerifyReport>, StoreError> {
+    let mut file_report = VerifyReport::default();
+    let exists = files::verify_file(dir, entry, catalog, &mut file_report);
+    if exists {
+        report.problems.append(&mut file_report.problems);
+        return Ok(Some(file_report));
+    }
+
+    let is_still_listed = files::read_listing(dir, report)?.parts.contains(&entry);
+    if is_still_listed {
+        report.problems.push(files::missing_file(&entry.path(dir)));
+    }
+    Ok(None)
+}
+
+/// Finds damage in the journal, the catalog, the index and the metadata files.
+pub(crate) fn verify_logs_and_metadata(dir: &Path) -> Result<Vec<Problem>, StoreError> {
+    let manifest = Manifest::read(dir)?;
+    let mut report = VerifyReport::default();
     let segments = journal::read(dir, &mut report)?;
     let catalog = read_catalog(dir, &mut report);
-    let sealed = files::list(dir, &mut report)?.sealed;
+    let sealed = files::read_listing(dir, &mut report)?.sealed;
     metadata::verify(dir, &mut report.problems);
-    journal::verify(
+
+    // The shards matter only for the counts, which are not returned.
+    let shard_seqs = shard::SealedSeqs::new();
+    journal::verify_segments(
         &segments,
         &manifest,
         catalog.as_ref(),
-        &shard::Marks::new(),
+        &shard_seqs,
         sealed,
         &mut report,
     );
     Ok(report.problems)
 }
 
-/// What could not be read when the recording was last opened for writing.
-fn set_aside(dir: &Path, report: &mut VerifyReport) {
+/// Whether a writer has renamed this file because it could not read all of it.
+pub(super) fn is_set_aside(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension == "damaged")
+}
+
+fn report_files_set_aside(dir: &Path, report: &mut VerifyReport) {
     for folder in [PARTS, JOURNAL] {
         let files = std::fs::read_dir(dir.join(folder)).into_iter().flatten().flatten();
-        let damaged = |path: &PathBuf| path.extension().is_some_and(|kind| kind == "damaged");
-        let mut files: Vec<PathBuf> = files.map(|file| file.path()).filter(damaged).collect();
+        let mut files: Vec<PathBuf> =
+            files.map(|file| file.path()).filter(|path| is_set_aside(path)).collect();
         files.sort();
         for path in files {
             let what = "it could not be read completely, and was set aside";
@@ -182,10 +234,14 @@ fn read_catalog(dir: &Path, report: &mut VerifyReport) -> Option<Catalog> {
     let remedy = "topics and series after that place may be unknown; restore the file from a copy";
     match Catalog::read(dir) {
         Ok(catalog) => {
-            let damage = catalog.damage.iter();
-            report
-                .problems
-                .extend(damage.map(|d| Problem::new(&path, d.offset, d.what.clone(), remedy)));
+            for damage in &catalog.damage {
+                report.problems.push(Problem::new(
+                    &path,
+                    damage.offset,
+                    damage.what.clone(),
+                    remedy,
+                ));
+            }
             report.torn_bytes += catalog.torn;
             Some(catalog)
         }

@@ -1,4 +1,5 @@
-//! The background scrub: reads every file of an open store again and again, to find damage before a query or a replica does.
+//! The background scrub: reads every file of an open store again and again, to find damage before a
+//! query or a replica does.
 
 use std::io;
 use std::path::PathBuf;
@@ -7,7 +8,7 @@ use std::sync::{Arc, Weak};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use super::{VerifyReport, files, metadata, set_aside};
+use super::{VerifyReport, files, metadata, report_files_set_aside};
 use crate::base::{Problem, Work};
 use crate::catalog::Catalog;
 use crate::engine::Shared;
@@ -31,13 +32,15 @@ const PASS_INTERVAL: Duration = Duration::from_secs(5);
 /// ```
 #[derive(Debug)]
 pub struct Scrub {
+    /// Nothing is ever sent. Dropping the sender ends the thread's rest, and so the thread.
     stop: Option<Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Scrub {
     pub(crate) fn spawn(shared: &Arc<Shared>) -> io::Result<Self> {
-        let (shared, (stop, stopped)) = (Arc::downgrade(shared), channel());
+        let shared = Arc::downgrade(shared);
+        let (stop, stopped) = channel();
         let thread = std::thread::Builder::new().name("store-scrub".into());
         let thread = thread.spawn(move || run(&shared, &stopped))?;
         Ok(Self { stop: Some(stop), thread: Some(thread) })
@@ -47,66 +50,78 @@ impl Scrub {
 impl Drop for Scrub {
     fn drop(&mut self) {
         drop(self.stop.take());
-        self.thread.take().map(JoinHandle::join);
+        if let Some(thread) = self.thread.take() {
+            let _ = thread.join();
+        }
     }
 }
 
 fn run(shared: &Weak<Shared>, stopped: &Receiver<()>) {
-    let rest = |pause| stopped.recv_timeout(pause) == Err(RecvTimeoutError::Timeout);
-    while rest(PASS_INTERVAL)
+    while rest(stopped, PASS_INTERVAL)
         && let Some(shared) = shared.upgrade()
     {
-        let mut begun = Instant::now();
+        let mut working_since = Instant::now();
         shared.scrub(&mut || {
-            let proceed = rest(begun.elapsed() * REST_FACTOR);
-            begun = Instant::now();
-            proceed
+            let proceeds = rest(stopped, working_since.elapsed() * REST_FACTOR);
+            working_since = Instant::now();
+            proceeds
         });
     }
 }
 
+/// Sleeps for `pause`. Returns `false` as soon as the [`Scrub`] is dropped.
+fn rest(stopped: &Receiver<()>, pause: Duration) -> bool {
+    stopped.recv_timeout(pause) == Err(RecvTimeoutError::Timeout)
+}
+
 impl Shared {
+    /// Whether the index lists the data file at this path.
     pub fn is_listed(&self, path: &PathBuf) -> bool {
         self.index.lock().listing.parts.iter().any(|entry| entry.path(&self.dir) == *path)
     }
 
-    /// One pass. It calls `proceed` before each file, and stops if that returns `false`.
+    /// Verifies all files once. It calls `proceed` before each file, and stops if that returns
+    /// `false`.
     pub fn scrub(&self, proceed: &mut dyn FnMut() -> bool) {
         let began = Instant::now();
         let entries: Vec<Entry> = self.listed_files();
         let bytes = entries.iter().map(|entry| entry.bytes).sum();
-        // After the listing, so that it has the series of all these files.
+        // The catalog is read after the listing, so that it has the series of all these files.
         let catalog = Catalog::read(&self.dir).ok();
+
         let mut report = VerifyReport::default();
-        set_aside(&self.dir, &mut report);
+        report_files_set_aside(&self.dir, &mut report);
         metadata::verify(&self.dir, &mut report.problems);
         self.note_damage(&report.problems);
-        let mut all = report.problems;
+
+        let mut current = report.problems;
         for entry in entries {
             if !proceed() {
                 return;
             }
-            let (mut report, path) = (VerifyReport::default(), entry.path(&self.dir));
-            if !files::verify(&self.dir, entry, catalog.as_ref(), &mut report)
-                && self.is_listed(&path)
-            {
-                let remedy = "restore the file from a copy";
-                report.problems = vec![Problem::new(&path, 0, "the file is missing", remedy)];
+            let mut report = VerifyReport::default();
+            let path = entry.path(&self.dir);
+            let exists = files::verify_file(&self.dir, entry, catalog.as_ref(), &mut report);
+            if !exists && self.is_listed(&path) {
+                report.problems = vec![files::missing_file(&path)];
             }
             self.note_damage(&report.problems);
-            all.extend(report.problems.into_iter().take(1));
+            current.extend(report.problems.into_iter().take(1));
         }
-        self.damage.lock().retain(|path, _| all.iter().any(|problem| problem.file == *path));
-        self.activity.report(Work::Scrub, began, bytes, format_args!("{} problems", all.len()));
+
+        // Damage that a complete pass has not found again is over.
+        self.damage.lock().retain(|path, _| current.iter().any(|problem| problem.file == *path));
+        self.activity.report(Work::Scrub, began, bytes, format_args!("{} problems", current.len()));
     }
 
+    /// Remembers and logs the first problem of each file.
     fn note_damage(&self, problems: &[Problem]) {
         let mut known = self.damage.lock();
         for problem in problems {
-            known.entry(problem.file.clone()).or_insert_with(|| {
+            if !known.contains_key(&problem.file) {
                 tracing::error!("{problem}");
-                problem.clone()
-            });
+                known.insert(problem.file.clone(), problem.clone());
+            }
         }
     }
 }

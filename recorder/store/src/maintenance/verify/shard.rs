@@ -1,71 +1,79 @@
-//! Verifies a shard of format 1 without mapping it: pages, blocks, headers and watermarks.
+//! Verifies a shard of format 1: an LMDB file with the samples of one period.
+//!
+//! Its pages are read without mapping them, so that damage cannot crash the process. A block's data
+//! and its header (its *index entry*) are separate entries. Each series also has a name, and a
+//! *watermark* with the totals and the last journal seq of its blocks.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::Path;
 
 use super::VerifyReport;
+use super::block::check_shard_block;
 use crate::base::Problem;
 use crate::catalog::Catalog;
 use crate::index::lmdb::DATA;
 use crate::index::lmdb::pages::{PageError, PageFile};
-use crate::samples::block::decode::{self, Decoded};
 use crate::samples::{BlockHeader, Plan};
 use crate::v1::key::INDEX;
 use crate::v1::{BLOCK, BlockKey, SERIES, ShardKey, WATERMARK, Watermark, series_of};
 
-/// Journal seq up to which a series is sealed, per shard.
-pub type Marks = HashMap<(ShardKey, u32), u64>;
+/// For each shard and series, the journal seq up to which the shard has the samples.
+pub type SealedSeqs = HashMap<(ShardKey, u32), u64>;
 
 const RESTORE: &str = "the other blocks can still be read; restore the shard's folder from a copy";
 
 /// A live writer may recycle pages under the walk: then it is repeated on the newer commit.
 const MAX_ATTEMPTS: usize = 20;
 
+/// What one attempt to read a shard has found.
 #[derive(Default)]
 struct ShardScan {
-    index: BTreeMap<BlockKey, BlockHeader>,
-    marks: BTreeMap<u32, Watermark>,
-    named: BTreeMap<u32, Vec<u8>>,
+    headers: BTreeMap<BlockKey, BlockHeader>,
+    watermarks: BTreeMap<u32, Watermark>,
+    names: BTreeMap<u32, Vec<u8>>,
     blocks: u64,
     samples: u64,
     problems: Vec<Problem>,
 }
 
 /// Verifies one shard and returns the bytes it read.
-pub fn verify(
+pub fn verify_shard(
     dir: &Path,
     key: &ShardKey,
     catalog: Option<&Catalog>,
-    marks: &mut Marks,
+    sealed_seqs: &mut SealedSeqs,
     report: &mut VerifyReport,
 ) -> u64 {
     let path = dir.join(DATA);
     report.shards += 1;
-    let mut found = ShardScan::default();
-    let mut before = None;
+
+    let mut scan = ShardScan::default();
+    let mut previous_txn = None;
     for _ in 0..MAX_ATTEMPTS {
-        found = ShardScan::default();
+        scan = ShardScan::default();
         let file = match PageFile::open(&path) {
             Ok(file) => file,
             Err(error) => {
-                found.problems.push(page_problem(&path, error));
+                scan.problems.push(page_problem(&path, error));
                 break;
             }
         };
-        found.read(&path, &file, catalog);
+        scan.read(&path, &file, catalog);
+        // Problems count only if no writer has committed since the attempt before.
         let txn = file.meta.txn;
-        if found.problems.is_empty() || before == Some(txn) {
+        if scan.problems.is_empty() || previous_txn == Some(txn) {
             break;
         }
-        before = Some(txn);
+        previous_txn = Some(txn);
     }
-    for (&series, mark) in &found.marks {
-        marks.insert((key.clone(), series), mark.seq);
+
+    for (&series, watermark) in &scan.watermarks {
+        sealed_seqs.insert((key.clone(), series), watermark.seq);
     }
-    report.blocks += found.blocks;
-    report.sealed_samples += found.samples;
-    report.problems.append(&mut found.problems);
-    std::fs::metadata(&path).map_or(0, |m| m.len())
+    report.blocks += scan.blocks;
+    report.sealed_samples += scan.samples;
+    report.problems.append(&mut scan.problems);
+    std::fs::metadata(&path).map_or(0, |metadata| metadata.len())
 }
 
 fn page_problem(path: &Path, error: PageError) -> Problem {
@@ -80,104 +88,112 @@ fn page_problem(path: &Path, error: PageError) -> Problem {
 
 impl ShardScan {
     fn read(&mut self, path: &Path, file: &PageFile, catalog: Option<&Catalog>) {
-        // Index entries sort after the blocks they describe, so they are read first.
-        let small = |key: &[u8]| key.first() != Some(&BLOCK);
-        let walked = file.walk(&small, &mut |key, value, offset| {
-            if small(key) {
-                self.entry(path, key, value, offset);
+        // Headers sort after the blocks that they describe, so they need a walk of their own.
+        let walked = file.walk(&|key| !is_block(key), &mut |key, value, offset| {
+            if !is_block(key) {
+                self.add_metadata(path, key, value, offset);
             }
         });
         if let Err(error) = walked {
             self.problems.push(page_problem(path, error));
         }
-        let plans: Vec<Option<Plan>> = catalog.map_or(Vec::new(), |c| {
-            c.topics.iter().map(|t| t.descriptor.as_ref().and_then(Plan::new)).collect()
-        });
+        self.check_blocks(path, file, catalog);
+        self.compare(path, catalog);
+    }
+
+    /// Decodes every block, and checks that blocks and headers come in pairs.
+    fn check_blocks(&mut self, path: &Path, file: &PageFile, catalog: Option<&Catalog>) {
+        let topics = catalog.iter().flat_map(|catalog| &catalog.topics);
+        let plans: Vec<Option<Plan>> =
+            topics.map(|topic| topic.descriptor.as_ref().and_then(Plan::new)).collect();
         let plan_of = |series: u32| {
             let topic = catalog?.series.get(series as usize)?.topic;
             plans.get(topic.0 as usize)?.as_ref()
         };
-        let mut missing: BTreeMap<BlockKey, ()> = self.index.keys().map(|k| (*k, ())).collect();
-        let _ = file.walk(&|key| key.first() == Some(&BLOCK), &mut |key, value, offset| {
-            if key.first() != Some(&BLOCK) {
+
+        let mut missing: BTreeSet<BlockKey> = self.headers.keys().copied().collect();
+        // If a bad page ends the walk, the blocks after it are reported as missing.
+        let _ = file.walk(&is_block, &mut |key, value, offset| {
+            if !is_block(key) {
                 return;
             }
-            let header = BlockKey::read(key).and_then(|key| {
-                missing.remove(&key);
-                Some((key, self.index.get(&key)?))
-            });
-            let Some((key, header)) = header else {
+            let described = BlockKey::read(key).and_then(|key| self.headers.get_key_value(&key));
+            let Some((key, header)) = described else {
                 let what = "a block has no index entry";
                 self.problems.push(Problem::new(path, offset, what, RESTORE));
                 return;
             };
-            match check_block(&key, header, value, plan_of(key.series)) {
+
+            missing.remove(key);
+            match check_shard_block(key, header, value, plan_of(key.series)) {
                 Ok(samples) => {
                     self.blocks += 1;
                     self.samples += samples;
                 }
-                Err(what) => {
+                Err(fault) => {
                     let what = format!(
-                        "block of series {} at {} ns ({} samples): {what}",
+                        "block of series {} at {} ns ({} samples): {fault}",
                         key.series, key.start, header.count
                     );
                     self.problems.push(Problem::new(path, offset, what, RESTORE));
                 }
             }
         });
-        for key in missing.keys() {
+
+        for key in missing {
             let what = format!("the block of series {} at {} ns is missing", key.series, key.start);
             self.problems.push(Problem::new(path, 0, what, RESTORE));
         }
-        self.compare(path, catalog);
     }
 
-    fn entry(&mut self, path: &Path, key: &[u8], value: &[u8], offset: u64) {
-        let bad = match key.first() {
+    /// Takes a header, a watermark or a name, or reports that it is malformed.
+    fn add_metadata(&mut self, path: &Path, key: &[u8], value: &[u8], offset: u64) {
+        let what = match key.first() {
             Some(&INDEX) => match (BlockKey::read(key), BlockHeader::read(value)) {
                 (Some(key), Ok(header)) => {
-                    self.index.insert(key, header);
+                    self.headers.insert(key, header);
                     return;
                 }
                 (None, _) => "an index key is malformed".into(),
                 (_, Err(what)) => what,
             },
             Some(&WATERMARK) => match (series_of(key), Watermark::read(value)) {
-                (Some(series), Ok(mark)) => {
-                    self.marks.insert(series, mark);
+                (Some(series), Ok(watermark)) => {
+                    self.watermarks.insert(series, watermark);
                     return;
                 }
                 (None, _) => "a watermark's key is malformed".into(),
                 (_, Err(what)) => what,
             },
             Some(&SERIES) => {
-                self.named.extend(series_of(key).map(|series| (series, value.to_vec())));
+                self.names.extend(series_of(key).map(|series| (series, value.to_vec())));
                 return;
             }
             _ => "an entry has an unknown key".into(),
         };
-        self.problems.push(Problem::new(path, offset, bad, RESTORE));
+        self.problems.push(Problem::new(path, offset, what, RESTORE));
     }
 
     /// Checks that block headers, watermarks and names agree.
     fn compare(&mut self, path: &Path, catalog: Option<&Catalog>) {
         let mut sums: BTreeMap<u32, Watermark> = BTreeMap::new();
-        for (key, header) in &self.index {
+        for (key, header) in &self.headers {
             sums.entry(key.series).or_default().add(header);
         }
-        if self.problems.is_empty() && sums != self.marks {
-            let differs = |s: &&u32| sums.get(s) != self.marks.get(s);
-            let series = sums.keys().chain(self.marks.keys()).find(differs).copied();
+        if self.problems.is_empty() && sums != self.watermarks {
+            let differs = |series: &&u32| sums.get(series) != self.watermarks.get(series);
+            let series = sums.keys().chain(self.watermarks.keys()).find(differs).copied();
             let what = format!(
                 "series {}: its blocks and its watermark do not agree",
                 series.unwrap_or_default()
             );
             self.problems.push(Problem::new(path, 0, what, RESTORE));
         }
+
         let Some(catalog) = catalog else { return };
-        for (&series, name) in &self.named {
+        for (&series, name) in &self.names {
             let known = catalog.series.get(series as usize);
-            let point = name.iter().skip(4).position(|&b| b == 0).map(|at| &name[at + 5..]);
+            let point = collection_point(name);
             if known.is_none_or(|known| point != Some(known.point.as_bytes())) {
                 let what = format!("series {series} has a different name in the catalog");
                 let remedy = "restore catalog.twl or the shard's folder from the same copy";
@@ -187,30 +203,13 @@ impl ShardScan {
     }
 }
 
-fn check_block(
-    key: &BlockKey,
-    header: &BlockHeader,
-    data: &[u8],
-    plan: Option<&Plan>,
-) -> Result<u64, String> {
-    let rows = decode::rows(header, data, plan)?;
-    if key.start != header.min_time || key.seq != header.first_seq {
-        return Err("its key is not that of its index entry".into());
-    }
-    check_rows(header, &rows)
+fn is_block(key: &[u8]) -> bool {
+    key.first() == Some(&BLOCK)
 }
 
-/// Whether the rows of a block are what its header says.
-pub fn check_rows(header: &BlockHeader, rows: &Decoded) -> Result<u64, String> {
-    let (first, last) = (rows.source.first(), rows.source.last());
-    if first != Some(&header.min_time) || last != Some(&header.max_time) {
-        return Err("its times are not those of its index entry".into());
-    }
-    if !rows.source.is_sorted() {
-        return Err("its samples are not in time order".into());
-    }
-    if rows.state.iter().filter(|&&s| s == 0).count() != header.alive as usize {
-        return Err("its number of data samples does not match its index entry".into());
-    }
-    Ok(rows.len() as u64)
+/// The name of a series is stored as topic id u32, topic name, NUL, collection point.
+fn collection_point(name: &[u8]) -> Option<&[u8]> {
+    let text = name.get(size_of::<u32>()..)?;
+    let nul = text.iter().position(|&byte| byte == 0)?;
+    Some(&text[nul + 1..])
 }

@@ -187,7 +187,7 @@ impl Shared {
             let stop = || self.is_abandoned();
             let written =
                 self.merge_rows(&within, &times, volume.seq, Vec::new(), |_| None, &stop)?;
-            entries.extend(written.ok_or(StoreError::Closed)?);
+            entries.extend(written.into_file()?);
         }
         for remote in remote_files.iter().filter(|remote| remote.item.samples) {
             let mut failed = None;
