@@ -1,11 +1,10 @@
-//! How many rows or samples a deletion would remove.
+//! Counts the rows or samples that a deletion would remove, without changing anything.
 
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, RangeInclusive};
 
-use tidewire_table::{TableName, Want};
+use tidewire_table::{TableName, TableView, Want};
 
 use super::keys::SampleFilter;
-use super::matching;
 use super::predicate::{Deletion, Predicate};
 use crate::base::StoreError;
 use crate::reader::StoreReader;
@@ -24,39 +23,52 @@ impl Deletion {
     ) -> Result<u64, StoreError> {
         let predicate = Predicate::new(self)?;
         if is_topic {
-            samples(reader, &table.name, &predicate)
+            count_samples(reader, &table.name, &predicate)
         } else {
-            rows(reader, table, &predicate)
+            count_rows(reader, table, &predicate)
         }
     }
 }
 
-fn rows(
+fn count_rows(
     reader: &StoreReader,
     table: &TableName,
     predicate: &Predicate<'_>,
 ) -> Result<u64, StoreError> {
-    let (times, mut count) = (predicate.deletion.times(), 0);
+    let times = predicate.deletion.times();
     let Some(view) = reader.tables().view(table, &times)? else { return Ok(0) };
-    let series = matching(&view, predicate, &times);
-    let read = view.read(&Want { times, ..Want::new(&series, &[]) }, &mut |_, piece| {
+    let series = predicate.matching_series(&view, &times);
+    count_in_view(&view, &series, times)
+}
+
+/// The number of rows that some series have in a time range. It reads no field.
+pub(super) fn count_in_view(
+    view: &TableView,
+    series: &[u32],
+    times: RangeInclusive<i64>,
+) -> Result<u64, StoreError> {
+    let mut count = 0;
+    let read = view.read(&Want { times, ..Want::new(series, &[]) }, &mut |_, piece| {
         count += piece.rows.len() as u64;
         ControlFlow::Continue(())
     });
-    read.map(|_| count).map_err(table_error)
+    read.map_err(table_error)?;
+    Ok(count)
 }
 
-fn samples(
+fn count_samples(
     reader: &StoreReader,
     topic: &str,
     predicate: &Predicate<'_>,
 ) -> Result<u64, StoreError> {
-    let (deletion, filter) = (predicate.deletion, SampleFilter::new(predicate));
+    let deletion = predicate.deletion;
+    let filter = SampleFilter::new(predicate);
     let scan = Scan {
         start: Some(deletion.first),
         end: deletion.last.checked_add(1),
         ..Scan::topic(topic)
     };
+
     let mut count = 0;
     for chunk in reader.scan(&scan)? {
         let chunk = chunk?;
@@ -64,9 +76,10 @@ fn samples(
             let samples = chunk.samples()?;
             samples
                 .iter()
-                .filter(|it| filter.holds(chunk.topic(), chunk.point(), &it.payload))
+                .filter(|sample| filter.holds(chunk.topic(), chunk.point(), &sample.payload))
                 .count()
         } else if chunk.is_whole() {
+            // The scan's times include the whole block, so nothing has to be decoded.
             chunk.header().count as usize
         } else {
             chunk.times()?.iter().filter(|time| deletion.times().contains(time)).count()

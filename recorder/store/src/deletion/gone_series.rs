@@ -1,8 +1,9 @@
 //! Frees the memory of series whose rows are all gone.
 //!
-//! Memtables, open files and caches refer to a series by its number, so no number can be taken back. Instead, the table starts again
-//! in a new registry, and its remaining series get new numbers as they are written or read. Snapshots keep the old registry, and
-//! the old handles of the files.
+//! Memtables, open files and caches refer to a series by its number, so no number can be taken
+//! back. Instead, the table starts again in a new registry, and its remaining series get new
+//! numbers as they are written or read. Snapshots keep the old registry, and the old handles of the
+//! files.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -28,22 +29,26 @@ struct MostlyGone {
 }
 
 impl Shared {
-    /// Returns the number of series that were freed.
+    /// Renews the tables whose series are mostly gone, if that is worth it. Returns the number of
+    /// series that were freed.
     pub(crate) fn free_gone_series(&self) -> Result<usize, StoreError> {
         if !self.has_lost_rows.swap(false, Ordering::AcqRel) {
             return Ok(0);
         }
+
         let began = Instant::now();
         let found = self.mostly_gone()?;
         if found.gone_series < MIN_GONE_SERIES {
             return Ok(0);
         }
+
         let bytes = found.tables.iter().map(|table| table.series.read().bytes() as u64).sum();
         if self.renew_tables(found.tables)? {
             let count = found.gone_series;
             self.activity.report(Work::SeriesRelease, began, bytes, format_args!("{count} series"));
             return Ok(count);
         }
+        // The next call tries again.
         self.has_lost_rows.store(true, Ordering::Release);
         Ok(0)
     }
@@ -68,13 +73,16 @@ impl Shared {
         Ok(found)
     }
 
-    /// Returns `false` if that is not possible now.
+    /// Replaces the registry by one in which these tables have no series. Returns `false` if the
+    /// old numbers are still in use.
     fn renew_tables(&self, mut renewed: Vec<Arc<Table>>) -> Result<bool, StoreError> {
-        // IMPORTANT: it must not wait. A holder may wait for a replicated entry, which needs the same lock.
+        // IMPORTANT: this must not wait. A holder of the lock may wait for a replicated entry,
+        // which needs the same lock.
         let Some(_numbers) = self.series_numbers.try_write() else { return Ok(false) };
         let _deleting = self.begin_deletion();
         let _rewrite = self.rewrite_lock.foreground();
         renewed.retain(|table| !table.is_dropped());
+
         // The first flush runs beside the writers, so that they wait only for the second.
         self.flush_rows()?;
         let _pause = WritePause::begin(self);
@@ -84,6 +92,7 @@ impl Shared {
         let mut state = self.state.lock();
         let tables = &mut state.tables;
         if tables.first_unsealed().is_some() {
+            // A memtable has rows with the old numbers.
             return Ok(false);
         }
         let successor = self.registry().renew(&renewed);

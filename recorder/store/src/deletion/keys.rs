@@ -1,4 +1,7 @@
-//! The tags of a sample: its collection point, and the members of its key.
+//! Applies a deletion's condition on tags to the samples of topics.
+//!
+//! A sample has no tags of its own. Its collection point counts as the tag `point`, and each member
+//! of its key as a tag with that member's name and its value as text.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -13,6 +16,7 @@ const POINT: &str = "point";
 /// Evaluates a deletion's condition on samples.
 pub(super) struct SampleFilter<'p> {
     predicate: &'p Predicate<'p>,
+    /// Whether the condition needs more than the point, so that payloads have to be decoded.
     reads_keys: bool,
     /// A cache of the columns of each topic description.
     columns: RefCell<Vec<(TopicMeta, Columns)>>,
@@ -27,31 +31,39 @@ impl<'p> SampleFilter<'p> {
         }
     }
 
-    /// A sample whose key is needed and does not decode does not match.
+    /// Whether the condition holds for a sample. It does not if the key is needed and fails to
+    /// decode.
     pub fn holds(&self, meta: &TopicMeta, point: &str, payload: &[u8]) -> bool {
-        let Some(descriptor) = meta.descriptor.as_ref().filter(|_| self.reads_keys) else {
-            return self.predicate.holds(|tag| if tag == POINT { point } else { "" });
+        let descriptor = match &meta.descriptor {
+            Some(descriptor) if self.reads_keys => descriptor,
+            _ => return self.predicate.holds(|tag| if tag == POINT { point } else { "" }),
         };
-        let mut known = self.columns.borrow_mut();
-        let at = known.iter().position(|(own, _)| own == meta).unwrap_or_else(|| {
-            known.push((meta.clone(), Columns::new(descriptor)));
-            known.len() - 1
-        });
-        let mut keys = Keys { columns: &known[at].1, values: HashMap::new() };
-        known[at].1.read(payload, &mut keys).is_ok()
-            && self.predicate.holds(|tag| match tag {
-                POINT => point,
-                key => keys.values.get(key).map_or("", String::as_str),
-            })
+
+        let mut cache = self.columns.borrow_mut();
+        let position = cache.iter().position(|(cached, _)| cached == meta).unwrap_or(cache.len());
+        if position == cache.len() {
+            cache.push((meta.clone(), Columns::new(descriptor)));
+        }
+        let (_, columns) = &cache[position];
+
+        let mut keys = KeyValues { columns, values: HashMap::new() };
+        if columns.read(payload, &mut keys).is_err() {
+            return false;
+        }
+        self.predicate.holds(|tag| match tag {
+            POINT => point,
+            key => keys.values.get(key).map_or("", String::as_str),
+        })
     }
 }
 
-struct Keys<'c> {
+/// Collects the key members of one payload by name, and ignores the other members.
+struct KeyValues<'c> {
     columns: &'c Columns,
     values: HashMap<&'c str, String>,
 }
 
-impl Keys<'_> {
+impl KeyValues<'_> {
     fn put(&mut self, column: usize, value: impl ToString) {
         let column = &self.columns.columns()[column];
         if column.key {
@@ -60,7 +72,7 @@ impl Keys<'_> {
     }
 }
 
-impl ColumnSink for Keys<'_> {
+impl ColumnSink for KeyValues<'_> {
     fn null(&mut self, _: usize) {}
 
     fn bool(&mut self, column: usize, value: bool) {

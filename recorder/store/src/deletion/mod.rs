@@ -1,7 +1,10 @@
 //! Deleting rows and samples by a predicate, together with their rollups.
 //!
-//! A deletion is resolved where it is applied. In a cluster it goes through the log as it is, so it removes exactly the rows that
-//! came before it.
+//! A deletion is resolved where it is applied. In a cluster it goes through the log as it is, so it
+//! removes exactly the rows that came before it.
+//!
+//! There are no tombstones: the affected files are rewritten one by one. So the rollups are marked
+//! dirty first, and a crash halfway leaves none that is wrongly trusted.
 //!
 //! ```
 //! use tidewire_store::deletion::{Deletion, Term, Text};
@@ -30,6 +33,7 @@
 mod count;
 mod gone_series;
 mod keys;
+mod marks;
 pub(crate) mod predicate;
 mod remote;
 mod rollups;
@@ -40,11 +44,10 @@ use std::ops::RangeInclusive;
 use std::sync::atomic::Ordering;
 
 use parking_lot::MutexGuard;
-use tidewire_table::{DATABASE, POLICY, TableName, TableView};
+use tidewire_table::{DATABASE, POLICY, TableName};
 
 use crate::base::{StoreError, now_ns};
 use crate::engine::Shared;
-use crate::index::marks::add;
 use crate::index::{Ranges, source_of};
 use crate::rows::Tables;
 use keys::SampleFilter;
@@ -63,8 +66,14 @@ impl Deletion {
             topics: is_topic,
             keeps_rollups: false,
         };
-        let (database, first, last) = (table.database.clone(), *times.start(), *times.end());
-        Self { database, targets: vec![target], condition: Vec::new(), first, last, now: now_ns() }
+        Self {
+            database: table.database.clone(),
+            targets: vec![target],
+            condition: Vec::new(),
+            first: *times.start(),
+            last: *times.end(),
+            now: now_ns(),
+        }
     }
 
     pub(crate) fn times(&self) -> RangeInclusive<i64> {
@@ -76,15 +85,17 @@ impl Deletion {
 pub(crate) struct SelectedSource {
     pub table: TableName,
     pub is_topic: bool,
+    /// The rows count as expired, so their rollups stay.
     pub keeps_rollups: bool,
-    /// Empty for a topic.
+    /// The numbers of a table's matching series, ascending. A topic has none.
     pub series: Vec<u32>,
-    /// Where it may have matching rows.
+    /// The times at which matching rows may be.
     pub extent: Ranges,
 }
 
 impl Shared {
-    /// Blocks the building of rollups until the guard is dropped, and invalidates those that are being computed.
+    /// Blocks the building of rollups until the guard is dropped, and invalidates those that are
+    /// being computed.
     pub fn begin_deletion(&self) -> MutexGuard<'_, ()> {
         let deleting = self.deletion_lock.lock();
         self.deletion_count.fetch_add(1, Ordering::AcqRel);
@@ -93,80 +104,107 @@ impl Shared {
         deleting
     }
 
-    /// Returns the number of deleted samples. With `is_replica`, offloaded volumes are left to their holders.
+    /// Applies a deletion and returns the number of deleted samples. With `is_replica`, offloaded
+    /// volumes are left to their holders.
     pub(crate) fn delete_where(
         &self,
         predicate: &Predicate<'_>,
         is_replica: bool,
     ) -> Result<u64, StoreError> {
         let _deleting = self.begin_deletion();
-        let all = self.tables();
-        let tables = if is_replica { all.clone().held() } else { all.clone() };
-        let mut selected = self.select(&tables, predicate, false)?;
         let times = predicate.deletion.times();
-        for one in selected.iter_mut().filter(|_| is_replica) {
-            let away = all.volumes.away().map(|(_, it)| it.first..it.last.saturating_add(1));
-            one.extent = one.extent.union(&away.collect::<Ranges>().within(&times.clone().into()));
+        let snapshot = self.tables();
+        let tables = if is_replica { snapshot.clone().held() } else { snapshot.clone() };
+        let mut selected = self.select(&tables, predicate, false)?;
+        if is_replica {
+            // The marks have to cover what other replicas delete from their volumes, too.
+            let offloaded = snapshot.offloaded_times().within(&times.clone().into());
+            for source in &mut selected {
+                source.extent = source.extent.union(&offloaded);
+            }
         }
+
         self.mark_deleted(&tables, &selected, predicate.deletion)?;
         let mut samples = 0;
-        for one in &selected {
-            if !one.keeps_rollups {
-                self.delete_windows(&tables, one, predicate)?;
+        for source in &selected {
+            if !source.keeps_rollups {
+                self.delete_windows(&tables, source, predicate)?;
             }
-            if one.is_topic {
-                let filter = SampleFilter::new(predicate);
-                let holds = |meta: &_, point: &_, payload: &_| filter.holds(meta, point, payload);
-                let which = Some(&holds as _).filter(|_| !predicate.deletion.condition.is_empty());
-                samples += self.remove_samples(&one.table.name, &times, which)?;
-            } else if !one.series.is_empty() {
-                self.remove_rows(&one.table, &one.series, &times)?;
+            if source.is_topic {
+                samples += self.remove_matching_samples(&source.table.name, predicate)?;
+            } else if !source.series.is_empty() {
+                self.remove_rows(&source.table, &source.series, &times)?;
             }
         }
         self.unmark_deleted(&tables, &selected, predicate.deletion)?;
         Ok(samples)
     }
 
-    /// The tables and topics that a deletion selects. Rollups that go with their table count only `with_rollups`.
+    fn remove_matching_samples(
+        &self,
+        topic: &str,
+        predicate: &Predicate<'_>,
+    ) -> Result<u64, StoreError> {
+        let times = predicate.deletion.times();
+        if predicate.deletion.condition.is_empty() {
+            return self.remove_samples(topic, &times, None);
+        }
+        let filter = SampleFilter::new(predicate);
+        self.remove_samples(
+            topic,
+            &times,
+            Some(&|meta, point, payload| filter.holds(meta, point, payload)),
+        )
+    }
+
+    /// The tables and topics that a deletion selects. Rollups that go with their table count only
+    /// `with_rollups`.
     pub(crate) fn select(
         &self,
         tables: &Tables,
         predicate: &Predicate<'_>,
         with_rollups: bool,
     ) -> Result<Vec<SelectedSource>, StoreError> {
-        let (deletion, catalog) = (predicate.deletion, tables.catalog());
-        let default = catalog.databases.get(DATABASE).map_or(POLICY, |it| &it.default);
+        let times = predicate.deletion.times();
+        let catalog = tables.catalog();
+        let topic_policy =
+            catalog.databases.get(DATABASE).map_or(POLICY, |database| &database.default);
         let mut selected = Vec::new();
-        for table in catalog.tables_of(&deletion.database) {
-            let Some(target) = predicate.target(table, false, default) else { continue };
+
+        for table in catalog.tables_of(&predicate.deletion.database) {
+            let Some(target) = predicate.target(table, false, topic_policy) else { continue };
+            // A rollup goes with its table, unless the target names the rollup's own policy.
             if target.policy.is_none() && !with_rollups && source_of(&tables.marks, table).is_some()
             {
                 continue;
             }
-            let Some(view) = tables.view(table, &deletion.times())? else { continue };
-            let (series, keeps_rollups) =
-                (matching(&view, predicate, &deletion.times()), target.keeps_rollups);
-            let extent = if series.is_empty() { Ranges::default() } else { Ranges::of(&view) };
-            let extent = extent.within(&deletion.times().into());
-            let table = table.clone();
-            selected.push(SelectedSource { table, is_topic: false, keeps_rollups, series, extent });
+            let Some(view) = tables.view(table, &times)? else { continue };
+            let series = predicate.matching_series(&view, &times);
+            let stored = if series.is_empty() { Ranges::default() } else { Ranges::of(&view) };
+            selected.push(SelectedSource {
+                table: table.clone(),
+                is_topic: false,
+                keeps_rollups: target.keeps_rollups,
+                series,
+                extent: stored.within(&times.clone().into()),
+            });
         }
+
         for table in self.topic_names().into_iter().map(TableName::new) {
-            if let Some(&Target { keeps_rollups, .. }) = predicate.target(&table, true, default) {
-                let (series, extent) = (Vec::new(), deletion.times().into());
-                selected.push(SelectedSource {
-                    table,
-                    is_topic: true,
-                    keeps_rollups,
-                    series,
-                    extent,
-                });
-            }
+            let Some(target) = predicate.target(&table, true, topic_policy) else { continue };
+            selected.push(SelectedSource {
+                table,
+                is_topic: true,
+                keeps_rollups: target.keeps_rollups,
+                series: Vec::new(),
+                extent: times.clone().into(),
+            });
         }
         Ok(selected)
     }
 
-    /// Removes the rows of some series of one table. The windows of its rollups whose rows exist are built again.
+    /// Removes the rows of some series of one table. The windows of its rollups whose rows exist
+    /// are built again.
     pub fn delete(
         &self,
         name: &TableName,
@@ -175,37 +213,7 @@ impl Shared {
     ) -> Result<(), StoreError> {
         let _deleting = self.begin_deletion();
         let tables = self.tables();
-        let own = source_of(&tables.marks, name);
-        if own.is_some() || tables.marks.contains_key(name) {
-            self.update_marks(|all| {
-                let Some(rolled) = all.get_mut(own.as_ref().map_or(name, |(source, _)| source))
-                else {
-                    return;
-                };
-                rolled.version += 1;
-                for (every, marks) in &mut rolled.rollups {
-                    let fixed = tables.rollups.iter().map(|rollup| rollup.fixed).max();
-                    let gone = marks.gone().union(&(i64::MIN..fixed.unwrap_or(i64::MIN)).into());
-                    let times = Ranges::from(times.clone());
-                    match &own {
-                        Some((_, own)) if own == every => add(&mut marks.dirty, &times),
-                        Some(_) => {}
-                        None => add(&mut marks.dirty, &times.minus(&gone)),
-                    }
-                }
-            })?;
-        }
+        self.mark_for_rebuild(&tables, name, &times.clone().into())?;
         self.remove_rows(name, series, times)
     }
-}
-
-/// The series of a view that match a deletion, ascending.
-fn matching(view: &TableView, predicate: &Predicate<'_>, times: &RangeInclusive<i64>) -> Vec<u32> {
-    let all = view.all_series();
-    let mut series = view.series_in(times);
-    series.retain(|series| {
-        predicate.holds(|tag| all.tag(tag).map_or("", |tag| all.value(*series, tag)))
-    });
-    series.sort_unstable();
-    series
 }

@@ -1,13 +1,16 @@
-//! The predicate of a deletion. It uses only names, so that it selects the same rows on every replica.
+//! What a deletion selects. A [`Deletion`] uses only names, so that it selects the same rows on
+//! every replica. A [`Predicate`] evaluates it.
 
 use std::collections::HashMap;
+use std::ops::RangeInclusive;
 
 use regex::Regex;
 use serde::{Deserialize, Serialize};
-use tidewire_table::{DATABASE, TableName};
+use tidewire_table::{DATABASE, TableName, TableView};
 
 use crate::base::StoreError;
 
+/// A request to delete rows and samples by their table or topic, their tags and their time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Deletion {
     /// Topics belong to the default database.
@@ -23,10 +26,11 @@ pub struct Deletion {
     pub now: i64,
 }
 
+/// Selects tables or topics by name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Target {
     pub name: Text,
-    /// `None`: all retention policies.
+    /// The retention policy, or `None` for all.
     pub policy: Option<String>,
     /// Whether it selects tables.
     pub tables: bool,
@@ -39,7 +43,7 @@ pub struct Target {
 /// A test of a string.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Text {
-    /// Equality.
+    /// The string equals this one.
     Is(String),
     /// This regular expression of the crate `regex` matches a part of it.
     Matches(String),
@@ -59,6 +63,7 @@ pub enum Term {
     Or,
 }
 
+/// A deletion with its regular expressions compiled.
 pub struct Predicate<'d> {
     pub deletion: &'d Deletion,
     patterns: HashMap<&'d str, Regex>,
@@ -66,18 +71,18 @@ pub struct Predicate<'d> {
 
 impl<'d> Predicate<'d> {
     pub fn new(deletion: &'d Deletion) -> Result<Self, StoreError> {
-        let values = deletion.condition.iter().filter_map(|term| match term {
+        let tag_tests = deletion.condition.iter().filter_map(|term| match term {
             Term::Tag(_, text) => Some(text),
             _ => None,
         });
         let mut patterns = HashMap::new();
-        for text in values.chain(deletion.targets.iter().map(|target| &target.name)) {
+        for text in tag_tests.chain(deletion.targets.iter().map(|target| &target.name)) {
             if let Text::Matches(pattern) = text {
-                let wrong = |error: regex::Error| StoreError::Option {
+                let invalid = |error: regex::Error| StoreError::Option {
                     option: "deletion",
                     what: error.to_string(),
                 };
-                patterns.insert(&**pattern, Regex::new(pattern).map_err(wrong)?);
+                patterns.insert(&**pattern, Regex::new(pattern).map_err(invalid)?);
             }
         }
         Ok(Self { deletion, patterns })
@@ -87,46 +92,77 @@ impl<'d> Predicate<'d> {
         match test {
             Text::Is(wanted) => wanted == text,
             Text::Matches(pattern) => {
-                self.patterns.get(&**pattern).is_some_and(|it| it.is_match(text))
+                self.patterns.get(&**pattern).is_some_and(|regex| regex.is_match(text))
             }
         }
     }
 
-    /// The target that selects a table or topic. One that deletes the rollups too takes precedence.
-    pub fn target(&self, table: &TableName, is_topic: bool, default: &str) -> Option<&'d Target> {
-        let own = if is_topic { (DATABASE, default) } else { (&*table.database, &*table.policy) };
-        let selects = |target: &&Target| {
-            (if is_topic { target.topics } else { target.tables })
-                && own.0 == self.deletion.database
-                && target.policy.as_ref().is_none_or(|policy| policy == own.1)
+    /// The target that selects a table or topic. Topics count as part of `topic_policy` in the
+    /// default database.
+    pub fn target(
+        &self,
+        table: &TableName,
+        is_topic: bool,
+        topic_policy: &str,
+    ) -> Option<&'d Target> {
+        let database = if is_topic { DATABASE } else { &table.database };
+        if database != self.deletion.database {
+            return None;
+        }
+
+        let policy = if is_topic { topic_policy } else { &table.policy };
+        let matching = self.deletion.targets.iter().filter(|target| {
+            let has_kind = if is_topic { target.topics } else { target.tables };
+            has_kind
+                && target.policy.as_ref().is_none_or(|wanted| wanted == policy)
                 && self.passes(&target.name, &table.name)
-        };
-        self.deletion.targets.iter().filter(selects).min_by_key(|target| target.keeps_rollups)
+        });
+        // A target that deletes the rollups too takes precedence.
+        matching.min_by_key(|target| target.keeps_rollups)
     }
 
     /// Whether the condition names a tag other than this one.
     pub fn reads_other_than(&self, tag: &str) -> bool {
         self.deletion.condition.iter().any(|term| match term {
             Term::Tag(name, _) => name != tag,
-            term => matches!(term, Term::Same(..)),
+            Term::Same(..) => true,
+            _ => false,
         })
     }
 
     /// Whether a series with these tags matches.
-    pub fn holds<'v>(&self, value: impl Fn(&str) -> &'v str) -> bool {
+    pub fn holds<'v>(&self, tag_value: impl Fn(&str) -> &'v str) -> bool {
         let mut stack = Vec::new();
         for term in &self.deletion.condition {
-            let mut operand = || stack.pop().unwrap_or(false);
+            let mut pop = || stack.pop().unwrap_or(false);
             let result = match term {
                 Term::Constant(constant) => *constant,
-                Term::Tag(tag, test) => self.passes(test, value(tag)),
-                Term::Same(one, other) => value(one) == value(other) && !value(one).is_empty(),
-                Term::Not => !operand(),
-                Term::And => [operand(), operand()] == [true; 2],
-                Term::Or => [operand(), operand()] != [false; 2],
+                Term::Tag(tag, test) => self.passes(test, tag_value(tag)),
+                Term::Same(one, other) => {
+                    tag_value(one) == tag_value(other) && !tag_value(one).is_empty()
+                }
+                Term::Not => !pop(),
+                // `&&` and `||` could leave the second operand on the stack.
+                Term::And => pop() & pop(),
+                Term::Or => pop() | pop(),
             };
             stack.push(result);
         }
         stack.pop().unwrap_or(true)
+    }
+
+    /// The numbers of the matching series that a view has in a time range, ascending.
+    pub(super) fn matching_series(
+        &self,
+        view: &TableView,
+        times: &RangeInclusive<i64>,
+    ) -> Vec<u32> {
+        let all_series = view.all_series();
+        let mut matching = view.series_in(times);
+        matching.retain(|&series| {
+            self.holds(|name| all_series.tag(name).map_or("", |tag| all_series.value(series, tag)))
+        });
+        matching.sort_unstable();
+        matching
     }
 }

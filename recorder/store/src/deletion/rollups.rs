@@ -1,154 +1,93 @@
-//! The effect of a deletion on rollups.
+//! Removes the windows of rollups that include deleted rows. A window's rows have the time at which
+//! it starts.
 //!
-//! Windows that it covers are deleted. One that it cuts is deleted and rebuilt from the remaining rows. If rows of that window have
-//! expired, the window instead counts where it begins, as in queries, and is marked as lost. Queries prefer another rollup there,
-//! or warn.
+//! A window that the deletion covers is removed. One that it *cuts*, at its first or last time, is
+//! removed too, and later rebuilt from the remaining rows. That is impossible if rows of the window
+//! have expired. The window then counts where it begins, as in queries, and is marked as lost.
+//! Queries prefer another rollup there, or warn.
 
 use std::collections::HashMap;
 use std::ops::{ControlFlow, RangeInclusive};
 
-use tidewire_table::{TableName, Value, Want};
+use tidewire_table::{TableName, TableView, Value, Want};
 
-use super::predicate::{Deletion, Predicate};
-use super::{SelectedSource, matching};
+use super::SelectedSource;
+use super::count::count_in_view;
+use super::predicate::Predicate;
 use crate::base::StoreError;
 use crate::engine::Shared;
-use crate::index::marks::add;
-use crate::index::{ROWS, Ranges, floor, rollup_table, source_of};
+use crate::index::{Marks, ROWS, Ranges, floor, rollup_table};
 use crate::rows::{Tables, table_error, tags_of};
 
 impl Shared {
-    /// Before anything is removed: marks the windows dirty, or the rows as expired where their rollups stay.
-    pub(super) fn mark_deleted(
-        &self,
-        tables: &Tables,
-        selected: &[SelectedSource],
-        deletion: &Deletion,
-    ) -> Result<(), StoreError> {
-        let is_marked = |it: &SelectedSource| {
-            tables.marks.contains_key(&it.table) || source_of(&tables.marks, &it.table).is_some()
-        };
-        if !selected.iter().any(is_marked) {
-            return Ok(());
-        }
-        let times = Ranges::from(deletion.times());
-        self.update_marks(|all| {
-            for one in selected {
-                let own = source_of(all, &one.table).filter(|_| !one.is_topic);
-                let rolled = all.get_mut(own.as_ref().map_or(&one.table, |(source, _)| source));
-                let Some(rolled) = rolled.filter(|it| own.is_some() || it.is_topic == one.is_topic)
-                else {
-                    continue;
-                };
-                rolled.version += 1;
-                for (every, marks) in &mut rolled.rollups {
-                    let is_built = marks.dirty != Ranges::all();
-                    match &own {
-                        Some((_, own)) if own != every => {}
-                        None if one.keeps_rollups => {
-                            let closed =
-                                one.extent.within(&(i64::MIN..floor(deletion.now, *every)).into());
-                            add(
-                                if is_built { &mut marks.expired } else { &mut marks.lost },
-                                &closed,
-                            );
-                            add(&mut marks.dirty, &one.extent.minus(&closed));
-                        }
-                        _ => add(&mut marks.dirty, &times),
-                    }
-                }
-            }
-        })
-    }
-
-    /// After all is removed: only the windows that were cut are still dirty.
-    pub(super) fn unmark_deleted(
-        &self,
-        before: &Tables,
-        selected: &[SelectedSource],
-        deletion: &Deletion,
-    ) -> Result<(), StoreError> {
-        let selected = selected.iter().filter(|one| !one.keeps_rollups);
-        let known = selected.filter_map(|one| {
-            Some((
-                &one.table,
-                before.marks.get(&one.table).filter(|it| it.is_topic == one.is_topic)?,
-            ))
-        });
-        let known: Vec<_> = known.collect();
-        if known.is_empty() {
-            return Ok(());
-        }
-        self.update_marks(|all| {
-            for (table, before) in known {
-                // Else rows of a rollup have expired meanwhile.
-                let rolled = all.get_mut(table).filter(|it| it.version == before.version + 1);
-                for (every, marks) in rolled.into_iter().flat_map(|it| &mut it.rollups) {
-                    let Some(before) = before.rollups.get(every) else { continue };
-                    let whole = Ranges::from(deletion.times()).inward(*every);
-                    marks.dirty = marks.dirty.minus(&whole.minus(&before.dirty));
-                    if deletion.condition.is_empty() {
-                        marks.expired = marks.expired.minus(&whole);
-                        marks.lost = marks.lost.minus(&whole);
-                    }
-                }
-            }
-        })
-    }
-
     /// Removes the rows of a table's rollups. `tables` still has the rows that are deleted.
     pub(super) fn delete_windows(
         &self,
         tables: &Tables,
-        one: &SelectedSource,
+        source: &SelectedSource,
         predicate: &Predicate<'_>,
     ) -> Result<(), StoreError> {
-        let rolled = tables.marks.get(&one.table).filter(|it| it.is_topic == one.is_topic);
-        let (first, last) = (predicate.deletion.first, predicate.deletion.last);
-        for (every, marks) in rolled.into_iter().flat_map(|it| &it.rollups) {
-            let (table, start) = (rollup_table(&one.table, *every), floor(first, *every));
-            let Some(view) = tables.view(&table, &(start..=last))? else { continue };
-            let series = matching(&view, predicate, &(start..=last));
-            let (times, mut whole) = (Ranges::from(first..=last), Vec::new());
-            for cut in [start, floor(last, *every)] {
-                let window = cut..=cut.saturating_add(every - 1);
-                if Ranges::from(window.clone()).minus(&times).is_empty() {
-                    continue;
-                }
-                let own = matching(&view, predicate, &window);
-                let complete = match marks.gone().within(&window.clone().into()).is_empty() {
-                    true => own.clone(),
-                    false if one.is_topic => Vec::new(),
-                    false => with_all_rows(tables, &one.table, &table, &own, &window)?,
-                };
-                if complete.len() < own.len() {
-                    self.mark_lost(&one.table, *every, &window.into())?;
-                }
-                if cut < first {
-                    whole = complete;
-                }
-            }
-            for (series, times) in
-                [(whole, start..=first.saturating_sub(1)), (series, first..=last)]
-            {
-                if !series.is_empty() {
-                    self.remove_rows(&table, &series, &times)?;
-                }
-            }
+        let Some(rolled) = source.marks(tables) else { return Ok(()) };
+        for (every, marks) in &rolled.rollups {
+            self.delete_from_rollup(tables, source, predicate, *every, marks)?;
         }
         Ok(())
     }
 
-    fn mark_lost(&self, table: &TableName, every: i64, window: &Ranges) -> Result<(), StoreError> {
-        self.update_marks(|all| {
-            if let Some(marks) = all.get_mut(table).and_then(|it| it.rollups.get_mut(&every)) {
-                add(&mut marks.lost, &marks.expired.within(window));
+    fn delete_from_rollup(
+        &self,
+        tables: &Tables,
+        source: &SelectedSource,
+        predicate: &Predicate<'_>,
+        every: i64,
+        marks: &Marks,
+    ) -> Result<(), StoreError> {
+        let (first, last) = predicate.deletion.times().into_inner();
+        let first_window = floor(first, every);
+        let rollup = rollup_table(&source.table, every);
+        let Some(view) = tables.view(&rollup, &(first_window..=last))? else { return Ok(()) };
+        let series = predicate.matching_series(&view, &(first_window..=last));
+
+        // A window that starts before the deletion is removed only for the series that can rebuild
+        // it.
+        let mut rebuilt_in_first_window = Vec::new();
+        for start in [first_window, floor(last, every)] {
+            let window = start..=start.saturating_add(every - 1);
+            let window_times = Ranges::from(window.clone());
+            let is_covered = window_times.minus(&(first..=last).into()).is_empty();
+            if is_covered {
+                continue;
             }
-        })
+
+            let affected = predicate.matching_series(&view, &window);
+            let rebuildable = if marks.gone().within(&window_times).is_empty() {
+                affected.clone()
+            } else if source.is_topic {
+                Vec::new()
+            } else {
+                with_all_rows(tables, &source.table, &rollup, &affected, &window)?
+            };
+            if rebuildable.len() < affected.len() {
+                self.mark_lost(&source.table, every, &window_times)?;
+            }
+            if start < first {
+                rebuilt_in_first_window = rebuildable;
+            }
+        }
+
+        if !rebuilt_in_first_window.is_empty() {
+            let before_deletion = first_window..=first.saturating_sub(1);
+            self.remove_rows(&rollup, &rebuilt_in_first_window, &before_deletion)?;
+        }
+        if !series.is_empty() {
+            self.remove_rows(&rollup, &series, &(first..=last))?;
+        }
+        Ok(())
     }
 }
 
-/// Those series of a rollup of which no row of a window has expired.
+/// Those `series` of a rollup for which the source still has as many rows as the window has
+/// counted, so that none has expired.
 fn with_all_rows(
     tables: &Tables,
     source: &TableName,
@@ -163,29 +102,39 @@ fn with_all_rows(
     let Some(field) = windows.fields().iter().position(|field| *field.name == *ROWS) else {
         return Ok(Vec::new());
     };
-    let (mut counted, fields) = (HashMap::new(), [field]);
+    let rolled_up = sum_by_series(&windows, field, series, window)?;
+
+    let mut complete = Vec::new();
+    for (series, tags) in series.iter().zip(tags_of(windows.all_series(), series)) {
+        // The two tables number their series differently.
+        let in_source = rows.all_series().find(tags.iter().map(|(tag, value)| (&**tag, &**value)));
+        let remaining = count_in_view(&rows, in_source.as_slice(), window.clone())? as i64;
+        if rolled_up.get(series).is_some_and(|count| remaining >= *count) {
+            complete.push(*series);
+        }
+    }
+    Ok(complete)
+}
+
+/// Sums an integer field over one window. A window has several rows if the replica group that owns
+/// its series has changed within it.
+fn sum_by_series(
+    windows: &TableView,
+    field: usize,
+    series: &[u32],
+    window: &RangeInclusive<i64>,
+) -> Result<HashMap<u32, i64>, StoreError> {
+    let fields = [field];
     let want = Want { times: window.clone(), ..Want::new(series, &fields) };
+    let mut sums = HashMap::new();
     let read = windows.read(&want, &mut |series, piece| {
-        // A window has several rows if its owners changed within it.
         for row in piece.rows.clone() {
-            if let Some(Value::Integer(count)) = piece.cells[0].and_then(|it| it.get(row)) {
-                *counted.entry(series).or_insert(0) += count;
+            if let Some(Value::Integer(count)) = piece.cells[0].and_then(|cells| cells.get(row)) {
+                *sums.entry(series).or_insert(0) += count;
             }
         }
         ControlFlow::Continue(())
     });
     read.map_err(table_error)?;
-    let mut whole = Vec::new();
-    for (series, tags) in series.iter().zip(tags_of(windows.all_series(), series)) {
-        let own = rows.all_series().find(tags.iter().map(|(tag, value)| (&**tag, &**value)));
-        let mut left = 0;
-        let want = Want { times: window.clone(), ..Want::new(own.as_slice(), &[]) };
-        let read = rows.read(&want, &mut |_, piece| {
-            left += piece.rows.len() as i64;
-            ControlFlow::Continue(())
-        });
-        read.map_err(table_error)?;
-        whole.extend(counted.get(series).filter(|count| left >= **count).map(|_| *series));
-    }
-    Ok(whole)
+    Ok(sums)
 }

@@ -1,13 +1,18 @@
-//! Removes samples of a topic from files.
+//! Removes samples of a topic from wherever they are: offloaded volumes, sample files, and the
+//! shards of format 1.
+//!
+//! A file that loses samples is replaced. Only the blocks that may lose some of theirs are decoded,
+//! and the others are copied or dropped as a whole.
 
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
+use std::path::Path;
 use std::sync::Arc;
 
 use crate::base::StoreError;
 use crate::catalog::TopicMeta;
 use crate::engine::Shared;
-use crate::index::{Kind, Removal, SampleTest};
+use crate::index::{Entry, Kind, Removal, SampleTest};
 use crate::samples::block::by_instance::is_by_instance;
 use crate::samples::block::decode;
 use crate::samples::block::encode::encode;
@@ -17,126 +22,157 @@ use crate::v1::{BlockKey, Content, content, path};
 /// The series of a topic, each with its description and collection point.
 type TopicSeries = HashMap<u32, (Arc<TopicMeta>, Arc<str>)>;
 
-/// Selects the samples to delete.
-struct Selection<'a> {
-    own: TopicSeries,
+/// The samples to delete.
+struct SampleSelection<'a> {
+    series: TopicSeries,
     times: &'a RangeInclusive<i64>,
-    which: Option<&'a SampleTest<'a>>,
+    /// Without a test, all samples of these series and times are selected.
+    test: Option<&'a SampleTest<'a>>,
+}
+
+impl SampleSelection<'_> {
+    fn overlaps(&self, first: i64, last: i64) -> bool {
+        first <= *self.times.end() && last >= *self.times.start()
+    }
 }
 
 impl Shared {
-    /// Removes the samples of a topic in a range of source time: all, or those that pass a test. Returns how many there were.
+    /// Removes the samples of a topic in a range of source time: all, or those that pass a test.
+    /// Returns how many there were.
     pub fn remove_samples(
         &self,
         topic: &str,
         times: &RangeInclusive<i64>,
-        which: Option<&SampleTest<'_>>,
+        test: Option<&SampleTest<'_>>,
     ) -> Result<u64, StoreError> {
         let _rewrite = self.rewrite_lock.foreground();
-        let (own, through) = {
-            let state = self.state.lock();
-            let topics = state.topics.all().iter().filter(|own| own.meta.name == topic);
-            let series = topics.flat_map(|own| {
-                own.series
-                    .iter()
-                    .map(|(point, series)| (*series, (own.meta.clone(), point.clone())))
-            });
-            (series.collect(), state.journal.last_seq())
-        };
-        let selection = Selection { own, times, which };
-        let (first, last) = (*times.start(), *times.end());
-        let mut gone = self.remove_offloaded(&match which {
+        let state = self.state.lock();
+        let mut series = TopicSeries::new();
+        // A topic is registered once for each type that it has had.
+        for registered in state.topics.all().iter().filter(|known| known.meta.name == topic) {
+            for (point, id) in &registered.series {
+                series.insert(*id, (registered.meta.clone(), point.clone()));
+            }
+        }
+        let last_seq = state.journal.last_seq();
+        drop(state);
+        let selection = SampleSelection { series, times, test };
+
+        let (first, last) = times.clone().into_inner();
+        let removal = match test {
             Some(which) => Removal::SomeSamples { topic, first, last, which },
             None => Removal::Samples { topic, first, last },
-        })?;
+        };
+        let mut removed = self.remove_offloaded(&removal)?;
+
+        // Buffered samples can be removed only once they are in files.
         self.seal_all()?;
-        let listed = self.listed_files();
-        for entry in listed {
-            if entry.kind != Kind::Samples || entry.min > *times.end() || entry.max < *times.start()
+        for entry in self.listed_files() {
+            if entry.kind == Kind::Samples && selection.overlaps(entry.min, entry.max) {
+                removed += self.remove_from_sample_file(entry, &selection)?;
+            }
+        }
+
+        for shard in path::list(&self.dir, self.period_ns, true)? {
+            let start = shard.period.saturating_mul(self.period_ns);
+            if selection.overlaps(start, start.saturating_add(self.period_ns - 1)) {
+                let dir = shard.dir(&self.dir, self.period_ns);
+                removed += self.remove_from_shard(&dir, &selection, last_seq)?;
+            }
+        }
+        Ok(removed)
+    }
+
+    fn remove_from_sample_file(
+        &self,
+        entry: Entry,
+        selection: &SampleSelection<'_>,
+    ) -> Result<u64, StoreError> {
+        let file = SampleFile::open(&self.dir, entry, true)?;
+        let mut kept = Vec::new();
+        let mut removed = 0;
+        for (position, block) in file.directory.blocks.iter().enumerate() {
+            removed += u64::from(block.header.count);
+            if let Some(rest) =
+                self.without_selected(block.series, file.copy(position)?, selection)?
             {
-                continue;
+                removed -= u64::from(rest.header.count);
+                kept.push((block.series, rest));
             }
-            let file = SampleFile::open(&self.dir, entry, true)?;
-            let (mut kept, mut less) = (Vec::new(), 0);
-            for (at, block) in file.directory.blocks.iter().enumerate() {
-                if selection.own.contains_key(&block.series) {
-                    let rest = self.rest(block.series, &selection, &file.copy(at)?)?;
-                    less += u64::from(block.header.count);
-                    less -= rest.as_ref().map_or(0, |rest| u64::from(rest.header.count));
-                    kept.extend(rest.map(|rest| (block.series, rest)));
-                } else {
-                    kept.push((block.series, file.copy(at)?));
-                }
-            }
-            if less == 0 {
-                continue;
-            }
+        }
+
+        if removed > 0 {
             self.replace_blocks(entry, &kept)?;
-            gone += less;
         }
-        Ok(gone + self.delete_in_shards(&selection, through)?)
+        Ok(removed)
     }
 
-    /// Removes samples from the shards of format 1.
-    fn delete_in_shards(&self, selection: &Selection<'_>, through: u64) -> Result<u64, StoreError> {
-        let (mut gone, times) = (0, selection.times);
-        for key in path::list(&self.dir, self.period_ns, true)? {
-            let start = key.period.saturating_mul(self.period_ns);
-            if start > *times.end() || start.saturating_add(self.period_ns - 1) < *times.start() {
+    /// Rewrites the shard in `dir`. All samples up to the journal seq `sealed_seq` are in files or
+    /// shards.
+    fn remove_from_shard(
+        &self,
+        dir: &Path,
+        selection: &SampleSelection<'_>,
+        sealed_seq: u64,
+    ) -> Result<u64, StoreError> {
+        let Content { blocks, names } = content(dir)?;
+        let mut kept = Content { names, ..Content::default() };
+        let mut removed = 0;
+        for (key, (header, data)) in blocks {
+            if !selection.series.contains_key(&key.series) {
+                kept.blocks.insert(key, (header, data));
                 continue;
             }
-            let dir = key.dir(&self.dir, self.period_ns);
-            let Content { blocks, names } = content(&dir)?;
-            let (mut left, mut less) = (Content { names, ..Content::default() }, 0);
-            for (key, (header, data)) in blocks {
-                if !selection.own.contains_key(&key.series) {
-                    left.blocks.insert(key, (header, data));
-                    continue;
-                }
-                less += u64::from(header.count);
-                let block = Sealed::of_shard(header, data);
-                let rest = self.rest(key.series, selection, &block)?;
-                if let Some(Sealed { header, data, .. }) = rest {
-                    less -= u64::from(header.count);
-                    let key = BlockKey { start: header.min_time, seq: header.first_seq, ..key };
-                    left.blocks.insert(key, (header, data));
-                }
+            removed += u64::from(header.count);
+            let rest =
+                self.without_selected(key.series, Sealed::of_shard(header, data), selection)?;
+            if let Some(Sealed { header, data, .. }) = rest {
+                removed -= u64::from(header.count);
+                let key = BlockKey { start: header.min_time, seq: header.first_seq, ..key };
+                kept.blocks.insert(key, (header, data));
             }
-            if less == 0 {
-                continue;
-            }
-            // IMPORTANT: first, or recovery would replay the samples that the shard's watermark no longer covers.
-            self.publish(|listing| listing.sealed = listing.sealed.max(through), |_| {})?;
-            left.put(&self.dir, &dir)?;
-            gone += less;
         }
-        Ok(gone)
+
+        if removed > 0 {
+            // IMPORTANT: the index goes first, or recovery would replay the samples that the
+            // shard's watermark no longer covers.
+            self.publish_listing(|listing| listing.sealed = listing.sealed.max(sealed_seq))?;
+            kept.put(&self.dir, dir)?;
+        }
+        Ok(removed)
     }
 
-    fn rest(
+    /// What remains of a block, if anything does.
+    fn without_selected(
         &self,
         series: u32,
-        Selection { own, times, which }: &Selection<'_>,
-        block: &Sealed,
+        block: Sealed,
+        selection: &SampleSelection<'_>,
     ) -> Result<Option<Sealed>, StoreError> {
-        let Sealed { header, data, .. } = block;
-        if header.min_time > *times.end() || header.max_time < *times.start() {
-            return Ok(Some(block.clone()));
+        let Some((meta, point)) = selection.series.get(&series) else { return Ok(Some(block)) };
+        let SampleSelection { times, test, .. } = selection;
+        let Sealed { header, data, .. } = &block;
+        if !selection.overlaps(header.min_time, header.max_time) {
+            return Ok(Some(block));
         }
-        if which.is_none() && times.contains(&header.min_time) && times.contains(&header.max_time) {
+        if test.is_none() && times.contains(&header.min_time) && times.contains(&header.max_time) {
             return Ok(None);
         }
+
         let plan = self.plan_of(series);
         let rows = decode::rows(header, data, plan.as_deref());
         let rows = rows.map_err(|what| StoreError::damaged(&self.dir, 0, what))?;
-        let (meta, point) = &own[&series];
         let rest = select(&rows, series, header, |head, payload| {
-            !times.contains(&head.source_time) || which.is_some_and(|it| !it(meta, point, payload))
+            let is_selected = times.contains(&head.source_time)
+                && test.is_none_or(|test| test(meta, point, payload));
+            !is_selected
         });
         if rest.len() == 0 {
             return Ok(None);
         }
-        // The block may be of a shard of format 1, which cannot hold one by instance.
+
+        // A block is ordered by instance only if it was before: a shard of format 1 cannot hold
+        // such a block.
         Ok(Some(if is_by_instance(data) {
             encode_searchable(&rest, plan.as_deref(), self.options.block_bytes)
         } else {
