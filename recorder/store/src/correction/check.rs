@@ -1,9 +1,13 @@
 //! Plans a correction, and refuses it if its result would be wrong.
+//!
+//! It must not merge distinct rows, take a name that is in use, make history expire sooner, or run
+//! out of space. Nor may it change a rollup's window whose rows have expired, since that window
+//! could not be built again. In a cluster every replica checks before the correction enters the
+//! log, where it can no longer be refused.
 
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use tidewire_table::{Series, TableName, TableView, timestamp_text};
+use tidewire_table::{TableName, timestamp_text};
 use tidewire_text::size::format_size;
 
 use super::condition::Matcher;
@@ -19,7 +23,7 @@ use crate::index::{Ranges, Source};
 use crate::rollups::coverage::configured_rollups;
 use crate::rows::Tables;
 
-/// So many stretches of deleted rows take about 300 MB.
+/// A plan holds each *stretch* of adjacent deleted rows in memory. This many take about 300 MB.
 const MAX_STRETCHES: usize = 5_000_000;
 
 /// What a deletion by value removes.
@@ -29,15 +33,6 @@ pub struct Removed {
     pub rows: u64,
     /// The windows of rollups, which are built again from the remaining rows.
     pub windows: u64,
-}
-
-/// Series whose name or tags change.
-pub(crate) struct Renamed<'a> {
-    pub view: &'a TableView,
-    pub new_name: TableName,
-    pub new_series: Series,
-    /// The number of each series in the view, and in `new_series`.
-    pub numbers: Vec<(u32, u32)>,
 }
 
 impl Correction {
@@ -50,6 +45,7 @@ impl Correction {
         Ok(Removed { rows: plan.removed_rows, windows: plan.removed_windows })
     }
 
+    /// Works out the effect on a snapshot, without judging it.
     pub(super) fn plan(
         &self,
         tables: &Tables,
@@ -72,7 +68,8 @@ impl Correction {
                     let retagging = Retagging { tables, action, times: &rows.times, matcher };
                     retagging.add_to(&mut plan, &table)?;
                 }
-                _ => {
+                // A change of names or columns concerns all rows of the table and its rollups.
+                Action::DropFields(_) | Action::RenameField { .. } | Action::RenameTable { .. } => {
                     let rollups = RollupEffect::all(tables, &table);
                     let names = rollups.iter().map(|rollup| &rollup.table).chain([&table]);
                     plan.edits.extend(names.map(|name| TableEdit::new(name, action)));
@@ -83,7 +80,7 @@ impl Correction {
         Ok(plan)
     }
 
-    /// Refuses a plan that would lose rows, or leave a rollup wrong.
+    /// Makes the plan, and refuses one that would lose rows, or leave a rollup wrong.
     fn exact_plan(&self, tables: &Tables) -> Result<CorrectionPlan<'_>, StoreError> {
         let plan = self.plan(tables, MAX_STRETCHES)?;
         if let Some((first, last)) = plan.collisions {
@@ -97,46 +94,11 @@ impl Correction {
                 ),
             ));
         }
-        let lost: Ranges = plan.rollups.iter().flat_map(|it| it.lost.iter().cloned()).collect();
+
+        let lost: Ranges =
+            plan.rollups.iter().flat_map(|rollup| rollup.lost.iter().cloned()).collect();
         refuse_expired(&lost)?;
         Ok(plan)
-    }
-
-    /// Passes the series with rows in a time range whose name or tags would change to `visit`, table by table.
-    pub(crate) fn each_renamed(
-        &self,
-        tables: &Tables,
-        times: &RangeInclusive<i64>,
-        mut visit: impl FnMut(Renamed<'_>) -> Result<(), StoreError>,
-    ) -> Result<(), StoreError> {
-        let (matcher, times) = match &self.action {
-            Action::RenameTable { .. } => (None, times.clone()),
-            Action::SetTag { rows, .. } => {
-                let first = *times.start().max(rows.times.start());
-                let last = *times.end().min(rows.times.end());
-                (Some(Matcher::new(rows)?), first..=last)
-            }
-            _ => return Ok(()),
-        };
-        if times.is_empty() {
-            return Ok(());
-        }
-        for source in self.tables() {
-            let rollups = RollupEffect::all(tables, &source).into_iter().map(|it| it.table);
-            for table in rollups.chain([source]) {
-                let Some(view) = tables.view(&table, &times)? else { continue };
-                let selected = match &matcher {
-                    Some(matcher) => matcher.candidates(&view, &times),
-                    None => view.series_in(&times),
-                };
-                let edit = TableEdit::new(&table, &self.action);
-                let mut new_series = Series::default();
-                let with_new = |old| (old, new_series.add(edit.new_tags(view.all_series(), old)));
-                let numbers = selected.into_iter().map(with_new).collect();
-                visit(Renamed { view: &view, new_name: edit.new_name(), new_series, numbers })?;
-            }
-        }
-        Ok(())
     }
 }
 
@@ -145,19 +107,25 @@ impl Shared {
     pub(crate) fn check_as_replica(&self, correction: &Correction) -> Result<(), StoreError> {
         let tables = self.tables();
         let held = tables.clone().held();
+        // These volumes have rows that only other recorders hold.
         let elsewhere = tables
             .volumes
             .away()
             .filter(|(volume, content)| content.rows > 0 && held.volumes.get(volume.id).is_none());
-        let shared_until = elsewhere.map(|(volume, _)| volume.until).max();
+        let spread_until = elsewhere.map(|(volume, _)| volume.until).max();
+
         let plan = self.checked_plan(correction, &tables, &held)?;
         refuse_expired(&self.windows_below_floors(&plan))?;
-        shared_until.map_or(Ok(()), |until| require_whole_rows(correction, &plan, until))
+        if let Some(until) = spread_until {
+            require_whole_rows(correction, &plan, until)?;
+        }
+        Ok(())
     }
 
     /// The windows that a plan changes although the log has ordered their rows to expire.
     ///
-    /// Each replica removes such rows in its own time. One that is down cannot be asked, and may have only the windows left.
+    /// Each replica removes such rows in its own time. One that is down cannot be asked, and may
+    /// have only the windows left.
     fn windows_below_floors(&self, plan: &CorrectionPlan<'_>) -> Ranges {
         let mut windows = Vec::new();
         for rollup in &plan.rollups {
@@ -167,14 +135,15 @@ impl Shared {
             let edits = plan.edits.iter().filter(|edit| edit.table == rollup.source);
             let removed = edits.flat_map(|edit| edit.removed.values().flatten());
             let changed = removed
-                .map(|rows| rollup.window(rows.start().0))
+                .map(|stretch| rollup.window(stretch.start().time))
                 .chain(rollup.dirty.iter().cloned());
             windows.extend(changed.filter(|window| window.start < floor));
         }
         windows.into_iter().collect()
     }
 
-    /// `held` is the part of `tables` that this store would rewrite.
+    /// Makes the plan, with all checks that a single recorder needs. `held` is the part of `tables`
+    /// that this store would rewrite.
     pub(super) fn checked_plan<'c>(
         &self,
         correction: &'c Correction,
@@ -183,7 +152,11 @@ impl Shared {
     ) -> Result<CorrectionPlan<'c>, StoreError> {
         for table in correction.tables() {
             self.require_free_names(correction, tables, &table)?;
-            self.require_same_keeping(tables, &table, &correction.action.name_of(&table))?;
+            self.require_same_retention_and_rollups(
+                tables,
+                &table,
+                &correction.action.name_of(&table),
+            )?;
         }
         let plan = correction.exact_plan(tables)?;
         self.require_space(&plan, held)?;
@@ -196,9 +169,11 @@ impl Shared {
         tables: &Tables,
         table: &TableName,
     ) -> Result<(), StoreError> {
-        // A statement that has reached only some groups of a cluster is sent again.
-        let last = self.index.lock().listing.correction.summary.clone();
-        let is_repeated = last == correction.to_string();
+        // A statement that has reached only some groups of a cluster is sent again. A group that
+        // has applied it has the new name without the old one, and that is no conflict.
+        let last_summary = self.index.lock().listing.correction.summary.clone();
+        let is_repeated = last_summary == correction.to_string();
+
         let stored = tables.table(table);
         let new_name = correction.action.name_of(table);
         if new_name != *table {
@@ -209,6 +184,7 @@ impl Shared {
                 return Err(StoreError::uncorrectable(what, "choose another name, or drop it"));
             }
         }
+
         let fields = stored.map(|table| table.schema.read().fields()).unwrap_or_default();
         let exists = |name: &str| fields.iter().any(|field| *field.name == *name);
         for (from, to) in correction.action.field_names() {
@@ -224,7 +200,7 @@ impl Shared {
     }
 
     /// Retention and rollups select tables by name, so a new name could make history expire.
-    fn require_same_keeping(
+    fn require_same_retention_and_rollups(
         &self,
         tables: &Tables,
         old: &TableName,
@@ -232,15 +208,16 @@ impl Shared {
     ) -> Result<(), StoreError> {
         let retention = self.retention();
         let [old_age, new_age] =
-            [old, new].map(|it| self.table_max_age(&retention, it).unwrap_or(Duration::MAX));
+            [old, new].map(|table| self.table_max_age(&retention, table).unwrap_or(Duration::MAX));
         if new_age < old_age {
             return Err(StoreError::uncorrectable(
                 format!("rows of `{}` expire sooner than those of `{}`", new.name, old.name),
                 "first give both names the same --keep",
             ));
         }
-        let [old_rollups, new_rollups] =
-            [old, new].map(|it| configured_rollups(&tables.rollups, &tables.catalog.title(it)));
+
+        let [old_rollups, new_rollups] = [old, new]
+            .map(|table| configured_rollups(&tables.rollups, &tables.catalog.title(table)));
         match old_rollups.iter().find(|(every, _)| !new_rollups.contains_key(every)) {
             Some((_, rollup)) => Err(StoreError::uncorrectable(
                 format!("`{}` would no longer be updated for `{}`", rollup.policy(), new.name),
@@ -250,7 +227,8 @@ impl Shared {
         }
     }
 
-    /// A limit on size removes the oldest local data, which would be what has come back from the tier.
+    /// A limit on size removes the oldest local data, which would be what has come back from the
+    /// tier.
     fn require_within_limits(&self, added: u64, free: u64) -> Result<(), StoreError> {
         let stored: u64 = self.index.lock().listing.parts.iter().map(|entry| entry.bytes).sum();
         let retention = self.retention();
@@ -269,13 +247,16 @@ impl Shared {
     /// The old files stay until all new ones are written.
     fn require_space(&self, plan: &CorrectionPlan<'_>, held: &Tables) -> Result<(), StoreError> {
         let volumes = plan.offloaded_volumes(held)?;
-        let recalled: u64 = volumes.iter().filter_map(|it| it.away).map(|it| it.bytes).sum();
+        let contents = volumes.iter().filter_map(|volume| volume.away);
+        let recalled: u64 = contents.map(|content| content.bytes).sum();
+        // A recalled volume is on disk twice: as it comes back, and corrected.
         let mut needed = 2 * recalled;
         for file in &held.parts.files {
             if !plan.edits_of(held, file)?.is_empty() {
                 needed += file.entry.bytes;
             }
         }
+
         let free = self.options.files.free_bytes(&self.dir).unwrap_or(u64::MAX);
         if recalled > 0 {
             self.require_within_limits(2 * recalled, free)?;
@@ -295,7 +276,7 @@ impl Shared {
     }
 }
 
-/// `lost` has the windows that would have to be built again from expired rows.
+/// Fails if there are `lost` windows, which would have to be built again from expired rows.
 fn refuse_expired(lost: &Ranges) -> Result<(), StoreError> {
     let Some(lost) = lost.hull() else { return Ok(()) };
     let [start, end] = [lost.start, lost.end].map(timestamp_text);
@@ -309,13 +290,14 @@ fn refuse_expired(lost: &Ranges) -> Result<(), StoreError> {
     ))
 }
 
-/// Before `until`, the parts of a row and its windows may be on different recorders, each of which would judge only its own.
+/// Refuses to delete by value, or to rebuild windows, before `until`. There the parts of a row and
+/// its windows may be on different recorders, each of which would judge only its own.
 fn require_whole_rows(
     correction: &Correction,
     plan: &CorrectionPlan<'_>,
     until: i64,
 ) -> Result<(), StoreError> {
-    let until = plan.rollups.iter().map(|it| ceil(until, it.every)).max().unwrap_or(until);
+    let until = plan.rollups.iter().map(|rollup| ceil(until, rollup.every)).max().unwrap_or(until);
     let time = timestamp_text(until);
     let what = format!("the rows before {time} are spread over several recorders");
     if let Action::DeleteRows(rows) = &correction.action
@@ -324,6 +306,7 @@ fn require_whole_rows(
         let remedy = format!("add time >= '{time}', and delete older rows by time and tags");
         return Err(StoreError::uncorrectable(what, remedy));
     }
+
     let rebuilt = plan.rollups.iter().flat_map(|rollup| rollup.dirty.iter().cloned());
     let rebuilt: Ranges = rebuilt.filter(|window| window.end <= until).collect();
     let Some(rebuilt) = rebuilt.hull() else { return Ok(()) };

@@ -1,4 +1,8 @@
-//! Conditions on tags and fields.
+//! The conditions on tags and fields by which a correction selects rows.
+//!
+//! A [`Selection`] is plain data for the replicated log. A [`Matcher`] compiles it, and tests the
+//! tags once for each series. That leaves a [`SeriesCondition`], which needs only the results of
+//! the field tests for each row.
 
 use std::cmp::Ordering;
 use std::collections::HashMap;
@@ -13,13 +17,14 @@ use crate::base::StoreError;
 /// Some rows of a table.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Selection {
-    /// In nanoseconds since the Unix epoch.
+    /// The rows' times, in ns since the Unix epoch.
     pub times: RangeInclusive<i64>,
-    /// In postfix order. An empty condition holds for all rows.
+    /// The clauses in postfix order. An empty condition holds for all rows.
     pub condition: Vec<Clause>,
 }
 
-/// There is no negation, so taking an unknown test for passed can only select more.
+/// An operand or an operator of a condition. There is no negation, so taking an unknown test for
+/// passed can only select more.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Clause {
@@ -90,6 +95,8 @@ impl Operand {
     }
 }
 
+/// Compares two values. Numbers of all kinds compare with each other. Other mixed kinds, and NaN,
+/// have no order.
 fn order(left: Value<'_>, right: Value<'_>) -> Option<Ordering> {
     match (left, right) {
         (Value::Text(left), Value::Text(right)) => Some(left.cmp(right)),
@@ -112,8 +119,10 @@ fn integer(value: Value<'_>) -> Option<i128> {
 impl Test {
     /// Whether one of some values may pass, of which only the least and the greatest are known.
     pub(super) fn may_pass(&self, min: Value<'_>, max: Value<'_>) -> bool {
+        if !min.kind().is_number() {
+            return true;
+        }
         match self {
-            _ if !min.kind().is_number() => true,
             Self::Matches { .. } => true,
             Self::Compare(Comparison::Equal, operand) => {
                 Comparison::LessEqual.holds(min, operand)
@@ -136,12 +145,14 @@ pub(super) struct Matcher<'s> {
 
 /// A condition for one series, whose tags have been tested.
 pub(super) struct SeriesCondition {
-    steps: Vec<Step>,
+    steps: Vec<ConditionStep>,
+    /// The operands during an evaluation. It is kept so that a row needs no allocation.
     stack: Vec<bool>,
 }
 
-enum Step {
+enum ConditionStep {
     Constant(bool),
+    /// Stands for the next of the [`Matcher::field_tests`].
     NextField,
     And,
     Or,
@@ -183,16 +194,16 @@ impl<'s> Matcher<'s> {
         }
     }
 
-    pub fn for_series(&self, all: &Series, series: u32) -> SeriesCondition {
+    pub fn for_series(&self, all_series: &Series, series: u32) -> SeriesCondition {
         let steps = self.clauses.iter().map(|clause| match clause {
-            Clause::Constant(constant) => Step::Constant(*constant),
+            Clause::Constant(constant) => ConditionStep::Constant(*constant),
             Clause::Tag(name, test) => {
-                let value = all.tag(name).map_or("", |tag| all.value(series, tag));
-                Step::Constant(self.passes(test, Value::Text(value)))
+                let value = all_series.tag(name).map_or("", |tag| all_series.value(series, tag));
+                ConditionStep::Constant(self.passes(test, Value::Text(value)))
             }
-            Clause::Field(..) => Step::NextField,
-            Clause::And => Step::And,
-            Clause::Or => Step::Or,
+            Clause::Field(..) => ConditionStep::NextField,
+            Clause::And => ConditionStep::And,
+            Clause::Or => ConditionStep::Or,
         });
         SeriesCondition { steps: steps.collect(), stack: Vec::new() }
     }
@@ -207,16 +218,23 @@ impl<'s> Matcher<'s> {
 }
 
 impl SeriesCondition {
-    /// `passes` gives the result of a test, by its index in [`Matcher::field_tests`].
+    /// Evaluates the condition for one row. `passes` gives the result of a test, by its index in
+    /// [`Matcher::field_tests`].
     pub fn holds(&mut self, passes: impl Fn(usize) -> bool) -> bool {
         let stack = &mut self.stack;
-        let mut tests = 0..;
+        let mut next_test = 0;
         for step in &self.steps {
+            let mut pop = || stack.pop().unwrap_or(false);
             let result = match step {
-                Step::Constant(constant) => *constant,
-                Step::NextField => tests.next().is_some_and(&passes),
-                Step::And => [stack.pop(), stack.pop()] == [Some(true); 2],
-                Step::Or => [stack.pop(), stack.pop()].contains(&Some(true)),
+                ConditionStep::Constant(constant) => *constant,
+                ConditionStep::NextField => {
+                    let has_passed = passes(next_test);
+                    next_test += 1;
+                    has_passed
+                }
+                // `&&` and `||` could leave the second operand on the stack.
+                ConditionStep::And => pop() & pop(),
+                ConditionStep::Or => pop() | pop(),
             };
             stack.push(result);
         }

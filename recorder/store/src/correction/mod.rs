@@ -1,7 +1,12 @@
 //! Corrections of history: deleting rows by their values, and renaming or dropping what is stored.
 //!
-//! The result of a correction depends on the rows that it meets, so it must happen exactly once. It writes new files beside the old
-//! ones, and one commit of the index exchanges them (`docs/decisions/0045-corrections.md`).
+//! The result of a correction depends on the rows that it meets, so it must happen exactly once. It
+//! writes new files beside the old ones, and one commit of the index exchanges them
+//! (`docs/decisions/0045-corrections.md`).
+//!
+//! A `request` becomes a `plan`, with an `edit` for each table; `delete_rows` and `set_tag` find
+//! the rows for that. `check` refuses a plan whose result would be wrong, and `apply` has `rewrite`
+//! write the new files before it commits them.
 //!
 //! ```
 //! use tidewire_store::correction::{Action, Correction};
@@ -29,6 +34,7 @@ mod condition;
 mod delete_rows;
 mod edit;
 mod plan;
+mod renamed;
 mod request;
 mod rewrite;
 mod set_tag;
@@ -37,4 +43,5 @@ pub use crate::index::LogPosition;
 pub use apply::last_position;
 pub use check::Removed;
 pub use condition::{Clause, Comparison, Operand, Selection, Test};
+pub(crate) use edit::tags;
 pub use request::{Action, Correction};

@@ -1,4 +1,7 @@
-//! The effect of a correction on one snapshot.
+//! The plan of a correction: its effect on one snapshot, worked out before anything is changed.
+//!
+//! It has an edit for each affected table. Rollups are tables too and get edits of their own. For
+//! them the plan also notes which windows have to be built again.
 
 use std::ops::{ControlFlow, Range, RangeInclusive};
 
@@ -22,8 +25,11 @@ pub struct CorrectionPlan<'c> {
 
 /// One rollup of a corrected table.
 pub struct RollupEffect {
+    /// The corrected table.
     pub source: TableName,
+    /// The table with the rollup's rows.
     pub table: TableName,
+    /// The length of a window in ns.
     pub every: i64,
     /// Where rows may have expired.
     gone: Ranges,
@@ -40,16 +46,16 @@ impl RollupEffect {
         if rolled.is_some_and(|rolled| rolled.is_topic) {
             return Vec::new();
         }
-        let fixed = tables.rollups.iter().map(|rollup| rollup.fixed).max().unwrap_or(i64::MIN);
+
         let marked = rolled.map(|rolled| rolled.gone()).unwrap_or_default();
-        let gone = marked.union(&(i64::MIN..fixed).into());
-        let mut all = Vec::new();
+        let gone = marked.union(&tables.expired_without_marks());
+        let mut rollups = Vec::new();
         for table in tables.catalog.tables_of(&source.database) {
             if table.name == source.name
                 && named_source(table).as_ref() == Some(source)
                 && let Some(every) = Rollup::named_length(table).filter(|every| *every > 0)
             {
-                all.push(Self {
+                rollups.push(Self {
                     source: source.clone(),
                     table: table.clone(),
                     every,
@@ -59,7 +65,7 @@ impl RollupEffect {
                 });
             }
         }
-        all
+        rollups
     }
 
     pub fn window(&self, time: i64) -> Range<i64> {
@@ -72,11 +78,12 @@ impl RollupEffect {
         self.window(*times.start()).start..=self.window(*times.end()).end - 1
     }
 
+    /// Whether rows of the window around a time may have expired.
     pub fn has_expired(&self, time: i64) -> bool {
         self.gone.overlaps(&self.window(time))
     }
 
-    /// Notes that a stored window is removed.
+    /// Notes that a stored window is removed, and has to be built again.
     pub fn rebuild(&mut self, start: i64) {
         self.dirty.push(self.window(start));
         if self.has_expired(start) {
@@ -96,7 +103,7 @@ impl CorrectionPlan<'_> {
         for edit in self.edits.iter().filter(|edit| edit.overlaps(&file.entry)) {
             let part = file.open(&tables.registry, &tables.cache)?;
             let Some(table) = tables.registry.find(&edit.table) else { continue };
-            let mut series = part.of_table(table.id).flat_map(|own| own.series());
+            let mut series = part.of_table(table.id).flat_map(|stored| stored.series());
             if series.any(|series| edit.changes_series(*series)) {
                 found.push(edit);
             }
@@ -109,10 +116,10 @@ impl CorrectionPlan<'_> {
         let mut found = Vec::new();
         for (volume, content) in tables.volumes.away() {
             let files = tables.borrowed.tables(volume, &content)?;
-            let changes = |edit: &TableEdit<'_>| {
+            let may_change = |edit: &TableEdit<'_>| {
                 files.iter().any(|file| edit.overlaps(&file.entry) && file.may_have(&edit.table))
             };
-            if self.edits.iter().any(changes) {
+            if self.edits.iter().any(may_change) {
                 found.push(*volume);
             }
         }
@@ -120,7 +127,8 @@ impl CorrectionPlan<'_> {
     }
 }
 
-/// Visits the rows of some series in the order of their keys, each with its index in the cells of `fields`.
+/// Visits the rows of some series, series by series and in the order of their keys. `visit` gets
+/// the series, the key, a piece with the cells of `fields`, and the row's index in those.
 pub fn each_row(
     view: &TableView,
     series: &[u32],
@@ -128,12 +136,13 @@ pub fn each_row(
     times: &RangeInclusive<i64>,
     mut visit: impl FnMut(u32, RowKey, &Piece<'_>, usize),
 ) -> Result<(), StoreError> {
+    // The arrival numbers of an event table are read as one more field.
     let with_arrival: Vec<usize> = fields.iter().copied().chain(view.arrival()).collect();
     let want = Want { times: times.clone(), ..Want::new(series, &with_arrival) };
     let read = view.read(&want, &mut |series, piece| {
         let arrivals = piece.cells.get(fields.len()).copied().flatten();
         for (time, row) in piece.times.iter().zip(piece.rows.clone()) {
-            visit(series, (*time, arrival(arrivals, row)), piece, row);
+            visit(series, RowKey { time: *time, arrival: arrival(arrivals, row) }, piece, row);
         }
         ControlFlow::Continue(())
     });

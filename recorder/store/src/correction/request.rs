@@ -9,6 +9,7 @@ use super::condition::{Matcher, Selection};
 use crate::base::StoreError;
 use crate::catalog::Table;
 
+/// A change to the stored rows of a table.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Correction {
     /// The tables of one name in several retention policies. Their rollups follow them.
@@ -20,15 +21,15 @@ pub struct Correction {
 #[non_exhaustive]
 pub enum Action {
     DeleteRows(Selection),
-    /// The selection may not test fields. An empty value removes the tag from those rows.
+    /// Gives some rows a tag. The selection may not test fields. An empty value removes the tag.
     SetTag {
         rows: Selection,
         tag: String,
         value: String,
     },
-    /// The rows stay, even if they have no other value.
+    /// Removes fields. The rows stay, even if they have no other value.
     DropFields(Vec<String>),
-    /// The fields that are named `from` plus one of the suffixes are renamed in the same way.
+    /// Renames a field, and likewise those that are named `from` plus one of the suffixes.
     RenameField {
         from: String,
         to: String,
@@ -58,6 +59,7 @@ impl Correction {
 }
 
 impl Action {
+    /// Whether it changes names or columns, and so concerns every row.
     pub(super) fn changes_schema(&self) -> bool {
         !matches!(self, Self::DeleteRows(_) | Self::SetTag { .. })
     }
@@ -68,7 +70,9 @@ impl Action {
             Self::DropFields(names) => names.iter().map(|name| (name.clone(), None)).collect(),
             Self::RenameField { from, to, suffixes } => {
                 let suffixes = suffixes.iter().map(String::as_str).chain([""]);
-                suffixes.map(|end| (format!("{from}{end}"), Some(format!("{to}{end}")))).collect()
+                suffixes
+                    .map(|suffix| (format!("{from}{suffix}"), Some(format!("{to}{suffix}"))))
+                    .collect()
             }
             _ => Vec::new(),
         }
@@ -83,6 +87,7 @@ impl Action {
     }
 }
 
+/// The index stores this text, and a repeated correction is recognised by it.
 impl fmt::Display for Correction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(table) = self.tables.first() {

@@ -1,4 +1,7 @@
-//! Writes the corrected rows of a file into new, unlisted files.
+//! Writes the corrected rows of a file into new files, which the index does not list yet.
+//!
+//! The tables that stay as they are go into one file together. Each edited table is read in
+//! *portions*, which are corrected and sorted in memory, and become a file each.
 
 use std::collections::HashMap;
 use std::ops::{ControlFlow, RangeInclusive};
@@ -6,14 +9,15 @@ use std::sync::Arc;
 
 use tidewire_table::{Batch, Cells, Column, Layer, Piece, Table, TableView, Want, arrival, part};
 
-use super::edit::{TableEdit, tags};
+use super::edit::{RowKey, TableEdit, tags};
 use crate::base::StoreError;
 use crate::engine::Shared;
 use crate::index::Entry;
 use crate::maintenance::compaction::rewrite::OmittedRows;
 use crate::rows::{RowFile, table_error};
 
-/// New tags change the order of rows, so they are sorted in memory. Each portion of this size becomes a file.
+/// New tags change the order of rows, so they are sorted in memory. Each portion of this size
+/// becomes a file.
 const PORTION_BYTES: usize = 64 << 20;
 
 /// A row takes this much for its time and its series.
@@ -39,11 +43,13 @@ impl<'s> Replacement<'s> {
         Self { shared, old: Vec::new(), new: Vec::new() }
     }
 
-    /// The new files keep the seq of the old one, and so its place among overwrites, volumes and the progress of rollups.
+    /// Writes the successors of a file, if there are edits for it. They keep the journal seq of the
+    /// old one, and so its place among overwrites, volumes and the progress of rollups.
     pub fn add(&mut self, file: &Arc<RowFile>, edits: &[&TableEdit<'_>]) -> Result<(), StoreError> {
         if edits.is_empty() {
             return Ok(());
         }
+
         let shared = self.shared;
         let edit_of = |table: &Table| edits.iter().find(|edit| edit.table == table.name);
         let other_tables = shared.merge_rows(
@@ -55,7 +61,8 @@ impl<'s> Replacement<'s> {
             &|| false,
         )?;
         self.new.extend(other_tables.into_file()?);
-        for stored in file.open(&shared.registry(), &shared.cache)?.tables() {
+
+        for stored in shared.open_row_file(file)?.tables() {
             if let Some(edit) = edit_of(stored.table()) {
                 let view =
                     TableView::columns(stored.table().clone(), vec![Layer::Part(stored.clone())]);
@@ -75,6 +82,7 @@ impl<'s> Replacement<'s> {
         let mut series = view.series_in(&ALL_TIMES);
         view.all_series().sort(&mut series);
         let fields: Vec<usize> = (0..view.fields().len()).collect();
+
         let mut portion = Portion::new(view, edit);
         let mut written = Ok(());
         let read = view.read(&Want::new(&series, &fields), &mut |series, piece| {
@@ -98,8 +106,10 @@ impl<'s> Replacement<'s> {
         let Some(table) = runs.first().map(|(table, _)| table.clone()) else { return Ok(()) };
         let layers = runs.into_iter().map(|(_, run)| Layer::Run(Arc::new(run))).collect();
         let entry = self.shared.write_row_file(old.seq, vec![old.number], |writer, output| {
-            part::merge(writer, &table, layers, &ALL_TIMES, None, &mut |it| output.drain(it))
-                .map_err(table_error)
+            part::merge(writer, &table, layers, &ALL_TIMES, None, &mut |writer| {
+                output.drain(writer)
+            })
+            .map_err(table_error)
         })?;
         self.new.extend(entry);
         // The file of an abandoned store may be incomplete.
@@ -107,33 +117,43 @@ impl<'s> Replacement<'s> {
     }
 }
 
-/// Corrected rows in memory. They have a registry of their own, so that queries see no new name before the commit.
+/// Corrected rows in memory. They have a registry of their own, so that queries see no new name
+/// before the commit.
 struct Portion<'a> {
     view: &'a TableView,
     edit: &'a TableEdit<'a>,
-    /// Each new column with the numbers of the old ones that fill it. There are two if a write took the new name after the check.
-    columns: Vec<(Column, Vec<usize>)>,
+    columns: Vec<NewColumn>,
+    /// The old column with the arrival numbers of an event table.
     arrival_column: Option<usize>,
     batch: Batch,
     bytes: usize,
 }
 
+struct NewColumn {
+    column: Column,
+    /// The numbers of the old columns that fill it. There are two if a write took the new name
+    /// after the correction was checked.
+    sources: Vec<usize>,
+}
+
 impl<'a> Portion<'a> {
     fn new(view: &'a TableView, edit: &'a TableEdit<'a>) -> Self {
         let schema = view.table().schema.read();
-        let mut columns: Vec<(Column, Vec<usize>)> = Vec::new();
-        let mut places = HashMap::new();
+        let mut successors = edit.new_columns(&schema);
         // Writers may have added columns since the view was taken.
-        for (old, new) in
-            edit.new_columns(&schema).into_iter().enumerate().take(view.fields().len())
-        {
+        successors.truncate(view.fields().len());
+
+        let mut columns: Vec<NewColumn> = Vec::new();
+        let mut places = HashMap::new();
+        for (old, new) in successors.into_iter().enumerate() {
             let Some(new) = new else { continue };
             let place = *places.entry(new.clone()).or_insert(columns.len());
             if place == columns.len() {
-                columns.push((new, Vec::new()));
+                columns.push(NewColumn { column: new, sources: Vec::new() });
             }
-            columns[place].1.push(old);
+            columns[place].sources.push(old);
         }
+
         let arrival_column = schema.arrival().map(|number| number as usize);
         Self { view, edit, columns, arrival_column, batch: Batch::new(Arc::default()), bytes: 0 }
     }
@@ -141,16 +161,20 @@ impl<'a> Portion<'a> {
     fn add(&mut self, series: u32, piece: &Piece<'_>) {
         let edit = self.edit;
         let arrivals = self.arrival_column.and_then(|column| *piece.cells.get(column)?);
-        let rows = piece.rows.clone().zip(piece.times);
-        let kept =
-            rows.filter(|(row, time)| !edit.removes(series, (**time, arrival(arrivals, *row))));
-        let (kept, times): (Vec<u32>, Vec<i64>) =
-            kept.map(|(row, time)| (row as u32, *time)).unzip();
+        let mut kept: Vec<u32> = Vec::new();
+        let mut times = Vec::new();
+        for (row, &time) in piece.rows.clone().zip(piece.times) {
+            if !edit.removes(series, RowKey { time, arrival: arrival(arrivals, row) }) {
+                kept.push(row as u32);
+                times.push(time);
+            }
+        }
         if kept.is_empty() {
             return;
         }
+
         let mut columns = Vec::new();
-        for (column, sources) in &self.columns {
+        for NewColumn { column, sources } in &self.columns {
             let gathered = sources.iter().filter_map(|old| Some(piece.cells[*old]?.gather(&kept)));
             if let Some(cells) = gathered.reduce(overlay) {
                 self.bytes += cells.bytes();
@@ -158,16 +182,17 @@ impl<'a> Portion<'a> {
             }
         }
         self.bytes += ROW_BYTES * kept.len();
+
         let rows = self.batch.rows(&edit.new_name());
         let unchanged = rows.series(tags(self.view.all_series(), series));
         let retagged = rows.series(edit.new_tags(self.view.all_series(), series));
-        let new_series = |time: &i64| if edit.retags(series, *time) { retagged } else { unchanged };
-        let new_series: Vec<u32> = times.iter().map(new_series).collect();
+        let series_at = |time: &i64| if edit.retags(series, *time) { retagged } else { unchanged };
+        let new_series: Vec<u32> = times.iter().map(series_at).collect();
         rows.extend(&new_series, times, columns);
     }
 }
 
-/// Where both have a value, that of the newer column counts.
+/// Merges two columns. Where both have a value, that of the newer one counts.
 fn overlay(older: Cells, newer: Cells) -> Cells {
     let mut cells = Cells::new(older.kind());
     for row in 0..older.len() {
