@@ -1,4 +1,7 @@
-//! What goes through the replicated log.
+//! The data that a store hands to its replicator for the replicated log, beside plain batches of
+//! rows.
+//!
+//! Every replica has to understand it, so none of it has ids that are local to a store.
 
 use std::fmt::Debug;
 use std::ops::RangeInclusive;
@@ -66,14 +69,15 @@ pub enum Change {
     Topic { meta: Box<TopicMeta> },
 }
 
-/// The deletion of some series as a [`Change`], which names them by their tags. `None` if there is no such table.
+/// The deletion of some series as a [`Change`], which names them by their tags. `None` if there is
+/// no such table.
 pub fn deletion(
     shared: &Shared,
     name: &TableName,
     series: &[u32],
     times: &RangeInclusive<i64>,
 ) -> Option<Change> {
-    let known = shared.registry().find(name)?.series.read().clone();
-    let (first, last) = (*times.start(), *times.end());
-    Some(Change::Delete { table: name.into(), series: tags_of(&known, series), first, last })
+    let all_series = shared.registry().find(name)?.series.read().clone();
+    let (first, last) = times.clone().into_inner();
+    Some(Change::Delete { table: name.into(), series: tags_of(&all_series, series), first, last })
 }

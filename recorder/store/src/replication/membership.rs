@@ -1,17 +1,17 @@
-//! The members of a cluster.
+//! What a replicator reports about the members of its cluster, for status pages and health checks.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
 use serde::{Deserialize, Serialize};
 
-/// Is called with the name of a failed peer.
+/// A callback that gets the name of a failed peer.
 pub type OnPeerDown = Box<dyn Fn(&str) + Send + Sync>;
 
 /// A recorder in a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// Its address for peers.
+    /// The recorder's address for peers.
     pub address: String,
     /// Whether it is the recorder that reports this list.
     pub here: bool,
@@ -23,8 +23,9 @@ pub struct Member {
     pub answers: bool,
     /// Log entries that it has not applied yet.
     pub behind: u64,
+    /// Whether its disk refuses writes.
     pub full: bool,
-    /// Its address for clients, as it has bound it.
+    /// The recorder's address for clients, as it has bound it.
     pub http: String,
     pub bytes_on_disk: u64,
     /// Free space on its disk, if it reports that.
@@ -53,9 +54,9 @@ pub struct ClusterCondition {
     pub reachable_voters: usize,
     /// Log entries that it has not applied yet.
     pub entries_behind: u64,
-    /// By name, whether a majority of each responds.
+    /// For each other replica group by name, whether a majority of it responds.
     pub other_groups: BTreeMap<String, bool>,
-    /// What needs a person, of other recorders and groups.
+    /// Problems of other recorders and groups that need an operator.
     pub warnings: Vec<String>,
     /// Those of the warnings that tell of another recorder's background work.
     pub failing_peers: Vec<String>,

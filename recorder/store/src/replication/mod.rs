@@ -1,8 +1,9 @@
 //! Replication: several stores that apply the same writes in the same order.
 //!
-//! A replicated store passes each write to its [`Replicator`], which commits it on all replicas. Each replica then calls
-//! [`Store::apply_rows`](crate::Store::apply_rows) or [`Store::apply_change`](crate::Store::apply_change). Applying the tail of
-//! that log again changes nothing, so a store may resume a little before where it stopped.
+//! A replicated store passes each write to its [`Replicator`], which commits it on all replicas.
+//! Each replica then calls [`Store::apply_rows`](crate::Store::apply_rows) or
+//! [`Store::apply_change`](crate::Store::apply_change). Applying the tail of that log again changes
+//! nothing, so a store may resume a little before where it stopped.
 //!
 //! Consensus and transport are the replicator's business: see `tidewire-cluster`.
 //!
@@ -87,30 +88,40 @@ pub use placement::{Placement, PlacementChange, VolumePlacement};
 pub use samples::Samples;
 pub use seen::SeenSamples;
 
-/// Commits writes on all replicas. A write that returns an error, as without a quorum, may be applied all the same.
+/// Commits writes on all replicas. A write that returns an error, as without a quorum, may be
+/// applied all the same.
+///
+/// Only [`Self::rows`] and [`Self::change`] are required. The other methods also let the recorder,
+/// the query engine and the server reach the cluster through the store.
 pub trait Replicator: Debug + Send + Sync {
-    /// Returns once a batch of rows (`docs/reference/file-formats.md` has its bytes) is committed and this store has applied it. A batch whose key
-    /// is known is skipped.
+    /// Returns once a batch of rows (`docs/reference/file-formats.md` has its bytes) is committed
+    /// and this store has applied it. A batch whose key is known is skipped.
     fn rows(&self, batch: Vec<u8>, key: Option<IdempotencyKey>)
     -> Result<WriteOutcome, StoreError>;
 
-    /// As [`Self::rows`], for a batch that is not encoded yet. A sharded cluster splits it.
+    /// Encodes a batch and commits it as [`Self::rows`] does. A sharded cluster splits it first.
     fn write(&self, batch: Batch, key: Option<IdempotencyKey>) -> Result<WriteOutcome, StoreError> {
-        to_bytes(batch)?.map_or(Ok(WriteOutcome::Written), |batch| self.rows(batch, key))
+        match to_bytes(batch)? {
+            Some(encoded) => self.rows(encoded, key),
+            None => Ok(WriteOutcome::Written),
+        }
     }
 
+    /// Access to the other replica groups, if the cluster supports sharding.
     #[doc(hidden)]
     fn shards(&self) -> Option<Arc<dyn shards::Shards>> {
         None
     }
 
-    /// This replica's own tier.
+    /// The object store to which this replica offloads volumes (partitions of old data), if it has
+    /// one.
     #[doc(hidden)]
     fn tier(&self) -> Option<Arc<dyn RemoteVolumes>> {
         None
     }
 
-    /// Begins a volume on all replicas, for their tiers. Returns `false` if that is up to another one.
+    /// Begins a volume on all replicas, for their tiers. Returns `false` if that is up to another
+    /// one.
     #[doc(hidden)]
     fn begin_volume(&self, until: i64) -> bool {
         let _ = until;
@@ -127,7 +138,8 @@ pub trait Replicator: Debug + Send + Sync {
     /// Replicates a change of databases, tables or topics.
     fn change(&self, change: Change) -> Result<(), StoreError>;
 
-    /// Replicates a deletion. `resolved` is its effect on this recorder now, for replicas that do not support predicates.
+    /// Replicates a deletion. `resolved` is its effect on this recorder now, for replicas that do
+    /// not support predicates.
     fn delete(&self, deletion: Deletion, resolved: Vec<Change>) -> Result<(), StoreError> {
         let _ = deletion;
         resolved.into_iter().try_for_each(|change| self.change(change))
@@ -147,14 +159,15 @@ pub trait Replicator: Debug + Send + Sync {
         Err(restore::invalid("the replicas do not accept a restore"))
     }
 
-    /// Replicates rollup rows that were computed when this store had [reached](Self::reached) `basis`, and returns the basis for
-    /// further ones. Returns `None` and skips them if rows were deleted or other rollups written since.
+    /// Replicates rollup rows that were computed when this store had [reached](Self::reached)
+    /// `basis`, and returns the basis for further ones. Returns `None` and skips them if rows were
+    /// deleted or other rollups written since.
     fn rollups(&self, batch: Vec<u8>, basis: u64) -> Result<Option<u64>, StoreError> {
         self.rows(batch, None).map(|_| Some(basis))
     }
 
-    /// Returns once samples that this recorder has captured from the bus are committed, with the number of duplicates that other
-    /// recorders had submitted before.
+    /// Returns once samples that this recorder has captured from the bus are committed, with the
+    /// number of duplicates that other recorders had submitted before.
     fn captured(&self, captured: Captured) -> Result<u64, StoreError> {
         let _ = captured;
         Err(StoreError::Alone { what: "the replicas do not accept samples".to_owned() })
@@ -166,7 +179,8 @@ pub trait Replicator: Debug + Send + Sync {
         0
     }
 
-    /// How many recorders precede this one in submitting a topic's samples. It changes with the live members.
+    /// How many recorders precede this one in submitting a topic's samples. It changes with the
+    /// live members.
     fn rank(&self, topic: &str) -> usize {
         let _ = topic;
         0
@@ -184,11 +198,11 @@ pub trait Replicator: Debug + Send + Sync {
         None
     }
 
-    /// Announces this recorder's name on the bus to its peers, and registers a callback for the names of failed peers. `None` ends
-    /// both.
+    /// Announces this recorder's name on the bus to its peers, and registers a callback for the
+    /// names of failed peers. `None` ends both.
     #[doc(alias = "announce")]
-    fn introduce(&self, own: Option<(String, OnPeerDown)>) {
-        let _ = own;
+    fn introduce(&self, announcement: Option<(String, OnPeerDown)>) {
+        let _ = announcement;
     }
 
     /// The index of the last log entry that this store has applied.
@@ -219,13 +233,15 @@ pub trait Replicator: Debug + Send + Sync {
         Err(io::ErrorKind::Unsupported.into())
     }
 
-    /// Sets the handler for connections that peers make with [`Self::visit`]. The store never calls this.
+    /// Sets the handler for connections that peers make with [`Self::visit`]. The store never calls
+    /// this.
     #[doc(alias = "accept")]
     fn welcome(&self, handler: ConnectionHandler) {
         let _ = handler;
     }
 
-    /// The files of an offloaded volume, from a peer that holds it. An unchanged volume yields the same files again.
+    /// The files of an offloaded volume, from a peer that holds it. An unchanged volume yields the
+    /// same files again.
     ///
     /// # Errors
     /// No peer can serve it.
@@ -235,7 +251,8 @@ pub trait Replicator: Debug + Send + Sync {
         Err("no peer serves volumes".to_owned())
     }
 
-    /// Counts remote files that became unreadable because their peer failed. A query that failed meanwhile can be retried.
+    /// Counts remote files that became unreadable because their peer failed. A query that failed
+    /// meanwhile can be retried.
     fn lost(&self) -> u64 {
         0
     }
@@ -261,14 +278,14 @@ pub trait Replicator: Debug + Send + Sync {
         Vec::new()
     }
 
-    /// It asks no peer, so it returns at once.
+    /// The cluster as this recorder has lately seen it. It asks no peer, so it returns at once.
     #[doc(hidden)]
     fn condition(&self) -> Option<ClusterCondition> {
         None
     }
 
-    /// Has the replicas of each group compare their rows. It returns `None` until they have: repeat it with the same `request`, which is
-    /// a random number.
+    /// Has the replicas of each group compare their rows. It returns `None` until they have: repeat
+    /// it with the same `request`, which is a random number.
     #[doc(hidden)]
     fn compare_replicas(&self, request: u64) -> Option<Vec<checksum::Comparison>> {
         let _ = request;
@@ -317,16 +334,21 @@ impl RemoteVolumes for Arc<dyn Replicator> {
     }
 
     fn remove(&self, volume: u64, what: &Removal<'_>) -> Result<Option<Content>, String> {
-        self.tier().filter(|tier| tier.holds(volume)).map_or(Ok(None), |it| it.remove(volume, what))
+        match self.tier() {
+            Some(tier) if tier.holds(volume) => tier.remove(volume, what),
+            _ => Ok(None),
+        }
     }
 }
 
 impl StoreReader {
-    /// Opens the recording of a replica, as [`Self::open`] does. Offloaded volumes are read from the other replicas.
+    /// Opens the recording of a replica, as [`Self::open`] does. Offloaded volumes are read from
+    /// the other replicas.
     pub fn open_among(
         dir: impl AsRef<Path>,
         replicator: Option<Arc<dyn Replicator>>,
     ) -> Result<Self, StoreError> {
-        Self::open_with(dir.as_ref(), replicator.map(|it| Arc::new(it) as Arc<dyn RemoteVolumes>))
+        let peers = replicator.map(|replicator| Arc::new(replicator) as Arc<dyn RemoteVolumes>);
+        Self::open_with(dir.as_ref(), peers)
     }
 }

@@ -1,11 +1,15 @@
 //! The placement of volumes on recorders, as operators see and change it.
+//!
+//! A *volume* is a partition of old data. Recent data is on every recorder of a replica group, but
+//! a volume need only be on some.
 
 use serde::{Deserialize, Serialize};
 
 /// Which recorders hold each volume.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Placement {
-    /// The replication factor of volumes. If the cluster is no larger, every recorder holds everything.
+    /// The replication factor of volumes. If the cluster is no larger, every recorder holds
+    /// everything.
     pub copies: usize,
     /// The age in seconds at which data is put into volumes.
     pub after_s: u64,

@@ -1,6 +1,10 @@
-//! Restoring into a running store: a recording is read as [`Part`]s, which that store adds to its own data.
+//! Restoring into a running store: a recording is read as [`Part`]s, which that store adds to its
+//! own data.
 //!
 //! Adding a part twice changes nothing, so an interrupted restore is simply run again.
+//!
+//! This file has the parts and their sender, the [`Exporter`]. Of a rollup it sends only the
+//! windows whose rows have expired, together with the *marks* that say so.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +12,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tidewire_table::TableName;
 
-use super::shards::transfer::{send_rows, send_samples};
+use super::shards::batches::{send_rows, send_samples};
 use super::shards::{INTERNAL_DATABASE, MovedMarks, Share};
 use crate::base::StoreError;
 use crate::catalog::TopicMeta;
@@ -23,9 +27,10 @@ pub enum Part {
     Description(Description),
     /// An encoded batch.
     Rows(Bytes),
-    /// The same for a rollup. Windows that the receiver has are left out, since its own may have more rows.
+    /// An encoded batch of a rollup. The receiver skips windows that it has, since its own may have
+    /// more rows.
     Rollups(Bytes),
-    /// The same for the rollups of a topic, which a cluster divides by collection point.
+    /// An encoded batch of a topic's rollup, which a cluster divides by collection point.
     RollupsOfTopic(Bytes),
     /// Encoded [`Samples`](super::Samples).
     Samples(Bytes),
@@ -47,7 +52,8 @@ pub enum Description {
 #[derive(Debug, Serialize, Deserialize)]
 pub struct RestoredMarks {
     pub marks: MovedMarks,
-    /// The times at which the owners of rows must not change. A row of a rollup spans each, and has both expired and remaining rows.
+    /// The times at which the owners of rows must not change. A row of a rollup spans each, and has
+    /// both expired and remaining rows.
     pub undivided: Ranges,
 }
 
@@ -62,13 +68,14 @@ pub struct Selection {
 /// A table or topic of a recording.
 #[derive(Clone, Debug)]
 pub struct Source {
-    /// Its name in SQL.
+    /// The name in SQL.
     pub title: String,
     /// A topic counts as a table of the default database.
     pub name: TableName,
     is_topic: bool,
 }
 
+// The first byte of an encoded part.
 const DESCRIPTION: u8 = 0;
 const ROWS: u8 = 1;
 const ROLLUPS_OF_TOPIC: u8 = 2;
@@ -115,7 +122,7 @@ impl Source {
     /// Whether this is its title, or its name with its database and retention policy.
     pub fn is_named(&self, wanted: &str) -> bool {
         let TableName { database, policy, name } = &self.name;
-        wanted == self.title || !self.is_topic && wanted == format!("{database}.{policy}.{name}")
+        wanted == self.title || (!self.is_topic && wanted == format!("{database}.{policy}.{name}"))
     }
 }
 
@@ -127,7 +134,7 @@ impl Selection {
 
     fn includes_database(&self, name: &str) -> bool {
         let is_everything = self.tables.is_empty() && self.databases.is_empty();
-        is_everything || self.databases.iter().any(|it| it == name)
+        is_everything || self.databases.iter().any(|database| database == name)
     }
 }
 
@@ -135,7 +142,8 @@ impl Selection {
 pub struct Exporter<'a> {
     reader: &'a StoreReader,
     tables: Tables,
-    /// The times at which its own rollups are in parts.
+    /// The times at which the recording's series have changed their replica group. Its windows are
+    /// stored in parts there.
     cuts: BTreeSet<i64>,
 }
 
@@ -168,7 +176,8 @@ impl<'a> Exporter<'a> {
         sources
     }
 
-    /// Sends the selected databases, and those of the selected tables, with their retention policies.
+    /// Sends the selected databases, and those of the selected tables, with their retention
+    /// policies.
     pub fn send_databases(
         &self,
         selection: &Selection,
@@ -179,14 +188,16 @@ impl<'a> Exporter<'a> {
         for (name, database) in &self.tables.catalog().databases {
             let is_wanted = needed.contains(name) || selection.includes_database(name);
             if is_wanted && name != INTERNAL_DATABASE {
-                let (name, database) = (name.clone(), database.clone());
-                send(Part::Description(Description::Database { name, database }))?;
+                let description =
+                    Description::Database { name: name.clone(), database: database.clone() };
+                send(Part::Description(description))?;
             }
         }
         Ok(())
     }
 
-    /// Sends a table or topic. The receiver builds its rollups again, except where their rows have expired.
+    /// Sends a table or topic. The receiver builds its rollups again, except where their rows have
+    /// expired.
     pub fn send_source(&self, source: &Source, send: &mut SendPart<'_>) -> Result<(), StoreError> {
         if source.is_topic {
             self.reader.require_whole(&source.title)?;
@@ -194,18 +205,21 @@ impl<'a> Exporter<'a> {
             let types = types.iter().map(|meta| TopicMeta::clone(meta)).collect();
             send(Part::Description(Description::Topic(types)))?;
         }
-        // IMPORTANT: marks, rollups, rows. The receiver would remove windows without rows, and rebuild windows from too few.
+
+        // IMPORTANT: the order is marks, rollups, rows. Otherwise the receiver would remove windows
+        // without rows, and rebuild windows from too few.
         if let Some(marks) = self.marks(source) {
             let undivided = self.undivided(source, &marks)?;
             let restored = RestoredMarks { marks: marks.clone(), undivided };
             send(Part::Description(Description::Marks(restored.into())))?;
-            let kind: fn(Bytes) -> Part =
+            let to_part: fn(Bytes) -> Part =
                 if source.is_topic { Part::RollupsOfTopic } else { Part::Rollups };
             for (every, marks) in &marks.rollups {
                 let rollup = rollup_table(&source.name, *every);
-                self.send_table(&rollup, &marks.gone().outward(*every), kind, send)?;
+                self.send_table(&rollup, &marks.gone().outward(*every), to_part, send)?;
             }
         }
+
         if source.is_topic {
             let send = &mut |bytes: Vec<u8>| send(Part::Samples(bytes.into()));
             send_samples(self.reader, &Scan::topic(source.title.clone()), send)
@@ -214,6 +228,7 @@ impl<'a> Exporter<'a> {
         }
     }
 
+    /// The marks to send. A table without expired rows gets empty ones, which carry its columns.
     fn marks(&self, source: &Source) -> Option<MovedMarks> {
         let marks = MovedMarks::of(&self.tables, &source.name, &Ranges::all());
         // A table and a topic may have the same name. The marks are those of one of them.
@@ -225,7 +240,8 @@ impl<'a> Exporter<'a> {
         Some(MovedMarks { source: (&source.name).into(), table, rollups: Vec::new() })
     }
 
-    /// See [`RestoredMarks::undivided`].
+    /// The insides of the windows that have both expired and remaining rows. Such a window cannot
+    /// be built again in parts, so the receiver's owners must not change there.
     fn undivided(&self, source: &Source, marks: &MovedMarks) -> Result<Ranges, StoreError> {
         let mut insides = Vec::new();
         for (every, marks) in &marks.rollups {
@@ -239,6 +255,7 @@ impl<'a> Exporter<'a> {
                     .extend(with_rows.iter().map(|start| start + 1..start.saturating_add(*every)));
             }
         }
+
         let own_cuts: Ranges = self.cuts.iter().map(|cut| *cut..cut.saturating_add(1)).collect();
         // A change of owners after the last row divides nothing.
         let until_last_row = Ranges::from(i64::MIN..=self.last_time(source)?);
@@ -260,15 +277,16 @@ impl<'a> Exporter<'a> {
         &self,
         name: &TableName,
         times: &Ranges,
-        kind: fn(Bytes) -> Part,
+        to_part: fn(Bytes) -> Part,
         send: &mut SendPart<'_>,
     ) -> Result<(), StoreError> {
         for times in times.iter() {
+            // The greatest time stands for an open end, and is included.
             let last = if times.end == i64::MAX { times.end } else { times.end - 1 };
             let times = times.start..=last;
             let Some(view) = self.tables.view(name, &times)? else { continue };
             send_rows(&view, view.series_in(&times), &times, &mut |bytes| {
-                send(kind(bytes.into()))
+                send(to_part(bytes.into()))
             })?;
         }
         Ok(())

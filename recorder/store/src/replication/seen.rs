@@ -1,14 +1,18 @@
 //! Deduplicates the samples of a writer that several recorders capture.
+//!
+//! Most samples are known by their sequence number, and kept as *spans* of consecutive numbers.
+//! Those with the number 0 are *ends* of instances, and known by their time and key. Both lists are
+//! bounded: what is too old for them counts as seen.
 
 use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 use tidewire_idl::SampleInfo;
 
-/// Older gaps count as seen.
+/// Beyond this many spans, the oldest gap between them counts as seen.
 const MAX_SPANS: usize = 256;
 
-/// Older samples without a sequence number count as seen.
+/// Once there are this many ends, any that is older than the first counts as seen.
 const MAX_ENDS: usize = 4096;
 
 /// The samples of one writer that have been recorded.
@@ -24,47 +28,46 @@ const MAX_ENDS: usize = 4096;
 pub struct SeenSamples {
     /// Sequence numbers from the first to the last, ascending.
     spans: Vec<(u64, u64)>,
-    /// Source time and key of the latest samples without a sequence number: ends of instances that came in one message with a
-    /// value.
+    /// Source time and key of the latest samples without a sequence number: ends of instances that
+    /// came in one message with a value.
     #[serde(default)]
     ends: VecDeque<(i64, [u8; 16])>,
 }
 
-fn end(info: &SampleInfo) -> (i64, [u8; 16]) {
+fn end_id(info: &SampleInfo) -> (i64, [u8; 16]) {
     (info.source_time, info.key.0)
 }
 
 impl SeenSamples {
     pub fn has(&self, info: &SampleInfo) -> bool {
-        match info.sequence {
-            0 => {
-                let oldest = self.ends.front().filter(|_| self.ends.len() == MAX_ENDS);
-                oldest.is_some_and(|(time, _)| info.source_time < *time)
-                    || self.ends.contains(&end(info))
-            }
-            number => self.has_span(number, number),
+        if info.sequence != 0 {
+            return self.has_span(info.sequence, info.sequence);
         }
+        let is_full = self.ends.len() == MAX_ENDS;
+        let is_too_old =
+            is_full && self.ends.front().is_some_and(|(oldest, _)| info.source_time < *oldest);
+        is_too_old || self.ends.contains(&end_id(info))
     }
 
     /// Whether it has an inclusive range of sequence numbers.
     pub fn has_span(&self, first: u64, last: u64) -> bool {
-        let behind = self.spans.partition_point(|(_, end)| *end < last);
-        self.spans.get(behind).is_some_and(|(begin, _)| *begin <= first)
+        let candidate = self.spans.partition_point(|(_, end)| *end < last);
+        self.spans.get(candidate).is_some_and(|(begin, _)| *begin <= first)
     }
 
     /// Adds a sample, and returns whether it is new.
     pub fn add(&mut self, info: &SampleInfo) -> bool {
-        match info.sequence {
-            0 if self.has(info) => false,
-            0 => {
-                self.ends.push_back(end(info));
-                if self.ends.len() > MAX_ENDS {
-                    self.ends.pop_front();
-                }
-                true
-            }
-            number => self.add_span(number, number),
+        if info.sequence != 0 {
+            return self.add_span(info.sequence, info.sequence);
         }
+        if self.has(info) {
+            return false;
+        }
+        self.ends.push_back(end_id(info));
+        if self.ends.len() > MAX_ENDS {
+            self.ends.pop_front();
+        }
+        true
     }
 
     /// Adds an inclusive range of sequence numbers, and returns whether any is new.
@@ -73,14 +76,17 @@ impl SeenSamples {
         // Merge it with the spans that it overlaps or touches.
         let from = spans.partition_point(|(_, end)| end.saturating_add(1) < first);
         let to = spans.partition_point(|(begin, _)| *begin <= last.saturating_add(1));
-        let near = &spans[from..to];
-        if near.iter().any(|(begin, end)| *begin <= first && last <= *end) {
+        let touched = &spans[from..to];
+        if touched.iter().any(|(begin, end)| *begin <= first && last <= *end) {
             return false;
         }
-        let begin = near.first().map_or(first, |(begin, _)| first.min(*begin));
-        let end = near.last().map_or(last, |(_, end)| last.max(*end));
+
+        let begin = touched.first().map_or(first, |(begin, _)| first.min(*begin));
+        let end = touched.last().map_or(last, |(_, end)| last.max(*end));
         spans.splice(from..to, [(begin, end)]);
+
         if spans.len() > MAX_SPANS {
+            // This joins the two oldest spans.
             spans[1].0 = spans[0].0;
             spans.remove(0);
         }

@@ -1,4 +1,7 @@
 //! Installs files that another replica has flushed, in place of the same rows in the memtable.
+//!
+//! Sorting and compressing are most of the cost of a write, so one replica does them and *ships*
+//! its files to the others. If those do not fit, a replica simply flushes its own memtable later.
 
 use std::sync::Arc;
 
@@ -10,6 +13,9 @@ use crate::index::{Entry, Kind, TableEntry};
 use crate::rows::{Memtable, RowFile, ShippedFile, table_error};
 
 impl Shared {
+    /// Installs files with the rows after the local journal seq `after` and up to `through`.
+    /// Without `after`, they have all rows that are in no file here. Returns `false` if they do not
+    /// match the memtable.
     pub fn take_packed(
         &self,
         after: Option<u64>,
@@ -20,14 +26,15 @@ impl Shared {
             return Ok(false);
         }
         let mut entries = Vec::new();
-        let taken = self.install(after, through, files, &mut entries);
+        let taken = self.install_shipped(after, through, files, &mut entries);
         if !matches!(taken, Ok(true)) {
             self.discard_files(&entries);
         }
         taken
     }
 
-    fn install(
+    /// Adds each file that it writes to `entries`, so that the caller can discard them.
+    fn install_shipped(
         &self,
         after: Option<u64>,
         through: u64,
@@ -36,34 +43,40 @@ impl Shared {
     ) -> Result<bool, StoreError> {
         // IMPORTANT: as in a flush, no file may be ahead of the journal.
         self.sync_to(through)?;
-        let mut known = Vec::new();
+
+        let mut table_entries = Vec::new();
         for ShippedFile { min, max, rows, mut file } in files {
+            // The file has the other replica's seq, which means nothing here.
             renumber(&mut file, through).map_err(|what| StoreError::Option {
                 option: "files",
                 what: format!("a file of another recorder is damaged: {what}"),
             })?;
             let entry = self.write_file(Kind::Tables, through, rows, (min, max), &file)?;
             entries.push(entry);
-            let part = RowFile::new(&self.dir, entry).open(&self.registry(), &self.cache)?;
+            let part = self.open_row_file(&RowFile::new(&self.dir, entry))?;
             part.check().map_err(table_error)?;
-            known.extend(part.tables().iter().map(|table| TableEntry::of(table.table())));
+            table_entries.extend(part.tables().iter().map(|table| TableEntry::of(table.table())));
         }
-        // IMPORTANT: a deletion flushes first, so check again under its lock. Deleted rows must not come back.
+
+        // IMPORTANT: a deletion flushes first, so check again under its lock. Deleted rows must not
+        // come back.
         let _rewrite = self.rewrite_lock.foreground();
         {
             let mut state = self.state.lock();
             if !state.tables.accepts_shipped(after, through) {
                 return Ok(false);
             }
+            // The rows that remain are recent, so the journal that they pin is counted from here.
             let journalled = state.journal.total_bytes();
             Arc::make_mut(&mut state.tables.active).journalled = journalled;
         }
+
         let new = entries.clone();
         self.publish(
             |listing| {
                 listing.parts.extend(new);
                 listing.through = listing.through.max(through);
-                listing.add_tables(known);
+                listing.add_tables(table_entries);
             },
             |tables| {
                 let active = Arc::make_mut(&mut tables.active);
@@ -73,6 +86,7 @@ impl Shared {
                 }
             },
         )?;
+
         // Skip a number: the next flush does not continue the previous one.
         self.shipping.next_flush();
         let rows = entries.iter().map(|entry| entry.rows).sum();

@@ -1,6 +1,8 @@
-//! The hash of one row or sample. Sets are hashed as the sum of their members' hashes, so that no order matters.
+//! The hash of one row or sample. Sets are hashed as the sum of their members' hashes, so that no
+//! order matters.
 //!
-//! IMPORTANT: recorders of different releases compare these values. A change would make them heal each other.
+//! IMPORTANT: recorders of different releases compare these values. A change would make them heal
+//! each other.
 
 use tidewire_idl::Sample;
 use tidewire_table::{Field, Piece, Series, Value};
@@ -22,10 +24,11 @@ pub fn of_column(column: &Field) -> u64 {
     mix_bytes(column.kind as u64, column.name.as_bytes())
 }
 
-pub fn of_series(all: &Series, series: u32) -> u64 {
+/// Hashes the tags that a series has. Neither their order nor the table's other tags matter.
+pub fn of_series(all_series: &Series, series: u32) -> u64 {
     let mut sum = 0_u64;
-    for (at, tag) in all.tags().enumerate() {
-        let value = all.value(series, at);
+    for (position, tag) in all_series.tags().enumerate() {
+        let value = all_series.value(series, position);
         if !value.is_empty() {
             sum = sum.wrapping_add(mix_bytes(mix_bytes(0, tag.as_bytes()), value.as_bytes()));
         }
@@ -62,5 +65,6 @@ pub fn of_sample(sample: &Sample) -> u64 {
     let numbers =
         [info.source_time as u64, info.reception_time as u64, info.sequence, info.state as u64];
     let texts = [info.point.as_bytes(), &info.writer.0[..], &info.key.0[..], &sample.payload[..]];
-    texts.into_iter().fold(numbers.into_iter().fold(0, mix), mix_bytes)
+    let hash = numbers.into_iter().fold(0, mix);
+    texts.into_iter().fold(hash, mix_bytes)
 }

@@ -1,4 +1,9 @@
-//! Checksums of a replica's rows and samples, which depend neither on its files nor on the order of its series and columns.
+//! Checksums of a replica's rows and samples, which depend neither on its files nor on the order of
+//! its series and columns.
+//!
+//! The replicas first agree on a [`Scope`]: the data that all of them must have. Each takes a
+//! [`ReplicaSnapshot`] at the same entry of the log, and reads it for one [`Checksum`] per table
+//! and topic. The cluster then reports a [`Comparison`].
 //!
 //! See `docs/decisions/0040-replica-checksums.md`.
 
@@ -29,9 +34,11 @@ pub struct Scope {
     pub now: i64,
     /// All data before this time is left out.
     pub start: i64,
-    /// So is what retention has removed.
+    /// For each table and topic, the time before which retention has removed data on some replica.
+    /// That is left out too.
     pub floors: Floors,
-    /// Some replica has a size limit. Its floors may not tell all that it has removed, as after an upgrade.
+    /// Some replica has a size limit. Its floors may not tell all that it has removed, as after an
+    /// upgrade.
     pub has_size_limit: bool,
 }
 
@@ -45,12 +52,14 @@ impl Scope {
     }
 }
 
+/// The number of rows or samples of one table or topic, and the wrapping sum of their hashes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checksum {
     /// The full name of a table, or the name of a topic.
     pub name: String,
     pub is_topic: bool,
-    /// It covers the data from this time on. It is `i64::MAX` if the table was dropped before it was read.
+    /// It covers the data from this time on. It is `i64::MAX` if the table was dropped before it
+    /// was read.
     pub start: i64,
     pub rows: u64,
     pub sum: u64,
@@ -77,7 +86,8 @@ pub struct Comparison {
     pub differences: Vec<Difference>,
     /// The tables that were not compared, since some replica has removed data that the others have.
     pub skipped: Vec<String>,
-    /// Data before this time, in ns, was not compared, since some replica does not have it on its own disk.
+    /// Data before this time, in ns, was not compared, since some replica does not have it on its
+    /// own disk.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub from_ns: Option<i64>,
 }
@@ -106,7 +116,8 @@ pub struct ReplicaSnapshot {
     samples: Option<StoreReader>,
     /// The time from which on each table and topic counts.
     starts: Vec<(Source, i64)>,
-    /// A name may come to mean another table while the snapshot is read.
+    /// The tables at the time of the snapshot. A name may come to mean another table while it is
+    /// read.
     registered: HashMap<TableName, Arc<Table>>,
     file_bytes: u64,
 }
@@ -118,44 +129,53 @@ impl Shared {
         let offloaded = volumes.away().map(|(volume, _)| volume.until);
         // Shards of format 1 are not replicated.
         let shards = path::list(&self.dir, self.period_ns, false)?;
-        let unreplicated = shards.iter().map(|it| (it.period + 1).saturating_mul(self.period_ns));
+        let unreplicated =
+            shards.iter().map(|shard| (shard.period + 1).saturating_mul(self.period_ns));
         let start = offloaded.chain(unreplicated).max().unwrap_or(i64::MIN);
+
         let retention = self.retention();
         let has_size_limit = retention.max_bytes.is_some() || retention.min_free.is_some();
         Ok(Scope { now, start, floors: self.expiry.floors(), has_size_limit })
     }
 
-    /// No entry may be applied meanwhile.
+    /// Takes a snapshot of the data in the `agreed` scope. No entry of the log may be applied
+    /// meanwhile.
     pub(crate) fn replica_snapshot(&self, agreed: &Scope) -> Result<ReplicaSnapshot, StoreError> {
         let tables = self.tables().own();
         let topics = self.topic_names();
         let mut samples = None;
         if !topics.is_empty() {
+            // Samples are read through the files and the journal.
             self.sync()?;
             samples = Some(StoreReader::open(&self.dir)?);
         }
-        // This replica may have received its files from one that has removed more, and should know that when the other is gone.
+
+        // This replica may have received its files from one that has removed more, and should know
+        // that when the other is gone.
         self.raise_floors(&agreed.floors);
-        // IMPORTANT: after the snapshots, since retention may have removed more until then.
+        // IMPORTANT: the own scope is read after the snapshots, since retention may have removed
+        // more until then.
         let mut scope = self.checksum_scope(agreed.now)?;
         scope.narrow_to(agreed);
 
         let retention = self.retention();
         let mut starts = Vec::new();
         let mut registered = HashMap::new();
-        let mut add = |source: Source, age| {
-            let start = cutoff(age, scope.now).max(scope.start).max(scope.floors.of(&source));
+        let mut add_start = |source: Source, max_age| {
+            let start = cutoff(max_age, scope.now).max(scope.start).max(scope.floors.of(&source));
             starts.push((source, start));
         };
         for name in tables.catalog().tables.iter().filter(|name| is_compared(name)) {
-            registered.extend(tables.table(name).map(|table| (name.clone(), table)));
-            add(
+            if let Some(table) = tables.table(name) {
+                registered.insert(name.clone(), table);
+            }
+            add_start(
                 Source { name: name.clone(), is_topic: false },
                 self.table_max_age(&retention, name),
             );
         }
         for topic in &topics {
-            add(Source { name: TableName::new(topic), is_topic: true }, retention.age(topic));
+            add_start(Source { name: TableName::new(topic), is_topic: true }, retention.age(topic));
         }
         let file_bytes = self.index.lock().listing.parts.iter().map(|file| file.bytes).sum();
         Ok(ReplicaSnapshot { tables, samples, starts, registered, file_bytes })
@@ -178,7 +198,7 @@ impl ReplicaSnapshot {
     /// # Errors
     /// Some of it is damaged, or [`StoreError::Closed`] if it was cancelled.
     pub fn checksums(&self, is_cancelled: &dyn Fn() -> bool) -> Result<Vec<Checksum>, StoreError> {
-        let mut all = Vec::with_capacity(self.starts.len());
+        let mut checksums = Vec::with_capacity(self.starts.len());
         for (Source { name, is_topic }, start) in &self.starts {
             let mut checksum = Checksum {
                 name: name.to_string(),
@@ -195,9 +215,9 @@ impl ReplicaSnapshot {
             if is_cancelled() {
                 return Err(StoreError::Closed);
             }
-            all.push(checksum);
+            checksums.push(checksum);
         }
-        Ok(all)
+        Ok(checksums)
     }
 
     fn add_rows(
@@ -212,6 +232,7 @@ impl ReplicaSnapshot {
             checksum.start = i64::MAX;
             return Ok(());
         }
+
         let Some(view) = view else { return Ok(()) };
         let view = TableView::columns(view.table().clone(), view.layers().to_vec());
         let columns: Vec<u64> = view.fields().iter().map(hash::of_column).collect();

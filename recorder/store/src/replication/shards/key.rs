@@ -1,4 +1,11 @@
 //! The shard key: which slot a series belongs to.
+//!
+//! A sharded cluster hashes some tags of each series to one of [`SLOTS`] *slots*, and the shard map
+//! gives each slot to a replica group. [`Sharding`] has the rules, [`TableKey`] applies them to one
+//! table, and [`SeriesKey`] hashes that table's series.
+//!
+//! IMPORTANT: stored rows were placed by these hashes, so the bytes that are hashed must not
+//! change.
 
 use std::str::FromStr;
 
@@ -17,9 +24,13 @@ const SEPARATOR: u8 = 0xff;
 const MAX_COMBINATIONS: usize = 1024;
 const HOUR: i64 = 3_600_000_000_000;
 
+const FNV_OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
+const FNV_PRIME: u64 = 0x100_0000_01b3;
+
 pub type Slot = u16;
 
-/// Conditions that all rows of a query meet: a tag, and the values that it may have, none of them empty.
+/// Conditions that all rows of a query meet: a tag, and the values that it may have, none of them
+/// empty.
 pub type TagValues = Vec<(String, Vec<String>)>;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,8 +65,9 @@ pub struct Sharding {
 
 /// The shard key of one table or topic.
 ///
-/// A series is hashed by the first of these that it has: the tags of the table's rule, its collection point, or the table's name
-/// with all its tags. The retention policy does not count, so that rollups stay with their rows.
+/// A series is hashed by the first of these that it has: the tags of the table's rule, its
+/// collection point, or the table's name with all its tags. The retention policy does not count, so
+/// that rollups stay with their rows.
 #[derive(Clone, Copy, Debug)]
 pub struct TableKey<'a> {
     hash: HashFunction,
@@ -64,15 +76,17 @@ pub struct TableKey<'a> {
     is_topic: bool,
 }
 
-/// A [`TableKey`] for the series of one index.
+/// A [`TableKey`] whose tags have been looked up in one set of series.
 #[derive(Debug)]
 pub struct SeriesKey<'a> {
     key: TableKey<'a>,
     series: &'a Series,
-    tags: Vec<Option<usize>>,
-    point: Option<usize>,
-    /// Ascending by name.
-    all: Vec<(&'a str, usize)>,
+    /// The position in `series` of each tag of the rule, unless no series has it.
+    rule_tags: Vec<Option<usize>>,
+    point_tag: Option<usize>,
+    /// All tags with their positions, ascending by name.
+    all_tags: Vec<(&'a str, usize)>,
+    /// The bytes to hash. The buffer is reused for each series.
     bytes: Vec<u8>,
 }
 
@@ -83,8 +97,8 @@ impl HashFunction {
         let hash = match self {
             Self::Xxh64 => twox_hash::XxHash64::oneshot(0, bytes),
             Self::Crc32 => crc32fast::hash(bytes).into(),
-            Self::Fnv1a => bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| {
-                (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3)
+            Self::Fnv1a => bytes.iter().fold(FNV_OFFSET_BASIS, |hash: u64, byte| {
+                (hash ^ u64::from(*byte)).wrapping_mul(FNV_PRIME)
             }),
         };
         (hash % SLOTS as u64) as Slot
@@ -95,10 +109,14 @@ impl FromStr for HashFunction {
     type Err = String;
 
     fn from_str(name: &str) -> Result<Self, String> {
-        let at = Self::NAMES.iter().position(|known| *known == name);
-        at.map(|at| [Self::Xxh64, Self::Crc32, Self::Fnv1a][at]).ok_or_else(|| {
-            format!("`{name}` is not a hash function: write one of {}", Self::NAMES.join(", "))
-        })
+        let functions = [Self::Xxh64, Self::Crc32, Self::Fnv1a];
+        match Self::NAMES.iter().position(|known| *known == name) {
+            Some(position) => Ok(functions[position]),
+            None => Err(format!(
+                "`{name}` is not a hash function: write one of {}",
+                Self::NAMES.join(", ")
+            )),
+        }
     }
 }
 
@@ -109,13 +127,14 @@ impl Default for Sharding {
 }
 
 impl Sharding {
-    /// `is_topic` also holds for the rollups of a topic. Their key is always the collection point.
+    /// The key of a table. `is_topic` holds for a topic and for its rollups, whose key is always
+    /// the collection point.
     pub fn key<'a>(&'a self, table: &'a TableName, is_topic: bool) -> TableKey<'a> {
         let matches = |rule: &&KeyRule| {
             selects(&rule.tables, &table.name)
                 || selects(&rule.tables, &format!("{}.{}", table.database, table.name))
         };
-        let rule = self.keys.iter().find(matches).filter(|_| !is_topic);
+        let rule = if is_topic { None } else { self.keys.iter().find(matches) };
         let tags = rule.map_or(&[][..], |rule| &rule.tags);
         TableKey { hash: self.hash, table: &table.name, tags, is_topic }
     }
@@ -128,56 +147,93 @@ impl Sharding {
 
 impl<'a> TableKey<'a> {
     pub fn of(self, series: &'a Series) -> SeriesKey<'a> {
-        let mut all: Vec<(&str, usize)> = series.tags().map(|tag| &**tag).zip(0..).collect();
-        all.sort_unstable();
-        let tags = self.tags.iter().map(|tag| series.tag(tag)).collect();
-        SeriesKey { key: self, series, tags, point: series.tag(POINT), all, bytes: Vec::new() }
+        let mut all_tags: Vec<(&str, usize)> = series.tags().map(|tag| &**tag).zip(0..).collect();
+        all_tags.sort_unstable();
+        let rule_tags = self.tags.iter().map(|tag| series.tag(tag)).collect();
+        let point_tag = series.tag(POINT);
+        SeriesKey { key: self, series, rule_tags, point_tag, all_tags, bytes: Vec::new() }
     }
 
-    /// The slots of all series that meet some conditions. `None` if any slot may have some. `all_tags` are the tags of the table,
-    /// if it is certain that no series has another one.
+    /// The slots of all series that meet some conditions. `None` if any slot may have some.
+    /// `all_tags` are the tags of the table, if it is certain that no series has another one.
     pub fn slots(&self, conditions: &TagValues, all_tags: Option<&[String]>) -> Option<Vec<Slot>> {
-        let values = |tag: &str| {
-            let own = conditions.iter().filter(|(name, _)| name == tag);
-            own.map(|(_, values)| values).min_by_key(|values| values.len())
-        };
         let point = [POINT.to_owned()];
-        let by_key = || match self.tags {
-            [] => values(POINT).map(|_| &point[..]),
-            tags => tags.iter().all(|tag| values(tag).is_some()).then_some(tags),
+        let key_tags = if self.tags.is_empty() { &point[..] } else { self.tags };
+        let is_key_known = key_tags.iter().all(|tag| allowed_values(conditions, tag).is_some());
+        let tags = if is_key_known {
+            key_tags
+        } else if self.is_topic {
+            return None;
+        } else {
+            all_tags?
         };
-        let tags = by_key().or(all_tags.filter(|_| !self.is_topic))?;
-        let mut sets: Vec<Vec<(&str, &str)>> = vec![Vec::new()];
-        for tag in tags {
-            let values = values(tag).filter(|it| it.len() * sets.len() <= MAX_COMBINATIONS)?;
-            let pairs = sets.iter().flat_map(|set| values.iter().map(move |value| (set, value)));
-            sets = pairs.map(|(set, value)| [&set[..], &[(&**tag, &**value)]].concat()).collect();
-        }
+
+        // Each combination is hashed as a series, so that queries and writes cannot disagree.
         let mut series = Series::default();
-        let numbers: Vec<u32> = sets.into_iter().map(|set| series.add(set)).collect();
+        let mut numbers = Vec::new();
+        for combination in combinations(conditions, tags)? {
+            numbers.push(series.add(combination));
+        }
         let mut key = self.of(&series);
         Some(numbers.into_iter().map(|number| key.slot(number)).collect())
     }
 }
 
+/// The values of the strictest condition on a tag, if there is one.
+fn allowed_values<'c>(conditions: &'c TagValues, tag: &str) -> Option<&'c [String]> {
+    let on_tag = conditions.iter().filter(|(name, _)| name == tag);
+    on_tag.map(|(_, values)| values.as_slice()).min_by_key(|values| values.len())
+}
+
+/// All ways to give each tag an allowed value. Returns `None` if a tag has no condition, or if
+/// there are too many.
+fn combinations<'c>(
+    conditions: &'c TagValues,
+    tags: &'c [String],
+) -> Option<Vec<Vec<(&'c str, &'c str)>>> {
+    let mut combinations: Vec<Vec<(&str, &str)>> = vec![Vec::new()];
+    for tag in tags {
+        let values = allowed_values(conditions, tag)?;
+        if values.len() * combinations.len() > MAX_COMBINATIONS {
+            return None;
+        }
+        for prefix in std::mem::take(&mut combinations) {
+            for value in values {
+                let pair = (tag.as_str(), value.as_str());
+                combinations.push([&prefix[..], &[pair]].concat());
+            }
+        }
+    }
+    Some(combinations)
+}
+
 impl SeriesKey<'_> {
     pub fn slot(&mut self, series: u32) -> Slot {
-        let Self { key, series: all_series, tags, point, all, bytes } = self;
+        let Self { key, series: all_series, rule_tags, point_tag, all_tags, bytes } = self;
         let value = |tag: &Option<usize>| tag.map_or("", |tag| all_series.value(series, tag));
         bytes.clear();
         let mut put = |text: &str| {
             bytes.extend_from_slice(text.as_bytes());
             bytes.push(SEPARATOR);
         };
-        if tags.iter().any(|tag| !value(tag).is_empty()) {
-            tags.iter().for_each(|tag| put(value(tag)));
-        } else if key.is_topic || !value(point).is_empty() {
-            put(value(point));
+
+        if rule_tags.iter().any(|tag| !value(tag).is_empty()) {
+            for tag in rule_tags.iter() {
+                put(value(tag));
+            }
+        } else if key.is_topic || !value(point_tag).is_empty() {
+            put(value(point_tag));
         } else {
             put(key.table);
-            let pairs = all.iter().map(|(name, tag)| [*name, all_series.value(series, *tag)]);
-            pairs.filter(|[_, value]| !value.is_empty()).flatten().for_each(put);
+            for &(name, tag) in all_tags.iter() {
+                let value = all_series.value(series, tag);
+                if !value.is_empty() {
+                    put(name);
+                    put(value);
+                }
+            }
         }
+        // Without the last separator, a point alone hashes as in `Sharding::slot_of_point`.
         key.hash.slot(&bytes[..bytes.len() - 1])
     }
 }

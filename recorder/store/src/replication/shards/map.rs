@@ -1,4 +1,8 @@
-//! The shard map: the group that owns each slot at each time.
+//! The shard map: the replica group that owns each slot at each time.
+//!
+//! Every series hashes to a *slot*. [`Owners`] gives each slot a group, and an [`Assignment`] adds
+//! the rules for hashing. The rows' time is divided into *epochs* with one assignment each, so
+//! owners can change for some times while the rows of others stay where they are.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -12,7 +16,7 @@ use crate::index::Ranges;
 
 pub use crate::catalog::tables::INTERNAL_DATABASE;
 
-/// No number is used twice in a cluster.
+/// The number of a replica group. None is used twice in a cluster.
 pub type GroupId = u16;
 
 /// A replica group: recorders that replicate the same rows.
@@ -26,6 +30,7 @@ pub struct Group {
     pub nodes: Vec<String>,
     /// Whether one of them records topics.
     pub records: bool,
+    /// Whether its data is being moved to the other groups.
     pub draining: bool,
     /// Counts how often it has gained slots.
     pub generation: u64,
@@ -43,11 +48,13 @@ pub struct Assignment {
     pub owners: Owners,
 }
 
-/// An assignment for all time: epochs, each from its start in ns since the Unix epoch to that of the next one.
+/// An assignment for all time: epochs, each from its start in ns since the Unix epoch to that of
+/// the next one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Epochs(Vec<(i64, Assignment)>);
 
-/// A change of owners that is under way. Rows that change their owner are being copied, and cannot be written.
+/// A change of owners that is under way. Rows that change their owner are being copied, and cannot
+/// be written.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Move {
     pub times: RangeInclusive<i64>,
@@ -58,13 +65,13 @@ pub struct Move {
 pub struct ShardMap {
     /// A group accepts a write or a query only for the version that it has.
     pub version: u64,
-    /// Ascending by id. The first one with recorders coordinates changes.
+    /// The groups, ascending by id. The first one with recorders coordinates changes.
     pub groups: Vec<Group>,
     pub next_id: GroupId,
     /// Who stores rows and samples.
     pub owners: Epochs,
-    /// Whose recorders take samples from the bus. Unlike `owners` it changes only for the future, so that recorders with different
-    /// versions of the map agree.
+    /// Whose recorders take samples from the bus. Unlike `owners` it changes only for the future,
+    /// so that recorders with different versions of the map agree.
     pub captors: Epochs,
     pub moving: Option<Move>,
 }
@@ -74,6 +81,7 @@ impl TryFrom<Vec<(GroupId, usize)>> for Owners {
 
     fn try_from(runs: Vec<(GroupId, usize)>) -> Result<Self, String> {
         let slots = runs.into_iter().flat_map(|(group, count)| std::iter::repeat_n(group, count));
+        // The limit keeps a damaged count from filling the memory.
         let slots: Arc<[GroupId]> = slots.take(SLOTS + 1).collect();
         if slots.len() == SLOTS { Ok(Self(slots)) } else { Err(format!("not {SLOTS} slots")) }
     }
@@ -112,25 +120,35 @@ impl Owners {
         Self((0..).zip(self.0.iter()).map(|(slot, group)| change(slot, *group)).collect())
     }
 
-    /// Equal shares for some groups, of which there is at least one. As few slots as possible change their owner.
+    /// Equal shares for some groups, of which there is at least one. As few slots as possible
+    /// change their owner.
     pub fn balanced(&self, groups: &[GroupId]) -> Self {
         let counts = self.counts();
-        let count = |group: &GroupId| counts.get(group).copied().unwrap_or(0);
-        let mut order = groups.to_vec();
-        order.sort_by_key(|group| std::cmp::Reverse(count(group)));
-        let share = |at: usize| SLOTS / order.len() + usize::from(at < SLOTS % order.len());
-        let mut left: BTreeMap<GroupId, usize> =
-            order.iter().enumerate().map(|(at, group)| (*group, share(at))).collect();
-        let lacking =
-            left.iter().map(|(group, share)| (*group, share.saturating_sub(count(group))));
-        let lacking: Vec<_> = lacking.collect();
-        let mut heirs = lacking.into_iter().flat_map(|(it, slots)| std::iter::repeat_n(it, slots));
-        self.map(|_, group| match left.get_mut(&group).filter(|left| **left > 0) {
-            Some(left) => {
-                *left -= 1;
-                group
+        let owned = |group: &GroupId| counts.get(group).copied().unwrap_or(0);
+
+        // If the slots do not divide evenly, the groups that have most get one more.
+        let mut largest_first = groups.to_vec();
+        largest_first.sort_by_key(|group| std::cmp::Reverse(owned(group)));
+        let mut quotas: BTreeMap<GroupId, usize> = BTreeMap::new();
+        for (rank, group) in largest_first.into_iter().enumerate() {
+            let extra = usize::from(rank < SLOTS % groups.len());
+            quotas.insert(group, SLOTS / groups.len() + extra);
+        }
+
+        // A group is an heir once for each slot that it lacks.
+        let mut heirs = Vec::new();
+        for (group, quota) in &quotas {
+            heirs.extend(std::iter::repeat_n(*group, quota.saturating_sub(owned(group))));
+        }
+        let mut heirs = heirs.into_iter();
+
+        // An owner keeps its slots until its quota is used up.
+        self.map(|_, owner| match quotas.get_mut(&owner) {
+            Some(quota) if *quota > 0 => {
+                *quota -= 1;
+                owner
             }
-            None => heirs.next().unwrap_or(group),
+            _ => heirs.next().unwrap_or(owner),
         })
     }
 }
@@ -140,10 +158,12 @@ impl Assignment {
         self.owners.of(self.sharding.slot_of_point(point))
     }
 
-    /// The groups that may gain rows if it replaces another assignment, and those that may lose some.
+    /// The groups that may gain rows if it replaces another assignment, and those that may lose
+    /// some.
     pub fn gains_and_losses(&self, old: &Self) -> [BTreeSet<GroupId>; 2] {
+        // With another key, any series may change its slot.
         let is_same_key =
-            (&self.sharding.keys, self.sharding.hash) == (&old.sharding.keys, old.sharding.hash);
+            self.sharding.keys == old.sharding.keys && self.sharding.hash == old.sharding.hash;
         let pairs = self.owners.0.iter().copied().zip(old.owners.0.iter().copied());
         let (gains, losses) = pairs.filter(|(new, old)| !is_same_key || new != old).unzip();
         [gains, losses]
@@ -156,7 +176,9 @@ impl Epochs {
     }
 
     pub fn at(&self, time: i64) -> &Assignment {
-        &self.0[self.0.partition_point(|(from, _)| *from <= time).saturating_sub(1)].1
+        let begun = self.0.partition_point(|(start, _)| *start <= time);
+        let (_, assignment) = &self.0[begun.saturating_sub(1)];
+        assignment
     }
 
     /// The epochs that overlap a time range, cut to it.
@@ -164,9 +186,9 @@ impl Epochs {
         &'a self,
         times: &RangeInclusive<i64>,
     ) -> impl DoubleEndedIterator<Item = (RangeInclusive<i64>, &'a Assignment)> + use<'a> {
-        let (first, last) = (*times.start(), *times.end());
-        self.0.iter().enumerate().filter_map(move |(at, (from, assignment))| {
-            let end = self.0.get(at + 1).map_or(i64::MAX, |(next, _)| next - 1);
+        let (first, last) = times.clone().into_inner();
+        self.0.iter().enumerate().filter_map(move |(position, (from, assignment))| {
+            let end = self.0.get(position + 1).map_or(i64::MAX, |(next, _)| next - 1);
             let times = first.max(*from)..=last.min(end);
             (!times.is_empty()).then_some((times, assignment))
         })
@@ -176,9 +198,11 @@ impl Epochs {
         self.within(&(i64::MIN..=i64::MAX))
     }
 
-    /// The epochs that overlap a time range. The first and the last of them also get all earlier and later times.
+    /// The epochs that overlap a time range. The first and the last of them also get all earlier
+    /// and later times.
     pub fn around(&self, times: &RangeInclusive<i64>) -> Self {
-        let epochs = self.within(times).map(|(times, it)| (*times.start(), it.clone()));
+        let epochs =
+            self.within(times).map(|(times, assignment)| (*times.start(), assignment.clone()));
         let mut epochs: Vec<_> = epochs.collect();
         match epochs.first_mut() {
             Some((start, _)) => *start = i64::MIN,
@@ -192,7 +216,8 @@ impl Epochs {
         self.0.iter().skip(1).map(|(from, _)| *from)
     }
 
-    /// The windows of a length inside which the assignment changes. No group has all their rows of a series.
+    /// The windows of a length inside which the assignment changes. No group has all their rows of
+    /// a series.
     pub fn split_windows(&self, every: i64) -> Ranges {
         let inside = self.changes().filter(|time| time.rem_euclid(every) != 0);
         inside.map(|time| time - 1..time).collect::<Ranges>().outward(every)
@@ -200,12 +225,15 @@ impl Epochs {
 
     /// Replaces the assignment of a time range.
     pub fn set(&mut self, times: &RangeInclusive<i64>, assignment: Assignment) {
-        let after = times.end().checked_add(1).map(|from| (from, self.at(from).clone()));
-        let end = after.as_ref().map_or(i64::MAX, |(from, _)| *from);
-        self.0.retain(|(from, _)| !(*times.start()..=end).contains(from));
-        self.0.extend([(*times.start(), assignment)].into_iter().chain(after));
-        self.0.sort_by_key(|(from, _)| *from);
-        self.0.dedup_by(|next, before| next.1 == before.1);
+        // The times after the range keep their assignment, in an epoch that starts there.
+        let following = times.end().checked_add(1).map(|start| (start, self.at(start).clone()));
+        let replaced_starts = *times.start()..=times.end().saturating_add(1);
+        self.0.retain(|(start, _)| !replaced_starts.contains(start));
+
+        self.0.push((*times.start(), assignment));
+        self.0.extend(following);
+        self.0.sort_by_key(|(start, _)| *start);
+        self.merge_equal_neighbours();
     }
 
     /// Gives a group's slots to the owners that `heirs` has for them.
@@ -213,26 +241,39 @@ impl Epochs {
         for (_, Assignment { owners, .. }) in &mut self.0 {
             *owners = owners.map(|slot, old| if old == group { heirs.of(slot) } else { old });
         }
-        self.0.dedup_by(|next, before| next.1 == before.1);
+        self.merge_equal_neighbours();
     }
 
-    /// Drops the oldest epochs until there are at most `max`. The oldest remaining one takes their place.
+    fn merge_equal_neighbours(&mut self) {
+        self.0.dedup_by(|(_, later), (_, earlier)| later == earlier);
+    }
+
+    /// Drops the oldest epochs until there are at most `max`. The oldest remaining one takes their
+    /// place.
     pub fn truncate(&mut self, max: usize) {
         self.0.drain(..self.0.len().saturating_sub(max));
-        self.0[0].0 = i64::MIN;
+        let (oldest_start, _) = &mut self.0[0];
+        *oldest_start = i64::MIN;
     }
 }
 
 impl ShardMap {
     /// The map of a cluster whose only group owns everything.
     pub fn new(first: Group, sharding: Sharding) -> Self {
-        let all = Epochs::new(Assignment { sharding, owners: Owners::all(first.id) });
-        let (next_id, groups) = (first.id + 1, vec![first]);
-        Self { version: 1, groups, next_id, owners: all.clone(), captors: all, moving: None }
+        let epochs = Epochs::new(Assignment { sharding, owners: Owners::all(first.id) });
+        Self {
+            version: 1,
+            next_id: first.id + 1,
+            groups: vec![first],
+            owners: epochs.clone(),
+            captors: epochs,
+            moving: None,
+        }
     }
 
     pub fn group(&self, id: GroupId) -> Option<&Group> {
-        self.groups.binary_search_by_key(&id, |it| it.id).ok().map(|at| &self.groups[at])
+        let position = self.groups.binary_search_by_key(&id, |group| group.id).ok()?;
+        Some(&self.groups[position])
     }
 
     pub fn ids(&self) -> Vec<GroupId> {
@@ -261,7 +302,8 @@ impl ShardMap {
         self.owners.all().any(|(_, assignment)| assignment.owners.has(group))
     }
 
-    /// The groups that may have rows of a table that meet some conditions. See [`TableKey::slots`](super::TableKey::slots).
+    /// The groups that may have rows of a table that meet some conditions. See
+    /// [`TableKey::slots`](super::TableKey::slots).
     pub fn groups_for(
         &self,
         (table, is_topic): (&TableName, bool),
@@ -270,6 +312,7 @@ impl ShardMap {
         all_tags: Option<&[String]>,
     ) -> BTreeSet<GroupId> {
         if table.database == INTERNAL_DATABASE {
+            // Every group has its own internal tables.
             return self.groups.iter().map(|group| group.id).collect();
         }
         let mut groups = BTreeSet::new();
@@ -282,12 +325,14 @@ impl ShardMap {
         groups
     }
 
-    /// The times at which owners change, or will when the move that is under way has ended. No row of a rollup spans one, so that it
-    /// can stay with its raw rows.
+    /// The times at which owners change, or will when the move that is under way has ended. No row
+    /// of a rollup spans one, so that it can stay with its raw rows.
     pub fn cuts(&self) -> BTreeSet<i64> {
         let mut cuts: BTreeSet<i64> = self.owners.changes().collect();
         if let Some(Move { times, .. }) = &self.moving {
-            cuts.extend(Some(*times.start()).filter(|start| *start > i64::MIN));
+            if *times.start() > i64::MIN {
+                cuts.insert(*times.start());
+            }
             cuts.extend(times.end().checked_add(1));
         }
         cuts
@@ -302,15 +347,17 @@ impl ShardMap {
 
     /// Ends the move that is under way with a change of owners.
     pub fn finish_move(&mut self) {
-        let gains = self.moves().flat_map(|(_, from, to)| {
+        let mut gaining = BTreeSet::new();
+        for (_, from, to) in self.moves() {
             let [gains, _] = to.gains_and_losses(from);
-            gains
-        });
-        let gains: BTreeSet<GroupId> = gains.collect();
-        self.groups
-            .iter_mut()
-            .filter(|it| gains.contains(&it.id))
-            .for_each(|it| it.generation += 1);
+            gaining.extend(gains);
+        }
+        for group in &mut self.groups {
+            if gaining.contains(&group.id) {
+                group.generation += 1;
+            }
+        }
+
         if let Some(Move { times, to }) = self.moving.take() {
             self.owners.set(&times, to);
         }

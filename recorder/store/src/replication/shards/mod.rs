@@ -1,10 +1,17 @@
 //! Sharding: several replica groups, each of which stores a part of the series.
 //!
-//! `key` gives each series a slot, and `map` gives each slot an owner for each time. `tidewire-cluster` routes writes and changes
-//! the map, and gives queries access to all groups through [`Shards`]. See `docs/decisions/0027-shards.md`.
+//! `key` gives each series a slot, and `map` gives each slot an owner for each time.
+//! `tidewire-cluster` routes writes and changes the map, and gives queries access to all groups
+//! through [`Shards`]. See `docs/decisions/0027-shards.md`.
+//!
+//! When owners change, `transfer` sends the data to its new group, and `purge` removes it from the
+//! old one.
 
+pub(crate) mod batches;
 mod key;
 mod map;
+mod moved_marks;
+mod purge;
 pub(crate) mod transfer;
 mod windows;
 
@@ -25,7 +32,8 @@ pub use key::{
     HashFunction, KeyRule, POINT, SLOTS, SeriesKey, Sharding, Slot, TableKey, TagValues,
 };
 pub use map::{Assignment, Epochs, Group, GroupId, INTERNAL_DATABASE, Move, Owners, ShardMap};
-pub use transfer::{Moved, MovedMarks};
+pub use moved_marks::MovedMarks;
+pub use transfer::Moved;
 pub use windows::{MAX_WINDOW_WAIT_NS, common_multiple, windows_stay_whole};
 
 /// The groups of a cluster, as one process sees them.
@@ -54,18 +62,21 @@ pub trait Shards: Debug + Send + Sync {
     /// The highest index of a group's log that this process has seen, including `seen`.
     fn position(&self, group: GroupId, seen: u64) -> u64;
 
-    /// Sets the handler for connections to a service. It must not block, and gets a socket that is non-blocking.
+    /// Sets the handler for connections to a service. It must not block, and gets a socket that is
+    /// non-blocking.
     fn accept(&self, service: Service, handler: Box<dyn Fn(TcpStream) + Send + Sync>) {
         let _ = (service, handler);
     }
 
-    /// Runs `snapshot` while this recorder has exactly the rows of a group under a version of the map. Returns `false` otherwise.
+    /// Runs `snapshot` while this recorder has exactly the rows of a group under a version of the
+    /// map. Returns `false` otherwise.
     fn at_version(&self, group: GroupId, version: u64, snapshot: &mut dyn FnMut()) -> bool {
         let _ = (group, version, snapshot);
         false
     }
 
-    /// The columns that the other groups have for some fields of a table, as far as they respond within `timeout`.
+    /// The columns that the other groups have for some fields of a table, as far as they respond
+    /// within `timeout`.
     fn columns(&self, table: &TableName, fields: &[&str], timeout: Duration) -> Vec<Column> {
         let _ = (table, fields, timeout);
         Vec::new()
@@ -94,11 +105,13 @@ pub enum Service {
     Checkpoints,
 }
 
+/// An operator's change to the group with this name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum GroupChange {
     /// Moves all its data to the other groups. `stays` cancels that.
     Drain { name: String, stays: bool },
-    /// Removes a drained group. With `is_lost` it removes an unreachable one, and abandons its data.
+    /// Removes a drained group. With `is_lost` it removes an unreachable one, and abandons its
+    /// data.
     Remove { name: String, is_lost: bool },
 }
 
@@ -107,7 +120,7 @@ pub enum GroupChange {
 #[serde(default)]
 pub struct GroupStatus {
     pub id: GroupId,
-    /// Its recorders, each with the number of its damaged files.
+    /// The group's recorders, each with the number of its damaged files.
     pub members: Vec<(Member, u64)>,
     /// About how many rows and samples it has.
     pub rows: u64,
@@ -117,7 +130,8 @@ pub struct GroupStatus {
     pub problem: Option<String>,
 }
 
-/// `shards.json`: a recording is the share of one group.
+/// The contents of `shards.json`, which marks a recording as one group's *share* of a cluster's
+/// data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Share {
     pub group: GroupId,
@@ -141,11 +155,12 @@ impl Share {
         files::replace(&OsFiles, &dir.join(Self::FILE), &json::encode(self))
     }
 
-    /// What a reader of this folder alone lacks, if anything.
+    /// A message about what a reader of this folder alone lacks, if anything.
     pub fn lacks(dir: &Path) -> Option<String> {
-        let Self { group, map } = Self::read(dir).ok()??;
-        let others = map.groups.iter().filter(|it| it.id != group && map.owns_anything(it.id));
-        let others: Vec<&str> = others.map(|it| &*it.name).collect();
+        let Ok(Some(Self { group, map })) = Self::read(dir) else { return None };
+        let others =
+            map.groups.iter().filter(|other| other.id != group && map.owns_anything(other.id));
+        let others: Vec<&str> = others.map(|other| &*other.name).collect();
         (!others.is_empty()).then(|| {
             format!(
                 "{} has only the share of group {}; the rest is on other recorders, in group {}",
@@ -160,13 +175,16 @@ impl Share {
 /// Connects to the cluster that a folder is a share of.
 pub type FindShards = fn(&Path) -> Result<Arc<dyn Shards>, String>;
 
-static FIND: OnceLock<FindShards> = OnceLock::new();
+/// The cluster crate depends on this one, so the program has to supply the function.
+static FINDER: OnceLock<FindShards> = OnceLock::new();
 
 /// Lets queries on a folder see all groups of its cluster. Only the first call counts.
 pub fn set_finder(find: FindShards) {
-    FIND.get_or_init(|| find);
+    FINDER.get_or_init(|| find);
 }
 
+/// Connects to the cluster of a folder, with the function given to [`set_finder`].
 pub fn find(dir: &Path) -> Result<Arc<dyn Shards>, String> {
-    FIND.get().ok_or("this program does not connect to clusters")?(dir)
+    let finder = FINDER.get().ok_or("this program does not connect to clusters")?;
+    finder(dir)
 }

@@ -1,4 +1,5 @@
-//! Reads a local volume, to export it.
+//! Reads a volume (a partition of old data) whose files are local, so that it can be exported to a
+//! tier.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, RangeInclusive};
@@ -7,6 +8,7 @@ use std::sync::Arc;
 use tidewire_idl::Sample;
 use tidewire_table::{Layer, Table};
 
+use super::status::files_of_volume;
 use crate::base::StoreError;
 use crate::catalog::TopicMeta;
 use crate::engine::Shared;
@@ -19,37 +21,39 @@ use crate::samples::{Plan, SampleFile};
 #[derive(Debug)]
 pub struct Present {
     pub volume: Volume,
-    /// Its tables, each with the files that have rows of it, the oldest first.
+    /// The volume's tables, each with the files that have rows of it, the oldest first.
     pub tables: Vec<(Arc<Table>, Vec<Layer>)>,
-    /// Its topics. One whose type has changed comes more than once.
+    /// The volume's topics. One whose type has changed comes more than once.
     pub topics: Vec<Topic>,
+    /// The files when it was opened. An export is outdated if the volume has others by then.
     pub(super) entries: Vec<Entry>,
     samples: Vec<Arc<SampleFile>>,
 }
 
+/// A topic with samples in a volume.
 #[derive(Debug)]
 pub struct Topic {
     pub meta: Arc<TopicMeta>,
-    /// Series with their points, by points.
+    /// The ids of its series with their collection points, ordered by point.
     series: Vec<(u32, Arc<str>)>,
     plan: Option<Arc<Plan>>,
 }
 
 impl Shared {
+    /// Opens all files of a volume. Returns `None` if it does not exist or is not ready.
     pub fn open_volume(&self, id: u64) -> Result<Option<Present>, StoreError> {
-        let all = self.volume_states();
-        let Some(own) = all.iter().find(|own| own.volume.id == id && own.is_ready) else {
-            return Ok(None);
-        };
+        let Some(ready) = self.ready_volume(id) else { return Ok(None) };
+
         // IMPORTANT: while the index is locked, no listed file is removed.
         let index = self.index.lock();
-        let (volumes, parts) = {
-            let state = self.state.lock();
-            (state.tables.volumes.clone(), state.tables.parts.clone())
-        };
-        let is_own = |entry: &&Entry| volumes.of_file(entry).is_some_and(|it| it.id == id);
-        let entries: Vec<Entry> = index.listing.parts.iter().filter(is_own).copied().collect();
-        let (mut tables, mut samples) = (BTreeMap::new(), Vec::new());
+        let state = self.state.lock();
+        let volumes = state.tables.volumes.clone();
+        let parts = state.tables.parts.clone();
+        drop(state);
+        let entries = files_of_volume(&index.listing, &volumes, id);
+
+        let mut tables = BTreeMap::new();
+        let mut samples = Vec::new();
         for entry in &entries {
             if entry.kind == Kind::Samples {
                 samples.push(SampleFile::open(&self.dir, *entry, true)?);
@@ -57,19 +61,21 @@ impl Shared {
             }
             let file = parts.files.iter().find(|file| file.entry == *entry).cloned();
             let file = file.unwrap_or_else(|| RowFile::new(&self.dir, *entry));
-            for own in file.open(&self.registry(), &self.cache)?.tables() {
-                let table = own.table();
-                let known = tables.entry(table.name.clone()).or_insert((table.clone(), Vec::new()));
-                known.1.push(Layer::Part(own.clone()));
+            for stored in self.open_row_file(&file)?.tables() {
+                let table = stored.table();
+                let (_, layers) =
+                    tables.entry(table.name.clone()).or_insert((table.clone(), Vec::new()));
+                layers.push(Layer::Part(stored.clone()));
             }
         }
         drop(index);
-        let topics = self.topics_with(&samples);
+
+        let topics = self.topics_in_files(&samples);
         let tables = tables.into_values().collect();
-        Ok(Some(Present { volume: own.volume, tables, topics, entries, samples }))
+        Ok(Some(Present { volume: ready.volume, tables, topics, entries, samples }))
     }
 
-    fn topics_with(&self, files: &[Arc<SampleFile>]) -> Vec<Topic> {
+    fn topics_in_files(&self, files: &[Arc<SampleFile>]) -> Vec<Topic> {
         let mut topics: BTreeMap<u32, Topic> = BTreeMap::new();
         let state = self.state.lock();
         for named in files.iter().flat_map(|file| &file.directory.series) {
@@ -84,9 +90,12 @@ impl Shared {
             });
             topic.series.push((named.id, named.point.as_str().into()));
         }
+
         let mut topics: Vec<Topic> = topics.into_values().collect();
         for topic in &mut topics {
-            topic.series.sort_by(|a, b| (&a.1, a.0).cmp(&(&b.1, b.0)));
+            topic
+                .series
+                .sort_by(|(a_id, a_point), (b_id, b_point)| (a_point, a_id).cmp(&(b_point, b_id)));
             topic.series.dedup();
         }
         topics
@@ -99,9 +108,11 @@ impl Present {
         let mut windows = BTreeSet::new();
         for (file, block) in topic.series.iter().flat_map(|(series, _)| self.blocks(*series)) {
             let header = &file.directory.blocks[block].header;
-            let ends = [header.min_time, header.max_time].map(|time| time.div_euclid(every));
-            windows.extend(ends);
-            if ends[1] - ends[0] > 1 {
+            let first = header.min_time.div_euclid(every);
+            let last = header.max_time.div_euclid(every);
+            windows.extend([first, last]);
+            // Only the windows in between need a look at the samples.
+            if last - first > 1 {
                 let times = file.read(block, |block, data| decode::times(&block.header, data))?;
                 windows.extend(times.iter().map(|time| time.div_euclid(every)));
             }
@@ -109,13 +120,13 @@ impl Present {
         Ok(windows)
     }
 
-    /// Calls `take` with batches of a topic's samples in a range of source times, until it breaks. They come point by point,
-    /// roughly in time order.
+    /// Calls `take` with batches of a topic's samples in a range of source times, until it breaks.
+    /// They come point by point, roughly in time order.
     pub fn samples(
         &self,
         topic: &Topic,
         times: &RangeInclusive<i64>,
-        take: &mut dyn FnMut(Vec<Sample>) -> ControlFlow<()>,
+        visit: &mut dyn FnMut(Vec<Sample>) -> ControlFlow<()>,
     ) -> Result<(), StoreError> {
         for (series, point) in &topic.series {
             let mut blocks: Vec<_> = self.blocks(*series).collect();
@@ -123,14 +134,15 @@ impl Present {
                 let header = &file.directory.blocks[*block].header;
                 (header.min_time, header.first_seq)
             });
+
             for (file, block) in blocks {
                 let header = &file.directory.blocks[block].header;
                 if header.max_time < *times.start() || header.min_time > *times.end() {
                     continue;
                 }
-                let mut some = file.rows(block, topic.plan.as_deref())?.into_samples(point);
-                some.retain(|sample| times.contains(&sample.info.source_time));
-                if !some.is_empty() && take(some).is_break() {
+                let mut samples = file.rows(block, topic.plan.as_deref())?.into_samples(point);
+                samples.retain(|sample| times.contains(&sample.info.source_time));
+                if !samples.is_empty() && visit(samples).is_break() {
                     return Ok(());
                 }
             }
@@ -138,6 +150,7 @@ impl Present {
         Ok(())
     }
 
+    /// The blocks of a series, each as its file and its position there.
     fn blocks(&self, series: u32) -> impl Iterator<Item = (&Arc<SampleFile>, usize)> {
         self.samples
             .iter()

@@ -1,12 +1,16 @@
 //! Volumes: partitions of old data that can be offloaded to other recorders or to an object store.
 //!
-//! [`Store::begin_volume`](crate::Store::begin_volume) puts all data before some time that is in no volume yet into a new one. From
-//! then on no file spans two volumes. Replicas have the same data in each volume, whatever their files look like. A replica that
-//! need not hold a volume [offloads](crate::Store::offload_volume) it, and reads it [from a peer](super::Replicator::borrow) when a
-//! query needs it. Outside a cluster, [`set_remote_finder`] provides the remote files.
+//! [`Store::begin_volume`](crate::Store::begin_volume) puts all data before some time that is in no
+//! volume yet into a new one. From then on no file spans two volumes. Replicas have the same data
+//! in each volume, whatever their files look like. A replica that need not hold a volume
+//! [offloads](crate::Store::offload_volume) it, and reads it [from a
+//! peer](super::Replicator::borrow) when a query needs it. Outside a cluster, [`set_remote_finder`]
+//! provides the remote files.
 
 pub(crate) mod local;
 mod offload;
+mod restore;
+mod status;
 
 #[doc(hidden)]
 pub use crate::index::remote::find as find_tier;
