@@ -1,4 +1,8 @@
-//! Correcting the history of an open store, on all replicas.
+//! The methods of [`Store`] that correct stored rows: deleting by value, renaming and dropping.
+//!
+//! A single recorder does all in [`Store::correct`]. In a cluster, the replicator has every replica
+//! [check](Store::check_correction) the correction, commits it to the log, and has each
+//! [apply](Store::apply_correction) it.
 
 use super::Store;
 use crate::base::StoreError;
@@ -7,7 +11,8 @@ use crate::replication::shards::Epochs;
 
 #[doc(hidden)]
 impl Store {
-    /// Corrects tables and their rollups, on all replicas. A crash leaves all of it done or nothing.
+    /// Corrects tables and their rollups, on all replicas. A crash leaves all of it done or
+    /// nothing.
     ///
     /// # Errors
     /// [`StoreError::Uncorrectable`] before anything has changed, or the disk fails.
@@ -22,7 +27,8 @@ impl Store {
         Ok(())
     }
 
-    /// Checks a correction against this replica, before it enters the log. `owners` are those of a sharded cluster.
+    /// Checks a correction against this replica, before it enters the log. `owners` are those of a
+    /// sharded cluster.
     pub fn check_correction(
         &self,
         correction: &Correction,
@@ -46,27 +52,36 @@ impl Store {
         Ok(())
     }
 
-    /// The next rows must not get the types of fields that are gone.
+    /// Resets the registry in which rows are parsed before they are routed. The next rows must not
+    /// get the types of fields that are gone.
     fn renew_staging(&self) {
         self.staging.follow(self.shared.registry());
         self.staging.forget(|_| true);
     }
 
-    /// Each group corrects its rows in place. Queries, overwrites and drains would miss rows that then belong to another one.
+    /// Refuses a correction that moves a series to another slot. Each group corrects its rows in
+    /// place. Queries, overwrites and drains would miss rows that then belong to another one.
     fn require_same_owners(
         &self,
         correction: &Correction,
         owners: &Epochs,
     ) -> Result<(), StoreError> {
         let tables = self.tables();
-        for (times, assignment) in owners.all().filter(|(_, it)| it.owners.counts().len() > 1) {
+        for (times, assignment) in owners.all() {
+            let has_several_owners = assignment.owners.counts().len() > 1;
+            if !has_several_owners {
+                continue;
+            }
             correction.each_renamed(&tables, &times, |renamed| {
                 let sharding = &assignment.sharding;
                 let table = &renamed.view.table().name;
                 let mut old_key = sharding.key(table, false).of(renamed.view.all_series());
                 let mut new_key = sharding.key(&renamed.new_name, false).of(&renamed.new_series);
-                if renamed.numbers.iter().all(|(old, new)| old_key.slot(*old) == new_key.slot(*new))
-                {
+                let keeps_slots = renamed
+                    .numbers
+                    .iter()
+                    .all(|(old, new)| old_key.slot(*old) == new_key.slot(*new));
+                if keeps_slots {
                     return Ok(());
                 }
                 Err(StoreError::uncorrectable(

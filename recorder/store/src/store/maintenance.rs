@@ -1,10 +1,13 @@
-//! Retention, compaction, scrubbing and copying of an open store.
+//! The methods of [`Store`] for retention, compaction, copying, and the *scrub*, which reads files
+//! back to find damage.
+//!
+//! Background threads do most of this work. These methods configure it, run it on demand and report
+//! on it. Times are in ns since the Unix epoch.
 
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use tidewire_table::TableName;
 use tidewire_table::part::CacheLookups;
@@ -18,25 +21,27 @@ use crate::maintenance::verify::scrub::Scrub;
 use crate::rollups::expiry::Expiring;
 
 impl Store {
-    /// Sets the retention limits. Retention removes whole files, the oldest first, and logs each removal.
+    /// Sets the retention limits. Retention removes whole files, the oldest first, and logs each
+    /// removal.
     pub fn set_retention(&self, retention: Retention) {
         self.shared.state.lock().tables.keep = Arc::new(retention);
         self.shared.wake_maintenance.notify_all();
     }
 
-    /// Has retention count the age of a table's rows at these times from their reception. In ns since the Unix epoch.
+    /// Has retention count the age of a table's rows at these times from their reception. Times are
+    /// in ns since the Unix epoch.
     #[doc(hidden)]
     pub fn note_late_rows(&self, table: &TableName, times: &[i64], received: i64) {
-        let is_news = self.shared.late_rows.lock().add(table, times, received);
+        let has_changed = self.shared.late_rows.lock().add(table, times, received);
         // Without limits there is no hurry to save it.
-        if is_news && *self.shared.state.lock().tables.keep != Retention::default() {
+        if has_changed && *self.shared.state.lock().tables.keep != Retention::default() {
             self.shared.wake_maintenance.notify_all();
         }
     }
 
     /// Runs one compaction step, and returns whether there was work.
     pub fn compact_once(&self) -> Result<bool, StoreError> {
-        let _work = self.shared.rewrite_lock.background();
+        let _rewrite = self.shared.rewrite_lock.background();
         Compactor::new(self.shared.clone()).compact_step()
     }
 
@@ -45,62 +50,59 @@ impl Store {
         maintain_now(&self.shared)
     }
 
-    /// Retention may have removed rows of a topic or table before this time. In ns since the Unix epoch.
+    /// Retention may have removed rows of a topic or table before this time. Times are in ns since
+    /// the Unix epoch.
     pub fn kept_since(&self, name: &str) -> i64 {
         let evicted_before = self.shared.evicted_before.load(Ordering::Acquire);
-        self.shared.cutoff(self.age_of(name)).max(evicted_before)
+        self.shared.cutoff(self.shared.max_age_by_title(name)).max(evicted_before)
     }
 
-    /// Data of a topic or table before this time is past its retention. In ns since the Unix epoch.
+    /// Data of a topic or table before this time is past its retention. Times are in ns since the
+    /// Unix epoch.
     pub fn expired_before(&self, name: &str) -> i64 {
         let now = self.shared.expiry_time();
-        cutoff(self.age_of(name), now)
+        cutoff(self.shared.max_age_by_title(name), now)
     }
 
-    /// The retention of a topic or table.
-    fn age_of(&self, name: &str) -> Option<Duration> {
-        let shared = &self.shared;
-        let (retention, catalog) = {
-            let state = shared.state.lock();
-            (state.tables.keep.clone(), state.tables.catalog.clone())
-        };
-        let table = catalog.tables.iter().find(|table| catalog.title(table) == name);
-        table.map_or_else(|| retention.age(name), |table| shared.table_max_age(&retention, table))
-    }
-
-    /// Rows of a table before this time are past their retention. In ns since the Unix epoch.
+    /// Rows of a table before this time are past their retention. Times are in ns since the Unix
+    /// epoch.
     pub fn table_expired_before(&self, table: &TableName) -> i64 {
         let now = self.shared.expiry_time();
         let retention = self.shared.retention();
         cutoff(self.shared.table_max_age(&retention, table), now)
     }
 
-    /// As [`Self::now`], but it follows a jump ahead only once that has lasted.
+    /// The time of [`Self::now`], except that it follows a jump ahead only once that has lasted.
     #[doc(hidden)]
     pub fn steady_now(&self) -> i64 {
         self.shared.steady_now()
     }
 
-    /// Marks rows as expired before they are removed. Returns `false` if they have to stay: a rollup still needs them, they may
-    /// have overwritten rows that still exist, or they were received within their retention.
+    /// Marks rows as expired before they are removed. Returns `false` if they have to stay: a
+    /// rollup still needs them, they may have overwritten rows that still exist, or they were
+    /// received within their retention.
     pub fn release(&self, rows: &[Expiring]) -> Result<bool, StoreError> {
-        let must_stay = self.shared.must_stay(rows, self.shared.expiry_time());
-        Ok(!must_stay && self.shared.mark_expiring(rows, false)?)
+        if self.shared.must_stay(rows, self.shared.expiry_time()) {
+            return Ok(false);
+        }
+        self.shared.mark_expiring(rows, false)
     }
 
-    /// Creates a recording in a new folder with everything written so far, and maybe some concurrent writes. The data files are
-    /// hard links, so the folder must be on the same file system. Shards of format 1 are left out.
+    /// Creates a recording in a new folder with everything written so far, and maybe some
+    /// concurrent writes. The data files are hard links, so the folder must be on the same file
+    /// system. Shards of format 1 are left out.
     pub fn copy_to(&self, dir: impl AsRef<Path>) -> Result<(), StoreError> {
         self.shared.copy_to(dir.as_ref())
     }
 
-    /// What it has done in the background. Tiers and the cluster add their work.
+    /// What the store has done in the background. Tiers and the cluster add their work.
     #[doc(hidden)]
     pub fn activity(&self) -> &Activity {
         &self.shared.activity
     }
 
-    /// The lookups in the cache of decoded columns, which the stores and readers of a process share.
+    /// The lookups in the cache of decoded columns, which the stores and readers of a process
+    /// share.
     #[doc(hidden)]
     pub fn cache_lookups(&self) -> CacheLookups {
         self.shared.cache.lookups()
@@ -109,10 +111,11 @@ impl Store {
     /// The number of its files of rows and samples.
     #[doc(hidden)]
     pub fn data_file_count(&self) -> usize {
-        self.shared.index.lock().listing.parts.len()
+        self.shared.listed_file_count()
     }
 
-    /// The damage that scrubs have found, in files that are still part of the recording, and any that its cluster has found.
+    /// The damage that scrubs have found, in files that are still part of the recording, and any
+    /// that its cluster has found.
     pub fn damage(&self) -> Vec<Problem> {
         let mut found = self.shared.damage.lock().clone();
         found.retain(|path, _| path.exists() || self.shared.is_listed(path));
@@ -122,11 +125,14 @@ impl Store {
         found.into_values().collect()
     }
 
-    /// Makes it part of the [damage](Self::damage) that this replica has other rows than its log says. `None` takes that back.
+    /// Makes it part of the [damage](Self::damage) that this replica has other rows than its log
+    /// says. `None` takes that back.
     #[doc(hidden)]
     pub fn set_divergence(&self, problem: Option<Problem>) {
         let before = std::mem::replace(&mut *self.shared.divergence.lock(), problem.clone());
-        if let Some(problem) = problem.filter(|problem| Some(problem) != before.as_ref()) {
+        if problem != before
+            && let Some(problem) = problem
+        {
             tracing::error!("{problem}");
         }
     }

@@ -1,4 +1,9 @@
-//! [`Store`], the writer's handle to a recording. The files of this module hold its methods by subject.
+//! [`Store`], the writer's handle to a recording. The files of this module hold its methods by
+//! subject.
+//!
+//! This file has opening and closing, and the writing of *samples* of topics and *rows* of tables.
+//! Each write gets a *seq*, its number in the journal (the write-ahead log), by which the caller
+//! can wait until it is on disk.
 //!
 //! ```
 //! use tidewire_idl::{Sample, SampleInfo};
@@ -32,6 +37,7 @@ mod late_rows;
 mod maintenance;
 mod replication;
 mod restore;
+mod rollup_marks;
 mod rollups;
 mod shards;
 mod volumes;
@@ -69,17 +75,22 @@ pub use crate::v1::path::period_ns;
 /// Bytes of decoded columns that the stores and readers of a process cache together, by default.
 pub const CACHE: usize = Cache::SHARED_BYTES;
 
-/// A recording that is open for writing. Writes go to the journal and into memory, and from there to data files in the background.
+/// A recording that is open for writing. Writes go to the journal and into memory, and from there
+/// to data files in the background.
 ///
-/// All methods may be called from several threads. They fail if the disk does, or if a file that they need is damaged. Dropping the
-/// store closes it.
+/// All methods may be called from several threads. They fail if the disk does, or if a file that
+/// they need is damaged. Dropping the store closes it.
 #[derive(Debug)]
 pub struct Store {
+    /// Owns the background threads and the folder's lock.
     engine: Engine,
+    /// The engine's state, on which most methods work.
     pub(crate) shared: Arc<Shared>,
     hooks: Hooks,
-    events: events::Events,
+    events: events::EventTables,
+    /// Numbers the series of rows that are parsed here but may be stored by another replica group.
     staging: Arc<Registry>,
+    /// In a cluster, writes go here first and are applied once they are committed.
     replicator: RwLock<Option<Arc<dyn Replicator>>>,
 }
 
@@ -89,14 +100,15 @@ impl Store {
     /// After a crash it replays the journal. [`Self::recovery`] reports how much, and any damage.
     ///
     /// # Errors
-    /// [`StoreError::Locked`] while another process writes it, [`StoreError::NewerVersion`], [`StoreError::NotEmpty`] for a folder
-    /// with other files, [`StoreError::Damaged`] if a file that recovery needs is unreadable.
+    /// [`StoreError::Locked`] while another process writes it, [`StoreError::NewerVersion`],
+    /// [`StoreError::NotEmpty`] for a folder with other files, [`StoreError::Damaged`] if a file
+    /// that recovery needs is unreadable.
     pub fn open(dir: impl AsRef<Path>, options: StoreOptions) -> Result<Self, StoreError> {
         Self::open_with(dir.as_ref().to_owned(), options, None)
     }
 
-    /// Opens a recording for a simulation. Retention and rollups use `clock`, in ns since the Unix epoch. Compaction and retention
-    /// run only in [`Self::maintain`].
+    /// Opens a recording for a simulation. Retention and rollups use `clock`, in ns since the Unix
+    /// epoch. Compaction and retention run only in [`Self::maintain`].
     pub fn open_simulated(
         dir: impl AsRef<Path>,
         options: StoreOptions,
@@ -105,7 +117,8 @@ impl Store {
         Self::open_with(dir.as_ref().to_owned(), options, Some(clock))
     }
 
-    /// Opens a recording without compaction and retention, so that it keeps rows that are old by now.
+    /// Opens a recording without compaction and retention, so that it keeps rows that are old by
+    /// now.
     #[doc(hidden)]
     pub fn open_without_maintenance(dir: impl AsRef<Path>) -> Result<Self, StoreError> {
         Self::open_simulated(dir, StoreOptions::default(), Arc::new(AtomicI64::new(now_ns())))
@@ -153,8 +166,8 @@ impl Store {
         &self.engine.recovery
     }
 
-    /// Registers a topic durably, or finds the one with the same name and type and updates its QoS. A topic with the same name and
-    /// another type or descriptor gets an id of its own.
+    /// Registers a topic durably, or finds the one with the same name and type and updates its QoS.
+    /// A topic with the same name and another type or descriptor gets an id of its own.
     pub fn register_topic(&self, meta: &TopicMeta) -> Result<TopicId, StoreError> {
         let id = self.shared.register_topic(meta)?;
         self.add_inspector(id, meta);
@@ -166,18 +179,19 @@ impl Store {
         Batch::new(self.shared.registry())
     }
 
-    /// Writes a batch atomically and returns its journal seq. It is durable once [`Self::wait`] has returned for that. Rows with
-    /// the same series and time are merged, and the last value of each field wins, unless it is an [event table](Self::declare_events).
+    /// Writes a batch atomically and returns its journal seq. It is durable once [`Self::wait`] has
+    /// returned for that. Rows with the same series and time are merged, and the last value of each
+    /// field wins, unless it is an [event table](Self::declare_events).
     ///
     /// # Errors
-    /// As [`Self::append`], and [`StoreError::Busy`] if backpressure lasts too long.
+    /// Those of [`Self::append`], and [`StoreError::Busy`] if backpressure lasts too long.
     pub fn write(&self, batch: Batch) -> Result<u64, StoreError> {
         let batch = self.run_write_hook(batch)?;
         self.log_late_rows(&batch);
         let Some(replicator) = self.replicator() else { return self.shared.write(batch) };
         self.shared.require_writable()?;
         replicator.write(batch, None)?;
-        // It is durable already.
+        // The replicated log has made the rows durable, so there is no seq to wait for.
         Ok(0)
     }
 
@@ -227,15 +241,20 @@ impl Store {
         policy: Policy,
         default: bool,
     ) -> Result<(), StoreError> {
-        let (database, name) = (database.to_owned(), name.to_owned());
-        self.change(Change::SetPolicy { database, name, policy, default })
+        self.change(Change::SetPolicy {
+            database: database.to_owned(),
+            name: name.to_owned(),
+            policy,
+            default,
+        })
     }
 
+    /// Removes a retention policy with all its tables.
     pub fn drop_policy(&self, database: &str, name: &str) -> Result<(), StoreError> {
-        let (database, name) = (database.to_owned(), name.to_owned());
-        self.change(Change::DropPolicy { database, name })
+        self.change(Change::DropPolicy { database: database.to_owned(), name: name.to_owned() })
     }
 
+    /// Removes a database with all its tables.
     pub fn drop_database(&self, name: &str) -> Result<(), StoreError> {
         self.change(Change::DropDatabase { name: name.to_owned() })
     }
@@ -265,8 +284,8 @@ impl Store {
         self.shared.sync()
     }
 
-    /// Flushes all buffered samples and rows to data files, also blocks that are not full. Durability does not require it: it is
-    /// for tests, and for readers that want an empty journal.
+    /// Flushes all buffered samples and rows to data files, also blocks that are not full.
+    /// Durability does not require it: it is for tests, and for readers that want an empty journal.
     pub fn seal(&self) -> Result<(), StoreError> {
         self.shared.seal_all()
     }
@@ -288,7 +307,8 @@ impl Store {
     /// Flushes everything, stops the threads and releases the lock.
     ///
     /// # Errors
-    /// The disk still refuses writes. Acknowledged data is then in the journal, and the next opening replays it.
+    /// The disk still refuses writes. Acknowledged data is then in the journal, and the next
+    /// opening replays it.
     pub fn close(self) -> Result<(), StoreError> {
         self.engine.shut()
     }
@@ -301,7 +321,9 @@ impl Store {
     }
 
     pub fn topic_name(&self, topic: TopicId) -> Option<String> {
-        self.shared.state.lock().topics.all().get(topic.0 as usize).map(|it| it.meta.name.clone())
+        let state = self.shared.state.lock();
+        let registered = state.topics.all().get(topic.0 as usize)?;
+        Some(registered.meta.name.clone())
     }
 
     /// Free space on the recording's disk, if the system reports it.
@@ -324,26 +346,32 @@ impl Store {
         self.shared.flush_rows()
     }
 
-    /// Appends a sample and returns its journal seq. It is durable once [`Self::acknowledged`] has reached that. Blocks under
-    /// backpressure. It does not replicate: use [`Replicator::captured`] for that.
+    /// Appends a sample and returns its journal seq. It is durable once [`Self::acknowledged`] has
+    /// reached that. Blocks under backpressure. It does not replicate: use [`Replicator::captured`]
+    /// for that.
     ///
-    /// If a [`WriteHook`](crate::WriteHook) rejects the sample, the seq is that of the hook's findings.
+    /// If a [`WriteHook`](crate::WriteHook) rejects the sample, the seq is that of the hook's
+    /// findings.
     ///
     /// # Errors
-    /// [`StoreError::DiskFull`] and [`StoreError::Refusing`] while the disk refuses writes. The sample may be appended again.
+    /// [`StoreError::DiskFull`] and [`StoreError::Refusing`] while the disk refuses writes. The
+    /// sample may be appended again.
     pub fn append(&self, topic: TopicId, sample: &Sample) -> Result<u64, StoreError> {
-        self.screen(topic, sample)?
-            .map_or_else(|| self.shared.append(topic, sample, WriteOrigin::Client), Ok)
+        match self.screen(topic, sample)? {
+            Some(findings_seq) => Ok(findings_seq),
+            None => self.shared.append(topic, sample, WriteOrigin::Client),
+        }
     }
 
-    /// Appends samples of one topic in order, as [`Self::append`] does, but with one lock and one wake-up for many of them.
+    /// Appends samples of one topic in order, as [`Self::append`] does, but with one lock and one
+    /// wake-up for many of them.
     ///
-    /// As with [`std::io::Write::write`], an error means that no sample was taken. If a later sample fails, the result counts those
-    /// before it, and a call with the rest returns the error if it persists. A sample that a [`WriteHook`](crate::WriteHook) rejects
-    /// counts as taken.
+    /// As with [`std::io::Write::write`], an error means that no sample was taken. If a later
+    /// sample fails, the result counts those before it, and a call with the rest returns the error
+    /// if it persists. A sample that a [`WriteHook`](crate::WriteHook) rejects counts as taken.
     ///
     /// # Errors
-    /// As [`Self::append`], for the first sample.
+    /// Those of [`Self::append`], for the first sample.
     pub fn append_batch(
         &self,
         topic: TopicId,
@@ -352,6 +380,7 @@ impl Store {
         let is_inspected = self.has_inspector(topic);
         let mut taken = AppendedSamples::default();
         while let rest @ [next, ..] = &samples[taken.count..] {
+            // A write hook decides on each sample, so they go one by one.
             let run = if is_inspected {
                 self.append(topic, next).map(|last_seq| AppendedSamples { count: 1, last_seq })
             } else {
@@ -369,12 +398,12 @@ impl Store {
         Ok(taken)
     }
 
-    /// Returns `meta` with the QoS that the recording has for the topic, to be extended by [`TopicMeta::add_writer`].
+    /// Returns `meta` with the QoS that the recording has for the topic, to be extended by
+    /// [`TopicMeta::add_writer`].
     pub fn with_known_offers(&self, meta: TopicMeta) -> TopicMeta {
         let state = self.shared.state.lock();
-        let is_same = |own: &&std::sync::Arc<TopicMeta>| {
-            own.name == meta.name && own.type_name == meta.type_name
-        };
+        let is_same =
+            |known: &&Arc<TopicMeta>| known.name == meta.name && known.type_name == meta.type_name;
         let known = state.topics.all().iter().map(|topic| &topic.meta).rfind(is_same);
         TopicMeta { qos: known.map_or(meta.qos.clone(), |known| known.qos.clone()), ..meta }
     }

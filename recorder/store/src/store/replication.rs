@@ -1,5 +1,10 @@
-//! Replicated writes, and applying what the replicas have committed.
+//! The methods of [`Store`] that a [`Replicator`] works with.
+//!
+//! With a replicator, a write is not stored at once. The replicator commits it to the cluster's
+//! log, and then calls one of the `apply_` methods on every replica. The `_packed` methods let one
+//! replica flush rows and ship its files to the others.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -19,7 +24,8 @@ use crate::replication::samples::Samples;
 use crate::rows::{OnPacked, ShippedFile, to_bytes};
 
 impl Store {
-    /// Sends every later write through the replicator before it is applied. `None` turns replication off.
+    /// Sends every later write through the replicator before it is applied. `None` turns
+    /// replication off.
     pub fn set_replicator(&self, replicator: Option<Arc<dyn Replicator>>) {
         let source =
             replicator.clone().map(|replicator| Arc::new(replicator) as Arc<dyn RemoteVolumes>);
@@ -36,8 +42,8 @@ impl Store {
         self.replicator.read().clone()
     }
 
-    /// Replicates a batch unless one with this idempotency key was written before. Without replication it returns `None` and writes
-    /// nothing.
+    /// Replicates a batch unless one with this idempotency key was written before. Without
+    /// replication it returns `None` and writes nothing.
     pub fn write_once(
         &self,
         batch: &mut Batch,
@@ -52,7 +58,7 @@ impl Store {
     /// Applies a committed batch and returns its journal seq.
     ///
     /// # Errors
-    /// As [`Store::write`], and if the bytes are not a batch.
+    /// Those of [`Store::write`], or the bytes are not a batch.
     pub fn apply_rows(&self, batch: &[u8]) -> Result<u64, StoreError> {
         self.shared.write_bytes(batch, WriteOrigin::Replicated)
     }
@@ -99,7 +105,7 @@ impl Store {
         self.shared.checksum_scope(now)
     }
 
-    /// Its data in a scope as of now. It is called between two entries of the log.
+    /// Takes a snapshot of the data in a scope. It is called between two entries of the log.
     #[doc(hidden)]
     pub fn replica_snapshot(&self, scope: &Scope) -> Result<ReplicaSnapshot, StoreError> {
         self.shared.replica_snapshot(scope)
@@ -108,13 +114,17 @@ impl Store {
     /// Applies a committed change.
     pub fn apply_change(&self, change: Change) -> Result<(), StoreError> {
         let shared = &self.shared;
-        // IMPORTANT: first, so that a concurrent restore of a volume is discarded.
+        // IMPORTANT: the count grows first, so that a concurrent restore of a volume is discarded.
         shared.change_count.fetch_add(1, Ordering::AcqRel);
-        if let Change::DropPolicy { .. } | Change::DropDatabase { .. } | Change::DropTable { .. } =
-            change
-        {
+        let drops_tables = matches!(
+            change,
+            Change::DropPolicy { .. } | Change::DropDatabase { .. } | Change::DropTable { .. }
+        );
+        if drops_tables {
+            // The next rows of those tables must not get the former types.
             self.staging.forget(|_| true);
         }
+
         match change {
             Change::CreateDatabase { name } => shared.create_database(&name),
             Change::SetPolicy { database, name, policy, default } => {
@@ -127,23 +137,39 @@ impl Store {
                 shared.drop_tables(|name| *name == table)
             }
             Change::Delete { table, series, first, last } => {
-                let _numbers = shared.series_numbers.read();
-                let name = TableName::from(table);
-                let Some(table) = shared.registry().find(&name) else { return Ok(()) };
-                // Series get their ids when the files that name them are opened.
-                for file in shared.row_files().iter().filter(|file| file.touches(first, last)) {
-                    file.open(&shared.registry(), &shared.cache)?;
-                }
-                shared.tables().held().view(&name, &(first..=last))?;
-                let known = table.series.read().clone();
-                let own = |tags: &Vec<(String, String)>| {
-                    known.find(tags.iter().map(|(tag, value)| (tag.as_str(), value.as_str())))
-                };
-                let series: Vec<u32> = series.iter().filter_map(own).collect();
-                shared.delete(&name, &series, &(first..=last))
+                self.delete_by_tags(&table.into(), &series, &(first..=last))
             }
             Change::Topic { meta } => self.apply_topic(&meta),
         }
+    }
+
+    /// Deletes rows of the series that have exactly these sets of tags.
+    fn delete_by_tags(
+        &self,
+        name: &TableName,
+        tag_sets: &[Vec<(String, String)>],
+        times: &RangeInclusive<i64>,
+    ) -> Result<(), StoreError> {
+        let shared = &self.shared;
+        let _numbers = shared.series_numbers.read();
+        let Some(table) = shared.registry().find(name) else { return Ok(()) };
+
+        // Series get their numbers when the files that name them are opened. The view opens those
+        // in this replica's tier.
+        for file in &shared.row_files() {
+            if file.touches(*times.start(), *times.end()) {
+                shared.open_row_file(file)?;
+            }
+        }
+        shared.tables().held().view(name, times)?;
+
+        let all_series = table.series.read().clone();
+        let mut series = Vec::new();
+        for tags in tag_sets {
+            let tags = tags.iter().map(|(tag, value)| (tag.as_str(), value.as_str()));
+            series.extend(all_series.find(tags));
+        }
+        shared.delete(name, &series, times)
     }
 
     /// Runs the write hook and encodes a batch for replication. `None` if it has no rows.
@@ -154,8 +180,8 @@ impl Store {
         to_bytes(self.run_write_hook(batch)?)
     }
 
-    /// Makes all applied writes visible to readers of the recording's files. Without replication, acknowledged writes are visible
-    /// already.
+    /// Makes all applied writes visible to readers of the recording's files. Without replication,
+    /// acknowledged writes are visible already.
     pub fn sync_for_readers(&self) -> Result<(), StoreError> {
         if !self.is_replicated() {
             return Ok(());
@@ -180,9 +206,9 @@ impl Store {
         self.shared.state.lock().tables.waits = expected;
     }
 
-    /// Installs files that another replica has flushed, with the rows up to this store's seq `through`. They must have all rows
-    /// after the seq `after`, or with `None` all rows that are in no file here. Returns `false` if they do not match the memtable
-    /// or are not needed.
+    /// Installs files that another replica has flushed, with the rows up to this store's seq
+    /// `through`. They must have all rows after the seq `after`, or with `None` all rows that are
+    /// in no file here. Returns `false` if they do not match the memtable or are not needed.
     pub fn take_packed(
         &self,
         after: Option<u64>,

@@ -1,4 +1,8 @@
-//! Adding the parts of another recording to an open store.
+//! The receiving side of a restore: adds the [`Part`]s of another recording to an open store.
+//!
+//! Adding a part twice must change nothing. Rows simply overwrite themselves. Samples would be
+//! doubled, and a stored window of a rollup may be better than the restored one, so those are added
+//! only where they are missing.
 
 use std::collections::{BTreeSet, HashSet};
 use std::ops::ControlFlow;
@@ -20,7 +24,8 @@ use crate::replication::shards::{INTERNAL_DATABASE, MovedMarks};
 use crate::rows::batch::encode_runs;
 use crate::rows::{table_error, tags_of};
 
-/// Identifies a sample. Imported ones may have neither a writer nor a sequence number, so the payload counts too.
+/// Identifies a sample. Imported ones may have neither a writer nor a sequence number, so the
+/// payload counts too.
 #[derive(PartialEq, Eq, Hash)]
 struct SampleId {
     point: Arc<str>,
@@ -46,7 +51,8 @@ impl SampleId {
 
 #[doc(hidden)]
 impl Store {
-    /// Adds a part of another recording, on all replicas, and returns once it is on disk. Subscribers and write hooks do not see it.
+    /// Adds a part of another recording, on all replicas, and returns once it is on disk.
+    /// Subscribers and write hooks do not see it.
     pub fn restore_part(&self, part: Part) -> Result<(), StoreError> {
         self.shared.require_writable()?;
         match &part {
@@ -60,10 +66,16 @@ impl Store {
             }
             Part::Samples(_) => {}
         }
+
         if let Some(replicator) = self.replicator() {
             return replicator.restore(part);
         }
-        let content = self.without_stored(&part, &self.find_stored(&part)?)?;
+        self.restore_locally(part)
+    }
+
+    fn restore_locally(&self, part: Part) -> Result<(), StoreError> {
+        let is_stored = self.find_stored(&part)?;
+        let content = self.without_stored(&part, &is_stored)?;
         match part {
             Part::Description(Description::Marks(restored)) => {
                 self.apply_moved_marks(&restored.marks)?;
@@ -73,29 +85,35 @@ impl Store {
                     self.apply_moved_sample(topic, &sample)?;
                 }
             }
-            _ if content.is_empty() => {}
-            _ => drop(self.apply_moved_rows(&content)?),
+            _ => {
+                if !content.is_empty() {
+                    self.apply_moved_rows(&content)?;
+                }
+            }
         }
         self.sync().map(drop)
     }
 
-    /// For each sample or window of a part, whether it is stored already. Other rows need no such check: they overwrite themselves.
+    /// For each sample or window of a part, whether it is stored already. Other rows need no such
+    /// check: they overwrite themselves.
     pub fn find_stored(&self, part: &Part) -> Result<Vec<bool>, StoreError> {
         match part {
             Part::Description(_) | Part::Rows(_) => Ok(Vec::new()),
             Part::Samples(packed) => self.find_samples(&self.unpack(packed.clone())?),
             Part::Rollups(batch) | Part::RollupsOfTopic(batch) => {
-                let mut found = Vec::new();
+                let mut is_stored = Vec::new();
                 for (table, run) in decode(batch)? {
-                    found.extend(self.find_windows(&table, &run)?);
+                    is_stored.extend(self.find_windows(&table, &run)?);
                 }
-                Ok(found)
+                Ok(is_stored)
             }
         }
     }
 
-    /// The content of a part without what [`Self::find_stored`] has found, on this or another recorder. It may be empty.
+    /// The content of a part without what [`Self::find_stored`] has found, on this or another
+    /// recorder. It may be empty.
     pub fn without_stored(&self, part: &Part, is_stored: &[bool]) -> Result<Vec<u8>, StoreError> {
+        // The flags are in the order of decoding, and each sample or window consumes one.
         let mut is_stored = is_stored.iter();
         let mut is_next_missing = || is_stored.next() != Some(&true);
         match part {
@@ -113,7 +131,12 @@ impl Store {
             Part::Rollups(batch) | Part::RollupsOfTopic(batch) => {
                 let mut missing = Vec::new();
                 for (table, run) in decode(batch)? {
-                    let rows: Vec<Span> = single_rows(&run).filter(|_| is_next_missing()).collect();
+                    let mut rows = Vec::new();
+                    for row in single_rows(&run) {
+                        if is_next_missing() {
+                            rows.push(row);
+                        }
+                    }
                     if !rows.is_empty() {
                         missing.push((table, run.select(&rows)));
                     }
@@ -129,7 +152,8 @@ impl Store {
         let Some(view) = self.tables().view(&table.name, &(first..=last))? else {
             return Ok(vec![false; run.len()]);
         };
-        let mut found = Vec::with_capacity(run.len());
+
+        let mut is_stored = Vec::with_capacity(run.len());
         for span in &run.spans {
             let tags = tags_of(&table.series.read(), &[span.series]).concat();
             let series = view.all_series().find(tags.iter().map(|(tag, value)| (&**tag, &**value)));
@@ -140,36 +164,44 @@ impl Store {
                 ControlFlow::Continue(())
             });
             read.map_err(table_error)?;
-            found.extend(run.times[span.rows()].iter().map(|time| stored.contains(time)));
+            is_stored.extend(run.times[span.rows()].iter().map(|time| stored.contains(time)));
         }
-        Ok(found)
+        Ok(is_stored)
     }
 
+    /// For each sample, whether the recording has it.
     fn find_samples(&self, samples: &[(TopicId, Sample)]) -> Result<Vec<bool>, StoreError> {
+        // A reader sees only what is on disk.
         self.sync()?;
         let reader = StoreReader::open_among(self.dir(), self.replicator())?;
-        let mut found = Vec::with_capacity(samples.len());
-        for some in samples.chunk_by(|one, other| one.0 == other.0) {
-            let id = some[0].0;
+
+        let mut is_stored = Vec::with_capacity(samples.len());
+        for same_topic in samples.chunk_by(|(one, _), (other, _)| one == other) {
+            let (id, _) = same_topic[0];
             let topic = self.topic_name(id).ok_or(StoreError::UnknownTopicId(id.0))?;
-            let times = || some.iter().map(|(_, sample)| sample.info.source_time);
-            let points: BTreeSet<&str> = some.iter().map(|(_, it)| &*it.info.point).collect();
+            let times = || same_topic.iter().map(|(_, sample)| sample.info.source_time);
+            let points: BTreeSet<&str> =
+                same_topic.iter().map(|(_, sample)| &*sample.info.point).collect();
             let scan = Scan {
                 start: times().min(),
                 end: times().max().and_then(|last| last.checked_add(1)),
                 points: Some(points.into_iter().map(str::to_owned).collect()),
                 ..Scan::topic(topic)
             };
+
             let mut stored = HashSet::new();
             for chunk in reader.scan(&scan)? {
                 stored.extend(chunk?.samples()?.iter().map(SampleId::of));
             }
-            found.extend(some.iter().map(|(_, sample)| stored.contains(&SampleId::of(sample))));
+            is_stored.extend(
+                same_topic.iter().map(|(_, sample)| stored.contains(&SampleId::of(sample))),
+            );
         }
-        Ok(found)
+        Ok(is_stored)
     }
 
-    /// Creates what is missing. An existing policy keeps its duration, since shortening that would delete rows.
+    /// Creates what is missing. An existing policy keeps its duration, since shortening that would
+    /// delete rows.
     fn restore_database(&self, name: &str, database: &Database) -> Result<(), StoreError> {
         let existing = self.catalog().databases.get(name).cloned();
         if existing.is_none() {
@@ -184,17 +216,25 @@ impl Store {
         Ok(())
     }
 
-    /// Registers the types that a topic lacks. The type that was registered last is its present one, so none may be older than that.
+    /// Registers the types that a topic lacks. The type that was registered last is its present
+    /// one, so none may be older than that.
     fn restore_topic(&self, types: &[TopicMeta]) -> Result<(), StoreError> {
         let Some(name) = types.first().map(|meta| &meta.name) else { return Ok(()) };
         let mut known = self.topics_from(0);
         known.retain(|meta| meta.name == *name);
-        let present = known.last().map(|present| types.iter().position(|it| it.same_type(present)));
-        for (at, meta) in types.iter().enumerate() {
+        // Only types that the backup has after the present one may be added.
+        let first_addable = match known.last() {
+            Some(present) => {
+                types.iter().position(|meta| meta.same_type(present)).unwrap_or(types.len())
+            }
+            None => 0,
+        };
+
+        for (position, meta) in types.iter().enumerate() {
             if known.iter().any(|known| known.same_type(meta)) {
                 continue;
             }
-            if present.is_some_and(|present| present.is_none_or(|present| present > at)) {
+            if position < first_addable {
                 return Err(invalid(format!(
                     "the topic {name} has another type here, and has never had that of the backup: restore it into a folder instead"
                 )));
@@ -205,7 +245,7 @@ impl Store {
     }
 }
 
-/// A registry of its own gives the rows the same order on every recorder.
+/// Decodes a batch. A registry of its own gives the rows the same order on every recorder.
 fn decode(batch: &Bytes) -> Result<Vec<(Arc<Table>, Run)>, StoreError> {
     wire::get(batch, &Registry::default()).map_err(invalid)
 }

@@ -1,4 +1,9 @@
-//! The part of a store in a sharded cluster.
+//! The methods of [`Store`] for a sharded cluster, in which each replica *group* stores a part of
+//! the series.
+//!
+//! Any recorder takes writes for all groups. It parses them with a *staging* registry, which can be
+//! emptied at any time. When the shard map changes, data is *moved*: its old group exports it, and
+//! the new one applies it.
 
 use std::collections::HashSet;
 use std::sync::atomic::Ordering;
@@ -26,17 +31,22 @@ const COLUMNS_TIMEOUT: Duration = Duration::from_secs(1);
 impl Store {
     /// The groups of its cluster, if there has ever been more than one.
     pub fn shards(&self) -> Option<Arc<dyn Shards>> {
-        self.replicator()?.shards().filter(|shards| !matches!(shards.map(), Ok(None)))
+        let shards = self.replicator()?.shards()?;
+        let has_always_been_alone = matches!(shards.map(), Ok(None));
+        if has_always_been_alone { None } else { Some(shards) }
     }
 
-    /// A batch for [`Self::write`], [`Self::write_once`] or [`Self::pack`] whose series take no lasting memory here if another
-    /// group stores them.
+    /// A batch for [`Self::write`], [`Self::write_once`] or [`Self::pack`] whose series take no
+    /// lasting memory here if another group stores them.
     pub fn routed_batch(&self) -> Batch {
         let Some(shards) = self.shards() else { return self.batch() };
-        let first = OnceLock::new();
+        let first_asked_at = OnceLock::new();
         Batch::new(self.staging()).with_remote_columns(move |table, fields| {
-            let left = COLUMNS_TIMEOUT.checked_sub(first.get_or_init(Instant::now).elapsed());
-            left.map(|left| shards.columns(table, fields, left)).unwrap_or_default()
+            let elapsed = first_asked_at.get_or_init(Instant::now).elapsed();
+            match COLUMNS_TIMEOUT.checked_sub(elapsed) {
+                Some(time_left) => shards.columns(table, fields, time_left),
+                None => Vec::new(),
+            }
         })
     }
 
@@ -44,7 +54,7 @@ impl Store {
     pub fn columns_of(&self, table: &TableName, fields: &HashSet<String>) -> Vec<Column> {
         let Some(table) = self.shared.registry().find(table) else { return Vec::new() };
         let schema = table.schema.read();
-        schema.columns().iter().filter(|it| fields.contains(it.field())).cloned().collect()
+        schema.columns().iter().filter(|column| fields.contains(column.field())).cloned().collect()
     }
 
     /// The registry for rows that any group may own.
@@ -58,10 +68,13 @@ impl Store {
     /// About how many rows and samples it has. A row that was written twice may count twice.
     pub fn stored(&self) -> u64 {
         let files = self.shared.listed_files();
-        let samples = files.iter().filter(|it| it.kind == Kind::Samples).map(|it| it.rows);
+        let sample_files = files.iter().filter(|file| file.kind == Kind::Samples);
+        let samples_in_files: u64 = sample_files.map(|file| file.rows).sum();
+
         let state = self.shared.state.lock();
-        let away = state.tables.volumes.away().map(|(_, it)| it.samples);
-        state.tables.rows() + state.samples.count() + samples.chain(away).sum::<u64>()
+        let offloaded_samples: u64 =
+            state.tables.volumes.away().map(|(_, content)| content.samples).sum();
+        state.tables.rows() + state.samples.count() + samples_in_files + offloaded_samples
     }
 
     /// Rows and samples that were written since it was opened, without those that were moved here.
@@ -69,14 +82,17 @@ impl Store {
         self.shared.written.load(Ordering::Relaxed)
     }
 
-    /// The first time, the last time and the row count of each file and offloaded volume. It flushes first.
+    /// The first time, the last time and the row count of each file and offloaded volume. It
+    /// flushes first.
     pub fn extents(&self) -> Result<Vec<(i64, i64, u64)>, StoreError> {
         self.seal()?;
         let files = self.shared.listed_files();
         let volumes = self.shared.state.lock().tables.volumes.clone();
-        let away = volumes.away().map(|(_, it)| (it.first, it.last, it.rows + it.samples));
-        let all = files.iter().map(|it| (it.min, it.max, it.rows)).chain(away);
-        Ok(all.filter(|(.., rows)| *rows > 0).collect())
+        let local = files.iter().map(|file| (file.min, file.max, file.rows));
+        let offloaded = volumes
+            .away()
+            .map(|(_, content)| (content.first, content.last, content.rows + content.samples));
+        Ok(local.chain(offloaded).filter(|(.., rows)| *rows > 0).collect())
     }
 
     /// Returns once the rollups that a deletion keeps have its rows.
@@ -88,35 +104,39 @@ impl Store {
     pub fn export_moved(
         &self,
         map: &ShardMap,
-        own: GroupId,
+        own_group: GroupId,
         send: &mut transfer::Send<'_>,
     ) -> Result<(), StoreError> {
         self.sync()?;
         let open = || StoreReader::open_among(self.dir(), self.replicator());
-        transfer::export(&self.between_deletions(open)?, map, own, send)
+        let reader = self.between_deletions(open)?;
+        transfer::export(&reader, map, own_group, send)
     }
 
-    /// As [`Self::apply_rows`], but subscribers do not see them.
+    /// Applies an encoded batch from another group. The rows are not new, so subscribers do not see
+    /// them.
     pub fn apply_moved_rows(&self, batch: &[u8]) -> Result<u64, StoreError> {
         self.shared.write_bytes(batch, WriteOrigin::Moved)
     }
 
-    /// As [`Self::apply_sample`], but subscribers do not see it.
+    /// Applies a sample from another group. Subscribers do not see it.
     pub fn apply_moved_sample(&self, topic: TopicId, sample: &Sample) -> Result<u64, StoreError> {
         self.shared.append(topic, sample, WriteOrigin::Moved)
     }
 
+    /// Notes where the rollups that are about to arrive stand for expired rows.
     pub fn apply_moved_marks(&self, marks: &MovedMarks) -> Result<(), StoreError> {
         self.shared.apply_moved_marks(marks)
     }
 
-    /// Applies a change of the map: removes the rows and samples of the old one's move that this group does not own.
+    /// Applies a change of the map: removes the rows and samples of the old one's move that this
+    /// group does not own.
     pub fn apply_map(
         &self,
         old: &ShardMap,
         new: &ShardMap,
-        own: GroupId,
+        own_group: GroupId,
     ) -> Result<(), StoreError> {
-        self.shared.purge(old, new, own)
+        self.shared.purge(old, new, own_group)
     }
 }

@@ -1,4 +1,8 @@
-//! The [volumes](crate::volumes) of an open store.
+//! The methods of [`Store`] for [volumes](crate::volumes): partitions of old data that can be
+//! stored elsewhere.
+//!
+//! A volume is *ready* once it has local files of its own. It is *offloaded* once those are
+//! removed, because a peer or a tier has its data. The cluster or the tier decides when.
 
 use std::sync::atomic::Ordering;
 
@@ -13,21 +17,27 @@ impl Store {
         self.shared.volume_states()
     }
 
-    /// The end time at which the next volume would have `enough` bytes. `None` if there are fewer before `latest`.
+    /// The end time at which the next volume would have `enough` bytes. `None` if there are fewer
+    /// before `latest`.
     pub fn next_volume(&self, latest: i64, enough: u64) -> Option<i64> {
         let index = self.shared.index.lock();
         let volumes = self.shared.state.lock().tables.volumes.clone();
-        let last = volumes.iter().last().map_or(i64::MIN, |last| last.until);
-        let parts = index.listing.parts.iter().filter(|entry| entry.max < latest);
-        let mut free: Vec<&Entry> =
-            parts.filter(|entry| volumes.of_file(entry).is_none()).collect();
-        free.sort_by_key(|entry| entry.max);
+        let previous_end = volumes.iter().last().map_or(i64::MIN, |last| last.until);
+        let old_files = index.listing.parts.iter().filter(|entry| entry.max < latest);
+        let mut unassigned: Vec<&Entry> =
+            old_files.filter(|entry| volumes.of_file(entry).is_none()).collect();
+        unassigned.sort_by_key(|entry| entry.max);
+
         let mut bytes = 0;
-        let end = free.into_iter().find(|entry| {
+        for entry in unassigned {
             bytes += entry.bytes;
-            bytes >= enough && entry.max >= last
-        });
-        end.map(|entry| entry.max + 1)
+            // Late data may be from before the previous volume's end, but the next has to end
+            // later.
+            if bytes >= enough && entry.max >= previous_end {
+                return Some(entry.max + 1);
+            }
+        }
+        None
     }
 
     /// Whether anything that is in no volume yet may be from before a time.
@@ -43,36 +53,40 @@ impl Store {
         self.shared.change_count.load(Ordering::Acquire)
     }
 
-    /// Removes the local files of a volume that is stored elsewhere. Returns `false` if it is not ready. It may be retried after an
-    /// error.
+    /// Removes the local files of a volume that is stored elsewhere. Returns `false` if it is not
+    /// ready. It may be retried after an error.
     pub fn offload_volume(&self, id: u64) -> Result<bool, StoreError> {
         self.shared.offload(id, None)
     }
 
-    /// Offloads a volume whose remote copy was made from `known` and has this content. Returns `false` if its files have changed
-    /// since.
+    /// Offloads a volume whose remote copy was made from `known` and has this content. Returns
+    /// `false` if its files have changed since.
     pub fn offload_volume_as(&self, known: &Present, content: Content) -> Result<bool, StoreError> {
         self.shared.offload(known.volume.id, Some((known, content)))
     }
 
-    /// Declares an offloaded volume lost, so that queries no longer need it. It may be retried after an error.
+    /// Declares an offloaded volume lost, so that queries no longer need it. It may be retried
+    /// after an error.
     pub fn discard_volume(&self, id: u64) -> Result<(), StoreError> {
         let _rewrite = self.shared.rewrite_lock.foreground();
         self.shared.set_offloaded_content(id, Content::default())
     }
 
-    /// Runs `remove`, which deletes expired data from an offloaded volume and returns the remaining content.
+    /// Runs `remove`, which deletes expired data from an offloaded volume and returns the remaining
+    /// content.
     pub fn prune_volume<E: From<StoreError>>(
         &self,
         id: u64,
         remove: impl FnOnce() -> Result<Content, E>,
     ) -> Result<(), E> {
         let _rewrite = self.shared.rewrite_lock.foreground();
-        Ok(self.shared.set_offloaded_content(id, remove()?)?)
+        let remaining = remove()?;
+        Ok(self.shared.set_offloaded_content(id, remaining)?)
     }
 
-    /// Puts all data before `until` that is in no volume yet into a new one. Nothing happens if the id is known, or if the last
-    /// volume reaches as far. The files follow in the background: see [`Self::volumes`]. It may be retried after an error.
+    /// Puts all data before `until` that is in no volume yet into a new one. Nothing happens if the
+    /// id is known, or if the last volume reaches as far. The files follow in the background: see
+    /// [`Self::volumes`]. It may be retried after an error.
     pub fn begin_volume(&self, id: u64, until: i64) -> Result<(), StoreError> {
         self.shared.begin_volume(id, until)
     }
@@ -82,8 +96,9 @@ impl Store {
         self.shared.serve_volume(id)
     }
 
-    /// Copies the remote files of a volume, so that it is local again. `changed` is the value of [`Self::changed`] from before they
-    /// were requested. Returns `false` if data has changed since: then request them again.
+    /// Copies the remote files of a volume, so that it is local again. `changed` is the value of
+    /// [`Self::changed`] from before they were requested. Returns `false` if data has changed
+    /// since: then request them again.
     ///
     /// # Errors
     /// The disk fails, or the holder stops responding.

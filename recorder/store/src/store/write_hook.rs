@@ -1,4 +1,8 @@
 //! Hooks that check rows and samples before the store accepts them.
+//!
+//! A batch holds back the rows of *watched* tables, and the hook decides what is written in their
+//! place. Samples pass an *inspector* of their topic, which may reject them and report *findings*
+//! as rows.
 
 use std::collections::HashMap;
 use std::fmt::Debug;
@@ -12,20 +16,23 @@ use super::Store;
 use crate::base::StoreError;
 use crate::catalog::{TopicId, TopicMeta};
 
-/// Checks and may rewrite the rows of some tables before they are written. It can also filter the samples of topics.
+/// Checks and may rewrite the rows of some tables before they are written. It can also filter the
+/// samples of topics.
 ///
 /// It sees the input of [`Store::write`] and [`Store::append`], before replication.
 pub trait WriteHook: Debug + Send + Sync {
     /// Whether the hook wants the rows of a table. The result must never change.
     fn watches(&self, table: &TableName) -> bool;
 
-    /// Adds to `batch` what is to be written in place of `rows`, which have their own series and column ids.
+    /// Adds to `batch` what is to be written in place of `rows`, which have their own series and
+    /// column ids.
     ///
     /// # Errors
     /// The rows cannot be checked now. Nothing of the batch is written then.
     fn pass(&self, rows: Vec<Rows>, store: &Store, batch: &mut Batch) -> Result<(), StoreError>;
 
-    /// The inspector for a topic's samples, if it needs one. It is called when the topic is registered.
+    /// The inspector for a topic's samples, if it needs one. It is called when the topic is
+    /// registered.
     fn topic(&self, topic: &TopicMeta) -> Option<Box<dyn Inspect>> {
         let _ = topic;
         None
@@ -50,9 +57,11 @@ type SharedInspector = Arc<Mutex<Box<dyn Inspect>>>;
 impl Store {
     /// Sets the write hook. Batches that were begun before bypass it. Only the first call counts.
     pub fn set_write_hook(&self, hook: Arc<dyn WriteHook>) {
-        if self.hooks.hook.set(hook.clone()).is_ok() {
-            let same = hook.clone();
-            self.staging.watch(move |table| same.watches(table));
+        let is_first = self.hooks.hook.set(hook.clone()).is_ok();
+        if is_first {
+            // A batch may come from either registry.
+            let staging_hook = hook.clone();
+            self.staging.watch(move |table| staging_hook.watches(table));
             self.shared.registry().watch(move |table| hook.watches(table));
         }
     }
@@ -68,7 +77,8 @@ impl Store {
         }
     }
 
-    /// Whether the write hook accepts a sample. If the topic has an inspector, `findings` becomes a batch with its rows.
+    /// Whether the write hook accepts a sample. If the topic has an inspector, `findings` becomes a
+    /// batch with its rows.
     ///
     /// # Errors
     /// The disk refuses writes now. The sample was not inspected.
@@ -98,16 +108,19 @@ impl Store {
     ) -> Result<Option<u64>, StoreError> {
         let mut findings = None;
         let passes = self.inspect(topic, sample, &mut findings)?;
-        let seq = findings.map(|findings| self.shared.write(findings)).transpose()?;
-        Ok(seq.filter(|_| !passes))
+        // Without an inspector there are no findings, and every sample passes.
+        let Some(findings) = findings else { return Ok(None) };
+        let seq = self.shared.write(findings)?;
+        Ok(if passes { None } else { Some(seq) })
     }
 
-    /// Passes a batch through the write hook and numbers the rows of event tables, as [`Store::write`] does, unless that has happened already.
+    /// Passes a batch through the write hook and numbers the rows of event tables, as
+    /// [`Store::write`] does, unless that has happened already.
     pub fn run_write_hook(&self, mut batch: Batch) -> Result<Batch, StoreError> {
         if let Some(hook) = self.hooks.hook.get() {
-            let rows = batch.release();
-            if !rows.is_empty() {
-                hook.pass(rows, self, &mut batch)?;
+            let held_back = batch.release();
+            if !held_back.is_empty() {
+                hook.pass(held_back, self, &mut batch)?;
             }
         }
         self.number_events(&mut batch);
