@@ -34,7 +34,7 @@ pub enum WriteOrigin {
 }
 
 impl WriteOrigin {
-    /// Only a client's write can be refused. The others may take the last free space.
+    /// Only a client's write is refused while space is low. The others may take what is left.
     #[inline]
     pub(super) fn may_use_disk_reserve(self) -> bool {
         self != Self::Client

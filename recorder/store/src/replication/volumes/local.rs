@@ -120,7 +120,7 @@ impl Present {
         Ok(windows)
     }
 
-    /// Calls `take` with batches of a topic's samples in a range of source times, until it breaks.
+    /// Calls `visit` with batches of a topic's samples in a range of source times, until it breaks.
     /// They come point by point, roughly in time order.
     pub fn samples(
         &self,
