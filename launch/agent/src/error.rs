@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-/// Why there is no connection to an agent.
+/// Why a key cannot be used, or a connection between a launcher and an agent cannot be made.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -16,13 +16,20 @@ pub enum Error {
         why: io::Error,
     },
     /// The file holds no key.
-    #[error("{} is not an agent key: `tidewire agent --key FILE` creates one if the file does not exist", path.display())]
+    #[error(
+        "{} is not an agent key: `tidewire agent --key FILE` creates one if the file does not \
+         exist",
+        path.display()
+    )]
     NoKey {
         /// The file.
         path: PathBuf,
     },
     /// Other users may read the file.
-    #[error("other users may read the key {0}, and so run any program as the agent: `chmod 600 {0}`", path.display())]
+    #[error(
+        "other users may read the key {0}, and so run any program as the agent: `chmod 600 {0}`",
+        path.display()
+    )]
     OpenKey {
         /// The file.
         path: PathBuf,
@@ -30,17 +37,18 @@ pub enum Error {
     /// The agent cannot listen.
     #[error("cannot listen on {address}: {why}")]
     Listen {
-        /// As it was given.
+        /// The given address, with the default port if it had none.
         address: String,
         /// The cause.
         why: io::Error,
     },
     /// No agent answers.
     #[error(
-        "no agent responds at {address}: {why}; start one there with `tidewire agent --listen ADDRESS --key FILE`"
+        "no agent responds at {address}: {why}; start one there with `tidewire agent --listen \
+         ADDRESS --key FILE`"
     )]
     Unreachable {
-        /// As it was given.
+        /// The given address, with the default port if it had none.
         address: String,
         /// The cause.
         why: io::Error,
@@ -48,7 +56,7 @@ pub enum Error {
     /// The agent has another key.
     #[error("the agent at {address} has a different key: copy the file that its `--key` names")]
     OtherKey {
-        /// As it was given.
+        /// The given address, with the default port if it had none.
         address: String,
     },
 }

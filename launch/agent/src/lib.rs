@@ -2,8 +2,9 @@
 //!
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
-//! Both hold the same [`Key`], and each proves that to the other in TLS 1.3 with raw public keys (RFC 7250). Either side then gets
-//! a plain local socket. This crate knows nothing of the protocol inside. Start at [`Listener`] and [`connect`].
+//! Both hold the same [`Key`], and each proves that to the other in TLS 1.3 with raw public keys
+//! (RFC 7250). Either side then gets a plain local socket. This crate knows nothing of the protocol
+//! inside. Start at [`Listener`] and [`connect`].
 //!
 //! ```
 //! use std::io::{Read, Write};

@@ -1,4 +1,8 @@
 //! TLS in which each side trusts its own key and no other.
+//!
+//! The peers present raw public keys, so there are no certificates, authorities or host names to
+//! check. A peer is accepted if it presents our public key, and proves by its signature in the
+//! handshake that it has the private key too.
 
 use std::sync::Arc;
 
@@ -16,16 +20,16 @@ use rustls::{
 
 use crate::Key;
 
-pub(crate) fn client(key: &Key) -> Result<ClientConfig, Error> {
+pub(crate) fn client_config(key: &Key) -> Result<ClientConfig, Error> {
     let builder = tidewire_tls::client(&[&TLS13])?;
-    let builder = builder.dangerous().with_custom_certificate_verifier(SameKeyVerifier::of(key));
+    let builder = builder.dangerous().with_custom_certificate_verifier(SameKeyVerifier::new(key));
     Ok(builder
         .with_client_cert_resolver(Arc::new(AlwaysResolvesClientRawPublicKeys::new(key.0.clone()))))
 }
 
-pub(crate) fn server(key: &Key) -> Result<ServerConfig, Error> {
+pub(crate) fn server_config(key: &Key) -> Result<ServerConfig, Error> {
     let builder = tidewire_tls::server(&[&TLS13])?;
-    let builder = builder.with_client_cert_verifier(SameKeyVerifier::of(key));
+    let builder = builder.with_client_cert_verifier(SameKeyVerifier::new(key));
     let mut config =
         builder.with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(key.0.clone())));
     // No session resumption: each launcher authenticates in full.
@@ -38,17 +42,21 @@ pub(crate) fn server(key: &Key) -> Result<ServerConfig, Error> {
 struct SameKeyVerifier(Vec<CertificateDer<'static>>);
 
 impl SameKeyVerifier {
-    fn of(key: &Key) -> Arc<Self> {
+    fn new(key: &Key) -> Arc<Self> {
         Arc::new(Self(key.0.cert.clone()))
     }
 
-    fn knows(&self, shown: &CertificateDer<'_>) -> Result<(), Error> {
-        if self.0.contains(shown) { Ok(()) } else { Err(CertificateError::UnknownIssuer.into()) }
+    fn check_public_key(&self, presented: &CertificateDer<'_>) -> Result<(), Error> {
+        if self.0.contains(presented) {
+            Ok(())
+        } else {
+            Err(CertificateError::UnknownIssuer.into())
+        }
     }
 }
 
-/// What the verifiers of both sides have in common.
-macro_rules! signatures {
+/// Implements the methods that [`ServerCertVerifier`] and [`ClientCertVerifier`] have in common.
+macro_rules! shared_verifier_methods {
     () => {
         fn verify_tls12_signature(
             &self,
@@ -87,16 +95,16 @@ macro_rules! signatures {
 impl ServerCertVerifier for SameKeyVerifier {
     fn verify_server_cert(
         &self,
-        shown: &CertificateDer<'_>,
+        presented: &CertificateDer<'_>,
         _: &[CertificateDer<'_>],
         _: &ServerName<'_>,
         _: &[u8],
         _: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.knows(shown).map(|()| ServerCertVerified::assertion())
+        self.check_public_key(presented).map(|()| ServerCertVerified::assertion())
     }
 
-    signatures!();
+    shared_verifier_methods!();
 }
 
 impl ClientCertVerifier for SameKeyVerifier {
@@ -106,14 +114,14 @@ impl ClientCertVerifier for SameKeyVerifier {
 
     fn verify_client_cert(
         &self,
-        shown: &CertificateDer<'_>,
+        presented: &CertificateDer<'_>,
         _: &[CertificateDer<'_>],
         _: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.knows(shown).map(|()| ClientCertVerified::assertion())
+        self.check_public_key(presented).map(|()| ClientCertVerified::assertion())
     }
 
-    signatures!();
+    shared_verifier_methods!();
 }
 
 #[cfg(test)]
@@ -124,12 +132,15 @@ mod tests {
     use super::*;
 
     /// Whether an agent with `key` accepts a launcher that trusts it and presents `shown`.
-    fn is_accepted(key: &Key, shown: Arc<CertifiedKey>) -> bool {
-        let mut config = client(key).unwrap();
-        config.client_auth_cert_resolver = Arc::new(AlwaysResolvesClientRawPublicKeys::new(shown));
+    fn is_accepted(key: &Key, presented: Arc<CertifiedKey>) -> bool {
+        let mut config = client_config(key).unwrap();
+        config.client_auth_cert_resolver =
+            Arc::new(AlwaysResolvesClientRawPublicKeys::new(presented));
         let launcher = ClientConnection::new(config.into(), "agent".try_into().unwrap()).unwrap();
-        let mut both: [Connection; 2] =
-            [launcher.into(), ServerConnection::new(server(key).unwrap().into()).unwrap().into()];
+        let mut both: [Connection; 2] = [
+            launcher.into(),
+            ServerConnection::new(server_config(key).unwrap().into()).unwrap().into(),
+        ];
         for turn in 0..6 {
             let mut wire = Vec::new();
             while both[turn % 2].wants_write() {
