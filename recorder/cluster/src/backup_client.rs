@@ -1,4 +1,7 @@
-//! An RPC client for backups, which is not a member of the cluster.
+//! An RPC client for the backup of one recorder's folder. It is not a member of the cluster.
+//!
+//! The folder alone may be incomplete: its recorder may lag behind the leader, and volumes of old
+//! data may be on other recorders only. This client asks for both.
 
 use std::io;
 use std::path::Path;
@@ -11,15 +14,17 @@ use crate::ClusterError;
 use crate::identity::Identity;
 use crate::raft::applied::AppliedState;
 use crate::raft::files;
+use crate::raft::files::CLUSTER_DIR;
 use crate::rpc::{Handshaker, Peer, Request, Response};
-use crate::snapshot::DIR;
 use crate::volumes::serve::MAX_READ_BYTES;
 
-/// Connections to the recorder of a folder and to its peers. It fetches the volumes that only the peers store.
+/// Connections to the recorder of a folder and to its peers. It fetches the volumes that only the
+/// peers store.
 pub struct BackupClient {
     runtime: Arc<Runtime>,
-    own: Option<Peer>,
-    others: Vec<Arc<Peer>>,
+    /// This is `None` if the folder does not say where its recorder listens.
+    own_recorder: Option<Peer>,
+    peers: Vec<Arc<Peer>>,
     /// The log index that a peer must have applied to serve a volume.
     applied_index: u64,
 }
@@ -31,57 +36,74 @@ impl std::fmt::Debug for BackupClient {
 }
 
 impl BackupClient {
-    /// A client for the recording in a folder; `None` if that belongs to no cluster. It connects on demand.
+    /// Returns a client for the recording in a folder, or `None` if that belongs to no cluster. The
+    /// client connects on demand.
     ///
     /// # Errors
     /// The recorder's files cannot be read.
     pub fn of(recording: &Path, secret: &str) -> Result<Option<Self>, ClusterError> {
-        let dir = recording.join(DIR);
-        let Some(identity) = files::read::<Identity>(&dir.join(Identity::FILE))? else {
+        let dir = recording.join(CLUSTER_DIR);
+        let Some(identity) = Identity::read(&dir)? else {
             return Ok(None);
         };
-        let saved: AppliedState = files::read(&dir.join(AppliedState::FILE))?.unwrap_or_default();
+        let applied_state: AppliedState =
+            files::read(&dir.join(AppliedState::FILE))?.unwrap_or_default();
+
         let handshaker = Arc::new(Handshaker::client(&identity, secret));
-        let peer = |address: String, node| Peer::new(address, Some(node), handshaker.clone());
-        let others = saved.members.nodes().filter(|(node, _)| **node != identity.node);
-        let runtime = Builder::new_current_thread().enable_all().build();
+        let own_recorder = identity
+            .address
+            .map(|address| Peer::new(address.to_string(), Some(identity.node), handshaker.clone()));
+        let peers = applied_state
+            .members
+            .nodes()
+            .filter(|(id, _)| **id != identity.node)
+            .map(|(id, node)| Arc::new(Peer::new(node.addr.clone(), Some(*id), handshaker.clone())))
+            .collect();
+
+        let runtime =
+            Builder::new_current_thread().enable_all().build().map_err(ClusterError::io(&dir))?;
         Ok(Some(Self {
-            runtime: runtime.map_err(ClusterError::io(&dir))?.into(),
-            own: identity.address.map(|address| peer(address.to_string(), identity.node)),
-            others: others.map(|(node, it)| peer(it.addr.clone(), *node).into()).collect(),
-            applied_index: saved.applied_index(),
+            runtime: Arc::new(runtime),
+            own_recorder,
+            peers,
+            applied_index: applied_state.applied_index(),
         }))
     }
 
     /// Returns once the recording's files have everything that the cluster has acknowledged.
     ///
     /// # Errors
-    /// [`io::ErrorKind::ConnectionRefused`] if its recorder is not running, [`io::ErrorKind::ResourceBusy`] if that cannot catch up
-    /// now, and others if it rejects this client.
+    /// [`io::ErrorKind::ConnectionRefused`] if its recorder is not running,
+    /// [`io::ErrorKind::ResourceBusy`] if that cannot catch up now, and others if it rejects this
+    /// client.
     pub fn flush(&self) -> io::Result<()> {
-        let own = self.own.as_ref().ok_or(io::ErrorKind::ConnectionRefused)?;
-        match self.runtime.block_on(own.request(Request::Flush))? {
+        let own_recorder = self.own_recorder.as_ref().ok_or(io::ErrorKind::ConnectionRefused)?;
+        match self.runtime.block_on(own_recorder.request(Request::Flush))? {
             Response::Failed { what } => Err(io::Error::new(io::ErrorKind::ResourceBusy, what)),
             _ => Ok(()),
         }
     }
+
+    /// Makes a file that `peer` has listed readable.
+    fn remote_file(&self, peer: &Arc<Peer>, volume: u64, item: Item) -> RemoteFile {
+        let Item { number, bytes, .. } = item;
+        let path = format!("{}/volume {volume}/{number}", peer.address).into();
+        let file =
+            BackupFile { runtime: self.runtime.clone(), peer: peer.clone(), volume, number, bytes };
+        RemoteFile { item, path, file: Arc::new(file) }
+    }
 }
 
 impl RemoteVolumes for BackupClient {
+    /// Returns the files of a volume from the first peer that has it.
     fn borrow(&self, volume: u64) -> Result<RemoteFiles, String> {
         let mut reasons = Vec::new();
-        for peer in &self.others {
-            let call = Request::ListVolume { volume, applied_index: self.applied_index };
-            let reason = match self.runtime.block_on(peer.request(call)) {
+        for peer in &self.peers {
+            let request = Request::ListVolume { volume, applied_index: self.applied_index };
+            let reason = match self.runtime.block_on(peer.request(request)) {
                 Ok(Response::VolumeFiles { items: Some(items), .. }) => {
-                    let loan = |item: Item| {
-                        let Item { number, bytes, .. } = item;
-                        let path = format!("{}/volume {volume}/{number}", peer.address).into();
-                        let (runtime, peer) = (self.runtime.clone(), peer.clone());
-                        let file = BackupFile { runtime, peer, volume, number, bytes };
-                        RemoteFile { item, path, file: Arc::new(file) }
-                    };
-                    return Ok(Arc::new(items.into_iter().map(loan).collect()));
+                    let files = items.into_iter().map(|item| self.remote_file(peer, volume, item));
+                    return Ok(Arc::new(files.collect()));
                 }
                 Ok(Response::Failed { what }) => what,
                 Ok(_) => "it has no replica of the volume".to_owned(),
@@ -93,11 +115,12 @@ impl RemoteVolumes for BackupClient {
     }
 }
 
-/// A file of another recorder.
+/// A file of another recorder. Each read is an RPC.
 struct BackupFile {
     runtime: Arc<Runtime>,
     peer: Arc<Peer>,
     volume: u64,
+    /// The number by which the peer has listed the file.
     number: u64,
     bytes: u64,
 }
@@ -116,8 +139,8 @@ impl ReadAt for BackupFile {
     fn read_at(&self, into: &mut [u8], mut offset: u64) -> io::Result<()> {
         for piece in into.chunks_mut(MAX_READ_BYTES as usize) {
             let length = piece.len() as u64;
-            let call = Request::Read { volume: self.volume, file: self.number, offset, length };
-            match self.runtime.block_on(self.peer.exchange(call, Default::default()))? {
+            let request = Request::Read { volume: self.volume, file: self.number, offset, length };
+            match self.runtime.block_on(self.peer.exchange(request, Default::default()))? {
                 (Response::Failed { what }, _) => return Err(io::Error::other(what)),
                 (_, bytes) if bytes.len() == piece.len() => piece.copy_from_slice(&bytes),
                 _ => return Err(io::ErrorKind::UnexpectedEof.into()),

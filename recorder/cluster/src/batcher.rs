@@ -1,4 +1,7 @@
 //! The leader batches commands into one Raft entry, so that they share one disk sync.
+//!
+//! No command waits for a timer. Only a few batches are in flight at a time, and the commands that
+//! queue up meanwhile form the next one.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,7 +12,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use crate::command::{Applied, CommandBatch};
 use crate::raft::Raft;
 
-/// Batches in flight: while one is written, the next one fills.
+/// Several batches are in flight, so that the next one fills while one is written.
 const MAX_IN_FLIGHT: usize = 3;
 
 /// A batch of this size takes no further command.
@@ -17,83 +20,97 @@ const BATCH_BYTES: usize = 1 << 20;
 
 /// Without a quorum the queue does not drain, so it is bounded.
 const MAX_QUEUED_KIB: usize = 64 << 10;
+const MAX_QUEUED_COMMANDS: usize = 1024;
 
 /// The leader's queue of commands.
 #[derive(Clone, Debug)]
 pub struct Batcher {
-    commands: mpsc::Sender<Proposal>,
+    queue: mpsc::Sender<Proposal>,
+    /// It has one permit for each KiB of commands that may still be submitted.
     capacity: Arc<Semaphore>,
-    /// Set while another recorder should become leader.
-    closed: Arc<AtomicBool>,
+    /// This is set while another recorder should become leader.
+    is_closed: Arc<AtomicBool>,
 }
 
+/// A command whose proposer waits for the outcome.
 #[derive(Debug)]
 struct Proposal {
     command: Bytes,
     reply: oneshot::Sender<Applied>,
+    /// The command's part of [`Batcher::capacity`], which is freed with the proposal.
     _permit: OwnedSemaphorePermit,
 }
 
 impl Batcher {
-    /// Runs until all clones are dropped.
-    pub fn open(raft: Raft) -> Self {
-        let (commands, next) = mpsc::channel(1024);
-        tokio::spawn(run(raft, next));
+    /// Starts the task that writes the batches. It runs until all clones are dropped.
+    pub fn start(raft: Raft) -> Self {
+        let (queue, receiver) = mpsc::channel(MAX_QUEUED_COMMANDS);
+        tokio::spawn(run(raft, receiver));
         Self {
-            commands,
+            queue,
             capacity: Arc::new(Semaphore::new(MAX_QUEUED_KIB)),
-            closed: Arc::default(),
+            is_closed: Arc::default(),
         }
     }
 
     /// Refuses commands, or accepts them again.
-    pub fn close(&self, is_closed: bool) {
-        self.closed.store(is_closed, Ordering::Release);
+    pub fn set_closed(&self, is_closed: bool) {
+        self.is_closed.store(is_closed, Ordering::Release);
     }
 
-    /// Proposes a command and returns when it is applied. `None` if this recorder is not the leader, or the outcome is unknown.
+    /// Proposes a command and returns when it is applied. `None` if this recorder is not the
+    /// leader, or the outcome is unknown.
     pub async fn submit(&self, command: Bytes) -> Option<Applied> {
-        if self.closed.load(Ordering::Acquire) {
+        if self.is_closed.load(Ordering::Acquire) {
             return None;
         }
-        let size = (command.len() >> 10).clamp(1, MAX_QUEUED_KIB) as u32;
-        let capacity = self.capacity.clone().acquire_many_owned(size).await.ok()?;
-        let (reply, done) = oneshot::channel();
-        self.commands.send(Proposal { command, reply, _permit: capacity }).await.ok()?;
-        done.await.ok()
+
+        let size_kib = (command.len() / 1024).clamp(1, MAX_QUEUED_KIB) as u32;
+        let permit = self.capacity.clone().acquire_many_owned(size_kib).await.ok()?;
+
+        let (reply, outcome) = oneshot::channel();
+        self.queue.send(Proposal { command, reply, _permit: permit }).await.ok()?;
+        outcome.await.ok()
     }
 }
 
-async fn run(raft: Raft, mut commands: mpsc::Receiver<Proposal>) {
-    let slots = Arc::new(Semaphore::new(MAX_IN_FLIGHT));
-    while let Ok(slot) = slots.clone().acquire_owned().await {
-        let Some(first) = commands.recv().await else { break };
-        let (mut bytes, mut all) = (first.command.len(), vec![first]);
-        while bytes < BATCH_BYTES
-            && let Ok(next) = commands.try_recv()
-        {
-            bytes += next.command.len();
-            all.push(next);
-        }
+async fn run(raft: Raft, mut queue: mpsc::Receiver<Proposal>) {
+    let in_flight = Arc::new(Semaphore::new(MAX_IN_FLIGHT));
+    while let Ok(permit) = in_flight.clone().acquire_owned().await {
+        let Some(mut proposals) = next_batch(&mut queue).await else { break };
         // A proposer that has timed out sends its command elsewhere.
-        all.retain(|proposal| !proposal.reply.is_closed());
-        if all.is_empty() {
-            continue;
+        proposals.retain(|proposal| !proposal.reply.is_closed());
+        if !proposals.is_empty() {
+            tokio::spawn(write_batch(raft.clone(), proposals, permit));
         }
-        let raft = raft.clone();
-        tokio::spawn(async move {
-            let _slot = slot;
-            let batch =
-                CommandBatch::of(all.iter().map(|proposal| proposal.command.clone()).collect());
-            match raft.client_write(batch).await {
-                Ok(written) => {
-                    for (proposal, done) in all.into_iter().zip(written.data) {
-                        let _ = proposal.reply.send(done);
-                    }
-                }
-                // The proposers retry, maybe at another leader.
-                Err(error) => tracing::debug!(%error, "a proposal failed"),
+    }
+}
+
+/// Waits for a proposal, and adds those that are queued behind it. Returns `None` once the queue is
+/// closed.
+async fn next_batch(queue: &mut mpsc::Receiver<Proposal>) -> Option<Vec<Proposal>> {
+    let first = queue.recv().await?;
+    let mut bytes = first.command.len();
+    let mut proposals = vec![first];
+    while bytes < BATCH_BYTES
+        && let Ok(next) = queue.try_recv()
+    {
+        bytes += next.command.len();
+        proposals.push(next);
+    }
+    Some(proposals)
+}
+
+/// Commits the proposals as one entry, and tells each proposer its outcome.
+async fn write_batch(raft: Raft, proposals: Vec<Proposal>, _in_flight: OwnedSemaphorePermit) {
+    let commands = proposals.iter().map(|proposal| proposal.command.clone()).collect();
+    match raft.client_write(CommandBatch::new(commands)).await {
+        Ok(written) => {
+            for (proposal, applied) in proposals.into_iter().zip(written.data) {
+                let _ = proposal.reply.send(applied);
             }
-        });
+        }
+        // The proposers retry, maybe at another leader.
+        Err(error) => tracing::debug!(%error, "a proposal failed"),
     }
 }

@@ -1,26 +1,29 @@
-//! Buffers for vectored writes. Copying rows into one buffer for each disk and peer would cost more than all else on their way.
+//! Buffers for vectored writes. Copying rows into one buffer for each disk and peer would cost more
+//! than all else on their way.
 
 use std::io::{self, IoSlice, Write};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 
-/// Smaller buffers are copied anyway.
+/// A smaller buffer is copied, rather than kept as a chunk of its own.
 const MIN_SHARED_BYTES: usize = 4 << 10;
 
+/// A sequence of bytes that shares its large parts with their sources.
 #[derive(Clone, Debug, Default)]
 pub struct Chunks {
-    whole: Vec<Bytes>,
-    /// The growing buffer after them.
-    last: BytesMut,
+    /// The chunks that are complete, in order.
+    frozen: Vec<Bytes>,
+    /// The last chunk, which collects the copied bytes.
+    tail: BytesMut,
     len: usize,
 }
 
 impl From<Bytes> for Chunks {
     fn from(bytes: Bytes) -> Self {
-        let mut own = Self::default();
-        own.put(bytes);
-        own
+        let mut chunks = Self::default();
+        chunks.put(bytes);
+        chunks
     }
 }
 
@@ -32,7 +35,7 @@ impl Chunks {
     /// Adds bytes, and copies them.
     pub fn copy(&mut self, bytes: &[u8]) {
         self.len += bytes.len();
-        self.last.put_slice(bytes);
+        self.tail.put_slice(bytes);
     }
 
     /// Adds bytes, and copies them only if they are few.
@@ -41,35 +44,42 @@ impl Chunks {
             return self.copy(&bytes);
         }
         self.len += bytes.len();
-        if !self.last.is_empty() {
-            self.whole.push(self.last.split().freeze());
+        if !self.tail.is_empty() {
+            self.frozen.push(self.tail.split().freeze());
         }
-        self.whole.push(bytes);
+        self.frozen.push(bytes);
     }
 
     pub fn append(&mut self, other: Self) {
-        other.whole.into_iter().for_each(|bytes| self.put(bytes));
-        self.copy(&other.last);
+        for bytes in other.frozen {
+            self.put(bytes);
+        }
+        self.copy(&other.tail);
     }
 
-    fn all(&self) -> impl Iterator<Item = &[u8]> {
-        self.whole.iter().map(|bytes| &bytes[..]).chain([&self.last[..]])
+    fn slices(&self) -> impl Iterator<Item = &[u8]> {
+        self.frozen.iter().map(|bytes| &bytes[..]).chain([&self.tail[..]])
     }
 
     pub fn crc(&self) -> u32 {
         let mut crc = crc32fast::Hasher::new();
-        self.all().for_each(|bytes| crc.update(bytes));
+        for bytes in self.slices() {
+            crc.update(bytes);
+        }
         crc.finalize()
     }
 
-    pub fn write(&self, to: &mut impl Write) -> io::Result<()> {
-        let mut slices: Vec<IoSlice<'_>> = self.all().map(IoSlice::new).collect();
-        let mut left = &mut slices[..];
-        IoSlice::advance_slices(&mut left, 0);
-        while !left.is_empty() {
-            match to.write_vectored(left) {
+    /// Writes all bytes, blocking the thread.
+    pub fn write(&self, writer: &mut impl Write) -> io::Result<()> {
+        let mut slices: Vec<IoSlice<'_>> = self.slices().map(IoSlice::new).collect();
+        let mut unwritten = &mut slices[..];
+        // This skips an empty tail that stands alone, whose write of 0 bytes would look like a
+        // failure.
+        IoSlice::advance_slices(&mut unwritten, 0);
+        while !unwritten.is_empty() {
+            match writer.write_vectored(unwritten) {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
-                Ok(written) => IoSlice::advance_slices(&mut left, written),
+                Ok(written) => IoSlice::advance_slices(&mut unwritten, written),
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => return Err(error),
             }
@@ -77,17 +87,18 @@ impl Chunks {
         Ok(())
     }
 
-    pub async fn send(&self, to: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
-        let mut slices: Vec<IoSlice<'_>> = self.all().map(IoSlice::new).collect();
-        let mut left = &mut slices[..];
-        IoSlice::advance_slices(&mut left, 0);
-        while !left.is_empty() {
-            match to.write_vectored(left).await? {
+    /// Writes all bytes like [`Self::write`], but asynchronously, and flushes the writer.
+    pub async fn send(&self, writer: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
+        let mut slices: Vec<IoSlice<'_>> = self.slices().map(IoSlice::new).collect();
+        let mut unwritten = &mut slices[..];
+        IoSlice::advance_slices(&mut unwritten, 0);
+        while !unwritten.is_empty() {
+            match writer.write_vectored(unwritten).await? {
                 0 => return Err(io::ErrorKind::WriteZero.into()),
-                written => IoSlice::advance_slices(&mut left, written),
+                written => IoSlice::advance_slices(&mut unwritten, written),
             }
         }
-        to.flush().await
+        writer.flush().await
     }
 }
 

@@ -1,4 +1,15 @@
 //! Commands: what Raft entries carry, and what every recorder applies in the same order.
+//!
+//! The recorder that submits a command is its *proposer*. An entry has a batch of commands, which
+//! are encoded like this, with lengths as little-endian `u32`:
+//!
+//! ```text
+//! batch    = (length of the command, command)*
+//! command  = length of the header, header as JSON, payload
+//! ```
+//!
+//! A release ignores the header fields that it does not know. So each kind of command is an
+//! optional field, and the serialised names must not change.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
@@ -13,12 +24,26 @@ use crate::chunks::Chunks;
 use crate::shards::key_scope::KeyScope;
 use crate::volumes::PlacementCommand;
 
-/// Rows, samples, or a change.
+/// The size of the length in front of a header or a command.
+pub const LENGTH_BYTES: usize = size_of::<u32>();
+
+/// Why a command, or the entry around it, cannot be decoded.
+#[derive(Debug, thiserror::Error)]
+pub enum DecodeError {
+    #[error("a command that this release does not understand")]
+    CommandLength,
+    #[error("a command that this release does not understand: {0}")]
+    CommandHeader(serde_json::Error),
+    #[error("an entry that this release does not understand: {0}")]
+    EntryHeader(serde_json::Error),
+}
+
+/// One write of rows or samples, or one other change of the replicated state.
 #[derive(Clone, Debug)]
 pub struct Command {
-    pub head: CommandHeader,
-    /// A batch, samples, or nothing.
-    pub rows: Bytes,
+    pub header: CommandHeader,
+    /// It is an encoded batch of rows, encoded samples, or empty.
+    pub payload: Bytes,
 }
 
 /// The JSON part of a command.
@@ -30,29 +55,35 @@ pub struct CommandHeader {
     pub number: u64,
     /// The session no longer waits for any command before this number.
     pub settled: u64,
-    /// The proposer's clock.
+    /// The proposer's clock, in ns since the Unix epoch.
     pub time: i64,
+    /// The client's Idempotency-Key. Rows whose key is known are skipped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<IdempotencyKey>,
+    /// Which rows of the client's request `key` stands for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_scope: Option<KeyScope>,
     /// The keys of requests whose rows come from their previous owner.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub moved_keys: Vec<MovedKey>,
+    /// A change of databases, retention policies, tables or topics.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub change: Option<Change>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deletion: Option<Deletion>,
-    /// The change repeats a deletion, for earlier releases, which ignore both fields.
+    /// `change` only repeats a `deletion`, for earlier releases, which ignore that field and this
+    /// one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub repeats: bool,
-    /// The rows are rollups, computed when the proposer had applied the log up to this entry.
+    /// The last entry that the proposer had applied when it computed this command, which is usually
+    /// rollups. The command is skipped if rows were deleted or rollups written since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub basis: Option<u64>,
     /// The payload is samples of topics.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub samples: bool,
-    /// The samples that the rows were made from.
+    /// The samples of the bus that this command accounts for, such as those that its rows were made
+    /// from.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub from: Vec<Span>,
     /// A change of which recorders store old data.
@@ -68,16 +99,19 @@ pub struct CommandHeader {
     /// The rows or samples come from their previous owner.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub moved: bool,
+    /// Where moved or restored rollups stand for rows that have expired.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub marks: Option<Box<MovedMarks>>,
     /// The samples were captured by this other group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub captor: Option<GroupId>,
-    /// Like `from`, for samples without a sequence number.
+    /// It complements `from` with the samples that have no sequence number.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ends: Vec<InstanceEnd>,
+    /// Tells the replicas how far data has aged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expiry: Option<ExpiryOrder>,
+    /// Has the replicas compute the checksums of their rows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checksum: Option<Box<ChecksumOrder>>,
     /// Earlier releases ignore it, so it is proposed only if all replicas know it.
@@ -85,6 +119,7 @@ pub struct CommandHeader {
     pub correction: Option<Box<Correction>>,
 }
 
+/// An Idempotency-Key that follows its rows to another group.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct MovedKey {
     pub key: IdempotencyKey,
@@ -110,11 +145,13 @@ pub struct InstanceEnd {
 }
 
 impl Fence {
-    pub fn any(group: GroupId) -> Option<Self> {
+    /// Returns the [`CommandHeader::fence`] of a command that `group` applies under any map.
+    pub fn any_version(group: GroupId) -> Option<Self> {
         Some(Self { group, version: None })
     }
 
-    pub fn at(group: GroupId, map: &ShardMap) -> Option<Self> {
+    /// Returns the [`CommandHeader::fence`] of a command that `group` applies only under `map`.
+    pub fn at_version(group: GroupId, map: &ShardMap) -> Option<Self> {
         Some(Self { group, version: Some(map.version) })
     }
 }
@@ -124,11 +161,18 @@ impl CommandHeader {
         Self { change: Some(change), fence, ..Self::default() }
     }
 
+    /// Returns the header of a command that installs `map` in `group`.
+    pub fn of_map(map: &ShardMap, group: GroupId) -> Self {
+        Self { map: Some(map.clone().into()), fence: Fence::any_version(group), ..Self::default() }
+    }
+
+    /// Identifies this command in the log, given the index of its entry.
     pub fn position(&self, entry: u64) -> LogPosition {
         LogPosition { entry, session: self.sender, number: self.number }
     }
 
-    /// Whether a client waits for it. The other commands come from the bus, or from the cluster's own work.
+    /// Whether a client waits for it. The other commands come from the bus, or from the cluster's
+    /// own work.
     pub fn is_from_client(&self) -> bool {
         let is_captured = self.samples
             || !self.from.is_empty()
@@ -143,10 +187,6 @@ impl CommandHeader {
             || self.expiry.is_some()
             || self.checksum.is_some()
     }
-
-    pub fn of_map(map: &ShardMap, group: GroupId) -> Self {
-        Self { map: Some(map.clone().into()), fence: Fence::any(group), ..Self::default() }
-    }
 }
 
 impl InstanceEnd {
@@ -154,6 +194,7 @@ impl InstanceEnd {
         Self { writer: info.writer.0, time: info.source_time, key: info.key.0 }
     }
 
+    /// Returns a stand-in for the sample's metadata, with the fields by which duplicates are found.
     pub fn info(&self) -> SampleInfo {
         SampleInfo {
             source_time: self.time,
@@ -170,11 +211,11 @@ impl InstanceEnd {
 /// The outcome of a command.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Applied {
-    /// Its log index.
+    /// The index of the entry that has the command.
     pub index: u64,
     #[serde(rename = "told")]
     pub outcome: WriteOutcome,
-    /// Samples that other recorders had proposed before.
+    /// The number of samples, or spans of samples, that other recorders had proposed before.
     #[serde(default)]
     pub known: u64,
     /// It was not applied, since its [`Fence`] does not match.
@@ -182,28 +223,26 @@ pub struct Applied {
     pub stale: bool,
 }
 
-const BAD: &str = "a command that this release does not understand";
-
 impl Command {
     pub fn encode(&self) -> Bytes {
-        let head = serde_json::to_vec(&self.head).expect("plain data with string keys");
-        let mut out = BytesMut::with_capacity(4 + head.len() + self.rows.len());
-        out.put_u32_le(head.len() as u32);
-        out.put_slice(&head);
-        out.put_slice(&self.rows);
+        let header = serde_json::to_vec(&self.header).expect("plain data with string keys");
+        let mut out = BytesMut::with_capacity(LENGTH_BYTES + header.len() + self.payload.len());
+        out.put_u32_le(header.len() as u32);
+        out.put_slice(&header);
+        out.put_slice(&self.payload);
         out.freeze()
     }
 
-    pub fn decode(mut bytes: Bytes) -> Result<Self, String> {
-        let head = take(&mut bytes).ok_or(BAD)?;
-        let head = serde_json::from_slice(&head).map_err(|error| format!("{BAD}: {error}"))?;
-        Ok(Self { head, rows: bytes })
+    pub fn decode(mut bytes: Bytes) -> Result<Self, DecodeError> {
+        let header = take_prefixed(&mut bytes).ok_or(DecodeError::CommandLength)?;
+        let header = serde_json::from_slice(&header).map_err(DecodeError::CommandHeader)?;
+        Ok(Self { header, payload: bytes })
     }
 }
 
-/// Consumes a length and that many bytes.
-pub fn take(bytes: &mut Bytes) -> Option<Bytes> {
-    if bytes.len() < 4 {
+/// Consumes a length and that many bytes. Returns `None` if there are too few.
+pub fn take_prefixed(bytes: &mut Bytes) -> Option<Bytes> {
+    if bytes.len() < LENGTH_BYTES {
         return None;
     }
     let len = bytes.get_u32_le() as usize;
@@ -213,32 +252,32 @@ pub fn take(bytes: &mut Bytes) -> Option<Bytes> {
 /// The commands of one Raft entry, each with its length in front.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct CommandBatch {
-    /// They follow the entry's JSON header.
+    /// The encoded commands. Serde skips them, because they follow the entry's JSON header.
     #[serde(skip)]
     commands: Vec<Bytes>,
 }
 
 impl CommandBatch {
-    pub fn of(commands: Vec<Bytes>) -> Self {
+    pub fn new(commands: Vec<Bytes>) -> Self {
         Self { commands }
     }
 
-    pub fn read(mut bytes: Bytes) -> Result<Self, String> {
+    pub fn decode(mut bytes: Bytes) -> Result<Self, DecodeError> {
         let mut commands = Vec::new();
         while !bytes.is_empty() {
-            commands.push(take(&mut bytes).ok_or(BAD)?);
+            commands.push(take_prefixed(&mut bytes).ok_or(DecodeError::CommandLength)?);
         }
         Ok(Self { commands })
     }
 
-    pub fn put(&self, out: &mut Chunks) {
+    pub fn encode_into(&self, out: &mut Chunks) {
         for command in &self.commands {
             out.copy(&(command.len() as u32).to_le_bytes());
             out.put(command.clone());
         }
     }
 
-    pub fn commands(&self) -> Result<Vec<Command>, String> {
+    pub fn commands(&self) -> Result<Vec<Command>, DecodeError> {
         self.commands.iter().cloned().map(Command::decode).collect()
     }
 }
@@ -250,23 +289,26 @@ mod tests {
     #[test]
     fn commands_round_trip_and_unknown_members_are_ignored() {
         let key = IdempotencyKey { text: "a".into(), body: Some(7) };
-        let head = CommandHeader {
+        let header = CommandHeader {
             sender: 1,
             number: 2,
             key: Some(key.clone()),
             ..CommandHeader::default()
         };
-        let command = Command { head, rows: Bytes::from_static(b"rows") };
+        let command = Command { header, payload: Bytes::from_static(b"rows") };
         let newer = br#"{"sender":3,"number":4,"settled":1,"time":5,"colour":"red"}"#;
         let mut other = BytesMut::new();
         other.put_u32_le(newer.len() as u32);
         other.put_slice(newer);
         let mut out = Chunks::default();
-        CommandBatch::of(vec![command.encode(), other.freeze()]).put(&mut out);
+        CommandBatch::new(vec![command.encode(), other.freeze()]).encode_into(&mut out);
         let mut bytes = Vec::new();
         out.write(&mut bytes).unwrap();
-        let back = CommandBatch::read(bytes.into()).unwrap().commands().unwrap();
-        assert_eq!((back[0].head.key.as_ref(), &back[0].rows[..]), (Some(&key), &b"rows"[..]));
-        assert_eq!((back[1].head.sender, back[1].rows.len()), (3, 0));
+        let decoded = CommandBatch::decode(bytes.into()).unwrap().commands().unwrap();
+        assert_eq!(
+            (decoded[0].header.key.as_ref(), &decoded[0].payload[..]),
+            (Some(&key), &b"rows"[..])
+        );
+        assert_eq!((decoded[1].header.sender, decoded[1].payload.len()), (3, 0));
     }
 }

@@ -1,7 +1,11 @@
 //! Checks a correction on every replica before it enters the log, whose entries cannot be refused.
 //!
-//! Replicas differ in their release, their free space and the rows that have expired. A check may read a whole table, which takes
-//! longer than an RPC may, so it runs in the background and is polled.
+//! A *correction* rewrites stored rows, for example to rename a field. This file is the side of the
+//! replica that checks. `shards::correct` polls all replicas, and commits the correction.
+//!
+//! Replicas differ in their release, their free space and the rows that have expired. A check may
+//! read a whole table, which takes longer than an RPC may, so it runs in the background and is
+//! polled.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -22,6 +26,7 @@ const POLL_TIME: Duration = Duration::from_secs(2);
 /// A check that nobody has polled for this long is forgotten.
 const IDLE_TIME: Duration = Duration::from_secs(60);
 
+/// Starts the check of a correction, or polls it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CheckRequest {
     /// All polls of one check have the same random id.
@@ -31,20 +36,21 @@ pub struct CheckRequest {
     pub owners: Option<Epochs>,
 }
 
-/// Of several verdicts, the greatest counts.
+/// The state of a check. The order of the variants matters: the greatest of several verdicts
+/// counts.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Verdict {
+pub enum CheckVerdict {
     Accepted,
     Pending,
     Refused { what: String, remedy: String },
 }
 
-impl Verdict {
+impl CheckVerdict {
     pub fn refused(what: String, remedy: &str) -> Self {
         Self::Refused { what, remedy: remedy.to_owned() }
     }
 
-    fn of(checked: Result<(), StoreError>) -> Self {
+    fn from_result(checked: Result<(), StoreError>) -> Self {
         match checked {
             Ok(()) => Self::Accepted,
             Err(StoreError::Uncorrectable { what, remedy }) => Self::Refused { what, remedy },
@@ -56,33 +62,50 @@ impl Verdict {
     }
 }
 
-/// The checks of this replica by their id, each with the time of its last poll.
+/// The checks of this replica, by their ids.
 #[derive(Default)]
-pub struct Checks(Mutex<HashMap<u64, (Instant, watch::Receiver<Verdict>)>>);
+pub struct CorrectionChecks(Mutex<HashMap<u64, CorrectionCheck>>);
 
-impl Checks {
+struct CorrectionCheck {
+    last_polled: Instant,
+    verdict: watch::Receiver<CheckVerdict>,
+}
+
+impl CorrectionChecks {
     /// Starts a check unless its id is known, and waits a moment for its verdict.
-    pub async fn poll(&self, store: &Arc<Store>, request: CheckRequest) -> Verdict {
+    pub async fn poll(&self, store: &Arc<Store>, request: CheckRequest) -> CheckVerdict {
         let mut verdict = self.find_or_start(store.clone(), request);
-        match timeout(POLL_TIME, verdict.wait_for(|it| *it != Verdict::Pending)).await {
+        let decided = verdict.wait_for(|verdict| *verdict != CheckVerdict::Pending);
+        match timeout(POLL_TIME, decided).await {
             Ok(Ok(verdict)) => verdict.clone(),
-            Ok(Err(_)) => Verdict::of(Err(StoreError::Closed)),
-            Err(_) => Verdict::Pending,
+            // The check's task has ended without a verdict.
+            Ok(Err(_)) => CheckVerdict::from_result(Err(StoreError::Closed)),
+            Err(_timed_out) => CheckVerdict::Pending,
         }
     }
 
-    fn find_or_start(&self, store: Arc<Store>, request: CheckRequest) -> watch::Receiver<Verdict> {
+    fn find_or_start(
+        &self,
+        store: Arc<Store>,
+        request: CheckRequest,
+    ) -> watch::Receiver<CheckVerdict> {
         let mut checks = self.0.lock();
-        checks.retain(|_, (polled, _)| polled.elapsed() < IDLE_TIME);
-        let (polled, verdict) = checks.entry(request.id).or_insert_with(|| {
-            let (sender, verdict) = watch::channel(Verdict::Pending);
-            spawn_blocking(move || {
-                let checked = store.check_correction(&request.correction, request.owners.as_ref());
-                sender.send_replace(Verdict::of(checked));
-            });
-            (Instant::now(), verdict)
+        checks.retain(|_, check| check.last_polled.elapsed() < IDLE_TIME);
+
+        let check =
+            checks.entry(request.id).or_insert_with(|| CorrectionCheck::start(store, request));
+        check.last_polled = Instant::now();
+        check.verdict.clone()
+    }
+}
+
+impl CorrectionCheck {
+    fn start(store: Arc<Store>, request: CheckRequest) -> Self {
+        let (sender, verdict) = watch::channel(CheckVerdict::Pending);
+        spawn_blocking(move || {
+            let checked = store.check_correction(&request.correction, request.owners.as_ref());
+            sender.send_replace(CheckVerdict::from_result(checked));
         });
-        *polled = Instant::now();
-        verdict.clone()
+        Self { last_polled: Instant::now(), verdict }
     }
 }

@@ -10,9 +10,10 @@ use tidewire_store::StoreError;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ClusterError {
-    /// It cannot listen.
+    /// The recorder cannot listen for its peers.
     #[error(
-        "cannot listen on {address} for the cluster: {source}; choose another port, or an address of this machine"
+        "cannot listen on {address} for the cluster: {source}; choose another port, or an address \
+         of this machine"
     )]
     Listen {
         /// The address.
@@ -22,19 +23,20 @@ pub enum ClusterError {
     },
     /// The address is reachable from other hosts, and there is no secret.
     #[error(
-        "{0} can be reached from other machines: give all recorders of the cluster the same secret in \
-         TIDEWIRE_CLUSTER_SECRET, or use 127.0.0.1"
+        "{0} can be reached from other machines: give all recorders of the cluster the same secret \
+         in TIDEWIRE_CLUSTER_SECRET, or use 127.0.0.1"
     )]
     NoSecret(SocketAddr),
-    /// There is nothing to derive a key from.
+    /// Encryption is requested, and there is no secret to derive its key from.
     #[error(
-        "encryption needs a secret: give all recorders of the cluster the same one in TIDEWIRE_CLUSTER_SECRET"
+        "encryption needs a secret: give all recorders of the cluster the same one in \
+         TIDEWIRE_CLUSTER_SECRET"
     )]
     NoKey,
-    /// Its log is damaged, and it is the only recorder.
+    /// The Raft log is damaged, and there is no other recorder to repair it from.
     #[error(
-        "{}, offset {offset}: {what}, and no other recorder can repair it; restore a backup, or move the folder `cluster` \
-         away to start a new cluster from the recording's rows",
+        "{}, offset {offset}: {what}, and no other recorder can repair it; restore a backup, or \
+         move the folder `cluster` away to start a new cluster from the recording's rows",
         path.display()
     )]
     Unrepairable {
@@ -52,7 +54,8 @@ pub enum ClusterError {
     Nowhere(SocketAddr),
     /// The recording is not empty, and would be replaced by the cluster's.
     #[error(
-        "{}: this recording is not empty, and joining a cluster would discard its data; join with a new folder, or start the cluster from this one", .0.display()
+        "{}: this recording is not empty, and joining a cluster would discard its data; join with \
+         a new folder, or start the cluster from this one", .0.display()
     )]
     HasRows(PathBuf),
     /// The name of a group is invalid.
@@ -60,20 +63,22 @@ pub enum ClusterError {
     GroupName(String),
     /// The folder belongs to another group than the given one.
     #[error(
-        "{}: this folder belongs to group {own}; to join group {wanted}, start with an empty folder",
+        "{}: this folder belongs to group {own}; to join group {wanted}, start with an empty \
+         folder",
         dir.display()
     )]
     OtherGroup {
         /// The folder.
         dir: PathBuf,
-        /// Its group.
+        /// The group that the folder belongs to.
         own: String,
-        /// The given one.
+        /// The group that was given.
         wanted: String,
     },
     /// A recorder with the same node id is running.
     #[error(
-        "{}: this folder is a copy of that of the recorder at {address}, which is running: join with an empty folder",
+        "{}: this folder is a copy of that of the recorder at {address}, which is running: join \
+         with an empty folder",
         dir.display()
     )]
     Copy {
@@ -113,13 +118,9 @@ pub enum ClusterError {
 }
 
 impl ClusterError {
+    /// Returns a function for `map_err` that attributes an I/O error to `path`.
     pub(crate) fn io(path: &std::path::Path) -> impl FnOnce(io::Error) -> Self + use<> {
         let path = path.to_owned();
         move |source| Self::Io { path, source }
     }
-}
-
-/// An error as the text that an RPC response carries.
-pub(crate) fn text(error: impl ToString) -> String {
-    error.to_string()
 }

@@ -1,4 +1,8 @@
 //! The leader tells the replicas through the log how far data has aged.
+//!
+//! An *expiry order* has the time from which the replicas count ages, and the leader's retention
+//! rules. That time is one that a majority of the voters have reached, so a single wrong clock
+//! deletes nothing (`docs/decisions/0039-replicas-follow-the-log.md`).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,39 +13,46 @@ use tokio::task::{JoinSet, block_in_place};
 use tokio::time::sleep;
 
 use crate::command::CommandHeader;
-use crate::proposer::Proposer;
+use crate::recorder::Recorder;
 
-const INTERVAL: Duration = Duration::from_secs(5);
+const ORDER_INTERVAL: Duration = Duration::from_secs(5);
 
-pub async fn run(proposer: Arc<Proposer>, store: Arc<Store>) {
+/// Commits an order at intervals, for as long as the cluster runs.
+pub async fn run(recorder: Arc<Recorder>, store: Arc<Store>) {
     loop {
-        sleep(INTERVAL).await;
-        order(&proposer, &store).await;
+        sleep(ORDER_INTERVAL).await;
+        commit_order(&recorder, &store).await;
     }
 }
 
 /// Commits an order, if this recorder leads and something expires by age.
-pub async fn order(proposer: &Arc<Proposer>, store: &Store) {
-    if !proposer.is_leader() || proposer.trouble().is_some() {
+pub async fn commit_order(recorder: &Arc<Recorder>, store: &Store) {
+    if !recorder.is_leader() || recorder.why_unwritable().is_some() {
         return;
     }
-    let Some(own) = block_in_place(|| store.expiry_order()) else { return };
-    let Some(time) = time_of_majority(clocks_of_voters(proposer, own.time).await) else { return };
-    let order = ExpiryOrder { time, ..own };
-    let head = CommandHeader { expiry: Some(order), ..CommandHeader::default() };
-    if let Err(error) = proposer.submit(head, Vec::new()).await {
+    let Some(local_order) = block_in_place(|| store.expiry_order()) else { return };
+
+    let clocks = clocks_of_voters(recorder, local_order.time).await;
+    let Some(time) = time_of_majority(clocks) else { return };
+
+    let order = ExpiryOrder { time, ..local_order };
+    let header = CommandHeader { expiry: Some(order), ..CommandHeader::default() };
+    if let Err(error) = recorder.submit(header, Vec::new()).await {
         tracing::debug!(%error, "the time of retention was not committed");
     }
 }
 
 /// The time of each voter, or `None` if it does not respond.
-async fn clocks_of_voters(proposer: &Proposer, own_time: i64) -> Vec<Option<i64>> {
+async fn clocks_of_voters(recorder: &Recorder, own_time: i64) -> Vec<Option<i64>> {
     let mut polls = JoinSet::new();
-    for address in proposer.voter_addresses() {
-        let peer = proposer.peer(&address);
+    for address in recorder.voter_addresses() {
+        let peer = recorder.peer(&address);
         // An earlier release does not tell its time, and expires data by itself.
-        polls.spawn(async move { peer.status().await.map(|it| it.time.unwrap_or(own_time)) });
+        polls.spawn(
+            async move { peer.status().await.map(|status| status.time.unwrap_or(own_time)) },
+        );
     }
+
     let mut clocks = Vec::new();
     while let Some(clock) = polls.join_next().await {
         clocks.push(clock.ok().flatten());
@@ -51,6 +62,7 @@ async fn clocks_of_voters(proposer: &Proposer, own_time: i64) -> Vec<Option<i64>
 
 /// The latest time that the clocks of a majority have reached.
 fn time_of_majority(mut clocks: Vec<Option<i64>>) -> Option<i64> {
+    // The latest clock comes first and silent voters last, so a majority ends at the middle.
     clocks.sort_unstable_by(|one, other| other.cmp(one));
     *clocks.get(clocks.len() / 2)?
 }

@@ -1,6 +1,13 @@
-//! The failure detector: notices at once when a peer dies, so that DDS writers stop waiting for its readers.
+//! The failure detector: notices at once when a peer dies, so that DDS writers stop waiting for its
+//! readers.
+//!
+//! A recorder's *bus id* names its participant on the bus, and comes with its response to a
+//! heartbeat. When a peer stops responding, or responds with another id, its previous id is
+//! declared dead. Responses also list such ids, so a recorder that was only suspended learns of its
+//! fate.
 
 use std::collections::HashSet;
+use std::io;
 use std::io::ErrorKind::ConnectionRefused;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -9,8 +16,9 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 
-use crate::proposer::Proposer;
-use crate::rpc::{Request, Response};
+use crate::raft::share::Route;
+use crate::recorder::Recorder;
+use crate::rpc::{Peer, Request, Response};
 
 /// How often the membership is checked, and a silent peer is retried.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -18,80 +26,94 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// A killed peer is noticed sooner, since its connections close.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Dead peers that are remembered.
+/// So many dead bus ids are remembered. The oldest is forgotten first.
 const MAX_DEAD_PEERS: usize = 64;
+
 /// How many other groups a recorder monitors: those that follow its own in the shard map.
 const MONITORED_GROUPS: usize = 2;
 
-/// The addresses to monitor, each with whether it is in this recorder's group. A group that dies as a whole is noticed by others.
-fn monitored(proposer: &Proposer) -> Vec<(String, bool)> {
-    let mut all: Vec<_> = proposer.others().into_iter().map(|(it, _)| (it, true)).collect();
-    if let Some((own, map)) = proposer.share.get().filter(|_| proposer.groups.records) {
-        let recording = map.groups.iter().filter(|group| group.records && group.id != own);
-        let (before, after): (Vec<_>, Vec<_>) = recording.partition(|group| group.id < own);
-        let next = after.into_iter().chain(before).take(MONITORED_GROUPS);
-        all.extend(next.flat_map(|group| &group.nodes).map(|address| (address.clone(), false)));
+struct MonitoredPeer {
+    address: String,
+    is_in_own_group: bool,
+}
+
+/// Returns the other members of this group and the recorders of a few other groups, so that a group
+/// that dies as a whole is noticed too.
+fn monitored_peers(recorder: &Recorder) -> Vec<MonitoredPeer> {
+    let mut peers: Vec<_> = recorder
+        .other_members()
+        .iter()
+        .map(|peer| MonitoredPeer { address: peer.address.clone(), is_in_own_group: true })
+        .collect();
+
+    if let Some(Route { own_group, map }) = recorder.share.get()
+        && recorder.shard_state.records
+    {
+        // The groups that record topics form a ring, in the order of their ids.
+        let recording = map.groups.iter().filter(|group| group.records && group.id != own_group);
+        let (before, after): (Vec<_>, Vec<_>) = recording.partition(|group| group.id < own_group);
+        for group in after.into_iter().chain(before).take(MONITORED_GROUPS) {
+            for address in &group.nodes {
+                peers.push(MonitoredPeer { address: address.clone(), is_in_own_group: false });
+            }
+        }
     }
-    all
+    peers
 }
 
 /// Monitors all peers for as long as the cluster runs.
-pub async fn run(proposer: Arc<Proposer>) {
+pub async fn run(recorder: Arc<Recorder>) {
     let watched: Arc<Mutex<HashSet<String>>> = Arc::default();
-    let weak = Arc::downgrade(&proposer);
-    while let Some(proposer) = weak.upgrade() {
-        for (address, _) in monitored(&proposer) {
-            if watched.lock().insert(address.clone()) {
-                let (weak, watched) = (weak.clone(), watched.clone());
+    let weak = Arc::downgrade(&recorder);
+    while let Some(recorder) = weak.upgrade() {
+        for MonitoredPeer { address, .. } in monitored_peers(&recorder) {
+            let is_new = watched.lock().insert(address.clone());
+            if is_new {
+                let weak = weak.clone();
+                let watched = watched.clone();
                 tokio::spawn(async move {
                     watch(weak, &address).await;
                     watched.lock().remove(&address);
                 });
             }
         }
-        drop(proposer);
+        drop(recorder);
         sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Monitors one peer until it leaves the membership.
-async fn watch(weak: Weak<Proposer>, address: &str) {
+async fn watch(weak: Weak<Recorder>, address: &str) {
+    // This is empty while the peer has no known participant on the bus.
     let mut last_id = String::new();
-    while let Some(proposer) = weak.upgrade()
-        && let Some((_, is_member)) = monitored(&proposer).into_iter().find(|it| it.0 == address)
+    while let Some(recorder) = weak.upgrade()
+        && let Some(MonitoredPeer { is_in_own_group, .. }) =
+            monitored_peers(&recorder).into_iter().find(|peer| peer.address == address)
     {
-        let peer = if is_member { proposer.peer(address) } else { proposer.link.peer(address) };
-        let mut response = peer.probe(Request::Heartbeat).await;
-        if response.as_ref().is_err_and(|error| error.kind() != ConnectionRefused) {
-            // Only the connection may have broken.
-            peer.disconnect().await;
-            response = peer.probe(Request::Heartbeat).await;
-        }
-        // Its host reports that the port is closed.
-        let is_sure = response.as_ref().is_err_and(|error| error.kind() == ConnectionRefused);
+        let peer =
+            if is_in_own_group { recorder.peer(address) } else { recorder.link.peer(address) };
+        let response = send_heartbeat(&peer).await;
+        let is_port_closed =
+            response.as_ref().is_err_and(|error| error.kind() == ConnectionRefused);
         let bus_id = match response {
             Ok(Response::Alive { bus_id, dead_peers }) => {
-                let own = proposer.bus_id.lock().as_ref().map(|(own, _)| own.clone());
-                if own.is_some_and(|own| dead_peers.contains(&own)) {
-                    proposer.is_declared_dead.store(true, Ordering::Release);
-                }
+                note_if_declared_dead(&recorder, &dead_peers);
                 Some(bus_id)
             }
             _ => None,
         };
-        let is_dead = !last_id.is_empty() && bus_id.as_ref() != Some(&last_id);
-        // A recorder that is partitioned from the quorum cannot judge its peers. Two groups may both have one.
-        if is_dead && (is_sure || bus_id.is_some() || is_member && proposer.trouble().is_none()) {
-            if let Some((_, on_peer_down)) = &*proposer.bus_id.lock() {
-                on_peer_down(&last_id);
-            }
-            let mut dead_peers = proposer.dead_peers.lock();
-            dead_peers.push_back(std::mem::take(&mut last_id));
-            if dead_peers.len() > MAX_DEAD_PEERS {
-                dead_peers.pop_front();
+
+        let is_missing = !last_id.is_empty() && bus_id.as_ref() != Some(&last_id);
+        if is_missing {
+            let is_certain = is_port_closed || bus_id.is_some();
+            // Silence may be a partition, in which only the side with the quorum can judge. Two
+            // groups may both have a quorum, so neither judges the other by silence.
+            if is_certain || (is_in_own_group && recorder.why_unwritable().is_none()) {
+                declare_dead(&recorder, std::mem::take(&mut last_id));
             }
         }
-        drop(proposer);
+
+        drop(recorder);
         match bus_id {
             Some(bus_id) => {
                 last_id = bus_id;
@@ -99,5 +121,35 @@ async fn watch(weak: Weak<Proposer>, address: &str) {
             }
             None => sleep(POLL_INTERVAL).await,
         }
+    }
+}
+
+async fn send_heartbeat(peer: &Peer) -> io::Result<Response> {
+    match peer.probe(Request::Heartbeat).await {
+        Err(error) if error.kind() != ConnectionRefused => {
+            // Only the connection may have broken, so the peer gets a second chance on a new one.
+            peer.disconnect().await;
+            peer.probe(Request::Heartbeat).await
+        }
+        response => response,
+    }
+}
+
+/// Looks for this recorder among the bus ids that a peer has declared dead.
+fn note_if_declared_dead(recorder: &Recorder, dead_ids: &[String]) {
+    if recorder.bus_id().is_some_and(|own_id| dead_ids.contains(&own_id)) {
+        recorder.is_declared_dead.store(true, Ordering::Release);
+    }
+}
+
+fn declare_dead(recorder: &Recorder, bus_id: String) {
+    if let Some(presence) = &*recorder.bus_presence.lock() {
+        (presence.on_peer_down)(&bus_id);
+    }
+
+    let mut dead_peers = recorder.dead_peers.lock();
+    dead_peers.push_back(bus_id);
+    if dead_peers.len() > MAX_DEAD_PEERS {
+        dead_peers.pop_front();
     }
 }

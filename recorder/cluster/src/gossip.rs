@@ -1,5 +1,8 @@
-//! Replicated state outside the Raft log, such as tokens. Each recorder pulls it from its group and from some others, and merges it, so it needs no
-//! quorum (`docs/decisions/0020-gossip.md`).
+//! Replicated state outside the Raft log, such as tokens. Each recorder pulls it from its group and
+//! from some others, and merges it, so it needs no quorum (`docs/decisions/0020-gossip.md`).
+//!
+//! A request has the digest of a state that the caller has merged already. A peer whose state has
+//! that digest sends nothing.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -11,9 +14,10 @@ use sha2::{Digest, Sha256};
 use tokio::task::{JoinSet, block_in_place};
 use tokio::time::sleep;
 
-use crate::proposer::Proposer;
+use crate::recorder::Recorder;
 use crate::rpc::{PROBE_TIMEOUT, Request, Response};
 
+/// The pause between two rounds of pulls.
 const INTERVAL: Duration = Duration::from_millis(250);
 
 /// The interval until the first round has succeeded.
@@ -35,58 +39,109 @@ pub trait Gossip: Send + Sync {
 }
 
 /// Gossiped states, by name.
-pub type States = BTreeMap<String, Arc<dyn Gossip>>;
+pub type GossipStates = BTreeMap<String, Arc<dyn Gossip>>;
 
 fn digest(state: &[u8]) -> String {
     format!("{:x}", Sha256::digest(state))
 }
 
-/// A state for a peer that has merged the one with the digest `known`; empty if there is nothing new.
-pub fn serve(states: &States, name: &str, known: &str) -> Result<Bytes, String> {
+/// Why [`Gossip::state`] has failed.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct UnreadableState(String);
+
+/// Returns the state called `name` for a peer. It is empty if the peer would learn nothing new.
+pub fn serve(
+    states: &GossipStates,
+    name: &str,
+    known_digest: &str,
+) -> Result<Bytes, UnreadableState> {
     let Some(state) = states.get(name) else { return Ok(Bytes::new()) };
-    let state = state.state()?;
-    Ok(if digest(&state) == known { Bytes::new() } else { state.into() })
+    let state = state.state().map_err(UnreadableState)?;
+    Ok(if digest(&state) == known_digest { Bytes::new() } else { state.into() })
 }
 
 /// Pulls one state for as long as the cluster runs.
-pub async fn pull(proposer: Arc<Proposer>, name: String, state: Arc<dyn Gossip>) {
-    // The digest of what was last merged from each peer, as long as the own state stays the same.
-    let (mut merged, mut own) = (HashMap::<String, String>::new(), String::new());
-    let (mut is_synced, mut reported) = (false, None);
+pub async fn pull(recorder: Arc<Recorder>, name: String, state: Arc<dyn Gossip>) {
+    let mut puller = GossipPuller {
+        name,
+        state,
+        own_digest: String::new(),
+        merged_digests: HashMap::new(),
+        logged_error: None,
+    };
+
+    // The recorder does not count as ready until one round has succeeded.
+    while !puller.run_round(&recorder).await {
+        sleep(FIRST_INTERVAL).await;
+    }
+    recorder.unsynced_gossip.fetch_sub(1, Ordering::AcqRel);
+
     loop {
-        let now = block_in_place(|| state.state()).map(|it| digest(&it)).unwrap_or_default();
-        if now != own {
-            (merged, own) = (HashMap::new(), now);
-        }
+        sleep(INTERVAL).await;
+        puller.run_round(&recorder).await;
+    }
+}
+
+struct GossipPuller {
+    name: String,
+    state: Arc<dyn Gossip>,
+    own_digest: String,
+    /// The digest of what was last merged from each peer, by its address. It is cleared when this
+    /// recorder's state changes.
+    merged_digests: HashMap<String, String>,
+    /// The last error of a merge, so that it is not logged in every round.
+    logged_error: Option<String>,
+}
+
+impl GossipPuller {
+    /// Pulls from the peers once. Returns whether one has responded, or none needs to.
+    async fn run_round(&mut self, recorder: &Recorder) -> bool {
+        self.refresh_own_digest();
+
         let mut calls = JoinSet::new();
-        let members = proposer.others();
+        let members = recorder.other_members();
         let is_alone = members.is_empty();
-        for (address, peer) in members.into_iter().chain(proposer.gossip_partners()) {
-            let known = merged.get(&address).unwrap_or(&own).clone();
-            let call = Request::Gossip { name: name.clone(), known };
-            calls.spawn(async move { (address, peer.fetch(call, PROBE_TIMEOUT).await) });
+        for peer in members.into_iter().chain(recorder.gossip_partners()) {
+            let address = peer.address.clone();
+            let known = self.merged_digests.get(&address).unwrap_or(&self.own_digest).clone();
+            let request = Request::Gossip { name: self.name.clone(), known };
+            calls.spawn(async move { (address, peer.fetch(request, PROBE_TIMEOUT).await) });
         }
+
         // A new group waits for another one. After a restart it does not depend on any.
-        let needs_none = calls.is_empty() || is_alone && proposer.share.get().is_some();
-        let mut has_response = needs_none && proposer.leader().is_some();
+        let needs_no_peer = calls.is_empty() || (is_alone && recorder.share.get().is_some());
+        let mut is_synced = needs_no_peer && recorder.leader().is_some();
         while let Some(Ok((address, response))) = calls.join_next().await {
-            let Ok((response, theirs)) = response else { continue };
-            // An older release has nothing to share.
-            has_response = true;
-            if matches!(response, Response::Bytes) && !theirs.is_empty() {
-                match block_in_place(|| state.merge(&theirs)) {
-                    Ok(()) => drop(merged.insert(address, digest(&theirs))),
-                    Err(error) if reported.as_ref() == Some(&error) => {}
-                    Err(error) => {
-                        tracing::error!("cannot merge the {name} of {address}: {error}");
-                        reported = Some(error);
-                    }
-                }
+            let Ok((response, peer_state)) = response else { continue };
+            // Even a refusal counts, because an older release has nothing to share.
+            is_synced = true;
+            if matches!(response, Response::Bytes) && !peer_state.is_empty() {
+                self.merge(address, &peer_state);
             }
         }
-        if has_response && !std::mem::replace(&mut is_synced, true) {
-            proposer.unsynced.fetch_sub(1, Ordering::AcqRel);
+        is_synced
+    }
+
+    fn refresh_own_digest(&mut self) {
+        let state = block_in_place(|| self.state.state());
+        let current_digest = state.map(|state| digest(&state)).unwrap_or_default();
+        if current_digest != self.own_digest {
+            self.merged_digests.clear();
+            self.own_digest = current_digest;
         }
-        sleep(if is_synced { INTERVAL } else { FIRST_INTERVAL }).await;
+    }
+
+    fn merge(&mut self, address: String, peer_state: &[u8]) {
+        match block_in_place(|| self.state.merge(peer_state)) {
+            Ok(()) => {
+                self.merged_digests.insert(address, digest(peer_state));
+            }
+            Err(error) if self.logged_error.as_ref() == Some(&error) => {}
+            Err(error) => {
+                tracing::error!("cannot merge the {} of {address}: {error}", self.name);
+                self.logged_error = Some(error);
+            }
+        }
     }
 }

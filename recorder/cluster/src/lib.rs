@@ -2,10 +2,17 @@
 //!
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
-//! Each recorder has a whole [`Store`](tidewire_store::Store), which is Raft's state machine. A [`Cluster`] turns each write into a
-//! `command`. The `proposer` forwards it to the leader, whose `batcher` appends it to the `raft` log. The write returns once a
-//! quorum has committed it. `rpc` connects the recorders, `snapshot` catches up followers that lag too far, and `volumes` places
-//! old data on some recorders only. `checksums` proves that the replicas agree. `shards` divides the series among several such Raft groups.
+//! Each recorder has a whole [`Store`](tidewire_store::Store), which is Raft's state machine. A
+//! [`Cluster`] turns each write into a `command`. The `proposer` forwards it to the leader, whose
+//! `batcher` appends it to the `raft` log. The write returns once a quorum has committed it.
+//!
+//! - `startup` assembles a `recorder`, the state that all tasks share, and starts those tasks.
+//! - `rpc` connects the recorders, and `rpc_handler` responds to their requests.
+//! - `snapshot` catches up followers that lag too far.
+//! - `volumes` places old data on some recorders only.
+//! - `checksums` proves that the replicas agree.
+//! - `shards` divides the series among several such Raft groups.
+//!
 //! `docs/concepts/replication.md` has the guarantees and the files on disk.
 //!
 //! ```
@@ -45,15 +52,18 @@ mod heal;
 mod identity;
 mod join;
 mod maintenance;
+mod members;
 mod options;
 mod proposer;
 mod raft;
+mod recorder;
 mod replicator;
 mod rpc;
 mod rpc_handler;
 mod session;
 mod shards;
 mod snapshot;
+mod startup;
 mod tasks;
 mod volumes;
 mod watch;

@@ -8,6 +8,8 @@ use tidewire_store::replication::shards::Sharding;
 
 use crate::Gossip;
 
+const DEFAULT_KEEP_LOG_BYTES: u64 = 256 << 20;
+
 /// The current setting of how series are divided among groups. `None` keeps that of the shard map.
 pub type WantedSharding = Arc<dyn Fn() -> Option<Sharding> + Send + Sync>;
 
@@ -26,17 +28,19 @@ pub type WantedSharding = Arc<dyn Fn() -> Option<Sharding> + Send + Sync>;
 /// ```
 #[derive(Clone)]
 pub struct ClusterOptions {
-    /// The address it listens on for its peers.
+    /// The address on which the recorder listens for its peers.
     pub address: SocketAddr,
     /// A host name with a port under which the peers reach it, if its address may change.
     pub name: Option<String>,
-    /// Its HTTP address, which the cluster's status shows.
+    /// The recorder's HTTP address, which the cluster's status shows.
     pub http: String,
-    /// Members of the cluster to join. Without any, it starts a new cluster. Once it is a member, this has no effect.
+    /// Members of the cluster to join. Without any, it starts a new cluster. Once it is a member,
+    /// this has no effect.
     pub join: Vec<String>,
     /// The cluster's shared secret. It is required unless the address is on loopback.
     pub secret: Option<String>,
-    /// Bytes of the Raft log that are retained for followers that lag. One that lags further gets a snapshot.
+    /// Bytes of the Raft log that are retained for followers that lag. One that lags further gets a
+    /// snapshot.
     pub keep_log_bytes: u64,
 }
 
@@ -52,7 +56,7 @@ pub struct Extensions {
     pub group: Option<String>,
     /// Whether this recorder records topics.
     pub records: bool,
-    /// A change applies from the next period on.
+    /// Tells how series should be divided among groups. A change applies from the next period on.
     pub sharding: Option<WantedSharding>,
 }
 
@@ -71,7 +75,7 @@ impl ClusterOptions {
             http: String::new(),
             join: Vec::new(),
             secret: None,
-            keep_log_bytes: 256 << 20,
+            keep_log_bytes: DEFAULT_KEEP_LOG_BYTES,
         }
     }
 }

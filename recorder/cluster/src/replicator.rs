@@ -1,4 +1,7 @@
-//! The cluster as the store's [`Replicator`].
+//! The cluster as the store's [`Replicator`], the trait through which the store sends its writes.
+//!
+//! The store calls it on its own threads, so the methods block. Most only pass the call on to the
+//! [`Recorder`]. The trait documents what each is for.
 
 use std::net::TcpStream;
 use std::sync::Arc;
@@ -20,15 +23,28 @@ use tidewire_store::volumes::{RemoteFiles, RemoteVolumes};
 use tidewire_store::{Batch, StoreError};
 
 use crate::command::CommandHeader;
-use crate::proposer::{APPLY_TIMEOUT, Proposer};
+use crate::recorder::{APPLY_TIMEOUT, BusPresence, Recorder};
 use crate::shards::{Load, MemberShards};
 
 /// The file with this recorder's id on the bus, while it has one.
 const BUS_ID_FILE: &str = "called";
 
-/// The store's replicator.
+/// The store's replicator while the cluster runs.
 #[derive(Debug)]
-pub struct RaftReplicator(pub Arc<Proposer>);
+pub struct RaftReplicator(pub Arc<Recorder>);
+
+impl RaftReplicator {
+    /// Commits a change that may rewrite files. It fails if damage has kept this recorder from
+    /// applying an entry meanwhile.
+    fn commit_rewrite(
+        &self,
+        commit: impl FnOnce() -> Result<(), StoreError>,
+    ) -> Result<(), StoreError> {
+        let applied_before = Replicator::reached(self);
+        commit()?;
+        self.0.unapplied.check_after(applied_before)
+    }
+}
 
 impl Replicator for RaftReplicator {
     fn rows(
@@ -44,21 +60,15 @@ impl Replicator for RaftReplicator {
     }
 
     fn change(&self, change: Change) -> Result<(), StoreError> {
-        let before = Replicator::reached(self);
-        self.0.change(change)?;
-        self.0.unapplied.check_after(before)
+        self.commit_rewrite(|| self.0.change(change))
     }
 
     fn delete(&self, deletion: Deletion, resolved: Vec<Change>) -> Result<(), StoreError> {
-        let before = Replicator::reached(self);
-        self.0.delete(deletion, resolved)?;
-        self.0.unapplied.check_after(before)
+        self.commit_rewrite(|| self.0.delete(deletion, resolved))
     }
 
     fn correct(&self, correction: &Correction) -> Result<(), StoreError> {
-        let before = Replicator::reached(self);
-        self.0.correct(correction)?;
-        self.0.unapplied.check_after(before)
+        self.commit_rewrite(|| self.0.correct(correction))
     }
 
     fn restore(&self, part: Part) -> Result<(), StoreError> {
@@ -66,9 +76,9 @@ impl Replicator for RaftReplicator {
     }
 
     fn rollups(&self, batch: Vec<u8>, basis: u64) -> Result<Option<u64>, StoreError> {
-        let head = CommandHeader { basis: Some(basis), ..Default::default() };
-        let done = self.0.propose(head, batch)?;
-        Ok((done.outcome == WriteOutcome::Written).then_some(done.index))
+        let header = CommandHeader { basis: Some(basis), ..Default::default() };
+        let applied = self.0.propose(header, batch)?;
+        Ok((applied.outcome == WriteOutcome::Written).then_some(applied.index))
     }
 
     fn captured(&self, captured: Captured) -> Result<u64, StoreError> {
@@ -92,38 +102,45 @@ impl Replicator for RaftReplicator {
     }
 
     fn known(&self, samples: &mut dyn Iterator<Item = &SampleInfo>) -> usize {
-        self.0.writers.read().known(samples)
+        self.0.writers.read().count_known(samples)
     }
 
+    /// Orders the voters by a hash of their id and the topic, so all agree without coordination.
     fn rank(&self, topic: &str) -> usize {
-        let known = self.0.membership();
+        let membership = self.0.membership();
+        if !membership.voter_ids().any(|node| node == self.0.node_id) {
+            // A learner ranks last, and never first.
+            return membership.voter_ids().count().max(1);
+        }
+
         let weight = |node: u64| {
             let mut hash = Sha256::new_with_prefix(node.to_le_bytes());
             hash.update(topic);
             hash.finalize()
         };
-        let own = weight(self.0.node_id);
-        let is_in = known.voter_ids().any(|node| node == self.0.node_id);
-        let others = known.voter_ids().filter(|node| *node != self.0.node_id);
-        // A learner ranks last.
-        others.filter(|node| !is_in || weight(*node) > own).count().max(usize::from(!is_in))
+        let own_weight = weight(self.0.node_id);
+        membership
+            .voter_ids()
+            .filter(|node| *node != self.0.node_id && weight(*node) > own_weight)
+            .count()
     }
 
     fn is_over(&self) -> bool {
-        self.0.raft.metrics().borrow().running_state.is_err()
+        self.0.has_raft_stopped()
     }
 
     fn trouble(&self) -> Option<String> {
-        self.0.trouble()
+        self.0.why_unwritable()
     }
 
-    fn introduce(&self, own: Option<(String, OnPeerDown)>) {
+    fn introduce(&self, presence: Option<(String, OnPeerDown)>) {
         let file = self.0.dir.join(BUS_ID_FILE);
-        let written = match &own {
+        let written = match &presence {
             Some((bus_id, on_peer_down)) => {
-                // The previous run was killed, maybe before the peers knew its id.
-                if let Ok(before) = fs::read_to_string(&file) {
-                    on_peer_down(&before);
+                // If the file is left, the previous run was killed, maybe before the peers knew its
+                // id.
+                if let Ok(previous_id) = fs::read_to_string(&file) {
+                    on_peer_down(&previous_id);
                 }
                 fs::write(&file, bus_id)
             }
@@ -132,7 +149,8 @@ impl Replicator for RaftReplicator {
         if let Err(error) = written {
             tracing::debug!(%error, "{}", file.display());
         }
-        *self.0.bus_id.lock() = own;
+        *self.0.bus_presence.lock() =
+            presence.map(|(id, on_peer_down)| BusPresence { id, on_peer_down });
     }
 
     fn reached(&self) -> u64 {
@@ -144,12 +162,18 @@ impl Replicator for RaftReplicator {
     }
 
     fn wait_for(&self, index: u64) -> bool {
-        let wait = |own: Arc<Proposer>| async move { own.wait_applied(index, APPLY_TIMEOUT).await };
-        Replicator::reached(self) >= index || self.0.wait(wait).flatten().is_some()
+        if Replicator::reached(self) >= index {
+            return true;
+        }
+        let applied = self
+            .0
+            .block_on(|recorder| async move { recorder.wait_applied(index, APPLY_TIMEOUT).await });
+        applied.flatten().is_some()
     }
 
     fn catch_up(&self) {
-        if let Some(Some(last)) = self.0.wait(|own| async move { own.leader_last_index().await }) {
+        let last = self.0.block_on(|recorder| async move { recorder.leader_last_index().await });
+        if let Some(last) = last.flatten() {
             self.wait_for(last);
         }
     }
@@ -158,28 +182,28 @@ impl Replicator for RaftReplicator {
         self.0.link.connect(address, Service::Tasks)
     }
 
-    fn welcome(&self, host: ConnectionHandler) {
-        self.0.on_upgrade.lock().insert(Service::Tasks, host);
+    fn welcome(&self, handler: ConnectionHandler) {
+        self.0.upgrade_handlers.lock().insert(Service::Tasks, handler);
     }
 
     fn borrow(&self, volume: u64) -> Result<RemoteFiles, String> {
-        self.0.remote_files(volume)
+        self.0.remote_files(volume).map_err(|error| error.to_string())
     }
 
     fn lost(&self) -> u64 {
-        self.0.remote.lost.load(Ordering::Acquire)
+        self.0.remote_cache.failed_reads.load(Ordering::Acquire)
     }
 
     fn shares(&self) -> Placement {
-        self.0.shares()
+        self.0.describe_placement()
     }
 
     fn arrange(&self, change: PlacementChange) -> Result<(), MembershipError> {
-        self.0.arrange(change)
+        self.0.change_placement(change)
     }
 
     fn members(&self) -> Vec<Member> {
-        self.0.wait(|own| async move { own.members().await }).unwrap_or_default()
+        self.0.members_blocking()
     }
 
     fn condition(&self) -> Option<ClusterCondition> {
@@ -190,29 +214,34 @@ impl Replicator for RaftReplicator {
     }
 
     fn compare_replicas(&self, request: u64) -> Option<Vec<Comparison>> {
-        self.0.wait(|own| async move { own.poll_comparisons(request).await }).flatten()
+        self.0
+            .block_on(|recorder| async move { recorder.poll_comparisons(request).await })
+            .flatten()
     }
 
     fn members_with_damage(&self) -> Vec<(Member, u64)> {
-        self.0.wait(|own| async move { own.members_with_damage().await }).unwrap_or_default()
+        self.0
+            .block_on(|recorder| async move { recorder.members_with_damage().await })
+            .unwrap_or_default()
     }
 
     fn remove(&self, address: &str) -> Result<(), MembershipError> {
         let address = address.to_owned();
-        let removed = self.0.wait(|own| async move { own.remove(address).await });
+        let removed =
+            self.0.block_on(|recorder| async move { recorder.remove_member(address).await });
         removed.unwrap_or_else(|| Err(MembershipError::Alone("this recorder is stopping".into())))
     }
 }
 
 /// The replicator after the cluster has stopped. It refuses writes, which would not be replicated.
 #[derive(Debug)]
-pub struct Stopped {
+pub struct StoppedReplicator {
     pub tier: Option<Arc<dyn RemoteVolumes>>,
-    /// So that a last query does not take one group's rows for all.
+    /// This is kept so that a last query does not take one group's rows for all.
     pub shards: Arc<dyn Shards>,
 }
 
-impl Replicator for Stopped {
+impl Replicator for StoppedReplicator {
     fn rows(&self, _: Vec<u8>, _: Option<IdempotencyKey>) -> Result<WriteOutcome, StoreError> {
         Err(StoreError::Closed)
     }
@@ -230,6 +259,7 @@ impl Replicator for Stopped {
     }
 
     fn borrow(&self, volume: u64) -> Result<RemoteFiles, String> {
-        RemoteVolumes::borrow(&**self.tier.as_ref().ok_or("the recorder has stopped")?, volume)
+        let tier = self.tier.as_deref().ok_or("the recorder has stopped")?;
+        RemoteVolumes::borrow(tier, volume)
     }
 }

@@ -1,13 +1,14 @@
 //! The tasks of a recorder that do blocking work.
 //!
-//! A runtime that shuts down does not wait for a task that is in `block_in_place`. If that task then uses a timer, it panics. So these
-//! tasks are ended before their runtime.
+//! A runtime that shuts down does not wait for a task that is in `block_in_place`. If that task
+//! then uses a timer, it panics. So these tasks are ended before their runtime.
 
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+/// A set of tasks that can be stopped together. Clones share it.
 #[derive(Clone, Debug)]
 pub struct Tasks {
     runtime: Handle,
@@ -20,7 +21,7 @@ impl Tasks {
         Self { runtime, tracker: TaskTracker::new(), stopping: CancellationToken::new() }
     }
 
-    /// The result is `None` if the recorder has stopped first.
+    /// Starts a task. The result is `None` if the recorder has stopped first.
     pub fn spawn<F>(&self, work: F) -> JoinHandle<Option<F::Output>>
     where
         F: Future<Output: Send> + Send + 'static,
@@ -28,7 +29,7 @@ impl Tasks {
         self.runtime.spawn(self.track(work))
     }
 
-    /// For work that the caller spawns itself.
+    /// Adds work to the set that the caller spawns or awaits itself.
     pub fn track<F: Future>(&self, work: F) -> impl Future<Output = Option<F::Output>> + use<F> {
         self.tracker.track_future(self.stopping.clone().run_until_cancelled_owned(work))
     }

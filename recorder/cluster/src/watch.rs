@@ -1,4 +1,5 @@
-//! Watches the other recorders and groups, so that the log, `/health` and the metrics tell of them without a client's request.
+//! Watches the other recorders and groups, so that the log, `/health` and the metrics tell of them
+//! without a client's request.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,23 +11,17 @@ use tidewire_store::replication::{ClusterCondition, Member};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::proposer::Proposer;
+use crate::members::MemberHealth;
+use crate::raft::share::Route;
+use crate::recorder::{Leader, Recorder};
 use crate::rpc::Request;
-use crate::shards::Link;
+use crate::shards::GroupLink;
 
-const INTERVAL: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_secs(3);
 
-/// What a recorder reports of its own condition.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct MemberHealth {
-    pub damaged_files: u64,
-    /// Some of its background work fails.
-    pub is_failing: bool,
-}
-
-/// A state that needs a person.
+/// A state of another recorder or group that needs an operator.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Trouble {
+enum PeerTrouble {
     Unreachable { address: String },
     DiskFull { address: String },
     Damaged { address: String },
@@ -34,11 +29,12 @@ enum Trouble {
     GroupDown { name: String },
 }
 
-impl Trouble {
-    fn begun(&self) -> String {
+impl PeerTrouble {
+    fn warning(&self) -> String {
         match self {
             Self::Unreachable { address } => format!(
-                "{address} is unreachable; if it is permanently lost: tidewire cluster remove {address}"
+                "{address} is unreachable; if it is permanently lost: tidewire cluster remove \
+                 {address}"
             ),
             Self::DiskFull { address } => format!("the disk of {address} is full"),
             Self::Damaged { address } => {
@@ -53,7 +49,7 @@ impl Trouble {
         }
     }
 
-    fn ended(&self) -> String {
+    fn recovery_message(&self) -> String {
         match self {
             Self::Unreachable { address } => format!("{address} is reachable again"),
             Self::DiskFull { address } => {
@@ -65,6 +61,7 @@ impl Trouble {
         }
     }
 
+    /// Returns the gravest trouble of a member, if it has any.
     fn of_peer(member: &Member, health: MemberHealth) -> Option<Self> {
         let address = member.address.clone();
         if !member.answers {
@@ -79,7 +76,7 @@ impl Trouble {
     }
 
     /// Whether its subject is still part of the cluster. What was removed has not recovered.
-    fn concerns(
+    fn is_still_in_cluster(
         &self,
         members: &[(Member, MemberHealth)],
         groups: &BTreeMap<String, bool>,
@@ -96,57 +93,83 @@ impl Trouble {
     }
 }
 
-pub async fn poll_peers(proposer: Arc<Proposer>) {
-    let mut seen_before = BTreeSet::new();
+/// Logs when a trouble begins and ends, and keeps [`Recorder::condition`] up to date.
+pub async fn poll_peers(recorder: Arc<Recorder>) {
+    let mut previous = BTreeSet::new();
     let mut reported = BTreeSet::new();
     loop {
-        sleep(INTERVAL).await;
+        sleep(POLL_INTERVAL).await;
         let (members, groups) =
-            tokio::join!(proposer.members_with_health(), poll_groups(&proposer));
-        let peers = members.iter().filter(|(member, _)| !member.here);
-        let mut seen: BTreeSet<Trouble> =
-            peers.filter_map(|(member, health)| Trouble::of_peer(member, *health)).collect();
-        let down = groups.iter().filter(|(_, is_up)| !**is_up);
-        seen.extend(down.map(|(name, _)| Trouble::GroupDown { name: name.clone() }));
+            tokio::join!(recorder.members_with_health(), poll_groups(&recorder));
+        let current = find_troubles(&members, &groups);
 
-        // A restart or one late response needs nobody.
-        let lasting: BTreeSet<Trouble> = seen.intersection(&seen_before).cloned().collect();
+        // A trouble counts only in the second poll in a row, since a restart or one late response
+        // needs no operator.
+        let lasting: BTreeSet<PeerTrouble> = current.intersection(&previous).cloned().collect();
         for trouble in lasting.difference(&reported) {
-            tracing::warn!("{}", trouble.begun());
+            tracing::warn!("{}", trouble.warning());
         }
-        for trouble in reported.difference(&lasting).filter(|it| it.concerns(&members, &groups)) {
-            tracing::warn!("{}", trouble.ended());
+        for trouble in reported.difference(&lasting) {
+            if trouble.is_still_in_cluster(&members, &groups) {
+                tracing::warn!("{}", trouble.recovery_message());
+            }
         }
-        let own = members.iter().find(|(member, _)| member.here);
-        let voters = || members.iter().filter(|(member, _)| member.votes);
-        let mut condition = ClusterCondition::default();
-        condition.voters = voters().count();
-        condition.reachable_voters = voters().filter(|(member, _)| member.answers).count();
-        condition.entries_behind = own.map_or(0, |(member, _)| member.behind);
-        condition.other_groups = groups;
-        condition.warnings = lasting.iter().map(Trouble::begun).collect();
-        let failing = lasting.iter().filter(|it| matches!(it, Trouble::Failing { .. }));
-        condition.failing_peers = failing.map(Trouble::begun).collect();
-        *proposer.condition.lock() = condition;
-        seen_before = seen;
+
+        *recorder.condition.lock() = summarize(&members, groups, &lasting);
+        previous = current;
         reported = lasting;
     }
 }
 
-/// Whether each other group has a quorum of recorders that respond.
-async fn poll_groups(proposer: &Proposer) -> BTreeMap<String, bool> {
-    let Ok(Some((own, map))) = proposer.route() else { return BTreeMap::new() };
-    let others: Vec<GroupId> = map.ids().into_iter().filter(|group| *group != own).collect();
-    let are_up = proposer.link.each(others.clone(), has_quorum).await;
+fn find_troubles(
+    members: &[(Member, MemberHealth)],
+    groups: &BTreeMap<String, bool>,
+) -> BTreeSet<PeerTrouble> {
+    let of_peers = members
+        .iter()
+        .filter(|(member, _)| !member.here)
+        .filter_map(|(member, health)| PeerTrouble::of_peer(member, *health));
+    let of_groups = groups
+        .iter()
+        .filter(|(_, is_up)| !**is_up)
+        .map(|(name, _)| PeerTrouble::GroupDown { name: name.clone() });
+    of_peers.chain(of_groups).collect()
+}
+
+fn summarize(
+    members: &[(Member, MemberHealth)],
+    groups: BTreeMap<String, bool>,
+    troubles: &BTreeSet<PeerTrouble>,
+) -> ClusterCondition {
+    let this_member = members.iter().find(|(member, _)| member.here);
+    let voters = || members.iter().filter(|(member, _)| member.votes);
+    let failing = troubles.iter().filter(|trouble| matches!(trouble, PeerTrouble::Failing { .. }));
+
+    let mut condition = ClusterCondition::default();
+    condition.voters = voters().count();
+    condition.reachable_voters = voters().filter(|(member, _)| member.answers).count();
+    condition.entries_behind = this_member.map_or(0, |(member, _)| member.behind);
+    condition.other_groups = groups;
+    condition.warnings = troubles.iter().map(PeerTrouble::warning).collect();
+    condition.failing_peers = failing.map(PeerTrouble::warning).collect();
+    condition
+}
+
+/// Returns for each other group, by name, whether a quorum of its recorders responds.
+async fn poll_groups(recorder: &Recorder) -> BTreeMap<String, bool> {
+    let Ok(Some(Route { own_group, map })) = recorder.route() else { return BTreeMap::new() };
+    let others: Vec<GroupId> = map.ids().into_iter().filter(|group| *group != own_group).collect();
+    let are_up = recorder.link.in_parallel(others.clone(), has_quorum).await;
     others.into_iter().map(|group| map.name(group)).zip(are_up).collect()
 }
 
-async fn has_quorum(link: Arc<Link>, group: GroupId) -> bool {
+async fn has_quorum(link: Arc<GroupLink>, group: GroupId) -> bool {
     let mut probes = JoinSet::new();
     for address in link.nodes(group) {
         let peer = link.peer(&address);
         probes.spawn(async move { peer.probe(Request::Heartbeat).await.is_ok() });
     }
+
     let voters = probes.len();
     let mut responding = 0;
     while let Some(responds) = probes.join_next().await {
@@ -156,17 +179,21 @@ async fn has_quorum(link: Arc<Link>, group: GroupId) -> bool {
 }
 
 /// Logs and counts each new leader, with the time for which this recorder knew none.
-pub async fn follow_elections(proposer: Arc<Proposer>, activity: Activity) {
-    let mut changes = proposer.raft.server_metrics();
-    let mut known = None;
+pub async fn follow_elections(recorder: Arc<Recorder>, activity: Activity) {
+    let mut changes = recorder.raft.server_metrics();
+    let mut last_election = None;
     let mut leaderless_since = Some(Instant::now());
     loop {
         let term = changes.borrow_and_update().vote.leader_id().term;
-        match proposer.leader() {
-            None => _ = leaderless_since.get_or_insert_with(Instant::now),
-            Some((leader, address)) => {
+        match recorder.leader() {
+            None => {
+                leaderless_since.get_or_insert_with(Instant::now);
+            }
+            Some(Leader { node_id, address }) => {
                 let began = leaderless_since.take().unwrap_or_else(Instant::now);
-                if known.replace((leader, term)) != Some((leader, term)) {
+                let election = Some((node_id, term));
+                if election != last_election {
+                    last_election = election;
                     activity.count(Work::Election, began, 0);
                     let took = began.elapsed();
                     tracing::info!("election: {address} leads in term {term}, after {took:.1?}");

@@ -1,4 +1,9 @@
-//! The leader's part: it runs a round now and then, and whenever a user asks for one.
+//! The leader's part in comparing the replicas: it runs a round now and then, and whenever a user
+//! asks for one. A round for which no user waits is *routine*.
+//!
+//! 1. The leader announces the round. The responses give its *scope*: the data that all must have.
+//! 2. It commits an order, at which each replica starts to compute its checksums.
+//! 3. It collects the checksums, and tells each replica whether it agrees with the majority.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -11,106 +16,121 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::schedule::{self, MIN_REST};
-use super::verdict::{self, Collected, Verdict};
-use super::{ChecksumOrder, ChecksumRequest, ChecksumResponse};
+use super::verdict::{self, ChecksumsByReplica, ReplicaVerdict};
+use super::{ChecksumError, ChecksumOrder, ChecksumRequest, ChecksumResponse};
 use crate::command::CommandHeader;
-use crate::error::text;
-use crate::proposer::Proposer;
+use crate::identity::random_id;
+use crate::recorder::Recorder;
 use crate::rpc::{Request, Response};
 
-/// A replica that is still computing is asked again after a twentieth of the time so far, within these bounds.
+/// A replica that is still computing is asked again after this fraction of the time so far, within
+/// the bounds below.
+const POLL_FRACTION: u32 = 20;
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(10);
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Beyond this many requests, the oldest is forgotten.
 const MAX_REQUESTS: usize = 32;
 
 /// The latest requests of users, each with its result once a round has run since it came.
 #[derive(Default)]
-pub struct Requests {
-    all: Mutex<VecDeque<(u64, Option<Comparison>)>>,
+pub struct ComparisonRequests {
+    latest: Mutex<VecDeque<ComparisonRequest>>,
     arrived: Notify,
 }
 
-impl Requests {
+struct ComparisonRequest {
+    id: u64,
+    result: Option<Comparison>,
+}
+
+impl ComparisonRequests {
     /// Adds a request unless it is known, and returns its result.
-    pub fn poll(&self, request: u64) -> Option<Comparison> {
-        let mut all = self.all.lock();
-        if let Some((_, result)) = all.iter().find(|(known, _)| *known == request) {
-            return result.clone();
+    pub fn poll(&self, id: u64) -> Option<Comparison> {
+        let mut latest = self.latest.lock();
+        if let Some(request) = latest.iter().find(|request| request.id == id) {
+            return request.result.clone();
         }
-        if all.len() == MAX_REQUESTS {
-            all.pop_front();
+
+        if latest.len() == MAX_REQUESTS {
+            latest.pop_front();
         }
-        all.push_back((request, None));
+        latest.push_back(ComparisonRequest { id, result: None });
         self.arrived.notify_one();
         None
     }
 
-    fn open(&self) -> Vec<u64> {
-        let all = self.all.lock();
-        all.iter().filter(|(_, result)| result.is_none()).map(|(request, _)| *request).collect()
+    fn unanswered(&self) -> Vec<u64> {
+        let latest = self.latest.lock();
+        latest.iter().filter(|request| request.result.is_none()).map(|request| request.id).collect()
     }
 
-    fn answer(&self, requests: &[u64], comparison: &Comparison) {
-        for (request, result) in self.all.lock().iter_mut() {
-            if requests.contains(request) {
-                *result = Some(comparison.clone());
+    fn answer(&self, ids: &[u64], comparison: &Comparison) {
+        for request in self.latest.lock().iter_mut() {
+            if ids.contains(&request.id) {
+                request.result = Some(comparison.clone());
             }
         }
     }
 }
 
-pub async fn run(proposer: Arc<Proposer>) {
-    let requests = &proposer.comparison_requests;
+/// Runs rounds for as long as the cluster runs.
+pub async fn run(recorder: Arc<Recorder>) {
+    let requests = &recorder.comparison_requests;
     let mut resting_since = Instant::now();
     let mut last_round = Duration::ZERO;
     loop {
         let _ = timeout(MIN_REST, requests.arrived.notified()).await;
-        let open = requests.open();
-        let is_routine = open.is_empty();
-        if is_routine && !is_routine_round_due(&proposer, resting_since, last_round).await {
+        // A request that comes during the round waits for the next one.
+        let unanswered = requests.unanswered();
+        let is_routine = unanswered.is_empty();
+        if is_routine && !is_routine_round_due(&recorder, resting_since, last_round).await {
             continue;
         }
+
         let began = Instant::now();
-        let outcome = run_round(&proposer, is_routine).await;
+        let outcome = run_round(&recorder, is_routine).await;
         let mut comparison = outcome.unwrap_or_else(|problem| Comparison {
-            problems: vec![problem],
+            problems: vec![problem.to_string()],
             ..Comparison::default()
         });
-        comparison.group = proposer.handshaker.group.lock().clone().unwrap_or_default();
-        requests.answer(&open, &comparison);
+        comparison.group = recorder.group_name().unwrap_or_default();
+        requests.answer(&unanswered, &comparison);
+
         last_round = began.elapsed();
         resting_since = Instant::now();
     }
 }
 
 async fn is_routine_round_due(
-    proposer: &Proposer,
+    recorder: &Recorder,
     resting_since: Instant,
     last_round: Duration,
 ) -> bool {
-    if !proposer.is_leader() || proposer.voter_addresses().len() < 2 {
+    if !recorder.is_leader() || recorder.voter_addresses().len() < 2 {
         return false;
     }
-    let Ok(store) = proposer.open_store() else { return false };
+    let Ok(store) = recorder.open_store() else { return false };
     // The size comes from a walk over the recording's folder.
     let Ok(stats) = spawn_blocking(move || store.stats()).await else { return false };
     resting_since.elapsed() >= schedule::rest(last_round, stats.bytes_on_disk)
 }
 
-async fn run_round(proposer: &Proposer, is_routine: bool) -> Result<Comparison, String> {
-    let mut round = Round { proposer, number: rand::random::<u64>() >> 11, problems: Vec::new() };
-    let voters = proposer.voter_addresses();
+async fn run_round(recorder: &Recorder, is_routine: bool) -> Result<Comparison, ChecksumError> {
+    let mut round = ChecksumRound { recorder, number: random_id(), problems: Vec::new() };
+    let voters = recorder.voter_addresses();
     let (announced, scope) = round.announce(&voters).await?;
 
     let order = ChecksumOrder { round: round.number, scope: scope.clone(), is_routine };
-    let head = CommandHeader { checksum: Some(order.into()), ..CommandHeader::default() };
-    proposer.submit(head, Vec::new()).await.map_err(text)?;
+    let header = CommandHeader { checksum: Some(order.into()), ..CommandHeader::default() };
+    recorder.submit(header, Vec::new()).await?;
 
-    let mut collected = Collected::new();
+    let mut collected = ChecksumsByReplica::new();
     for address in announced {
         match round.collect(&address).await {
-            Ok(checksums) => _ = collected.insert(address, checksums),
+            Ok(checksums) => {
+                collected.insert(address, checksums);
+            }
             Err(why) => round.leave_out(&address, &why),
         }
     }
@@ -119,52 +139,60 @@ async fn run_round(proposer: &Proposer, is_routine: bool) -> Result<Comparison, 
     Ok(Comparison { problems: round.problems, ..comparison })
 }
 
-struct Round<'a> {
-    proposer: &'a Proposer,
+struct ChecksumRound<'a> {
+    recorder: &'a Recorder,
     number: u64,
+    /// Why some replicas are not compared.
     problems: Vec<String>,
 }
 
-impl Round<'_> {
-    async fn ask(&self, address: &str, step: ChecksumRequest) -> Result<ChecksumResponse, String> {
+impl ChecksumRound<'_> {
+    async fn ask(
+        &self,
+        address: &str,
+        step: ChecksumRequest,
+    ) -> Result<ChecksumResponse, ChecksumError> {
         let request = Request::Checksum { round: self.number, step };
-        match self.proposer.peer(address).request(request).await {
+        match self.recorder.peer(address).request(request).await {
             Ok(Response::Checksum(response)) => Ok(response),
-            other => Err(Response::error_text(other)),
+            other => Err(Response::error_of(other).into()),
         }
     }
 
-    fn leave_out(&mut self, address: &str, why: &str) {
+    fn leave_out(&mut self, address: &str, why: &ChecksumError) {
         self.problems.push(format!("{address} was not compared: {why}"));
     }
 
     /// Returns the replicas that take part, and the data that all of them have.
-    async fn announce(&mut self, voters: &[String]) -> Result<(Vec<String>, Scope), String> {
-        let now = self.proposer.open_store().map_err(text)?.steady_now();
+    async fn announce(&mut self, voters: &[String]) -> Result<(Vec<String>, Scope), ChecksumError> {
+        let now = self.recorder.open_store()?.steady_now();
         let mut scope =
             Scope { now, start: i64::MIN, floors: Floors::default(), has_size_limit: false };
         let mut announced = Vec::new();
         for address in voters {
             match self.ask(address, ChecksumRequest::Announce { now }).await {
-                Ok(ChecksumResponse::Scope(own)) => {
-                    scope.narrow_to(&own);
+                Ok(ChecksumResponse::Scope(replica_scope)) => {
+                    scope.narrow_to(&replica_scope);
                     announced.push(address.clone());
                 }
-                other => self.leave_out(address, &reason(other)),
+                Ok(_) => self.leave_out(address, &ChecksumError::UnexpectedResponse),
+                Err(error) => self.leave_out(address, &error),
             }
         }
         Ok((announced, scope))
     }
 
-    async fn collect(&self, address: &str) -> Result<Vec<Checksum>, String> {
+    /// Polls a replica until it has computed its checksums.
+    async fn collect(&self, address: &str) -> Result<Vec<Checksum>, ChecksumError> {
         let began = Instant::now();
         loop {
-            match self.ask(address, ChecksumRequest::Collect).await {
-                Ok(ChecksumResponse::Checksums(checksums)) => return Ok(checksums),
-                Ok(ChecksumResponse::Pending) => {}
-                other => return Err(reason(other)),
+            match self.ask(address, ChecksumRequest::Collect).await? {
+                ChecksumResponse::Checksums(checksums) => return Ok(checksums),
+                ChecksumResponse::Pending => {}
+                _ => return Err(ChecksumError::UnexpectedResponse),
             }
-            sleep((began.elapsed() / 20).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL)).await;
+            let pause = began.elapsed() / POLL_FRACTION;
+            sleep(pause.clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL)).await;
         }
     }
 
@@ -172,15 +200,11 @@ impl Round<'_> {
         // A comparison that lacks a replica cannot take back what an earlier one has found.
         let is_complete = self.problems.is_empty();
         for address in &comparison.compared {
-            let verdict = Verdict::on(address, &comparison.differences);
-            if is_complete || verdict != Verdict::Agrees {
+            let verdict = ReplicaVerdict::on(address, &comparison.differences);
+            if is_complete || verdict != ReplicaVerdict::Agrees {
                 // A replica that misses it gets the next one.
                 let _ = self.ask(address, ChecksumRequest::Verdict(verdict)).await;
             }
         }
     }
-}
-
-fn reason(response: Result<ChecksumResponse, String>) -> String {
-    response.err().unwrap_or_else(|| "it sent an unexpected response".to_owned())
 }

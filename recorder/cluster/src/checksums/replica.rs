@@ -1,4 +1,8 @@
-//! A replica's part in a round: it computes its checksums, and accepts the verdict.
+//! A replica's part in a round of comparison: it computes its checksums, and accepts the verdict.
+//!
+//! The leader announces a round by RPC, and then commits an *order*. All replicas apply that at the
+//! same position of the log, where they take a snapshot of their store. A thread hashes it while
+//! the log goes on, and the leader polls for the result.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,22 +14,28 @@ use tidewire_store::Store;
 use tidewire_store::activity::Work;
 use tidewire_store::replication::checksum::Checksum;
 
-use super::{ChecksumOrder, ChecksumRequest, ChecksumResponse};
-use crate::error::text;
+use super::{ChecksumError, ChecksumOrder, ChecksumRequest, ChecksumResponse};
 
 /// A replica that has not applied the order after this long is left out of the round.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A routine round gets a tenth of the CPU time of a busy thread. With less, its snapshot would keep obsolete files for too long.
+/// A routine round gets a tenth of the CPU time of a busy thread. With less, its snapshot would
+/// keep obsolete files for too long.
 const ROUTINE_NICENESS: i32 = 10;
 
-type Computed = Result<Vec<Checksum>, String>;
+type ChecksumResult = Result<Vec<Checksum>, ChecksumError>;
 
-/// The number of the last round that was announced, and how far this replica has come in it.
+/// The last round that was announced to this replica.
 #[derive(Default)]
-pub struct Replica(Mutex<Option<(u64, Stage)>>);
+pub struct ChecksumReplica(Mutex<Option<AnnouncedRound>>);
 
-enum Stage {
+struct AnnouncedRound {
+    number: u64,
+    stage: RoundStage,
+}
+
+enum RoundStage {
+    /// The replica has waited for the order since this time.
     Announced(Instant),
     Computing(Computation),
     Failed(String),
@@ -35,53 +45,62 @@ enum Stage {
 /// A thread that reads a snapshot, until this is dropped.
 struct Computation {
     is_cancelled: Arc<AtomicBool>,
-    thread: Option<JoinHandle<Computed>>,
+    thread: Option<JoinHandle<ChecksumResult>>,
 }
 
-impl Replica {
+impl ChecksumReplica {
     pub fn respond(
         &self,
         store: &Store,
         round: u64,
         request: ChecksumRequest,
-    ) -> Result<ChecksumResponse, String> {
+    ) -> Result<ChecksumResponse, ChecksumError> {
         let mut current = self.0.lock();
-        match (request, &mut *current) {
-            (ChecksumRequest::Announce { now }, current) => {
-                *current = Some((round, Stage::Announced(Instant::now())));
-                store.checksum_scope(now).map(ChecksumResponse::Scope).map_err(text)
+        let this_round = current.as_mut().filter(|current| current.number == round);
+        match (request, this_round) {
+            (ChecksumRequest::Announce { now }, _) => {
+                // This also cancels the computation of an earlier round.
+                let stage = RoundStage::Announced(Instant::now());
+                *current = Some(AnnouncedRound { number: round, stage });
+                Ok(ChecksumResponse::Scope(store.checksum_scope(now)?))
             }
-            (ChecksumRequest::Collect, Some((own, stage))) if *own == round => stage.collect(),
-            (ChecksumRequest::Verdict(verdict), Some((own, _))) if *own == round => {
+            (ChecksumRequest::Collect, Some(this_round)) => this_round.stage.collect(),
+            (ChecksumRequest::Verdict(verdict), Some(_)) => {
                 store.set_divergence(verdict.problem(store.dir()));
                 Ok(ChecksumResponse::Done)
             }
-            _ => Err("it has restarted, or another comparison has begun".into()),
+            (_, None) => Err(ChecksumError::OtherRound),
         }
     }
 
     /// Applies an order. One that was not announced is from the past, and costs nothing.
     pub fn apply(&self, store: &Store, order: &ChecksumOrder) {
-        if let Some((round, stage @ Stage::Announced(_))) = &mut *self.0.lock()
-            && *round == order.round
+        if let Some(round) = &mut *self.0.lock()
+            && round.number == order.round
+            && matches!(round.stage, RoundStage::Announced(_))
         {
-            *stage = Computation::start(store, order).map_or_else(Stage::Failed, Stage::Computing);
+            round.stage = match Computation::start(store, order) {
+                Ok(computation) => RoundStage::Computing(computation),
+                Err(error) => RoundStage::Failed(error.to_string()),
+            };
         }
     }
 
-    /// Returns once it reads no file any more.
+    /// Cancels the round, and returns once its thread reads no file any more.
     pub fn stop(&self) {
         *self.0.lock() = None;
     }
 }
 
-impl Stage {
-    fn collect(&mut self) -> Result<ChecksumResponse, String> {
+impl RoundStage {
+    fn collect(&mut self) -> Result<ChecksumResponse, ChecksumError> {
         match self {
-            Self::Announced(at) if at.elapsed() < ORDER_TIMEOUT => Ok(ChecksumResponse::Pending),
+            Self::Announced(since) if since.elapsed() < ORDER_TIMEOUT => {
+                Ok(ChecksumResponse::Pending)
+            }
             Self::Announced(_) => {
                 *self = Self::Collected;
-                Err("it lags behind the leader".into())
+                Err(ChecksumError::Lagging)
             }
             Self::Computing(computation) => {
                 let Some(computed) = computation.result() else {
@@ -90,43 +109,49 @@ impl Stage {
                 *self = Self::Collected;
                 computed.map(ChecksumResponse::Checksums)
             }
-            Self::Failed(why) => Err(why.clone()),
-            Self::Collected => Err("its checksums were collected before".into()),
+            Self::Failed(why) => Err(ChecksumError::NotStarted(why.clone())),
+            Self::Collected => Err(ChecksumError::AlreadyCollected),
         }
     }
 }
 
 impl Computation {
-    fn start(store: &Store, order: &ChecksumOrder) -> Result<Self, String> {
+    fn start(store: &Store, order: &ChecksumOrder) -> Result<Self, ChecksumError> {
         let began = Instant::now();
-        let snapshot = store.replica_snapshot(&order.scope).map_err(text)?;
+        let snapshot = store.replica_snapshot(&order.scope)?;
+
         let activity = store.activity().clone();
         let is_cancelled = Arc::new(AtomicBool::new(false));
-        let flag = is_cancelled.clone();
+        let cancelled = is_cancelled.clone();
         let is_routine = order.is_routine;
         let compute = move || {
             if is_routine {
-                // On Linux this concerns the calling thread alone. If it is refused, the round only ends sooner.
+                // On Linux this concerns the calling thread alone. If it is refused, the round only
+                // ends sooner.
                 let _ = rustix::process::nice(ROUTINE_NICENESS);
             }
-            let checksums = snapshot.checksums(&|| flag.load(Ordering::Relaxed)).map_err(text)?;
+            let checksums = snapshot.checksums(&|| cancelled.load(Ordering::Relaxed))?;
             let rows: u64 = checksums.iter().map(|checksum| checksum.rows).sum();
             activity.report(Work::Checksum, began, snapshot.bytes(), format_args!("{rows} rows"));
             Ok(checksums)
         };
+
         let thread = std::thread::Builder::new().name("checksum".into()).spawn(compute);
-        Ok(Self { is_cancelled, thread: Some(thread.map_err(text)?) })
+        Ok(Self { is_cancelled, thread: Some(thread?) })
     }
 
-    fn result(&mut self) -> Option<Computed> {
+    /// Returns `None` while the thread runs.
+    fn result(&mut self) -> Option<ChecksumResult> {
         let thread = self.thread.take_if(|thread| thread.is_finished())?;
-        Some(thread.join().unwrap_or_else(|_| Err("it has panicked".into())))
+        Some(thread.join().unwrap_or(Err(ChecksumError::Panicked)))
     }
 }
 
 impl Drop for Computation {
     fn drop(&mut self) {
         self.is_cancelled.store(true, Ordering::Relaxed);
-        self.thread.take().map(JoinHandle::join);
+        if let Some(thread) = self.thread.take() {
+            let _ = thread.join();
+        }
     }
 }

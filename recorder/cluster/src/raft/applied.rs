@@ -1,4 +1,8 @@
 //! The state machine's metadata: the content of `applied.json`, and of a snapshot beside its files.
+//!
+//! It also decides whether a command is applied at all. A command is skipped if it is a
+//! *duplicate*, which its proposer has sent again after a timeout, or if it is *stale*: routed by
+//! another version of the shard map than this group's.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,11 +16,12 @@ use super::writers::SeenWriters;
 use crate::command::CommandHeader;
 use crate::volumes::Placement;
 
-/// A session that proposed nothing for this many entries has ended, since retries last only seconds. Clocks can jump, so entries
-/// are counted.
+/// A session that proposed nothing for this many entries has ended, since retries last only
+/// seconds. Clocks can jump, so entries are counted.
 const SESSION_EXPIRY_ENTRIES: u64 = 1_000_000;
 
-/// The recording contains every entry up to `applied`, and maybe parts of later ones. Applying those again changes nothing.
+/// The recording contains every entry up to `applied`, and maybe parts of later ones. Applying
+/// those again changes nothing.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct AppliedState {
     pub applied: Option<LogId>,
@@ -24,8 +29,10 @@ pub struct AppliedState {
     /// Client sessions, which detect a command that was proposed twice.
     #[serde(default)]
     senders: BTreeMap<u64, Session>,
+    /// The samples of the bus that the log has carried.
     #[serde(default)]
     pub writers: SeenWriters,
+    /// Which recorders store each volume of old data.
     #[serde(default)]
     pub placement: Placement,
     /// The recording may contain parts of the entries up to this one.
@@ -34,16 +41,20 @@ pub struct AppliedState {
     /// The recording contains this volume, and so everything before it: see [`super::contained`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub contained_volume: Option<u64>,
-    /// The same for a correction, until the state machine has reached it.
+    /// The recording contains this correction, and so everything before it. It is cleared when the
+    /// state machine reaches the correction.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub contained_correction: Option<LogPosition>,
-    /// The last entry that deleted rows or wrote rollups. Rollups that were computed before it are left out.
+    /// The last entry that deleted rows or wrote rollups. Rollups that were computed before it are
+    /// left out.
     #[serde(default)]
     pub rollups_changed: u64,
+    /// This group's id and shard map, once the cluster has several groups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub share: Option<Share>,
 }
 
+/// The numbers of one proposer's commands.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct Session {
     /// Commands before this number are duplicates.
@@ -64,43 +75,58 @@ impl AppliedState {
         self.applied.map_or(0, |id| id.index)
     }
 
-    /// Whether a command in an entry appears for the first time. The result is the same on all recorders.
-    pub fn is_new(&mut self, head: &CommandHeader, entry: u64) -> bool {
-        let sender = self.senders.entry(head.sender).or_default();
-        let is_new = head.number >= sender.settled && sender.done.insert(head.number);
-        if head.settled > sender.settled {
-            sender.settled = head.settled;
-            sender.done = sender.done.split_off(&head.settled);
-            sender.stale = sender.stale.split_off(&head.settled);
+    /// Notes a command, and returns whether it appears for the first time. The result is the same
+    /// on all recorders.
+    pub fn note_command(&mut self, header: &CommandHeader, entry: u64) -> bool {
+        let session = self.senders.entry(header.sender).or_default();
+        let is_new = header.number >= session.settled && session.done.insert(header.number);
+
+        // The numbers before `settled` need not be remembered one by one.
+        if header.settled > session.settled {
+            session.settled = header.settled;
+            session.done = session.done.split_off(&header.settled);
+            session.stale = session.stale.split_off(&header.settled);
         }
-        if entry > sender.entry {
-            sender.entry = entry;
-            self.senders.retain(|_, sender| entry - sender.entry < SESSION_EXPIRY_ENTRIES);
+        if entry > session.entry {
+            session.entry = entry;
+            self.senders.retain(|_, session| entry - session.entry < SESSION_EXPIRY_ENTRIES);
         }
         is_new
     }
 
-    /// Whether a command was routed by another shard map than this group's. A retry gets the result of the first attempt.
-    pub fn is_stale(&mut self, head: &CommandHeader, entry: u64) -> bool {
-        let session = self.senders.get(&head.sender);
-        if let Some(session) = session.filter(|session| session.done.contains(&head.number)) {
-            return session.stale.contains(&head.number);
+    /// Returns whether a command is stale, and notes it if so. A retry gets the result of the first
+    /// attempt.
+    pub fn note_if_stale(&mut self, header: &CommandHeader, entry: u64) -> bool {
+        if let Some(session) = self.senders.get(&header.sender)
+            && session.done.contains(&header.number)
+        {
+            return session.stale.contains(&header.number);
         }
-        let fits = match (&self.share, head.fence) {
-            (None, fence) => fence.is_none() || head.map.is_some(),
-            (Some(_), None) => head.is_upkeep(),
+        if self.matches_shard_map(header) {
+            return false;
+        }
+
+        let is_new = self.note_command(header, entry);
+        if is_new {
+            self.senders.entry(header.sender).or_default().stale.insert(header.number);
+        }
+        true
+    }
+
+    fn matches_shard_map(&self, header: &CommandHeader) -> bool {
+        match (&self.share, header.fence) {
+            // Before the first map, the only fenced command that applies is the one that brings it.
+            (None, fence) => fence.is_none() || header.map.is_some(),
+            (Some(_), None) => header.is_upkeep(),
             (Some(Share { group, map }), Some(fence)) => {
                 fence.group == *group
                     && fence.version.is_none_or(|version| version == map.version)
-                    && head.map.as_ref().is_none_or(|new| new.version > map.version)
+                    && header.map.as_ref().is_none_or(|new| new.version > map.version)
             }
-        };
-        if !fits && self.is_new(head, entry) {
-            self.senders.entry(head.sender).or_default().stale.insert(head.number);
         }
-        !fits
     }
 
+    /// Describes this state to openraft as a snapshot.
     pub fn meta(&self) -> SnapshotMeta<u64, BasicNode> {
         let id = self.applied.map_or_else(String::new, |applied| applied.to_string());
         SnapshotMeta {
@@ -121,7 +147,7 @@ mod tests {
         let mut entry = 0;
         let mut is_new = |sender, number, settled| {
             entry += 1;
-            saved.is_new(
+            saved.note_command(
                 &CommandHeader { sender, number, settled, ..CommandHeader::default() },
                 entry,
             )

@@ -1,26 +1,44 @@
-//! Finds the entries that a recording is known to contain, although `applied.json` does not say so yet.
+//! Finds the entries that a recording is known to contain, although `applied.json` does not say so
+//! yet.
 //!
-//! A volume has the rows that were written before its entry. If an earlier deletion were applied again, it would take rows out of the
-//! volume, and writing them again would put them outside it. Peers that read the volume would then lack them. A volume is stored only
-//! after all that precedes it is on disk, so those entries need not be applied again.
+//! A volume has the rows that were written before its entry. If an earlier deletion were applied
+//! again, it would take rows out of the volume, and writing them again would put them outside it.
+//! Peers that read the volume would then lack them. A volume is stored only after all that precedes
+//! it is on disk, so those entries need not be applied again.
 //!
-//! The same holds for a correction. Applied again, it would meet later rows, and earlier writes would bring the old names back.
+//! The same holds for a correction. Applied again, it would meet later rows, and earlier writes
+//! would bring the old names back.
 
 use std::path::Path;
 
-use openraft::EntryPayload;
 use tidewire_store::correction::{LogPosition, last_position};
 use tidewire_store::volumes::{Volume, Volumes};
 
-use super::log::Log;
+use super::applied::AppliedState;
+use super::log::RaftLog;
 use crate::ClusterError;
 use crate::command::Command;
 use crate::volumes::PlacementCommand;
 
-/// The newest volume of a recording that began after the entry `applied`. The id of a volume is the index of its entry.
-pub fn newest_volume(
+/// Notes in `state` the newest volume and correction that a recording has beyond the applied index.
+pub fn note_contained(
     recording: &Path,
-    log: &Log,
+    log: &RaftLog,
+    state: &mut AppliedState,
+) -> Result<(), ClusterError> {
+    let volume = newest_volume(recording, log, state.applied_index())?;
+    state.contained_volume = state.contained_volume.max(volume);
+
+    let correction = newest_correction(recording, log, state.applied_index())?;
+    state.contained_correction = correction.or(state.contained_correction);
+    Ok(())
+}
+
+/// The newest volume of a recording that began after the entry `applied`. The id of a volume is the
+/// index of its entry.
+fn newest_volume(
+    recording: &Path,
+    log: &RaftLog,
     applied: u64,
 ) -> Result<Option<u64>, ClusterError> {
     let volumes = Volumes::read(recording)?;
@@ -30,25 +48,21 @@ pub fn newest_volume(
 }
 
 /// The last correction of a recording, if it came after the entry `applied`.
-pub fn newest_correction(
+fn newest_correction(
     recording: &Path,
-    log: &Log,
+    log: &RaftLog,
     applied: u64,
 ) -> Result<Option<LogPosition>, ClusterError> {
+    let Some(position) = last_position(recording)? else { return Ok(None) };
     // A restored backup has a position in the log of another cluster.
-    Ok(last_position(recording)?.filter(|position| {
-        let is_it = |command: &Command| command.head.position(position.entry) == *position;
-        position.entry > applied && has_command(log, position.entry, is_it)
-    }))
+    let is_at_position = |command: &Command| command.header.position(position.entry) == position;
+    let is_newer = position.entry > applied && log.has_command(position.entry, is_at_position);
+    Ok(is_newer.then_some(position))
 }
 
-fn is_logged(volume: &Volume, log: &Log) -> bool {
-    let begins_it = |command: &Command| matches!(command.head.placement_command, Some(PlacementCommand::Begin { until, .. }) if until == volume.until);
-    has_command(log, volume.id, begins_it)
-}
-
-fn has_command(log: &Log, entry: u64, is_wanted: impl Fn(&Command) -> bool) -> bool {
-    let Some(entry) = log.entry(entry) else { return false };
-    let EntryPayload::Normal(batch) = entry.payload else { return false };
-    batch.commands().is_ok_and(|commands| commands.iter().any(is_wanted))
+fn is_logged(volume: &Volume, log: &RaftLog) -> bool {
+    log.has_command(volume.id, |command| match command.header.placement_command {
+        Some(PlacementCommand::Begin { until, .. }) => until == volume.until,
+        _ => false,
+    })
 }

@@ -1,4 +1,12 @@
 //! The Idempotency-Keys of the last day, of all recorders together.
+//!
+//! A client sends a key with a write, so that its retry is not stored twice. The keys are kept in
+//! memory, and as rows of an internal table, by which they survive a restart and travel in
+//! snapshots.
+//!
+//! In a sharded cluster each group stores its *part* of a request. The key of a part is the
+//! client's key, possibly with a suffix, and its *scope* says which rows the part had. When rows
+//! move to another group, their keys follow them.
 
 use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::ops::{ControlFlow, RangeInclusive};
@@ -21,9 +29,13 @@ const MOVED_FROM: &str = "\nfrom ";
 /// The table in which a standalone server keeps its keys, too.
 const DATABASE: &str = "_internal";
 const TABLE: &str = "requests";
+const COLUMNS: [&str; 6] = ["key", "body", "entry", "first", "last", "division"];
 
+/// A key expires after a day.
 pub const TTL_NS: i64 = 24 * 3_600_000_000_000;
 
+/// A key's time is from its proposer's clock, so keys that seem this much too old are still passed
+/// on.
 const CLOCK_SKEW_NS: i64 = 2 * 3_600_000_000_000;
 
 /// The oldest keys are evicted first.
@@ -37,27 +49,43 @@ pub struct IdempotencyKeys {
     by_age: VecDeque<String>,
     /// Most keys have the same [`KeyScope::division`], and share its text.
     divisions: HashSet<Arc<str>>,
-    /// The last row's time: each row needs its own.
-    last: i64,
+    /// The time of the newest key. Rows with the same time would overwrite each other.
+    newest_time: i64,
 }
 
 #[derive(Clone, Debug)]
 struct KeyRecord {
     /// The index of the entry that it came with.
     entry: u64,
+    /// The checksum of the request's body.
     body: Option<i64>,
     time: i64,
     /// Earlier releases did not store it.
     scope: Option<KeyScope>,
 }
 
+impl KeyRecord {
+    fn is_expired_at(&self, time: i64) -> bool {
+        time.saturating_sub(self.time) >= TTL_NS
+    }
+}
+
+/// A part of a request that was stored before the current attempt.
+#[derive(Debug, PartialEq, Eq)]
+pub struct EarlierPart {
+    /// The checksum of the request's body.
+    pub body: Option<i64>,
+    pub scope: KeyScope,
+}
+
 /// What a key means for the rows that come with it.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum KeyVerdict {
     New,
-    /// This very entry wrote them before: the checksum of their body.
+    /// The key came with this entry or a later one, which is being applied again. The value is the
+    /// checksum of that request's body.
     Replayed(Option<i64>),
-    /// An earlier request had the key: the checksum of its body.
+    /// An earlier request had the key. The value is the checksum of its body.
     Duplicate(Option<i64>),
 }
 
@@ -65,31 +93,37 @@ impl IdempotencyKeys {
     /// Loads the keys of a recording.
     pub fn read(store: &Store) -> Result<Self, StoreError> {
         let mut keys = Self::default();
-        rows(store, i64::MIN..=i64::MAX)?.into_iter().for_each(|(key, known)| keys.add(key, known));
+        for (key, record) in read_records(store, i64::MIN..=i64::MAX)? {
+            keys.add(key, record);
+        }
         Ok(keys)
     }
 
-    /// Rewrites the unexpired keys of a time range whose volume is about to be offloaded. A starting recorder needs them before it
-    /// can reach its peers.
+    /// Rewrites the unexpired keys of a time range whose volume is about to be offloaded. A
+    /// starting recorder needs them before it can reach its peers.
     pub fn save(store: &Store, times: RangeInclusive<i64>) -> Result<(), StoreError> {
         let from = now_ns().saturating_sub(TTL_NS + CLOCK_SKEW_NS).max(*times.start());
         let mut batch = store.batch();
-        let mut keys = rows(store, from..=*times.end())?;
-        keys.retain(|(_, known)| (from..=*times.end()).contains(&known.time));
+        let mut keys = read_records(store, from..=*times.end())?;
+        keys.retain(|(_, record)| (from..=*times.end()).contains(&record.time));
         if keys.is_empty() {
             return Ok(());
         }
-        keys.iter().for_each(|(key, known)| put(&mut batch, key, known));
+
+        for (key, record) in &keys {
+            put_record(&mut batch, key, record);
+        }
         store.apply_local(batch)?;
         store.sync().map(drop)
     }
 
-    /// Makes the keys of a restored recording older than all entries. Their indexes are those of an earlier cluster's log.
+    /// Makes the keys of a restored recording older than all entries. Their indexes are those of an
+    /// earlier cluster's log.
     pub fn forget_log(store: &Store) -> Result<(), StoreError> {
         let mut batch = store.batch();
-        for (key, known) in rows(store, i64::MIN..=i64::MAX)? {
-            if known.entry > 0 {
-                put(&mut batch, &key, &KeyRecord { entry: 0, ..known });
+        for (key, record) in read_records(store, i64::MIN..=i64::MAX)? {
+            if record.entry > 0 {
+                put_record(&mut batch, &key, &KeyRecord { entry: 0, ..record });
             }
         }
         store.apply_local(batch)?;
@@ -100,17 +134,17 @@ impl IdempotencyKeys {
     pub fn export(
         store: &Store,
         times: &RangeInclusive<i64>,
-        own: GroupId,
+        own_group: GroupId,
     ) -> Result<Vec<MovedKey>, StoreError> {
         let unexpired = store.now().saturating_sub(TTL_NS + CLOCK_SKEW_NS)..=i64::MAX;
         let mut keys = Vec::new();
-        for (text, known) in rows(store, unexpired)? {
-            let Some(scope) = known.scope else { continue };
+        for (text, record) in read_records(store, unexpired)? {
+            let Some(scope) = record.scope else { continue };
             if scope.first <= *times.end() && scope.last >= *times.start() {
                 // The next owner may have the same key for a part of its own.
-                let text = format!("{text}{MOVED_FROM}{own}");
-                let key = IdempotencyKey { text, body: known.body };
-                keys.push(MovedKey { key, scope, time: known.time });
+                let text = format!("{text}{MOVED_FROM}{own_group}");
+                let key = IdempotencyKey { text, body: record.body };
+                keys.push(MovedKey { key, scope, time: record.time });
             }
         }
         Ok(keys)
@@ -126,39 +160,42 @@ impl IdempotencyKeys {
         let mut records = Vec::new();
         for MovedKey { key, scope, time } in keys {
             if !self.known.contains_key(&key.text) {
-                let known =
+                let record =
                     KeyRecord { entry, body: key.body, time: *time, scope: Some(scope.clone()) };
-                records.push((key.text.clone(), known));
+                records.push((key.text.clone(), record));
             }
         }
         self.write_all(store, records)
     }
 
-    /// The body and the scope of each part of the same request that was stored under other owners, before an entry.
-    pub fn earlier_parts(
-        &self,
-        key: &IdempotencyKey,
-        entry: u64,
-        time: i64,
-    ) -> Vec<(Option<i64>, KeyScope)> {
+    /// Returns the unexpired parts of the same request that were stored before an entry, under
+    /// other owners.
+    pub fn earlier_parts(&self, key: &IdempotencyKey, entry: u64, time: i64) -> Vec<EarlierPart> {
         let request = key.text.split(PART_SEPARATOR).next().unwrap_or_default();
         let prefix = format!("{request}{PART_SEPARATOR}");
-        let parts = self.known.range(prefix.clone()..);
-        let parts = parts.take_while(|(text, _)| text.starts_with(&prefix)).map(|(_, known)| known);
-        let all = self.known.get(request).into_iter().chain(parts);
-        all.filter(|known| known.entry < entry && time.saturating_sub(known.time) < TTL_NS)
-            .filter_map(|known| Some((known.body, known.scope.clone()?)))
+        let suffixed = self
+            .known
+            .range(prefix.clone()..)
+            .take_while(|(text, _)| text.starts_with(&prefix))
+            .map(|(_, record)| record);
+        let unsuffixed = self.known.get(request);
+
+        unsuffixed
+            .into_iter()
+            .chain(suffixed)
+            .filter(|record| record.entry < entry && !record.is_expired_at(time))
+            .filter_map(|record| {
+                Some(EarlierPart { body: record.body, scope: record.scope.clone()? })
+            })
             .collect()
     }
 
     /// Checks the key of an entry, at a time of its proposer's clock.
-    pub fn check(&self, key: &IdempotencyKey, entry: u64, time: i64) -> Verdict {
+    pub fn check(&self, key: &IdempotencyKey, entry: u64, time: i64) -> KeyVerdict {
         match self.known.get(&key.text) {
-            Some(known) if known.entry >= entry => Verdict::Replayed(known.body),
-            Some(known) if time.saturating_sub(known.time) < TTL_NS => {
-                Verdict::Duplicate(known.body)
-            }
-            _ => Verdict::New,
+            Some(record) if record.entry >= entry => KeyVerdict::Replayed(record.body),
+            Some(record) if !record.is_expired_at(time) => KeyVerdict::Duplicate(record.body),
+            _ => KeyVerdict::New,
         }
     }
 
@@ -171,9 +208,9 @@ impl IdempotencyKeys {
         entry: u64,
         time: i64,
     ) -> Result<(), StoreError> {
-        let time = time.max(self.last + 1);
-        let known = KeyRecord { entry, body: key.body, time, scope: scope.cloned() };
-        self.write_all(store, vec![(key.text.clone(), known)])
+        let time = time.max(self.newest_time + 1);
+        let record = KeyRecord { entry, body: key.body, time, scope: scope.cloned() };
+        self.write_all(store, vec![(key.text.clone(), record)])
     }
 
     fn write_all(
@@ -184,23 +221,34 @@ impl IdempotencyKeys {
         if records.is_empty() {
             return Ok(());
         }
+
         let mut batch = store.batch();
-        records.iter().for_each(|(key, known)| put(&mut batch, key, known));
+        for (key, record) in &records {
+            put_record(&mut batch, key, record);
+        }
         store.apply_batch(batch)?;
-        records.into_iter().for_each(|(key, known)| self.add(key, known));
+
+        for (key, record) in records {
+            self.add(key, record);
+        }
         Ok(())
     }
 
-    fn add(&mut self, key: String, mut known: KeyRecord) {
-        if let Some(scope) = &mut known.scope {
+    /// Remembers a key in memory only.
+    fn add(&mut self, key: String, mut record: KeyRecord) {
+        if let Some(scope) = &mut record.scope {
             match self.divisions.get(&scope.division) {
                 Some(shared) => scope.division = shared.clone(),
-                None => drop(self.divisions.insert(scope.division.clone())),
+                None => {
+                    self.divisions.insert(scope.division.clone());
+                }
             }
         }
-        self.last = self.last.max(known.time);
-        self.known.insert(key.clone(), known);
+
+        self.newest_time = self.newest_time.max(record.time);
+        self.known.insert(key.clone(), record);
         self.by_age.push_back(key);
+
         if self.by_age.len() > MAX_KEYS
             && let Some(oldest) = self.by_age.pop_front()
         {
@@ -209,59 +257,83 @@ impl IdempotencyKeys {
     }
 }
 
-/// The local rows of a time range, and maybe some before, the oldest first.
-fn rows(store: &Store, times: RangeInclusive<i64>) -> Result<Vec<(String, KeyRecord)>, StoreError> {
-    let (name, mut rows) = (TableName::of(DATABASE, POLICY, TABLE), Vec::new());
-    // Damage must not keep the recorder from starting, or it could not be healed. The scrub reports it.
+/// Reads the local keys of a time range, and maybe some before, the oldest first.
+fn read_records(
+    store: &Store,
+    times: RangeInclusive<i64>,
+) -> Result<Vec<(String, KeyRecord)>, StoreError> {
+    let name = TableName::of(DATABASE, POLICY, TABLE);
+    // Damage must not keep the recorder from starting, or it could not be healed. The scrub reports
+    // it.
     let view = store.tables().own().view_past_damage(&name, &times, &mut |_| {})?;
-    let Some(view) = view else { return Ok(rows) };
-    let field = |name: &str| view.fields().iter().position(|field| &*field.name == name);
-    let fields: Vec<Option<usize>> =
-        ["key", "body", "entry", "first", "last", "division"].map(field).to_vec();
+    let Some(view) = view else { return Ok(Vec::new()) };
+
+    // The table lacks the columns that no key has had a value for.
+    let fields = COLUMNS.map(|name| view.fields().iter().position(|field| &*field.name == name));
     let wanted: Vec<usize> = fields.iter().flatten().copied().collect();
     let series = view.series_in(&times);
-    let mut take = |_: u32, piece: &Piece<'_>| {
+
+    let mut records = Vec::new();
+    let mut collect = |_: u32, piece: &Piece<'_>| {
         for (time, row) in piece.times.iter().zip(piece.rows.clone()) {
-            let mut cells = piece.cells.iter();
-            let [key, body, entry, first, last, division] = std::array::from_fn(|at| {
-                let cells = fields[at].and_then(|_| cells.next().copied().flatten());
-                cells.and_then(|cells| cells.get(row))
+            // A piece has cells only for the columns that exist, in their order.
+            let mut columns = piece.cells.iter();
+            let values = fields.map(|field| match field {
+                Some(_) => columns.next().copied().flatten()?.get(row),
+                None => None,
             });
-            let number = |value| if let Some(Value::Integer(n)) = value { Some(n) } else { None };
-            if let Some(Value::Text(key)) = key {
-                let entry = number(entry).unwrap_or(0) as u64;
-                let scope = match (number(first), number(last), division) {
-                    (Some(first), Some(last), Some(Value::Text(division))) => {
-                        Some(KeyScope { first, last, division: division.into() })
-                    }
-                    _ => None,
-                };
-                let known = KeyRecord { entry, body: number(body), time: *time, scope };
-                rows.push((key.to_owned(), known));
-            }
+            records.extend(parse_record(values, *time));
         }
         ControlFlow::Continue(())
     };
-    view.read_past_damage(&Want::new(&series, &wanted), &mut take, &mut |_| {});
-    rows.sort_by_key(|(_, known)| known.time);
-    Ok(rows)
+    view.read_past_damage(&Want::new(&series, &wanted), &mut collect, &mut |_| {});
+
+    records.sort_by_key(|(_, record)| record.time);
+    Ok(records)
 }
 
-fn put(batch: &mut Batch, key: &str, known: &KeyRecord) {
+/// Parses the values of one row, which are in the order of [`COLUMNS`].
+fn parse_record(
+    values: [Option<Value<'_>>; COLUMNS.len()],
+    time: i64,
+) -> Option<(String, KeyRecord)> {
+    let [key, body, entry, first, last, division] = values;
+    let Some(Value::Text(key)) = key else { return None };
+    let entry = integer(entry).unwrap_or(0) as u64;
+    let scope = match (integer(first), integer(last), division) {
+        (Some(first), Some(last), Some(Value::Text(division))) => {
+            Some(KeyScope { first, last, division: division.into() })
+        }
+        _ => None,
+    };
+    Some((key.to_owned(), KeyRecord { entry, body: integer(body), time, scope }))
+}
+
+fn integer(value: Option<Value<'_>>) -> Option<i64> {
+    match value {
+        Some(Value::Integer(integer)) => Some(integer),
+        _ => None,
+    }
+}
+
+fn put_record(batch: &mut Batch, key: &str, record: &KeyRecord) {
     let rows = batch.rows(&TableName::of(DATABASE, POLICY, TABLE));
-    // A moved key keeps its time, which the key of this group's own part of the request has too.
+    // A moved key keeps its time, which the key of this group's own part of the request has too. So
+    // it needs a series of its own.
     let origin = key.split_once(MOVED_FROM).map_or("", |(_, groups)| groups);
     let series = rows.series([("from", origin)]);
+
     let text = rows.column("key", Kind::Text);
     rows.set(text, Value::Text(key));
-    let scope = known.scope.as_ref();
+    let scope = record.scope.as_ref();
     if let Some(scope) = scope {
         let column = rows.column("division", Kind::Text);
         rows.set(column, Value::Text(&scope.division));
     }
+
     let numbers = [
-        ("body", known.body),
-        ("entry", Some(known.entry as i64)),
+        ("body", record.body),
+        ("entry", Some(record.entry as i64)),
         ("first", scope.map(|scope| scope.first)),
         ("last", scope.map(|scope| scope.last)),
     ];
@@ -271,7 +343,7 @@ fn put(batch: &mut Batch, key: &str, known: &KeyRecord) {
             rows.set(column, Value::Integer(value));
         }
     }
-    rows.end(series, known.time);
+    rows.end(series, record.time);
 }
 
 #[cfg(test)]
@@ -286,19 +358,20 @@ mod tests {
         let store = Store::open(dir.path(), StoreOptions::default()).unwrap();
         let key = |text: &str| IdempotencyKey { text: text.into(), body: Some(7) };
         let mut keys = IdempotencyKeys::read(&store).unwrap();
-        assert_eq!(keys.check(&key("a"), 5, 100), Verdict::New);
+        assert_eq!(keys.check(&key("a"), 5, 100), KeyVerdict::New);
         keys.write(&store, &key("a"), Some(&KeyScope::whole_request((1, 2))), 5, 100).unwrap();
         keys.write(&store, &key("b"), None, 6, 100).unwrap();
         for keys in [keys, IdempotencyKeys::read(&store).unwrap()] {
-            assert_eq!(keys.check(&key("a"), 5, 100), Verdict::Replayed(Some(7)));
-            assert_eq!(keys.check(&key("a"), 9, 200), Verdict::Duplicate(Some(7)));
-            assert_eq!(keys.check(&key("b"), 9, 200 + TTL_NS), Verdict::New);
+            assert_eq!(keys.check(&key("a"), 5, 100), KeyVerdict::Replayed(Some(7)));
+            assert_eq!(keys.check(&key("a"), 9, 200), KeyVerdict::Duplicate(Some(7)));
+            assert_eq!(keys.check(&key("b"), 9, 200 + TTL_NS), KeyVerdict::New);
             let parts = |text, entry| keys.earlier_parts(&key(text), entry, 200);
-            assert_eq!(parts("a\n1 0 0", 9), [(Some(7), KeyScope::whole_request((1, 2)))]);
+            let scope = KeyScope::whole_request((1, 2));
+            assert_eq!(parts("a\n1 0 0", 9), [EarlierPart { body: Some(7), scope }]);
             assert!(parts("a\n1 0 0", 5).is_empty() && parts("ab", 9).is_empty());
         }
         IdempotencyKeys::forget_log(&store).unwrap();
         let restored = IdempotencyKeys::read(&store).unwrap();
-        assert_eq!(restored.check(&key("a"), 1, 200), Verdict::Duplicate(Some(7)));
+        assert_eq!(restored.check(&key("a"), 1, 200), KeyVerdict::Duplicate(Some(7)));
     }
 }

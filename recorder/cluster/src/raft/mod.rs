@@ -1,4 +1,8 @@
-//! Raft, by way of openraft: its log store, network and state machine.
+//! Raft, by way of openraft, which runs the elections and the replication.
+//!
+//! openraft needs three things of us: a [`log`] on disk, a [`network`] to the peers, and a
+//! [`state_machine`] that applies committed entries to the store. [`entry`] and [`repair`] belong
+//! to the log. Most other modules here are parts of the state machine.
 
 pub mod applied;
 pub mod contained;
@@ -23,11 +27,11 @@ use applied::AppliedState;
 openraft::declare_raft_types!(
     /// `D` is what an entry carries, `R` the outcome of each of its commands.
     pub Types:
-        D = CommandBatch,
-        R = Vec<Applied>,
-        NodeId = u64,
-        Node = BasicNode,
-        SnapshotData = AppliedState,
+    D = CommandBatch,
+    R = Vec<Applied>,
+    NodeId = u64,
+    Node = BasicNode,
+    SnapshotData = AppliedState,
 );
 
 pub type Raft = openraft::Raft<Types>;
@@ -36,20 +40,24 @@ pub type LogId = openraft::LogId<u64>;
 pub type Vote = openraft::Vote<u64>;
 pub type StorageError = openraft::StorageError<u64>;
 
-/// In milliseconds. It is also openraft's timeout for an AppendEntries RPC.
+/// This is also openraft's timeout for an AppendEntries RPC.
 const HEARTBEAT_INTERVAL_MS: u64 = 200;
 
-/// Bounds of the election timeout, in milliseconds. openraft adds the upper one as the leader's lease.
-pub const ELECTION_TIMEOUT_MS: (u64, u64) = (400, 800);
+const MIN_ELECTION_TIMEOUT_MS: u64 = 400;
+
+/// openraft also adds this to each election timeout, as the leader's lease.
+pub const MAX_ELECTION_TIMEOUT_MS: u64 = 800;
+
+/// A snapshot is a whole recording, and can take long to copy.
+const SNAPSHOT_TIMEOUT_MS: u64 = 3_600_000;
 
 pub fn config() -> Config {
     Config {
         cluster_name: "tidewire".into(),
         heartbeat_interval: HEARTBEAT_INTERVAL_MS,
-        election_timeout_min: ELECTION_TIMEOUT_MS.0,
-        election_timeout_max: ELECTION_TIMEOUT_MS.1,
-        // A snapshot is a whole recording, and can take long to copy.
-        install_snapshot_timeout: 3_600_000,
+        election_timeout_min: MIN_ELECTION_TIMEOUT_MS,
+        election_timeout_max: MAX_ELECTION_TIMEOUT_MS,
+        install_snapshot_timeout: SNAPSHOT_TIMEOUT_MS,
         max_payload_entries: 64,
         // `maintenance` triggers snapshots and purges, by time and bytes rather than by entries.
         snapshot_policy: SnapshotPolicy::Never,

@@ -1,9 +1,12 @@
-//! openraft's network: its RPCs to a peer.
+//! Sends openraft's RPCs to the other members: AppendEntries, RequestVote and snapshots.
+//!
+//! Every failure is reported as "unreachable", on which openraft pauses and retries.
 
 use std::collections::HashMap;
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use openraft::error::{Fatal, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption, RaftNetwork, RaftNetworkFactory};
@@ -14,41 +17,48 @@ use openraft::{BasicNode, OptionalSend, Snapshot};
 use tidewire_store::Store;
 use tokio::sync::oneshot;
 
-use super::log::Log;
+use super::log::RaftLog;
 use super::{LogId, Types, Vote, entry};
 use crate::chunks::Chunks;
 use crate::rpc::{Handshaker, Peer, Request, Response};
 use crate::snapshot;
 use crate::tasks::Tasks;
 
-type Failed = RPCError<u64, BasicNode, RaftError<u64>>;
+/// openraft waits this long before it retries an unreachable peer.
+const BACKOFF: Duration = Duration::from_millis(200);
+
+type RaftRpcError = RPCError<u64, BasicNode, RaftError<u64>>;
 
 /// Creates a client for each peer.
 pub struct Network {
     pub handshaker: Arc<Handshaker>,
     pub store: Arc<Store>,
-    pub log: Log,
+    pub log: RaftLog,
     pub tasks: Tasks,
     /// Connections are reused: an election has no time for handshakes.
     pub peers: HashMap<u64, Arc<Peer>>,
 }
 
+/// openraft's connection to one peer.
 pub struct RaftClient {
     node: u64,
-    /// Its address in the committed membership.
+    /// The peer's address in the committed membership.
     member_address: String,
     peer: Arc<Peer>,
     handshaker: Arc<Handshaker>,
     store: Arc<Store>,
-    log: Log,
+    log: RaftLog,
     tasks: Tasks,
-    pending: Option<Pending>,
+    pending: Option<PendingAppend>,
 }
 
-/// An unanswered AppendEntries. openraft soon retries, and the entries may be large, so the retry waits for this one.
-struct Pending {
+/// An unanswered AppendEntries. openraft soon retries, and the entries may be large, so the retry
+/// waits for this one.
+struct PendingAppend {
     vote: Vote,
+    /// The entry before the first one that was sent.
     before: Option<LogId>,
+    /// The peer has the log up to this entry if it accepts the request.
     last: Option<LogId>,
     response: oneshot::Receiver<io::Result<Response>>,
 }
@@ -58,15 +68,21 @@ impl RaftNetworkFactory<Types> for Network {
 
     async fn new_client(&mut self, node: u64, member: &BasicNode) -> RaftClient {
         let handshaker = self.handshaker.clone();
-        let new = || Arc::new(Peer::new(member.addr.clone(), Some(node), handshaker.clone()));
-        let peer = self.peers.entry(node).or_insert_with(new);
+        let new_peer = || Arc::new(Peer::new(member.addr.clone(), Some(node), handshaker.clone()));
+        let peer = self.peers.entry(node).or_insert_with(new_peer);
         if peer.address != member.addr {
-            *peer = new();
+            *peer = new_peer();
         }
-        let (peer, member_address) = (peer.clone(), member.addr.clone());
-        let (store, log) = (self.store.clone(), self.log.clone());
-        let tasks = self.tasks.clone();
-        RaftClient { node, member_address, peer, handshaker, store, log, tasks, pending: None }
+        RaftClient {
+            node,
+            member_address: member.addr.clone(),
+            peer: peer.clone(),
+            handshaker,
+            store: self.store.clone(),
+            log: self.log.clone(),
+            tasks: self.tasks.clone(),
+            pending: None,
+        }
     }
 }
 
@@ -74,32 +90,42 @@ fn unreachable(error: &io::Error) -> Unreachable {
     Unreachable::new(error)
 }
 
+fn last_log_id(rpc: &AppendEntriesRequest<Types>) -> Option<LogId> {
+    rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id)
+}
+
 impl RaftClient {
     /// The peer at its latest known address.
     fn peer(&mut self) -> Arc<Peer> {
-        let moved = self.handshaker.moved.lock().get(&self.node).cloned();
-        // The new address is committed later.
-        let moved = moved.filter(|(from, _)| *from == self.member_address).map(|(_, to)| to);
-        let address = moved.unwrap_or_else(|| self.member_address.clone());
+        let address = match self.handshaker.address_changes.lock().get(&self.node) {
+            // The peer has restarted at another address, which is not committed yet.
+            Some(change) if change.old == self.member_address => change.new.clone(),
+            _ => self.member_address.clone(),
+        };
         if address != self.peer.address {
             self.peer = Arc::new(Peer::new(address, Some(self.node), self.handshaker.clone()));
         }
         self.peer.clone()
     }
 
-    fn send(&mut self, rpc: AppendEntriesRequest<Types>) -> Pending {
-        let (vote, before) = (rpc.vote, rpc.prev_log_id);
-        let last = rpc.entries.last().map(|entry| entry.log_id).or(before);
+    /// Sends the entries from a task of their own, which outlives openraft's timeout.
+    fn send(&mut self, rpc: AppendEntriesRequest<Types>) -> PendingAppend {
+        let vote = rpc.vote;
+        let before = rpc.prev_log_id;
+        let last = last_log_id(&rpc);
+
         let (reply, response) = oneshot::channel();
         let peer = self.peer();
         tokio::spawn(async move {
             let mut body = Chunks::default();
-            rpc.entries.iter().for_each(|entry| entry::put(&mut body, entry));
+            for entry in &rpc.entries {
+                entry::encode_into(&mut body, entry);
+            }
             let commit = rpc.leader_commit;
             let response = peer.call(Request::Append { vote, before, commit }, body).await;
             let _ = reply.send(response);
         });
-        Pending { vote, before, last, response }
+        PendingAppend { vote, before, last, response }
     }
 }
 
@@ -108,26 +134,27 @@ impl RaftNetwork<Types> for RaftClient {
         &mut self,
         rpc: AppendEntriesRequest<Types>,
         _: RPCOption,
-    ) -> Result<AppendEntriesResponse<u64>, Failed> {
-        let wanted = rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id);
-        let same = |sent: &Pending| sent.vote == rpc.vote && sent.before == rpc.prev_log_id;
-        let mut pending = match self.pending.take().filter(same) {
-            Some(pending) => pending,
-            None => self.send(rpc),
+    ) -> Result<AppendEntriesResponse<u64>, RaftRpcError> {
+        let wanted = last_log_id(&rpc);
+        let pending = match self.pending.take() {
+            Some(pending) if pending.vote == rpc.vote && pending.before == rpc.prev_log_id => {
+                pending
+            }
+            _ => self.send(rpc),
         };
-        // openraft drops this future on a timeout, and retries.
-        let response = {
-            let slot = self.pending.insert(pending);
-            (&mut slot.response).await
-        };
-        pending = match self.pending.take() {
-            Some(pending) => pending,
-            None => return Err(unreachable(&io::ErrorKind::Interrupted.into()).into()),
-        };
+        let last_sent = pending.last;
+
+        // openraft drops this future on a timeout, and retries. So the request is kept in `self`
+        // until its response has come.
+        let pending = self.pending.insert(pending);
+        let response = (&mut pending.response).await;
+        self.pending = None;
+
         let response = response.unwrap_or_else(|_| Err(io::ErrorKind::ConnectionAborted.into()));
         match response.map_err(|error| unreachable(&error))? {
-            Response::Append(AppendEntriesResponse::Success) if pending.last < wanted => {
-                Ok(AppendEntriesResponse::PartialSuccess(pending.last))
+            // The retry has more entries than the request that it has waited for.
+            Response::Append(AppendEntriesResponse::Success) if last_sent < wanted => {
+                Ok(AppendEntriesResponse::PartialSuccess(last_sent))
             }
             Response::Append(response) => Ok(response),
             other => Err(unreachable(&other.into_error()).into()),
@@ -138,7 +165,7 @@ impl RaftNetwork<Types> for RaftClient {
         &mut self,
         rpc: VoteRequest<u64>,
         _: RPCOption,
-    ) -> Result<VoteResponse<u64>, Failed> {
+    ) -> Result<VoteResponse<u64>, RaftRpcError> {
         let response = self.peer().call(Request::Vote(rpc), Chunks::default()).await;
         match response.map_err(|error| unreachable(&error))? {
             Response::Vote(response) => Ok(response),
@@ -154,23 +181,26 @@ impl RaftNetwork<Types> for RaftClient {
         _: RPCOption,
     ) -> Result<SnapshotResponse<u64>, StreamingError<Types, Fatal<u64>>> {
         let peer = self.peer();
-        // Replication resumes from there.
+        // Replication resumes after the snapshot's last entry, so later ones must not be purged.
         let from = snapshot.meta.last_log_id.map_or(0, |id| id.index);
         let _pinned = self.log.pin(self.node, from);
-        let (saved, purpose) = (*snapshot.snapshot, snapshot::Purpose::CatchUp);
-        let sent = snapshot::send(&peer, &self.store, &self.log, vote, saved, purpose);
-        let sent = self.tasks.track(sent);
-        let (mut cancel, mut sent) = (pin!(cancel), pin!(sent));
-        tokio::select! {
-            closed = &mut cancel => Err(closed.into()),
-            sent = &mut sent => match sent.unwrap_or_else(|| Err(io::ErrorKind::Interrupted.into())) {
-                Ok(vote) => Ok(SnapshotResponse::new(vote)),
-                Err(error) => Err(unreachable(&error).into()),
-            },
+
+        let purpose = snapshot::Purpose::CatchUp;
+        let sending =
+            snapshot::send(&peer, &self.store, &self.log, vote, *snapshot.snapshot, purpose);
+        let mut cancel = pin!(cancel);
+        let mut sending = pin!(self.tasks.track(sending));
+        let sent = tokio::select! {
+            closed = &mut cancel => return Err(closed.into()),
+            sent = &mut sending => sent,
+        };
+        match sent.unwrap_or_else(|| Err(io::ErrorKind::Interrupted.into())) {
+            Ok(vote) => Ok(SnapshotResponse::new(vote)),
+            Err(error) => Err(unreachable(&error).into()),
         }
     }
 
     fn backoff(&self) -> Backoff {
-        Backoff::new(std::iter::repeat(std::time::Duration::from_millis(200)))
+        Backoff::new(std::iter::repeat(BACKOFF))
     }
 }

@@ -1,7 +1,8 @@
 //! Deduplicates samples when entries are applied again.
 //!
-//! After a crash or a snapshot, the recording may contain more than `applied.json` says. Rows overwrite themselves; samples would
-//! be stored twice.
+//! After a crash or a snapshot, the recording may contain more than `applied.json` says. Rows
+//! overwrite themselves; samples would be stored twice. So until the state machine has passed those
+//! entries, it looks each sample up in a [`ReplayFilter`].
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -10,7 +11,8 @@ use tidewire_idl::{Guid, KeyHash, Sample, SampleInfo};
 use tidewire_store::replication::{Change, IdempotencyKey, Replicator, WriteOutcome};
 use tidewire_store::{Scan, Store, StoreError, StoreReader, TopicId};
 
-/// How much older than the first samples later ones may be.
+/// Ids are loaded from this long before the oldest sample of a command. A later command with
+/// slightly older samples then needs no second scan.
 const SLACK_NS: i64 = 60_000_000_000;
 
 /// The samples that a recording had when it was opened.
@@ -21,6 +23,7 @@ pub struct ReplayFilter {
     topics: HashMap<TopicId, LoadedIds>,
 }
 
+/// The ids of one topic's stored samples.
 struct LoadedIds {
     /// Source time from which on all ids are loaded.
     from: i64,
@@ -41,7 +44,8 @@ impl Replicator for LocalOnly {
     }
 }
 
-/// `None` if the data is on other recorders or in a tier, or if it is damaged. The scrub reports that.
+/// Returns `None` if the data is on other recorders or in a tier, or if it is damaged. The scrub
+/// reports damage.
 fn if_readable<T>(read: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
     match read {
         Err(StoreError::Unlent { .. } | StoreError::Damaged { .. }) => Ok(None),
@@ -49,14 +53,26 @@ fn if_readable<T>(read: Result<T, StoreError>) -> Result<Option<T>, StoreError> 
     }
 }
 
-type SampleId = (Guid, u64, i64, KeyHash);
+#[derive(PartialEq, Eq, Hash)]
+struct SampleId {
+    writer: Guid,
+    sequence: u64,
+    source_time: i64,
+    key: KeyHash,
+}
 
 fn sample_id(info: &SampleInfo) -> SampleId {
-    (info.writer, info.sequence, info.source_time, info.key)
+    SampleId {
+        writer: info.writer,
+        sequence: info.sequence,
+        source_time: info.source_time,
+        key: info.key,
+    }
 }
 
 impl ReplayFilter {
-    /// `None` if no unapplied entry can be in the recording.
+    /// Opens a filter for the entries after `applied`, up to `until`. Returns `None` if the
+    /// recording can have no samples of those.
     pub fn open(store: &Store, applied: u64, until: u64) -> Result<Option<Self>, StoreError> {
         if until <= applied || !store.has_topics() {
             return Ok(None);
@@ -78,21 +94,24 @@ impl ReplayFilter {
     }
 
     /// Loads the ids that are needed to check these samples of a topic.
-    pub fn expect<'a>(
+    pub fn load_ids<'a>(
         &mut self,
         store: &Store,
         topic: TopicId,
         samples: impl Iterator<Item = &'a Sample>,
     ) -> Result<(), StoreError> {
-        let Some(first) = samples.map(|sample| sample.info.source_time).min() else {
+        let Some(oldest) = samples.map(|sample| sample.info.source_time).min() else {
             return Ok(());
         };
-        if self.topics.get(&topic).is_some_and(|known| known.from <= first) {
+        if self.topics.get(&topic).is_some_and(|loaded| loaded.from <= oldest) {
             return Ok(());
         }
-        let (from, mut ids) = (first.saturating_sub(SLACK_NS), HashSet::new());
+
+        let from = oldest.saturating_sub(SLACK_NS);
+        let mut ids = HashSet::new();
         // A topic that was created since has no samples in the reader.
-        let is_known = |name: &String| self.reader.topics().iter().any(|it| it.meta.name == *name);
+        let is_known =
+            |name: &String| self.reader.topics().iter().any(|topic| topic.meta.name == *name);
         if let Some(topic) = store.topic_name(topic).filter(is_known) {
             let scan = Scan { start: Some(from), ..Scan::topic(topic) };
             for chunk in self.reader.scan(&scan)? {
@@ -107,8 +126,8 @@ impl ReplayFilter {
         Ok(())
     }
 
-    /// Whether the recording had this sample.
+    /// Whether the recording had this sample. [`Self::load_ids`] must have been called for it.
     pub fn has(&self, topic: TopicId, info: &SampleInfo) -> bool {
-        self.topics.get(&topic).is_some_and(|known| known.ids.contains(&sample_id(info)))
+        self.topics.get(&topic).is_some_and(|loaded| loaded.ids.contains(&sample_id(info)))
     }
 }

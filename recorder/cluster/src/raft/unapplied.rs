@@ -1,7 +1,7 @@
 //! Entries that this recorder could not apply, because a file that they change is damaged.
 //!
-//! To stop would not help, since the entry is met again at each start. The recorder goes on and counts as damaged, so that it
-//! [heals](crate::heal) from another replica.
+//! To stop would not help, since the entry is met again at each start. The recorder goes on and
+//! counts as damaged, so that it [heals](crate::heal) from another replica.
 
 use std::io::ErrorKind;
 
@@ -13,7 +13,13 @@ const EIO: i32 = 5;
 
 /// The last such entry, and the damage that it met.
 #[derive(Debug, Default)]
-pub struct Unapplied(Mutex<Option<(u64, Problem)>>);
+pub struct Unapplied(Mutex<Option<UnappliedEntry>>);
+
+#[derive(Clone, Debug)]
+struct UnappliedEntry {
+    index: u64,
+    problem: Problem,
+}
 
 impl Unapplied {
     /// Notes an error that is damage, and returns any other.
@@ -27,18 +33,20 @@ impl Unapplied {
             }
             other => return Err(other),
         };
+
         let what = format!("{cause}, so this recorder still has rows that were removed");
         let remedy = "it gets all files from another replica; without one, restore a backup".into();
         let problem = Problem { file, offset, what, remedy };
         store.set_divergence(Some(problem.clone()));
-        *self.0.lock() = Some((entry, problem));
+        *self.0.lock() = Some(UnappliedEntry { index: entry, problem });
         Ok(())
     }
 
     /// Fails if an entry after this one was not applied.
     pub fn check_after(&self, entry: u64) -> Result<(), StoreError> {
         match self.0.lock().clone() {
-            Some((unapplied, Problem { file, offset, what, .. })) if unapplied > entry => {
+            Some(UnappliedEntry { index, problem }) if index > entry => {
+                let Problem { file, offset, what, .. } = problem;
                 Err(StoreError::Damaged { file, offset, what })
             }
             _ => Ok(()),

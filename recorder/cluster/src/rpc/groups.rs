@@ -1,4 +1,8 @@
-//! RPCs between the groups of a sharded cluster.
+//! RPCs between the groups of a sharded cluster. Serialised names are the wire format.
+//!
+//! Any recorder of a group responds to a request, unless it is marked as one to the group's leader,
+//! or to the *coordinator*, the leader that changes the shard map. A *captor* is the group whose
+//! job it is to take a sample from the bus.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -10,7 +14,7 @@ use tidewire_store::replication::{Span, Table};
 use tidewire_store::tables::Database;
 
 use crate::command::InstanceEnd;
-use crate::correction::{CheckRequest, Verdict};
+use crate::correction::{CheckRequest, CheckVerdict};
 
 /// Databases with their retention policies, by name.
 pub type Databases = BTreeMap<String, Database>;
@@ -20,20 +24,14 @@ pub enum GroupRequest {
     /// Finds the group that a recorder is to join, or has it created.
     Find(Newcomer),
     /// The shard map, if it is newer than this version.
-    Map {
-        version: u64,
-    },
+    Map { version: u64 },
+    /// The group's members, size and write rate.
     Status,
-    /// Starts or polls the copy of the rows that this group loses in the move of a version of the map.
-    Copy {
-        version: u64,
-        starts: bool,
-    },
+    /// Starts or polls the copy of the rows that this group loses in the move of a version of the
+    /// map.
+    Copy { version: u64, starts: bool },
     /// The stored columns of some fields of a table.
-    Columns {
-        table: Table,
-        fields: HashSet<String>,
-    },
+    Columns { table: Table, fields: HashSet<String> },
     /// Starts or polls the check of a correction on all replicas of the group.
     CheckCorrection(CheckRequest),
     /// To a leader: why the map does not change.
@@ -44,32 +42,23 @@ pub enum GroupRequest {
     PrepareDeletion(Deletion),
     /// To a leader: for each of these sets of samples, whether its recorders have captured all.
     Seen(Vec<SampleIds>),
-    /// To a leader: `Pending` while it has samples on standby that this captor has not confirmed within this time.
-    Unconfirmed {
-        captor: GroupId,
-        age: std::time::Duration,
-    },
-    /// To a leader: the payload has samples that its recorders have missed, or the rows made `from` them.
-    Offer {
-        from: Option<Vec<Span>>,
-    },
-    /// To a leader: what it has of the part of a restore in the payload, once it has applied an entry.
-    Stored {
-        after: u64,
-    },
+    /// To a leader: `Pending` while it has samples on standby that this captor has not confirmed
+    /// within this time.
+    Unconfirmed { captor: GroupId, age: std::time::Duration },
+    /// To a leader: the payload has samples that its recorders have missed, or the rows made `from`
+    /// them.
+    Offer { from: Option<Vec<Span>> },
+    /// To a leader: what it has of the part of a restore in the payload, once it has applied an
+    /// entry.
+    Stored { after: u64 },
     /// To a leader: starts or polls a comparison of its replicas.
-    Compare {
-        request: u64,
-    },
+    Compare { request: u64 },
     /// To the coordinator: creates a group.
     Add(Newcomer),
-    /// To the coordinator: a leader reports its group, and gets the databases and retention policies.
-    Report {
-        group: GroupId,
-        nodes: Vec<String>,
-        records: bool,
-    },
-    /// To the coordinator.
+    /// To the coordinator: a leader reports its group, and gets the databases and retention
+    /// policies.
+    Report { group: GroupId, nodes: Vec<String>, records: bool },
+    /// To the coordinator: drains or removes a group.
     Change(GroupChange),
 }
 
@@ -96,14 +85,16 @@ pub enum GroupResponse {
     Databases(Databases),
     Status(GroupStatus),
     Problem(Option<String>),
-    /// Names, and kinds as files number them.
+    /// The name of each column, and its kind as files number it.
     Columns(Vec<(String, u8)>),
+    /// The first time, the last time and the row count of each file.
     Extents(Vec<(i64, i64, u64)>),
     /// It is not done yet: ask again.
     Pending,
+    /// Whether the group has each item of a `Seen` or `Stored` request.
     Seen(Vec<bool>),
     Compared(Comparison),
-    Checked(Verdict),
+    Checked(CheckVerdict),
     /// An error that no other recorder of the group would change.
     Refused(String),
 }
@@ -111,12 +102,13 @@ pub enum GroupResponse {
 /// A recorder that is joining.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Newcomer {
-    /// `None`: the group of the recorder that is asked.
+    /// The group to join. `None` stands for the group of the recorder that is asked.
     pub group: Option<String>,
     pub node: u64,
     pub address: String,
+    /// Whether the recorder records topics.
     pub records: bool,
-    /// It has no shard map in its log, and no peers.
+    /// The recorder may become a group's first, since it has no shard map in its log, and no peers.
     pub may_found: bool,
     /// The owners in the backup from which its folder was restored.
     pub restored: Option<Epochs>,
@@ -125,7 +117,9 @@ pub struct Newcomer {
 /// Identifies samples of the bus.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct SampleIds {
+    /// Ranges of sequence numbers, each of one writer.
     pub spans: Vec<Span>,
+    /// The samples that have no sequence number.
     pub ends: Vec<InstanceEnd>,
 }
 

@@ -1,4 +1,12 @@
-//! The handshake: both sides prove that they know the secret, and check each other's protocol version and cluster.
+//! The handshake: both sides prove that they know the secret, and check each other's protocol
+//! version and cluster.
+//!
+//! It has four messages, each a [`Hello`]:
+//!
+//! 1. The caller introduces itself, with a nonce.
+//! 2. The called side does the same, and adds its *proof*: an HMAC of both nonces under the secret.
+//! 3. The caller sends its own proof.
+//! 4. The called side accepts or rejects that.
 
 use std::collections::{HashMap, HashSet};
 use std::io;
@@ -10,64 +18,131 @@ use serde::{Deserialize, Serialize};
 use sha2::Sha256;
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use super::frame::{self, FrameHeader};
 use crate::chunks::Chunks;
 use crate::identity::Identity;
 
-/// This release's protocol version, and the oldest it supports. A release supports its predecessor's.
+/// This release's protocol version, and the oldest it supports. A release supports its
+/// predecessor's.
 const VERSION: u32 = 2;
 const MIN_VERSION: u32 = 1;
-/// The first version with groups. An earlier release would apply commands regardless of their fences.
+
+/// The first version with groups. An earlier release would apply commands regardless of their
+/// fences.
 const SHARDED_VERSION: u32 = 2;
 
+/// A hello comes from a peer that is not authenticated yet, so its size is bounded.
 const MAX_HELLO_BYTES: usize = 4096;
+
+/// These bound what unauthenticated peers can put into the memory and the log.
+const MAX_FOREIGN_PEERS: usize = 10;
+const MAX_LOGGED_NAME_CHARS: usize = 100;
 
 /// This recorder's identity and credentials.
 #[derive(Debug, Default)]
 pub struct Handshaker {
-    /// Its node id.
     pub node: u64,
     /// The address that its peers connect to.
-    pub name: String,
-    /// Its HTTP address.
+    pub address: String,
+    /// The address of its HTTP server.
     pub http: String,
     /// The cluster's name; a joining recorder learns it from the first handshake.
     pub cluster: Mutex<Option<String>>,
-    /// Its group's name, once it knows that.
+    /// The name of its group, once it knows that.
     pub group: Mutex<Option<String>>,
     /// Whether the cluster has a shard map.
     pub is_sharded: AtomicBool,
     pub secret: String,
+    /// This is `None` if there is no secret.
     pub tls: Option<super::Tls>,
-    /// Members that restarted at another address than the committed one: the old and the new address.
-    pub moved: Mutex<HashMap<u64, (String, String)>>,
-    /// Recorders of other clusters that have connected.
+    /// The members that have restarted at another address than the committed one, by node id.
+    pub address_changes: Mutex<HashMap<u64, AddressChange>>,
+    /// The names of the first callers, so that one from another cluster is logged only once.
     pub foreign_peers: Mutex<HashSet<String>>,
+}
+
+#[derive(Debug)]
+pub struct AddressChange {
+    pub old: String,
+    pub new: String,
 }
 
 /// Who must respond at an address.
 #[derive(Clone, Copy, Debug)]
-pub enum Expect {
-    /// A recorder that has lost its disk has a new node id, and must not respond in place of the old one.
+pub enum ExpectedPeer {
+    /// A recorder that has lost its disk has a new node id, and must not respond in place of the
+    /// old one.
     Node(u64),
     OwnGroup,
     AnyGroup,
 }
 
-/// Peers of all releases match this text and [`TLS_ONLY`] exactly.
-pub const OTHER_CLUSTER: &str = "it belongs to another cluster";
+/// Why a handshake fails.
+///
+/// A rejection travels as its text. Peers of all releases match those of `OtherCluster` and
+/// `TlsOnly` exactly, so these must not change.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum HandshakeError {
+    #[error("it belongs to another cluster")]
+    OtherCluster,
+    #[error("it accepts only TLS, which needs the cluster's secret")]
+    TlsOnly,
+    #[error("the secret does not match: give all recorders of a cluster the same one")]
+    WrongSecret,
+    #[error(
+        "release {own_release} and release {peer_release} are incompatible: upgrade the older one \
+         first"
+    )]
+    Incompatible { own_release: String, peer_release: String },
+    #[error("another recorder has this address now")]
+    UnexpectedPeer,
+    /// The peer has sent a reason on which no decision depends.
+    #[error("{0}")]
+    Rejected(String),
+}
 
-pub const TLS_ONLY: &str = "it accepts only TLS, which needs the cluster's secret";
+impl HandshakeError {
+    fn from_wire(text: String) -> Self {
+        let known =
+            [Self::OtherCluster, Self::TlsOnly].into_iter().find(|error| error.to_string() == text);
+        known.unwrap_or(Self::Rejected(text))
+    }
 
-pub const WRONG_SECRET: &str =
-    "the secret does not match: give all recorders of a cluster the same one";
+    /// Whether a connection has failed for this reason.
+    pub fn is_cause_of(&self, error: &io::Error) -> bool {
+        error.get_ref().and_then(|cause| cause.downcast_ref::<Self>()) == Some(self)
+    }
+}
 
+impl From<HandshakeError> for io::Error {
+    fn from(error: HandshakeError) -> Self {
+        Self::other(error)
+    }
+}
+
+/// A proof names the side that gives it, so that the other side cannot simply send it back.
+#[derive(Clone, Copy)]
+enum HandshakeSide {
+    Caller,
+    Called,
+}
+
+struct Nonces<'a> {
+    caller: &'a str,
+    called: &'a str,
+}
+
+/// One message of the handshake. The names of its fields are the wire format.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Hello {
+    /// The sender's protocol version.
     speaks: u32,
+    /// The oldest protocol version that the sender accepts.
     understands: u32,
     release: String,
     node: u64,
+    /// The address at which the sender's peers reach it.
     name: String,
     cluster: Option<String>,
     group: Option<String>,
@@ -75,14 +150,15 @@ struct Hello {
     once: String,
     /// The HMAC that proves that this side knows the secret.
     proof: String,
+    /// Why the sender rejects the connection.
     error: Option<String>,
 }
 
 impl Handshaker {
-    /// For a process that reads a recorder's folder, and is not a member.
+    /// Returns the credentials for a process that reads a recorder's folder, and is not a member.
     pub fn client(identity: &Identity, secret: &str) -> Self {
         Self {
-            name: "client".into(),
+            address: "client".into(),
             cluster: Mutex::new(identity.cluster.clone()),
             secret: secret.to_owned(),
             tls: super::Tls::new(secret, false),
@@ -100,7 +176,7 @@ impl Handshaker {
             understands: self.min_version(),
             release: env!("CARGO_PKG_VERSION").into(),
             node: self.node,
-            name: self.name.clone(),
+            name: self.address.clone(),
             cluster: self.cluster.lock().clone(),
             group: self.group.lock().clone(),
             once: format!("{:032x}", rand::random::<u128>()),
@@ -108,67 +184,82 @@ impl Handshaker {
         }
     }
 
-    fn mac(&self, side: &str, caller: &str, other: &str) -> Hmac<Sha256> {
+    fn mac(&self, side: HandshakeSide, nonces: &Nonces<'_>) -> Hmac<Sha256> {
+        let side = match side {
+            HandshakeSide::Caller => "caller",
+            HandshakeSide::Called => "called",
+        };
         let mac = Hmac::<Sha256>::new_from_slice(self.secret.as_bytes());
         let mut mac = mac.expect("a key may have any length");
-        mac.update(format!("tidewire {side} {caller} {other}").as_bytes());
+        mac.update(format!("tidewire {side} {} {}", nonces.caller, nonces.called).as_bytes());
         mac
     }
 
-    fn proof(&self, side: &str, caller: &str, other: &str) -> String {
-        let bytes = self.mac(side, caller, other).finalize().into_bytes();
+    fn proof(&self, side: HandshakeSide, nonces: &Nonces<'_>) -> String {
+        let bytes = self.mac(side, nonces).finalize().into_bytes();
         bytes.iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
-    fn check(&self, proof: &str, side: &str, caller: &str, other: &str) -> Result<(), String> {
-        let digit =
-            |at: usize| proof.get(at..at + 2).and_then(|two| u8::from_str_radix(two, 16).ok());
-        let bytes: Option<Vec<u8>> = (0..proof.len()).step_by(2).map(digit).collect();
-        let known = self.mac(side, caller, other).verify_slice(&bytes.unwrap_or_default());
-        known.map_err(|_| WRONG_SECRET.into())
+    fn check_proof(
+        &self,
+        proof: &str,
+        side: HandshakeSide,
+        nonces: &Nonces<'_>,
+    ) -> Result<(), HandshakeError> {
+        let bytes = decode_hex(proof).unwrap_or_default();
+        // Unlike a comparison of the texts, this takes constant time.
+        self.mac(side, nonces).verify_slice(&bytes).map_err(|_| HandshakeError::WrongSecret)
     }
 
-    fn check_compatible(&self, other: &Hello) -> Result<(), String> {
-        if other.speaks < self.min_version() || other.understands > VERSION {
-            return Err(format!(
-                "release {} and release {} are incompatible: upgrade the older one first",
-                env!("CARGO_PKG_VERSION"),
-                other.release
-            ));
+    fn check_compatible(&self, peer: &Hello) -> Result<(), HandshakeError> {
+        if peer.speaks < self.min_version() || peer.understands > VERSION {
+            return Err(HandshakeError::Incompatible {
+                own_release: env!("CARGO_PKG_VERSION").into(),
+                peer_release: peer.release.clone(),
+            });
         }
-        match (&*self.cluster.lock(), &other.cluster) {
-            (Some(own), Some(other)) if own != other => Err(OTHER_CLUSTER.to_owned()),
+        match (&*self.cluster.lock(), &peer.cluster) {
+            (Some(ours), Some(theirs)) if ours != theirs => Err(HandshakeError::OtherCluster),
             _ => Ok(()),
         }
     }
 
-    /// The connecting side.
+    fn is_expected(&self, peer: &Hello, expected: ExpectedPeer) -> bool {
+        match expected {
+            ExpectedPeer::Node(node) => node == peer.node,
+            ExpectedPeer::OwnGroup => match (&*self.group.lock(), &peer.group) {
+                (Some(ours), Some(theirs)) => ours == theirs,
+                // One side is still joining, or has a release without groups.
+                _ => true,
+            },
+            ExpectedPeer::AnyGroup => true,
+        }
+    }
+
+    /// Shakes hands as the caller.
     pub async fn connect(
         &self,
-        to: &mut (impl AsyncRead + AsyncWrite + Unpin),
-        expect: Expect,
+        stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
+        expected: ExpectedPeer,
     ) -> io::Result<()> {
-        let own = self.hello();
-        send(to, &own).await?;
-        let other = receive(to).await?;
-        self.check_compatible(&other).map_err(io::Error::other)?;
-        self.check(&other.proof, "called", &own.once, &other.once).map_err(io::Error::other)?;
-        let is_expected = match expect {
-            Expect::Node(node) => node == other.node,
-            Expect::OwnGroup => {
-                self.group.lock().as_ref().zip(other.group.as_ref()).is_none_or(|(a, b)| a == b)
-            }
-            Expect::AnyGroup => true,
-        };
-        if !is_expected {
-            return Err(io::Error::other("another recorder has this address now"));
+        let hello = self.hello();
+        send(stream, &hello).await?;
+
+        let peer = receive(stream).await?;
+        let nonces = Nonces { caller: &hello.once, called: &peer.once };
+        self.check_compatible(&peer)?;
+        self.check_proof(&peer.proof, HandshakeSide::Called, &nonces)?;
+        if !self.is_expected(&peer, expected) {
+            return Err(HandshakeError::UnexpectedPeer.into());
         }
-        let proof = self.proof("caller", &own.once, &other.once);
-        send(to, &Hello { proof, ..self.hello() }).await?;
-        receive(to).await?;
+
+        let proof = self.proof(HandshakeSide::Caller, &nonces);
+        send(stream, &Hello { proof, ..self.hello() }).await?;
+        receive(stream).await?;
+
         let mut cluster = self.cluster.lock();
         if cluster.is_none() {
-            *cluster = other.cluster;
+            *cluster = peer.cluster;
         }
         Ok(())
     }
@@ -176,55 +267,73 @@ impl Handshaker {
     /// Rejects a handshake with a reason.
     pub async fn refuse(
         &self,
-        to: &mut (impl AsyncRead + AsyncWrite + Unpin),
-        reason: &str,
+        stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
+        reason: HandshakeError,
     ) -> io::Error {
-        if receive(to).await.is_ok() {
-            let _ = send(to, &Hello { error: Some(reason.to_owned()), ..Hello::default() }).await;
+        if receive(stream).await.is_ok() {
+            let _ =
+                send(stream, &Hello { error: Some(reason.to_string()), ..Hello::default() }).await;
         }
-        io::Error::other(reason)
+        reason.into()
     }
 
-    /// The accepting side.
-    pub async fn accept(&self, to: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> io::Result<()> {
-        let other = receive(to).await?;
-        let mut own = self.hello();
-        own.proof = self.proof("called", &other.once, &own.once);
-        own.error = self.check_compatible(&other).err();
-        // The peer is not authenticated yet.
-        let plain = |c: &char| c.is_ascii_alphanumeric() || "-._:[]".contains(*c);
-        let name: String = other.name.chars().filter(plain).take(100).collect();
+    /// Shakes hands as the called side.
+    pub async fn accept(
+        &self,
+        stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
+    ) -> io::Result<()> {
+        let peer = receive(stream).await?;
+        let mut hello = self.hello();
+        let nonces = Nonces { caller: &peer.once, called: &hello.once };
+        hello.proof = self.proof(HandshakeSide::Called, &nonces);
+
+        let compatible = self.check_compatible(&peer);
+        hello.error = compatible.as_ref().err().map(ToString::to_string);
+        self.note_caller(&peer.name, compatible == Err(HandshakeError::OtherCluster));
+        send(stream, &hello).await?;
+        compatible?;
+
+        let proof = receive(stream).await?.proof;
+        let proven = self.check_proof(&proof, HandshakeSide::Caller, &nonces);
+        let error = proven.as_ref().err().map(ToString::to_string);
+        send(stream, &Hello { error, ..self.hello() }).await?;
+        Ok(proven?)
+    }
+
+    /// Remembers a caller's name, and warns if it is a new one from another cluster.
+    fn note_caller(&self, name: &str, is_of_other_cluster: bool) {
+        // The peer is not authenticated yet, so only the characters of an address are kept.
+        let is_plain = |c: &char| c.is_ascii_alphanumeric() || "-._:[]".contains(*c);
+        let name: String = name.chars().filter(is_plain).take(MAX_LOGGED_NAME_CHARS).collect();
         let is_new = {
             let mut foreign_peers = self.foreign_peers.lock();
-            foreign_peers.len() < 10 && foreign_peers.insert(name.clone())
+            foreign_peers.len() < MAX_FOREIGN_PEERS && foreign_peers.insert(name.clone())
         };
-        if own.error.as_deref() == Some(OTHER_CLUSTER) && is_new {
+        if is_of_other_cluster && is_new {
             tracing::warn!(
-                "{name} of another cluster looks for a recorder at this address: if this one has lost its disk, stop it, \
-                 remove its folder, and start it with --join {name}"
+                "{name} of another cluster looks for a recorder at this address: if this one has \
+                 lost its disk, stop it, remove its folder, and start it with --join {name}"
             );
         }
-        send(to, &own).await?;
-        if let Some(error) = own.error {
-            return Err(io::Error::other(error));
-        }
-        let proof = receive(to).await?.proof;
-        let error = self.check(&proof, "caller", &other.once, &own.once).err();
-        send(to, &Hello { error: error.clone(), ..self.hello() }).await?;
-        error.map_or(Ok(()), |error| Err(io::Error::other(error)))
     }
 }
 
-async fn send(to: &mut (impl AsyncWrite + Unpin), hello: &Hello) -> io::Result<()> {
-    super::frame(0, hello, Chunks::default()).send(to).await
+fn decode_hex(text: &str) -> Option<Vec<u8>> {
+    let byte_at = |start: usize| u8::from_str_radix(text.get(start..start + 2)?, 16).ok();
+    (0..text.len()).step_by(2).map(byte_at).collect()
 }
 
-async fn receive(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Hello> {
-    let (head, _) = super::read(from, MAX_HELLO_BYTES).await?;
-    let head: super::FrameHeader<Hello> = serde_json::from_slice(&head)?;
-    match head.say.error {
-        Some(error) => Err(io::Error::other(error)),
-        None => Ok(head.say),
+async fn send(stream: &mut (impl AsyncWrite + Unpin), hello: &Hello) -> io::Result<()> {
+    frame::encode(0, hello, Chunks::default()).send(stream).await
+}
+
+/// Reads the next hello. One that rejects the connection becomes an error.
+async fn receive(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Hello> {
+    let frame = frame::read(stream, MAX_HELLO_BYTES).await?;
+    let FrameHeader::<Hello> { message: hello, .. } = serde_json::from_slice(&frame.header)?;
+    match hello.error {
+        Some(reason) => Err(HandshakeError::from_wire(reason).into()),
+        None => Ok(hello),
     }
 }
 
@@ -244,7 +353,9 @@ mod tests {
             met
         };
         let caller = async {
-            let met = one.connect(&mut here, node.map_or(Expect::OwnGroup, Expect::Node)).await;
+            let met = one
+                .connect(&mut here, node.map_or(ExpectedPeer::OwnGroup, ExpectedPeer::Node))
+                .await;
             drop(here);
             met
         };
@@ -255,7 +366,7 @@ mod tests {
     fn handshaker(cluster: Option<&str>, secret: &str) -> Handshaker {
         Handshaker {
             node: 7,
-            name: "127.0.0.1:9000".into(),
+            address: "127.0.0.1:9000".into(),
             cluster: Mutex::new(cluster.map(str::to_owned)),
             secret: secret.to_owned(),
             ..Handshaker::default()
@@ -290,9 +401,11 @@ mod tests {
 
     #[test]
     fn a_sharded_cluster_refuses_releases_without_groups() {
-        let (own, old) = (handshaker(None, "s"), Hello { speaks: 1, ..Hello::default() });
+        let own = handshaker(None, "s");
+        let old = Hello { speaks: 1, ..Hello::default() };
         assert!(own.check_compatible(&old).is_ok());
         own.is_sharded.store(true, Ordering::Release);
-        assert!(own.check_compatible(&old).unwrap_err().contains("upgrade the older one"));
+        let error = own.check_compatible(&old).unwrap_err();
+        assert!(error.to_string().contains("upgrade the older one"));
     }
 }

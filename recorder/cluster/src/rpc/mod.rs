@@ -1,8 +1,13 @@
 //! RPCs between the recorders of a cluster, over TCP.
 //!
-//! After the [`handshake`] both sides send frames: `length u32`, `length of the header u32`, the header in JSON, and a payload.
-//! Unknown members of a header are ignored, and an unknown request gets an error response. Serialised names are the wire format.
+//! A [`Peer`] sends a [`Request`], and the [`server`] of the other recorder sends a [`Response`].
+//! Each is one [`frame`], which may also have a binary *payload*. A connection begins with a
+//! [`handshake`].
+//!
+//! This file has the messages. Their serialised names are the wire format, which neighbouring
+//! releases share: unknown fields are ignored, and an unknown request gets an error response.
 
+mod frame;
 mod groups;
 mod handshake;
 mod peer;
@@ -11,40 +16,34 @@ mod stream;
 
 use std::io;
 
-use bytes::{Bytes, BytesMut};
 use openraft::raft::{AppendEntriesResponse, VoteRequest, VoteResponse};
 use serde::{Deserialize, Serialize};
 use tidewire_store::replication::shards::{GroupId, Service};
 use tidewire_store::volumes::Item;
-use tokio::io::{AsyncRead, AsyncReadExt};
-use tokio::sync::mpsc;
-use tokio::task::JoinHandle;
 
 use crate::checksums::{ChecksumRequest, ChecksumResponse};
-use crate::chunks::Chunks;
-use crate::command::{Applied, take};
-use crate::correction::{CheckRequest, Verdict};
+use crate::command::Applied;
+use crate::correction::{CheckRequest, CheckVerdict};
 use crate::file_shipping::Shipment;
 use crate::raft::applied::AppliedState;
 use crate::raft::{LogId, Vote};
 use crate::snapshot::Purpose;
 
 pub use groups::{Databases, GroupRequest, GroupResponse, Newcomer, SampleIds};
-pub use handshake::{Handshaker, OTHER_CLUSTER};
+pub use handshake::{AddressChange, HandshakeError, Handshaker};
 pub use peer::{PROBE_TIMEOUT, Peer, upgrade};
 pub use server::{Handler, listen};
 pub use stream::Tls;
 
-/// Bytes that are allocated before they have arrived.
-const PREALLOCATED_BYTES: usize = 4 << 20;
-
-/// The largest batch of rows, with its headers.
-const MAX_FRAME_BYTES: usize = 300 << 20;
+/// A failure that begins with this text means that the peer's release does not know the request.
+/// Peers of other releases send and match it too.
+const UNKNOWN_REQUEST: &str = "not known to this release";
 
 /// An RPC request.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Request {
-    /// AppendEntries. The payload has the entries.
+    /// AppendEntries. The payload has the entries that follow `before`, and `commit` is the
+    /// leader's last committed one.
     Append { vote: Vote, before: Option<LogId>, commit: Option<LogId> },
     /// RequestVote.
     Vote(VoteRequest<u64>),
@@ -55,21 +54,22 @@ pub enum Request {
     Join { node: u64, address: String },
     /// Removes a recorder that has stopped for good.
     Leave { address: String },
-    /// Its progress and disk usage.
+    /// Asks for the recorder's [`NodeStatus`].
     #[serde(rename = "Tell")]
     Status,
     /// The failure detector's probe.
     #[serde(rename = "Live")]
     Heartbeat,
-    /// Only as the first request: hands the connection over to another protocol. There is no response.
+    /// Hands the connection over to [`Service::Tasks`]. It must be the first request, and has no
+    /// response.
     #[serde(rename = "Visit")]
     Upgrade,
-    /// The same for any service.
+    /// Works like `Upgrade`, for any service.
     UpgradeTo { service: Service },
     /// Begins a snapshot of about `bytes`. `number` identifies the transfer.
     #[serde(rename = "Begin")]
     BeginSnapshot { vote: Vote, number: u64, bytes: u64 },
-    /// Bytes of one of its files, in order.
+    /// The payload has the next bytes of one of the snapshot's files.
     #[serde(rename = "Piece")]
     SnapshotChunk { vote: Vote, number: u64, file: String },
     /// Ends the snapshot, which contains the log up to some entry.
@@ -83,7 +83,7 @@ pub enum Request {
     },
     /// The caller's files are damaged: it repeats this until it has received a snapshot.
     Heal { node: u64, address: String },
-    /// A gossiped state, unless it has this digest. It comes as the payload.
+    /// Asks for a gossiped state, unless it has the digest `known`. It comes as the payload.
     Gossip { name: String, known: String },
     /// Returns when the recording's files have everything that the cluster has acknowledged.
     Flush,
@@ -94,9 +94,9 @@ pub enum Request {
         #[serde(rename = "reached")]
         applied_index: u64,
     },
-    /// Reads from one of those files.
+    /// Reads from a file that `ListVolume` has listed.
     Read { volume: u64, file: u64, offset: u64, length: u64 },
-    /// Which of these volumes it stores and is a replica of.
+    /// Asks which of these volumes the recorder stores and is a replica of.
     Has { volumes: Vec<u64> },
     /// The payload has files of rows that the follower has in memory.
     #[serde(rename = "Packed")]
@@ -105,7 +105,8 @@ pub enum Request {
     Checksum { round: u64, step: ChecksumRequest },
     /// Starts or polls the check of a correction on this replica.
     CheckCorrection(Box<CheckRequest>),
-    /// `group` is the one that the recorder must be in.
+    /// A request that concerns a group as a whole. If `group` is set, the recorder must be in that
+    /// one.
     Group { group: Option<GroupId>, request: Box<GroupRequest> },
 }
 
@@ -120,7 +121,7 @@ pub enum Response {
     Left,
     #[serde(rename = "Told")]
     Status(NodeStatus),
-    /// Its id on the bus, and the ids of the peers that it has lately declared dead.
+    /// The recorder's id on the bus, and the ids of the peers that it has lately declared dead.
     #[serde(rename = "Lives")]
     Alive {
         #[serde(rename = "called")]
@@ -133,14 +134,14 @@ pub enum Response {
     Accepted {
         vote: Vote,
     },
-    /// `None`: it does not have the volume.
+    /// `items` is `None` if the recorder does not have the volume.
     #[serde(rename = "Lent")]
     VolumeFiles {
         items: Option<Vec<Item>>,
         #[serde(rename = "reached")]
         applied_index: u64,
     },
-    /// The result is the payload.
+    /// The request has succeeded. Its result, if it has one, is the payload.
     Bytes,
     Has {
         volumes: Vec<u64>,
@@ -151,7 +152,7 @@ pub enum Response {
         taken: bool,
     },
     Checksum(ChecksumResponse),
-    Checked(Verdict),
+    Checked(CheckVerdict),
     Group(Box<GroupResponse>),
     Failed {
         what: String,
@@ -161,12 +162,16 @@ pub enum Response {
 /// A recorder's progress and disk usage.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct NodeStatus {
-    /// The indexes of its last applied and its last appended entry.
+    /// The index of the last applied entry.
     pub applied: u64,
+    /// The index of the last entry in the log.
     pub last: u64,
+    /// Whether the store refuses writes, as it does on a full disk.
     pub full: bool,
+    /// The address of the HTTP server.
     pub http: String,
     pub bytes_on_disk: u64,
+    /// The free bytes on the disk.
     pub free: Option<u64>,
     /// Volumes of which it is a replica. `None` if its release has no volumes.
     pub volumes: Option<u64>,
@@ -182,7 +187,7 @@ pub struct NodeStatus {
     /// Whether it records topics. `None` if its release has no groups.
     #[serde(default)]
     pub records: Option<bool>,
-    /// Its clock for retention. `None` if its release expires data by itself.
+    /// The time by which it would expire data, or `None` if its release does that without the log.
     #[serde(default)]
     pub time: Option<i64>,
     /// Whether its release applies corrections of history.
@@ -199,61 +204,21 @@ impl Response {
         })
     }
 
-    /// Why a request did not get the expected response.
-    pub fn error_text(result: io::Result<Self>) -> String {
-        result.map_or_else(|error| error, Self::into_error).to_string()
-    }
-}
-
-/// A frame's header. `group` is unused: a recorder is in one Raft group.
-#[derive(Debug, Serialize, Deserialize)]
-struct FrameHeader<T> {
-    id: u64,
-    #[serde(default)]
-    group: u32,
-    say: T,
-}
-
-fn frame<T: Serialize>(id: u64, say: T, body: impl Into<Chunks>) -> Chunks {
-    let head = FrameHeader { id, group: 0, say };
-    let head = serde_json::to_vec(&head).expect("plain data with string keys");
-    let (body, mut out) = (body.into(), Chunks::default());
-    out.copy(&((4 + head.len() + body.len()) as u32).to_le_bytes());
-    out.copy(&(head.len() as u32).to_le_bytes());
-    out.copy(&head);
-    out.append(body);
-    out
-}
-
-/// Starts a task that writes the queued frames, until a write fails.
-fn write_frames(mut to: stream::Writer, capacity: usize) -> (mpsc::Sender<Chunks>, JoinHandle<()>) {
-    let (frames, mut queue) = mpsc::channel::<Chunks>(capacity);
-    let write = async move {
-        while let Some(frame) = queue.recv().await
-            && frame.send(&mut to).await.is_ok()
-        {}
-    };
-    (frames, tokio::spawn(write))
-}
-
-/// Reads the header and the payload of the next frame.
-async fn read(from: &mut (impl AsyncRead + Unpin), max: usize) -> io::Result<(Bytes, Bytes)> {
-    let len = from.read_u32_le().await? as usize;
-    let wrong = || {
-        let what = "no cluster member responds there: join at the address of --cluster, not that of --http";
-        io::Error::new(io::ErrorKind::InvalidData, what)
-    };
-    if len > max {
-        return Err(wrong());
-    }
-    let mut bytes = BytesMut::with_capacity(len.min(PREALLOCATED_BYTES));
-    while bytes.len() < len {
-        let mut rest = (&mut *from).take((len - bytes.len()) as u64);
-        if rest.read_buf(&mut bytes).await? == 0 {
-            return Err(io::ErrorKind::UnexpectedEof.into());
+    /// Returns why a request did not get the expected response.
+    pub fn error_of(result: io::Result<Self>) -> io::Error {
+        match result {
+            Ok(response) => response.into_error(),
+            Err(error) => error,
         }
     }
-    let mut bytes = bytes.freeze();
-    let head = take(&mut bytes).ok_or_else(wrong)?;
-    Ok((head, bytes))
+
+    /// Returns [`Self::error_of`] as a part of a message.
+    pub fn error_text(result: io::Result<Self>) -> String {
+        Self::error_of(result).to_string()
+    }
+
+    /// Whether the peer runs a release that does not know the request.
+    pub fn is_unknown_request(&self) -> bool {
+        matches!(self, Self::Failed { what } if what.starts_with(UNKNOWN_REQUEST))
+    }
 }

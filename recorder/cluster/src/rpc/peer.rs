@@ -1,4 +1,8 @@
-//! The RPC client.
+//! The RPC client: a [`Peer`] sends requests to one other recorder.
+//!
+//! Many requests share one connection, and their responses may come in any order. One task writes
+//! the frames, and another passes each response to the request with the same id. A connection that
+//! has broken is replaced at the next request. Retries are up to the caller.
 
 use std::collections::HashMap;
 use std::io;
@@ -13,12 +17,10 @@ use tokio::sync::{Mutex as AsyncMutex, mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use super::handshake::Expect;
-use super::stream::Stream;
-use super::{
-    FrameHeader, Handshaker, MAX_FRAME_BYTES, NodeStatus, Request, Response, frame, read,
-    write_frames,
-};
+use super::frame::{self, FrameHeader, MAX_FRAME_BYTES};
+use super::handshake::ExpectedPeer;
+use super::stream::{Stream, StreamReader};
+use super::{Handshaker, NodeStatus, Request, Response};
 use crate::chunks::Chunks;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -29,27 +31,31 @@ pub const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// After this the connection counts as dead.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
+const MAX_QUEUED_REQUESTS: usize = 4;
+
 /// Another recorder, with one connection that is opened on demand. Requests are multiplexed on it.
 pub struct Peer {
     pub address: String,
-    expect: Expect,
+    expected: ExpectedPeer,
     handshaker: Arc<Handshaker>,
     connection: AsyncMutex<Option<Arc<Connection>>>,
+    /// See [`Self::was_able_to_correct`].
     corrects: AtomicBool,
 }
 
 #[derive(Debug)]
 struct Connection {
     frames: mpsc::Sender<Chunks>,
-    /// `None` once the connection has ended.
-    pending: Arc<Mutex<Option<Pending>>>,
-    next: AtomicU64,
-    /// Ends with the connection.
-    end: watch::Receiver<()>,
+    /// This is `None` once the connection has ended.
+    pending: Arc<Mutex<Option<PendingRequests>>>,
+    next_id: AtomicU64,
+    /// Nothing is sent on this channel. It closes when the connection ends.
+    closed: watch::Receiver<()>,
     tasks: [JoinHandle<()>; 2],
 }
 
-type Pending = HashMap<u64, oneshot::Sender<(Response, Bytes)>>;
+/// Where the response to each request goes, by the request's id.
+type PendingRequests = HashMap<u64, oneshot::Sender<(Response, Bytes)>>;
 
 impl Drop for Connection {
     fn drop(&mut self) {
@@ -58,12 +64,13 @@ impl Drop for Connection {
 }
 
 impl Peer {
-    /// A member of this recorder's group. `node` is the id that it must have, if that matters.
+    /// Returns a client for a member of this recorder's group. `node` is the id that it must have,
+    /// if that matters.
     pub fn new(address: String, node: Option<u64>, handshaker: Arc<Handshaker>) -> Self {
-        let expect = node.map_or(Expect::OwnGroup, Expect::Node);
+        let expected = node.map_or(ExpectedPeer::OwnGroup, ExpectedPeer::Node);
         Self {
             address,
-            expect,
+            expected,
             handshaker,
             connection: AsyncMutex::default(),
             corrects: AtomicBool::new(false),
@@ -71,55 +78,69 @@ impl Peer {
     }
 
     pub fn of_any_group(address: String, handshaker: Arc<Handshaker>) -> Self {
-        Self { expect: Expect::AnyGroup, ..Self::new(address, None, handshaker) }
+        Self { expected: ExpectedPeer::AnyGroup, ..Self::new(address, None, handshaker) }
     }
 
     /// Sends a request with a payload, and waits for the response.
-    pub async fn call(&self, call: Request, body: impl Into<Chunks>) -> io::Result<Response> {
-        Ok(self.exchange(call, body.into()).await?.0)
+    pub async fn call(&self, request: Request, body: impl Into<Chunks>) -> io::Result<Response> {
+        let (response, _payload) = self.exchange(request, body.into()).await?;
+        Ok(response)
     }
 
-    pub async fn request(&self, call: Request) -> io::Result<Response> {
-        self.call(call, Chunks::default()).await
+    /// Sends a request without a payload, and waits for the response.
+    pub async fn request(&self, request: Request) -> io::Result<Response> {
+        self.call(request, Chunks::default()).await
     }
 
-    /// Also returns the response's payload.
-    pub async fn fetch(&self, call: Request, max_wait: Duration) -> io::Result<(Response, Bytes)> {
-        timeout(max_wait, self.exchange(call, Chunks::default())).await?
+    /// Sends a request without a payload, and returns the response with its payload.
+    pub async fn fetch(
+        &self,
+        request: Request,
+        max_wait: Duration,
+    ) -> io::Result<(Response, Bytes)> {
+        timeout(max_wait, self.exchange(request, Chunks::default())).await?
     }
 
-    pub async fn probe(&self, call: Request) -> io::Result<Response> {
-        Ok(self.fetch(call, PROBE_TIMEOUT).await?.0)
+    /// Sends a request that a healthy peer responds to at once.
+    pub async fn probe(&self, request: Request) -> io::Result<Response> {
+        let (response, _payload) = self.fetch(request, PROBE_TIMEOUT).await?;
+        Ok(response)
     }
 
+    /// Returns `None` if the peer does not respond.
     pub async fn status(&self) -> Option<NodeStatus> {
         let Ok(Response::Status(status)) = self.probe(Request::Status).await else { return None };
         self.corrects.store(status.corrects, Ordering::Relaxed);
         Some(status)
     }
 
-    /// [`NodeStatus::corrects`] of its last status. `false` if it has not responded since this recorder started.
+    /// Whether the peer's release applied corrections at its last [`Self::status`]. It is `false`
+    /// if the peer has not responded since this recorder started.
     pub fn was_able_to_correct(&self) -> bool {
         self.corrects.load(Ordering::Relaxed)
     }
 
-    pub async fn exchange(&self, call: Request, body: Chunks) -> io::Result<(Response, Bytes)> {
+    /// Sends a request with a payload, and returns the response with its payload.
+    pub async fn exchange(&self, request: Request, body: Chunks) -> io::Result<(Response, Bytes)> {
         let connection = self.connection().await?;
         let (reply, response) = oneshot::channel();
-        let id = connection.next.fetch_add(1, Ordering::Relaxed);
+        let id = connection.next_id.fetch_add(1, Ordering::Relaxed);
         match &mut *connection.pending.lock() {
-            Some(pending) => drop(pending.insert(id, reply)),
+            Some(pending) => {
+                pending.insert(id, reply);
+            }
             None => return Err(io::ErrorKind::ConnectionReset.into()),
         }
+
         let exchange = async {
-            connection.frames.send(frame(id, call, body)).await.ok()?;
+            connection.frames.send(frame::encode(id, request, body)).await.ok()?;
             response.await.ok()
         };
         match timeout(RESPONSE_TIMEOUT, exchange).await {
             Ok(response) => response.ok_or_else(|| io::ErrorKind::ConnectionReset.into()),
             Err(_) => {
                 // Frames queued on a dead connection would only delay the next request.
-                self.connection.lock().await.take_if(|now| Arc::ptr_eq(now, &connection));
+                self.connection.lock().await.take_if(|current| Arc::ptr_eq(current, &connection));
                 Err(io::ErrorKind::TimedOut.into())
             }
         }
@@ -132,12 +153,14 @@ impl Peer {
 
     /// Returns when the connection has ended, at once if there is none.
     pub async fn ended(&self) {
-        let end = self.connection.lock().await.as_ref().map(|connection| connection.end.clone());
-        if let Some(mut end) = end {
-            while end.changed().await.is_ok() {}
+        let closed =
+            self.connection.lock().await.as_ref().map(|connection| connection.closed.clone());
+        if let Some(mut closed) = closed {
+            while closed.changed().await.is_ok() {}
         }
     }
 
+    /// Returns the open connection, or opens one. Concurrent requests wait for that on the lock.
     async fn connection(&self) -> io::Result<Arc<Connection>> {
         let mut connection = self.connection.lock().await;
         if let Some(connection) = &*connection
@@ -145,8 +168,11 @@ impl Peer {
         {
             return Ok(connection.clone());
         }
-        let new = Connection::new(&self.address, self.expect, &self.handshaker);
-        Ok(connection.insert(Arc::new(timeout(CONNECT_TIMEOUT, new).await??)).clone())
+
+        let opening = Connection::open(&self.address, self.expected, &self.handshaker);
+        let opened = Arc::new(timeout(CONNECT_TIMEOUT, opening).await??);
+        *connection = Some(opened.clone());
+        Ok(opened)
     }
 }
 
@@ -157,37 +183,48 @@ pub async fn upgrade(
     handshaker: &Handshaker,
 ) -> io::Result<std::net::TcpStream> {
     let connect = async {
-        let mut stream = Stream::connect(address, Expect::AnyGroup, handshaker).await?;
+        let mut stream = Stream::connect(address, ExpectedPeer::AnyGroup, handshaker).await?;
         let request = match service {
+            // Earlier releases know only this form.
             Service::Tasks => Request::Upgrade,
             service => Request::UpgradeTo { service },
         };
-        frame(0, request, Bytes::new()).send(&mut stream.writer()).await?;
+        frame::encode(0, request, Bytes::new()).send(&mut stream.writer()).await?;
         stream.into_std().await
     };
     timeout(CONNECT_TIMEOUT, connect).await?
 }
 
 impl Connection {
-    async fn new(address: &str, expect: Expect, handshaker: &Handshaker) -> io::Result<Self> {
-        let (mut from, to) = Stream::connect(address, expect, handshaker).await?.split();
-        let (frames, writing) = write_frames(to, 4);
-        let pending = Arc::new(Mutex::new(Some(Pending::new())));
-        let in_flight = pending.clone();
-        let (alive, end) = watch::channel(());
-        let reading = tokio::spawn(async move {
-            let _alive = alive;
-            while let Ok((head, body)) = read(&mut from, MAX_FRAME_BYTES).await
-                && let Ok(head) = serde_json::from_slice::<FrameHeader<Response>>(&head)
-            {
-                let reply = in_flight.lock().as_mut().and_then(|all| all.remove(&head.id));
-                if let Some(reply) = reply {
-                    let _ = reply.send((head.say, body));
-                }
-            }
-            // Fails all pending requests.
-            *in_flight.lock() = None;
-        });
-        Ok(Self { frames, pending, next: AtomicU64::new(0), end, tasks: [writing, reading] })
+    async fn open(
+        address: &str,
+        expected: ExpectedPeer,
+        handshaker: &Handshaker,
+    ) -> io::Result<Self> {
+        let (reader, writer) = Stream::connect(address, expected, handshaker).await?.split();
+        let (frames, writing) = frame::spawn_writer(writer, MAX_QUEUED_REQUESTS);
+
+        let pending = Arc::new(Mutex::new(Some(PendingRequests::new())));
+        let (alive, closed) = watch::channel(());
+        let reading = tokio::spawn(read_responses(reader, pending.clone(), alive));
+        Ok(Self { frames, pending, next_id: AtomicU64::new(0), closed, tasks: [writing, reading] })
     }
+}
+
+/// Passes each response to its request until the connection ends, which drops `_alive`.
+async fn read_responses(
+    mut reader: StreamReader,
+    pending: Arc<Mutex<Option<PendingRequests>>>,
+    _alive: watch::Sender<()>,
+) {
+    while let Ok(frame) = frame::read(&mut reader, MAX_FRAME_BYTES).await
+        && let Ok(header) = serde_json::from_slice::<FrameHeader<Response>>(&frame.header)
+    {
+        let reply = pending.lock().as_mut().and_then(|requests| requests.remove(&header.id));
+        if let Some(reply) = reply {
+            let _ = reply.send((header.message, frame.payload));
+        }
+    }
+    // Dropping their channels fails all pending requests.
+    *pending.lock() = None;
 }

@@ -1,4 +1,9 @@
-//! The RPC server.
+//! The RPC server: accepts the connections of other recorders, and passes their requests to a
+//! [`Handler`].
+//!
+//! Each request runs in a task of its own, so a slow one delays no other. The first request may
+//! instead *upgrade* the connection, which then belongs to another protocol, such as that of
+//! distributed queries.
 
 use std::io;
 use std::sync::Arc;
@@ -9,17 +14,23 @@ use tidewire_store::replication::shards::Service;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 
+use super::frame::{self, Frame, FrameHeader, MAX_FRAME_BYTES};
 use super::stream::Stream;
-use super::{
-    FrameHeader, Handshaker, MAX_FRAME_BYTES, Request, Response, frame, read, write_frames,
-};
+use super::{Handshaker, Request, Response, UNKNOWN_REQUEST};
 use crate::tasks::Tasks;
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+const ACCEPT_RETRY_INTERVAL: Duration = Duration::from_millis(100);
+const MAX_QUEUED_RESPONSES: usize = 64;
 
 /// Handles requests.
 pub trait Handler: Send + Sync + 'static {
-    fn handle(&self, call: Request, body: Bytes) -> impl Future<Output = (Response, Bytes)> + Send;
+    /// Returns the response to a request, and the response's payload.
+    fn handle(
+        &self,
+        request: Request,
+        body: Bytes,
+    ) -> impl Future<Output = (Response, Bytes)> + Send;
 
     /// Takes over a connection that was upgraded to another protocol.
     fn upgrade(&self, service: Service, stream: std::net::TcpStream);
@@ -35,19 +46,20 @@ pub async fn listen(
     loop {
         match socket.accept().await {
             Ok((stream, peer)) => {
-                let (handshaker, handler) = (handshaker.clone(), handler.clone());
-                let requests = tasks.clone();
+                let handshaker = handshaker.clone();
+                let handler = handler.clone();
+                let request_tasks = tasks.clone();
                 tasks.spawn(async move {
-                    if let Err(error) =
-                        serve_connection(stream, &handshaker, handler, &requests).await
-                    {
+                    let served =
+                        serve_connection(stream, &handshaker, handler, &request_tasks).await;
+                    if let Err(error) = served {
                         tracing::debug!(%peer, %error, "a cluster connection closed");
                     }
                 });
             }
             Err(error) => {
                 tracing::warn!(%error, "cannot accept a cluster connection");
-                sleep(Duration::from_millis(100)).await;
+                sleep(ACCEPT_RETRY_INTERVAL).await;
             }
         }
     }
@@ -60,32 +72,47 @@ async fn serve_connection(
     tasks: &Tasks,
 ) -> io::Result<()> {
     let mut stream = timeout(HANDSHAKE_TIMEOUT, Stream::accept(stream, handshaker)).await??;
-    let mut next = read(&mut stream.reader(), MAX_FRAME_BYTES).await?;
-    let service = match serde_json::from_slice(&next.0) {
-        Ok(FrameHeader { say: Request::Upgrade, .. }) => Some(Service::Tasks),
-        Ok(FrameHeader { say: Request::UpgradeTo { service }, .. }) => Some(service),
-        _ => None,
-    };
-    if let Some(service) = service {
+    let mut next = frame::read(&mut stream.reader(), MAX_FRAME_BYTES).await?;
+    if let Some(service) = requested_upgrade(&next) {
         handler.upgrade(service, stream.into_std().await?);
         return Ok(());
     }
-    let (mut from, to) = stream.split();
-    let (responses, _) = write_frames(to, 64);
+
+    let (mut reader, writer) = stream.split();
+    let (responses, _) = frame::spawn_writer(writer, MAX_QUEUED_RESPONSES);
     loop {
-        let (head, body) = next;
-        let head: FrameHeader<serde_json::Value> = serde_json::from_slice(&head)?;
-        let (handler, responses) = (handler.clone(), responses.clone());
+        let Frame { header, payload } = next;
+        // The request itself is parsed later, so that an unknown one gets a response with its id.
+        let header: FrameHeader<serde_json::Value> = serde_json::from_slice(&header)?;
+        let handler = handler.clone();
+        let responses = responses.clone();
         tasks.spawn(async move {
-            let (response, body) = match serde_json::from_value::<Request>(head.say) {
-                Ok(call) => handler.handle(call, body).await,
-                Err(error) => {
-                    let what = format!("not known to this release: {error}");
-                    (Response::Failed { what }, Bytes::new())
-                }
-            };
-            let _ = responses.send(frame(head.id, response, body)).await;
+            let (response, payload) = respond(&*handler, header.message, payload).await;
+            let _ = responses.send(frame::encode(header.id, response, payload)).await;
         });
-        next = read(&mut from, MAX_FRAME_BYTES).await?;
+        next = frame::read(&mut reader, MAX_FRAME_BYTES).await?;
+    }
+}
+
+fn requested_upgrade(frame: &Frame) -> Option<Service> {
+    let header: FrameHeader<Request> = serde_json::from_slice(&frame.header).ok()?;
+    match header.message {
+        Request::Upgrade => Some(Service::Tasks),
+        Request::UpgradeTo { service } => Some(service),
+        _ => None,
+    }
+}
+
+async fn respond(
+    handler: &impl Handler,
+    request: serde_json::Value,
+    payload: Bytes,
+) -> (Response, Bytes) {
+    match serde_json::from_value::<Request>(request) {
+        Ok(request) => handler.handle(request, payload).await,
+        Err(error) => {
+            let what = format!("{UNKNOWN_REQUEST}: {error}");
+            (Response::Failed { what }, Bytes::new())
+        }
     }
 }

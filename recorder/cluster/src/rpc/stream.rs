@@ -1,7 +1,7 @@
 //! A connection after the handshake, plain or in TLS.
 //!
-//! Every recorder with a secret accepts TLS. One that encrypts rejects plain connections, and the caller then reconnects with TLS.
-//! So encryption can be turned on one recorder at a time.
+//! Every recorder with a secret accepts TLS. One that encrypts rejects plain connections, and the
+//! caller then reconnects with TLS. So encryption can be turned on one recorder at a time.
 
 use std::fmt;
 use std::io;
@@ -14,7 +14,13 @@ use tokio::io::{AsyncRead, AsyncWrite, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
-use super::handshake::{Expect, Handshaker, TLS_ONLY, WRONG_SECRET};
+use super::handshake::{ExpectedPeer, HandshakeError, Handshaker};
+
+/// TLS begins with these two bytes: the type of a handshake record, and its major version.
+const TLS_HANDSHAKE_RECORD: u8 = 0x16;
+const TLS_MAJOR_VERSION: u8 = 3;
+
+const PEEK_INTERVAL: Duration = Duration::from_millis(5);
 
 /// TLS 1.3 between holders of the cluster's secret.
 pub struct Tls {
@@ -30,10 +36,13 @@ impl fmt::Debug for Tls {
 }
 
 impl Tls {
-    /// `None` without a secret.
+    /// Derives the key from the secret. Returns `None` without a secret.
     pub fn new(secret: &str, is_required: bool) -> Option<Self> {
+        if secret.is_empty() {
+            return None;
+        }
         let seed = Sha256::new_with_prefix("tidewire cluster tls ").chain_update(secret).finalize();
-        let key = Key::from_seed(&seed.into()).filter(|_| !secret.is_empty())?;
+        let key = Key::from_seed(&seed.into())?;
         let (connector, acceptor) = key.tls().ok()?;
         Some(Self { connector, acceptor, is_required })
     }
@@ -44,40 +53,36 @@ pub enum Stream {
     Tls(Box<TlsStream<TcpStream>>),
 }
 
-pub type Reader = Box<dyn AsyncRead + Send + Unpin>;
-pub type Writer = Box<dyn AsyncWrite + Send + Unpin>;
+pub type StreamReader = Box<dyn AsyncRead + Send + Unpin>;
+pub type StreamWriter = Box<dyn AsyncWrite + Send + Unpin>;
 
 impl Stream {
+    /// Connects and shakes hands. It uses TLS only if one of the two sides requires that.
     pub async fn connect(
         address: &str,
-        expect: Expect,
+        expected: ExpectedPeer,
         handshaker: &Handshaker,
     ) -> io::Result<Self> {
-        let tcp = async || {
-            let stream = TcpStream::connect(address).await?;
-            stream.set_nodelay(true).map(|()| stream)
-        };
-        if !handshaker.tls.as_ref().is_some_and(|tls| tls.is_required) {
-            let mut stream = tcp().await?;
-            match handshaker.connect(&mut stream, expect).await {
-                Err(error) if error.to_string() == TLS_ONLY => {}
-                greeted => return greeted.map(|()| Self::Plain(stream)),
+        let requires_tls = handshaker.tls.as_ref().is_some_and(|tls| tls.is_required);
+        if !requires_tls {
+            let mut stream = connect_tcp(address).await?;
+            match handshaker.connect(&mut stream, expected).await {
+                Ok(()) => return Ok(Self::Plain(stream)),
+                Err(error) if HandshakeError::TlsOnly.is_cause_of(&error) => {}
+                Err(error) => return Err(error),
             }
         }
-        let tls = handshaker.tls.as_ref().ok_or_else(|| io::Error::other(TLS_ONLY))?;
+
+        let tls = handshaker.tls.as_ref().ok_or(HandshakeError::TlsOnly)?;
+        // rustls requires a server name, but only the key is checked.
         let name = "recorder".try_into().map_err(io::Error::other)?;
-        let mut stream = tls.connector.connect(name, tcp().await?).await.map_err(|error| {
-            io::Error::other(match error.kind() {
-                io::ErrorKind::InvalidData => WRONG_SECRET.to_owned(),
-                _ => format!(
-                    "it does not accept TLS ({error}): upgrade it, and give it the cluster's secret"
-                ),
-            })
-        })?;
-        handshaker.connect(&mut stream, expect).await?;
+        let tcp = connect_tcp(address).await?;
+        let mut stream = tls.connector.connect(name, tcp).await.map_err(explain_tls_failure)?;
+        handshaker.connect(&mut stream, expected).await?;
         Ok(Self::Tls(Box::new(stream.into())))
     }
 
+    /// Shakes hands on an accepted connection, in TLS if the caller begins with that.
     pub async fn accept(mut stream: TcpStream, handshaker: &Handshaker) -> io::Result<Self> {
         stream.set_nodelay(true)?;
         match &handshaker.tls {
@@ -86,7 +91,9 @@ impl Stream {
                 handshaker.accept(&mut stream).await?;
                 Ok(Self::Tls(Box::new(stream.into())))
             }
-            Some(tls) if tls.is_required => Err(handshaker.refuse(&mut stream, TLS_ONLY).await),
+            Some(tls) if tls.is_required => {
+                Err(handshaker.refuse(&mut stream, HandshakeError::TlsOnly).await)
+            }
             _ => handshaker.accept(&mut stream).await.map(|()| Self::Plain(stream)),
         }
     }
@@ -105,7 +112,7 @@ impl Stream {
         }
     }
 
-    pub fn split(self) -> (Reader, Writer) {
+    pub fn split(self) -> (StreamReader, StreamWriter) {
         match self {
             Self::Plain(stream) => {
                 let (reader, writer) = stream.into_split();
@@ -118,29 +125,55 @@ impl Stream {
         }
     }
 
-    /// A plain socket for the rest of the connection. With TLS it is one on loopback, which a task relays.
+    /// A plain socket for the rest of the connection. With TLS it is one on loopback, which a task
+    /// relays.
     pub async fn into_std(self) -> io::Result<std::net::TcpStream> {
         let mut stream = match self {
             Self::Plain(stream) => return stream.into_std(),
             Self::Tls(stream) => stream,
         };
+
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
-        let outer = TcpStream::connect(listener.local_addr()?).await?;
-        let (mut inner, from) = listener.accept().await?;
-        if from != outer.local_addr()? {
+        let caller_end = TcpStream::connect(listener.local_addr()?).await?;
+        let (mut relay_end, from) = listener.accept().await?;
+        if from != caller_end.local_addr()? {
             return Err(io::Error::other("another program has connected to a relay"));
         }
-        inner.set_nodelay(true).and_then(|()| outer.set_nodelay(true))?;
-        tokio::spawn(async move { copy_bidirectional(&mut inner, &mut stream).await });
-        outer.into_std()
+
+        relay_end.set_nodelay(true)?;
+        caller_end.set_nodelay(true)?;
+        tokio::spawn(async move { copy_bidirectional(&mut relay_end, &mut stream).await });
+        caller_end.into_std()
     }
 }
 
-/// A plain handshake begins with its length, whose third byte is 0.
+async fn connect_tcp(address: &str) -> io::Result<TcpStream> {
+    let stream = TcpStream::connect(address).await?;
+    stream.set_nodelay(true)?;
+    Ok(stream)
+}
+
+fn explain_tls_failure(error: io::Error) -> io::Error {
+    if error.kind() == io::ErrorKind::InvalidData {
+        return HandshakeError::WrongSecret.into();
+    }
+    io::Error::other(format!(
+        "it does not accept TLS ({error}): upgrade it, and give it the cluster's secret"
+    ))
+}
+
+/// Tells TLS from a plain handshake by the first bytes, without consuming them.
+///
+/// A plain handshake begins with its length, whose third byte is 0. In TLS that byte is the minor
+/// version, which is not.
 async fn begins_tls(stream: &TcpStream) -> io::Result<bool> {
     let mut first = [0; 3];
-    while (1..first.len()).contains(&stream.peek(&mut first).await?) {
-        tokio::time::sleep(Duration::from_millis(5)).await;
+    loop {
+        let arrived = stream.peek(&mut first).await?;
+        let is_closed = arrived == 0;
+        if is_closed || arrived == first.len() {
+            return Ok(matches!(first, [TLS_HANDSHAKE_RECORD, TLS_MAJOR_VERSION, 1..=u8::MAX]));
+        }
+        tokio::time::sleep(PEEK_INTERVAL).await;
     }
-    Ok(matches!(first, [0x16, 3, 1..=u8::MAX]))
 }

@@ -1,32 +1,51 @@
 //! Divides the samples of the bus among the groups.
 //!
-//! The recorders of all groups receive every sample. Its *captor*, by the shard map, stores it or relays it to its owner. The other
-//! groups only note it in their logs, so that their recorders release it, and keep it on `standby` in case the captor missed it.
+//! The recorders of all groups receive every sample. Its *captor*, by the shard map, stores it or
+//! relays it to its owner. The other groups only note it in their logs, so that their recorders
+//! release it, and keep it on `standby` in case the captor missed it.
+//!
+//! A captured batch is an [`Offer`]. It has samples, or the rows that were made from them. Its
+//! decoded form, which can be split among groups, is a [`Load`].
 
 use std::collections::HashSet;
 use std::sync::Arc;
+use std::time::Instant;
 
 use parking_lot::Mutex;
 use tidewire_idl::{Sample, SampleInfo};
 use tidewire_store::replication::shards::GroupId;
 use tidewire_store::replication::{Captured, Change, Span};
-use tidewire_store::{StoreError, TopicId};
+use tidewire_store::{Store, StoreError, TopicId};
 
 use super::load::Load;
-use super::router::{Part, deadline};
+use super::router::{FailedPart, WritePart, write_deadline};
 use super::standby::Offer;
 use crate::command::{CommandHeader, Fence, InstanceEnd};
-use crate::proposer::Proposer;
+use crate::raft::share::Route;
+use crate::recorder::Recorder;
 use crate::rpc::SampleIds;
 
 /// The topics whose types other groups have been sent.
-pub type Announced = Mutex<HashSet<(GroupId, TopicId)>>;
+pub type AnnouncedTopics = Mutex<HashSet<(GroupId, TopicId)>>;
+
+/// Where a batch comes from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum BatchSource {
+    /// This recorder has taken it from the bus, and keeps it until the other captors have theirs.
+    Bus,
+    /// Another group hands it over, because this one has missed it.
+    OtherGroup,
+}
 
 impl SampleIds {
+    /// Adds a sample, by extending the last span if it is the next one of the same writer.
     fn add(&mut self, info: &SampleInfo) {
+        if info.sequence == 0 {
+            self.ends.push(InstanceEnd::of(info));
+            return;
+        }
         let next = Span::of(&info.writer, info.sequence);
         match self.spans.last_mut() {
-            _ if info.sequence == 0 => self.ends.push(InstanceEnd::of(info)),
             Some(span) if span.writer == next.writer && span.last + 1 == next.first => {
                 span.last = next.last;
             }
@@ -35,7 +54,7 @@ impl SampleIds {
     }
 }
 
-impl Proposer {
+impl Recorder {
     /// Commits what this recorder has captured, and returns the number of duplicates.
     pub fn capture(self: &Arc<Self>, captured: Captured) -> Result<u64, StoreError> {
         let (payload, from) = match captured {
@@ -43,76 +62,110 @@ impl Proposer {
             Captured::Rows { batch, from } => (batch, Some(from)),
         };
         let whole = || {
-            let (samples, from) = (from.is_none(), from.clone().unwrap_or_default());
-            Ok((CommandHeader { samples, from, ..Default::default() }, payload.clone()))
+            let header = CommandHeader {
+                samples: from.is_none(),
+                from: from.clone().unwrap_or_default(),
+                ..Default::default()
+            };
+            Ok((header, payload.clone()))
         };
-        if let Some(done) = self.propose_unsharded(whole)? {
-            return Ok(done.known);
+        if let Some(applied) = self.propose_unsharded(whole)? {
+            return Ok(applied.known);
         }
-        self.capture_share(Offer { payload: payload.into(), from, ..Offer::default() }, true)
+
+        let offer = Offer { payload: payload.into(), from, ..Offer::default() };
+        self.capture_share(offer, BatchSource::Bus)
     }
 
-    /// Commits the part that this group is the captor of. With `stands_by` the rest is kept until its captors have it.
+    /// Commits the part of a batch that this group is the captor of, and returns the number of
+    /// duplicates.
     pub(super) fn capture_share(
         self: &Arc<Self>,
         mut offer: Offer,
-        stands_by: bool,
+        source: BatchSource,
     ) -> Result<u64, StoreError> {
-        // An owner drops only the duplicates of what it was sent itself. If an offer overtook a batch that waits for a move, the old
-        // owner would get its samples from the one, and the new owner from the other.
-        let _capturing = self.groups.capturing.lock();
-        let (store, until, mut known) = (self.open_store()?, deadline(), 0);
-        let load = match &offer.from {
-            Some(from) => {
-                offer.ids.spans.clone_from(from);
-                Load::of_rows(&store, &offer.payload)?
+        // An owner drops only the duplicates of what it was sent itself. If an offer overtook a
+        // batch that waits for a move, the old owner would get its samples from the one, and the
+        // new owner from the other.
+        let _capturing = self.shard_state.capturing.lock();
+        let store = self.open_store()?;
+        let deadline = write_deadline();
+
+        let mut load = offer.decode(&store)?;
+        let mut duplicates = 0;
+        if let Some(from) = &offer.from {
+            offer.ids.spans.clone_from(from);
+        }
+        if let Load::Samples(samples) = &mut load {
+            duplicates = self.drop_committed(samples);
+            for (_, sample) in samples {
+                offer.ids.add(&sample.info);
             }
-            None => {
-                let mut samples = store.unpack(offer.payload.clone())?;
-                known = self.drop_committed(&mut samples);
-                samples.iter().for_each(|(_, sample)| offer.ids.add(&sample.info));
-                Load::Samples(samples)
-            }
-        };
-        let (own, map) = self.await_map(until, |_| false)?;
-        (offer.topics, offer.map) = (load.topics(), Some(map.clone()));
-        let mut by_captor = load.split(&map.captors, own, &self.groups.slots);
-        let mut mine = by_captor.remove(&own);
+        }
+
+        let Route { own_group, map } = self.await_any_map(deadline)?;
+        offer.topics = load.topics();
+        offer.map = Some(map.clone());
+        let mut by_captor = load.split(&map.captors, own_group, &self.shard_state.slots);
+        let own_part = by_captor.remove(&own_group);
+        // Every group stands in for a captor that has been removed.
         for (captor, load) in by_captor.extract_if(.., |captor, _| map.group(*captor).is_none()) {
             self.relay_for(captor, load)?;
         }
-        let done = loop {
-            let is_frozen = |map: &_| mine.as_ref().is_some_and(|load| load.is_frozen(map));
-            let (_, map) = self.await_map(until, is_frozen)?;
-            // Another recorder of this group may have overtaken it in the same way.
-            if let Some(Load::Samples(samples)) = &mut mine {
-                known += self.drop_committed(samples);
+
+        duplicates += self.commit_captured(&store, &offer, own_part, own_group, deadline)?;
+        if source == BatchSource::Bus {
+            self.shard_state.standby.watch(by_captor.into_keys().collect(), offer);
+        }
+        Ok(duplicates)
+    }
+
+    /// Relays what other groups own of `own_part`, and commits the rest with the ids of the whole
+    /// batch. It starts again if the map changes meanwhile, and returns the number of duplicates.
+    fn commit_captured(
+        self: &Arc<Self>,
+        store: &Store,
+        offer: &Offer,
+        mut own_part: Option<Load>,
+        own_group: GroupId,
+        deadline: Instant,
+    ) -> Result<u64, StoreError> {
+        let mut duplicates = 0;
+        loop {
+            let is_frozen = |map: &_| own_part.as_ref().is_some_and(|load| load.is_frozen(map));
+            let map = self.await_map(deadline, is_frozen)?.map;
+            // Another recorder of this group may have committed the samples during that wait.
+            if let Some(Load::Samples(samples)) = &mut own_part {
+                duplicates += self.drop_committed(samples);
             }
-            let mut by_owner = mine
-                .map(|load| load.split(&map.owners, own, &self.groups.slots))
+
+            let mut by_owner = own_part
+                .map(|load| load.split(&map.owners, own_group, &self.shard_state.slots))
                 .unwrap_or_default();
-            mine = by_owner.remove(&own);
-            // IMPORTANT: first. Once this group's log has the samples' ids, no recorder keeps them.
-            by_owner
-                .into_iter()
-                .for_each(|(owner, load)| self.groups.standby.relay(self, owner, (own, load)));
-            let head = CommandHeader {
+            own_part = by_owner.remove(&own_group);
+            // IMPORTANT: the relays come first. Once this group's log has the samples' ids, no
+            // recorder keeps them.
+            for (owner, load) in by_owner {
+                self.shard_state.standby.relay(self, owner, own_group, load);
+            }
+
+            let (fence, payload) = match &own_part {
+                Some(load) => (Fence::at_version(own_group, &map), load.encode(store)?),
+                // The ids alone hold under any map.
+                None => (Fence::any_version(own_group), Vec::new()),
+            };
+            let header = CommandHeader {
                 samples: offer.from.is_none(),
                 from: offer.ids.spans.clone(),
                 ends: offer.ids.ends.clone(),
-                fence: if mine.is_some() { Fence::at(own, &map) } else { Fence::any(own) },
+                fence,
                 ..Default::default()
             };
-            let payload = mine.as_ref().map(|load| load.encode(&store)).transpose()?;
-            let done = self.propose(head, payload.unwrap_or_default())?;
-            if !done.stale {
-                break done;
+            let applied = self.propose(header, payload)?;
+            if !applied.stale {
+                return Ok(duplicates + applied.known);
             }
-        };
-        if stands_by {
-            self.groups.standby.watch(by_captor.into_keys().collect(), offer);
         }
-        Ok(known + done.known)
     }
 
     /// Removes the samples that this group's log has, and returns their number.
@@ -124,20 +177,16 @@ impl Proposer {
     }
 
     /// Sends captured rows or samples to their owners, and returns the parts that failed.
-    pub(super) fn relay(
-        self: &Arc<Self>,
-        captor: GroupId,
-        mut load: Load,
-    ) -> Vec<(Load, StoreError)> {
+    pub(super) fn relay(self: &Arc<Self>, captor: GroupId, mut load: Load) -> Vec<FailedPart> {
         if let Err(error) = self.drop_stored_by_removed(captor, &mut load) {
-            return vec![(load, error)];
+            return vec![FailedPart { load, error }];
         }
-        let head = |part: Part<'_>| {
+        let header = |part: WritePart<'_>| {
             self.announce(part.group, &part.load.topics())?;
             let samples = matches!(part.load, Load::Samples(_));
             Ok(CommandHeader { samples, captor: Some(captor), ..Default::default() })
         };
-        self.send_to_owners(load, head).failed
+        self.send_to_owners(load, header).failed
     }
 
     /// Registers topics in another group, ahead of their samples.
@@ -146,7 +195,8 @@ impl Proposer {
         group: GroupId,
         topics: &[TopicId],
     ) -> Result<(), StoreError> {
-        let (store, announced) = (self.open_store()?, &self.groups.announced);
+        let store = self.open_store()?;
+        let announced = &self.shard_state.announced;
         for topic in topics {
             if announced.lock().contains(&(group, *topic)) {
                 continue;
@@ -154,7 +204,7 @@ impl Proposer {
             let meta = store.topics_from(topic.0 as usize).into_iter().next();
             let meta = meta.ok_or(StoreError::UnknownTopicId(topic.0))?;
             let change = Change::Topic { meta: Box::new((*meta).clone()) };
-            self.propose(CommandHeader::of_change(change, Fence::any(group)), Vec::new())?;
+            self.propose(CommandHeader::of_change(change, Fence::any_version(group)), Vec::new())?;
             announced.lock().insert((group, *topic));
         }
         Ok(())

@@ -1,4 +1,8 @@
 //! Deletions and changes of databases, which concern all groups.
+//!
+//! No transaction spans the groups. What creates something goes to the *coordinator* first, the
+//! group from which the others copy the databases that they lack. What removes something has to
+//! reach every group concerned, and fails if one is down.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -9,42 +13,50 @@ use tidewire_store::replication::Change;
 use tidewire_store::replication::shards::{GroupId, INTERNAL_DATABASE, ShardMap};
 use tidewire_store::{Rollup, StoreError, TableName};
 
-use super::link::{Link, Target};
-use super::router::deadline;
+use super::link::{GroupLink, Recipient};
+use super::router::write_deadline;
 use crate::command::{CommandHeader, Fence};
-use crate::proposer::Proposer;
+use crate::raft::share::Route;
+use crate::recorder::Recorder;
 use crate::rpc::{GroupRequest, GroupResponse};
+
+/// A removal starts again whenever the map changes, but at most this often.
+const MAX_ATTEMPTS: usize = 20;
 
 /// Whether each group sets a retention policy for itself.
 pub fn is_local_policy(database: &str, policy: &str) -> bool {
     database == INTERNAL_DATABASE || Rollup::is_one(&TableName::of(database, policy, ""))
 }
 
-impl Proposer {
+impl Recorder {
+    /// Commits a change of databases, policies, tables or topics in the groups that it concerns.
     pub fn change(self: &Arc<Self>, change: Change) -> Result<(), StoreError> {
-        let head = |fence| CommandHeader::of_change(change.clone(), fence);
-        if self.propose_unsharded(|| Ok((head(None), Vec::new())))?.is_some() {
+        let header = |fence| CommandHeader::of_change(change.clone(), fence);
+        if self.propose_unsharded(|| Ok((header(None), Vec::new())))?.is_some() {
             return Ok(());
         }
-        let (own, map) = self.await_map(deadline(), |_| false)?;
-        let commit = |group| self.propose(head(Fence::any(group)), Vec::new()).map(drop);
+
+        let Route { own_group, map } = self.await_any_map(write_deadline())?;
+        let commit = |group| self.propose(header(Fence::any_version(group)), Vec::new()).map(drop);
         match &change {
-            Change::Topic { .. } | Change::Delete { .. } => commit(own),
+            Change::Topic { .. } | Change::Delete { .. } => commit(own_group),
             Change::SetPolicy { database, name, .. } if is_local_policy(database, name) => {
-                commit(own)
+                commit(own_group)
             }
             // A group that misses it gets it from the coordinator.
             Change::CreateDatabase { .. } | Change::SetPolicy { .. } => {
-                let first = [map.coordinator(), own];
-                first[..if first[0] == own { 1 } else { 2 }]
-                    .iter()
-                    .copied()
-                    .try_for_each(commit)?;
-                self.offer_change(&change, map.ids().into_iter().filter(|it| !first.contains(it)));
+                let coordinator = map.coordinator();
+                commit(coordinator)?;
+                if own_group != coordinator {
+                    commit(own_group)?;
+                }
+                let mut others = map.ids();
+                others.retain(|group| *group != coordinator && *group != own_group);
+                self.offer_change(&change, others);
                 Ok(())
             }
             Change::DropDatabase { .. } | Change::DropPolicy { .. } | Change::DropTable { .. } => {
-                self.remove_everywhere(&head(None), &(i64::MIN..=i64::MAX), |map| Ok(map.ids()))
+                self.remove_everywhere(&header(None), &(i64::MIN..=i64::MAX), |map| Ok(map.ids()))
             }
         }
     }
@@ -55,31 +67,32 @@ impl Proposer {
         change: &Change,
         groups: impl IntoIterator<Item = GroupId>,
     ) {
-        let head = |group| CommandHeader::of_change(change.clone(), Fence::any(group));
-        self.propose_all(groups.into_iter().map(|group| (head(group), Vec::new())).collect());
+        let header = |group| CommandHeader::of_change(change.clone(), Fence::any_version(group));
+        self.propose_all(groups.into_iter().map(|group| (header(group), Vec::new())).collect());
     }
 
-    /// `resolved` is its effect on this recorder, for releases without predicates.
+    /// Commits a deletion in the groups that may have its rows. `resolved` is its effect on this
+    /// recorder, which is committed too for releases without predicates.
     pub fn delete(
         self: &Arc<Self>,
         deletion: Deletion,
         resolved: Vec<Change>,
     ) -> Result<(), StoreError> {
-        let head = CommandHeader { deletion: Some(deletion.clone()), ..Default::default() };
-        if self.propose_unsharded(|| Ok((head.clone(), Vec::new())))?.is_some() {
-            let repeat = |it| CommandHeader { repeats: true, ..CommandHeader::of_change(it, None) };
-            return resolved
-                .into_iter()
-                .try_for_each(|it| self.propose(repeat(it), Vec::new()).map(drop));
+        let header = CommandHeader { deletion: Some(deletion.clone()), ..Default::default() };
+        if self.propose_unsharded(|| Ok((header.clone(), Vec::new())))?.is_some() {
+            for change in resolved {
+                let header =
+                    CommandHeader { repeats: true, ..CommandHeader::of_change(change, None) };
+                self.propose(header, Vec::new())?;
+            }
+            return Ok(());
         }
+
         let times = deletion.first..=deletion.last;
-        self.remove_everywhere(&head, &times, |map| {
-            let owners =
-                map.owners.within(&times).flat_map(|(_, it)| it.owners.counts().into_keys());
-            let groups: Vec<GroupId> = match &*deletion.database {
-                INTERNAL_DATABASE => map.ids(),
-                _ => owners.collect::<BTreeSet<_>>().into_iter().collect(),
-            };
+        self.remove_everywhere(&header, &times, |map| {
+            // Every group has internal tables of its own.
+            let is_internal = &*deletion.database == INTERNAL_DATABASE;
+            let groups = if is_internal { map.ids() } else { owners_within(map, &times) };
             if deletion.targets.iter().any(|target| target.keeps_rollups) {
                 self.prepare_deletion(&deletion, groups.clone())?;
             }
@@ -87,59 +100,88 @@ impl Proposer {
         })
     }
 
+    /// Returns once the groups have built the rollups that a deletion keeps.
     fn prepare_deletion(
         self: &Arc<Self>,
         deletion: &Deletion,
         groups: Vec<GroupId>,
     ) -> Result<(), StoreError> {
         let request = GroupRequest::PrepareDeletion(deletion.clone());
-        let ask = move |link: Arc<Link>, group| {
+        let ask = move |link: Arc<GroupLink>, group| {
             let request = request.clone();
-            async move { link.ask(group, Target::Leader, request).await }
+            async move { link.ask(group, Recipient::Leader, request).await }
         };
-        let responses = self.wait(|own| async move { own.link.each(groups, ask).await });
-        responses.ok_or(StoreError::Closed)?.into_iter().try_for_each(|response| match response? {
-            GroupResponse::Done => Ok(()),
-            other => Err(StoreError::Option { option: "deletion", what: other.into_error() }),
-        })
+        let responses =
+            self.block_on(|recorder| async move { recorder.link.in_parallel(groups, ask).await });
+
+        for response in responses.ok_or(StoreError::Closed)? {
+            match response? {
+                GroupResponse::Done => {}
+                other => {
+                    return Err(StoreError::Option {
+                        option: "deletion",
+                        what: other.into_error(),
+                    });
+                }
+            }
+        }
+        Ok(())
     }
 
-    /// Commits a removal in several groups under one version of the map, in which none of its rows are moving. Otherwise a copy
-    /// could survive it.
+    /// Commits a removal in several groups under one version of the map, in which none of its rows
+    /// are moving. Otherwise a copy could survive it.
     pub(super) fn remove_everywhere(
         self: &Arc<Self>,
-        head: &CommandHeader,
+        header: &CommandHeader,
         times: &RangeInclusive<i64>,
-        groups: impl Fn(&ShardMap) -> Result<Vec<GroupId>, StoreError>,
+        choose_groups: impl Fn(&ShardMap) -> Result<Vec<GroupId>, StoreError>,
     ) -> Result<(), StoreError> {
         let is_moving = |map: &ShardMap| {
-            let moving = map.moving.as_ref().map(|it| &it.times);
-            moving.is_some_and(|it| it.start() <= times.end() && times.start() <= it.end())
+            let Some(moving) = &map.moving else { return false };
+            moving.times.start() <= times.end() && times.start() <= moving.times.end()
         };
         for _ in 0..MAX_ATTEMPTS {
-            let (_, map) = self.await_map(deadline(), is_moving)?;
-            let groups = groups(&map)?;
+            let map = self.await_map(write_deadline(), is_moving)?.map;
+            let groups = choose_groups(&map)?;
             // Nothing is removed while a group is known to be down.
-            let sync = |link: Arc<Link>, group| async move { link.sync(group).await };
-            let all = groups.clone();
-            let synced = self.wait(|own| async move { own.link.each(all, sync).await });
-            synced.ok_or(StoreError::Closed)?.into_iter().collect::<Result<(), _>>()?;
+            let to_sync = groups.clone();
+            let synced =
+                self.block_on(|recorder| async move { recorder.link.sync_groups(to_sync).await });
+            synced.ok_or(StoreError::Closed)??;
+
             // The coordinator is first, or the others would copy a dropped database from it again.
-            let (first, rest): (Vec<_>, _) =
-                groups.into_iter().partition(|it| *it == map.coordinator());
-            let commit = |groups: Vec<GroupId>| {
-                let head = |group| CommandHeader { fence: Fence::at(group, &map), ..head.clone() };
-                let commands = groups.into_iter().map(|group| (head(group), Vec::new())).collect();
-                let mut results = self.propose_all(commands).into_iter();
-                results.try_fold(true, |is_done, done| Ok::<_, StoreError>(!done?.stale && is_done))
-            };
-            if commit(first)? && commit(rest)? {
+            let (coordinator, others): (Vec<_>, _) =
+                groups.into_iter().partition(|group| *group == map.coordinator());
+            if self.commit_under(&map, header, coordinator)?
+                && self.commit_under(&map, header, others)?
+            {
                 return Ok(());
             }
         }
         Err(StoreError::Alone { what: "the shard map keeps changing".into() })
     }
+
+    /// Commits a command in several groups at the same time. Returns `false` if one of them has
+    /// skipped it, because it has another map.
+    fn commit_under(
+        self: &Arc<Self>,
+        map: &ShardMap,
+        header: &CommandHeader,
+        groups: Vec<GroupId>,
+    ) -> Result<bool, StoreError> {
+        let fenced =
+            |group| CommandHeader { fence: Fence::at_version(group, map), ..header.clone() };
+        let commands = groups.into_iter().map(|group| (fenced(group), Vec::new())).collect();
+        let outcomes: Vec<_> = self.propose_all(commands).into_iter().collect::<Result<_, _>>()?;
+        Ok(outcomes.iter().all(|applied| !applied.stale))
+    }
 }
 
-/// A removal starts again whenever the map changes.
-const MAX_ATTEMPTS: usize = 20;
+/// Returns the groups that own any rows of a time range, in ascending order.
+fn owners_within(map: &ShardMap, times: &RangeInclusive<i64>) -> Vec<GroupId> {
+    let mut owners = BTreeSet::new();
+    for (_, assignment) in map.owners.within(times) {
+        owners.extend(assignment.owners.counts().into_keys());
+    }
+    owners.into_iter().collect()
+}

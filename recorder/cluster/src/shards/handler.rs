@@ -1,87 +1,75 @@
-//! Handles the RPCs of other groups.
+//! Responds to the RPCs of other groups.
+//!
+//! A request can go wrong in two ways. After an `Err` the client tries another recorder of the
+//! group, which is also how it finds the leader. [`GroupResponse::Refused`] is final.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use tidewire_store::StoreError;
+use tidewire_store::deletion::Deletion;
 use tidewire_store::replication::shards::{GroupId, GroupStatus};
 use tokio::task::{block_in_place, spawn_blocking};
 use tokio::time::timeout;
 
-use super::admin::NOT_LEADER;
+use super::GroupError;
+use super::capture::BatchSource;
 use super::standby::Offer;
-use crate::error::text;
-use crate::proposer::{APPLY_TIMEOUT, Proposer};
-use crate::rpc::{GroupRequest, GroupResponse, Request, Response};
+use crate::raft::share::Route;
+use crate::recorder::{APPLY_TIMEOUT, Recorder};
+use crate::rpc::{GroupRequest, GroupResponse, Request, Response, SampleIds};
 
-/// Less than the client waits for a response.
+/// How long a deletion waits for its rollups. This is less than the client waits for a response.
 const ROLLUP_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// After an error the client tries another recorder of the group.
+/// Responds to one request. If `group` is set, this recorder must be in that group.
 pub async fn respond(
-    proposer: &Arc<Proposer>,
+    recorder: &Arc<Recorder>,
     group: Option<GroupId>,
     request: GroupRequest,
     body: Bytes,
-) -> Result<GroupResponse, String> {
-    let share = proposer.share.get();
-    match (group, &share) {
-        (Some(_), None) => return Err("it is waiting for the shard map".into()),
-        (Some(group), Some((own, _))) if group != *own => {
-            return Err("it is in another group".into());
+) -> Result<GroupResponse, GroupError> {
+    let share = recorder.share.get();
+    if let Some(group) = group {
+        let own_group = share.as_ref().ok_or(GroupError::WaitingForMap)?.own_group;
+        if group != own_group {
+            return Err(GroupError::OtherGroup);
         }
-        _ => {}
     }
-    let refused = |error| GroupResponse::Refused(text(error));
+
     Ok(match request {
-        GroupRequest::Find(newcomer) => proposer.find_group(newcomer).await?,
+        GroupRequest::Find(newcomer) => recorder.find_group(newcomer).await?,
         GroupRequest::Map { version } => {
-            let (_, applied) = share.ok_or("it has no shard map")?;
-            let newest =
-                Some(proposer.link.learn(applied.clone())).filter(|it| it.version > version);
-            GroupResponse::Map { applied: applied.version, newer: newest.as_deref().cloned() }
+            let applied = share.ok_or(GroupError::NoMap)?.map;
+            let newest = recorder.link.learn_map(applied.clone());
+            let newer = (newest.version > version).then(|| (*newest).clone());
+            GroupResponse::Map { applied: applied.version, newer }
         }
-        GroupRequest::Status => GroupResponse::Status(proposer.group_status().await?),
-        GroupRequest::Copy { version, starts } => proposer.poll_copy(version, starts).await,
+        GroupRequest::Status => GroupResponse::Status(recorder.group_status().await?),
+        GroupRequest::Copy { version, starts } => recorder.poll_copy(version, starts).await,
         GroupRequest::Columns { table, fields } => {
-            proposer.catch_up_briefly().await;
-            let columns = proposer.open_store().map_err(text)?.columns_of(&table.into(), &fields);
+            recorder.catch_up_briefly().await;
+            let columns = recorder.open_store()?.columns_of(&table.into(), &fields);
             GroupResponse::Columns(
-                columns.iter().map(|it| (it.name.to_string(), it.kind as u8)).collect(),
+                columns.iter().map(|column| (column.name.to_string(), column.kind as u8)).collect(),
             )
         }
         GroupRequest::CheckCorrection(request) => {
-            GroupResponse::Checked(proposer.poll_replicas(request).await)
+            GroupResponse::Checked(recorder.poll_replicas(request).await)
         }
-        _ if !proposer.is_leader() => return Err(NOT_LEADER.into()),
-        GroupRequest::Problem => GroupResponse::Problem(proposer.coordinator_problem()),
+
+        // Only the leader responds to the requests below.
+        _ if !recorder.is_leader() => return Err(GroupError::NotLeader),
+        GroupRequest::Problem => GroupResponse::Problem(recorder.coordinator_problem()),
         GroupRequest::Extents => {
-            let store = proposer.open_store().map_err(text)?;
+            let store = recorder.open_store()?;
             block_in_place(|| store.extents()).map_or_else(refused, GroupResponse::Extents)
         }
-        GroupRequest::PrepareDeletion(deletion) => {
-            let store = proposer.open_store().map_err(text)?;
-            match timeout(ROLLUP_TIMEOUT, spawn_blocking(move || store.prepare_deletion(&deletion)))
-                .await
-            {
-                Ok(prepared) => {
-                    prepared.map_err(text)?.map_or_else(refused, |()| GroupResponse::Done)
-                }
-                Err(_) => GroupResponse::Refused(
-                    "the rollups lack some of these rows; try again later".into(),
-                ),
-            }
-        }
-        GroupRequest::Seen(all) => {
-            let writers = proposer.writers.read();
-            let seen = all.iter().map(|ids| {
-                ids.spans.iter().all(|span| writers.has_span(span))
-                    && ids.ends.iter().all(|end| writers.has(&end.info()))
-            });
-            GroupResponse::Seen(seen.collect())
-        }
+        GroupRequest::PrepareDeletion(deletion) => build_kept_rollups(recorder, deletion).await?,
+        GroupRequest::Seen(batches) => GroupResponse::Seen(are_in_log(recorder, &batches)),
         GroupRequest::Unconfirmed { captor, age } => {
-            if proposer.groups.standby.longest_wait(captor) > age {
+            if recorder.shard_state.standby.longest_wait(captor) > age {
                 GroupResponse::Pending
             } else {
                 GroupResponse::Done
@@ -89,62 +77,91 @@ pub async fn respond(
         }
         GroupRequest::Offer { from } => {
             let offer = Offer { payload: body, from, ..Offer::default() };
-            block_in_place(|| proposer.capture_share(offer, false))
+            block_in_place(|| recorder.capture_share(offer, BatchSource::OtherGroup))
                 .map_or_else(refused, |_| GroupResponse::Done)
         }
         GroupRequest::Stored { after } => {
-            proposer.find_stored(body, after).await.map_or_else(refused, GroupResponse::Seen)
+            recorder.find_stored(body, after).await.map_or_else(refused, GroupResponse::Seen)
         }
         GroupRequest::Compare { request } => {
-            let comparison = proposer.comparison_requests.poll(request);
+            let comparison = recorder.comparison_requests.poll(request);
             comparison.map_or(GroupResponse::Pending, GroupResponse::Compared)
         }
-        GroupRequest::Add(newcomer) => proposer.add_group(newcomer).await?,
+        GroupRequest::Add(newcomer) => recorder.add_group(newcomer).await?,
         GroupRequest::Report { group, nodes, records } => {
-            proposer.take_report(group, nodes, records).await?
+            recorder.take_report(group, nodes, records).await?
         }
-        GroupRequest::Change(change) => proposer.change_group(change).await?,
+        GroupRequest::Change(change) => recorder.change_group(change).await?,
     })
 }
 
-impl Proposer {
-    /// One attempt at the leader of this recorder's group.
-    pub(super) async fn ask_leader(&self, request: GroupRequest) -> Result<GroupResponse, String> {
-        let (leader, address) = self.leader().ok_or("the cluster has no leader")?;
-        let address = if leader == self.node_id { &self.handshaker.name } else { &address };
-        match self
-            .peer(address)
-            .request(Request::Group { group: None, request: request.into() })
-            .await
-        {
+fn refused(error: StoreError) -> GroupResponse {
+    GroupResponse::Refused(error.to_string())
+}
+
+/// Builds the rollups that are to outlast the rows of a deletion.
+async fn build_kept_rollups(
+    recorder: &Recorder,
+    deletion: Deletion,
+) -> Result<GroupResponse, GroupError> {
+    let store = recorder.open_store()?;
+    let building = spawn_blocking(move || store.prepare_deletion(&deletion));
+    let Ok(built) = timeout(ROLLUP_TIMEOUT, building).await else {
+        let what = "the rollups lack some of these rows; try again later";
+        return Ok(GroupResponse::Refused(what.into()));
+    };
+    Ok(built?.map_or_else(refused, |()| GroupResponse::Done))
+}
+
+/// Returns for each batch whether this group's log has carried all its samples.
+fn are_in_log(recorder: &Recorder, batches: &[SampleIds]) -> Vec<bool> {
+    let writers = recorder.writers.read();
+    let is_in_log = |ids: &SampleIds| {
+        ids.spans.iter().all(|span| writers.has_span(span))
+            && ids.ends.iter().all(|end| writers.has(&end.info()))
+    };
+    batches.iter().map(is_in_log).collect()
+}
+
+impl Recorder {
+    /// Sends a request to the leader of this recorder's group, without a retry.
+    pub(super) async fn ask_leader(
+        &self,
+        request: GroupRequest,
+    ) -> Result<GroupResponse, GroupError> {
+        let leader = self.leader().ok_or(GroupError::NoLeader)?;
+        // The membership may still have an earlier address of this recorder.
+        let address =
+            if leader.node_id == self.node_id { &self.handshaker.address } else { &leader.address };
+
+        let request = Request::Group { group: None, request: request.into() };
+        match self.peer(address).request(request).await {
             Ok(Response::Group(response)) => Ok(*response),
-            other => Err(Response::error_text(other)),
+            other => Err(Response::error_of(other).into()),
         }
     }
 
-    /// Waits a moment for this recorder to apply its leader's log.
-    pub async fn catch_up_briefly(&self) {
-        if let Some(last) = self.leader_last_index().await {
-            self.wait_applied(last, APPLY_TIMEOUT).await;
-        }
-    }
-
+    /// Returns why the map does not change as it should, if this recorder is the coordinator.
     fn coordinator_problem(&self) -> Option<String> {
-        self.coordinated_map().and_then(|_| self.groups.problem.lock().clone())
+        self.coordinated_map()?;
+        self.shard_state.coordinator_problem.lock().clone()
     }
 
-    async fn group_status(&self) -> Result<GroupStatus, String> {
-        let (id, map) = self.share.get().ok_or("it has no shard map")?;
+    async fn group_status(&self) -> Result<GroupStatus, GroupError> {
+        let Route { own_group: id, map } = self.share.get().ok_or(GroupError::NoMap)?;
         let problem = async {
-            let response = timeout(APPLY_TIMEOUT, self.ask_leader(GroupRequest::Problem));
-            match Some(response).filter(|_| id == map.coordinator())?.await {
+            if id != map.coordinator() {
+                return None;
+            }
+            match timeout(APPLY_TIMEOUT, self.ask_leader(GroupRequest::Problem)).await {
                 Ok(Ok(GroupResponse::Problem(problem))) => problem,
                 _ => None,
             }
         };
         let (members, problem) = tokio::join!(self.members_with_damage(), problem);
-        let store = self.open_store().map_err(text)?;
-        let writes_per_s = self.groups.write_rate.per_second(store.written());
+
+        let store = self.open_store()?;
+        let writes_per_s = self.shard_state.write_rate.per_second(store.written());
         Ok(GroupStatus {
             id,
             members,

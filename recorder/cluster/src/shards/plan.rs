@@ -1,4 +1,11 @@
-//! What the coordinator does next. These functions depend on their arguments alone.
+//! Plans the next change of the shard map, for the coordinator. These functions depend on their
+//! arguments alone, and all times are in ns since the Unix epoch.
+//!
+//! - An *assignment* gives each hash slot an owner, for a range of times, its *epoch*.
+//! - A *move* replaces the assignment of some times. Writes to the rows that move wait meanwhile.
+//! - Owners change at multiples of the *period*. The one that has the present time is *open*.
+//! - A *window* is the time that one row of a rollup covers. `windows` are their lengths.
+//! - A *captor* is the group that takes a sample from the bus.
 
 use tidewire_store::replication::shards::{
     Assignment, Epochs, GroupId, MAX_WINDOW_WAIT_NS, Move, ShardMap, Sharding, common_multiple,
@@ -7,21 +14,42 @@ use tidewire_store::replication::shards::{
 
 /// Writes wait while their rows are copied, so a drain copies about this many rows at a time.
 const MAX_STEP_ROWS: u64 = 4_000_000;
-/// The current period moves only if it has at most this many rows. Otherwise it moves after its end.
+
+/// The current period moves only if it has at most this many rows. Otherwise it moves after its
+/// end.
 const MAX_OPEN_ROWS: u64 = 1_000_000;
+
 /// Captors change this far in the future, when all recorders have the new map.
 const CAPTOR_DELAY_NS: i64 = 5_000_000_000;
+
+/// Beyond this many epochs of captors, the oldest are dropped from the map.
 const MAX_CAPTOR_EPOCHS: usize = 16;
 
-/// The first time, the last time and the row count of a file.
-pub type Extent = (i64, i64, u64);
+/// The inclusive time range and the row count of a file.
+#[derive(Clone, Copy, Debug)]
+pub struct Extent {
+    pub first: i64,
+    pub last: i64,
+    pub rows: u64,
+}
+
+impl Extent {
+    fn overlaps(&self, start: i64, end: i64) -> bool {
+        self.first <= end && self.last >= start
+    }
+}
+
+/// A move has to wait until this time.
+#[derive(Debug, PartialEq, Eq)]
+pub struct PostponedUntil(pub i64);
 
 /// The times at which owners may change: the multiples of a length.
 #[derive(Clone, Copy, Debug)]
 pub struct Boundaries(i64);
 
 impl Boundaries {
-    /// For new rows: multiples of the period that keep the short windows whole. Longer ones are stored in two parts.
+    /// Returns the multiples of the period that keep the short windows whole. Longer ones are
+    /// stored in two parts.
     pub fn for_new_rows(period: i64, windows: &[i64]) -> Self {
         let mut windows = windows.to_vec();
         windows.sort_unstable();
@@ -35,15 +63,18 @@ impl Boundaries {
         Self(common_multiple(length, period))
     }
 
-    /// For stored rows: multiples of the period that cut no window. One whose rows have expired cannot be divided any more.
+    /// Returns the multiples of the period that cut no window, since one whose rows have expired
+    /// cannot be divided any more.
     pub fn for_stored_rows(period: i64, windows: &[i64]) -> Self {
         Self(windows.iter().copied().fold(period.max(1), common_multiple))
     }
 
+    /// Returns the last boundary up to `time`.
     fn floor(self, time: i64) -> i64 {
         time.saturating_sub(time.rem_euclid(self.0))
     }
 
+    /// Returns the first boundary after `time`.
     fn after(self, time: i64) -> i64 {
         self.floor(time).saturating_add(self.0)
     }
@@ -58,89 +89,121 @@ pub fn active(map: &ShardMap) -> Vec<GroupId> {
 pub fn wanted(map: &ShardMap, sharding: Option<Sharding>) -> Option<Assignment> {
     let last = map.owners.at(i64::MAX);
     let sharding = sharding.unwrap_or_else(|| last.sharding.clone());
-    Some(Assignment { sharding, owners: last.owners.balanced(&active(map)) })
-        .filter(|it| it != last)
+    let balanced = Assignment { sharding, owners: last.owners.balanced(&active(map)) };
+    (balanced != *last).then_some(balanced)
 }
 
 /// Changes the owners of new rows. Only rows with times in the future move.
 pub fn move_future(to: Assignment, extents: &[Extent], now: i64, boundaries: Boundaries) -> Move {
-    let newest = extents.iter().map(|(_, last, _)| *last).max();
-    Move { times: newest.map_or(i64::MIN, |it| boundaries.after(it.min(now)))..=i64::MAX, to }
+    let start = match extents.iter().map(|file| file.last).max() {
+        Some(newest) => boundaries.after(newest.min(now)),
+        // Without any stored row, the new owners get all times.
+        None => i64::MIN,
+    };
+    Move { times: start..=i64::MAX, to }
 }
 
-/// Moves the last change of owners that cuts a window of a newer rollup back to a boundary, unless windows are stored in parts.
+/// Moves the last change of owners that cuts a window of a newer rollup back to a boundary, unless
+/// windows are stored in parts.
 pub fn align(map: &ShardMap, windows: &[i64]) -> Option<Move> {
     if !windows_stay_whole(windows.iter().copied()) {
         return None;
     }
-    let windows = Boundaries::for_stored_rows(1, windows);
-    let change = map.owners.changes().rfind(|time| windows.floor(*time) != *time)?;
-    Some(Move { times: windows.floor(change)..=change - 1, to: map.owners.at(change).clone() })
+    let boundaries = Boundaries::for_stored_rows(1, windows);
+    let change = map.owners.changes().rfind(|time| boundaries.floor(*time) != *time)?;
+    Some(Move { times: boundaries.floor(change)..=change - 1, to: map.owners.at(change).clone() })
 }
 
-/// Refuses a move that would hold up current writes for long. The error is the time for which it waits.
-pub fn unless_open(step: Move, extents: &[Extent], now: i64) -> Result<Move, i64> {
-    let (start, end) = (*step.times.start(), *step.times.end());
-    let rows: u64 = extents.iter().filter(|it| it.0 <= end && it.1 >= start).map(|it| it.2).sum();
-    if step.times.contains(&now) && rows > MAX_OPEN_ROWS { Err(end + 1) } else { Ok(step) }
+/// Postpones a move that would hold up current writes for long, until its times are over.
+pub fn unless_open(step: Move, extents: &[Extent], now: i64) -> Result<Move, PostponedUntil> {
+    let (start, end) = step.times.clone().into_inner();
+    let rows: u64 =
+        extents.iter().filter(|file| file.overlaps(start, end)).map(|file| file.rows).sum();
+    if step.times.contains(&now) && rows > MAX_OPEN_ROWS {
+        return Err(PostponedUntil(end + 1));
+    }
+    Ok(step)
 }
 
 /// The draining groups that still own something.
 pub fn draining(map: &ShardMap) -> Vec<GroupId> {
-    let draining = map.groups.iter().filter(|it| it.draining && map.owns_anything(it.id));
+    let draining = map.groups.iter().filter(|group| group.draining && map.owns_anything(group.id));
     draining.map(|group| group.id).collect()
 }
 
-/// The next step of a drain, by the files of the draining groups. The error is the time for which it waits.
+/// Plans the next step of a drain, which moves the oldest rows first. `extents` are the files of
+/// the draining groups.
 pub fn drain_step(
     map: &ShardMap,
     extents: &[Extent],
     now: i64,
     boundaries: Boundaries,
-) -> Result<Move, i64> {
-    let (draining, heirs) = (draining(map), &map.owners.at(i64::MAX).owners);
-    let mut epochs = map.owners.all();
-    let (times, from) =
-        epochs.find(|(_, it)| draining.iter().any(|group| it.owners.has(*group))).ok_or(now)?;
+) -> Result<Move, PostponedUntil> {
+    let draining = draining(map);
+    let (times, from) = map
+        .owners
+        .all()
+        .find(|(_, assignment)| draining.iter().any(|group| assignment.owners.has(*group)))
+        .ok_or(PostponedUntil(now))?;
     let (start, mut end) = times.into_inner();
-    let mut files: Vec<_> = extents.iter().filter(|it| it.0 <= end && it.1 >= start).collect();
-    files.sort_unstable_by_key(|(_, last, _)| *last);
-    let mut rows = 0;
-    let full = files.iter().find(|file| {
-        rows += file.2;
-        rows >= MAX_STEP_ROWS
-    });
-    end = full.map_or(end, |(_, last, _)| end.min(boundaries.after(*last) - 1));
-    let open = boundaries.floor(now);
-    let open_rows: u64 = files.iter().filter(|it| it.1 >= open).map(|(.., rows)| rows).sum();
-    if (start..=end).contains(&now) && open_rows > MAX_OPEN_ROWS {
-        if open <= start {
-            return Err(boundaries.after(now).min(end.saturating_add(1)));
-        }
-        end = open - 1;
+
+    let mut files: Vec<_> = extents.iter().filter(|file| file.overlaps(start, end)).collect();
+    files.sort_unstable_by_key(|file| file.last);
+    if let Some(last) = end_of_full_step(&files) {
+        end = end.min(boundaries.after(last) - 1);
     }
+
+    // A step stops before a large open period, and waits if nothing else is left.
+    let open_start = boundaries.floor(now);
+    let open_rows: u64 =
+        files.iter().filter(|file| file.last >= open_start).map(|file| file.rows).sum();
+    if (start..=end).contains(&now) && open_rows > MAX_OPEN_ROWS {
+        if open_start <= start {
+            return Err(PostponedUntil(boundaries.after(now).min(end.saturating_add(1))));
+        }
+        end = open_start - 1;
+    }
+
+    // Each slot goes to the group that gets its new rows.
+    let heirs = &map.owners.at(i64::MAX).owners;
     let owners =
         from.owners.map(|slot, old| if draining.contains(&old) { heirs.of(slot) } else { old });
     Ok(Move { times: start..=end, to: Assignment { sharding: from.sharding.clone(), owners } })
 }
 
-/// The captors that the map should have, if it has others: in future the owners, or a stand-in for one that does not record.
+/// Returns the time by which files, sorted by their ends, have enough rows for one step.
+fn end_of_full_step(files: &[&Extent]) -> Option<i64> {
+    let mut rows = 0;
+    for file in files {
+        rows += file.rows;
+        if rows >= MAX_STEP_ROWS {
+            return Some(file.last);
+        }
+    }
+    None
+}
+
+/// Returns the captors that the map should have, if it has others. In future each owner captures
+/// its own samples, and a group that records topics does so for one that does not.
 pub fn captors(map: &ShardMap, now: i64) -> Option<Epochs> {
     let recording: Vec<GroupId> =
-        map.groups.iter().filter(|it| it.records).map(|it| it.id).collect();
+        map.groups.iter().filter(|group| group.records).map(|group| group.id).collect();
     let captor = |owner: GroupId| match recording.binary_search(&owner) {
         Err(_) if !recording.is_empty() => recording[usize::from(owner) % recording.len()],
         _ => owner,
     };
+
     let mut captors = map.captors.clone();
-    for (times, it) in map.owners.within(&(now.saturating_add(CAPTOR_DELAY_NS)..=i64::MAX)) {
-        let owners = it.owners.map(|_, owner| captor(owner));
-        captors.set(&times, Assignment { sharding: it.sharding.clone(), owners });
+    for (times, assignment) in map.owners.within(&(now.saturating_add(CAPTOR_DELAY_NS)..=i64::MAX))
+    {
+        let owners = assignment.owners.map(|_, owner| captor(owner));
+        captors.set(&times, Assignment { sharding: assignment.sharding.clone(), owners });
     }
-    (captors != map.captors).then(|| {
-        captors.truncate(MAX_CAPTOR_EPOCHS);
-        captors
-    })
+    if captors == map.captors {
+        return None;
+    }
+    captors.truncate(MAX_CAPTOR_EPOCHS);
+    Some(captors)
 }
 
 #[cfg(test)]
@@ -151,6 +214,10 @@ mod tests {
 
     const HOUR: i64 = 3_600_000_000_000;
     const NOW: i64 = 100 * HOUR + 7;
+
+    fn file(first: i64, last: i64, rows: u64) -> Extent {
+        Extent { first, last, rows }
+    }
 
     fn hourly() -> Boundaries {
         Boundaries::for_new_rows(HOUR, &[])
@@ -170,10 +237,10 @@ mod tests {
         let to = || two_groups().owners.at(0).clone();
         let start = |extents: &[Extent], at| *move_future(to(), extents, NOW, at).times.start();
         assert_eq!(start(&[], hourly()), i64::MIN);
-        assert_eq!(start(&[(0, 5 * HOUR, 1)], hourly()), 6 * HOUR);
-        assert_eq!(start(&[(0, i64::MAX, 1)], hourly()), 101 * HOUR);
+        assert_eq!(start(&[file(0, 5 * HOUR, 1)], hourly()), 6 * HOUR);
+        assert_eq!(start(&[file(0, i64::MAX, 1)], hourly()), 101 * HOUR);
         let with_daily_rollups = Boundaries::for_new_rows(HOUR, &[60, 24 * HOUR]);
-        assert_eq!(start(&[(0, 5 * HOUR, 1)], with_daily_rollups), 24 * HOUR);
+        assert_eq!(start(&[file(0, 5 * HOUR, 1)], with_daily_rollups), 24 * HOUR);
         assert!(wanted(&two_groups(), None).is_none());
     }
 
@@ -182,14 +249,14 @@ mod tests {
         let mut map = two_groups();
         map.groups[1].draining = true;
         let files: Vec<Extent> =
-            (96..=100).map(|at| (at * HOUR, at * HOUR + 5, 2_000_000)).collect();
+            (96..=100).map(|hour| file(hour * HOUR, hour * HOUR + 5, 2_000_000)).collect();
         map.moving = Some(move_future(wanted(&map, None).unwrap(), &files, NOW, hourly()));
         let mut ends = Vec::new();
         let waits_for = loop {
             map.finish_move();
             match drain_step(&map, &files, NOW, hourly()) {
                 Ok(step) => ends.push((map.moving.insert(step).times.end() + 1) / HOUR),
-                Err(time) => break time,
+                Err(PostponedUntil(time)) => break time,
             }
         };
         assert_eq!((ends, waits_for), (vec![98, 100], 101 * HOUR));
@@ -204,8 +271,9 @@ mod tests {
         map.owners.set(&(101 * HOUR..=i64::MAX), two_groups().owners.at(0).clone());
         assert!(align(&map, &[HOUR]).is_none() && align(&map, &[HOUR, 168 * HOUR]).is_none());
         let days = &[HOUR, 24 * HOUR];
-        let (step, large) = (align(&map, days).unwrap(), [(0, NOW, 2_000_000)]);
-        assert_eq!(unless_open(step.clone(), &large, NOW), Err(101 * HOUR));
+        let step = align(&map, days).unwrap();
+        let large = [file(0, NOW, 2_000_000)];
+        assert_eq!(unless_open(step.clone(), &large, NOW), Err(PostponedUntil(101 * HOUR)));
         map.moving = unless_open(step, &large, 101 * HOUR).ok();
         map.finish_move();
         assert_eq!(map.owners.changes().collect::<Vec<_>>(), [96 * HOUR]);
@@ -215,7 +283,7 @@ mod tests {
     #[test]
     fn long_windows_postpone_neither_new_owners_nor_a_drain() {
         let windows = [7, 30, 365].map(|days| days * 24 * HOUR);
-        let files = [(90 * HOUR, 95 * HOUR, 5_000_000), (96 * HOUR, NOW, 2_000_000)];
+        let files = [file(90 * HOUR, 95 * HOUR, 5_000_000), file(96 * HOUR, NOW, 2_000_000)];
         let mut map = two_groups();
         map.groups[1].draining = true;
         let for_new_rows = Boundaries::for_new_rows(HOUR, &windows);
@@ -229,7 +297,7 @@ mod tests {
         map.moving = step(&map, NOW).ok();
         assert_eq!(map.cuts(), [0, 101 * HOUR].into(), "no stored window is cut");
         map.finish_move();
-        assert_eq!(step(&map, NOW), Err(101 * HOUR));
+        assert_eq!(step(&map, NOW), Err(PostponedUntil(101 * HOUR)));
         map.moving = step(&map, 101 * HOUR).ok();
         map.finish_move();
         assert!(draining(&map).is_empty());

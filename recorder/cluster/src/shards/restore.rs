@@ -1,4 +1,9 @@
 //! Commits the parts of a restore in the groups that own them.
+//!
+//! A restore adds another recording to a running cluster. Its client sends that in *parts*: rows,
+//! samples, rollups, or *marks*, which say where rollups stand for rows that have expired. A part
+//! may be sent twice. Rows overwrite themselves, but for samples and rollups the owner is first
+//! asked what it has already.
 
 use std::sync::Arc;
 
@@ -8,20 +13,24 @@ use tidewire_store::replication::shards::{GroupId, ShardMap};
 use tidewire_store::{StoreError, TopicId};
 use tokio::task::block_in_place;
 
-use super::link::Target;
+use super::link::Recipient;
 use super::load::Load;
-use super::router::{Route, deadline};
+use super::router::write_deadline;
 use super::slots::SlotCache;
 use crate::command::{CommandHeader, Fence};
-use crate::proposer::{APPLY_TIMEOUT, Proposer};
+use crate::raft::share::Route;
+use crate::recorder::{APPLY_TIMEOUT, Recorder};
 use crate::rpc::{GroupRequest, GroupResponse};
 
-impl Proposer {
-    /// It fails if the owners change meanwhile. The client then sends the part again.
+impl Recorder {
+    /// Commits one part. It fails if the owners change meanwhile, and the client then sends the
+    /// part again.
     pub fn restore(self: &Arc<Self>, part: Part) -> Result<(), StoreError> {
         let store = self.open_store()?;
-        let route = self.await_route(deadline(), |map| map.moving.is_some())?;
-        let kind: fn(Bytes) -> Part = match &part {
+        let route = self.await_route(write_deadline(), |map| map.moving.is_some())?;
+
+        // The part is decoded and split, and each group's share becomes a part of this kind again.
+        let new_part: fn(Bytes) -> Part = match &part {
             Part::Rollups(_) | Part::RollupsOfTopic(_) => Part::Rollups,
             Part::Samples(_) => Part::Samples,
             Part::Description(_) | Part::Rows(_) => Part::Rows,
@@ -42,12 +51,16 @@ impl Proposer {
         if load.len() == 0 {
             return Ok(());
         }
-        let Some((own, map)) = route else {
-            return self.restore_in_group(kind(load.encode(&store)?.into()), None);
+
+        let Some(Route { own_group, map }) = route else {
+            return self.restore_in_group(new_part(load.encode(&store)?.into()), None);
         };
-        for (group, load) in load.split(&map.owners, own, &slots) {
+        for (group, load) in load.split(&map.owners, own_group, &slots) {
             self.announce(group, &load.topics())?;
-            self.restore_in_group(kind(load.encode(&store)?.into()), Fence::at(group, &map))?;
+            self.restore_in_group(
+                new_part(load.encode(&store)?.into()),
+                Fence::at_version(group, &map),
+            )?;
             self.check_membership(group)?;
         }
         Ok(())
@@ -59,7 +72,6 @@ impl Proposer {
         part: Part,
         fence: Option<Fence>,
     ) -> Result<(), StoreError> {
-        let head = CommandHeader { fence, moved: true, ..Default::default() };
         let is_stored = match part {
             Part::Rows(_) => Vec::new(),
             _ => {
@@ -68,11 +80,14 @@ impl Proposer {
             }
         };
         let missing = self.open_store()?.without_stored(&part, &is_stored)?;
-        let head = CommandHeader { samples: matches!(part, Part::Samples(_)), ..head };
-        self.commit_restored(head, missing).map(drop)
+
+        let samples = matches!(part, Part::Samples(_));
+        let header = CommandHeader { fence, moved: true, samples, ..Default::default() };
+        self.commit_restored(header, missing).map(drop)
     }
 
-    /// Commits an empty command and returns its index. Earlier attempts that are committed and not applied yet precede it.
+    /// Commits an empty command and returns its index. Earlier attempts that are committed and not
+    /// applied yet precede it.
     pub(super) fn commit_barrier(
         self: &Arc<Self>,
         fence: Option<Fence>,
@@ -80,47 +95,56 @@ impl Proposer {
         self.commit_restored(CommandHeader { fence, moved: true, ..Default::default() }, Vec::new())
     }
 
+    /// Commits the marks of a table or topic in every group that owns anything.
     fn restore_marks(
         self: &Arc<Self>,
         restored: RestoredMarks,
         route: Option<Route>,
     ) -> Result<(), StoreError> {
-        let head = CommandHeader {
+        let header = CommandHeader {
             marks: Some(restored.marks.clone().into()),
             moved: true,
             ..Default::default()
         };
-        let Some((_, map)) = route else { return self.commit_restored(head, Vec::new()).map(drop) };
+        let Some(Route { map, .. }) = route else {
+            return self.commit_restored(header, Vec::new()).map(drop);
+        };
         if !restored.marks.has_rollups() {
-            // The groups that get rows learn the columns from them, and the others have no use for the table.
+            // The groups that get rows learn the columns from them, and the others have no use for
+            // the table.
             return Ok(());
         }
         require_undivided(&restored, &map)?;
-        let topics = (0..).map(TopicId).zip(self.open_store()?.topics_from(0));
-        let topics = topics.filter(|(_, meta)| Some(&*meta.name) == restored.marks.topic());
-        let topics: Vec<TopicId> = topics.map(|(id, _)| id).collect();
+
+        let topics: Vec<TopicId> = (0..)
+            .map(TopicId)
+            .zip(self.open_store()?.topics_from(0))
+            .filter(|(_, meta)| Some(&*meta.name) == restored.marks.topic())
+            .map(|(id, _)| id)
+            .collect();
         for group in map.ids().into_iter().filter(|group| map.owns_anything(*group)) {
             self.announce(group, &topics)?;
-            let head = CommandHeader { fence: Fence::at(group, &map), ..head.clone() };
-            self.commit_restored(head, Vec::new())?;
+            let header = CommandHeader { fence: Fence::at_version(group, &map), ..header.clone() };
+            self.commit_restored(header, Vec::new())?;
         }
         Ok(())
     }
 
-    /// Returns the index of its entry.
+    /// Commits a command and returns the index of its entry. It fails if the group has another map.
     fn commit_restored(
         self: &Arc<Self>,
-        head: CommandHeader,
+        header: CommandHeader,
         payload: Vec<u8>,
     ) -> Result<u64, StoreError> {
-        let done = self.propose(head, payload)?;
-        if done.stale {
+        let applied = self.propose(header, payload)?;
+        if applied.stale {
             return Err(StoreError::Alone { what: "the shard map has changed".into() });
         }
-        Ok(done.index)
+        Ok(applied.index)
     }
 
-    /// For each sample or window of a part, whether a group has it once it has applied an entry.
+    /// Returns for each sample or window of a part whether a group has it, once that has applied
+    /// the entry `after`. Without a group, this recorder looks itself.
     pub(super) fn ask_stored(
         self: &Arc<Self>,
         part: &Part,
@@ -128,12 +152,12 @@ impl Proposer {
         after: u64,
     ) -> Result<Vec<bool>, StoreError> {
         let body = Bytes::from(part.encode());
-        let response = self.wait(|own| async move {
-            let Some(group) = group else { return own.find_stored(body, after).await };
+        let response = self.block_on(|recorder| async move {
+            let Some(group) = group else { return recorder.find_stored(body, after).await };
             let request = GroupRequest::Stored { after };
-            match own.link.ask_with(group, Target::Leader, request, &body).await? {
+            match recorder.link.ask_with(group, Recipient::Leader, request, &body).await? {
                 GroupResponse::Seen(is_stored) => Ok(is_stored),
-                other => Err(own.link.unavailable(group, other.into_error())),
+                other => Err(recorder.link.unavailable(group, other.into_error())),
             }
         });
         response.ok_or(StoreError::Closed)?
@@ -153,12 +177,14 @@ impl Proposer {
     }
 }
 
-/// The group after a change of owners would roll up the remaining rows of a window a second time.
+/// Fails if the owners change within a window that must stay whole. The later owner would roll up
+/// the remaining rows of that window a second time.
 fn require_undivided(restored: &RestoredMarks, map: &ShardMap) -> Result<(), StoreError> {
     let divides = |cut: &i64| restored.undivided.overlaps(&(*cut..cut.saturating_add(1)));
     let Some(cut) = map.cuts().into_iter().find(divides) else { return Ok(()) };
     let time = jiff::Timestamp::from_nanosecond(cut.into()).unwrap_or_default();
     Err(invalid(format!(
-        "the owners of rows change at {time}, within a window of a rollup whose rows have partly expired: restore it into a folder instead"
+        "the owners of rows change at {time}, within a window of a rollup whose rows have partly \
+         expired: restore it into a folder instead"
     )))
 }

@@ -1,54 +1,64 @@
-//! Shows and changes the placement, for `tidewire cluster`.
+//! Shows and changes the *placement*, for `tidewire cluster`: which recorders store each volume of
+//! old data.
+//!
+//! Operators name recorders by address, and the Raft log names them by node id. A change is
+//! validated here, since a command cannot be refused once it is in the log.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use tidewire_store::replication::{MembershipError, Placement, PlacementChange, VolumePlacement};
+use tidewire_store::replication::{
+    Member, MembershipError, Placement, PlacementChange, VolumePlacement,
+};
 use tidewire_store::volumes::{Content, VolumeState};
 
-use super::{PlacedVolume, PlacementCommand};
-use crate::proposer::Proposer;
+use super::PlacementCommand;
+use crate::recorder::Recorder;
 
-impl Proposer {
-    pub fn shares(&self) -> Placement {
+impl Recorder {
+    /// Lists the settings, and each volume that is not lost with its content and its replicas.
+    pub fn describe_placement(&self) -> Placement {
         let placement = self.volumes.placement.read().clone();
         let addresses: HashMap<u64, String> = self.addresses();
-        let own = self.store.upgrade().map(|store| store.volumes()).unwrap_or_default();
-        let own: HashMap<u64, Content> =
-            own.into_iter().map(|own| (own.volume.id, own.content)).collect();
-        let share = |(id, placed): (&u64, &PlacedVolume)| {
+        let contents: HashMap<u64, Content> = self
+            .local_volumes()
+            .into_iter()
+            .map(|state| (state.volume.id, state.content))
+            .collect();
+
+        let mut volumes = Vec::new();
+        for (id, placed) in placement.volumes.iter().filter(|(_, placed)| !placed.lost) {
             let Content { first, last, rows, samples, bytes, .. } =
-                own.get(id).copied().unwrap_or_default();
+                contents.get(id).copied().unwrap_or_default();
             let keepers =
-                placed.replicas.iter().filter_map(|it| addresses.get(it)).cloned().collect();
-            VolumePlacement { volume: *id, first, last, rows, samples, bytes, keepers }
-        };
-        let volumes = placement.volumes.iter().filter(|(_, it)| !it.lost).map(share).collect();
+                placed.replicas.iter().filter_map(|node| addresses.get(node)).cloned().collect();
+            volumes.push(VolumePlacement {
+                volume: *id,
+                first,
+                last,
+                rows,
+                samples,
+                bytes,
+                keepers,
+            });
+        }
         Placement { copies: placement.copies, after_s: placement.after_s, volumes }
     }
 
-    fn addresses(&self) -> HashMap<u64, String> {
-        self.membership().nodes().map(|(id, node)| (*id, node.addr.clone())).collect()
-    }
-
     /// Validates a change and proposes it.
-    pub fn arrange(self: &Arc<Self>, change: PlacementChange) -> Result<(), MembershipError> {
-        let members = self.wait(|own| async move { own.members().await }).unwrap_or_default();
-        let impossible = |what| Err(MembershipError::Impossible(what));
-        if let Some(old) = members.iter().find(|it| it.answers && it.volumes.is_none()) {
+    pub fn change_placement(
+        self: &Arc<Self>,
+        change: PlacementChange,
+    ) -> Result<(), MembershipError> {
+        let members = self.members_blocking();
+        if let Some(old) = members.iter().find(|member| member.answers && member.volumes.is_none())
+        {
             let what =
                 format!("{} runs an older release, which does not support this", old.address);
             return impossible(what);
         }
+
         let addresses = self.addresses();
-        let node = |address: String| {
-            let known = addresses.iter().find(|(_, known)| **known == address);
-            known.map(|(node, _)| *node).ok_or_else(|| {
-                let mut known: Vec<&str> = addresses.values().map(String::as_str).collect();
-                known.sort_unstable();
-                MembershipError::Unknown { address, known: known.join(", ") }
-            })
-        };
         let command = match change {
             PlacementChange::All { copies: Some(0), .. } => {
                 return impossible("a volume needs a replica: copies must be at least 1".into());
@@ -57,50 +67,101 @@ impl Proposer {
                 PlacementCommand::Configure { copies, after_s }
             }
             PlacementChange::Drain { address, stays } => {
-                PlacementCommand::Drain { node: node(address)?, stays }
+                PlacementCommand::Drain { node: node_at(&addresses, &address)?, stays }
             }
             PlacementChange::GiveUp { volume } => {
-                if !self.volumes.placement.read().volumes.contains_key(&volume) {
-                    return Err(unknown(volume));
-                }
-                if let Some(silent) = members.iter().find(|it| !it.answers) {
-                    return impossible(format!(
-                        "{} may have it: start it, or remove it if it is permanently lost (tidewire cluster remove)",
-                        silent.address
-                    ));
-                }
-                let own = self.store.upgrade().map(|store| store.volumes()).unwrap_or_default();
-                let is_here = |it: &VolumeState| it.volume.id == volume && it.volume.away.is_none();
-                if own.iter().any(is_here) || self.remote_files(volume).is_ok() {
-                    return impossible(format!(
-                        "volume {volume} is available: there is nothing to give up"
-                    ));
-                }
+                self.require_lost(volume, &members)?;
                 PlacementCommand::GiveUp { volume }
             }
             PlacementChange::Move { volume, from, to } => {
-                let (old, new) = (node(from.clone())?, node(to.clone())?);
-                let placed = self.volumes.placement.read().volumes.get(&volume).cloned();
-                let mut replicas = placed.ok_or_else(|| unknown(volume))?.replicas;
-                if old == new {
-                    return impossible(format!("{from} is named twice"));
-                }
-                if !replicas.remove(&old) {
-                    return impossible(format!("{from} has no replica of volume {volume}"));
-                }
-                if !replicas.insert(new) {
-                    return impossible(format!("{to} already has a replica of volume {volume}"));
-                }
-                PlacementCommand::Assign { volume, replicas }
+                self.plan_move(volume, &from, &to, &addresses)?
             }
         };
-        let alone =
-            || MembershipError::Alone(self.trouble().unwrap_or_else(|| "no response".into()));
-        self.propose_placement(command).then_some(()).ok_or_else(alone)
+
+        if !self.propose_placement(command) {
+            let reason = self.why_unwritable().unwrap_or_else(|| "no response".into());
+            return Err(MembershipError::Alone(reason));
+        }
+        Ok(())
+    }
+
+    /// Fails unless all members respond, and none of them serves the volume.
+    fn require_lost(
+        self: &Arc<Self>,
+        volume: u64,
+        members: &[Member],
+    ) -> Result<(), MembershipError> {
+        if !self.volumes.placement.read().volumes.contains_key(&volume) {
+            return Err(unknown_volume(volume));
+        }
+        if let Some(silent) = members.iter().find(|member| !member.answers) {
+            return impossible(format!(
+                "{} may have it: start it, or remove it if it is permanently lost (tidewire \
+                 cluster remove)",
+                silent.address
+            ));
+        }
+
+        let is_here =
+            |state: &VolumeState| state.volume.id == volume && state.volume.away.is_none();
+        if self.local_volumes().iter().any(is_here) || self.remote_files(volume).is_ok() {
+            return impossible(format!(
+                "volume {volume} is available: there is nothing to give up"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns the command that moves one replica of a volume between two addresses.
+    fn plan_move(
+        &self,
+        volume: u64,
+        from: &str,
+        to: &str,
+        addresses: &HashMap<u64, String>,
+    ) -> Result<PlacementCommand, MembershipError> {
+        let old = node_at(addresses, from)?;
+        let new = node_at(addresses, to)?;
+        let placed = self.volumes.placement.read().volumes.get(&volume).cloned();
+        let mut replicas = placed.ok_or_else(|| unknown_volume(volume))?.replicas;
+
+        if old == new {
+            return impossible(format!("{from} is named twice"));
+        }
+        if !replicas.remove(&old) {
+            return impossible(format!("{from} has no replica of volume {volume}"));
+        }
+        if !replicas.insert(new) {
+            return impossible(format!("{to} already has a replica of volume {volume}"));
+        }
+        Ok(PlacementCommand::Assign { volume, replicas })
+    }
+
+    /// Returns the address of each member, by its node id.
+    fn addresses(&self) -> HashMap<u64, String> {
+        self.membership().nodes().map(|(id, node)| (*id, node.addr.clone())).collect()
+    }
+
+    /// Returns the volumes that the store knows, including those that it has offloaded.
+    fn local_volumes(&self) -> Vec<VolumeState> {
+        self.store.upgrade().map(|store| store.volumes()).unwrap_or_default()
     }
 }
 
-fn unknown(volume: u64) -> MembershipError {
+fn node_at(addresses: &HashMap<u64, String>, address: &str) -> Result<u64, MembershipError> {
+    if let Some((node, _)) = addresses.iter().find(|(_, known)| *known == address) {
+        return Ok(*node);
+    }
+    let mut known: Vec<&str> = addresses.values().map(String::as_str).collect();
+    known.sort_unstable();
+    Err(MembershipError::Unknown { address: address.to_owned(), known: known.join(", ") })
+}
+
+fn impossible<T>(what: String) -> Result<T, MembershipError> {
+    Err(MembershipError::Impossible(what))
+}
+
+fn unknown_volume(volume: u64) -> MembershipError {
     MembershipError::Impossible(format!(
         "there is no volume {volume}: see tidewire cluster volumes"
     ))

@@ -1,4 +1,8 @@
 //! Reads volumes that this recorder does not store from its peers.
+//!
+//! A peer first lists the files of a volume. Each becomes a [`PeerFile`], which the store reads
+//! like a local one, and which fetches only the *pages* that are read. Lists and pages are cached.
+//! Everything here blocks, so it runs outside the async runtime's tasks.
 
 use std::collections::{HashMap, VecDeque};
 use std::io;
@@ -11,7 +15,7 @@ use parking_lot::Mutex;
 use tidewire_store::volumes::{Item, ReadAt, RemoteFile, RemoteFiles};
 
 use super::serve::is_from_tier;
-use crate::proposer::Proposer;
+use crate::recorder::Recorder;
 use crate::rpc::{Request, Response};
 
 const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
@@ -31,143 +35,212 @@ const MAX_CACHED_PAGES: usize = 128;
 /// How long it is cached that no peer serves a volume.
 const UNAVAILABLE_PERIOD: Duration = Duration::from_secs(2);
 
+/// A prime, by which each recorder and volume get another order of peers.
+const PEER_ORDER_MODULUS: u64 = 1009;
+
 static NEXT_FILE_ID: AtomicU64 = AtomicU64::new(0);
 
 /// Cached lists and pages of remote files.
 #[derive(Debug, Default)]
 pub struct RemoteCache {
-    known: Mutex<HashMap<u64, Slot>>,
-    /// By file and page number, the most recently used last.
-    pages: Mutex<VecDeque<((u64, u64), Bytes)>>,
-    /// Why no peer serves a volume.
-    refused: Mutex<HashMap<u64, (Instant, Unavailable)>>,
+    /// The list of each volume's files, by the volume's id.
+    listings: Mutex<HashMap<u64, ListingSlot>>,
+    /// The most recently used page is the last.
+    pages: Mutex<VecDeque<(PageId, Bytes)>>,
+    /// When and why no peer served a volume, by its id.
+    unavailable: Mutex<HashMap<u64, (Instant, VolumeUnavailable)>>,
     /// When a peer last failed.
     suspects: Mutex<HashMap<String, Instant>>,
     /// The highest applied index that any serving peer has reported.
-    pub(super) seen: AtomicU64,
-    /// Files that could not be read any more.
-    pub lost: AtomicU64,
+    pub(super) highest_served_index: AtomicU64,
+    /// Counts the reads of listed files that have failed. Each invalidates all listings.
+    pub failed_reads: AtomicU64,
 }
 
-/// Why no peer serves a volume.
-#[derive(Clone, Debug)]
-pub struct Unavailable {
-    pub why: String,
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct PageId {
+    file: u64,
+    number: u64,
+}
+
+/// Why the files of a volume cannot be listed.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum VolumeUnavailable {
     /// All peers have responded that they do not have it.
-    pub is_certain: bool,
+    #[error(
+        "no other recorder has volume {volume}. Start the recorder that had it; if it is lost: \
+         tidewire cluster give-up {volume}"
+    )]
+    NoPeerHasIt { volume: u64 },
+    /// Each failure names a peer that may have it.
+    #[error("{}; start it, or retry", failures.join(", "))]
+    PeersFailed { failures: Vec<String> },
+    /// It is in this recorder's tier, which has given this reason.
+    #[error("{0}")]
+    Tier(String),
 }
 
 /// Concurrent requests for a volume wait on this lock for the first one.
-type Slot = Arc<Mutex<Option<Listing>>>;
+type ListingSlot = Arc<Mutex<Option<Listing>>>;
 
 #[derive(Clone, Debug)]
 struct Listing {
-    loans: RemoteFiles,
-    /// The last entry that changed existing rows when it was listed.
-    changed: u64,
-    /// What [`RemoteCache::lost`] was then.
-    lost: u64,
+    files: RemoteFiles,
+    /// The last entry that had changed existing rows when the files were listed.
+    last_rewrite: u64,
+    /// What [`RemoteCache::failed_reads`] was then.
+    failed_reads: u64,
 }
 
-impl Proposer {
+impl RemoteCache {
+    fn recent_unavailability(&self, volume: u64) -> Option<VolumeUnavailable> {
+        let (since, error) = self.unavailable.lock().get(&volume).cloned()?;
+        (since.elapsed() < UNAVAILABLE_PERIOD).then_some(error)
+    }
+
+    fn suspect(&self, address: &str) {
+        self.suspects.lock().insert(address.to_owned(), Instant::now());
+    }
+
+    /// Returns a cached page, and makes it the most recently used one.
+    fn page(&self, id: PageId) -> Option<Bytes> {
+        let mut pages = self.pages.lock();
+        let position = pages.iter().position(|(cached, _)| *cached == id)?;
+        let (_, bytes) = pages.remove(position)?;
+        pages.push_back((id, bytes.clone()));
+        Some(bytes)
+    }
+
+    fn add_page(&self, id: PageId, bytes: Bytes) {
+        let mut pages = self.pages.lock();
+        if pages.len() == MAX_CACHED_PAGES {
+            pages.pop_front();
+        }
+        pages.push_back((id, bytes));
+    }
+}
+
+impl Recorder {
     /// The files of a volume, from this recorder's tier or from a peer.
-    pub fn remote_files(self: &Arc<Self>, volume: u64) -> Result<RemoteFiles, String> {
+    pub fn remote_files(self: &Arc<Self>, volume: u64) -> Result<RemoteFiles, VolumeUnavailable> {
         match self.tier().filter(|tier| tier.holds(volume)) {
-            Some(tier) => tier.borrow(volume),
-            None => self.peer_files(volume).map_err(|unavailable| unavailable.why),
+            Some(tier) => tier.borrow(volume).map_err(VolumeUnavailable::Tier),
+            None => self.peer_files(volume),
         }
     }
 
     /// The files of a volume on a peer. The list is cached until its rows change.
-    pub fn peer_files(self: &Arc<Self>, volume: u64) -> Result<RemoteFiles, Unavailable> {
-        let remote = &self.remote;
-        let known = remote.known.lock().entry(volume).or_default().clone();
-        let mut known = known.lock();
-        let changed = self.volumes.changed.load(Ordering::Acquire);
-        let lost = remote.lost.load(Ordering::Acquire);
-        if let Some(known) = &*known
-            && (known.changed, known.lost) == (changed, lost)
+    pub fn peer_files(self: &Arc<Self>, volume: u64) -> Result<RemoteFiles, VolumeUnavailable> {
+        let cache = &self.remote_cache;
+        let slot = cache.listings.lock().entry(volume).or_default().clone();
+        let mut listing = slot.lock();
+
+        let last_rewrite = self.volumes.last_rewrite.load(Ordering::Acquire);
+        let failed_reads = cache.failed_reads.load(Ordering::Acquire);
+        if let Some(listing) = &*listing
+            && listing.last_rewrite == last_rewrite
+            && listing.failed_reads == failed_reads
         {
-            return Ok(known.loans.clone());
+            return Ok(listing.files.clone());
         }
-        // Otherwise each query would wait for the same timeouts.
-        let refused = remote.refused.lock().get(&volume).cloned();
-        if let Some((_, why)) = refused.filter(|(since, _)| since.elapsed() < UNAVAILABLE_PERIOD) {
-            return Err(why);
+        // Failures are cached too, or each query would wait for the same timeouts.
+        if let Some(error) = cache.recent_unavailability(volume) {
+            return Err(error);
         }
-        // IMPORTANT: the peer must have applied what this recorder has, and what other peers have served before.
-        let applied_index = (*self.applied_index.borrow()).max(changed);
-        let applied_index = applied_index.max(remote.seen.load(Ordering::Acquire));
-        let mut silent = Vec::new();
+
+        // IMPORTANT: the peer must have applied what this recorder has, and what other peers have
+        // served before.
+        let own_index = (*self.applied_index.borrow()).max(last_rewrite);
+        let required_index = own_index.max(cache.highest_served_index.load(Ordering::Acquire));
+        match self.list_from_peers(volume, required_index) {
+            Ok(files) => {
+                *listing = Some(Listing { files: files.clone(), last_rewrite, failed_reads });
+                Ok(files)
+            }
+            Err(error) => {
+                cache.unavailable.lock().insert(volume, (Instant::now(), error.clone()));
+                Err(error)
+            }
+        }
+    }
+
+    /// Asks the peers in turn, until one that has applied `required_index` lists the volume.
+    fn list_from_peers(
+        self: &Arc<Self>,
+        volume: u64,
+        required_index: u64,
+    ) -> Result<RemoteFiles, VolumeUnavailable> {
+        let cache = &self.remote_cache;
+        let mut failures = Vec::new();
         for address in self.candidates(volume) {
-            let listed =
-                self.call_blocking(&address, Request::ListVolume { volume, applied_index });
-            match listed.map(|(response, _)| response) {
+            let request = Request::ListVolume { volume, applied_index: required_index };
+            match self.call_blocking(&address, request).map(|(response, _)| response) {
                 Ok(Response::VolumeFiles { items: Some(items), applied_index }) => {
-                    remote.seen.fetch_max(applied_index, Ordering::AcqRel);
-                    let loan = |item: Item| {
-                        let Item { number, bytes, .. } = item;
-                        let path = format!("{address}/volume {volume}/{number}").into();
-                        let (proposer, address) = (Arc::downgrade(self), address.clone());
-                        let id = NEXT_FILE_ID.fetch_add(1, Ordering::Relaxed);
-                        let file = PeerFile { proposer, address, volume, number, bytes, id };
-                        RemoteFile { item, path, file: Arc::new(file) }
-                    };
-                    let loans: RemoteFiles = Arc::new(items.into_iter().map(loan).collect());
-                    *known = Some(Listing { loans: loans.clone(), changed, lost });
-                    return Ok(loans);
+                    cache.highest_served_index.fetch_max(applied_index, Ordering::AcqRel);
+                    let files =
+                        items.into_iter().map(|item| self.peer_file(&address, volume, item));
+                    return Ok(Arc::new(files.collect()));
                 }
                 Ok(Response::VolumeFiles { items: None, .. }) => {}
                 other => {
-                    remote.suspects.lock().insert(address.clone(), Instant::now());
-                    silent.push(format!("{address}: {}", Response::error_text(other)));
+                    cache.suspect(&address);
+                    failures.push(format!("{address}: {}", Response::error_text(other)));
                 }
             }
         }
-        let why = match silent.is_empty() {
-            true => format!(
-                "no other recorder has volume {volume}. Start the recorder that had it; if it is lost: tidewire cluster give-up {volume}"
-            ),
-            false => format!("{}; start it, or retry", silent.join(", ")),
-        };
-        let unavailable = Unavailable { why, is_certain: silent.is_empty() };
-        remote.refused.lock().insert(volume, (Instant::now(), unavailable.clone()));
-        Err(unavailable)
+
+        if failures.is_empty() {
+            Err(VolumeUnavailable::NoPeerHasIt { volume })
+        } else {
+            Err(VolumeUnavailable::PeersFailed { failures })
+        }
     }
 
-    /// The peers that may have a volume: its replicas first, in an order that differs between recorders.
-    fn candidates(&self, volume: u64) -> Vec<String> {
-        let known = self.membership();
-        let placement = self.volumes.placement.read();
-        let mut suspects = self.remote.suspects.lock();
-        suspects.retain(|_, since| since.elapsed() < SUSPECT_PERIOD);
-        let others = known.nodes().filter(|(id, _)| **id != self.node_id);
-        let keyed = |(id, node): (&u64, &openraft::BasicNode)| {
-            let rank = id.wrapping_mul(volume | 1).wrapping_add(self.node_id) % 1009;
-            (
-                suspects.contains_key(&node.addr),
-                !placement.keeps(volume, *id),
-                rank,
-                node.addr.clone(),
-            )
+    fn peer_file(self: &Arc<Self>, address: &str, volume: u64, item: Item) -> RemoteFile {
+        let Item { number, bytes, .. } = item;
+        let path = format!("{address}/volume {volume}/{number}").into();
+        let file = PeerFile {
+            recorder: Arc::downgrade(self),
+            address: address.to_owned(),
+            volume,
+            number,
+            bytes,
+            id: NEXT_FILE_ID.fetch_add(1, Ordering::Relaxed),
         };
-        let mut others: Vec<_> = others.map(keyed).collect();
-        others.sort();
-        others.into_iter().map(|(.., address)| address).collect()
+        RemoteFile { item, path, file: Arc::new(file) }
+    }
+
+    /// Returns the peers that may have a volume, in the order in which to ask them. Those that
+    /// failed lately come last, and otherwise its replicas come first. The order differs between
+    /// recorders, which spreads the load.
+    fn candidates(&self, volume: u64) -> Vec<String> {
+        let membership = self.membership();
+        let placement = self.volumes.placement.read();
+        let mut suspects = self.remote_cache.suspects.lock();
+        suspects.retain(|_, since| since.elapsed() < SUSPECT_PERIOD);
+
+        let mut peers: Vec<_> = membership.nodes().filter(|(id, _)| **id != self.node_id).collect();
+        peers.sort_by_key(|&(id, node)| {
+            let is_suspect = suspects.contains_key(&node.addr);
+            let is_replica = placement.keeps(volume, *id);
+            let rank = id.wrapping_mul(volume | 1).wrapping_add(self.node_id) % PEER_ORDER_MODULUS;
+            (is_suspect, !is_replica, rank, &node.addr)
+        });
+        peers.into_iter().map(|(_, node)| node.addr.clone()).collect()
     }
 
     /// A blocking RPC, from outside the runtime.
     pub fn call_blocking(
         self: &Arc<Self>,
-        to: &str,
-        call: Request,
+        address: &str,
+        request: Request,
     ) -> io::Result<(Response, Bytes)> {
-        let peer = self.peer(to);
-        let max_wait = match call {
+        let peer = self.peer(address);
+        let max_wait = match request {
             Request::Read { file, .. } if is_from_tier(file) => TIER_FETCH_TIMEOUT,
             _ => FETCH_TIMEOUT,
         };
-        let response = self.wait(|_| async move { peer.fetch(call, max_wait).await });
+        let response = self.block_on(|_| async move { peer.fetch(request, max_wait).await });
         response.ok_or(io::ErrorKind::NotConnected)?
     }
 }
@@ -175,9 +248,10 @@ impl Proposer {
 /// A file that another recorder has.
 #[derive(Debug)]
 struct PeerFile {
-    proposer: Weak<Proposer>,
+    recorder: Weak<Recorder>,
     address: String,
     volume: u64,
+    /// The number by which the peer has listed the file.
     number: u64,
     bytes: u64,
     /// Identifies its pages in the cache.
@@ -185,37 +259,30 @@ struct PeerFile {
 }
 
 impl PeerFile {
-    fn page(&self, at: u64) -> io::Result<Bytes> {
-        let proposer = self.proposer.upgrade().ok_or(io::ErrorKind::NotConnected)?;
-        let (key, pages) = ((self.id, at), &proposer.remote.pages);
-        {
-            let mut pages = pages.lock();
-            if let Some(known) = pages.iter().position(|(known, _)| *known == key)
-                && let Some(page) = pages.remove(known)
-            {
-                pages.push_back(page.clone());
-                return Ok(page.1);
-            }
+    fn page(&self, number: u64) -> io::Result<Bytes> {
+        let recorder = self.recorder.upgrade().ok_or(io::ErrorKind::NotConnected)?;
+        let id = PageId { file: self.id, number };
+        if let Some(bytes) = recorder.remote_cache.page(id) {
+            return Ok(bytes);
         }
-        let offset = at * PAGE_BYTES;
-        let bytes = self.fetch(&proposer, offset, PAGE_BYTES.min(self.bytes - offset))?;
-        let mut pages = pages.lock();
-        if pages.len() == MAX_CACHED_PAGES {
-            pages.pop_front();
-        }
-        pages.push_back((key, bytes.clone()));
+
+        let offset = number * PAGE_BYTES;
+        let bytes = self.fetch(&recorder, offset, PAGE_BYTES.min(self.bytes - offset))?;
+        recorder.remote_cache.add_page(id, bytes.clone());
         Ok(bytes)
     }
 
-    fn fetch(&self, proposer: &Arc<Proposer>, offset: u64, length: u64) -> io::Result<Bytes> {
+    fn fetch(&self, recorder: &Arc<Recorder>, offset: u64, length: u64) -> io::Result<Bytes> {
         let Self { address, volume, number, .. } = self;
-        let call = Request::Read { volume: *volume, file: *number, offset, length };
-        let what = match proposer.call_blocking(address, call) {
+        let request = Request::Read { volume: *volume, file: *number, offset, length };
+        let what = match recorder.call_blocking(address, request) {
             Ok((Response::Bytes, bytes)) if bytes.len() as u64 == length => return Ok(bytes),
             other => Response::error_text(other.map(|(response, _)| response)),
         };
-        proposer.remote.suspects.lock().insert(address.clone(), Instant::now());
-        proposer.remote.lost.fetch_add(1, Ordering::AcqRel);
+
+        // When the query is retried, it lists the volume again, and prefers another peer.
+        recorder.remote_cache.suspect(address);
+        recorder.remote_cache.failed_reads.fetch_add(1, Ordering::AcqRel);
         let what = format!("{address} has a replica but did not send it: {what}; retry");
         Err(io::Error::new(io::ErrorKind::NotConnected, what))
     }
@@ -232,11 +299,12 @@ impl ReadAt for PeerFile {
         }
         while !into.is_empty() {
             let page = self.page(offset / PAGE_BYTES)?;
-            let from = (offset % PAGE_BYTES) as usize;
-            let length = into.len().min(page.len() - from);
-            let (own, rest) = into.split_at_mut(length);
-            own.copy_from_slice(&page[from..from + length]);
-            (into, offset) = (rest, offset + length as u64);
+            let start = (offset % PAGE_BYTES) as usize;
+            let length = into.len().min(page.len() - start);
+            let (filled, rest) = into.split_at_mut(length);
+            filled.copy_from_slice(&page[start..start + length]);
+            into = rest;
+            offset += length as u64;
         }
         Ok(())
     }

@@ -1,9 +1,11 @@
 //! Placement of old rows and samples on some of the recorders.
 //!
-//! Every recorder applies every write. Old data goes into volumes ([`tidewire_store::volumes`]), and once there are more recorders
-//! than copies, each volume has a set of replicas. The `leader` assigns them by a `plan`, through the Raft log. Each recorder
-//! fetches the volumes it is assigned, and offloads the rest once all replicas have them (`reconcile`). A query for an offloaded
-//! volume reads its files (`fetch`) from a replica (`serve`). A replica may keep its copy in a `tier`.
+//! Every recorder applies every write. Old data goes into volumes ([`tidewire_store::volumes`]),
+//! and once there are more recorders than copies, each volume has a set of replicas. The `leader`
+//! assigns them by a `plan`, through the Raft log. Each recorder fetches the volumes it is
+//! assigned, and offloads the rest once all replicas have them (`reconcile`). A query for an
+//! offloaded volume reads its files (`fetch`) from a replica (`serve`). A replica may keep its copy
+//! in a `tier`.
 
 mod admin;
 pub mod fetch;
@@ -27,18 +29,19 @@ use tidewire_store::volumes::RemoteVolumes;
 pub struct Placement {
     /// The replication factor.
     pub copies: usize,
-    /// Age in s from which on there are volumes.
+    /// Data goes into a volume once it is this many seconds old.
     pub after_s: u64,
-    /// Recorders that are being drained.
+    /// The node ids of the recorders that are being drained.
     pub leaving: BTreeSet<u64>,
-    /// By the index of the entry that began it.
+    /// The volumes by their ids. An id is the index of the entry that began the volume.
     pub volumes: BTreeMap<u64, PlacedVolume>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlacedVolume {
-    /// Its exclusive upper time bound, in ns since the Unix epoch.
+    /// The volume's data is from before this time, in ns since the Unix epoch.
     pub until: i64,
+    /// The node ids of the recorders that should store it.
     #[serde(rename = "keepers")]
     pub replicas: BTreeSet<u64>,
     /// All its copies are lost.
@@ -48,10 +51,11 @@ pub struct PlacedVolume {
 
 /// What the store has to do when a placement command is applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Effect {
+pub enum PlacementEffect {
     Nothing,
     /// A volume begins, with everything before a time.
     Begin(i64),
+    /// The volume with this id is lost, and is discarded.
     GiveUp(u64),
 }
 
@@ -74,7 +78,7 @@ pub enum PlacementCommand {
     /// Changes the settings.
     #[serde(rename = "All")]
     Configure { copies: Option<usize>, after_s: Option<u64> },
-    /// Drains a recorder, or ends that.
+    /// Drains a recorder. With `stays`, it cancels that.
     #[serde(rename = "Leave")]
     Drain { node: u64, stays: bool },
     /// Declares a volume lost.
@@ -89,53 +93,65 @@ impl Default for Placement {
 
 impl Placement {
     /// Applies the command of a log entry.
-    pub fn apply(&mut self, command: PlacementCommand, entry: u64) -> Effect {
+    pub fn apply(&mut self, command: PlacementCommand, entry: u64) -> PlacementEffect {
         match command {
             PlacementCommand::Begin { until, replicas } => {
+                // An entry begins at most one volume, and that must end later than the last one.
                 let last = self.volumes.last_key_value();
                 let is_new = last.is_none_or(|(id, last)| *id < entry && last.until < until);
                 if is_new {
                     self.volumes.insert(entry, PlacedVolume { until, replicas, lost: false });
-                    return Effect::Begin(until);
+                    return PlacementEffect::Begin(until);
                 }
             }
             PlacementCommand::Assign { volume, replicas } => {
                 // A volume needs at least one replica.
-                if let Some(it) = self.volumes.get_mut(&volume).filter(|_| !replicas.is_empty()) {
-                    it.replicas = replicas;
+                if !replicas.is_empty()
+                    && let Some(placed) = self.volumes.get_mut(&volume)
+                {
+                    placed.replicas = replicas;
                 }
             }
             PlacementCommand::Configure { copies, after_s } => {
                 self.copies = copies.unwrap_or(self.copies).max(1);
                 self.after_s = after_s.unwrap_or(self.after_s);
             }
-            PlacementCommand::Drain { node, stays: true } => drop(self.leaving.remove(&node)),
-            PlacementCommand::Drain { node, stays: false } => drop(self.leaving.insert(node)),
+            PlacementCommand::Drain { node, stays } => {
+                if stays {
+                    self.leaving.remove(&node);
+                } else {
+                    self.leaving.insert(node);
+                }
+            }
             PlacementCommand::GiveUp { volume } => {
-                if let Some(known) = self.volumes.get_mut(&volume) {
-                    known.lost = true;
-                    return Effect::GiveUp(volume);
+                if let Some(placed) = self.volumes.get_mut(&volume) {
+                    placed.lost = true;
+                    return PlacementEffect::GiveUp(volume);
                 }
             }
         }
-        Effect::Nothing
+        PlacementEffect::Nothing
     }
 
-    /// Whether a recorder is a replica of a volume. All are, of one without an assignment.
+    /// Whether a recorder is a replica of a volume. All recorders keep a volume that has no
+    /// assignment.
     pub fn keeps(&self, volume: u64, node: u64) -> bool {
-        self.volumes.get(&volume).is_none_or(|known| !known.lost && known.replicas.contains(&node))
+        self.volumes
+            .get(&volume)
+            .is_none_or(|placed| !placed.lost && placed.replicas.contains(&node))
     }
 }
 
-/// The placement at run time.
+/// The placement as the state machine shares it with the recorder's other tasks.
 #[derive(Debug, Default)]
 pub struct SharedPlacement {
     pub placement: RwLock<Placement>,
     /// The last entry that changed existing rows or samples.
-    pub changed: AtomicU64,
-    /// IMPORTANT: held while a volume is offloaded, and while this recorder reports that it has one. Otherwise two recorders could
-    /// rely on each other, and both offload it.
+    pub last_rewrite: AtomicU64,
+    /// IMPORTANT: held while a volume is offloaded, and while this recorder reports that it has
+    /// one. Otherwise two recorders could rely on each other, and both offload it.
     pub offload_lock: Mutex<()>,
+    /// This recorder's object storage, once it has been found.
     pub tier: OnceLock<Arc<dyn RemoteVolumes>>,
 }
 
@@ -148,10 +164,10 @@ mod tests {
         let mut placement = Placement::default();
         let replicas = BTreeSet::from([1, 2]);
         let begin = |until| PlacementCommand::Begin { until, replicas: replicas.clone() };
-        assert_eq!(placement.apply(begin(100), 5), Effect::Begin(100));
+        assert_eq!(placement.apply(begin(100), 5), PlacementEffect::Begin(100));
         // A second volume in the same entry, and an empty one.
-        assert_eq!(placement.apply(begin(200), 5), Effect::Nothing);
-        assert_eq!(placement.apply(begin(100), 6), Effect::Nothing);
+        assert_eq!(placement.apply(begin(200), 5), PlacementEffect::Nothing);
+        assert_eq!(placement.apply(begin(100), 6), PlacementEffect::Nothing);
         assert!(placement.keeps(5, 1) && !placement.keeps(5, 3) && placement.keeps(7, 3));
         placement.apply(PlacementCommand::Assign { volume: 5, replicas: BTreeSet::new() }, 7);
         assert!(placement.keeps(5, 1));
@@ -159,7 +175,10 @@ mod tests {
         assert!(placement.keeps(5, 3) && !placement.keeps(5, 1));
         placement.apply(PlacementCommand::Configure { copies: Some(0), after_s: None }, 9);
         assert_eq!((placement.copies, placement.after_s), (1, 86_400));
-        assert_eq!(placement.apply(PlacementCommand::GiveUp { volume: 5 }, 10), Effect::GiveUp(5));
+        assert_eq!(
+            placement.apply(PlacementCommand::GiveUp { volume: 5 }, 10),
+            PlacementEffect::GiveUp(5)
+        );
         assert!(!placement.keeps(5, 3));
         let text = serde_json::to_string(&placement).unwrap();
         assert_eq!(serde_json::from_str::<Placement>(&text).unwrap(), placement);

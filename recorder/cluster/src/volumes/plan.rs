@@ -1,4 +1,7 @@
-//! Plans the placement: enough replicas, disks that fill evenly, and few moves.
+//! Plans which recorders store each volume: enough replicas, disks that fill evenly, and few moves.
+//!
+//! This is pure computation. A recorder is its node id, and a disk's *fill level* counts only the
+//! volumes that are assigned to it, in millionths of its capacity.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -8,12 +11,11 @@ const MAX_IMBALANCE_PPM: u64 = 100_000;
 /// A recorder's disk.
 #[derive(Clone, Copy, Debug)]
 pub struct Disk {
-    /// In bytes.
+    /// The disk's size in bytes.
     pub capacity: u64,
     /// Whether it can take volumes now. If not, it keeps those that it has.
-    pub takes: bool,
-    /// Whether it is being drained.
-    pub leaves: bool,
+    pub accepts_volumes: bool,
+    pub is_draining: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -23,44 +25,54 @@ pub struct Volume {
     pub replicas: BTreeSet<u64>,
 }
 
+/// The id of a volume, and the recorders that should store it from now on.
+pub type Reassignment = (u64, BTreeSet<u64>);
+
+struct PlannedDisk {
+    disk: Disk,
+    assigned_bytes: u64,
+}
+
+impl PlannedDisk {
+    fn fill_ppm(&self) -> u64 {
+        ratio_ppm(self.assigned_bytes, self.disk.capacity)
+    }
+}
+
+/// It sorts by the fill level first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct DiskFill {
+    ppm: u64,
+    node: u64,
+}
+
 /// All disks, with the bytes that are assigned to them.
 pub struct Planner {
-    disks: HashMap<u64, (Disk, u64)>,
-    /// Those that can take volumes, the emptiest first.
-    by_fill: BTreeSet<(u64, u64)>,
+    disks: HashMap<u64, PlannedDisk>,
+    /// The disks that can take volumes, the emptiest first.
+    by_fill: BTreeSet<DiskFill>,
 }
 
 impl Planner {
     pub fn new(disks: &BTreeMap<u64, Disk>, volumes: &[Volume]) -> Self {
-        let all = disks.iter().map(|(node, disk)| (*node, (*disk, 0)));
-        let mut planner = Self { disks: all.collect(), by_fill: BTreeSet::new() };
+        let mut disks: HashMap<u64, PlannedDisk> = disks
+            .iter()
+            .map(|(&node, &disk)| (node, PlannedDisk { disk, assigned_bytes: 0 }))
+            .collect();
         for volume in volumes {
             for replica in &volume.replicas {
-                if let Some((_, placed)) = planner.disks.get_mut(replica) {
-                    *placed += volume.bytes;
+                if let Some(planned) = disks.get_mut(replica) {
+                    planned.assigned_bytes += volume.bytes;
                 }
             }
         }
-        let open = planner.disks.iter().filter(|(_, (disk, _))| disk.takes && !disk.leaves);
-        planner.by_fill = open.map(|(node, disk)| (fill(disk), *node)).collect();
-        planner
-    }
 
-    /// Adds to or subtracts from a recorder's assigned bytes.
-    fn change(&mut self, node: u64, bytes: u64, more: bool) {
-        let Some(disk) = self.disks.get_mut(&node) else { return };
-        let is_open = self.by_fill.remove(&(fill(disk), node));
-        disk.1 = if more { disk.1 + bytes } else { disk.1.saturating_sub(bytes) };
-        if is_open {
-            self.by_fill.insert((fill(disk), node));
-        }
-    }
-
-    /// Assigns bytes to the emptiest recorder outside `but`.
-    fn put(&mut self, bytes: u64, but: &BTreeSet<u64>) -> Option<u64> {
-        let node = self.by_fill.iter().map(|(_, node)| *node).find(|node| !but.contains(node))?;
-        self.change(node, bytes, true);
-        Some(node)
+        let by_fill = disks
+            .iter()
+            .filter(|(_, planned)| planned.disk.accepts_volumes && !planned.disk.is_draining)
+            .map(|(&node, planned)| DiskFill { ppm: planned.fill_ppm(), node })
+            .collect();
+        Self { disks, by_fill }
     }
 
     /// Chooses the replicas of a new volume.
@@ -68,109 +80,148 @@ impl Planner {
         self.fill_up(BTreeSet::new(), bytes, copies)
     }
 
-    fn fill_up(&mut self, mut replicas: BTreeSet<u64>, bytes: u64, copies: usize) -> BTreeSet<u64> {
-        while replicas.len() < copies
-            && let Some(node) = self.put(bytes, &replicas)
-        {
-            replicas.insert(node);
-        }
-        replicas
-    }
-
-    /// The new replicas of at most `max` volumes.
-    pub fn changes(
-        &mut self,
-        volumes: &[Volume],
-        copies: usize,
-        max: usize,
-    ) -> Vec<(u64, BTreeSet<u64>)> {
+    /// Returns the new replicas of at most `max` volumes. Disks are rebalanced only if nothing else
+    /// has to change.
+    pub fn changes(&mut self, volumes: &[Volume], copies: usize, max: usize) -> Vec<Reassignment> {
         let mut changes = Vec::new();
         for volume in volumes {
             if changes.len() == max {
                 return changes;
             }
-            let Volume { id, bytes, replicas } = volume;
-            let (mut stay, mut leave) = (BTreeSet::new(), BTreeSet::new());
-            for (node, (disk, _)) in
-                replicas.iter().filter_map(|it| Some((*it, self.disks.get(it)?)))
-            {
-                let side = if disk.leaves { &mut leave } else { &mut stay };
-                side.insert(node);
-            }
-            if stay.len() == copies && leave.is_empty() && stay.len() == replicas.len() {
-                continue;
-            }
-            while stay.len() > copies {
-                let fullest = stay.iter().max_by_key(|node| self.disks.get(node).map(fill));
-                let Some(fullest) = fullest.copied() else { break };
-                self.change(fullest, *bytes, false);
-                stay.remove(&fullest);
-            }
-            stay = self.fill_up(stay, *bytes, copies);
-            for node in leave {
-                // A draining recorder keeps a copy that no other one can take.
-                if stay.len() < copies {
-                    stay.insert(node);
-                } else {
-                    self.change(node, *bytes, false);
-                }
-            }
-            if stay != *replicas && !stay.is_empty() {
-                changes.push((*id, stay));
+            if let Some(replicas) = self.fix_replicas(volume, copies) {
+                changes.push((volume.id, replicas));
             }
         }
         if changes.is_empty() { self.rebalance(volumes, max) } else { changes }
     }
 
+    /// Gives a volume the right number of replicas, on members that stay. Returns `None` if that
+    /// changes nothing.
+    fn fix_replicas(&mut self, volume: &Volume, copies: usize) -> Option<BTreeSet<u64>> {
+        let mut replicas = BTreeSet::new();
+        let mut draining = BTreeSet::new();
+        for &node in &volume.replicas {
+            // A replica without a disk has left the group.
+            let Some(planned) = self.disks.get(&node) else { continue };
+            if planned.disk.is_draining {
+                draining.insert(node);
+            } else {
+                replicas.insert(node);
+            }
+        }
+        if replicas.len() == copies && volume.replicas.len() == copies {
+            return None;
+        }
+
+        while replicas.len() > copies
+            && let Some(fullest) = self.fullest_of(&replicas)
+        {
+            self.unassign(fullest, volume.bytes);
+            replicas.remove(&fullest);
+        }
+        replicas = self.fill_up(replicas, volume.bytes, copies);
+        for node in draining {
+            // A draining recorder keeps a copy that no other one can take.
+            if replicas.len() < copies {
+                replicas.insert(node);
+            } else {
+                self.unassign(node, volume.bytes);
+            }
+        }
+
+        (replicas != volume.replicas && !replicas.is_empty()).then_some(replicas)
+    }
+
+    /// Adds the emptiest recorders to `replicas`, until there are enough or none is left.
+    fn fill_up(&mut self, mut replicas: BTreeSet<u64>, bytes: u64, copies: usize) -> BTreeSet<u64> {
+        while replicas.len() < copies
+            && let Some(node) = self.emptiest_outside(&replicas)
+        {
+            self.assign(node, bytes);
+            replicas.insert(node);
+        }
+        replicas
+    }
+
     /// Moves volumes from the fullest disks to the emptiest ones.
-    fn rebalance(&mut self, volumes: &[Volume], max: usize) -> Vec<(u64, BTreeSet<u64>)> {
-        let mut on: HashMap<u64, Vec<&Volume>> = HashMap::new();
+    fn rebalance(&mut self, volumes: &[Volume], max: usize) -> Vec<Reassignment> {
+        // This is built on demand, since a balanced cluster does not need it.
+        let mut volumes_on = HashMap::new();
         let mut changes: BTreeMap<u64, BTreeSet<u64>> = BTreeMap::new();
-        while changes.len() < max {
-            let (Some(empty), Some(full)) = (self.by_fill.first(), self.by_fill.last()) else {
-                break;
-            };
-            let ((low, empty), (high, full)) = (*empty, *full);
-            if high - low <= MAX_IMBALANCE_PPM {
+        while changes.len() < max
+            && let Some(&emptiest) = self.by_fill.first()
+            && let Some(&fullest) = self.by_fill.last()
+        {
+            let imbalance = fullest.ppm - emptiest.ppm;
+            if imbalance <= MAX_IMBALANCE_PPM {
                 break;
             }
-            if on.is_empty() {
-                for volume in volumes {
-                    volume
-                        .replicas
-                        .iter()
-                        .for_each(|node| on.entry(*node).or_default().push(volume));
-                }
+            if volumes_on.is_empty() {
+                volumes_on = volumes_by_node(volumes);
             }
-            let own = on.entry(full).or_default();
-            let fits = |volume: &&&Volume| {
-                let capacity = self.disks.get(&empty).map_or(1, |(disk, _)| disk.capacity);
-                let more = ratio(volume.bytes, capacity);
-                let known = changes.get(&volume.id).unwrap_or(&volume.replicas);
-                more < high - low && !known.contains(&empty)
-            };
-            let Some(at) = own.iter().rposition(|volume| fits(&volume)) else {
+
+            // The target must stay emptier than the source is now, or the volume could move back.
+            let capacity =
+                self.disks.get(&emptiest.node).map_or(1, |planned| planned.disk.capacity);
+            let candidates = volumes_on.entry(fullest.node).or_default();
+            let movable = candidates.iter().rposition(|volume| {
+                let replicas = changes.get(&volume.id).unwrap_or(&volume.replicas);
+                ratio_ppm(volume.bytes, capacity) < imbalance && !replicas.contains(&emptiest.node)
+            });
+            let Some(position) = movable else {
                 // None of its volumes can move there, so it counts as balanced.
-                self.by_fill.remove(&(high, full));
+                self.by_fill.remove(&fullest);
                 continue;
             };
-            let volume = own.swap_remove(at);
+
+            let volume = candidates.swap_remove(position);
             let replicas = changes.entry(volume.id).or_insert_with(|| volume.replicas.clone());
-            replicas.remove(&full);
-            replicas.insert(empty);
-            self.change(full, volume.bytes, false);
-            self.change(empty, volume.bytes, true);
+            replicas.remove(&fullest.node);
+            replicas.insert(emptiest.node);
+            self.unassign(fullest.node, volume.bytes);
+            self.assign(emptiest.node, volume.bytes);
         }
         changes.into_iter().collect()
     }
+
+    fn emptiest_outside(&self, nodes: &BTreeSet<u64>) -> Option<u64> {
+        self.by_fill.iter().map(|fill| fill.node).find(|node| !nodes.contains(node))
+    }
+
+    fn fullest_of(&self, nodes: &BTreeSet<u64>) -> Option<u64> {
+        nodes.iter().copied().max_by_key(|node| self.disks.get(node).map(PlannedDisk::fill_ppm))
+    }
+
+    fn assign(&mut self, node: u64, bytes: u64) {
+        self.update_assigned(node, |assigned| assigned + bytes);
+    }
+
+    fn unassign(&mut self, node: u64, bytes: u64) {
+        self.update_assigned(node, |assigned| assigned.saturating_sub(bytes));
+    }
+
+    /// Changes a disk's assigned bytes, and keeps `by_fill` in step.
+    fn update_assigned(&mut self, node: u64, update: impl FnOnce(u64) -> u64) {
+        let Some(planned) = self.disks.get_mut(&node) else { return };
+        let was_listed = self.by_fill.remove(&DiskFill { ppm: planned.fill_ppm(), node });
+        planned.assigned_bytes = update(planned.assigned_bytes);
+        if was_listed {
+            self.by_fill.insert(DiskFill { ppm: planned.fill_ppm(), node });
+        }
+    }
 }
 
-/// A disk's planned fill level, in millionths.
-fn fill((disk, placed): &(Disk, u64)) -> u64 {
-    ratio(*placed, disk.capacity)
+fn volumes_by_node(volumes: &[Volume]) -> HashMap<u64, Vec<&Volume>> {
+    let mut by_node: HashMap<u64, Vec<&Volume>> = HashMap::new();
+    for volume in volumes {
+        for node in &volume.replicas {
+            by_node.entry(*node).or_default().push(volume);
+        }
+    }
+    by_node
 }
 
-fn ratio(bytes: u64, capacity: u64) -> u64 {
+fn ratio_ppm(bytes: u64, capacity: u64) -> u64 {
     (u128::from(bytes) * 1_000_000 / u128::from(capacity.max(1))) as u64
 }
 
@@ -213,19 +264,22 @@ mod tests {
         for volume in volumes {
             assert_eq!(volume.replicas.len(), copies, "{volume:?}");
             assert!(
-                volume.replicas.iter().all(|node| disks.get(node).is_some_and(|it| !it.leaves))
+                volume
+                    .replicas
+                    .iter()
+                    .all(|node| disks.get(node).is_some_and(|disk| !disk.is_draining))
             );
         }
         let planner = Planner::new(disks, volumes);
-        (planner.by_fill.first().unwrap().0, planner.by_fill.last().unwrap().0)
+        (planner.by_fill.first().unwrap().ppm, planner.by_fill.last().unwrap().ppm)
     }
 
     #[test]
     fn a_thousand_recorders_share_a_million_volumes() {
         let disk = |node: u64| Disk {
             capacity: (10 + node % 3 * 10) * 1000 * GB,
-            takes: true,
-            leaves: false,
+            accepts_volumes: true,
+            is_draining: false,
         };
         let mut disks: BTreeMap<u64, Disk> = (0..1000).map(|node| (node, disk(node))).collect();
         let mut planner = Planner::new(&disks, &[]);
@@ -238,7 +292,7 @@ mod tests {
 
         // Ten are lost, twenty leave, a hundred come.
         disks.retain(|node, _| *node >= 10);
-        (10..30).for_each(|node| disks.get_mut(&node).unwrap().leaves = true);
+        (10..30).for_each(|node| disks.get_mut(&node).unwrap().is_draining = true);
         let had =
             volumes.iter().flat_map(|volume| &volume.replicas).filter(|node| **node < 30).count();
         disks.extend((1000..1100).map(|node| (node, disk(node))));
@@ -250,23 +304,23 @@ mod tests {
 
     #[test]
     fn few_recorders_keep_what_they_can() {
-        let disk = Disk { capacity: 100 * GB, takes: true, leaves: false };
+        let disk = Disk { capacity: 100 * GB, accepts_volumes: true, is_draining: false };
         let mut disks: BTreeMap<u64, Disk> = (1..=4).map(|node| (node, disk)).collect();
         let mut volumes = [Volume { id: 9, bytes: GB, replicas: [1, 2, 3].into() }];
         // It does not answer for a while.
-        disks.get_mut(&2).unwrap().takes = false;
+        disks.get_mut(&2).unwrap().accepts_volumes = false;
         assert_eq!(settle(&disks, &mut volumes, 3, 9), 0);
-        disks.get_mut(&1).unwrap().leaves = true;
+        disks.get_mut(&1).unwrap().is_draining = true;
         assert_eq!(settle(&disks, &mut volumes, 3, 9), 1);
         assert_eq!(volumes[0].replicas, [2, 3, 4].into());
         // No other recorder is left.
-        disks.get_mut(&3).unwrap().leaves = true;
+        disks.get_mut(&3).unwrap().is_draining = true;
         assert_eq!(settle(&disks, &mut volumes, 3, 9), 0);
         disks.remove(&4);
         settle(&disks, &mut volumes, 3, 9);
         assert_eq!(volumes[0].replicas, [2, 3].into());
         // Fewer copies are wanted.
-        disks.get_mut(&3).unwrap().leaves = false;
+        disks.get_mut(&3).unwrap().is_draining = false;
         settle(&disks, &mut volumes, 1, 9);
         assert_eq!(volumes[0].replicas.len(), 1);
     }

@@ -1,4 +1,9 @@
-//! Reconciles the local volumes with the placement: fetches those of which this recorder is a replica, and offloads the rest.
+//! Reconciles the local volumes with the placement: fetches those of which this recorder is a
+//! replica, and offloads the rest.
+//!
+//! A copy that the placement does not ask for is *spare*. It is given up only after all replicas
+//! have confirmed theirs. A copy may also be in this recorder's *tier*, its object storage. Such a
+//! copy is *outdated* if a snapshot has made the recorder skip changes of its rows.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -8,201 +13,307 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tidewire_store::volumes::{Content, Item, RemoteFile, RemoteFiles, VolumeState};
-use tidewire_store::{Store, StoreOptions};
+use tidewire_store::{Store, StoreError, StoreOptions};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
+use super::fetch::VolumeUnavailable;
 use super::serve::is_from_tier;
-use crate::error::text;
-use crate::proposer::{APPLY_TIMEOUT, Proposer};
+use crate::raft::files::CLUSTER_DIR;
 use crate::raft::idempotency::IdempotencyKeys;
+use crate::recorder::{APPLY_TIMEOUT, Recorder};
 use crate::rpc::{Request, Response};
-use crate::snapshot::{BEFORE, DIR};
+use crate::snapshot::REPLACED_DIR;
 
 const TICK: Duration = Duration::from_secs(1);
 
 /// A fetch leaves one part in this many of the free space for new data.
 const RESERVE_FRACTION: u64 = 10;
 
-/// A volume from a peer's tier is fetched while one part in this many of the disk stays free: a tier may be larger than the disk.
+/// A volume from a peer's tier is fetched while one part in this many of the disk stays free: a
+/// tier may be larger than the disk.
 const TIER_RESERVE_FRACTION: u64 = 4;
 
+/// Why a volume cannot be moved now. The next round tries again.
+#[derive(Debug, thiserror::Error)]
+enum ReconcileError {
+    #[error("the disk has no space for a volume of {bytes} bytes that is placed on this recorder")]
+    NoSpace { bytes: u64 },
+    #[error(
+        "the disk is too full for more of the other replicas' tiered data; this recorder needs a \
+         --tier, too"
+    )]
+    NeedsTier,
+    #[error("this recorder lags behind the one that has the volume")]
+    Lagging,
+    #[error("{address} does not report its volumes")]
+    SilentReplica { address: String },
+    #[error("{0}")]
+    Tier(String),
+    #[error(transparent)]
+    Unavailable(#[from] VolumeUnavailable),
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error(transparent)]
+    Io(#[from] std::io::Error),
+    #[error(transparent)]
+    Task(#[from] tokio::task::JoinError),
+}
+
 /// Runs as long as the cluster does.
-pub async fn run(proposer: Arc<Proposer>, store: Arc<Store>) {
-    let mut warned = None;
+pub async fn run(recorder: Arc<Recorder>, store: Arc<Store>) {
+    let mut last_problem = None;
     loop {
         sleep(TICK).await;
-        if proposer.raft.metrics().borrow().running_state.is_err() {
+        if recorder.has_raft_stopped() {
             return;
         }
-        let (proposer, store) = (proposer.clone(), store.clone());
-        let done = spawn_blocking(move || reconcile(&proposer, &store)).await;
-        let error = done.unwrap_or_else(|error| Err(error.to_string())).err();
-        if let Some(error) = error.as_ref().filter(|error| warned.as_ref() != Some(*error)) {
+
+        let recorder = recorder.clone();
+        let store = store.clone();
+        let round = spawn_blocking(move || reconcile(&recorder, &store));
+        let result = round.await.unwrap_or_else(|error| Err(error.into()));
+
+        let problem = result.err().map(|error| error.to_string());
+        if problem != last_problem
+            && let Some(error) = &problem
+        {
             tracing::warn!("volumes cannot be moved to their replicas yet: {error}");
         }
-        warned = error;
+        last_problem = problem;
     }
 }
 
 /// Does what it can, and returns the first error.
-fn reconcile(proposer: &Arc<Proposer>, store: &Store) -> Result<(), String> {
-    let own = store.volumes();
-    if own.is_empty() {
+fn reconcile(recorder: &Arc<Recorder>, store: &Store) -> Result<(), ReconcileError> {
+    let states = store.volumes();
+    if states.is_empty() {
         return Ok(());
     }
-    let keeps = |own: &VolumeState| proposer.is_replica(own.volume.id);
+
     let mut errors = Vec::new();
     // Fetches come first: peers may be waiting for them.
-    let is_lacking = |own: &&VolumeState| own.volume.away.is_some() && !proposer.is_tiered(own);
-    let (lacks, others): (Vec<&VolumeState>, Vec<_>) =
-        own.iter().filter(is_lacking).partition(|own| keeps(own));
-    let outdated = others.iter().chain(&lacks).map(|own| own.volume.id);
-    for id in outdated.filter(|id| proposer.is_outdated(*id)) {
-        errors.extend(reinstate_last_copy(proposer, id).err());
-    }
-    let before = store.dir().join(DIR).join(BEFORE);
-    for own in lacks.iter().filter(|own| !proposer.is_tiered(own)) {
-        errors.extend(fetch(proposer, store, own, &before).err());
-    }
-    if lacks.is_empty() && before.exists() {
-        errors.extend(fs::remove_dir_all(&before).err().map(|error| error.to_string()));
-    }
-    let saved = proposer.snapshot_index();
-    let has_copy = |own: &VolumeState| {
-        own.is_ready || proposer.is_tiered(own) || proposer.is_outdated(own.volume.id)
-    };
-    let spare = own.iter().filter(|own| own.volume.id <= saved && !keeps(own) && has_copy(own));
-    let spare: BTreeMap<u64, &VolumeState> = spare.map(|own| (own.volume.id, own)).collect();
-    let (stored, silent) = stored_elsewhere(proposer, &spare.keys().copied().collect());
-    errors.extend(silent);
-    errors.extend(stored.iter().filter_map(|id| give_up_copy(proposer, store, spare[id]).err()));
+    fetch_missing(recorder, store, &states, &mut errors);
+    give_up_spare(recorder, store, &states, &mut errors);
     errors.into_iter().next().map_or(Ok(()), Err)
 }
 
-/// Removes a volume that all its replicas have, from the tier and from the disk.
-fn give_up_copy(proposer: &Proposer, store: &Store, own: &VolumeState) -> Result<(), String> {
-    let (id, Content { first, last, .. }) = (own.volume.id, own.content);
-    if own.is_ready {
-        IdempotencyKeys::save(store, first..=last).map_err(text)?;
+fn fetch_missing(
+    recorder: &Arc<Recorder>,
+    store: &Store,
+    states: &[VolumeState],
+    errors: &mut Vec<ReconcileError>,
+) {
+    let absent =
+        states.iter().filter(|state| state.volume.away.is_some() && !recorder.is_tiered(state));
+    let (missing, unassigned): (Vec<&VolumeState>, Vec<_>) =
+        absent.partition(|state| recorder.is_replica(state.volume.id));
+
+    for state in unassigned.iter().chain(&missing) {
+        if recorder.is_outdated(state.volume.id)
+            && let Err(error) = reinstate_last_copy(recorder, state.volume.id)
+        {
+            errors.push(error);
+        }
     }
-    let _lock = proposer.volumes.offload_lock.lock();
-    if proposer.is_replica(id) {
+
+    let replaced_dir = store.dir().join(CLUSTER_DIR).join(REPLACED_DIR);
+    for state in &missing {
+        // The copy in the tier may have been reinstated just now.
+        if !recorder.is_tiered(state)
+            && let Err(error) = fetch(recorder, store, state, &replaced_dir)
+        {
+            errors.push(error);
+        }
+    }
+    if missing.is_empty()
+        && replaced_dir.exists()
+        && let Err(error) = fs::remove_dir_all(&replaced_dir)
+    {
+        errors.push(error.into());
+    }
+}
+
+fn give_up_spare(
+    recorder: &Arc<Recorder>,
+    store: &Store,
+    states: &[VolumeState],
+    errors: &mut Vec<ReconcileError>,
+) {
+    // A later volume stays, because a crash would have its entries applied again.
+    let snapshot_index = recorder.snapshot_index();
+    let has_copy = |state: &VolumeState| {
+        state.is_ready || recorder.is_tiered(state) || recorder.is_outdated(state.volume.id)
+    };
+    let mut spare = BTreeMap::new();
+    for state in states {
+        let id = state.volume.id;
+        if id <= snapshot_index && !recorder.is_replica(id) && has_copy(state) {
+            spare.insert(id, state);
+        }
+    }
+
+    let (confirmed, silence) = confirmed_by_replicas(recorder, spare.keys().copied().collect());
+    errors.extend(silence);
+    for id in confirmed {
+        if let Err(error) = give_up_copy(recorder, store, spare[&id]) {
+            errors.push(error);
+        }
+    }
+}
+
+/// Removes a volume that all its replicas have, from the tier and from the disk.
+fn give_up_copy(
+    recorder: &Recorder,
+    store: &Store,
+    state: &VolumeState,
+) -> Result<(), ReconcileError> {
+    let id = state.volume.id;
+    if state.is_ready {
+        let Content { first, last, .. } = state.content;
+        IdempotencyKeys::save(store, first..=last)?;
+    }
+
+    // This recorder may have become a replica meanwhile, and confirmed the volume to a peer.
+    let _lock = recorder.volumes.offload_lock.lock();
+    if recorder.is_replica(id) {
         return Ok(());
     }
-    proposer.tier().map_or(Ok(()), |tier| tier.discard(id))?;
-    store.offload_volume(id).map(drop).map_err(text)
+    if let Some(tier) = recorder.tier() {
+        tier.discard(id).map_err(ReconcileError::Tier)?;
+    }
+    store.offload_volume(id)?;
+    Ok(())
 }
 
 /// Uses an outdated copy in the tier again if no other recorder has the volume.
-fn reinstate_last_copy(proposer: &Arc<Proposer>, id: u64) -> Result<(), String> {
+fn reinstate_last_copy(recorder: &Arc<Recorder>, id: u64) -> Result<(), ReconcileError> {
     // The membership in a snapshot is complete, but a recorder may have joined since.
-    let is_last = proposer.trouble().is_none()
-        && proposer.peer_files(id).is_err_and(|unavailable| unavailable.is_certain);
-    let is_lost = proposer.volumes.placement.read().volumes.get(&id).is_some_and(|it| it.lost);
-    let Some(tier) = proposer.tier().filter(|_| is_last && !is_lost) else { return Ok(()) };
+    let is_last = recorder.why_unwritable().is_none()
+        && matches!(recorder.peer_files(id), Err(VolumeUnavailable::NoPeerHasIt { .. }));
+    let is_lost =
+        recorder.volumes.placement.read().volumes.get(&id).is_some_and(|placed| placed.lost);
+    let Some(tier) = recorder.tier() else { return Ok(()) };
+    if !is_last || is_lost {
+        return Ok(());
+    }
+
     tracing::warn!(
-        "this recorder has the only copy of volume {id}: repeat the deletes that were made while it was stopped"
+        "this recorder has the only copy of volume {id}: repeat the deletes that were made while \
+         it was stopped"
     );
-    tier.reinstate(id)
+    tier.reinstate(id).map_err(ReconcileError::Tier)
 }
 
 /// Fetches a volume from a peer, or from the recording that a snapshot replaced.
 fn fetch(
-    proposer: &Arc<Proposer>,
+    recorder: &Arc<Recorder>,
     store: &Store,
-    own: &VolumeState,
-    before: &Path,
-) -> Result<(), String> {
-    let (id, bytes) = (own.volume.id, own.content.bytes);
+    state: &VolumeState,
+    replaced_dir: &Path,
+) -> Result<(), ReconcileError> {
+    let id = state.volume.id;
+    let bytes = state.content.bytes;
     if store.free_bytes().is_some_and(|free| free - free / RESERVE_FRACTION < bytes) {
-        return Err(format!(
-            "the disk has no space for a volume of {bytes} bytes that is placed on this recorder"
-        ));
+        return Err(ReconcileError::NoSpace { bytes });
     }
-    let changed = store.changed();
-    let unavailable = match proposer.peer_files(id) {
-        Ok(loans) => {
-            check_space_for_tiered(store, &loans)?;
-            catch_up_with_lender(proposer)?;
-            return store.restore_volume(id, &loans, changed).map(drop).map_err(text);
+
+    // By this count the store notices a change of its rows during the copy, which the copy may
+    // lack.
+    let change_count = store.changed();
+    match recorder.peer_files(id) {
+        Ok(files) => {
+            check_space_for_tiered(store, &files)?;
+            catch_up_with_source(recorder)?;
+            store.restore_volume(id, &files, change_count)?;
         }
-        Err(unavailable) if before.exists() => unavailable.why,
-        Err(unavailable) => return Err(unavailable.why),
-    };
-    let old = Store::open(before, StoreOptions::default()).map_err(text)?;
-    let listed = old.serve_volume(id).map_err(text)?.ok_or(unavailable)?;
-    let loan = |(item, file): (Item, fs::File)| RemoteFile {
-        path: before.join(item.number.to_string()),
+        Err(unavailable) if replaced_dir.exists() => {
+            let replaced = Store::open(replaced_dir, StoreOptions::default())?;
+            let listed = replaced.serve_volume(id)?.ok_or(unavailable)?;
+            store.restore_volume(id, &as_remote_files(listed, replaced_dir), change_count)?;
+        }
+        Err(unavailable) => return Err(unavailable.into()),
+    }
+    Ok(())
+}
+
+fn as_remote_files(listed: Vec<(Item, fs::File)>, dir: &Path) -> RemoteFiles {
+    let files = listed.into_iter().map(|(item, file)| RemoteFile {
+        path: dir.join(item.number.to_string()),
         item,
         file: Arc::new(file),
-    };
-    let loans: RemoteFiles = Arc::new(listed.into_iter().map(loan).collect());
-    store.restore_volume(id, &loans, changed).map(drop).map_err(text)
+    });
+    Arc::new(files.collect())
 }
 
-/// The files of a peer that is ahead may have had corrections, which this recorder would apply to them a second time.
-fn catch_up_with_lender(proposer: &Arc<Proposer>) -> Result<(), String> {
-    let index = proposer.remote.seen.load(Ordering::Acquire);
-    match proposer.wait(|own| async move { own.wait_applied(index, APPLY_TIMEOUT).await }) {
-        Some(Some(_)) => Ok(()),
-        _ => Err("this recorder lags behind the one that has the volume".to_owned()),
+/// The files of a peer that is ahead may have had corrections, which this recorder would apply to
+/// them a second time.
+fn catch_up_with_source(recorder: &Arc<Recorder>) -> Result<(), ReconcileError> {
+    let index = recorder.remote_cache.highest_served_index.load(Ordering::Acquire);
+    let applied = recorder
+        .block_on(|recorder| async move { recorder.wait_applied(index, APPLY_TIMEOUT).await });
+    match applied.flatten() {
+        Some(_) => Ok(()),
+        None => Err(ReconcileError::Lagging),
     }
 }
 
-fn check_space_for_tiered(store: &Store, files: &RemoteFiles) -> Result<(), String> {
+fn check_space_for_tiered(store: &Store, files: &RemoteFiles) -> Result<(), ReconcileError> {
     let tiered = files.iter().filter(|file| is_from_tier(file.item.number));
     let bytes: u64 = tiered.map(|file| file.item.bytes).sum();
     let reserve = |free: u64| (free + store.stats().bytes_on_disk) / TIER_RESERVE_FRACTION;
     match store.free_bytes() {
-        Some(free) if bytes > 0 && free < bytes + reserve(free) => Err(
-            "the disk is too full for more of the other replicas' tiered data; this recorder needs a --tier, too"
-                .to_owned(),
-        ),
+        Some(free) if bytes > 0 && free < bytes + reserve(free) => Err(ReconcileError::NeedsTier),
         _ => Ok(()),
     }
 }
 
-/// Those of `spare` that all their replicas have, and a replica that does not respond.
-fn stored_elsewhere(
-    proposer: &Arc<Proposer>,
-    spare: &BTreeSet<u64>,
-) -> (BTreeSet<u64>, Option<String>) {
-    let known = proposer.membership();
-    let placement = proposer.volumes.placement.read().clone();
+/// Returns those of the volumes `ids` that all their replicas have, and an error if a replica does
+/// not respond.
+fn confirmed_by_replicas(
+    recorder: &Arc<Recorder>,
+    mut ids: BTreeSet<u64>,
+) -> (BTreeSet<u64>, Option<ReconcileError>) {
+    let membership = recorder.membership();
+    let placement = recorder.volumes.placement.read().clone();
     let mut by_replica: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
-    for id in spare {
-        for replica in placement.volumes.get(id).into_iter().flat_map(|own| &own.replicas) {
+    for id in &ids {
+        let Some(placed) = placement.volumes.get(id) else { continue };
+        for replica in &placed.replicas {
             by_replica.entry(*replica).or_default().push(*id);
         }
     }
-    let (mut placed, mut silent) = (spare.clone(), None);
+
+    let mut silence = None;
     for (replica, volumes) in by_replica {
-        let lacks: BTreeSet<u64> = volumes.iter().copied().collect();
-        let address = known.membership().get_node(&replica).map(|node| node.addr.clone());
-        let has =
-            match address.map(|at| (proposer.call_blocking(&at, Request::Has { volumes }), at)) {
-                Some((Ok((Response::Has { volumes }, _)), _)) => volumes,
-                Some((_, address)) => {
-                    silent = Some(format!("{address} does not report its volumes"));
-                    Vec::new()
+        let mut unconfirmed: BTreeSet<u64> = volumes.iter().copied().collect();
+        // A replica that is no longer a member confirms nothing.
+        if let Some(node) = membership.membership().get_node(&replica) {
+            match recorder.call_blocking(&node.addr, Request::Has { volumes }) {
+                Ok((Response::Has { volumes }, _)) => {
+                    unconfirmed.retain(|id| !volumes.contains(id))
                 }
-                None => Vec::new(),
-            };
-        placed.retain(|id| !lacks.contains(id) || has.contains(id));
+                _ => silence = Some(ReconcileError::SilentReplica { address: node.addr.clone() }),
+            }
+        }
+        ids.retain(|id| !unconfirmed.contains(id));
     }
-    (placed, silent)
+    (ids, silence)
 }
 
-impl Proposer {
-    /// Those of `volumes` that this recorder stores and is a replica of.
-    pub fn has(&self, store: &Store, volumes: &[u64]) -> Vec<u64> {
+impl Recorder {
+    /// Returns those of `volumes` that this recorder stores and is a replica of. The peer that asks
+    /// may then give up its own copies.
+    pub fn confirm_volumes(&self, store: &Store, volumes: &[u64]) -> Vec<u64> {
         let _lock = self.volumes.offload_lock.lock();
         let placement = self.volumes.placement.read();
-        let is_own =
-            |id: &u64| placement.volumes.contains_key(id) && placement.keeps(*id, self.node_id);
-        let own = store.volumes().into_iter().filter(|own| volumes.contains(&own.volume.id));
-        let stored = own.filter(|own| own.is_ready || self.is_tiered(own));
-        stored.map(|own| own.volume.id).filter(is_own).collect()
+        store
+            .volumes()
+            .into_iter()
+            .filter(|state| volumes.contains(&state.volume.id))
+            .filter(|state| state.is_ready || self.is_tiered(state))
+            .map(|state| state.volume.id)
+            .filter(|id| placement.volumes.contains_key(id) && placement.keeps(*id, self.node_id))
+            .collect()
     }
 }

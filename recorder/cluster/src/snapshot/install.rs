@@ -1,0 +1,151 @@
+//! Replaces a closed recording with the snapshot that is staged in its cluster folder.
+//!
+//! That takes many renames, so it is not atomic. Instead each step can be repeated, and the marker
+//! of the staged snapshot is removed last.
+
+use std::path::Path;
+use std::{fs, io};
+
+use tidewire_log::files::sync_dir;
+use tidewire_store::StoreError;
+use tidewire_store::correction::last_position;
+use tidewire_store::replication::while_closed;
+use tidewire_store::volumes::{find_tier, has_more};
+
+use super::{
+    COPY_DIR_PREFIX, INCOMING_DIR, Purpose, READY_FILE, RECORDING_DIR, REPLACED_DIR,
+    REPLICATED_PARTS, Ready,
+};
+use crate::ClusterError;
+use crate::raft::Vote;
+use crate::raft::applied::AppliedState;
+use crate::raft::files::{self, CLUSTER_DIR, COMMITTED_FILE, LOG_DIR, PURGED_FILE, VOTE_FILE};
+
+/// Installs a received snapshot, if there is one. After a crash in between, the next call resumes.
+pub fn prepare(recording: &Path) -> Result<(), ClusterError> {
+    let cluster_dir = recording.join(CLUSTER_DIR);
+    if !cluster_dir.exists() {
+        return Ok(());
+    }
+    while_closed(recording, || {
+        remove_outgoing_copies(&cluster_dir).map_err(ClusterError::io(&cluster_dir))?;
+
+        let incoming = cluster_dir.join(INCOMING_DIR);
+        if incoming.join(READY_FILE).exists() {
+            install(recording, &cluster_dir, &incoming)?;
+            tracing::info!("installed a snapshot from another recorder, replacing all local files");
+        } else if incoming.exists() {
+            // The snapshot is incomplete.
+            fs::remove_dir_all(&incoming).map_err(ClusterError::io(&incoming))?;
+        }
+        Ok(())
+    })?
+}
+
+/// Removes the snapshots that were being sent when the recorder ended.
+fn remove_outgoing_copies(cluster_dir: &Path) -> io::Result<()> {
+    let Ok(entries) = fs::read_dir(cluster_dir) else { return Ok(()) };
+    for entry in entries.flatten() {
+        if entry.file_name().to_string_lossy().starts_with(COPY_DIR_PREFIX) {
+            fs::remove_dir_all(entry.path())?;
+        }
+    }
+    Ok(())
+}
+
+fn install(recording: &Path, cluster_dir: &Path, incoming: &Path) -> Result<(), ClusterError> {
+    let Some(ready) = files::read::<Ready>(&incoming.join(READY_FILE))? else { return Ok(()) };
+    let staged = incoming.join(RECORDING_DIR);
+    if let Some(tier) = find_tier(recording)
+        && outdates_tier(recording, &staged, &ready)
+    {
+        tier.mark_outdated().map_err(io::Error::other).map_err(ClusterError::io(recording))?;
+    }
+
+    // The old files are kept if they have a volume that the snapshot lacks. After a crash in
+    // between, their folder already exists if it is needed.
+    let replaced_dir = cluster_dir.join(REPLACED_DIR);
+    let has_more_volumes = match has_more(recording, &staged) {
+        Err(StoreError::Damaged { .. }) if ready.purpose == Purpose::Heal => false,
+        result => result?,
+    };
+    if !replaced_dir.exists() && has_more_volumes {
+        fs::create_dir(&replaced_dir).map_err(ClusterError::io(&replaced_dir))?;
+    }
+
+    replace_parts(recording, &staged, &replaced_dir).map_err(ClusterError::io(recording))?;
+    replace_raft_state(cluster_dir, &ready).map_err(ClusterError::io(recording))?;
+    remove_staging_folder(incoming).map_err(ClusterError::io(recording))
+}
+
+/// Whether the volumes in this recorder's tier, its object storage, may not match the snapshot.
+fn outdates_tier(recording: &Path, staged: &Path, ready: &Ready) -> bool {
+    let state_file = recording.join(CLUSTER_DIR).join(AppliedState::FILE);
+    let applied =
+        files::read_if_intact::<AppliedState>(&state_file).map(|state| state.applied_index());
+
+    // The tier is no part of a snapshot, and lacks the deletions in the entries that are skipped.
+    let misses_deletion =
+        ready.purpose == Purpose::CatchUp && applied < Some(ready.saved.rollups_changed);
+    // The entries between the snapshot's and its newest volume are skipped too, and are not known
+    // yet.
+    let may_miss_deletion =
+        applied.max(Some(ready.saved.applied_index())) < ready.saved.contained_volume;
+    // No correction is applied again, so the objects fit only files that have had the same ones.
+    let own_correction = last_position(recording).ok().flatten();
+    let staged_correction = last_position(staged).ok().flatten();
+
+    misses_deletion || may_miss_deletion || own_correction != staged_correction
+}
+
+/// Moves the staged files into the recording. The old ones go to `replaced_dir`, if that exists.
+fn replace_parts(recording: &Path, staged: &Path, replaced_dir: &Path) -> io::Result<()> {
+    for part in REPLICATED_PARTS {
+        let new = staged.join(part);
+        if !new.exists() {
+            continue;
+        }
+
+        let old = recording.join(part);
+        let aside = replaced_dir.join(part);
+        if replaced_dir.exists() && old.exists() && !aside.exists() && part != "journal" {
+            fs::rename(&old, aside)?;
+        }
+        if old.is_dir() {
+            fs::remove_dir_all(&old)?;
+        } else if old.exists() {
+            fs::remove_file(&old)?;
+        }
+        fs::rename(&new, &old)?;
+    }
+    sync_dir(recording)
+}
+
+fn replace_raft_state(cluster_dir: &Path, ready: &Ready) -> io::Result<()> {
+    if ready.purpose == Purpose::CatchUp {
+        // The log continues after the snapshot.
+        let log = cluster_dir.join(LOG_DIR);
+        if log.exists() {
+            fs::remove_dir_all(&log)?;
+        }
+        fs::write(cluster_dir.join(COMMITTED_FILE), "")?;
+        if let Some(applied) = ready.saved.applied {
+            files::write(&cluster_dir.join(PURGED_FILE), &applied)?;
+        }
+    }
+    files::write(&cluster_dir.join(AppliedState::FILE), &ready.saved)?;
+
+    let vote_file = cluster_dir.join(VOTE_FILE);
+    let own_vote = files::read_if_intact::<Vote>(&vote_file);
+    if ready.purpose == Purpose::CatchUp && own_vote.is_none_or(|vote| vote < ready.vote) {
+        files::write(&vote_file, &ready.vote)?;
+    }
+    Ok(())
+}
+
+fn remove_staging_folder(incoming: &Path) -> io::Result<()> {
+    fs::remove_file(incoming.join(READY_FILE))?;
+    // Otherwise the marker could reappear after a power failure, and the new log be discarded.
+    sync_dir(incoming)?;
+    fs::remove_dir_all(incoming)
+}
