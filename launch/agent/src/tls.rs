@@ -131,7 +131,7 @@ mod tests {
 
     use super::*;
 
-    /// Whether an agent with `key` accepts a launcher that trusts it and presents `shown`.
+    /// Whether an agent with `key` accepts a launcher that trusts it and shows `presented`.
     fn is_accepted(key: &Key, presented: Arc<CertifiedKey>) -> bool {
         let mut config = client_config(key).unwrap();
         config.client_auth_cert_resolver =
