@@ -70,7 +70,7 @@ impl Files for OsFiles {
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         match File::open(dir)?.sync_all() {
             // Some file systems, most of them remote, cannot sync a folder.
-            Err(e) if e.kind() == io::ErrorKind::InvalidInput => Ok(()),
+            Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(()),
             other => other,
         }
     }
@@ -81,28 +81,37 @@ impl Files for OsFiles {
     }
 }
 
-/// Makes every directory entry from `root` to `path` durable: an fsync covers the content of a file or folder, not its name.
-/// Existing entries are synced too, since the process that created them may have died before it synced them.
+/// Makes every directory entry from `root` to `path` durable: an fsync covers the content of a file
+/// or folder, not its name. Existing entries are synced too, since the process that created them
+/// may have died before it synced them.
 pub fn sync_names(files: &dyn Files, root: &Path, path: &Path) -> io::Result<()> {
-    let above = path.ancestors().skip(1);
-    above.take_while(|above| above.starts_with(root)).try_for_each(|above| files.sync_dir(above))
+    for parent in path.ancestors().skip(1).take_while(|parent| parent.starts_with(root)) {
+        files.sync_dir(parent)?;
+    }
+    Ok(())
 }
 
 /// Creates a folder with its missing parents, and makes their names durable.
 pub fn make_root(files: &dyn Files, dir: &Path) -> io::Result<()> {
-    let missing = dir.ancestors().take_while(|d| !d.as_os_str().is_empty() && !d.exists()).count();
+    let missing = dir
+        .ancestors()
+        .take_while(|ancestor| !ancestor.as_os_str().is_empty() && !ancestor.exists())
+        .count();
     fs::create_dir_all(dir)?;
+
+    // Each new name is in its parent. That of `dir` is synced even if it was there, since its
+    // creator may have died before it could.
     for parent in dir.ancestors().skip(1).take(missing.max(1)) {
         match files.sync_dir(or_current(parent)) {
             // A folder that may be entered but not read cannot be synced.
-            Err(e) if e.kind() == io::ErrorKind::PermissionDenied => {}
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
             other => other?,
         }
     }
     Ok(())
 }
 
-/// [`Files::sync_dir`] of the operating system.
+/// Calls [`Files::sync_dir`] on the operating system's files.
 pub fn sync_dir(dir: &Path) -> io::Result<()> {
     OsFiles.sync_dir(dir)
 }
@@ -112,8 +121,10 @@ pub fn replace(files: &dyn Files, path: &Path, bytes: &[u8]) -> io::Result<()> {
     replace_via(files, path, &path.with_extension("tmp"), bytes)
 }
 
-/// [`replace`] by way of another temporary file in the same folder. Callers must not use the same one concurrently.
+/// Replaces a file like [`replace`], by way of another temporary file in the same folder. Callers
+/// must not use the same one concurrently.
 pub fn replace_via(files: &dyn Files, path: &Path, temp: &Path, bytes: &[u8]) -> io::Result<()> {
+    // An interrupted replacement may have left the temporary file.
     if temp.exists() {
         files.remove(temp)?;
     }
@@ -143,6 +154,7 @@ pub fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     }
 }
 
+/// The parent of a bare file name is the empty path, which cannot be opened.
 fn or_current(dir: &Path) -> &Path {
     if dir.as_os_str().is_empty() { Path::new(".") } else { dir }
 }

@@ -1,9 +1,10 @@
-//! The mechanism under all of Tidewire's logs: the journal, the Raft log, the bridge's log and the client's buffer.
+//! The mechanism under all of Tidewire's logs: the journal, the Raft log, the bridge's log and the
+//! client's buffer.
 //!
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
-//! A log is a folder of numbered [`Segments`], each a sequence of checksummed frames. Its owner supplies the [`Framing`] and the
-//! policy: when to sync and roll, and what to do about damage.
+//! A log is a folder of numbered [`Segments`], each a sequence of checksummed frames. Its owner
+//! supplies the [`Framing`] and the policy: when to sync and roll, and what to do about damage.
 //!
 //! ```
 //! use tidewire_log::{Layout, Segments};

@@ -6,7 +6,8 @@ use std::path::Path;
 
 use crate::files::{if_exists, open_or_create};
 
-/// Held until it is dropped. The kernel releases it when the process dies.
+/// The lock on a folder, which is held until this is dropped. The kernel releases it when the
+/// process dies.
 #[derive(Debug)]
 pub struct FolderLock(File);
 
@@ -25,40 +26,52 @@ impl FolderLock {
 
     /// Takes the exclusive lock, without waiting.
     pub fn exclusive(dir: &Path) -> Result<Self, LockError> {
-        let file = open_or_create(&dir.join(Self::FILE));
-        Self::acquire(file.map_err(|e| LockError::Io("open for writing", e))?, File::try_lock)
+        let file = open_or_create(&dir.join(Self::FILE))
+            .map_err(|error| LockError::Io("open for writing", error))?;
+        Self::acquire(file, File::try_lock)
     }
 
     /// Writes this process's pid into the lock file, for [`LockError::Held`].
     pub fn with_pid(mut self) -> Result<Self, LockError> {
-        let written = self.0.set_len(0).and_then(|()| writeln!(self.0, "{}", std::process::id()));
-        written.map(|()| self).map_err(|e| LockError::Io("write", e))
+        let failed = |error| LockError::Io("write", error);
+        self.0.set_len(0).map_err(failed)?;
+        writeln!(self.0, "{}", std::process::id()).map_err(failed)?;
+        Ok(self)
     }
 
-    /// Keeps writers out without writing, so it works on a read-only disk too. `None` if the folder never had a writer.
+    /// Keeps writers out without writing, so it works on a read-only disk too. `None` if the folder
+    /// never had a writer.
     pub fn shared(dir: &Path) -> Result<Option<Self>, LockError> {
-        let file = if_exists(File::open(dir.join(Self::FILE)));
-        let file = file.map_err(|e| LockError::Io("open", e))?;
-        file.map(|file| Self::acquire(file, File::try_lock_shared)).transpose()
+        match if_exists(File::open(dir.join(Self::FILE))) {
+            Ok(Some(file)) => Self::acquire(file, File::try_lock_shared).map(Some),
+            Ok(None) => Ok(None),
+            Err(error) => Err(LockError::Io("open", error)),
+        }
     }
 
     fn acquire(file: File, lock: fn(&File) -> Result<(), TryLockError>) -> Result<Self, LockError> {
         match lock(&file) {
             Ok(()) => Ok(Self(file)),
             Err(TryLockError::Error(error)) => Err(LockError::Io("lock", error)),
-            Err(TryLockError::WouldBlock) => {
-                let mut pid = String::new();
-                let _ = (&file).read_to_string(&mut pid);
-                let pid = pid.trim();
-                Err(LockError::Held(if pid.is_empty() { "(unknown)" } else { pid }.to_owned()))
-            }
+            Err(TryLockError::WouldBlock) => Err(LockError::Held(holder_pid(&file))),
         }
     }
 }
 
 impl Drop for FolderLock {
-    /// Closing is not enough: a child that another thread has just forked shares the open file, and its lock, until it calls exec.
+    /// Closing is not enough: a child that another thread has just forked shares the open file, and
+    /// its lock, until it calls exec.
     fn drop(&mut self) {
         let _ = self.0.unlock();
+    }
+}
+
+fn holder_pid(mut lock_file: &File) -> String {
+    let mut content = String::new();
+    // The pid only improves a message, so an unreadable file counts as an empty one.
+    let _ = lock_file.read_to_string(&mut content);
+    match content.trim() {
+        "" => "(unknown)".to_owned(),
+        pid => pid.to_owned(),
     }
 }

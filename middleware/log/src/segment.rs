@@ -1,4 +1,8 @@
-//! Segment files: naming, listing, creating, appending, truncating and removing.
+//! Segments, the numbered files of a log: naming, listing, creating, appending, truncating and
+//! removing.
+//!
+//! A segment is a header and checksummed frames. Each way of appending here undoes a write that
+//! fails, so that recovery does not find frames whose writer was told of an error.
 
 use std::fs::{self, File};
 use std::io;
@@ -15,7 +19,7 @@ pub struct Segments {
 }
 
 impl Segments {
-    /// Does not touch the disk.
+    /// Names the segments of a folder, without touching the disk.
     pub fn new(dir: impl Into<PathBuf>, extension: &'static str) -> Self {
         Self { dir: dir.into(), extension }
     }
@@ -30,25 +34,38 @@ impl Segments {
         self.dir.join(format!("{number:020}.{}", self.extension))
     }
 
-    /// Numbers and paths, ascending. Other files are ignored, and a missing folder has no segments.
+    /// Lists the number and path of each segment, ascending. Other files are ignored, and a missing
+    /// folder has no segments.
     pub fn list(&self) -> io::Result<Vec<(u64, PathBuf)>> {
-        let mut all = Vec::new();
-        for entry in if_exists(fs::read_dir(&self.dir))?.into_iter().flatten() {
+        let Some(entries) = if_exists(fs::read_dir(&self.dir))? else { return Ok(Vec::new()) };
+        let mut segments = Vec::new();
+        for entry in entries {
             let path = entry?.path();
-            let stem =
-                path.file_stem().filter(|_| path.extension() == Some(self.extension.as_ref()));
-            all.extend(
-                stem.and_then(|stem| stem.to_str()?.parse().ok()).map(|number| (number, path)),
-            );
+            if let Some(number) = self.number_of(&path) {
+                segments.push((number, path));
+            }
         }
-        all.sort();
-        Ok(all)
+        segments.sort();
+        Ok(segments)
     }
 
-    /// Creates a segment for [`append`], in place of any of this number. Its name is durable after [`Self::sync`].
+    fn number_of(&self, path: &Path) -> Option<u64> {
+        if path.extension()? != self.extension {
+            return None;
+        }
+        path.file_stem()?.to_str()?.parse().ok()
+    }
+
+    /// Creates a segment for [`append`], in place of any of this number. Its name is durable after
+    /// [`Self::sync`].
     pub fn create(&self, number: u64, header: &[u8]) -> io::Result<File> {
         let file = File::create(self.path(number))?;
-        file.write_all_at(header, 0).map(|()| file).inspect_err(|_| drop(self.remove(number)))
+        if let Err(error) = file.write_all_at(header, 0) {
+            drop(file);
+            let _ = self.remove(number);
+            return Err(error);
+        }
+        Ok(file)
     }
 
     /// Makes creations and removals durable.
@@ -62,35 +79,44 @@ impl Segments {
     }
 }
 
-/// Appends to a segment of `len` bytes, without a sync. A failed write is rolled back, so that recovery finds none of its frames.
-/// If the rollback fails too, the next append overwrites them.
+/// Appends to a segment of `len` bytes, without a sync. A failed write is rolled back, so that
+/// recovery finds none of its frames. If the rollback fails too, the next append overwrites them.
 pub fn append(file: &File, len: u64, bytes: &[u8]) -> io::Result<()> {
-    file.write_all_at(bytes, len).inspect_err(|_| drop(file.set_len(len)))
+    let written = file.write_all_at(bytes, len);
+    if written.is_err() {
+        let _ = file.set_len(len);
+    }
+    written
 }
 
-/// [`append`] with the caller's own write and sync, for a file in append mode. A retry after a failed rollback would land behind the
-/// partial frames, so that error has the kind `Other`, even on a full disk.
+/// Appends like [`append`], with the caller's own write and sync, for a file in append mode. A
+/// retry after a failed rollback would land behind the partial frames, so that error has the kind
+/// `Other`, even on a full disk.
 pub fn append_with(
     file: &File,
     len: u64,
     write: impl FnOnce() -> io::Result<()>,
 ) -> io::Result<()> {
-    write().map_err(|error| match file.set_len(len) {
-        Ok(()) => error,
-        Err(rollback) => io::Error::other(format!("{error}, and the rollback failed: {rollback}")),
-    })
+    let Err(error) = write() else { return Ok(()) };
+    if let Err(rollback) = file.set_len(len) {
+        return Err(io::Error::other(format!("{error}, and the rollback failed: {rollback}")));
+    }
+    Err(error)
 }
 
 /// Cuts a segment to `len` bytes, and syncs what is left.
 pub fn truncate(path: &Path, len: u64) -> io::Result<()> {
     let file = File::options().write(true).open(path)?;
-    file.set_len(len).and_then(|()| file.sync_data())
+    file.set_len(len)?;
+    file.sync_data()
 }
 
-/// A new segment that is written in group commits through [`Files`], and abandoned after the first error.
+/// A new segment that is written in group commits through [`Files`], and abandoned after the first
+/// error.
 ///
-/// A failed fdatasync leaves it unknown what the disk holds, and a second one on the same file may report success without having
-/// written (the kernel drops the dirty flag). So the retry has to go to another segment.
+/// A failed fdatasync leaves it unknown what the disk holds, and a second one on the same file may
+/// report success without having written (the kernel drops the dirty flag). So the retry has to go
+/// to another segment.
 pub struct CommitWriter {
     file: Box<dyn LogFile>,
     path: PathBuf,
@@ -99,13 +125,21 @@ pub struct CommitWriter {
 }
 
 impl CommitWriter {
-    /// Creates the segment. A file in its place was left by a first commit that failed, and is replaced.
+    /// Creates the segment. A file in its place was left by a first commit that failed, and is
+    /// replaced.
     pub fn create(files: &dyn Files, path: PathBuf, header: &[u8]) -> io::Result<Self> {
-        let mut file = files.create(&path).or_else(|error| match error.kind() {
-            io::ErrorKind::AlreadyExists => files.remove(&path).and_then(|()| files.create(&path)),
-            _ => Err(error),
-        })?;
-        file.append(header).inspect_err(|_| drop(files.remove(&path)))?;
+        let mut file = match files.create(&path) {
+            Ok(file) => file,
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+                files.remove(&path)?;
+                files.create(&path)?
+            }
+            Err(error) => return Err(error),
+        };
+        if let Err(error) = file.append(header) {
+            let _ = files.remove(&path);
+            return Err(error);
+        }
         Ok(Self { file, path, len: header.len() as u64, has_commit: false })
     }
 
@@ -114,21 +148,35 @@ impl CommitWriter {
         self.len
     }
 
-    /// Appends frames and, if `sync` is set, makes them durable; the first commit also syncs the segment's name. After an error
-    /// the segment is cut back to its last commit, or removed if it has none. That may fail too, which the owner has to allow for.
+    /// Appends frames and, if `sync` is set, makes them durable; the first commit also syncs the
+    /// segment's name. After an error the segment is cut back to its last commit, or removed if it
+    /// has none. That may fail too, which the owner has to allow for.
     pub fn commit(mut self, files: &dyn Files, frames: &[u8], sync: bool) -> io::Result<Self> {
-        let mut written = self.file.append(frames);
-        if sync {
-            written = written.and_then(|()| self.file.sync());
-            if let Some(dir) = self.path.parent().filter(|_| !self.has_commit) {
-                written = written.and_then(|()| files.sync_dir(dir));
-            }
+        if let Err(error) = self.write(files, frames, sync) {
+            // The caller needs the first error, not that of the rollback.
+            let _ = self.roll_back(files);
+            return Err(error);
         }
-        match written {
-            Err(_) if self.has_commit => drop(self.file.truncate(self.len)),
-            Err(_) => drop(files.remove(&self.path)),
-            Ok(()) => {}
+        self.len += frames.len() as u64;
+        self.has_commit = true;
+        Ok(self)
+    }
+
+    fn write(&mut self, files: &dyn Files, frames: &[u8], sync: bool) -> io::Result<()> {
+        self.file.append(frames)?;
+        if !sync {
+            return Ok(());
         }
-        written.map(|()| Self { len: self.len + frames.len() as u64, has_commit: true, ..self })
+        self.file.sync()?;
+        if !self.has_commit
+            && let Some(dir) = self.path.parent()
+        {
+            files.sync_dir(dir)?;
+        }
+        Ok(())
+    }
+
+    fn roll_back(&mut self, files: &dyn Files) -> io::Result<()> {
+        if self.has_commit { self.file.truncate(self.len) } else { files.remove(&self.path) }
     }
 }
