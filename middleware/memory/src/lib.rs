@@ -2,9 +2,10 @@
 //!
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
-//! Each queue has a [`Charge`] for the bytes that it holds. It may grow while it holds less than what is still free. So a single
-//! queue gets half of the budget, two get a third each, and there is always room for one more. This is the dynamic threshold of
-//! network switches (Choudhury and Hahne, 1998).
+//! Each queue has a [`Charge`] for the bytes that it holds. It may grow while it holds less than
+//! what is still free. So a single queue gets half of the budget, two get a third each, and there
+//! is always room for one more. This is the dynamic threshold of network switches (Choudhury and
+//! Hahne, 1998).
 //!
 //! ```
 //! use tidewire_memory::Charge;
@@ -20,10 +21,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 const DEFAULT_BUDGET_BYTES: usize = 512 << 20;
 
-/// Charges are booked in steps of this size, so that queues of small samples rarely write the counter that they all share.
+/// Charges are booked in steps of this size, so that queues of small samples rarely write the
+/// counter that they all share.
 const STEP_BYTES: usize = 16 << 10;
 
-static PROCESS: Budget = Budget::new(DEFAULT_BUDGET_BYTES);
+static PROCESS_BUDGET: Budget = Budget::new(DEFAULT_BUDGET_BYTES);
 
 #[derive(Debug)]
 struct Budget {
@@ -48,27 +50,29 @@ impl Budget {
 
 /// The bytes that all queues may hold together.
 pub fn budget() -> usize {
-    PROCESS.limit.load(Ordering::Relaxed)
+    PROCESS_BUDGET.limit.load(Ordering::Relaxed)
 }
 
 /// Changes the budget. Queues that hold too much for it stop growing.
 pub fn set_budget(bytes: usize) {
-    PROCESS.limit.store(bytes, Ordering::Relaxed);
+    PROCESS_BUDGET.limit.store(bytes, Ordering::Relaxed);
 }
 
 /// The bytes that all queues hold.
 pub fn used() -> usize {
-    PROCESS.used.load(Ordering::Relaxed)
+    PROCESS_BUDGET.used.load(Ordering::Relaxed)
 }
 
 /// What is left of the budget. A queue that holds more than this has no room.
 pub fn free() -> usize {
-    PROCESS.free()
+    PROCESS_BUDGET.free()
 }
 
 /// The most that the queues have held since the last call.
 pub fn take_peak() -> usize {
-    PROCESS.peak.swap(used(), Ordering::Relaxed).max(used())
+    // The next period begins with what the queues hold now.
+    let peak = PROCESS_BUDGET.peak.swap(used(), Ordering::Relaxed);
+    peak.max(used())
 }
 
 /// What one queue holds of the budget, until this is dropped.
@@ -82,7 +86,7 @@ pub struct Charge {
 
 impl Default for Charge {
     fn default() -> Self {
-        Self { budget: &PROCESS, bytes: 0, booked: 0 }
+        Self { budget: &PROCESS_BUDGET, bytes: 0, booked: 0 }
     }
 }
 
@@ -101,7 +105,8 @@ impl Charge {
         let Budget { used, peak, .. } = self.budget;
         if booked > self.booked {
             let more = booked - self.booked;
-            peak.fetch_max(used.fetch_add(more, Ordering::Relaxed) + more, Ordering::Relaxed);
+            let total = used.fetch_add(more, Ordering::Relaxed) + more;
+            peak.fetch_max(total, Ordering::Relaxed);
         } else {
             used.fetch_sub(self.booked - booked, Ordering::Relaxed);
         }
@@ -118,6 +123,7 @@ impl Charge {
     #[inline]
     pub fn has_room_after(&self, more: usize) -> bool {
         let bytes = self.bytes + more;
+        // `more` counts twice: it adds to the queue, and it takes from what is free.
         bytes == 0 || bytes + more < self.budget.free()
     }
 }
