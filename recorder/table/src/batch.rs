@@ -1,4 +1,10 @@
-//! A write batch: rows that are collected column by column.
+//! A write batch collects rows in columns, until they are sorted and stored together.
+//!
+//! A writer takes the [`Rows`] of a table from its [`Batch`], sets the values of the *current row*,
+//! and ends that row with its series and time.
+//!
+//! A column has a *number* in the table's schema, which all batches share, and an *index* in the
+//! batch, which lists only the columns that it uses.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -13,7 +19,7 @@ use crate::pending::PendingColumn;
 use crate::registry::{Registry, Table};
 use crate::run::{Run, SortedRuns, UnsortedRows};
 use crate::schema::Column;
-use crate::watch::Watch;
+use crate::watch::TableFilter;
 
 /// With more tables than this, a hash lookup is faster than a linear search.
 const MAX_LINEAR_SEARCH: usize = 16;
@@ -36,17 +42,18 @@ pub struct Batch {
     registry: Arc<Registry>,
     pub(crate) tables: Vec<Rows>,
     /// The index of each table in `tables`.
-    pub(crate) names: HashMap<TableName, usize>,
-    /// The write hook has seen its rows: see [`Batch::release`].
+    table_indices: HashMap<TableName, usize>,
+    /// Whether the write hook has taken its rows. Later rows bypass it: see [`Batch::release`].
     pub(crate) is_released: bool,
-    /// The tables that it may write, if not all.
-    allowed: Option<Watch>,
+    /// The tables that the batch may write. `None` allows all.
+    allowed: Option<TableFilter>,
     is_dry_run: bool,
     remote_columns: Option<RemoteColumns>,
 }
 
 type FindColumns = dyn Fn(&TableName, &[&str]) -> Vec<Column> + Send + Sync;
 
+/// Asks other recorders which columns they have for some fields of a table.
 struct RemoteColumns(Box<FindColumns>);
 
 impl std::fmt::Debug for RemoteColumns {
@@ -59,32 +66,34 @@ impl std::fmt::Debug for RemoteColumns {
 #[derive(Debug)]
 pub struct Rows {
     pub(crate) table: Arc<Table>,
+    /// The series number of each ended row.
     pub(crate) series: Vec<u32>,
+    /// The time of each ended row. The length is therefore the index of the current row.
     pub(crate) times: Vec<i64>,
     pub(crate) columns: Vec<PendingColumn>,
+    /// Decimals wait here until all rows are in, because their values determine their column.
     decimals: Vec<PendingDecimals>,
     /// The index in `columns` of each column number of the schema.
-    places: Vec<Option<u32>>,
-    /// The index that was requested last.
-    latest: usize,
+    column_indices: Vec<Option<u32>>,
+    /// The index of the column that was requested last, from which the next request is guessed.
+    last_requested: usize,
 }
 
 impl Batch {
     pub fn new(registry: Arc<Registry>) -> Self {
-        let (tables, names, allowed, remote_columns) = Default::default();
         Self {
             registry,
-            tables,
-            names,
+            tables: Vec::new(),
+            table_indices: HashMap::new(),
             is_released: false,
-            allowed,
+            allowed: None,
             is_dry_run: false,
-            remote_columns,
+            remote_columns: None,
         }
     }
 
-    /// Accepts rows of the allowed tables only. Other rows go to scratch tables, so that they neither change nor reveal a schema.
-    /// [`Batch::take_refused`] counts them.
+    /// Accepts rows of the allowed tables only. Other rows go to scratch tables, so that they
+    /// neither change nor reveal a schema. [`Batch::take_refused`] counts them.
     ///
     /// ```
     /// use std::sync::Arc;
@@ -98,7 +107,7 @@ impl Batch {
     /// assert!(batch.is_empty() && registry.find(&pay).is_none());
     /// ```
     pub fn restrict(self, allowed: impl Fn(&TableName) -> bool + Send + Sync + 'static) -> Self {
-        Self { allowed: Some(Watch(Box::new(allowed))), ..self }
+        Self { allowed: Some(TableFilter::new(allowed)), ..self }
     }
 
     /// Checks rows against the tables' schemas, but changes none and stores no row.
@@ -106,7 +115,8 @@ impl Batch {
         Self { is_dry_run: true, ..self }
     }
 
-    /// Sets how [`Batch::fetch_columns`] finds the columns that other recorders have for some fields of a table.
+    /// Sets how [`Batch::fetch_columns`] finds the columns that other recorders have for some
+    /// fields of a table.
     pub fn with_remote_columns(
         self,
         find: impl Fn(&TableName, &[&str]) -> Vec<Column> + Send + Sync + 'static,
@@ -118,69 +128,99 @@ impl Batch {
         self.remote_columns.is_some()
     }
 
-    /// Adds to one of its tables the columns that other recorders have for those of some fields that it lacks.
+    /// Asks other recorders about the `fields` that `table` lacks, and adds the columns that they
+    /// have. Does nothing without [`Batch::with_remote_columns`].
     pub fn fetch_columns<'a>(&self, table: &Table, fields: impl Iterator<Item = &'a str>) {
         let Some(RemoteColumns(find)) = &self.remote_columns else { return };
-        if table.is_watched() || self.allowed.as_ref().is_some_and(|it| !it.0(&table.name)) {
+        if table.is_watched() || self.refuses(&table.name) {
             return;
         }
-        let new: Vec<&str> = fields.filter(|it| table.schema.read().kind(it).is_none()).collect();
-        if !new.is_empty() {
-            for column in find(&table.name, &new) {
-                table.column(&column);
-            }
+
+        let unknown: Vec<&str> =
+            fields.filter(|field| table.schema.read().kind(field).is_none()).collect();
+        if unknown.is_empty() {
+            return;
+        }
+        for column in find(&table.name, &unknown) {
+            table.column(&column);
         }
     }
 
-    /// Removes the rows that [`Batch::restrict`] does not allow, and returns their count for each table. This ends the restriction, and
-    /// changes the [indices](Batch::place) of tables.
+    fn refuses(&self, name: &TableName) -> bool {
+        self.allowed.as_ref().is_some_and(|allowed| !allowed.matches(name))
+    }
+
+    /// Removes the rows that [`Batch::restrict`] does not allow, and returns their count for each
+    /// table. This ends the restriction, and changes the [indices](Batch::place) of tables.
     pub fn take_refused(&mut self) -> Vec<(TableName, usize)> {
-        let Some(Watch(allowed)) = self.allowed.take() else { return Vec::new() };
-        let refused = self.tables.extract_if(.., |rows| !allowed(&rows.table.name));
-        let refused = refused.map(|rows| (rows.table.name.clone(), rows.times.len()));
-        let refused = refused.filter(|(_, rows)| *rows > 0).collect();
-        self.names = self.tables.iter().map(|rows| rows.table.name.clone()).zip(0..).collect();
+        let Some(allowed) = self.allowed.take() else { return Vec::new() };
+        let mut refused = Vec::new();
+        for rows in self.tables.extract_if(.., |rows| !allowed.matches(&rows.table.name)) {
+            if !rows.times.is_empty() {
+                refused.push((rows.table.name.clone(), rows.times.len()));
+            }
+        }
+        self.reindex_tables();
         refused
     }
 
-    fn table(&self, name: &TableName) -> Arc<Table> {
-        if self.allowed.as_ref().is_some_and(|allowed| !allowed.0(name)) {
+    /// Rebuilds `table_indices` after tables were removed.
+    pub(crate) fn reindex_tables(&mut self) {
+        self.table_indices =
+            self.tables.iter().map(|rows| rows.table.name.clone()).zip(0..).collect();
+    }
+
+    /// Chooses the table that takes the rows written under a name: a scratch table, whose rows are
+    /// discarded, a watched one, whose rows go to the write hook, or the real one.
+    fn destination(&self, name: &TableName) -> Arc<Table> {
+        if self.refuses(name) {
             return self.registry.scratch(name).into();
         }
         if self.is_dry_run {
             return self.registry.scratch_copy(name).into();
         }
-        let watched = (!self.is_released).then(|| self.registry.watched(name)).flatten();
-        watched.unwrap_or_else(|| self.registry.table(name))
+        if !self.is_released
+            && let Some(watched) = self.registry.watched(name)
+        {
+            return watched;
+        }
+        self.registry.table(name)
     }
 
+    /// The rows of a table, which is added to the batch if it is missing.
     pub fn rows(&mut self, name: &TableName) -> &mut Rows {
-        let at = self.place(name);
-        &mut self.tables[at]
+        let index = self.place(name);
+        &mut self.tables[index]
     }
 
-    /// The index of a table, for [`Batch::at`].
+    /// The index of a table, which is added to the batch if it is missing.
     pub fn place(&mut self, name: &TableName) -> usize {
-        let known = match self.tables.len() {
-            ..=MAX_LINEAR_SEARCH => self.tables.iter().position(|rows| rows.table.name == *name),
-            _ => self.names.get(name).copied(),
+        let known = if self.tables.len() <= MAX_LINEAR_SEARCH {
+            self.tables.iter().position(|rows| rows.table.name == *name)
+        } else {
+            self.table_indices.get(name).copied()
         };
-        known.unwrap_or_else(|| {
-            self.tables.push(Rows::new(self.table(name)));
-            self.names.insert(name.clone(), self.tables.len() - 1);
-            self.tables.len() - 1
-        })
+        if let Some(index) = known {
+            return index;
+        }
+
+        let index = self.tables.len();
+        self.tables.push(Rows::new(self.destination(name)));
+        self.table_indices.insert(name.clone(), index);
+        index
     }
 
+    /// The rows of a table by its index from [`Batch::place`], which saves looking up its name.
     #[inline]
-    pub fn at(&mut self, place: usize) -> &mut Rows {
-        &mut self.tables[place]
+    pub fn at(&mut self, index: usize) -> &mut Rows {
+        &mut self.tables[index]
     }
 
     /// The row count and time range of each table that has rows.
     pub fn extents(&self) -> impl Iterator<Item = (&TableName, usize, RangeInclusive<i64>)> {
         self.tables.iter().filter_map(|rows| {
-            let (first, last) = (rows.times.iter().min()?, rows.times.iter().max()?);
+            let first = rows.times.iter().min()?;
+            let last = rows.times.iter().max()?;
             Some((&rows.table.name, rows.times.len(), *first..=*last))
         })
     }
@@ -189,12 +229,14 @@ impl Batch {
         &self.tables
     }
 
-    /// The rows of each table, with their decimals in columns. Indices from [`Rows::decimal_column`] are then invalid.
+    /// The rows of each table, with their decimals in columns. Indices from
+    /// [`Rows::decimal_column`] are then invalid.
     pub fn finished_tables(&mut self) -> &mut [Rows] {
         self.tables.iter_mut().for_each(Rows::finish_decimals);
         &mut self.tables
     }
 
+    /// The number of ended rows in all tables.
     pub fn len(&self) -> usize {
         self.tables.iter().map(|rows| rows.times.len()).sum()
     }
@@ -215,14 +257,14 @@ impl Batch {
         removed
     }
 
-    /// The rows of each table, sorted. A table whose rows have few of its many columns each has several runs, which share no row.
+    /// Sorts the rows of each table into a run. Sparse rows, which each have few of many columns,
+    /// become several runs that share no row.
     pub fn into_runs(self) -> Vec<(Arc<Table>, Run)> {
-        let some = self
-            .tables
-            .into_iter()
-            .filter(|rows| !rows.times.is_empty() && !rows.table.is_scratch());
         let mut runs = Vec::new();
-        for rows in some {
+        for rows in self.tables {
+            if rows.times.is_empty() || rows.table.is_scratch() {
+                continue;
+            }
             let table = rows.table.clone();
             runs.extend(rows.into_runs().map(|run| (table.clone(), run)));
         }
@@ -238,8 +280,8 @@ impl Rows {
             times: Vec::new(),
             columns: Vec::new(),
             decimals: Vec::new(),
-            places: Vec::new(),
-            latest: 0,
+            column_indices: Vec::new(),
+            last_requested: 0,
         }
     }
 
@@ -256,32 +298,36 @@ impl Rows {
         self.columns.get(column)?.cells.get(row)
     }
 
+    /// The number of the series with these tags, for [`Rows::end`]. A missing series is created.
     pub fn series<'a>(&self, tags: impl IntoIterator<Item = (&'a str, &'a str)> + Clone) -> u32 {
         self.table.number(tags)
     }
 
-    /// The index of a column, for [`Rows::set`].
+    /// The index of a column, for [`Rows::set`]. A missing column is added to the table's schema.
     pub fn column(&mut self, name: &str, kind: Kind) -> usize {
         // Callers usually request the columns in the same order for each row.
-        for place in [self.latest + 1, 0] {
-            let column = self.columns.get(place).map(|pending| &pending.column);
+        for index in [self.last_requested + 1, 0] {
+            let column = self.columns.get(index).map(|pending| &pending.column);
             if column.is_some_and(|column| *column.name == *name && column.kind == kind) {
-                self.latest = place;
-                return place;
+                self.last_requested = index;
+                return index;
             }
         }
+
         let schema = self.table.schema.read();
         let known = schema.number_of(name, kind);
         let column = match known {
             Some(number) => schema.columns()[number as usize].clone(),
             None => Column { name: name.into(), kind },
         };
+        // Adding a column takes the write lock.
         drop(schema);
         let number = known.unwrap_or_else(|| self.table.column(&column));
-        self.place_of(column, number)
+        self.find_or_add_column(column, number)
     }
 
-    /// The index and the kind of a column with this name, if the table has one. Unlike [`Rows::column`], it never changes the schema.
+    /// The index and the kind of a column with this name, if the table has one. Unlike
+    /// [`Rows::column`], it never changes the schema.
     #[doc(hidden)]
     pub fn existing_column(&mut self, name: &str) -> Option<(usize, Kind)> {
         let schema = self.table.schema.read();
@@ -293,28 +339,36 @@ impl Rows {
         let column = schema.columns()[number as usize].clone();
         drop(schema);
         let kind = column.kind;
-        Some((self.place_of(column, number), kind))
+        Some((self.find_or_add_column(column, number), kind))
     }
 
-    fn place_of(&mut self, column: Column, number: u32) -> usize {
-        if self.places.len() <= number as usize {
-            self.places.resize((number as usize + 1).next_power_of_two(), None);
+    /// The index of the schema's column `number`, which is added to the batch if it is missing.
+    fn find_or_add_column(&mut self, column: Column, number: u32) -> usize {
+        if self.column_indices.len() <= number as usize {
+            self.column_indices.resize((number as usize + 1).next_power_of_two(), None);
         }
-        let place = self.places[number as usize].get_or_insert_with(|| {
-            self.columns.push(PendingColumn::new(column, number));
-            self.columns.len() as u32 - 1
-        });
-        self.latest = *place as usize;
-        self.latest
+        let index = match self.column_indices[number as usize] {
+            Some(index) => index as usize,
+            None => {
+                let index = self.columns.len();
+                self.columns.push(PendingColumn::new(column, number));
+                self.column_indices[number as usize] = Some(index as u32);
+                index
+            }
+        };
+        self.last_requested = index;
+        index
     }
 
-    /// The index of a decimal field, for [`Rows::set_decimal`]. Its type is widened for the values.
+    /// The index of a decimal field, for [`Rows::set_decimal`]. The type `ty` is widened as far as
+    /// the values need.
     pub fn decimal_column(&mut self, name: &str, ty: DecimalType) -> usize {
-        self.decimals.iter().position(|it| *it.field == *name).unwrap_or_else(|| {
-            let stored = self.table.schema.read().decimal(name);
-            self.decimals.push(PendingDecimals::new(name, ty, stored));
-            self.decimals.len() - 1
-        })
+        if let Some(index) = self.decimals.iter().position(|pending| *pending.field == *name) {
+            return index;
+        }
+        let stored = self.table.schema.read().decimal(name);
+        self.decimals.push(PendingDecimals::new(name, ty, stored));
+        self.decimals.len() - 1
     }
 
     /// Sets a decimal of the current row.
@@ -327,16 +381,16 @@ impl Rows {
 
     /// Moves the decimals of the rows that have ended into columns.
     pub(crate) fn finish_decimals(&mut self) {
-        let rows = self.times.len();
-        for (column, cells) in
-            std::mem::take(&mut self.decimals).into_iter().filter_map(|it| it.finish(rows))
-        {
-            let place = self.column(&column.name, column.kind);
-            let own = self.columns[place].cells.dense();
-            if own.is_empty() {
-                *own = cells;
+        let row_count = self.times.len();
+        for decimals in std::mem::take(&mut self.decimals) {
+            let Some((column, cells)) = decimals.finish(row_count) else { continue };
+            let index = self.column(&column.name, column.kind);
+            let target = self.columns[index].cells.make_dense();
+            if target.is_empty() {
+                *target = cells;
             } else {
-                own.extend(&cells, own.len().min(rows)..rows);
+                // `cells` begins at row 0, so the rows that the column already has are skipped.
+                target.extend(&cells, target.len().min(row_count)..row_count);
             }
         }
     }
@@ -369,18 +423,20 @@ impl Rows {
 
     /// Clears all values of the current row.
     pub fn cancel(&mut self) {
-        let rows = self.times.len();
-        self.columns.iter_mut().for_each(|column| column.cells.truncate(rows));
-        self.decimals.iter_mut().for_each(|it| it.truncate(rows));
+        let ended_rows = self.times.len();
+        self.columns.iter_mut().for_each(|column| column.cells.truncate(ended_rows));
+        self.decimals.iter_mut().for_each(|decimals| decimals.truncate(ended_rows));
     }
 
     fn into_runs(mut self) -> SortedRuns {
+        // A row that was begun but not ended does not count.
         self.cancel();
         self.finish_decimals();
         self.columns.retain(|column| !column.cells.is_empty());
         self.columns.sort_unstable_by_key(|column| column.number);
-        let fields = || self.table.schema.read().field_of_columns();
-        let arrivals = if self.table.is_events() {
+
+        let field_of_columns = || self.table.schema.read().field_of_columns();
+        let arrival_index = if self.table.is_events() {
             self.columns.iter().position(|pending| pending.column.is_arrival())
         } else {
             None
@@ -388,6 +444,6 @@ impl Rows {
         let columns = self.columns.into_iter().map(|pending| (pending.number, pending.cells));
         let rows =
             UnsortedRows { series: self.series, times: self.times, columns: columns.collect() };
-        rows.sorted(arrivals, fields)
+        rows.sorted(arrival_index, field_of_columns)
     }
 }

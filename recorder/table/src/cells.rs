@@ -1,4 +1,7 @@
-//! The values of one nullable column.
+//! The values of one nullable column in memory.
+//!
+//! [`Values`] is a vector of one [`Kind`]. [`Cells`] adds the flags that tell values from NULLs. A
+//! NULL keeps a placeholder in the vector, so the index of a value is always its row.
 
 use std::ops::Range;
 
@@ -22,7 +25,7 @@ impl Kind {
             .find(|kind| *kind as u8 == number)
     }
 
-    /// Its name in InfluxDB: `float`, `integer`, `unsigned`, `boolean`, `string`.
+    /// The name that InfluxDB uses: `float`, `integer`, `unsigned`, `boolean`, `string`.
     pub fn name(self) -> &'static str {
         match self {
             Self::Float => "float",
@@ -38,6 +41,7 @@ impl Kind {
     }
 }
 
+/// A single value, which is never NULL.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Value<'a> {
     Float(f64),
@@ -59,7 +63,7 @@ impl Value<'_> {
     }
 }
 
-/// Strings in one buffer.
+/// A list of strings that share one buffer.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Texts {
     /// The end offset of each string.
@@ -68,6 +72,15 @@ pub struct Texts {
 }
 
 impl Texts {
+    /// Makes strings of decoded bytes. Returns `None` unless each of them is valid UTF-8.
+    pub(crate) fn from_utf8(ends: Vec<u32>, bytes: Vec<u8>) -> Option<Self> {
+        let text = String::from_utf8(bytes).ok()?;
+        if ends.iter().any(|end| !text.is_char_boundary(*end as usize)) {
+            return None;
+        }
+        Some(Self { ends, text })
+    }
+
     pub fn len(&self) -> usize {
         self.ends.len()
     }
@@ -88,6 +101,7 @@ impl Texts {
         (text, self.ends[rows].iter().map(move |end| *end as usize - start))
     }
 
+    /// The offset at which the string of a row begins.
     fn start(&self, row: usize) -> usize {
         if row == 0 { 0 } else { self.ends[row - 1] as usize }
     }
@@ -98,10 +112,15 @@ impl Texts {
     }
 
     fn extend(&mut self, other: &Self, rows: Range<usize>) {
-        let (from, base) = (other.start(rows.start), self.text.len());
-        let to = if rows.is_empty() { from } else { other.ends[rows.end - 1] as usize };
-        self.text.push_str(&other.text[from..to]);
-        self.ends.extend(other.ends[rows].iter().map(|end| (*end as usize - from + base) as u32));
+        let source_start = other.start(rows.start);
+        let source_end =
+            if rows.is_empty() { source_start } else { other.ends[rows.end - 1] as usize };
+        let target_start = self.text.len();
+        self.text.push_str(&other.text[source_start..source_end]);
+
+        let source_ends = other.ends[rows].iter();
+        self.ends
+            .extend(source_ends.map(|end| (*end as usize - source_start + target_start) as u32));
     }
 
     fn truncate(&mut self, rows: usize) {
@@ -133,14 +152,14 @@ pub struct Cells {
 }
 
 /// Runs the same code for the vector of each kind, and other code for strings.
-macro_rules! each {
-    ($values:expr, $vector:ident => $plain:expr, $texts:ident => $other:expr) => {
+macro_rules! match_values {
+    ($values:expr, $vector:ident => $on_vector:expr, $texts:ident => $on_texts:expr) => {
         match $values {
-            Values::Float($vector) => $plain,
-            Values::Integer($vector) => $plain,
-            Values::Unsigned($vector) => $plain,
-            Values::Boolean($vector) => $plain,
-            Values::Text($texts) => $other,
+            Values::Float($vector) => $on_vector,
+            Values::Integer($vector) => $on_vector,
+            Values::Unsigned($vector) => $on_vector,
+            Values::Boolean($vector) => $on_vector,
+            Values::Text($texts) => $on_texts,
         }
     };
 }
@@ -167,7 +186,7 @@ impl Values {
     }
 
     pub fn len(&self) -> usize {
-        each!(self, values => values.len(), texts => texts.len())
+        match_values!(self, values => values.len(), texts => texts.len())
     }
 
     pub fn is_empty(&self) -> bool {
@@ -184,30 +203,36 @@ impl Values {
         }
     }
 
+    /// The size of the values in memory.
     pub fn bytes(&self) -> usize {
         match self {
-            Self::Text(texts) => texts.text.len() + 4 * texts.len(),
+            Self::Text(texts) => texts.text.len() + size_of::<u32>() * texts.len(),
             Self::Boolean(values) => values.len(),
-            other => 8 * other.len(),
+            numbers => size_of::<u64>() * numbers.len(),
         }
     }
 
-    /// Whether all values are the same, bit for bit.
-    pub(crate) fn same(&self, other: &Self) -> bool {
+    /// Compares bit for bit. Unlike with `==`, a NaN equals itself, and 0.0 differs from -0.0.
+    pub(crate) fn is_identical(&self, other: &Self) -> bool {
         let (Self::Float(ours), Self::Float(theirs)) = (self, other) else { return self == other };
         let differences = ours.iter().zip(theirs).map(|(a, b)| a.to_bits() ^ b.to_bits());
-        ours.len() == theirs.len() && differences.fold(0, |all, bits| all | bits) == 0
+        ours.len() == theirs.len() && differences.fold(0, |differing, bits| differing | bits) == 0
     }
 
+    /// Truncates the values, or pads them with placeholders.
     fn resize(&mut self, rows: usize) {
-        each!(self, values => values.resize(rows, Default::default()), texts => {
+        match_values!(self, values => values.resize(rows, Default::default()), texts => {
             texts.truncate(rows);
             texts.ends.resize(rows, texts.text.len() as u32);
         });
     }
 
     fn reserve(&mut self, rows: usize) {
-        each!(self, values => values.reserve_exact(rows), texts => texts.ends.reserve_exact(rows));
+        match_values!(
+            self,
+            values => values.reserve_exact(rows),
+            texts => texts.ends.reserve_exact(rows)
+        );
     }
 
     fn extend(&mut self, other: &Self, rows: Range<usize>) {
@@ -250,6 +275,7 @@ impl Cells {
         self.values.kind()
     }
 
+    /// Whether a row has a value, and is not NULL.
     pub fn has(&self, row: usize) -> bool {
         self.valid.as_ref().is_none_or(|valid| valid[row])
     }
@@ -288,11 +314,14 @@ impl Cells {
         }
     }
 
-    /// The fast path of [`Self::put`]: appends a float or integer to a column without NULLs. Returns `false` in any other case.
+    /// The fast path of [`Self::put`]: appends a float or integer to a column without NULLs.
+    /// Returns `false` in any other case.
     #[inline(always)]
-    pub(crate) fn append(&mut self, row: usize, value: Value<'_>) -> bool {
+    pub(crate) fn try_append(&mut self, row: usize, value: Value<'_>) -> bool {
+        if self.valid.is_some() {
+            return false;
+        }
         match (&mut self.values, value) {
-            _ if self.valid.is_some() => return false,
             (Values::Float(values), Value::Float(value)) if values.len() == row => {
                 values.push(value);
             }
@@ -334,6 +363,7 @@ impl Cells {
             (Some(valid), None) => valid.resize(valid.len() + rows.len(), true),
             (valid, Some(theirs)) => {
                 let theirs = &theirs[rows.clone()];
+                // A column has no flags until its first NULL.
                 if valid.is_some() || theirs.contains(&false) {
                     let len = self.values.len();
                     valid.get_or_insert_with(|| vec![true; len]).extend_from_slice(theirs);
@@ -345,17 +375,19 @@ impl Cells {
 
     /// The rows at these indices, in this order.
     pub fn gather(&self, order: &[u32]) -> Self {
-        let places = || order.iter().map(|row| *row as usize);
-        let valid = self.valid.as_ref().map(|valid| places().map(|row| valid[row]).collect());
+        let rows = || order.iter().map(|row| *row as usize);
+        let valid = self.valid.as_ref().map(|valid| rows().map(|row| valid[row]).collect());
         let values = match &self.values {
-            Values::Float(values) => Values::Float(places().map(|row| values[row]).collect()),
-            Values::Integer(values) => Values::Integer(places().map(|row| values[row]).collect()),
-            Values::Unsigned(values) => Values::Unsigned(places().map(|row| values[row]).collect()),
-            Values::Boolean(values) => Values::Boolean(places().map(|row| values[row]).collect()),
+            Values::Float(values) => Values::Float(rows().map(|row| values[row]).collect()),
+            Values::Integer(values) => Values::Integer(rows().map(|row| values[row]).collect()),
+            Values::Unsigned(values) => Values::Unsigned(rows().map(|row| values[row]).collect()),
+            Values::Boolean(values) => Values::Boolean(rows().map(|row| values[row]).collect()),
             Values::Text(texts) => {
-                let mut out = Texts::default();
-                places().for_each(|row| out.push(texts.get(row)));
-                Values::Text(out)
+                let mut gathered = Texts::default();
+                for row in rows() {
+                    gathered.push(texts.get(row));
+                }
+                Values::Text(gathered)
             }
         };
         Self { values, valid }
@@ -382,6 +414,7 @@ impl Cells {
     }
 }
 
+/// Counts the flags that are `true`.
 pub(crate) fn count_set(flags: &[bool]) -> usize {
     // Sums that fit into a byte let the compiler add many flags with one instruction.
     let count_chunk = |chunk: &[bool]| chunk.iter().map(|flag| u8::from(*flag)).sum::<u8>();

@@ -1,7 +1,12 @@
 //! How columns store exact decimals.
 //!
-//! A decimal field is stored in columns whose names carry its precision and scale. They hold the digits without the decimal point:
-//! as integers, or as strings if 64 bits are too few. Readers that know nothing of decimals see a float field.
+//! The *precision* of a decimal type is its number of digits, and the *scale* is how many of them
+//! follow the point. The *units* of a value are its digits without the point: 1.50 has 150 units at
+//! scale 2.
+//!
+//! A decimal field is stored in columns named `field NUL precision,scale`. They hold the units as
+//! integers, or as strings if 64 bits are too few. Readers that know nothing of decimals see a
+//! float field.
 
 use std::sync::Arc;
 
@@ -36,14 +41,15 @@ impl Value<'_> {
 }
 
 impl DecimalType {
-    /// For text: the scale grows with the values.
+    /// The type for values that declare none, such as those parsed from text. Its scale grows with
+    /// the values.
     pub const ANY: Self = Self { precision: MAX_DIGITS, scale: 0 };
 
     /// The type that has room for both, as far as [`MAX_DIGITS`] allow.
     pub fn union(self, other: Self) -> Self {
-        let whole = (self.precision - self.scale).max(other.precision - other.scale);
+        let whole_digits = (self.precision - self.scale).max(other.precision - other.scale);
         let scale = self.scale.max(other.scale);
-        Self { precision: (whole + scale).min(MAX_DIGITS), scale }
+        Self { precision: (whole_digits + scale).min(MAX_DIGITS), scale }
     }
 
     /// The number in a cell of a column of this type.
@@ -65,14 +71,15 @@ impl DecimalType {
 }
 
 impl Column {
-    /// The type of its decimals, if it has any.
+    /// The decimal type in the column's name, if it has a valid one.
     pub fn decimal(&self) -> Option<DecimalType> {
         if !matches!(self.kind, Kind::Integer | Kind::Text) {
             return None;
         }
         let (precision, scale) = self.type_mark()?.split_once(',')?;
         let ty = DecimalType { precision: precision.parse().ok()?, scale: scale.parse().ok()? };
-        (ty.scale.max(1)..=MAX_DIGITS).contains(&ty.precision).then_some(ty)
+        let valid_precisions = ty.scale.max(1)..=MAX_DIGITS;
+        valid_precisions.contains(&ty.precision).then_some(ty)
     }
 }
 
@@ -87,24 +94,36 @@ pub struct DecimalOverflow {
     scale: u8,
 }
 
-/// The values of a decimal field in a batch. Its column is known only after the last one, since the scale may grow.
+/// The values of a decimal field in a batch. Its column is known only after the last one, since the
+/// scale may grow.
 #[derive(Debug)]
 pub(crate) struct PendingDecimals {
     pub field: Arc<str>,
+    /// A type with room for all values so far.
     ty: DecimalType,
-    /// IMPORTANT: a greater scale may leave too few digits for the values that the table has.
+    /// The limit for the scale. IMPORTANT: a greater one may leave too few digits before the point
+    /// for the values that the table already has.
     max_scale: u8,
+    /// The units of each row, at the scale of `ty`.
     units: Vec<i128>,
+    /// Which rows have a value.
     valid: Vec<bool>,
 }
 
 impl PendingDecimals {
-    /// `stored` is the type that the field has in its table.
+    /// Begins a field whose writer asks for the type `declared`. `stored` is the type that the
+    /// field has in its table.
     pub fn new(field: &str, declared: DecimalType, stored: Option<DecimalType>) -> Self {
         let precision = declared.precision.clamp(1, MAX_DIGITS);
         let declared = DecimalType { precision, scale: declared.scale.min(precision) };
-        let room = |it: DecimalType| (MAX_DIGITS - it.precision + it.scale).max(MAX_GROWN_SCALE);
-        let max_scale = stored.map_or(MAX_DIGITS, room);
+
+        let max_scale = match stored {
+            Some(stored) => {
+                let unused_digits = MAX_DIGITS - stored.precision;
+                (unused_digits + stored.scale).max(MAX_GROWN_SCALE)
+            }
+            None => MAX_DIGITS,
+        };
         let declared = DecimalType { scale: declared.scale.min(max_scale), ..declared };
         let ty = stored.map_or(declared, |stored| stored.union(declared));
         Self { field: field.into(), ty, max_scale, units: Vec::new(), valid: Vec::new() }
@@ -120,44 +139,55 @@ impl PendingDecimals {
         self.valid.resize(rows, false);
     }
 
+    /// Sets the value of the newest row. Rows that were skipped become NULL.
     pub fn put(&mut self, row: usize, value: Decimal) -> Result<(), DecimalOverflow> {
         self.resize(row);
-        let scale = self.ty.scale;
-        let units = self.make_room(value);
-        self.units.push(units.ok_or_else(|| DecimalOverflow {
-            field: self.field.clone(),
-            value,
-            scale,
-        })?);
+        let Some(units) = self.make_room(value) else {
+            return Err(DecimalOverflow { field: self.field.clone(), value, scale: self.ty.scale });
+        };
+        self.units.push(units);
         self.valid.push(true);
         Ok(())
     }
 
-    /// Widens the type for a value, and returns its units.
-    fn make_room(&mut self, value: Decimal) -> Option<i128> {
-        let value =
-            if value.scale > self.ty.scale.max(MAX_GROWN_SCALE) { value.trimmed() } else { value };
-        let (old, scale) = (self.ty.scale, value.scale.max(self.ty.scale));
-        let units = value.with_scale(scale).filter(|_| scale <= self.max_scale)?.units;
-        if scale > old {
-            let grown =
-                |units: &i128| Some(Decimal { units: *units, scale: old }.with_scale(scale)?.units);
-            self.units = self.units.iter().map(grown).collect::<Option<_>>()?;
+    /// Widens the type for a value, and returns the value's units. If no type has room for it, this
+    /// returns `None` and changes nothing.
+    fn make_room(&mut self, mut value: Decimal) -> Option<i128> {
+        let old_scale = self.ty.scale;
+        // Trailing zeros alone do not raise the scale beyond `MAX_GROWN_SCALE`.
+        if value.scale > old_scale.max(MAX_GROWN_SCALE) {
+            value = value.trimmed();
         }
-        if scale > old || self.ty.precision < MAX_DIGITS {
+        let scale = value.scale.max(old_scale);
+        let units = value.with_scale(scale)?.units;
+        if scale > self.max_scale {
+            return None;
+        }
+
+        if scale > old_scale {
+            self.units = self.units_at_scale(scale)?;
+        }
+        if scale > old_scale || self.ty.precision < MAX_DIGITS {
             let precision = Decimal { units, scale }.digits().max(1);
             self.ty = self.ty.union(DecimalType { precision, scale });
         }
         Some(units)
     }
 
-    /// The column of some rows. `None` if they have no value.
+    /// The values so far at a greater scale, or `None` if one of them overflows.
+    fn units_at_scale(&self, scale: u8) -> Option<Vec<i128>> {
+        let values = self.units.iter().map(|&units| Decimal { units, scale: self.ty.scale });
+        values.map(|value| Some(value.with_scale(scale)?.units)).collect()
+    }
+
+    /// Makes the column for the first `rows` rows, or returns `None` if all of them are NULL.
     pub fn finish(mut self, rows: usize) -> Option<(Column, Cells)> {
         self.resize(rows);
         if !self.valid.contains(&true) {
             return None;
         }
-        let values = match self.units.iter().map(|it| i64::try_from(*it)).collect() {
+
+        let values = match self.units.iter().map(|units| i64::try_from(*units)).collect() {
             Ok(integers) => Values::Integer(integers),
             Err(_) => {
                 let mut texts = Texts::default();

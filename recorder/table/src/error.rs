@@ -1,7 +1,7 @@
 //! The errors of reading a part file.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// A part file could not be read.
 #[derive(Debug, thiserror::Error)]
@@ -20,4 +20,15 @@ pub enum TableError {
         offset: u64,
         what: String,
     },
+}
+
+impl TableError {
+    /// Adds the path to an I/O error, for use with `map_err`.
+    pub(crate) fn io(path: &Path) -> impl FnOnce(io::Error) -> Self {
+        |source| Self::Io { path: path.to_owned(), source }
+    }
+
+    pub(crate) fn damaged(path: &Path, offset: u64, what: &str) -> Self {
+        Self::Damaged { path: path.to_owned(), offset, what: what.to_owned() }
+    }
 }

@@ -2,9 +2,25 @@
 //!
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
-//! A [`Batch`] collects rows, a [`Run`] holds them sorted, [`wire`] encodes them for the journal, and [`part`] stores millions of them
-//! compressed in a file. [`Registry`] numbers tables, columns and series. Threads and file locks belong to the store. `docs/reference/file-formats.md`
-//! describes the bytes.
+//! # The path of a row
+//!
+//! 1. A [`Batch`] collects rows in the order in which they arrive.
+//! 2. It sorts them into [`Run`]s, which [`wire`] encodes for the journal.
+//! 3. [`part`] stores millions of rows in a compressed file, with the codecs of [`stream`].
+//! 4. A [`TableView`] reads runs and files together as one table.
+//!
+//! Threads and file locks belong to the store. `docs/reference/file-formats.md` describes the
+//! bytes.
+//!
+//! # Terms
+//!
+//! - A *series* is a distinct set of tag values. Series and time identify a row, except in an
+//!   *event table*, which also gives each row an arrival number and so keeps them all.
+//! - A *field* is what readers see under one name. It is stored in one *column* for each [`Kind`]
+//!   of value that was written to it.
+//! - A *cell* is a column's value or NULL in one row.
+//! - The [`Registry`] gives a *number* to each table, column and series. Numbers are valid only
+//!   within a process, so the journal and the files store names.
 
 mod batch;
 mod cells;
@@ -21,6 +37,7 @@ mod schema;
 mod series;
 pub mod stream;
 mod tag_values;
+mod ties;
 mod view;
 mod watch;
 pub mod wire;

@@ -1,7 +1,8 @@
-//! Fields whose type in SQL is more than the kind of their values: decimals, timestamps and lists.
+//! Logical types: decimals, timestamps and lists, which are stored as integers or strings.
 //!
-//! The type follows a NUL in the name of each such column. Readers that know nothing of it see decimals as floats, and timestamps and
-//! lists as strings.
+//! A field is stored in one or more columns. A column with a logical type is named
+//! `field NUL mark`, and that *type mark* says what its values mean. Readers that know nothing of
+//! logical types see decimals as floats, and timestamps and lists as strings.
 
 use std::sync::Arc;
 
@@ -11,14 +12,15 @@ use crate::schema::Column;
 
 const TIMESTAMP_MARK: &str = "timestamp";
 
-/// The type of a field whose first column has one in its name.
+/// The logical type of a field. The field's oldest column decides it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LogicalType {
     Decimal(DecimalType),
-    /// Its columns hold nanoseconds since 1970, or the strings that were written to it.
+    /// The field's columns hold nanoseconds since 1970, or the strings that were written to it.
     Timestamp,
-    /// Its columns hold JSON text. These are their types, as [`Column::of_lists`] takes them.
+    /// The field's columns hold JSON text. These are their types, as [`Column::of_lists`] takes
+    /// them.
     List(Vec<Arc<str>>),
 }
 
@@ -37,13 +39,13 @@ impl Column {
         Self { name: format!("{field}\0{TIMESTAMP_MARK}").into(), kind: Kind::Integer }
     }
 
-    /// The column that holds the lists of a field as JSON text. `ty` is a JSON array with the type of the elements, such as
-    /// `["float"]`: see `docs/reference/file-formats.md`.
+    /// The column that holds the lists of a field as JSON text. `ty` is a JSON array with the type
+    /// of the elements, such as `["float"]`: see `docs/reference/file-formats.md`.
     pub fn of_lists(field: &str, ty: &str) -> Self {
         Self { name: format!("{field}\0{ty}").into(), kind: Kind::Text }
     }
 
-    /// The name of its field.
+    /// The name of the column's field, which is its own name without a type mark.
     pub fn field(&self) -> &str {
         match self.name.split_once('\0') {
             Some((field, _)) if self.has_logical_type() => field,
@@ -51,7 +53,7 @@ impl Column {
         }
     }
 
-    /// The kind of its values for readers of its field.
+    /// The kind of values that readers see if they know nothing of logical types.
     pub fn field_kind(&self) -> Kind {
         if self.decimal().is_some() {
             Kind::Float
@@ -62,17 +64,15 @@ impl Column {
         }
     }
 
-    /// Its cells in [`Self::field_kind`]. `None` if readers of its field get them as they are.
+    /// Converts stored cells to [`Self::field_kind`]. Returns `None` if they need no conversion.
     pub fn field_cells(&self, stored: &Cells) -> Option<Cells> {
         Conversion::of(self).map(|conversion| conversion.apply(stored))
     }
 
-    /// The same column of another field.
+    /// A column with the same kind and type mark, for another field.
     pub fn renamed(&self, field: &str) -> Self {
-        Self {
-            name: format!("{field}{}", &self.name[self.field().len()..]).into(),
-            kind: self.kind,
-        }
+        let suffix = &self.name[self.field().len()..];
+        Self { name: format!("{field}{suffix}").into(), kind: self.kind }
     }
 
     /// Whether it holds decimals, timestamps or lists.
@@ -87,7 +87,10 @@ impl Column {
 
     /// The type of a column from [`Self::of_lists`].
     pub fn list_type(&self) -> Option<&str> {
-        self.type_mark().filter(|mark| self.kind == Kind::Text && mark.starts_with('['))
+        if self.kind != Kind::Text {
+            return None;
+        }
+        self.type_mark().filter(|mark| mark.starts_with('['))
     }
 
     /// What follows the NUL in its name.
@@ -104,6 +107,7 @@ pub(crate) enum Conversion {
 }
 
 impl Conversion {
+    /// The conversion that a column needs, if any.
     pub fn of(column: &Column) -> Option<Self> {
         if column.is_timestamp() {
             return Some(Self::TimestampsToTexts);
@@ -127,16 +131,20 @@ impl Conversion {
     }
 }
 
-/// A stored timestamp as the readers of its field see it: RFC 3339 in UTC, with the 0, 3, 6 or 9 digits after the point that
-/// Arrow prints. So it equals the text in an export of line protocol, which an import then recognises.
+/// A stored timestamp as the readers of its field see it: RFC 3339 in UTC, with the 0, 3, 6 or 9
+/// digits after the point that Arrow prints. So it equals the text in an export of line protocol,
+/// which an import then recognises.
 pub fn timestamp_text(nanoseconds: i64) -> String {
-    // Each count of 64 bits is within the range of `Timestamp`.
+    // This cannot fail: every `i64` of nanoseconds is within the range of `Timestamp`.
     let time = jiff::Timestamp::from_nanosecond(nanoseconds.into()).unwrap_or_default();
-    let digits = match nanoseconds {
-        _ if nanoseconds % 1_000_000_000 == 0 => 0,
-        _ if nanoseconds % 1_000_000 == 0 => 3,
-        _ if nanoseconds % 1_000 == 0 => 6,
-        _ => 9,
+    let digits = if nanoseconds % 1_000_000_000 == 0 {
+        0
+    } else if nanoseconds % 1_000_000 == 0 {
+        3
+    } else if nanoseconds % 1_000 == 0 {
+        6
+    } else {
+        9
     };
     format!("{time:.digits$}")
 }

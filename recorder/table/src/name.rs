@@ -1,4 +1,4 @@
-//! Table names.
+//! Table names. As in InfluxDB, a table belongs to a retention policy of a database.
 
 use std::fmt;
 
@@ -41,12 +41,15 @@ impl TableName {
 }
 
 impl fmt::Display for TableName {
-    /// The name, qualified by the parts that are not the default.
+    /// Writes the shortest of `name`, `database.name` and `database.policy.name` that leaves out
+    /// only defaults.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match (self.database == DATABASE, self.policy == POLICY) {
-            (true, true) => f.write_str(&self.name),
-            (false, true) => write!(f, "{}.{}", self.database, self.name),
-            _ => write!(f, "{}.{}.{}", self.database, self.policy, self.name),
+        if self.policy != POLICY {
+            write!(f, "{}.{}.{}", self.database, self.policy, self.name)
+        } else if self.database != DATABASE {
+            write!(f, "{}.{}", self.database, self.name)
+        } else {
+            f.write_str(&self.name)
         }
     }
 }

@@ -1,4 +1,7 @@
-//! A column whose rows are still being collected.
+//! A column whose rows are still being collected, as in a write batch.
+//!
+//! Unlike [`Cells`], it needs no cell for a row that has no value. It is *dense* while the index of
+//! each cell is its row, and *sparse* once it lists the rows of its cells.
 
 use std::ops::Range;
 
@@ -7,7 +10,8 @@ use smallvec::SmallVec;
 use crate::cells::{Cells, Kind, Value, Values};
 use crate::schema::Column;
 
-/// A sparse column starts with room for this many cells. Growing it would cost more than reading its few values.
+/// A sparse column starts with room for this many cells. Growing it would cost more than reading
+/// its few values.
 const FIRST_SPARSE_CAPACITY: usize = 8;
 
 /// A column of a batch.
@@ -21,8 +25,9 @@ pub(crate) struct PendingColumn {
 
 /// The values that some rows give to one column.
 ///
-/// A wide row often arrives as many points, each with a few of its fields. A NULL for each field that a point lacks would make the
-/// cost grow with the square of the columns. So a column becomes *sparse* at its first gap: it then notes the row of each cell.
+/// A wide row often arrives as many points, each with a few of its fields. A NULL for each field
+/// that a point lacks would make the cost grow with the square of the columns. So a column becomes
+/// *sparse* at its first gap: it then notes the row of each cell.
 #[derive(Debug)]
 pub(crate) struct PendingCells {
     cells: Cells,
@@ -31,9 +36,9 @@ pub(crate) struct PendingCells {
     rows: SmallVec<[u32; FIRST_SPARSE_CAPACITY]>,
 }
 
-/// A value of a pending column.
+/// Where a value of a pending column is.
 #[derive(Clone, Copy)]
-pub(crate) struct Entry {
+pub(crate) struct ValuePosition {
     pub row: usize,
     /// The value's index among the column's cells.
     pub cell: usize,
@@ -57,7 +62,7 @@ impl PendingCells {
         Cells::new(kind).into()
     }
 
-    /// Values without a NULL, each with its row. The rows ascend.
+    /// Makes a sparse column from values and the row of each. The rows must ascend.
     pub fn at_rows(values: Values, rows: Vec<u32>) -> Self {
         Self { cells: Cells { values, valid: None }, is_sparse: true, rows: rows.into() }
     }
@@ -66,7 +71,7 @@ impl PendingCells {
         self.cells.value_count(0..self.cells.len())
     }
 
-    /// The cells that [`Entry::cell`] is an index into.
+    /// The cells that [`ValuePosition::cell`] is an index into.
     pub fn stored(&self) -> &Cells {
         &self.cells
     }
@@ -80,10 +85,14 @@ impl PendingCells {
         self.rows.last().map_or(self.cells.len(), |last| *last as usize + 1)
     }
 
-    /// The values, ascending by row.
-    pub fn entries(&self) -> impl Iterator<Item = Entry> {
+    /// The position of each value, ascending by row.
+    pub fn positions(&self) -> impl Iterator<Item = ValuePosition> {
         let cells = (0..self.cells.len()).filter(|cell| self.cells.has(*cell));
-        cells.map(|cell| Entry { row: self.rows.get(cell).map_or(cell, |row| *row as usize), cell })
+        cells.map(|cell| {
+            // A dense column lists no rows.
+            let row = self.rows.get(cell).map_or(cell, |row| *row as usize);
+            ValuePosition { row, cell }
+        })
     }
 
     pub fn get(&self, row: usize) -> Option<Value<'_>> {
@@ -97,17 +106,20 @@ impl PendingCells {
     /// Sets the value of the newest row.
     #[inline(always)]
     pub fn set(&mut self, row: usize, value: Value<'_>) {
-        if self.is_sparse || !self.cells.append(row, value) {
+        if self.is_sparse || !self.cells.try_append(row, value) {
             self.set_slowly(row, value);
         }
     }
 
+    /// Handles all that the inlined path does not: gaps, replaced values, and kinds other than
+    /// floats and integers.
     #[inline(never)]
     fn set_slowly(&mut self, row: usize, value: Value<'_>) {
         self.truncate(row);
         if self.is_sparse {
             self.rows.push(row as u32);
         } else if self.cells.len() < row {
+            // This is the first gap.
             self.is_sparse = true;
             self.cells.reserve(FIRST_SPARSE_CAPACITY);
             self.rows.extend(0..self.cells.len() as u32);
@@ -143,12 +155,12 @@ impl PendingCells {
         self.cells.truncate(kept);
     }
 
-    /// The cells with a NULL in each gap, so that the index of a cell is its row.
-    pub fn dense(&mut self) -> &mut Cells {
+    /// Fills each gap with a NULL, so that the index of a cell is its row.
+    pub fn make_dense(&mut self) -> &mut Cells {
         if self.is_sparse {
             let mut cell_of_row = vec![None; self.end()];
-            for entry in self.entries() {
-                cell_of_row[entry.row] = Some(entry.cell as u32);
+            for position in self.positions() {
+                cell_of_row[position.row] = Some(position.cell as u32);
             }
             self.cells = self.cells.pick(&cell_of_row);
             self.rows.clear();
@@ -163,9 +175,9 @@ impl PendingCells {
         if all_in_order.eq(cells.iter().copied()) { self.cells } else { self.cells.pick(cells) }
     }
 
-    /// One cell for each of so many rows.
+    /// Returns one cell for each of `row_count` rows.
     pub fn into_dense(mut self, row_count: usize) -> Cells {
-        self.dense().fill_to(row_count);
+        self.make_dense().fill_to(row_count);
         self.cells
     }
 }

@@ -1,4 +1,15 @@
 //! The registry of tables, which numbers their columns and series within one process.
+//!
+//! Not every [`Table`] holds stored rows. Each sort has its own range of ids, so that caches can
+//! tell them apart:
+//!
+//! | sort | purpose | ids |
+//! |---|---|---|
+//! | stored | rows that this process stores | from 0 |
+//! | unlisted | what a [replaced](Registry::renew) registry creates | from 2^28, in a cycle |
+//! | staging | rows that [may be stored elsewhere](Registry::staging) | from 2^29 |
+//! | scratch | rows that one batch checks and then discards | from 2^30, in a cycle |
+//! | watched | rows that the [write hook](Registry::watch) has yet to see | down from `u32::MAX` |
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering};
@@ -9,65 +20,81 @@ use parking_lot::RwLock;
 use crate::name::TableName;
 use crate::schema::{Column, Schema};
 use crate::series::Series;
-use crate::watch::Watch;
+use crate::watch::TableFilter;
 
 /// The most distinct tags of a table. Each costs memory in every series.
 pub const MAX_TAGS: usize = 1024;
 
-/// Scratch tables take their numbers from here on, in a cycle: above the stored tables and below the watched ones.
-const SCRATCH_IDS: u32 = 1 << 30;
-
-/// The tables of a staging registry take their numbers from here on, so that caches tell them from stored ones.
-const STAGING_IDS: u32 = 1 << 29;
-
-/// Tables that a [replaced](Registry::renew) registry creates take their numbers from here on, in a cycle, for the same reason.
-const UNLISTED_IDS: u32 = 1 << 28;
+// A range that is used in a cycle ends at twice its first id.
+const FIRST_UNLISTED_ID: u32 = 1 << 28;
+const FIRST_STAGING_ID: u32 = 1 << 29;
+const FIRST_SCRATCH_ID: u32 = 1 << 30;
 
 /// A table without its rows.
 #[derive(Debug)]
 pub struct Table {
-    /// Its index in the registry.
+    /// The table's number. For a stored table, this is its index in the registry.
     pub id: u32,
     pub name: TableName,
     pub schema: RwLock<Schema>,
     dropped: AtomicBool,
     watched: bool,
+    /// Whether other recorders were asked if this is an event table.
     was_looked_up: AtomicBool,
-    /// In a staging registry: how many columns of the stored table it has copied.
+    /// How many columns a staging table has copied from the stored table of its name.
     copied_columns: AtomicUsize,
-    /// Its current series. Readers may keep the `Arc` as a snapshot.
+    /// The current series. Readers may keep the `Arc` as a snapshot: a writer then changes a copy.
     pub series: RwLock<Arc<Series>>,
 }
 
 impl Table {
-    fn new(id: u32, name: &TableName, dropped: bool) -> Self {
-        let (name, dropped) = (name.clone(), AtomicBool::new(dropped));
-        let (schema, series, copied_columns, was_looked_up) = Default::default();
-        Self { id, name, dropped, watched: false, was_looked_up, copied_columns, schema, series }
+    fn new(id: u32, name: &TableName) -> Self {
+        Self {
+            id,
+            name: name.clone(),
+            schema: RwLock::default(),
+            dropped: AtomicBool::new(false),
+            watched: false,
+            was_looked_up: AtomicBool::new(false),
+            copied_columns: AtomicUsize::new(0),
+            series: RwLock::default(),
+        }
+    }
+
+    /// An empty table that counts as dropped.
+    fn tombstone(id: u32, name: &TableName) -> Self {
+        Self { dropped: AtomicBool::new(true), ..Self::new(id, name) }
     }
 
     /// A table that is in no registry, and counts as dropped.
     fn unlisted(name: &TableName) -> Self {
         static COUNT: AtomicU32 = AtomicU32::new(0);
-        Self::new(UNLISTED_IDS + COUNT.fetch_add(1, Ordering::Relaxed) % UNLISTED_IDS, name, true)
+        let count = COUNT.fetch_add(1, Ordering::Relaxed);
+        Self::tombstone(FIRST_UNLISTED_ID + count % FIRST_UNLISTED_ID, name)
     }
 
     /// A table with the same name, columns and tags, and without series.
     fn empty_copy(&self) -> Self {
-        let copy = Self::new(self.id, &self.name, false);
-        copy.schema.write().clone_from(&self.schema.read());
-        copy.declare(self.series.read().tags().map(|tag| &**tag));
+        let copy = Self::new(self.id, &self.name);
+        copy.copy_columns_and_tags(self);
         copy
     }
 
-    /// Whether it is a staging table for rows that the write hook has not seen yet. Its fields may have any kinds.
+    fn copy_columns_and_tags(&self, source: &Self) {
+        self.schema.write().clone_from(&source.schema.read());
+        self.declare(source.series.read().tags().map(|tag| &**tag));
+    }
+
+    /// Whether the table takes rows that the write hook has not seen yet. Its fields may then have
+    /// any kinds.
     pub fn is_watched(&self) -> bool {
         self.watched
     }
 
-    /// Whether it belongs to one batch, which discards its rows: see [`Batch::restrict`](crate::Batch::restrict).
+    /// Whether it belongs to one batch, which discards its rows: see
+    /// [`Batch::restrict`](crate::Batch::restrict).
     pub(crate) fn is_scratch(&self) -> bool {
-        (SCRATCH_IDS..2 * SCRATCH_IDS).contains(&self.id)
+        (FIRST_SCRATCH_ID..2 * FIRST_SCRATCH_ID).contains(&self.id)
     }
 
     /// Whether it keeps every row, also several of one series and time.
@@ -76,7 +103,7 @@ impl Table {
     }
 
     /// Returns `true` once, before other recorders are asked whether it is an event table.
-    pub(crate) fn is_first_lookup(&self) -> bool {
+    pub(crate) fn claim_first_lookup(&self) -> bool {
         !self.was_looked_up.swap(true, Ordering::Relaxed)
     }
 
@@ -87,6 +114,7 @@ impl Table {
 
     /// The number of a column, which is created if it is missing.
     pub fn column(&self, column: &Column) -> u32 {
+        // The read lock must end with this statement, before the write lock is taken.
         let known = self.schema.read().find(column);
         known.unwrap_or_else(|| self.schema.write().add(column))
     }
@@ -105,6 +133,7 @@ impl Table {
     pub fn takes<'a>(&self, tags: impl Iterator<Item = &'a str> + Clone) -> bool {
         let series = self.series.read();
         let known = series.tags().len();
+        // No tag is looked up if there is room even for all of them to be new.
         known + tags.clone().count() <= MAX_TAGS
             || known + tags.filter(|tag| series.tag(tag).is_none()).count() <= MAX_TAGS
     }
@@ -115,49 +144,57 @@ impl Table {
         known.unwrap_or_else(|| Arc::make_mut(&mut self.series.write()).add(tags))
     }
 
-    pub fn number_all<'a, T>(&self, all: impl Iterator<Item = T> + Clone) -> Vec<u32>
+    /// Does [`Self::number`] for many tag sets, and takes the write lock at most once.
+    pub fn number_all<'a, T>(&self, tag_sets: impl Iterator<Item = T> + Clone) -> Vec<u32>
     where
         T: IntoIterator<Item = (&'a str, &'a str)>,
     {
-        let known = self.series.read().clone();
-        let found: Option<Vec<u32>> = all.clone().map(|tags| known.find(tags)).collect();
-        drop(known);
-        found.unwrap_or_else(|| {
-            let mut series = self.series.write();
-            let series = Arc::make_mut(&mut series);
-            series.reserve(all.size_hint().0);
-            all.map(|tags| series.add(tags)).collect()
-        })
+        let snapshot = self.series.read().clone();
+        let found: Option<Vec<u32>> = tag_sets.clone().map(|tags| snapshot.find(tags)).collect();
+        // With the snapshot alive, `make_mut` would copy all series.
+        drop(snapshot);
+        if let Some(numbers) = found {
+            return numbers;
+        }
+
+        let mut series = self.series.write();
+        let series = Arc::make_mut(&mut series);
+        series.reserve(tag_sets.size_hint().0);
+        tag_sets.map(|tags| series.add(tags)).collect()
     }
 }
 
 /// All tables that this process has seen.
 #[derive(Debug, Default)]
 pub struct Registry {
-    inner: RwLock<Inner>,
-    watch: Arc<OnceLock<Watch>>,
-    scratch_tables: AtomicU32,
-    /// Set for a [staging registry](Self::staging).
+    list: RwLock<TableList>,
+    /// Selects the tables whose rows go to the write hook.
+    watch: Arc<OnceLock<TableFilter>>,
+    scratch_count: AtomicU32,
+    /// The registry whose columns this one follows, if this is a [staging registry](Self::staging).
     stored: Option<RwLock<Arc<Registry>>>,
 }
 
 #[derive(Debug, Default)]
-struct Inner {
+struct TableList {
+    /// A dropped table leaves a tombstone here, so that its id is never reused.
     tables: Vec<Arc<Table>>,
-    names: HashMap<TableName, u32>,
-    /// The staging tables. Their numbers count down from the highest.
+    /// The index in `tables` of each table that is not dropped.
+    indices: HashMap<TableName, u32>,
     watched: HashMap<TableName, Arc<Table>>,
-    next_watched: u32,
-    /// Another registry has taken its place.
+    /// How far the id of the newest watched table is below `u32::MAX`.
+    watched_id_offset: u32,
+    /// Whether a [successor](Registry::renew) has taken the registry's place.
     is_replaced: bool,
 }
 
 impl Registry {
-    /// A registry for rows that are parsed here and may be stored elsewhere. Its tables also have the columns of the `stored`
-    /// ones, and can be [forgotten](Self::forget) at any time.
+    /// A registry for rows that are parsed here and may be stored elsewhere. Its tables also have
+    /// the columns of the `stored` ones, and can be [forgotten](Self::forget) at any time.
     pub fn staging(stored: Arc<Self>) -> Self {
-        let inner = Inner { next_watched: STAGING_IDS, ..Inner::default() };
-        Self { inner: inner.into(), stored: Some(stored.into()), ..Self::default() }
+        // The offset keeps the ids of its watched tables apart from those of `stored`.
+        let list = TableList { watched_id_offset: FIRST_STAGING_ID, ..TableList::default() };
+        Self { list: list.into(), stored: Some(stored.into()), ..Self::default() }
     }
 
     /// Has a staging registry follow the [successor](Self::renew) of its stored one.
@@ -172,53 +209,59 @@ impl Registry {
         self.stored.as_ref()?.read().find(name)
     }
 
-    /// Makes a successor in which some tables have their columns and tags, but new numbers and no series.
+    /// Makes a successor in which some tables have their columns and tags, but new numbers and no
+    /// series.
     ///
-    /// This registry stays as it is for its readers. Those tables count as dropped in it, as do all that it creates from now on, so
-    /// that a writer looks them up again in the successor.
+    /// This registry stays as it is for its readers. Those tables count as dropped in it, as do all
+    /// that it creates from now on, so that a writer looks them up again in the successor.
     #[doc(hidden)]
     pub fn renew(&self, renewed: &[Arc<Table>]) -> Self {
         // No lock of a table is taken under that of the registry.
         let empty_copies: Vec<Table> = renewed.iter().map(|table| table.empty_copy()).collect();
-        let mut inner = self.inner.write();
-        inner.is_replaced = true;
-        let mut next = Inner {
-            tables: inner.tables.clone(),
-            names: inner.names.clone(),
+
+        let mut list = self.list.write();
+        list.is_replaced = true;
+        let mut successor = TableList {
+            tables: list.tables.clone(),
+            indices: list.indices.clone(),
             // Scripts keep their state by the series of these tables.
-            watched: inner.watched.clone(),
-            next_watched: inner.next_watched,
-            ..Inner::default()
+            watched: list.watched.clone(),
+            watched_id_offset: list.watched_id_offset,
+            ..TableList::default()
         };
+
         for (old, copy) in renewed.iter().zip(empty_copies) {
             old.dropped.store(true, Ordering::Release);
-            next.tables[old.id as usize] = Arc::new(Table::new(old.id, &old.name, true));
-            let id = next.tables.len() as u32;
-            next.tables.push(Arc::new(Table { id, ..copy }));
-            next.names.insert(old.name.clone(), id);
+            successor.tables[old.id as usize] = Arc::new(Table::tombstone(old.id, &old.name));
+            let id = successor.tables.len() as u32;
+            successor.tables.push(Arc::new(Table { id, ..copy }));
+            successor.indices.insert(old.name.clone(), id);
         }
-        Self { inner: next.into(), watch: self.watch.clone(), ..Self::default() }
+        Self { list: successor.into(), watch: self.watch.clone(), ..Self::default() }
     }
 
     /// The number of series in all tables.
     pub fn series_count(&self) -> usize {
-        let inner = self.inner.read();
-        let tables = inner.names.values().map(|at| &inner.tables[*at as usize]);
-        let tables: Vec<Arc<Table>> = tables.chain(inner.watched.values()).cloned().collect();
-        drop(inner);
+        let list = self.list.read();
+        let tables = list.indices.values().map(|index| &list.tables[*index as usize]);
+        let tables: Vec<Arc<Table>> = tables.chain(list.watched.values()).cloned().collect();
+        // No lock of a table is taken under that of the registry.
+        drop(list);
         tables.iter().map(|table| table.series.read().len()).sum()
     }
 
     pub fn find(&self, name: &TableName) -> Option<Arc<Table>> {
-        let inner = self.inner.read();
-        inner.names.get(name).map(|id| inner.tables[*id as usize].clone())
+        let list = self.list.read();
+        list.indices.get(name).map(|index| list.tables[*index as usize].clone())
     }
 
     /// A table by its name, which is created if it is missing.
     pub fn table(&self, name: &TableName) -> Arc<Table> {
         let table = self.find_or_create(name);
         if let Some(stored) = self.find_stored(name) {
-            let (schema, copied) = (stored.schema.read(), &table.copied_columns);
+            // Columns are only ever appended, so a count tells which ones are new.
+            let schema = stored.schema.read();
+            let copied = &table.copied_columns;
             for column in schema.columns().iter().skip(copied.load(Ordering::Acquire)) {
                 table.column(column);
             }
@@ -231,84 +274,85 @@ impl Registry {
         if let Some(table) = self.find(name) {
             return table;
         }
-        let mut inner = self.inner.write();
-        if let Some(id) = inner.names.get(name) {
-            return inner.tables[*id as usize].clone();
+        let mut list = self.list.write();
+        // Another thread may have created the table between the two locks.
+        if let Some(index) = list.indices.get(name) {
+            return list.tables[*index as usize].clone();
         }
-        if inner.is_replaced {
+        if list.is_replaced {
             return Arc::new(Table::unlisted(name));
         }
-        let id = inner.tables.len() as u32;
-        let first_id = if self.stored.is_some() { STAGING_IDS } else { 0 };
-        let table = Arc::new(Table::new(first_id + id, name, false));
-        inner.tables.push(table.clone());
-        inner.names.insert(name.clone(), id);
+
+        let index = list.tables.len() as u32;
+        let first_id = if self.stored.is_some() { FIRST_STAGING_ID } else { 0 };
+        let table = Arc::new(Table::new(first_id + index, name));
+        list.tables.push(table.clone());
+        list.indices.insert(name.clone(), index);
         table
     }
 
-    /// Stages the rows of some tables for a write hook, in all later batches: see [`Batch::release`](crate::Batch::release). Only the
-    /// first call has an effect.
-    pub fn watch(&self, which: impl Fn(&TableName) -> bool + Send + Sync + 'static) {
-        let _ = self.watch.set(Watch(Box::new(which)));
+    /// Sets the rows of some tables aside for a write hook, in all later batches: see
+    /// [`Batch::release`](crate::Batch::release). Only the first call has an effect.
+    pub fn watch(&self, selects: impl Fn(&TableName) -> bool + Send + Sync + 'static) {
+        let _ = self.watch.set(TableFilter::new(selects));
     }
 
-    /// The staging table for a watched name.
+    /// The watched table of a name, which is created if it is missing. Returns `None` if the write
+    /// hook does not watch that name.
     pub(crate) fn watched(&self, name: &TableName) -> Option<Arc<Table>> {
-        if !self.watch.get()?.0(name) {
+        if !self.watch.get()?.matches(name) {
             return None;
         }
-        if let Some(table) = self.inner.read().watched.get(name) {
+        if let Some(table) = self.list.read().watched.get(name) {
             return Some(table.clone());
         }
-        let mut inner = self.inner.write();
-        if inner.is_replaced {
+        let mut list = self.list.write();
+        if list.is_replaced {
             return Some(Arc::new(Table { watched: true, ..Table::unlisted(name) }));
         }
-        let Inner { watched, next_watched, .. } = &mut *inner;
+        let TableList { watched, watched_id_offset, .. } = &mut *list;
         let table = watched.entry(name.clone()).or_insert_with(|| {
-            *next_watched += 1;
-            Arc::new(Table { watched: true, ..Table::new(u32::MAX - *next_watched, name, false) })
+            *watched_id_offset += 1;
+            Arc::new(Table { watched: true, ..Table::new(u32::MAX - *watched_id_offset, name) })
         });
         Some(table.clone())
     }
 
     /// An empty table that is not registered.
     pub(crate) fn scratch(&self, name: &TableName) -> Table {
-        let count = self.scratch_tables.fetch_add(1, Ordering::Relaxed);
-        Table::new(SCRATCH_IDS + count % SCRATCH_IDS, name, false)
+        let count = self.scratch_count.fetch_add(1, Ordering::Relaxed);
+        Table::new(FIRST_SCRATCH_ID + count % FIRST_SCRATCH_ID, name)
     }
 
-    /// The same with the columns and tags of the registered table, so that it accepts the same rows.
+    /// A scratch table with the columns and tags of the registered one, so that it accepts the same
+    /// rows.
     pub(crate) fn scratch_copy(&self, name: &TableName) -> Table {
-        let watched = self.watch.get().is_some_and(|watch| watch.0(name));
+        let watched = self.watch.get().is_some_and(|watch| watch.matches(name));
         let copy = Table { watched, ..self.scratch(name) };
-        let known = self.find(name).or_else(|| self.find_stored(name));
-        if let Some(table) = known.filter(|_| !watched) {
-            copy.schema.write().clone_from(&table.schema.read());
-            copy.declare(table.series.read().tags().map(|tag| &**tag));
+        let registered = self.find(name).or_else(|| self.find_stored(name));
+        if !watched && let Some(table) = registered {
+            copy.copy_columns_and_tags(&table);
         }
         copy
     }
 
     /// Drops tables. Existing handles report [`Table::is_dropped`], and the names can be reused.
-    pub fn forget(&self, which: impl Fn(&TableName) -> bool) {
-        let mut inner = self.inner.write();
-        let Inner { tables, names, watched, .. } = &mut *inner;
-        watched.retain(|name, _| !which(name));
-        names.retain(|name, id| {
-            let is_dropped = which(name);
-            if is_dropped {
-                let table = &mut tables[*id as usize];
-                table.dropped.store(true, Ordering::Release);
-                // Its number stays taken. Its series are freed with the last handle.
-                *table = Arc::new(Table::new(*id, name, true));
-            }
-            !is_dropped
-        });
+    pub fn forget(&self, selects: impl Fn(&TableName) -> bool) {
+        let mut list = self.list.write();
+        let TableList { tables, indices, watched, .. } = &mut *list;
+        watched.retain(|name, _| !selects(name));
+        for (name, index) in indices.extract_if(|name, _| selects(name)) {
+            let table = &mut tables[index as usize];
+            table.dropped.store(true, Ordering::Release);
+            // The id stays taken. The series are freed with the last handle of the old table.
+            *table = Arc::new(Table::tombstone(index, &name));
+        }
     }
 
+    /// The registered tables in the order of their ids, with an empty one for each that was
+    /// dropped.
     pub fn tables(&self) -> Vec<Arc<Table>> {
-        self.inner.read().tables.clone()
+        self.list.read().tables.clone()
     }
 }
 

@@ -1,4 +1,8 @@
-//! The series index of a table: its distinct tag sets.
+//! The series index of a table, which gives a number to each distinct set of tag values.
+//!
+//! A table may have millions of series, so the index is stored by tag: each tag numbers its
+//! distinct values, and lists the *value number* of every series. The hash table holds only series
+//! numbers, and reads their keys from those lists.
 
 use std::cmp::Ordering;
 use std::hash::{BuildHasher, Hash, Hasher};
@@ -7,9 +11,9 @@ use std::sync::Arc;
 use hashbrown::{DefaultHashBuilder, HashTable};
 use smallvec::SmallVec;
 
-use crate::tag_values::TagValues;
+use crate::tag_values::{NO_VALUE, TagValues};
 
-/// The tags that a series has, with the numbers of their values.
+/// The key of a series: the index and the value number of each tag that it has, ascending.
 type TagSet = SmallVec<[(u32, u32); 16]>;
 
 /// The series of a table that this process has seen, numbered from 0 in order of arrival.
@@ -27,24 +31,29 @@ type TagSet = SmallVec<[(u32, u32); 16]>;
 /// ```
 #[derive(Clone, Default)]
 pub struct Series {
-    tags: Vec<Tag>,
+    tags: Vec<TagColumn>,
     len: u32,
-    known: HashTable<u32>,
+    /// All series numbers, by the hash of their [`TagSet`].
+    by_tag_set: HashTable<u32>,
     hasher: DefaultHashBuilder,
 }
 
 /// One tag of all series.
 #[derive(Clone)]
-struct Tag {
+struct TagColumn {
     name: Arc<str>,
-    /// The value number of each series. Trailing zeros may be omitted.
-    of: Vec<u32>,
+    /// The value number of each series. The list ends with the last series that has this tag.
+    value_numbers: Vec<u32>,
     values: TagValues,
 }
 
-impl Tag {
-    fn number(&self, series: u32) -> u32 {
-        self.of.get(series as usize).copied().unwrap_or(0)
+impl TagColumn {
+    fn value_number(&self, series: u32) -> u32 {
+        self.value_numbers.get(series as usize).copied().unwrap_or(NO_VALUE)
+    }
+
+    fn value(&self, series: u32) -> &str {
+        self.values.get(self.value_number(series))
     }
 }
 
@@ -67,26 +76,26 @@ impl Series {
         self.tags.iter().position(|tag| &*tag.name == name)
     }
 
-    /// The same with a guess: most series have the same tags in the same order.
-    fn tag_at(&self, guess: usize, name: &str) -> Option<usize> {
+    /// The index of a tag, trying `guess` first: most series have the same tags in the same order.
+    fn tag_with_guess(&self, guess: usize, name: &str) -> Option<usize> {
         let is_right = self.tags.get(guess).is_some_and(|tag| *tag.name == *name);
         if is_right { Some(guess) } else { self.tag(name) }
     }
 
     /// A series' value of a tag; empty if it has none.
     pub fn value(&self, series: u32, tag: usize) -> &str {
-        let tag = &self.tags[tag];
-        tag.values.get(tag.number(series))
+        self.tags[tag].value(series)
     }
 
     /// The series with this value of a tag, ascending.
     pub fn with(&self, tag: usize, value: &str) -> Vec<u32> {
         let tag = &self.tags[tag];
         let Some(number) = tag.values.find(value) else { return Vec::new() };
-        let mut found: Vec<u32> =
-            (0..).zip(&tag.of).filter(|(_, of)| **of == number).map(|(series, _)| series).collect();
-        if number == 0 {
-            found.extend(tag.of.len() as u32..self.len);
+        let matching = (0..).zip(&tag.value_numbers).filter(|(_, other)| **other == number);
+        let mut found: Vec<u32> = matching.map(|(series, _)| series).collect();
+        if number == NO_VALUE {
+            // The series beyond the end of the list lack the tag too.
+            found.extend(tag.value_numbers.len() as u32..self.len);
         }
         found
     }
@@ -95,13 +104,18 @@ impl Series {
     pub fn find<'a>(&self, tags: impl IntoIterator<Item = (&'a str, &'a str)>) -> Option<u32> {
         let mut set = TagSet::new();
         for (name, value) in tags.into_iter().filter(|(_, value)| !value.is_empty()) {
-            let at = self.tag_at(set.len(), name)?;
-            set.push((at as u32, self.tags[at].values.find(value)?));
+            let index = self.tag_with_guess(set.len(), name)?;
+            set.push((index as u32, self.tags[index].values.find(value)?));
         }
         set.sort_unstable();
-        let hash = hash(&self.hasher, set.iter().copied());
-        let same = |series: &u32| set_of(&self.tags, *series).eq(set.iter().copied());
-        self.known.find(hash, same).copied()
+        let hash = hash_tag_set(&self.hasher, set.iter().copied());
+        self.find_tag_set(hash, &set)
+    }
+
+    #[inline]
+    fn find_tag_set(&self, hash: u64, set: &TagSet) -> Option<u32> {
+        let has_set = |series: &u32| tag_set_of(&self.tags, *series).eq(set.iter().copied());
+        self.by_tag_set.find(hash, has_set).copied()
     }
 
     /// The number of the series with these tags, which is created if it is missing.
@@ -111,75 +125,83 @@ impl Series {
             if value.is_empty() {
                 continue;
             }
-            let at = self.tag_at(set.len(), name).unwrap_or_else(|| self.place(name));
-            set.push((at as u32, self.tags[at].values.add(value)));
+            let index =
+                self.tag_with_guess(set.len(), name).unwrap_or_else(|| self.find_or_add_tag(name));
+            set.push((index as u32, self.tags[index].values.add(value)));
         }
         set.sort_unstable();
-        let (tags, hasher) = (&mut self.tags, &self.hasher);
-        let hash = hash(hasher, set.iter().copied());
-        if let Some(series) =
-            self.known.find(hash, |series| set_of(tags, *series).eq(set.iter().copied()))
-        {
-            return *series;
+        let hash = hash_tag_set(&self.hasher, set.iter().copied());
+        if let Some(series) = self.find_tag_set(hash, &set) {
+            return series;
         }
+
         let series = self.len;
         self.len += 1;
         for (tag, number) in &set {
-            let of = &mut tags[*tag as usize].of;
-            of.resize(series as usize, 0);
-            of.push(*number);
+            let value_numbers = &mut self.tags[*tag as usize].value_numbers;
+            value_numbers.resize(series as usize, NO_VALUE);
+            value_numbers.push(*number);
         }
-        self.known.insert_unique(hash, series, |series| self::hash(hasher, set_of(tags, *series)));
+        let rehash = |series: &u32| hash_tag_set(&self.hasher, tag_set_of(&self.tags, *series));
+        self.by_tag_set.insert_unique(hash, series, rehash);
         series
     }
 
-    /// Makes room for a total of this many series, so that the index is not rebuilt while they are added.
+    /// Makes room for a total of this many series, so that the index is not rebuilt while they are
+    /// added.
     pub(crate) fn reserve(&mut self, total: usize) {
         let more = total.saturating_sub(self.len());
-        self.known.reserve(more, |series| hash(&self.hasher, set_of(&self.tags, *series)));
+        self.by_tag_set
+            .reserve(more, |series| hash_tag_set(&self.hasher, tag_set_of(&self.tags, *series)));
     }
 
     /// Declares tags that may have no value yet.
     pub fn declare<'a>(&mut self, tags: impl Iterator<Item = &'a str>) {
         for name in tags {
-            self.place(name);
+            self.find_or_add_tag(name);
         }
     }
 
     /// The index of a tag, which is created if it is missing.
-    fn place(&mut self, name: &str) -> usize {
-        self.tag(name).unwrap_or_else(|| {
-            self.tags.push(Tag { name: name.into(), of: Vec::new(), values: TagValues::new() });
-            self.tags.len() - 1
-        })
+    fn find_or_add_tag(&mut self, name: &str) -> usize {
+        if let Some(index) = self.tag(name) {
+            return index;
+        }
+        self.tags.push(TagColumn {
+            name: name.into(),
+            value_numbers: Vec::new(),
+            values: TagValues::new(),
+        });
+        self.tags.len() - 1
     }
 
     /// Sorts series into file order: by their tag values, with the tags ascending by name.
     pub fn sort(&self, series: &mut [u32]) {
-        let mut tags: Vec<&Tag> = self.tags.iter().collect();
+        let mut tags: Vec<&TagColumn> = self.tags.iter().collect();
         tags.sort_by(|a, b| a.name.cmp(&b.name));
         series.sort_unstable_by(|one, other| {
-            let differing = tags.iter().find(|tag| tag.number(*one) != tag.number(*other));
-            differing.map_or(Ordering::Equal, |tag| {
-                tag.values.get(tag.number(*one)).cmp(tag.values.get(tag.number(*other)))
-            })
+            let differing =
+                tags.iter().find(|tag| tag.value_number(*one) != tag.value_number(*other));
+            differing.map_or(Ordering::Equal, |tag| tag.value(*one).cmp(tag.value(*other)))
         });
     }
 
     /// Approximate bytes in memory.
     pub fn bytes(&self) -> usize {
-        let tag = |tag: &Tag| 4 * tag.of.len() + tag.values.bytes();
-        self.tags.iter().map(tag).sum::<usize>() + 5 * self.len()
+        let tag_bytes = |tag: &TagColumn| size_of_val(&tag.value_numbers[..]) + tag.values.bytes();
+        // An entry of the hash table is a series number and a control byte.
+        let table_bytes = (size_of::<u32>() + 1) * self.len();
+        self.tags.iter().map(tag_bytes).sum::<usize>() + table_bytes
     }
 }
 
-/// The tags that a series has, with the numbers of their values.
-fn set_of(tags: &[Tag], series: u32) -> impl Iterator<Item = (u32, u32)> {
-    let numbers = (0..).zip(tags).map(move |(at, tag)| (at, tag.number(series)));
-    numbers.filter(|(_, number)| *number != 0)
+/// The entries of a series' [`TagSet`].
+fn tag_set_of(tags: &[TagColumn], series: u32) -> impl Iterator<Item = (u32, u32)> {
+    let numbers = (0..).zip(tags).map(move |(index, tag)| (index, tag.value_number(series)));
+    numbers.filter(|(_, number)| *number != NO_VALUE)
 }
 
-fn hash(hasher: &DefaultHashBuilder, set: impl Iterator<Item = (u32, u32)>) -> u64 {
+fn hash_tag_set(hasher: &DefaultHashBuilder, set: impl Iterator<Item = (u32, u32)>) -> u64 {
     let mut state = hasher.build_hasher();
     set.for_each(|pair| pair.hash(&mut state));
     state.finish()

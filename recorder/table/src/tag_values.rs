@@ -1,18 +1,22 @@
-//! The distinct values of one tag.
+//! The distinct values of one tag, numbered so that the series index stores each string once.
 
 use std::hash::BuildHasher;
 
 use hashbrown::{DefaultHashBuilder, HashTable};
 
-/// Numbers strings in order of arrival. Number 0 is the empty string, which stands for no value.
+/// The number of the empty string, which a series has for each tag that it lacks.
+pub(crate) const NO_VALUE: u32 = 0;
+
+/// Numbers strings in order of arrival.
 ///
-/// All strings share one buffer. A tag may have millions of values, and each process that opens a file numbers them again.
+/// All strings share one buffer. A tag may have millions of values, and each process that opens a
+/// file numbers them again.
 #[derive(Clone)]
 pub(crate) struct TagValues {
     text: String,
     /// Where each string begins, and where the last one ends.
     offsets: Vec<usize>,
-    /// The numbers but 0, by the hash of their strings.
+    /// All numbers except [`NO_VALUE`], by the hash of their strings.
     numbers: HashTable<u32>,
     hasher: DefaultHashBuilder,
 }
@@ -21,6 +25,7 @@ impl TagValues {
     pub fn new() -> Self {
         Self {
             text: String::new(),
+            // The empty string is there from the start.
             offsets: vec![0, 0],
             numbers: HashTable::new(),
             hasher: DefaultHashBuilder::default(),
@@ -33,7 +38,7 @@ impl TagValues {
 
     pub fn find(&self, wanted: &str) -> Option<u32> {
         if wanted.is_empty() {
-            return Some(0);
+            return Some(NO_VALUE);
         }
         let hash = self.hasher.hash_one(wanted);
         self.numbers.find(hash, |number| self.get(*number) == wanted).copied()
@@ -57,6 +62,7 @@ impl TagValues {
     }
 }
 
+/// Looks up a string without borrowing the hash table, which needs this while it grows.
 fn value<'t>(text: &'t str, offsets: &[usize], number: u32) -> &'t str {
     &text[offsets[number as usize]..offsets[number as usize + 1]]
 }

@@ -1,4 +1,8 @@
-//! Staged rows, which a write hook inspects before they are stored.
+//! Hands the rows of *watched* tables to a write hook, such as the rules, before they are stored.
+//!
+//! A batch collects those rows in separate tables, so they do not change the real schema. The hook
+//! takes them out with [`Batch::release`], works on them as [`Columns`], and puts the result back
+//! with [`Rows::extend`].
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,14 +14,25 @@ use crate::registry::Table;
 use crate::schema::Column;
 
 /// A predicate on table names.
-pub(crate) struct Watch(pub Box<dyn Fn(&TableName) -> bool + Send + Sync>);
+pub(crate) struct TableFilter(Box<dyn Fn(&TableName) -> bool + Send + Sync>);
 
-impl fmt::Debug for Watch {
+impl TableFilter {
+    pub fn new(predicate: impl Fn(&TableName) -> bool + Send + Sync + 'static) -> Self {
+        Self(Box::new(predicate))
+    }
+
+    pub fn matches(&self, name: &TableName) -> bool {
+        (self.0)(name)
+    }
+}
+
+impl fmt::Debug for TableFilter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Watch")
     }
 }
 
+/// The rows of one table, in order of arrival.
 #[derive(Clone, Debug)]
 pub struct Columns {
     pub table: Arc<Table>,
@@ -25,12 +40,13 @@ pub struct Columns {
     pub series: Vec<u32>,
     /// Nanoseconds since 1970.
     pub times: Vec<i64>,
-    /// Each has a cell for each row.
+    /// Each column has a cell for each row.
     pub columns: Vec<(Column, Cells)>,
 }
 
 impl Batch {
-    /// Removes and returns the rows of watched tables. Later rows of this batch are not staged.
+    /// Removes and returns the rows of watched tables. Later rows of this batch go to the real
+    /// tables.
     ///
     /// ```
     /// use std::sync::Arc;
@@ -57,11 +73,11 @@ impl Batch {
         if !self.tables.iter().any(|rows| rows.table().is_watched()) {
             return Vec::new();
         }
-        let all = std::mem::take(&mut self.tables).into_iter();
-        let (watched, own) = all.partition(|rows| rows.table().is_watched());
-        self.tables = own;
-        let names = self.tables.iter().map(|rows| rows.table().name.clone());
-        self.names = names.zip(0..).collect();
+
+        let tables = std::mem::take(&mut self.tables).into_iter();
+        let (watched, others) = tables.partition(|rows| rows.table().is_watched());
+        self.tables = others;
+        self.reindex_tables();
         watched
     }
 }
@@ -72,29 +88,35 @@ impl Rows {
         self.cancel();
         self.finish_decimals();
         let Self { table, series, times, columns, .. } = self;
-        let columns = columns.into_iter().filter(|pending| !pending.cells.is_empty());
-        let columns =
-            columns.map(|pending| (pending.column, pending.cells.into_dense(times.len())));
-        let columns = columns.collect();
+        let columns = columns
+            .into_iter()
+            .filter(|pending| !pending.cells.is_empty())
+            .map(|pending| (pending.column, pending.cells.into_dense(times.len())))
+            .collect();
         Columns { table, series, times, columns }
     }
 
-    /// Appends whole columns, each with one cell for each row. `series` are numbers from [`Rows::series`].
+    /// Appends whole columns, each with one cell for each row. `series` are numbers from
+    /// [`Rows::series`].
     pub fn extend(&mut self, series: &[u32], times: Vec<i64>, columns: Vec<(Column, Cells)>) {
         self.cancel();
-        let before = self.times.len();
+        let first_row = self.times.len();
         for (Column { name, kind }, cells) in columns {
-            let place = self.column(&name, kind);
-            let own = &mut self.columns[place].cells;
-            if before == 0 && own.is_empty() {
-                *own = cells.into();
-            } else if own.stored().len() == before {
-                own.dense().extend(&cells, 0..times.len());
+            let index = self.column(&name, kind);
+            let target = &mut self.columns[index].cells;
+            if first_row == 0 && target.is_empty() {
+                // The first rows are moved, not copied.
+                *target = cells.into();
+            } else if target.stored().len() == first_row {
+                // The column has a cell for each earlier row, so the new ones are copied at once.
+                target.make_dense().extend(&cells, 0..times.len());
             } else {
-                own.append(before, &cells, 0..times.len());
+                // The column has gaps, and takes the values one by one without filling those.
+                target.append(first_row, &cells, 0..times.len());
             }
         }
+
         self.series.extend_from_slice(series);
-        if before == 0 { self.times = times } else { self.times.extend(times) }
+        if first_row == 0 { self.times = times } else { self.times.extend(times) }
     }
 }

@@ -1,78 +1,101 @@
-//! The self-contained encoding of a batch, as the journal stores it.
+//! The encoding of a batch, as the journal stores it.
+//!
+//! A batch is self-contained: it names its tables, tags and columns, since their numbers are valid
+//! only within one process. It is a sequence of [streams](crate::stream). The first has the number
+//! of runs, and each run has:
+//!
+//! 1. its numbers of rows, series, tags and columns
+//! 2. the name of its table
+//! 3. the tag names, and for each tag its value in every series
+//! 4. the row count of each series, and the times of all rows
+//! 5. the column names, and the cells of each column
 
 use std::sync::Arc;
 
-use crate::cells::{Cells, Kind, Texts, Values};
-use crate::name::TableName;
+use crate::cells::{Cells, Kind, Values};
 use crate::registry::{Registry, Table};
 use crate::run::{Run, Span};
 use crate::schema::Column;
+use crate::series::Series;
 use crate::stream::{
-    DecodeError, Streams, put_flags, put_quick, put_quick_floats, put_quick_texts,
+    DecodeError, Streams, TIME_UNITS, put_flags, put_quick, put_quick_floats, put_quick_texts,
+    put_table_name, signed_bits,
 };
 
-/// The common resolutions of times.
-const TIME_UNITS: [i64; 3] = [1_000_000_000, 1_000_000, 1_000];
-
-/// The most bytes that one byte of a batch may decode to, and a floor for small batches: constant columns encode to almost nothing.
+/// The most bytes that one byte of a batch may decode to. It bounds what a damaged count allocates.
 const MAX_EXPANSION: usize = 1 << 10;
+/// Even a small batch may decode to this much, because constant columns encode to almost nothing.
 const MIN_DECODE_LIMIT: usize = 1 << 30;
+
+/// This bit is set beside a column's kind if validity flags precede its values.
+const HAS_NULLS: i64 = 1 << 8;
+
+const BAD_SPANS: DecodeError = "the series of a batch do not fit its rows";
 
 /// Writes the rows of some tables.
 pub fn put(out: &mut Vec<u8>, runs: &[(Arc<Table>, Run)]) {
     put_quick(out, &[runs.len() as i64], &[]);
     for (table, run) in runs {
-        let (series, schema) = (table.series.read(), table.schema.read());
-        let names: Vec<&str> = series.tags().map(|tag| &**tag).collect();
-        let value = |tag| run.spans.iter().map(move |span| (span.series, tag));
-        let tags = (0..names.len())
-            .filter(|tag| value(*tag).any(|(of, tag)| !series.value(of, tag).is_empty()));
-        let tags: Vec<usize> = tags.collect();
-        let counts = [run.len(), run.spans.len(), tags.len(), run.columns.len()];
-        put_quick(out, &counts.map(|count| count as i64), &[]);
-        let TableName { database, policy, name } = &table.name;
-        put_quick_texts(out, [database, policy, name].into_iter().map(String::as_str));
-        put_quick_texts(out, tags.iter().map(|tag| names[*tag]));
-        for tag in tags {
-            put_quick_texts(out, value(tag).map(|(of, tag)| series.value(of, tag)));
-        }
-        let lens: Vec<i64> =
-            run.spans.iter().map(|span| i64::from(span.end - span.start)).collect();
-        put_quick(out, &lens, &[]);
-        put_quick(out, &run.times, &TIME_UNITS);
-        let columns = || run.columns.iter().map(|(number, _)| &schema.columns()[*number as usize]);
-        put_quick_texts(out, columns().map(|column| &*column.name));
-        for (_, cells) in &run.columns {
-            put_cells(out, cells);
-        }
+        put_run(out, table, run);
     }
 }
 
+fn put_run(out: &mut Vec<u8>, table: &Table, run: &Run) {
+    let series = table.series.read();
+    let schema = table.schema.read();
+    let tag_names: Vec<&str> = series.tags().map(|tag| &**tag).collect();
+    let used_tags: Vec<usize> = (0..tag_names.len())
+        .filter(|tag| tag_values(&series, run, *tag).any(|value| !value.is_empty()))
+        .collect();
+
+    let counts = [run.len(), run.spans.len(), used_tags.len(), run.columns.len()];
+    put_quick(out, &counts.map(|count| count as i64), &[]);
+    put_table_name(out, &table.name);
+
+    put_quick_texts(out, used_tags.iter().map(|tag| tag_names[*tag]));
+    for tag in used_tags {
+        put_quick_texts(out, tag_values(&series, run, tag));
+    }
+
+    let series_lens: Vec<i64> =
+        run.spans.iter().map(|span| i64::from(span.end - span.start)).collect();
+    put_quick(out, &series_lens, &[]);
+    put_quick(out, &run.times, &TIME_UNITS);
+
+    let columns = run.columns.iter().map(|(number, _)| &schema.columns()[*number as usize]);
+    put_quick_texts(out, columns.map(|column| &*column.name));
+    for (_, cells) in &run.columns {
+        put_cells(out, cells);
+    }
+}
+
+/// The value of a tag in each series of a run. It is empty where the series lacks the tag.
+fn tag_values<'a>(series: &'a Series, run: &Run, tag: usize) -> impl Iterator<Item = &'a str> {
+    run.spans.iter().map(move |span| series.value(span.series, tag))
+}
+
 fn put_cells(out: &mut Vec<u8>, cells: &Cells) {
-    let has_nulls = cells.valid.is_some();
-    put_quick(out, &[cells.kind() as i64 | i64::from(has_nulls) << 8], &[]);
+    let null_flag = if cells.valid.is_some() { HAS_NULLS } else { 0 };
+    put_quick(out, &[cells.kind() as i64 | null_flag], &[]);
     if let Some(valid) = &cells.valid {
         put_flags(out, valid);
     }
     match &cells.values {
         Values::Float(values) => put_quick_floats(out, values),
         Values::Integer(values) => put_quick(out, values, &[]),
-        Values::Unsigned(values) => {
-            let values: Vec<i64> = values.iter().map(|value| value.cast_signed()).collect();
-            put_quick(out, &values, &[]);
-        }
+        Values::Unsigned(values) => put_quick(out, &signed_bits(values), &[]),
         Values::Boolean(values) => put_flags(out, values),
         Values::Text(texts) => put_quick_texts(out, (0..texts.len()).map(|row| texts.get(row))),
     }
 }
 
-/// Reads what [`put`] wrote.
+/// Reads what [`put`] wrote, and adds its tables, columns and series to the registry.
 pub fn get(bytes: &[u8], registry: &Registry) -> Result<Vec<(Arc<Table>, Run)>, DecodeError> {
-    let mut streams =
-        Streams::within(bytes, bytes.len().saturating_mul(MAX_EXPANSION).max(MIN_DECODE_LIMIT));
-    let tables = count(streams.integers(1)?[0])?;
+    let limit = bytes.len().saturating_mul(MAX_EXPANSION).max(MIN_DECODE_LIMIT);
+    let mut streams = Streams::within(bytes, limit);
+    let run_count = checked_count(streams.integers(1)?[0])?;
     let mut runs = Vec::new();
-    for _ in 0..tables {
+    for _ in 0..run_count {
         runs.push(get_run(&mut streams, registry)?);
     }
     if !streams.is_empty() {
@@ -86,61 +109,74 @@ fn get_run(
     registry: &Registry,
 ) -> Result<(Arc<Table>, Run), DecodeError> {
     let counts = streams.integers(4)?;
-    let [rows, spans, tags, columns] =
-        [count(counts[0])?, count(counts[1])?, count(counts[2])?, count(counts[3])?];
-    let names = texts(streams, 3)?;
-    let table = registry.table(&TableName::of(names.get(0), names.get(1), names.get(2)));
-    let names = texts(streams, tags)?;
-    let values = (0..tags).map(|_| texts(streams, spans)).collect::<Result<Vec<_>, _>>()?;
-    let lens = streams.integers(spans)?;
-    let times = streams.integers(rows)?;
-    let mut run = Run { spans: Vec::with_capacity(spans), times, columns: Vec::new() };
-    let mut end = 0;
-    let tags = &names;
-    let own = |at| values.iter().enumerate().map(move |(tag, of)| (tags.get(tag), of.get(at)));
-    let known = table.number_all((0..spans).map(own));
-    for (series, len) in known.into_iter().zip(lens) {
-        let start = end;
-        end = count(len).ok().and_then(|len| len.checked_add(start)).ok_or(BAD_SPANS)?;
-        run.spans.push(Span { series, start: start as u32, end: end as u32 });
+    let row_count = checked_count(counts[0])?;
+    let series_count = checked_count(counts[1])?;
+    let tag_count = checked_count(counts[2])?;
+    let column_count = checked_count(counts[3])?;
+    let table = registry.table(&streams.table_name()?);
+
+    let tag_names = &streams.string_list(tag_count)?;
+    let mut values_by_tag = Vec::new();
+    for _ in 0..tag_count {
+        values_by_tag.push(streams.string_list(series_count)?);
     }
-    if end != rows || run.spans.iter().any(|span| span.start == span.end) {
-        return Err(BAD_SPANS);
+    let series_lens = streams.integers(series_count)?;
+    let times = streams.integers(row_count)?;
+
+    let tag_sets = (0..series_count).map(|series| {
+        let tags = values_by_tag.iter().enumerate();
+        tags.map(move |(tag, values)| (tag_names.get(tag), values.get(series)))
+    });
+    let spans = checked_spans(table.number_all(tag_sets), series_lens, row_count)?;
+
+    let column_names = streams.string_list(column_count)?;
+    let mut columns = Vec::new();
+    for index in 0..column_count {
+        let cells = get_cells(streams, row_count)?;
+        let column = Column { name: column_names.get(index).into(), kind: cells.kind() };
+        columns.push((table.column(&column), cells));
     }
-    let names = texts(streams, columns)?;
-    for at in 0..columns {
-        let cells = get_cells(streams, rows)?;
-        let column = Column { name: names.get(at).into(), kind: cells.kind() };
-        run.columns.push((table.column(&column), cells));
-    }
-    // The process that wrote the batch had other numbers for series and columns.
-    run.columns.sort_unstable_by_key(|(number, _)| *number);
-    Ok((table, run.ordered()))
+
+    // A run is sorted by the numbers of its series and columns, and the process that wrote the
+    // batch had other ones.
+    columns.sort_unstable_by_key(|(number, _)| *number);
+    Ok((table, Run { spans, times, columns }.ordered()))
 }
 
-const BAD_SPANS: DecodeError = "the series of a batch do not fit its rows";
+/// Divides the rows among the series. Each series must have a row, and no row may be left over.
+fn checked_spans(
+    series_numbers: Vec<u32>,
+    series_lens: Vec<i64>,
+    row_count: usize,
+) -> Result<Vec<Span>, DecodeError> {
+    let mut spans = Vec::with_capacity(series_lens.len());
+    let mut end: usize = 0;
+    for (series, len) in series_numbers.into_iter().zip(series_lens) {
+        let start = end;
+        let len = checked_count(len).map_err(|_| BAD_SPANS)?;
+        end = start.checked_add(len).ok_or(BAD_SPANS)?;
+        spans.push(Span { series, start: start as u32, end: end as u32 });
+    }
+    if end != row_count || spans.iter().any(|span| span.start == span.end) {
+        return Err(BAD_SPANS);
+    }
+    Ok(spans)
+}
 
-fn count(number: i64) -> Result<usize, DecodeError> {
+fn checked_count(number: i64) -> Result<usize, DecodeError> {
     u32::try_from(number).map(|number| number as usize).map_err(|_| "a batch has a wrong count")
 }
 
-fn texts(streams: &mut Streams<'_>, n: usize) -> Result<Texts, DecodeError> {
-    let (ends, text) = streams.quick_texts(n)?;
-    Ok(Texts { ends, text })
-}
-
 fn get_cells(streams: &mut Streams<'_>, rows: usize) -> Result<Cells, DecodeError> {
-    let head = streams.integers(1)?[0];
-    let kind = Kind::from_u8(head as u8).ok_or("a column has an unknown kind")?;
-    let valid = if head >> 8 & 1 == 1 { Some(streams.flags(rows)?) } else { None };
+    let kind_and_flag = streams.integers(1)?[0];
+    let kind = Kind::from_u8(kind_and_flag as u8).ok_or("a column has an unknown kind")?;
+    let valid = if kind_and_flag & HAS_NULLS != 0 { Some(streams.flags(rows)?) } else { None };
     let values = match kind {
         Kind::Float => Values::Float(streams.floats(rows)?),
         Kind::Integer => Values::Integer(streams.integers(rows)?),
-        Kind::Unsigned => {
-            Values::Unsigned(streams.integers(rows)?.into_iter().map(i64::cast_unsigned).collect())
-        }
+        Kind::Unsigned => Values::Unsigned(streams.unsigned(rows)?),
         Kind::Boolean => Values::Boolean(streams.flags(rows)?),
-        Kind::Text => Values::Text(texts(streams, rows)?),
+        Kind::Text => Values::Text(streams.string_list(rows)?),
     };
     Ok(Cells { values, valid })
 }
@@ -150,6 +186,7 @@ mod tests {
     use super::*;
     use crate::batch::Batch;
     use crate::cells::Value;
+    use crate::name::TableName;
 
     fn batch() -> Vec<(Arc<Table>, Run)> {
         let mut batch = Batch::new(Arc::default());

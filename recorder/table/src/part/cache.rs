@@ -1,4 +1,8 @@
-//! A cache of decoded columns.
+//! A cache of decoded columns, so that repeated reads of a file need not decompress them again.
+//!
+//! It approximates "least recently used" with two generations. New and used entries go to the young
+//! one. When that has half of the capacity, it becomes the old one, and the former old one is
+//! dropped.
 
 use std::any::Any;
 use std::collections::HashMap;
@@ -8,12 +12,24 @@ use std::sync::{Arc, LazyLock};
 use hashbrown::DefaultHashBuilder;
 use parking_lot::Mutex;
 
-use super::read::BlockRows;
+use super::table::BlockRows;
 use crate::cells::Cells;
 
-/// The number of a file, and the index of a stream in it.
-pub type Key = (u64, u32);
+/// The number of a file, and the index of a stream (an encoded column of a block) in it.
+pub type StreamKey = (u64, u32);
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct EntryKey {
+    cache_id: u64,
+    file: u64,
+    stream: u32,
+}
+
+// These estimates of memory count against the limit.
+const BYTES_PER_ENTRY: usize = 64;
+const BYTES_PER_SERIES: usize = 12;
+
+/// What the cache holds for a stream.
 #[derive(Clone, Debug)]
 pub enum Decoded {
     Rows(Arc<BlockRows>),
@@ -24,11 +40,12 @@ pub enum Decoded {
 
 impl Decoded {
     fn bytes(&self) -> usize {
-        64 + match self {
-            Self::Rows(rows) => 8 * rows.times.len() + 12 * rows.ends.len(),
+        let content = match self {
+            Self::Rows(rows) => size_of_val(&rows.times[..]) + BYTES_PER_SERIES * rows.ends.len(),
             Self::Cells(cells) => cells.bytes(),
             Self::Other(_, bytes) => *bytes,
-        }
+        };
+        BYTES_PER_ENTRY + content
     }
 }
 
@@ -37,21 +54,23 @@ impl Decoded {
 pub struct Cache {
     /// Distinguishes its entries from those of other caches that share the memory.
     id: u64,
-    inner: Arc<Mutex<Inner>>,
+    generations: Arc<Mutex<Generations>>,
 }
 
 /// The memory of all caches made by [`Cache::shared`].
-static SHARED: LazyLock<Arc<Mutex<Inner>>> = LazyLock::new(|| Inner::new(Cache::SHARED_BYTES));
+static SHARED: LazyLock<Arc<Mutex<Generations>>> =
+    LazyLock::new(|| Generations::new(Cache::SHARED_BYTES));
 
-type Generation = HashMap<(u64, Key), Decoded, DefaultHashBuilder>;
+type Generation = HashMap<EntryKey, Decoded, DefaultHashBuilder>;
 
-/// Two generations: a used entry moves to the young one. When that is full, it replaces the old one.
+/// The entries of one cache, or of all shared ones.
 #[derive(Debug, Default)]
-struct Inner {
+struct Generations {
+    /// The byte limit of both generations together.
     capacity: usize,
     young: Generation,
     old: Generation,
-    bytes: usize,
+    young_bytes: usize,
     lookups: CacheLookups,
 }
 
@@ -68,37 +87,41 @@ impl Cache {
 
     /// A cache with a byte limit of its own.
     pub fn new(bytes: usize) -> Self {
-        Self { id: 0, inner: Inner::new(bytes) }
+        Self { id: 0, generations: Generations::new(bytes) }
     }
 
     /// A cache that shares one limit with all others of this kind in the process.
     pub fn shared() -> Self {
         static NEXT_ID: AtomicU64 = AtomicU64::new(0);
-        Self { id: NEXT_ID.fetch_add(1, Ordering::Relaxed), inner: SHARED.clone() }
+        Self { id: NEXT_ID.fetch_add(1, Ordering::Relaxed), generations: SHARED.clone() }
     }
 
-    /// Sets the byte limit of all shared caches of this process.
+    /// Sets the byte limit of all shared caches of this process, and empties them.
     pub fn limit_shared(bytes: usize) {
-        *SHARED.lock() = Inner { capacity: bytes, ..Inner::default() };
+        *SHARED.lock() = Generations { capacity: bytes, ..Generations::default() };
     }
 
     /// The lookups of all caches that share its memory.
     pub fn lookups(&self) -> CacheLookups {
-        self.inner.lock().lookups
+        self.generations.lock().lookups
     }
 
-    pub(super) fn get(&self, key: Key) -> Option<Decoded> {
-        let mut inner = self.inner.lock();
-        let found = inner.get((self.id, key));
+    fn entry_key(&self, (file, stream): StreamKey) -> EntryKey {
+        EntryKey { cache_id: self.id, file, stream }
+    }
+
+    pub(super) fn get(&self, key: StreamKey) -> Option<Decoded> {
+        let mut generations = self.generations.lock();
+        let found = generations.get(self.entry_key(key));
         match found {
-            Some(_) => inner.lookups.hits += 1,
-            None => inner.lookups.misses += 1,
+            Some(_) => generations.lookups.hits += 1,
+            None => generations.lookups.misses += 1,
         }
         found
     }
 
-    pub(super) fn put(&self, key: Key, decoded: Decoded) {
-        self.inner.lock().put((self.id, key), decoded);
+    pub(super) fn put(&self, key: StreamKey, decoded: Decoded) {
+        self.generations.lock().put(self.entry_key(key), decoded);
     }
 
     /// What [`Self::insert`] has stored under this key, unless it was evicted.
@@ -113,23 +136,23 @@ impl Cache {
     }
 
     /// Evicts the columns of a file.
-    pub fn forget(&self, part: u64) {
-        self.inner.lock().evict(|(id, (of, _))| *id == self.id && *of == part);
+    pub fn forget(&self, file: u64) {
+        self.generations.lock().evict(|key| key.cache_id == self.id && key.file == file);
     }
 }
 
 impl Drop for Cache {
     fn drop(&mut self) {
-        self.inner.lock().evict(|(id, _)| *id == self.id);
+        self.generations.lock().evict(|key| key.cache_id == self.id);
     }
 }
 
-impl Inner {
+impl Generations {
     fn new(capacity: usize) -> Arc<Mutex<Self>> {
         Arc::new(Mutex::new(Self { capacity, ..Self::default() }))
     }
 
-    fn get(&mut self, key: (u64, Key)) -> Option<Decoded> {
+    fn get(&mut self, key: EntryKey) -> Option<Decoded> {
         if let Some(found) = self.young.get(&key) {
             return Some(found.clone());
         }
@@ -138,22 +161,23 @@ impl Inner {
         Some(found)
     }
 
-    fn put(&mut self, key: (u64, Key), decoded: Decoded) {
+    fn put(&mut self, key: EntryKey, decoded: Decoded) {
         let bytes = decoded.bytes();
-        if self.bytes + bytes > self.capacity / 2 {
+        if self.young_bytes + bytes > self.capacity / 2 {
             self.old = std::mem::take(&mut self.young);
-            self.bytes = 0;
+            self.young_bytes = 0;
         }
+        // An entry that is larger than a whole generation is not kept.
         if bytes <= self.capacity / 2 {
-            self.bytes += bytes;
+            self.young_bytes += bytes;
             self.young.insert(key, decoded);
         }
     }
 
-    fn evict(&mut self, which: impl Fn(&(u64, Key)) -> bool) {
-        self.old.retain(|key, _| !which(key));
-        let evicted = self.young.extract_if(|key, _| which(key));
-        self.bytes -= evicted.map(|(_, decoded)| decoded.bytes()).sum::<usize>();
+    fn evict(&mut self, selects: impl Fn(&EntryKey) -> bool) {
+        self.old.retain(|key, _| !selects(key));
+        let evicted = self.young.extract_if(|key, _| selects(key));
+        self.young_bytes -= evicted.map(|(_, decoded)| decoded.bytes()).sum::<usize>();
     }
 }
 
@@ -170,8 +194,8 @@ mod tests {
         assert!(caches[0].get((1, 0)).is_some() && caches[1].get((1, 0)).is_none());
         caches.iter().for_each(|cache| (0..50).for_each(|stream| cache.put((2, stream), block())));
         let entries = || {
-            let inner = SHARED.lock();
-            inner.young.len() + inner.old.len()
+            let generations = SHARED.lock();
+            generations.young.len() + generations.old.len()
         };
         assert!((50..=100).contains(&entries()));
         drop(caches);

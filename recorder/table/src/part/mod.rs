@@ -1,6 +1,9 @@
 //! Part files: immutable, sorted and compressed blocks with the rows of any tables.
 //!
-//! A file is self-describing: its directory names its tables, columns and series, and lists every block. See `docs/reference/file-formats.md`.
+//! A file is a header, blocks, a directory and a trailer. A *block* has consecutive rows of one
+//! table, with a separately checksummed *stream* of bytes for each column. The *directory* names
+//! the tables, columns and series, and lists every block, so a file describes itself. See
+//! `docs/reference/file-formats.md`.
 //!
 //! ```
 //! use std::sync::Arc;
@@ -30,32 +33,29 @@
 
 mod cache;
 mod directory;
+mod layout;
 mod merge;
 mod read;
 mod read_at;
 mod renumber;
 mod repair;
 mod salvage;
+mod statistics;
 mod stored;
+mod table;
 mod write;
 
 pub use cache::{Cache, CacheLookups};
-pub use directory::ColumnStats;
+pub use layout::MAGIC;
 pub use merge::{Without, merge, merge_runs};
-pub use read::{BlockRows, Part, PartTable};
+pub use read::Part;
 pub use read_at::ReadAt;
 pub use renumber::renumber;
 pub use repair::{Repaired, flipped, repair};
 pub use salvage::Cost;
+pub use statistics::ColumnStats;
+pub use table::{BlockRows, PartTable};
 pub use write::{Finished, PartWriter};
-
-/// First and last bytes of a file.
-pub const MAGIC: [u8; 8] = *b"TWPART\r\n";
-/// Bytes in front of the first block: the magic, the version (u32) and zero.
-const HEADER_BYTES: usize = 16;
-/// Bytes after the directory: its offset (u64), length and CRC-32 (u32 each), and the magic.
-const TRAILER_BYTES: usize = 24;
-const VERSION: u32 = 1;
 
 #[doc(hidden)]
 #[deprecated(note = "use `ColumnStats`")]

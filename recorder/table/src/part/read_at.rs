@@ -7,7 +7,7 @@ use std::os::unix::fs::FileExt;
 
 /// A file, on this machine or on another one.
 pub trait ReadAt: Debug + Send + Sync {
-    /// Its length in bytes.
+    /// The length of the file in bytes.
     fn size(&self) -> io::Result<u64>;
 
     /// Fills `into` with the bytes from an offset on.

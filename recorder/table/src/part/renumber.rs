@@ -1,23 +1,27 @@
 //! Adapts a part file to another replica of its recording.
+//!
+//! A file's directory refers to the journal and the file numbers of the recorder that wrote it. A
+//! recorder that receives the file rewrites the directory, and keeps the blocks as they are.
 
 use super::directory::Directory;
-use super::{MAGIC, TRAILER_BYTES};
+use super::layout::{MAGIC, NO_TRAILER, TRAILER_BYTES, TRAILER_CRC_OFFSET, Trailer};
 
 /// Sets the journal sequence number of a complete file, and clears its list of replaced files.
 ///
 /// # Errors
 /// The bytes are no complete part file.
 pub fn renumber(file: &mut Vec<u8>, seq: u64) -> Result<(), &'static str> {
-    const CUT: &str = "the file ends in the middle";
-    let end = file.len().checked_sub(TRAILER_BYTES).ok_or(CUT)?;
-    let (before, trailer) = file.split_at(end);
-    let offset = trailer.first_chunk().map_or(u64::MAX, |offset| u64::from_le_bytes(*offset));
-    let start = usize::try_from(offset).ok().filter(|start| *start <= end).ok_or(CUT)?;
-    if !trailer.ends_with(&MAGIC) {
-        return Err(CUT);
+    let (body, trailer) = file.split_last_chunk::<TRAILER_BYTES>().ok_or(NO_TRAILER)?;
+    let offset = Trailer::parse(trailer, TRAILER_CRC_OFFSET).directory_offset;
+    if offset > body.len() as u64 || !trailer.ends_with(&MAGIC) {
+        return Err(NO_TRAILER);
     }
-    let directory = Directory { seq, replaces: Vec::new(), ..Directory::get(&before[start..])? };
-    file.truncate(start);
-    directory.put_last(file, offset);
+
+    let mut directory = Directory::get(&body[offset as usize..])?;
+    directory.seq = seq;
+    directory.replaces.clear();
+
+    file.truncate(offset as usize);
+    directory.put_with_trailer(file, offset);
     Ok(())
 }

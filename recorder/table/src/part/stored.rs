@@ -1,9 +1,13 @@
-//! One column of a block: which rows have a value, and those values.
+//! Encodes and decodes one column of a block in a part file.
+//!
+//! In memory, [`Cells`] has a placeholder for each NULL. A file has only the real values, after
+//! flags that say which rows they belong to. A column without NULLs has no flags.
 
-use super::directory::put_numbers;
 use crate::cells::{Cells, Kind, Texts, Values, count_set};
 use crate::pending::PendingCells;
-use crate::stream::{DecodeError, Streams, put_flags, put_plain, put_texts};
+use crate::stream::{
+    DecodeError, Streams, put_flags, put_floats, put_integers, put_plain, put_texts, signed_bits,
+};
 
 /// The values of a block's column, as they are stored.
 pub struct StoredCells {
@@ -30,22 +34,29 @@ impl StoredCells {
     /// The values that `cells` has for so many rows. None of its stored cells may be NULL.
     pub fn of_pending(cells: &PendingCells, rows: usize) -> Self {
         let mut valid = vec![false; rows];
-        cells.entries().for_each(|entry| valid[entry.row] = true);
+        for position in cells.positions() {
+            valid[position.row] = true;
+        }
         let values = cells.stored().values.clone();
         let has_nulls = values.len() < rows;
         Self { values, valid: has_nulls.then_some(valid) }
     }
 
-    /// Encodes them and verifies the round trip. Should a codec ever fail, numbers are stored uncompressed.
+    /// Encodes the cells and verifies the round trip. Should a codec ever fail, numbers are stored
+    /// uncompressed.
     pub fn put_checked(&self, out: &mut Vec<u8>, rows: usize) {
         let start = out.len();
         self.put_validity(out);
-        self.put_values(out);
+        put_values(out, &self.values);
+
         let streams = Streams::within(&out[start..], usize::MAX);
-        let back = Self::get(streams, self.values.kind(), rows, self.values.len());
-        if back.is_ok_and(|back| back.valid == self.valid && back.values.same(&self.values)) {
+        let decoded = Self::get(streams, self.values.kind(), rows, self.values.len());
+        if decoded.is_ok_and(|decoded| {
+            decoded.valid == self.valid && decoded.values.is_identical(&self.values)
+        }) {
             return;
         }
+
         debug_assert!(false, "a codec lost values");
         out.truncate(start);
         self.put_validity(out);
@@ -53,21 +64,13 @@ impl StoredCells {
             Values::Float(values) => put_plain(out, values),
             Values::Integer(values) => put_plain(out, values),
             Values::Unsigned(values) => put_plain(out, values),
-            Values::Boolean(_) | Values::Text(_) => self.put_values(out),
+            Values::Boolean(_) | Values::Text(_) => put_values(out, &self.values),
         }
     }
 
     fn put_validity(&self, out: &mut Vec<u8>) {
         if let Some(valid) = &self.valid {
             put_flags(out, valid);
-        }
-    }
-
-    fn put_values(&self, out: &mut Vec<u8>) {
-        match &self.values {
-            Values::Boolean(values) => put_flags(out, values),
-            Values::Text(texts) => put_texts(out, &texts.ends, texts.text.as_bytes()),
-            numbers => put_numbers(out, numbers),
         }
     }
 
@@ -82,27 +85,11 @@ impl StoredCells {
         if valid.as_ref().is_some_and(|valid| count_set(valid) != count) {
             return Err("a column has the wrong number of values");
         }
-        let values = match kind {
-            Kind::Float => Values::Float(streams.floats(count)?),
-            Kind::Integer => Values::Integer(streams.integers(count)?),
-            Kind::Unsigned => {
-                let values = streams.integers(count)?;
-                Values::Unsigned(values.into_iter().map(i64::cast_unsigned).collect())
-            }
-            Kind::Boolean => Values::Boolean(streams.flags(count)?),
-            Kind::Text => {
-                let (ends, bytes) = streams.texts(count)?;
-                let text = String::from_utf8(bytes).map_err(|_| "a string is not UTF-8")?;
-                if ends.iter().any(|end| !text.is_char_boundary(*end as usize)) {
-                    return Err("a string is not UTF-8");
-                }
-                Values::Text(Texts { ends, text })
-            }
-        };
+        let values = get_values(&mut streams, kind, count)?;
         Ok(Self { values, valid })
     }
 
-    /// One cell for each row.
+    /// Gives each NULL a placeholder, so that there is one cell for each row.
     pub fn into_cells(self) -> Cells {
         let Some(valid) = self.valid else { return Cells { values: self.values, valid: None } };
         let values = match self.values {
@@ -117,12 +104,42 @@ impl StoredCells {
         Cells { values, valid: Some(valid) }
     }
 
+    /// Notes the row of each value, which takes no memory for NULLs.
     pub fn into_pending(self) -> PendingCells {
         match self.valid {
             Some(valid) => PendingCells::at_rows(self.values, rows_with_values(&valid)),
             None => Cells { values: self.values, valid: None }.into(),
         }
     }
+}
+
+/// Encodes values with the compact codec of their kind.
+pub fn put_values(out: &mut Vec<u8>, values: &Values) {
+    match values {
+        Values::Float(values) => put_floats(out, values),
+        Values::Integer(values) => put_integers(out, values),
+        Values::Unsigned(values) => put_integers(out, &signed_bits(values)),
+        Values::Boolean(values) => put_flags(out, values),
+        Values::Text(texts) => put_texts(out, &texts.ends, texts.text.as_bytes()),
+    }
+}
+
+/// Decodes what [`put_values`] wrote.
+pub fn get_values(
+    streams: &mut Streams<'_>,
+    kind: Kind,
+    count: usize,
+) -> Result<Values, DecodeError> {
+    Ok(match kind {
+        Kind::Float => Values::Float(streams.floats(count)?),
+        Kind::Integer => Values::Integer(streams.integers(count)?),
+        Kind::Unsigned => Values::Unsigned(streams.unsigned(count)?),
+        Kind::Boolean => Values::Boolean(streams.flags(count)?),
+        Kind::Text => {
+            let (ends, bytes) = streams.texts(count)?;
+            Values::Text(Texts::from_utf8(ends, bytes).ok_or("a string is not UTF-8")?)
+        }
+    })
 }
 
 /// The indices of the flags that are set.
@@ -132,7 +149,9 @@ fn rows_with_values(valid: &[bool]) -> Vec<u32> {
     for (first, flags) in (0..).step_by(CHUNK_ROWS).zip(valid.chunks(CHUNK_ROWS)) {
         // Most chunks of a sparse column have no value, which is quick to see.
         if *flags != [false; CHUNK_ROWS] {
-            rows.extend((first..).zip(flags).filter(|(_, has)| **has).map(|(row, _)| row));
+            rows.extend(
+                (first..).zip(flags).filter(|(_, has_value)| **has_value).map(|(row, _)| row),
+            );
         }
     }
     rows
@@ -140,19 +159,22 @@ fn rows_with_values(valid: &[bool]) -> Vec<u32> {
 
 /// Gives each NULL row an empty string.
 fn expand_ends(ends: Vec<u32>, valid: &[bool]) -> Vec<u32> {
-    let mut next = ends.into_iter();
+    let mut ends = ends.into_iter();
     let mut end = 0;
-    let end_of_row = |has: &bool| {
-        if *has {
-            end = next.next().unwrap_or(end);
+    let end_of_row = |has_value: &bool| {
+        if *has_value {
+            end = ends.next().unwrap_or(end);
         }
         end
     };
     valid.iter().map(end_of_row).collect()
 }
 
-/// Expands dense values to the rows that are not NULL.
+/// Spreads values over the rows that have one, and gives the others a placeholder.
 fn expand<T: Default>(values: Vec<T>, valid: &[bool]) -> Vec<T> {
-    let mut next = values.into_iter();
-    valid.iter().map(|has| if *has { next.next() } else { None }.unwrap_or_default()).collect()
+    let mut values = values.into_iter();
+    let cell_of_row = |has_value: &bool| {
+        if *has_value { values.next().unwrap_or_default() } else { T::default() }
+    };
+    valid.iter().map(cell_of_row).collect()
 }

@@ -1,56 +1,75 @@
-//! Writes part files.
+//! Writes part files: cuts sorted runs into blocks, encodes those, and appends the directory.
+//!
+//! A *block* has consecutive rows of one table, as one *stream* of bytes for the row counts of its
+//! series, one for the times, and one for each column. Short series share a block, and a long one
+//! fills several. The writer does no I/O: its caller takes the bytes and stores them.
 
 use std::ops::Range;
 use std::sync::Arc;
 
 use hashbrown::HashSet;
 
-use super::directory::{Block, ColumnEntry, Directory, Entry};
+use super::directory::{Block, Directory, FIRST_COLUMN_STREAM, StreamEntry, TableEntry, TagEntry};
+use super::layout::{MAGIC, VERSION, header};
+use super::statistics::ColumnEntry;
 use super::stored::StoredCells;
-use super::{HEADER_BYTES, MAGIC, VERSION};
 use crate::cells::{Cells, Texts};
 use crate::registry::Table;
-use crate::run::Run;
 use crate::run::sparse::{SparseRows, is_slice};
+use crate::run::{ALL_TIMES, Run, enclosing_times};
 use crate::stream::{put_integers, put_steps};
 
 /// A block with this many rows ends with its current series.
 const TARGET_BLOCK_ROWS: usize = 1 << 13;
+/// No block has more rows than this.
 const MAX_BLOCK_ROWS: usize = 1 << 14;
 
 /// Builds a file incrementally.
 ///
-/// Write table by table, and within a table in the order of [`Series::sort`]. A run may continue the last series of the previous one.
+/// Write table by table, and within a table in the order of [`Series::sort`]. A run may continue
+/// the last series of the previous one.
 ///
 /// [`Series::sort`]: crate::Series::sort
 #[derive(Debug)]
 pub struct PartWriter {
+    /// The encoded bytes that the caller has not taken yet.
     out: Vec<u8>,
-    /// The bytes that [`PartWriter::take`] has returned.
-    taken: u64,
+    /// How many bytes [`PartWriter::take`] has returned.
+    taken_bytes: u64,
     seq: u64,
     replaces: Vec<u64>,
     tables: Vec<PendingTable>,
-    /// Rows of the last table that are in no block yet.
+    /// Short runs of the last table that wait to fill a block: see [`Self::should_gather`].
     gathered: SparseRows,
     rows: u64,
+    /// The earliest and the latest time so far.
     times: Option<(i64, i64)>,
 }
 
+/// What the directory will say about a table.
 #[derive(Debug)]
 struct PendingTable {
     table: Arc<Table>,
     /// Numbers of the series in the order of the file.
     series: Vec<u32>,
-    /// With the numbers that the table gives them.
+    /// The columns in the order of the file, each with its number in the table's schema.
     columns: Vec<(u32, ColumnEntry)>,
+    /// The numbers in `columns`, for a quick lookup.
     column_numbers: HashSet<u32>,
     blocks: Vec<Block>,
+}
+
+/// Rows of one series that go into a block.
+struct SeriesRows {
+    /// The index of the series in [`PendingTable::series`].
+    series_index: u32,
+    rows: Range<usize>,
 }
 
 /// The end of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finished {
+    /// The bytes that follow all that [`PartWriter::take`] has returned.
     pub bytes: Vec<u8>,
     /// Length of the whole file.
     pub len: u64,
@@ -60,14 +79,12 @@ pub struct Finished {
 }
 
 impl PartWriter {
-    /// A file for rows up to a journal sequence number, which replaces some others.
+    /// Begins a file for rows up to the journal sequence number `seq`. `replaces` has the numbers
+    /// of the files that are compacted into it.
     pub fn new(seq: u64, replaces: Vec<u64>) -> Self {
-        let mut out = MAGIC.to_vec();
-        out.extend_from_slice(&VERSION.to_le_bytes());
-        out.resize(HEADER_BYTES, 0);
         Self {
-            out,
-            taken: 0,
+            out: header(MAGIC, VERSION),
+            taken_bytes: 0,
             seq,
             replaces,
             tables: Vec::new(),
@@ -83,7 +100,7 @@ impl PartWriter {
         self.write_sorted(table, run, &order);
     }
 
-    /// As [`Self::write`], with the run's series already in file order.
+    /// Writes a run like [`Self::write`], for a caller that already has its series in file `order`.
     pub fn write_sorted(&mut self, table: &Arc<Table>, run: &Run, order: &[u32]) {
         if run.is_empty() {
             return;
@@ -98,9 +115,9 @@ impl PartWriter {
                 blocks: Vec::new(),
             });
         }
+
         self.rows += run.len() as u64;
-        let times = run.times().into_iter().chain(self.times);
-        self.times = times.reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)));
+        self.times = enclosing_times(run.times().into_iter().chain(self.times));
         if self.should_gather(run) {
             self.gather(run, order);
         } else {
@@ -109,37 +126,45 @@ impl PartWriter {
         }
     }
 
+    /// Cuts a run into blocks, and writes them all.
     fn write_blocks(&mut self, run: &Run, order: &[u32]) {
-        let mut waiting: Vec<(u32, Range<usize>)> = Vec::new();
-        let mut rows = 0;
+        let mut block: Vec<SeriesRows> = Vec::new();
+        let mut block_rows = 0;
         for series in order.iter().copied() {
-            let own = run.rows(series, &(i64::MIN..=i64::MAX));
-            let place = self.place(series);
-            if rows > 0 && rows + own.len() > MAX_BLOCK_ROWS {
-                self.block(run, &std::mem::take(&mut waiting));
-                rows = 0;
+            let rows = run.rows(series, &ALL_TIMES);
+            let series_index = self.series_index(series);
+            if block_rows > 0 && block_rows + rows.len() > MAX_BLOCK_ROWS {
+                self.write_block(run, &std::mem::take(&mut block));
+                block_rows = 0;
             }
-            let (mut start, mut piece) = (own.start, 0);
-            let pieces = own.len().div_ceil(MAX_BLOCK_ROWS);
-            while start < own.end {
-                piece = pieces.min(piece + 1);
-                let even = own.start + own.len() * piece / pieces;
-                let end = block_end(&run.times[..own.end], start..even.min(start + MAX_BLOCK_ROWS));
-                waiting.push((place, start..end));
-                rows += end - start;
-                if rows >= TARGET_BLOCK_ROWS || end < own.end {
-                    self.block(run, &std::mem::take(&mut waiting));
-                    rows = 0;
+
+            // A series that is too long for one block is cut into shares of about equal length. A
+            // cut may move to an earlier row, so the last share can take more than one block.
+            let share_count = rows.len().div_ceil(MAX_BLOCK_ROWS);
+            let mut share = 0;
+            let mut start = rows.start;
+            while start < rows.end {
+                share = share_count.min(share + 1);
+                let share_end = rows.start + rows.len() * share / share_count;
+                let latest_end = share_end.min(start + MAX_BLOCK_ROWS);
+                let end = block_end(&run.times[..rows.end], start..latest_end);
+
+                block.push(SeriesRows { series_index, rows: start..end });
+                block_rows += end - start;
+                if block_rows >= TARGET_BLOCK_ROWS || end < rows.end {
+                    self.write_block(run, &std::mem::take(&mut block));
+                    block_rows = 0;
                 }
                 start = end;
             }
         }
-        if rows > 0 {
-            self.block(run, &waiting);
+        if block_rows > 0 {
+            self.write_block(run, &block);
         }
     }
 
-    fn place(&mut self, series: u32) -> u32 {
+    /// Adds a series to the current table unless it continues the last one, and returns its index.
+    fn series_index(&mut self, series: u32) -> u32 {
         let pending = self.tables.last_mut().expect("a table has begun");
         if pending.series.last() != Some(&series) {
             pending.series.push(series);
@@ -147,21 +172,24 @@ impl PartWriter {
         pending.series.len() as u32 - 1
     }
 
-    /// Writes some rows of a run as a block. Each piece has the index of its series in the file.
-    fn block(&mut self, run: &Run, pieces: &[(u32, Range<usize>)]) {
+    /// Writes some rows of a run as a block.
+    fn write_block(&mut self, run: &Run, block: &[SeriesRows]) {
         let times: Vec<i64> =
-            pieces.iter().flat_map(|(_, rows)| &run.times[rows.clone()]).copied().collect();
+            block.iter().flat_map(|series| &run.times[series.rows.clone()]).copied().collect();
         self.add_columns(run.columns.iter().map(|(number, _)| *number));
-        self.put_block(pieces, &times, &|number| {
+        self.encode_block(block, &times, &|number| {
             let cells = run.column(number)?;
-            let mut own = Cells::with_capacity(cells.kind(), times.len());
-            pieces.iter().for_each(|(_, rows)| own.extend(cells, rows.clone()));
-            Some(own.into())
+            let mut selected = Cells::with_capacity(cells.kind(), times.len());
+            for series in block {
+                selected.extend(cells, series.rows.clone());
+            }
+            Some(selected.into())
         });
     }
 
-    /// Whether a run should share a block with its neighbours. Sparse rows come as many short runs, and a block for each of them
-    /// would fill the directory, which has an entry for every column of every block.
+    /// Whether a run should share a block with its neighbours. Rows with few of many columns come
+    /// as many short runs, and a block for each of them would fill the directory, which has an
+    /// entry for every column of every block.
     fn should_gather(&self, run: &Run) -> bool {
         run.len() < TARGET_BLOCK_ROWS && (!self.gathered.is_empty() || is_slice(run))
     }
@@ -171,7 +199,7 @@ impl PartWriter {
             self.write_gathered();
         }
         for series in order.iter().copied() {
-            self.gathered.append(series, run, run.rows(series, &(i64::MIN..=i64::MAX)));
+            self.gathered.append(series, run, run.rows(series, &ALL_TIMES));
         }
     }
 
@@ -181,10 +209,13 @@ impl PartWriter {
             return;
         }
         let rows = std::mem::take(&mut self.gathered);
-        let pieces: Vec<_> =
-            rows.spans().iter().map(|span| (self.place(span.series), span.rows())).collect();
+        let mut block = Vec::with_capacity(rows.spans().len());
+        for span in rows.spans() {
+            let series_index = self.series_index(span.series);
+            block.push(SeriesRows { series_index, rows: span.rows() });
+        }
         self.add_columns(rows.columns().keys().copied());
-        self.put_block(&pieces, rows.times(), &|number| {
+        self.encode_block(&block, rows.times(), &|number| {
             Some(StoredCells::of_pending(rows.columns().get(&number)?, rows.len()))
         });
     }
@@ -200,80 +231,100 @@ impl PartWriter {
         }
     }
 
-    /// Encodes a block. It asks for one column at a time, so that no more are in memory.
-    fn put_block(
+    /// Encodes a block. It asks `cells_of` for one column number at a time, so that no more columns
+    /// are in memory.
+    fn encode_block(
         &mut self,
-        pieces: &[(u32, Range<usize>)],
+        block: &[SeriesRows],
         times: &[i64],
         cells_of: &dyn Fn(u32) -> Option<StoredCells>,
     ) {
-        let offset = self.taken + self.out.len() as u64;
-        let (out, pending) = (&mut self.out, self.tables.last_mut().expect("a table has begun"));
-        let mut streams = Vec::with_capacity(pending.columns.len() + 2);
-        let mut stream = |put: &dyn Fn(&mut Vec<u8>)| {
-            let start = out.len();
-            put(out);
-            let bytes = &out[start..];
-            let crc = if bytes.is_empty() { 0 } else { crc32fast::hash(bytes) };
-            (bytes.len() as u32, crc)
-        };
-        let lens: Vec<i64> = pieces.iter().map(|(_, rows)| rows.len() as i64).collect();
-        streams.push(stream(&|out| {
-            if lens.len() > 1 {
-                put_integers(out, &lens)
-            }
-        }));
-        streams.push(stream(&|out| {
-            if !put_steps(out, times) {
-                put_integers(out, times)
-            }
-        }));
-        for (number, entry) in &mut pending.columns {
-            let Some(cells) = cells_of(*number).filter(|cells| !cells.values.is_empty()) else {
-                streams.push((0, 0));
-                continue;
-            };
-            streams.push(stream(&|out| cells.put_checked(out, times.len())));
-            entry.push(&cells.values);
+        let offset = self.file_len();
+        let out = &mut self.out;
+        let pending = self.tables.last_mut().expect("a table has begun");
+        let mut streams = Vec::with_capacity(FIRST_COLUMN_STREAM + pending.columns.len());
+
+        let series_lens: Vec<i64> = block.iter().map(|series| series.rows.len() as i64).collect();
+        if series_lens.len() > 1 {
+            streams.push(append_stream(out, |out| put_integers(out, &series_lens)));
+        } else {
+            // A single series has all rows.
+            streams.push(StreamEntry::EMPTY);
         }
+        streams.push(append_stream(out, |out| put_times(out, times)));
+        for (number, entry) in &mut pending.columns {
+            match cells_of(*number) {
+                Some(cells) if !cells.values.is_empty() => {
+                    streams.push(append_stream(out, |out| cells.put_checked(out, times.len())));
+                    entry.push(&cells.values);
+                }
+                _ => streams.push(StreamEntry::EMPTY),
+            }
+        }
+
         pending.blocks.push(Block {
-            rows: times.len() as u32,
-            first: pieces[0].0,
-            series: pieces.len() as u32,
-            min: times.iter().copied().min().unwrap_or_default(),
-            max: times.iter().copied().max().unwrap_or_default(),
+            row_count: times.len() as u32,
+            first_series: block[0].series_index,
+            series_count: block.len() as u32,
+            min_time: times.iter().copied().min().unwrap_or_default(),
+            max_time: times.iter().copied().max().unwrap_or_default(),
             offset,
             streams,
         });
-        let blocks = pending.blocks.len();
-        pending.columns.iter_mut().for_each(|(_, entry)| entry.fill_to(blocks));
+        // The columns without a value in this block need statistics for it too.
+        for (_, entry) in &mut pending.columns {
+            entry.fill_to(pending.blocks.len());
+        }
     }
 
-    /// Bytes that [`PartWriter::take`] would give.
+    fn file_len(&self) -> u64 {
+        self.taken_bytes + self.out.len() as u64
+    }
+
+    /// How many bytes [`PartWriter::take`] would return.
     pub fn waiting(&self) -> usize {
         self.out.len()
     }
 
     /// Drains the bytes that are ready to be written.
     pub fn take(&mut self) -> Vec<u8> {
-        self.taken += self.out.len() as u64;
+        self.taken_bytes += self.out.len() as u64;
         std::mem::take(&mut self.out)
     }
 
+    /// Appends the directory and the trailer, and returns the rest of the file.
     pub fn finish(mut self) -> Finished {
         self.write_gathered();
-        let offset = self.taken + self.out.len() as u64;
-        let tables =
-            std::mem::take(&mut self.tables).into_iter().map(PendingTable::entry).collect();
-        let directory = Directory { seq: self.seq, replaces: self.replaces, tables };
-        directory.put_last(&mut self.out, offset);
-        let len = self.taken + self.out.len() as u64;
-        Finished { bytes: self.out, len, rows: self.rows, times: self.times }
+        let offset = self.file_len();
+        let directory = Directory {
+            seq: self.seq,
+            replaces: std::mem::take(&mut self.replaces),
+            tables: self.tables.drain(..).map(PendingTable::into_entry).collect(),
+        };
+        directory.put_with_trailer(&mut self.out, offset);
+        Finished { len: self.file_len(), bytes: self.out, rows: self.rows, times: self.times }
     }
 }
 
-/// Ends a block of one series before rows whose time continues after it, unless it has no others. Blocks that share a time would
-/// have to be merged by every reader.
+/// Lets `encode` append to `out`, and returns the length and checksum of what it has appended.
+fn append_stream(out: &mut Vec<u8>, encode: impl FnOnce(&mut Vec<u8>)) -> StreamEntry {
+    let start = out.len();
+    encode(out);
+    let bytes = &out[start..];
+    StreamEntry { len: bytes.len() as u32, crc: crc32fast::hash(bytes) }
+}
+
+fn put_times(out: &mut Vec<u8>, times: &[i64]) {
+    let is_written = put_steps(out, times);
+    if !is_written {
+        put_integers(out, times);
+    }
+}
+
+/// Chooses the end of a block that may have `rows` of one series, whose last row ends `times`.
+///
+/// In an event table several rows can have one time, and blocks that share a time would have to be
+/// merged by every reader. So the block ends before such rows, unless it has no others.
 fn block_end(times: &[i64], rows: Range<usize>) -> usize {
     let Some(next) = times.get(rows.end) else { return rows.end };
     match times[rows.clone()].partition_point(|time| time < next) {
@@ -283,23 +334,34 @@ fn block_end(times: &[i64], rows: Range<usize>) -> usize {
 }
 
 impl PendingTable {
-    fn entry(mut self) -> Entry {
-        let series = self.table.series.read().clone();
-        let mut tags: Vec<(Arc<str>, usize)> = series.tags().cloned().zip(0..).collect();
+    /// The tags that any of the file's series has, ascending by name.
+    fn tag_entries(&self) -> Vec<TagEntry> {
+        let all_series = self.table.series.read().clone();
+        let mut tags: Vec<(Arc<str>, usize)> = all_series.tags().cloned().zip(0..).collect();
         tags.sort();
-        let tags = tags.into_iter().filter_map(|(name, tag)| {
+
+        let mut entries = Vec::new();
+        for (name, tag) in tags {
             let mut values = Texts::default();
-            self.series.iter().for_each(|of| values.push(series.value(*of, tag)));
-            (!values.text.is_empty()).then_some((name, values))
-        });
-        let tags = tags.collect();
+            for series in &self.series {
+                values.push(all_series.value(*series, tag));
+            }
+            if !values.text.is_empty() {
+                entries.push(TagEntry { name, values });
+            }
+        }
+        entries
+    }
+
+    fn into_entry(mut self) -> TableEntry {
+        let tags = self.tag_entries();
         // Earlier blocks lack the columns that were added later.
         for block in &mut self.blocks {
-            block.streams.resize(self.columns.len() + 2, (0, 0));
+            block.streams.resize(FIRST_COLUMN_STREAM + self.columns.len(), StreamEntry::EMPTY);
         }
-        Entry {
+        TableEntry {
             name: self.table.name.clone(),
-            series: self.series.len(),
+            series_count: self.series.len(),
             tags,
             columns: self.columns.into_iter().map(|(_, entry)| entry).collect(),
             blocks: self.blocks,

@@ -1,310 +1,272 @@
-//! Merges runs.
+//! Merges sorted runs, for flushes and for reads of data that overlaps in time.
+//!
+//! The runs are given oldest first. Rows with the same series and time become one, in which the
+//! newest value of each field wins. In an event table, rows must also share their arrival number.
+//!
+//! Rows are *sparse* if they each have few of many columns. One run of them would be mostly NULLs,
+//! so they are better returned as *slices*: short runs with only the columns that they need.
 
-use std::collections::HashMap;
-use std::ops::{ControlFlow, RangeInclusive};
+use std::ops::{ControlFlow, Range, RangeInclusive};
 
 use hashbrown::HashSet;
 
+use super::copy::{CopyPlan, InputRow};
 use super::sparse::{MAX_DENSE_COLUMNS, SparseRows, is_sparse};
 use super::{Run, Span, within};
 use crate::cells::Cells;
-use crate::events::{ARRIVAL_FIELD, arrival, arrivals};
-use crate::schema::shared_fields;
+use crate::events::{ARRIVAL_FIELD, arrival, find_arrivals};
 
-pub struct Input<'a> {
-    pub times: &'a [i64],
-    pub columns: &'a [(u32, Cells)],
-}
-
-impl Input<'_> {
-    fn has(&self, column: u32, row: usize) -> bool {
-        let at = self.columns.binary_search_by_key(&column, |(number, _)| *number);
-        at.is_ok_and(|at| self.columns[at].1.has(row))
-    }
-}
-
-/// Where the next rows come from.
-#[derive(Clone, Copy)]
-pub enum Take {
-    /// Rows of an input: its number, the first row, the row after the last.
-    Rows(u32, u32, u32),
-    /// One row merged from several: their range in the list of merged rows, the newest last.
-    Merged(u32, u32),
-}
-
-/// Merges runs, oldest first, within a time range. Of rows with equal series and time, the newest value of each column wins.
+/// Merges runs, oldest first, within a time range. Of rows with equal series and time, the newest
+/// value of each column wins.
 pub fn combine(runs: &[&Run], times: &RangeInclusive<i64>) -> Run {
     combine_fields(runs, times, &[])
 }
 
-/// As [`combine`], where several columns may belong to one field: `fields` has each column's. The newest value of the field wins.
-/// Rows with different arrival numbers are not merged.
-pub fn combine_fields(runs: &[&Run], times: &RangeInclusive<i64>, fields: &[u32]) -> Run {
-    merge_pieces(runs, &pieces(runs, times), fields)
+/// Merges like [`combine`], but knows from [`field_of_columns`](crate::Schema::field_of_columns)
+/// which columns store one field. The newest value of the field wins, whichever column has it. Rows
+/// with different arrival numbers are not merged.
+pub fn combine_fields(runs: &[&Run], times: &RangeInclusive<i64>, field_of_columns: &[u32]) -> Run {
+    merge_spans(runs, &input_spans(runs, times), field_of_columns)
 }
 
-/// As [`combine_fields`], but rows that have few of many columns each come as several runs, in order and without a row in common.
+/// Merges like [`combine_fields`], but returns sparse rows as several runs, in order and without a
+/// row in common.
 #[doc(hidden)]
-pub fn combine_in_slices(runs: &[&Run], times: &RangeInclusive<i64>, fields: &[u32]) -> Vec<Run> {
-    let pieces = pieces(runs, times);
-    if !are_sparse(runs, &pieces) {
-        return vec![merge_pieces(runs, &pieces, fields)];
+pub fn combine_in_slices(
+    runs: &[&Run],
+    times: &RangeInclusive<i64>,
+    field_of_columns: &[u32],
+) -> Vec<Run> {
+    let spans = input_spans(runs, times);
+    if !are_sparse(runs, &spans) {
+        return vec![merge_spans(runs, &spans, field_of_columns)];
     }
-    collect_values(runs, pieces).into_merged(fields).map(Run::ordered).collect()
+    collect_values(runs, spans).into_merged(field_of_columns).map(Run::ordered).collect()
 }
 
-/// As [`combine_fields`], in parts of at least `rows` rows except the last. That is faster than one large copy, because the parts reuse
-/// memory. `sort` orders the series, and `each` gets a part and its series in that order. Only if the rows have few of many columns
-/// each are the parts smaller, and a series may then continue in the next.
+/// Merges like [`combine_fields`], a few series at a time. That is faster than one large copy,
+/// because the resulting runs reuse memory.
+///
+/// `sort` orders the series, and `take` gets each run with its series in that order. All runs but
+/// the last are made of at least `min_rows` rows. Only sparse rows give shorter runs, and a series
+/// may then continue in the next.
 pub fn combine_in_parts(
     runs: &[&Run],
     times: &RangeInclusive<i64>,
-    fields: &[u32],
-    rows: usize,
+    field_of_columns: &[u32],
+    min_rows: usize,
     sort: impl FnOnce(&mut [u32]),
-    each: &mut dyn FnMut(&Run, &[u32]) -> ControlFlow<()>,
+    take: &mut dyn FnMut(&Run, &[u32]) -> ControlFlow<()>,
 ) -> ControlFlow<()> {
-    let pieces = pieces(runs, times);
-    let own = |series: &u32| {
-        let start = pieces.partition_point(|piece| piece.0 < *series);
-        let len = pieces[start..].partition_point(|piece| piece.0 == *series);
-        &pieces[start..start + len]
-    };
+    let all_spans = input_spans(runs, times);
     let mut order: Vec<u32> =
-        pieces.chunk_by(|a, b| a.0 == b.0).map(|pieces| pieces[0].0).collect();
+        all_spans.chunk_by(InputSpan::same_series).map(|spans| spans[0].series).collect();
     sort(&mut order);
-    let mut rest = &order[..];
-    while !rest.is_empty() {
-        let (mut part, mut enough, mut count) = (Vec::new(), 0, 0);
-        while enough < rows && count < rest.len() {
-            let own = own(&rest[count]);
-            enough += own.iter().map(|piece| (piece.4 - piece.3) as usize).sum::<usize>();
-            part.extend_from_slice(own);
-            count += 1;
-        }
-        let (own, others) = rest.split_at(count);
-        rest = others;
-        if are_sparse(runs, &part) {
-            for slice in collect_values(runs, part).into_merged(fields) {
-                let own: Vec<u32> = slice.spans.iter().map(|span| span.series).collect();
-                each(&slice.ordered(), &own)?;
+
+    let mut remaining = &order[..];
+    while !remaining.is_empty() {
+        let (series, mut spans) = next_group(&all_spans, remaining, min_rows);
+        remaining = &remaining[series.len()..];
+        if are_sparse(runs, &spans) {
+            for slice in collect_values(runs, spans).into_merged(field_of_columns) {
+                // The slice has the caller's order of series only until it is `ordered`.
+                let series: Vec<u32> = slice.spans.iter().map(|span| span.series).collect();
+                take(&slice.ordered(), &series)?;
             }
-            continue;
+        } else {
+            spans.sort_unstable();
+            take(&merge_spans(runs, &spans, field_of_columns), series)?;
         }
-        part.sort_unstable();
-        each(&merge_pieces(runs, &part, fields), own)?;
     }
     ControlFlow::Continue(())
 }
 
-/// Rows of one series in one run: the series, the first time, the run, the first row and the row after the last.
-type Piece = (u32, i64, u32, u32, u32);
+/// The rows `start..end` of one series in one of the runs. There is at least one.
+///
+/// The order of the fields matters: spans sort by series, and then by their first time.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct InputSpan {
+    series: u32,
+    first_time: i64,
+    /// The index of the run.
+    input: u32,
+    start: u32,
+    end: u32,
+}
 
-fn pieces(runs: &[&Run], times: &RangeInclusive<i64>) -> Vec<Piece> {
-    let mut pieces: Vec<Piece> = Vec::new();
-    for (number, run) in (0..).zip(runs) {
+impl InputSpan {
+    fn same_series(&self, other: &Self) -> bool {
+        self.series == other.series
+    }
+
+    fn rows(&self) -> Range<usize> {
+        self.start as usize..self.end as usize
+    }
+
+    fn last_time(&self, runs: &[&Run]) -> i64 {
+        runs[self.input as usize].times[self.end as usize - 1]
+    }
+}
+
+/// The spans of all runs, cut to a time range and sorted.
+fn input_spans(runs: &[&Run], times: &RangeInclusive<i64>) -> Vec<InputSpan> {
+    let mut spans = Vec::new();
+    for (input, run) in (0..).zip(runs) {
         for span in &run.spans {
             let rows = within(&run.times, span.rows(), times);
             if !rows.is_empty() {
-                let first = run.times[rows.start];
-                pieces.push((span.series, first, number, rows.start as u32, rows.end as u32));
+                spans.push(InputSpan {
+                    series: span.series,
+                    first_time: run.times[rows.start],
+                    input,
+                    start: rows.start as u32,
+                    end: rows.end as u32,
+                });
             }
         }
     }
-    pieces.sort_unstable();
-    pieces
+    spans.sort_unstable();
+    spans
 }
 
-/// Whether one run of these pieces would be mostly NULLs.
-fn are_sparse(runs: &[&Run], pieces: &[Piece]) -> bool {
+/// Takes leading `series` until they have `min_rows` rows, and returns them with their spans.
+fn next_group<'a>(
+    all_spans: &[InputSpan],
+    series: &'a [u32],
+    min_rows: usize,
+) -> (&'a [u32], Vec<InputSpan>) {
+    let mut group = Vec::new();
+    let mut row_count = 0;
+    let mut series_count = 0;
+    while row_count < min_rows && series_count < series.len() {
+        let spans = spans_of_series(all_spans, series[series_count]);
+        row_count += spans.iter().map(|span| span.rows().len()).sum::<usize>();
+        group.extend_from_slice(spans);
+        series_count += 1;
+    }
+    (&series[..series_count], group)
+}
+
+fn spans_of_series(sorted: &[InputSpan], series: u32) -> &[InputSpan] {
+    let start = sorted.partition_point(|span| span.series < series);
+    let len = sorted[start..].partition_point(|span| span.series == series);
+    &sorted[start..start + len]
+}
+
+/// Whether one run of these spans would be mostly NULLs.
+fn are_sparse(runs: &[&Run], spans: &[InputSpan]) -> bool {
+    // The highest column number bounds how many columns the runs have together.
     let is_narrow = |run: &&Run| {
         run.columns.last().is_none_or(|(number, _)| (*number as usize) < MAX_DENSE_COLUMNS)
     };
     if runs.iter().all(is_narrow) {
         return false;
     }
+
     let mut is_counted = vec![false; runs.len()];
     let mut columns = HashSet::new();
-    let mut rows = 0;
-    let mut values = 0;
-    for (_, _, index, from, to) in pieces.iter().copied() {
-        let run = runs[index as usize];
-        rows += (to - from) as usize;
-        values += run.value_count(from as usize..to as usize);
-        if !std::mem::replace(&mut is_counted[index as usize], true) {
-            columns.extend(run.columns.iter().map(|(number, _)| *number));
+    let mut row_count = 0;
+    let mut value_count = 0;
+    for span in spans {
+        let input = span.input as usize;
+        row_count += span.rows().len();
+        value_count += runs[input].value_count(span.rows());
+        if !is_counted[input] {
+            is_counted[input] = true;
+            columns.extend(runs[input].columns.iter().map(|(number, _)| *number));
         }
     }
-    is_sparse(rows, columns.len(), values)
+    is_sparse(row_count, columns.len(), value_count)
 }
 
-/// Copies the values of pieces that are grouped by series.
-fn collect_values(runs: &[&Run], mut pieces: Vec<Piece>) -> SparseRows {
+/// Copies the values of spans that are grouped by series, and none of their NULLs.
+fn collect_values(runs: &[&Run], mut spans: Vec<InputSpan>) -> SparseRows {
     let mut rows = SparseRows::default();
-    for own in pieces.chunk_by_mut(|a, b| a.0 == b.0) {
+    for series_spans in spans.chunk_by_mut(InputSpan::same_series) {
         // Of two rows with one time the later one wins, so the runs come oldest first.
-        own.sort_unstable_by_key(|(_, _, run, ..)| *run);
-        for (series, _, run, from, to) in own.iter().copied() {
-            rows.append(series, runs[run as usize], from as usize..to as usize);
+        series_spans.sort_unstable_by_key(|span| span.input);
+        for span in series_spans {
+            rows.append(span.series, runs[span.input as usize], span.rows());
         }
     }
     rows
 }
 
-/// Makes one run of pieces, which are sorted.
-fn merge_pieces(runs: &[&Run], pieces: &[Piece], fields: &[u32]) -> Run {
-    let (mut takes, mut merged) = (Vec::with_capacity(pieces.len()), Vec::new());
-    let (mut spans, mut len) = (Vec::new(), 0u32);
-    let numbers: Option<Vec<_>> = (fields.contains(&ARRIVAL_FIELD))
-        .then(|| runs.iter().map(|run| arrivals(&run.columns, fields)).collect());
-    for own in pieces.chunk_by(|a, b| a.0 == b.0) {
-        let start = len;
-        let last = |piece: &Piece| runs[piece.2 as usize].times[piece.4 as usize - 1];
-        if own.windows(2).all(|pair| last(&pair[0]) < pair[1].1) {
-            for (_, _, run, from, to) in own {
-                takes.push(Take::Rows(*run, *from, *to));
-                len += to - from;
-            }
-        } else if let Some(numbers) = &numbers {
-            let number = |run: u32, row: u32| arrival(numbers[run as usize], row as usize);
-            len += interleave(runs, own, number, &mut takes, &mut merged);
-        } else {
-            len += interleave(runs, own, |_, _| (), &mut takes, &mut merged);
-        }
-        spans.push(Span { series: own[0].0, start, end: len });
+/// Makes one run of sorted spans.
+fn merge_spans(runs: &[&Run], spans: &[InputSpan], field_of_columns: &[u32]) -> Run {
+    let is_event_table = field_of_columns.contains(&ARRIVAL_FIELD);
+    let mut arrivals: Vec<Option<&Cells>> = Vec::new();
+    if is_event_table {
+        arrivals.extend(runs.iter().map(|run| find_arrivals(&run.columns, field_of_columns)));
     }
-    let inputs: Vec<Input<'_>> =
-        runs.iter().map(|run| Input { times: &run.times, columns: &run.columns }).collect();
-    let (times, columns) = assemble(&inputs, &takes, &merged, len as usize, fields);
-    Run { spans, times, columns }
+
+    let mut plan = CopyPlan::with_capacity(spans.len());
+    let mut merged_spans = Vec::new();
+    for series_spans in spans.chunk_by(InputSpan::same_series) {
+        let start = plan.row_count();
+        let are_disjoint =
+            series_spans.windows(2).all(|pair| pair[0].last_time(runs) < pair[1].first_time);
+        if are_disjoint {
+            for span in series_spans {
+                plan.copy_rows(span.input, span.start..span.end);
+            }
+        } else if is_event_table {
+            let arrival_of =
+                |InputRow { input, row }| arrival(arrivals[input as usize], row as usize);
+            interleave(runs, series_spans, arrival_of, &mut plan);
+        } else {
+            interleave(runs, series_spans, |_| (), &mut plan);
+        }
+        merged_spans.push(Span { series: series_spans[0].series, start, end: plan.row_count() });
+    }
+    plan.apply(runs, merged_spans, field_of_columns)
 }
 
-/// Merges overlapping pieces of one series, and returns the resulting row count. `tie_breaker` tells rows of one time apart, by run and row.
+/// Plans the merge of two or more sorted spans of one series, which overlap in time. Rows become
+/// one if they agree in their time and in `tie_breaker`.
 fn interleave<T: Ord + Copy>(
     runs: &[&Run],
-    pieces: &[Piece],
-    tie_breaker: impl Fn(u32, u32) -> T,
-    takes: &mut Vec<Take>,
-    merged: &mut Vec<(u32, u32)>,
-) -> u32 {
-    let times = |piece: &Piece| &runs[piece.2 as usize].times[piece.3 as usize..piece.4 as usize];
-    // Files usually overlap at their ends only. Before the second start and after the second last end, one piece has all rows.
-    let mut ends: Vec<i64> = pieces.iter().filter_map(|it| times(it).last().copied()).collect();
-    ends.sort_unstable();
-    let (first, last) = (pieces[1].1, ends[ends.len() - 2]);
-    let (mut rows, mut tail, mut outside) = (Vec::new(), None, 0);
-    for piece @ (_, _, run, from, to) in pieces {
-        let start = from + times(piece).partition_point(|time| *time < first) as u32;
-        let end = from + times(piece).partition_point(|time| *time <= last) as u32;
-        if *from < start {
-            takes.push(Take::Rows(*run, *from, start));
-        }
-        if end < *to {
-            tail = Some(Take::Rows(*run, end, *to));
-        }
-        outside += (start - from) + (to - end);
-        let key = |row: u32| (runs[*run as usize].times[row as usize], tie_breaker(*run, row));
-        rows.extend((start..end).map(|row| (key(row), *run, row)));
-    }
-    // This sort merges the ascending runs that it finds.
-    rows.sort();
-    let mut count = 0;
-    for same in rows.chunk_by(|a, b| a.0 == b.0) {
-        count += 1;
-        match *same {
-            [(_, run, row)] => match takes.last_mut() {
-                Some(Take::Rows(last, _, to)) if count > 1 && *last == run && *to == row => {
-                    *to += 1
-                }
-                _ => takes.push(Take::Rows(run, row, row + 1)),
-            },
-            _ => {
-                let from = merged.len() as u32;
-                merged.extend(same.iter().map(|(_, run, row)| (*run, *row)));
-                takes.push(Take::Merged(from, merged.len() as u32));
-            }
-        }
-    }
-    takes.extend(tail);
-    count + outside
-}
+    spans: &[InputSpan],
+    tie_breaker: impl Fn(InputRow) -> T,
+    plan: &mut CopyPlan,
+) {
+    // Files usually overlap at their ends only. Before the second start and after the second last
+    // end, one span has all rows, so only the rows in between are sorted.
+    let mut last_times: Vec<i64> = spans.iter().map(|span| span.last_time(runs)).collect();
+    last_times.sort_unstable();
+    let overlap_first = spans[1].first_time;
+    let overlap_last = last_times[last_times.len() - 2];
 
-/// The columns of each field that has several of them among `numbers`. Most fields have one.
-fn columns_by_field(numbers: &[u32], fields: &[u32]) -> HashMap<u32, Vec<u32>> {
-    let mut by_field = HashMap::new();
-    for indices in shared_fields(numbers.iter().copied(), fields) {
-        let columns: Vec<u32> = indices.into_iter().map(|index| numbers[index]).collect();
-        by_field.insert(fields[columns[0] as usize], columns);
-    }
-    by_field
-}
+    let mut keyed_rows = Vec::new();
+    let mut after_overlap = None;
+    for span in spans {
+        let run_times = &runs[span.input as usize].times;
+        let span_times = &run_times[span.rows()];
+        let start = span.start + span_times.partition_point(|time| *time < overlap_first) as u32;
+        let end = span.start + span_times.partition_point(|time| *time <= overlap_last) as u32;
 
-/// Copies the selected rows, column by column.
-pub fn assemble(
-    inputs: &[Input<'_>],
-    takes: &[Take],
-    merged: &[(u32, u32)],
-    rows: usize,
-    fields: &[u32],
-) -> (Vec<i64>, Vec<(u32, Cells)>) {
-    let mut times = Vec::with_capacity(rows);
-    for take in takes {
-        match *take {
-            Take::Rows(input, from, to) => {
-                times.extend_from_slice(&inputs[input as usize].times[from as usize..to as usize]);
-            }
-            Take::Merged(from, _) => {
-                let (input, row) = merged[from as usize];
-                times.push(inputs[input as usize].times[row as usize]);
-            }
-        }
-    }
-    let mut numbers: Vec<u32> =
-        inputs.iter().flat_map(|input| input.columns.iter().map(|(number, _)| *number)).collect();
-    numbers.sort_unstable();
-    numbers.dedup();
-    let columns_of =
-        if merged.is_empty() { HashMap::new() } else { columns_by_field(&numbers, fields) };
-    let mut of: Vec<Option<&Cells>> = Vec::with_capacity(inputs.len());
-    let columns = numbers.iter().map(|&number| {
-        let same = fields.get(number as usize).and_then(|field| columns_of.get(field));
-        let others = same.into_iter().flatten().copied().filter(|other| *other != number);
-        let others: Vec<u32> = others.collect();
-        of.clear();
-        of.extend(inputs.iter().map(|input| {
-            let at = input.columns.binary_search_by_key(&number, |(number, _)| *number);
-            at.ok().map(|at| &input.columns[at].1)
+        plan.copy_rows(span.input, span.start..start);
+        keyed_rows.extend((start..end).map(|row| {
+            let source = InputRow { input: span.input, row };
+            let key = (run_times[row as usize], tie_breaker(source));
+            (key, source)
         }));
-        let kind = of.iter().flatten().next().expect("a column of one of them").kind();
-        let mut cells = Cells::with_capacity(kind, rows);
-        for take in takes {
-            match *take {
-                Take::Rows(input, from, to) => match of[input as usize] {
-                    Some(column) => cells.extend(column, from as usize..to as usize),
-                    None => cells.fill_to(cells.len() + (to - from) as usize),
-                },
-                Take::Merged(from, to) => {
-                    let rows = merged[from as usize..to as usize].iter().rev();
-                    let mut newest = None;
-                    for (input, row) in rows {
-                        let (own, row) = (of[*input as usize], *row as usize);
-                        newest = own.filter(|column| column.has(row)).map(|column| (column, row));
-                        // A newer value of the field in another column replaces older ones.
-                        let other = |other: &u32| inputs[*input as usize].has(*other, row);
-                        if newest.is_some() || others.iter().any(other) {
-                            break;
-                        }
-                    }
-                    match newest {
-                        Some((column, row)) => cells.extend(column, row..row + 1),
-                        None => cells.fill_to(cells.len() + 1),
-                    }
-                }
-            }
+        if end < span.end {
+            after_overlap = Some((span.input, end..span.end));
         }
-        (number, cells)
-    });
-    (times, columns.collect())
+    }
+
+    // The stable sort is the faster one here: it merges the ascending stretches that it finds.
+    keyed_rows.sort();
+    for same_key in keyed_rows.chunk_by(|(key, _), (next_key, _)| key == next_key) {
+        match same_key {
+            [(_, source)] => plan.copy_row(*source),
+            _ => plan.merge_rows(same_key.iter().map(|(_, source)| *source)),
+        }
+    }
+    if let Some((input, rows)) = after_overlap {
+        plan.copy_rows(input, rows);
+    }
 }
 
 #[cfg(test)]

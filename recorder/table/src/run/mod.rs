@@ -1,17 +1,25 @@
 //! Sorted runs: the in-memory form of a table's rows.
+//!
+//! A [`Run`] stores its rows by column. The rows of each series are consecutive, and a [`Span`]
+//! says where they are. Series and columns are named by the numbers that their table gives them.
 
 mod combine;
+mod copy;
 mod sort;
 pub(crate) mod sparse;
 
 use std::ops::{Range, RangeInclusive};
 
+use self::copy::CopyPlan;
 use crate::cells::Cells;
 
 pub use combine::{combine, combine_fields, combine_in_parts, combine_in_slices};
 pub(crate) use sort::{SortedRuns, UnsortedRows};
 
-/// Rows sorted by series and time, without duplicates. Those of an event table may share both, and are then in order of arrival.
+pub(crate) const ALL_TIMES: RangeInclusive<i64> = i64::MIN..=i64::MAX;
+
+/// Rows sorted by series and time, without duplicates. Those of an event table may share both, and
+/// are then in order of arrival.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Run {
     /// The rows of each series, ascending by series.
@@ -49,16 +57,17 @@ impl Run {
     /// The rows of a series in a range of time.
     pub fn rows(&self, series: u32, times: &RangeInclusive<i64>) -> Range<usize> {
         match self.spans.binary_search_by_key(&series, |span| span.series) {
-            Ok(at) => within(&self.times, self.spans[at].rows(), times),
+            Ok(index) => within(&self.times, self.spans[index].rows(), times),
             Err(_) => 0..0,
         }
     }
 
     pub fn column(&self, number: u32) -> Option<&Cells> {
-        let at = self.columns.binary_search_by_key(&number, |(number, _)| *number).ok()?;
-        Some(&self.columns[at].1)
+        let index = self.columns.binary_search_by_key(&number, |(number, _)| *number).ok()?;
+        Some(&self.columns[index].1)
     }
 
+    /// The earliest and the latest time, if there are rows.
     pub fn times(&self) -> Option<(i64, i64)> {
         let first = self.spans.iter().map(|span| self.times[span.start as usize]).min()?;
         let last = self.spans.iter().map(|span| self.times[span.end as usize - 1]).max()?;
@@ -67,46 +76,49 @@ impl Run {
 
     /// A copy without the rows of some series (ascending) in a time range.
     pub fn without(&self, series: &[u32], times: &RangeInclusive<i64>) -> Self {
-        let (mut spans, mut takes, mut len) = (Vec::new(), Vec::new(), 0);
+        // This run is the only input of the plan.
+        const INPUT: u32 = 0;
+        let mut plan = CopyPlan::default();
+        let mut spans = Vec::new();
         for span in &self.spans {
-            let removed = match series.binary_search(&span.series) {
-                Ok(_) => within(&self.times, span.rows(), times),
-                Err(_) => 0..0,
-            };
-            let start = len;
-            let kept = match removed.is_empty() {
-                true => [span.start..span.end, 0..0],
-                false => [span.start..removed.start as u32, removed.end as u32..span.end],
-            };
-            for rows in kept.into_iter().filter(|rows| !rows.is_empty()) {
-                len += rows.len() as u32;
-                takes.push(combine::Take::Rows(0, rows.start, rows.end));
+            let is_selected = series.binary_search(&span.series).is_ok();
+            let removed = if is_selected { within(&self.times, span.rows(), times) } else { 0..0 };
+
+            let start = plan.row_count();
+            if removed.is_empty() {
+                plan.copy_rows(INPUT, span.start..span.end);
+            } else {
+                plan.copy_rows(INPUT, span.start..removed.start as u32);
+                plan.copy_rows(INPUT, removed.end as u32..span.end);
             }
-            if len > start {
-                spans.push(Span { series: span.series, start, end: len });
+            if plan.row_count() > start {
+                spans.push(Span { series: span.series, start, end: plan.row_count() });
             }
         }
-        let input = combine::Input { times: &self.times, columns: &self.columns };
-        let (times, columns) = combine::assemble(&[input], &takes, &[], len as usize, &[]);
-        Self { spans, times, columns }
+        plan.apply(&[self], spans, &[])
     }
 
-    /// A copy of some rows. Each span is a part of one of its own, and they ascend.
-    pub fn select(&self, parts: &[Span]) -> Self {
-        let (mut spans, mut len) = (Vec::<Span>::with_capacity(parts.len()), 0);
-        for part in parts {
-            let start = len;
-            len += part.end - part.start;
-            match spans.last_mut().filter(|last| last.series == part.series) {
-                Some(last) => last.end = len,
-                None => spans.push(Span { series: part.series, start, end: len }),
+    /// A copy of some rows, without the columns that are all NULL in them. The `selected` spans
+    /// must ascend, and each must lie within a span of this run.
+    pub fn select(&self, selected: &[Span]) -> Self {
+        let mut spans = Vec::with_capacity(selected.len());
+        let mut end = 0;
+        for span in selected {
+            let start = end;
+            end += span.end - span.start;
+            push_span(&mut spans, Span { series: span.series, start, end });
+        }
+
+        let rows: Vec<u32> = selected.iter().flat_map(|span| span.start..span.end).collect();
+        let times = rows.iter().map(|row| self.times[*row as usize]).collect();
+        let mut columns = Vec::new();
+        for (number, cells) in &self.columns {
+            let cells = cells.gather(&rows);
+            let has_values = cells.valid.as_ref().is_none_or(|valid| valid.contains(&true));
+            if has_values {
+                columns.push((*number, cells));
             }
         }
-        let order: Vec<u32> = parts.iter().flat_map(|part| part.start..part.end).collect();
-        let times = order.iter().map(|row| self.times[*row as usize]).collect();
-        let columns = self.columns.iter().map(|(number, cells)| (*number, cells.gather(&order)));
-        let has_values = |cells: &Cells| cells.valid.as_ref().is_none_or(|it| it.contains(&true));
-        let columns = columns.filter(|(_, cells)| has_values(cells)).collect();
         Self { spans, times, columns }
     }
 
@@ -115,17 +127,16 @@ impl Run {
         self.columns.iter().map(|(_, cells)| cells.value_count(rows.clone())).sum()
     }
 
-    /// Sorts the spans by series, if necessary.
+    /// Sorts the rows by series number, if the run was built with its series in another order.
     pub(crate) fn ordered(self) -> Self {
-        match self.spans.is_sorted_by(|a, b| a.series < b.series) {
-            true => self,
-            false => combine(&[&self], &(i64::MIN..=i64::MAX)),
-        }
+        let is_ordered = self.spans.is_sorted_by(|a, b| a.series < b.series);
+        if is_ordered { self } else { combine(&[&self], &ALL_TIMES) }
     }
 
+    /// The size of the rows in memory.
     pub fn bytes(&self) -> usize {
         let cells: usize = self.columns.iter().map(|(_, cells)| cells.bytes()).sum();
-        cells + 8 * self.times.len() + size_of::<Span>() * self.spans.len()
+        cells + size_of::<i64>() * self.times.len() + size_of::<Span>() * self.spans.len()
     }
 }
 
@@ -133,23 +144,35 @@ impl Run {
 fn spans(series_of_rows: impl Iterator<Item = u32>) -> Vec<Span> {
     let mut spans: Vec<Span> = Vec::new();
     for (row, series) in (0..).zip(series_of_rows) {
-        match spans.last_mut() {
-            Some(span) if span.series == series => span.end = row + 1,
-            _ => spans.push(Span { series, start: row, end: row + 1 }),
-        }
+        push_span(&mut spans, Span { series, start: row, end: row + 1 });
     }
     spans
 }
 
-/// The part of `rows` whose times are in a range.
-pub fn within(all: &[i64], rows: Range<usize>, times: &RangeInclusive<i64>) -> Range<usize> {
-    let own = &all[rows.clone()];
-    if own.first().is_none_or(|first| times.contains(first))
-        && own.last().is_none_or(|last| times.contains(last))
-    {
+/// Appends the span of the next rows, or extends the last span if that has the same series.
+#[inline]
+pub(crate) fn push_span(spans: &mut Vec<Span>, next: Span) {
+    match spans.last_mut() {
+        Some(last) if last.series == next.series => last.end = next.end,
+        _ => spans.push(next),
+    }
+}
+
+/// The earliest and the latest time of several such pairs.
+pub(crate) fn enclosing_times(ranges: impl Iterator<Item = (i64, i64)>) -> Option<(i64, i64)> {
+    ranges.reduce(|(min, max), (first, last)| (min.min(first), max.max(last)))
+}
+
+/// Narrows `rows` to those whose times are in `wanted`. `times` must ascend within `rows`.
+pub fn within(times: &[i64], rows: Range<usize>, wanted: &RangeInclusive<i64>) -> Range<usize> {
+    let times = &times[rows.clone()];
+    let are_all_wanted = times.first().is_none_or(|first| wanted.contains(first))
+        && times.last().is_none_or(|last| wanted.contains(last));
+    if are_all_wanted {
         return rows;
     }
-    let start = rows.start + own.partition_point(|time| time < times.start());
-    let end = rows.start + own.partition_point(|time| time <= times.end());
+
+    let start = rows.start + times.partition_point(|time| time < wanted.start());
+    let end = rows.start + times.partition_point(|time| time <= wanted.end());
     start..end.max(start)
 }

@@ -1,14 +1,19 @@
-//! Strings stored as ranges of a buffer that is already compressed.
+//! *Excerpts*: strings that are stored as ranges of a buffer that is already compressed.
+//!
+//! An MCAP import keeps large messages in their original zstd chunks this way, and need not
+//! compress them again. The body of the stream is `size u32 | stream of starts | stream of lengths
+//! | stream of zstd frames`, where `size` is that of the decompressed frames.
 
 use std::borrow::Cow;
 use std::ops::Range;
 
-use super::{DecodeError, Streams, TOO_LONG, ZSTD, put_numbers, put_stream};
+use super::bytes::{BAD_ZSTD, exceeds_zstd_ratio};
+use super::codec::{EXCERPT, ZSTD};
+use super::{
+    DecodeError, STREAM_HEADER_BYTES, Streams, TOO_LONG, put_header, put_numbers, put_stream,
+};
 
-/// `size u32 | where each text begins | how long each is | zstd frames that hold size bytes`.
-pub const EXCERPT: u8 = 11;
-
-/// A buffer in both forms.
+/// A buffer, both compressed and decompressed.
 #[derive(Clone, Copy, Debug)]
 pub struct Frame<'a> {
     /// One or more zstd frames.
@@ -18,14 +23,18 @@ pub struct Frame<'a> {
 }
 
 /// Writes strings as ranges of a frame, which is stored as it is.
-pub fn put_excerpts(out: &mut Vec<u8>, places: &[Range<u32>], frame: Frame<'_>) {
-    let mut body = (frame.plain.len() as u32).to_le_bytes().to_vec();
-    put_numbers(&mut body, &places.iter().map(|place| place.start).collect::<Vec<_>>());
-    put_numbers(&mut body, &places.iter().map(|place| place.end - place.start).collect::<Vec<_>>());
-    out.reserve(body.len() + frame.packed.len() + 10);
-    out.push(EXCERPT);
-    out.extend_from_slice(&((body.len() + 5 + frame.packed.len()) as u32).to_le_bytes());
-    out.extend_from_slice(&body);
+pub fn put_excerpts(out: &mut Vec<u8>, ranges: &[Range<u32>], frame: Frame<'_>) {
+    let starts: Vec<u32> = ranges.iter().map(|range| range.start).collect();
+    let lens: Vec<u32> = ranges.iter().map(|range| range.end - range.start).collect();
+    let mut prefix = (frame.plain.len() as u32).to_le_bytes().to_vec();
+    put_numbers(&mut prefix, &starts);
+    put_numbers(&mut prefix, &lens);
+
+    // The frames are large, so they go straight to `out` and are copied only once.
+    let body_len = prefix.len() + STREAM_HEADER_BYTES + frame.packed.len();
+    out.reserve(STREAM_HEADER_BYTES + body_len);
+    put_header(out, EXCERPT, body_len);
+    out.extend_from_slice(&prefix);
     put_stream(out, ZSTD, frame.packed);
 }
 
@@ -35,41 +44,44 @@ impl<'a> Streams<'a> {
         Self { plain: Some(plain), ..self }
     }
 
+    /// Decodes the body of a stream into the end offsets of its strings, and their joined bytes.
     pub(super) fn excerpts(
         &mut self,
         body: &'a [u8],
-        n: usize,
+        count: usize,
     ) -> Result<(Vec<u32>, Vec<u8>), DecodeError> {
         let (size, rest) = body.split_first_chunk().ok_or("an excerpt is truncated")?;
         let size = u32::from_le_bytes(*size) as usize;
-        let mut inner = self.inside(rest);
-        let (starts, lens) = (inner.numbers::<u32>(n)?, inner.numbers::<u32>(n)?);
+        let mut inner = self.nested(rest);
+        let starts = inner.numbers::<u32>(count)?;
+        let lens = inner.numbers::<u32>(count)?;
         let plain = match self.plain {
             Some(plain) => Cow::Borrowed(plain),
-            None => Cow::Owned(inner.frames(size)?),
+            None => Cow::Owned(inner.decompress_frames(size)?),
         };
+
         let total = lens.iter().map(|len| *len as usize).sum();
         self.claim(total, 1)?;
-        let (mut ends, mut bytes) = (Vec::with_capacity(n), Vec::with_capacity(total));
+        let mut ends = Vec::with_capacity(count);
+        let mut bytes = Vec::with_capacity(total);
         for (start, len) in starts.into_iter().zip(lens) {
-            let (start, len) = (start as usize, len as usize);
-            let text = plain.get(start..start + len).ok_or("an excerpt lies outside its frame")?;
+            let range = start as usize..start as usize + len as usize;
+            let text = plain.get(range).ok_or("an excerpt lies outside its frame")?;
             bytes.extend_from_slice(text);
             ends.push(bytes.len() as u32);
         }
         Ok((ends, bytes))
     }
 
-    fn frames(&mut self, size: usize) -> Result<Vec<u8>, DecodeError> {
-        let (codec, packed) = self.next()?;
+    fn decompress_frames(&mut self, size: usize) -> Result<Vec<u8>, DecodeError> {
+        let (codec, packed) = self.next_stream()?;
         self.fits(size, 1)?;
-        // A byte of zstd decodes to at most 2^15.
-        if codec != ZSTD || size >> 16 > packed.len() {
+        if codec != ZSTD || exceeds_zstd_ratio(size, packed) {
             return Err(TOO_LONG);
         }
         match zstd::bulk::decompress(packed, size) {
             Ok(plain) if plain.len() == size => Ok(plain),
-            _ => Err("zstd cannot decompress a column"),
+            _ => Err(BAD_ZSTD),
         }
     }
 }
@@ -84,10 +96,10 @@ mod tests {
         let (one, two) = plain.split_at(100_000);
         let packed = [one, two].map(|part| zstd::bulk::compress(part, 1).unwrap()).concat();
         let frame = Frame { packed: &packed, plain: &plain };
-        let places = [31..90_000, 90_031..90_031, 90_040..239_999];
+        let ranges = [31..90_000, 90_031..90_031, 90_040..239_999];
         let mut out = Vec::new();
-        put_excerpts(&mut out, &places, frame);
-        let texts = places.iter().map(|it| &plain[it.start as usize..it.end as usize]);
+        put_excerpts(&mut out, &ranges, frame);
+        let texts = ranges.iter().map(|it| &plain[it.start as usize..it.end as usize]);
         let texts = texts.collect::<Vec<_>>().concat();
         fn streams(bytes: &[u8]) -> Streams<'_> {
             Streams::new(bytes, 3, 240_000)

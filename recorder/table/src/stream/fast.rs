@@ -1,20 +1,32 @@
 //! Fast codecs, for the journal and for trivial columns.
+//!
+//! Numbers are *packed*: each is stored as its offset from the smallest one, in as few whole bytes
+//! as the largest offset needs. Booleans take a bit each, and strings go through LZ4. Each `put_`
+//! function appends to `out`. One that returns `false` has written nothing.
 
-use super::compact::{DECIMAL, POWERS, digits};
-use super::{CONST, DecodeError, PLAIN, Streams, TOO_LONG, ZSTD, put_stream};
+use super::bytes::{BAD_CONSTANT_BYTE, ZSTD_LEVEL};
+use super::codec::{BITS, CONST, DECIMAL, LZ4, PACKED, PLAIN, STEPS, WHOLE, ZSTD};
+use super::compact::{POWERS_OF_TEN, fewest_decimals, is_whole};
+use super::{
+    DecodeError, Streams, TOO_LONG, UNKNOWN_CODEC, WRONG_COUNT, put_header, put_stream, u32_at,
+};
+use crate::cells::Texts;
+use crate::name::TableName;
 
-/// `base i64 | unit u64 | width u8 | values`: frame of reference, each value as a count of units above the base.
-pub const PACKED: u8 = 5;
-/// The same for floating point numbers without a fraction.
-const WHOLE: u8 = 6;
-/// `first i64 | step i64`: times of a regular series.
-const STEPS: u8 = 7;
-/// `size u32 | one LZ4 block`.
-const LZ4: u8 = 8;
-/// One bit for each value, the first one lowest.
-const BITS: u8 = 9;
+/// The common resolutions of times in nanoseconds, as `units` for [`put_quick`].
+pub(crate) const TIME_UNITS: [i64; 3] = [1_000_000_000, 1_000_000, 1_000];
 
-/// So few bytes gain nothing by compression, and setting up a compressor costs more than all else that is done for their column.
+/// Packed numbers begin with `base i64 | unit u64 | width u8`.
+const PACKED_HEADER_BYTES: usize = 17;
+
+/// The codec for floats is guessed from this many, and then checked against all.
+const PROBED_FLOATS: usize = 64;
+
+/// A byte of LZ4 decodes to at most this many.
+const MAX_LZ4_RATIO: usize = 255;
+
+/// So few bytes gain nothing by compression, and setting up a compressor costs more than all else
+/// that is done for their column.
 const MAX_UNCOMPRESSED_BYTES: usize = 64;
 
 /// Writes integers. `units` are candidates for a common divisor of their differences.
@@ -25,10 +37,10 @@ pub fn put_quick(out: &mut Vec<u8>, values: &[i64], units: &[i64]) {
     }
 }
 
+/// Writes floats: packed if they are whole or have few decimals, and else uncompressed.
 pub fn put_quick_floats(out: &mut Vec<u8>, values: &[f64]) {
     // Most columns with fractions have one among the first values.
-    let whole = |value: &f64| (*value as i64 as f64).to_bits() == value.to_bits();
-    if values.iter().take(64).all(whole) && values.iter().all(whole) {
+    if values.iter().take(PROBED_FLOATS).all(is_whole) && values.iter().all(is_whole) {
         let integers: Vec<i64> = values.iter().map(|value| *value as i64).collect();
         if put_packed(out, WHOLE, &integers, &[]) {
             return;
@@ -40,33 +52,57 @@ pub fn put_quick_floats(out: &mut Vec<u8>, values: &[f64]) {
     put_stream(out, PLAIN, &bytes);
 }
 
-/// Writes short decimals as scaled integers. Returns `false` if they are not, or if that saves nothing.
+/// Writes short decimals as scaled integers. Returns `false` if they are not, or if that saves
+/// nothing.
 fn put_decimals(out: &mut Vec<u8>, values: &[f64]) -> bool {
-    let Some(digits) = digits(&values[..values.len().min(64)]) else { return false };
-    let scale = POWERS[digits];
+    let probe = &values[..values.len().min(PROBED_FLOATS)];
+    let Some(digits) = fewest_decimals(probe) else { return false };
+    let scale = POWERS_OF_TEN[digits];
+    // The cast truncates, so adding a half away from zero rounds.
     let integers: Vec<i64> =
         values.iter().map(|value| (value * scale + 0.5_f64.copysign(*value)) as i64).collect();
-    let differ = |value: &f64, integer: &i64| (*integer as f64 / scale).to_bits() ^ value.to_bits();
-    let differ = values.iter().zip(&integers).fold(0, |all, (value, it)| all | differ(value, it));
-    let mut body = vec![digits as u8];
-    let wins = differ == 0 && put_packed(&mut body, PACKED, &integers, &[]);
-    if wins {
-        put_stream(out, DECIMAL, &body);
+
+    // Every value must come back bit for bit. Without an early exit, the loop can be vectorised.
+    let mut differing_bits = 0;
+    for (value, integer) in values.iter().zip(&integers) {
+        differing_bits |= (*integer as f64 / scale).to_bits() ^ value.to_bits();
     }
-    wins
+    if differing_bits != 0 {
+        return false;
+    }
+
+    let mut body = vec![digits as u8];
+    if !put_packed(&mut body, PACKED, &integers, &[]) {
+        return false;
+    }
+    put_stream(out, DECIMAL, &body);
+    true
 }
 
-/// Returns `false` if packing saves nothing.
+/// The first of `units` that divides the distance of each value from `base`, or else 1.
+fn common_unit(values: &[i64], base: i64, units: &[i64]) -> u64 {
+    for &unit in units {
+        if values.iter().all(|value| value.wrapping_sub(base) % unit == 0) {
+            return unit as u64;
+        }
+    }
+    1
+}
+
+/// Writes each value as a number of units above the minimum. Returns `false` if there are no
+/// values, or if that takes more than four bytes and so saves nothing.
 fn put_packed(out: &mut Vec<u8>, codec: u8, values: &[i64], units: &[i64]) -> bool {
     let Some(&first) = values.first() else { return false };
-    let (mut least, mut most) = (first, first);
+    let mut min = first;
+    let mut max = first;
     for value in values {
-        least = least.min(*value);
-        most = most.max(*value);
+        min = min.min(*value);
+        max = max.max(*value);
     }
-    let range = most.abs_diff(least);
-    let fits = |unit: &&i64| values.iter().all(|value| value.wrapping_sub(least) % **unit == 0);
-    let unit = if range > 255 { units.iter().find(fits).map_or(1, |unit| *unit as u64) } else { 1 };
+
+    let range = max.abs_diff(min);
+    // No unit can improve on one byte for each value.
+    let unit = if range > u64::from(u8::MAX) { common_unit(values, min, units) } else { 1 };
     let width: u8 = match range / unit {
         0 => 0,
         1..0x100 => 1,
@@ -74,19 +110,21 @@ fn put_packed(out: &mut Vec<u8>, codec: u8, values: &[i64], units: &[i64]) -> bo
         0x1_0000..0x1_0000_0000 => 4,
         _ => return false,
     };
-    out.push(codec);
-    out.extend_from_slice(&((17 + values.len() * usize::from(width)) as u32).to_le_bytes());
-    out.extend_from_slice(&least.to_le_bytes());
+
+    put_header(out, codec, PACKED_HEADER_BYTES + values.len() * usize::from(width));
+    out.extend_from_slice(&min.to_le_bytes());
     out.extend_from_slice(&unit.to_le_bytes());
     out.push(width);
-    let count = |value: &i64| {
-        let distance = value.wrapping_sub(least) as u64;
+
+    let offset_of = |value: &i64| {
+        let distance = value.wrapping_sub(min) as u64;
         if unit == 1 { distance } else { distance / unit }
     };
     match width {
-        1 => out.extend(values.iter().map(|value| count(value) as u8)),
-        2 => out.extend(values.iter().flat_map(|value| (count(value) as u16).to_le_bytes())),
-        4 => out.extend(values.iter().flat_map(|value| (count(value) as u32).to_le_bytes())),
+        1 => out.extend(values.iter().map(|value| offset_of(value) as u8)),
+        2 => out.extend(values.iter().flat_map(|value| (offset_of(value) as u16).to_le_bytes())),
+        4 => out.extend(values.iter().flat_map(|value| (offset_of(value) as u32).to_le_bytes())),
+        // With a width of 0, all values equal the minimum.
         _ => {}
     }
     true
@@ -107,29 +145,38 @@ pub fn put_steps(out: &mut Vec<u8>, times: &[i64]) -> bool {
 
 /// Writes booleans.
 pub fn put_flags(out: &mut Vec<u8>, flags: &[bool]) {
-    if let Some(first) = flags.first().filter(|first| flags.iter().all(|flag| flag == *first)) {
+    if let Some(first) = flags.first()
+        && flags.iter().all(|flag| flag == first)
+    {
         return put_stream(out, CONST, &[u8::from(*first)]);
     }
-    let bits =
-        |eight: &[bool]| eight.iter().rev().fold(0, |byte, flag| byte << 1 | u8::from(*flag));
-    let bytes: Vec<u8> = flags.chunks(8).map(bits).collect();
+
+    let bytes: Vec<u8> = flags.chunks(8).map(byte_of_flags).collect();
     if bytes.len() <= MAX_UNCOMPRESSED_BYTES {
         return put_stream(out, BITS, &bytes);
     }
-    match zstd::bulk::compress(&bytes, 1) {
-        Ok(small) if small.len() < bytes.len() => put_stream(out, ZSTD, &small),
+    match zstd::bulk::compress(&bytes, ZSTD_LEVEL) {
+        Ok(compressed) if compressed.len() < bytes.len() => put_stream(out, ZSTD, &compressed),
         _ => put_stream(out, BITS, &bytes),
     }
 }
 
-/// Writes strings.
+/// Packs up to eight flags, the first one into the lowest bit.
+#[inline]
+fn byte_of_flags(flags: &[bool]) -> u8 {
+    flags.iter().rev().fold(0, |byte, flag| (byte << 1) | u8::from(*flag))
+}
+
+/// Writes a *string list*, which is two streams: the lengths, and the joined bytes.
 pub fn put_quick_texts<'a>(out: &mut Vec<u8>, texts: impl Iterator<Item = &'a str>) {
-    let (mut lens, mut bytes) = (Vec::new(), Vec::new());
+    let mut lens = Vec::new();
+    let mut bytes = Vec::new();
     for text in texts {
         lens.push(text.len() as i64);
         bytes.extend_from_slice(text.as_bytes());
     }
     put_quick(out, &lens, &[]);
+
     if bytes.len() > MAX_UNCOMPRESSED_BYTES {
         let mut body = (bytes.len() as u32).to_le_bytes().to_vec();
         body.extend_from_slice(&lz4_flex::block::compress(&bytes));
@@ -140,124 +187,172 @@ pub fn put_quick_texts<'a>(out: &mut Vec<u8>, texts: impl Iterator<Item = &'a st
     put_stream(out, PLAIN, &bytes);
 }
 
-/// The bits of each byte, the lowest first. Looking them up is many times faster than shifting for each.
+pub(crate) fn put_table_name(out: &mut Vec<u8>, table: &TableName) {
+    let TableName { database, policy, name } = table;
+    put_quick_texts(out, [database, policy, name].into_iter().map(String::as_str));
+}
+
+/// Unsigned integers are stored as the signed ones with the same bits.
+pub(crate) fn signed_bits(values: &[u64]) -> Vec<i64> {
+    values.iter().map(|value| value.cast_signed()).collect()
+}
+
+/// The bits of each byte, the lowest first. Looking them up is many times faster than shifting for
+/// each.
 static FLAGS_OF_BYTE: [[bool; 8]; 256] = {
     let mut table = [[false; 8]; 256];
-    let mut bit = 0;
-    while bit < 8 * 256 {
-        table[bit / 8][bit % 8] = (bit / 8) >> (bit % 8) & 1 == 1;
-        bit += 1;
+    let mut index = 0;
+    while index < 8 * 256 {
+        let byte = index / 8;
+        let bit = index % 8;
+        table[byte][bit] = (byte >> bit) & 1 == 1;
+        index += 1;
     }
     table
 };
 
 impl Streams<'_> {
-    /// What [`put_quick`] and [`put_steps`] wrote, and any other column of `n` integers.
-    pub fn integers(&mut self, n: usize) -> Result<Vec<i64>, DecodeError> {
-        match self.bytes.first() {
-            Some(&PACKED) => self.packed(n, |value| value),
-            Some(&STEPS) => {
-                self.claim(n, 8)?;
-                let (_, body) = self.next()?;
-                let [first, step] = *body.chunks_exact(8).map(i64_of).collect::<Vec<_>>() else {
-                    return Err("the steps of a column are not two numbers");
-                };
-                Ok((0..n as i64).map(|i| first.wrapping_add(step.wrapping_mul(i))).collect())
-            }
-            _ => self.numbers(n),
+    /// Reads `count` integers in any codec.
+    pub fn integers(&mut self, count: usize) -> Result<Vec<i64>, DecodeError> {
+        match self.peek_codec() {
+            Some(PACKED) => self.packed(count, |value| value),
+            Some(STEPS) => self.steps(count),
+            _ => self.numbers(count),
         }
     }
 
-    /// What [`put_quick_floats`] wrote, and any other column of `n` floating point numbers.
-    pub fn floats(&mut self, n: usize) -> Result<Vec<f64>, DecodeError> {
-        match self.bytes.first() {
-            Some(&WHOLE) => self.packed(n, |value| value as f64),
-            Some(&DECIMAL) => self.decimals(n),
-            _ => self.numbers(n),
+    /// Reads integers that went through [`signed_bits`].
+    pub(crate) fn unsigned(&mut self, count: usize) -> Result<Vec<u64>, DecodeError> {
+        Ok(self.integers(count)?.into_iter().map(i64::cast_unsigned).collect())
+    }
+
+    fn steps(&mut self, count: usize) -> Result<Vec<i64>, DecodeError> {
+        self.claim(count, size_of::<i64>())?;
+        let body = self.next_body()?;
+        let numbers: Vec<i64> = body.chunks_exact(size_of::<i64>()).map(leading_i64).collect();
+        let [first, step] = numbers[..] else {
+            return Err("the steps of a column are not two numbers");
+        };
+        Ok((0..count as i64).map(|index| first.wrapping_add(step.wrapping_mul(index))).collect())
+    }
+
+    /// Reads `count` floats in any codec.
+    pub fn floats(&mut self, count: usize) -> Result<Vec<f64>, DecodeError> {
+        match self.peek_codec() {
+            Some(WHOLE) => self.packed(count, |value| value as f64),
+            Some(DECIMAL) => self.decimals(count),
+            _ => self.numbers(count),
         }
     }
 
-    fn packed<T>(&mut self, n: usize, make: impl Fn(i64) -> T) -> Result<Vec<T>, DecodeError> {
-        self.claim(n, 8)?;
-        let (_, body) = self.next()?;
-        let (head, values) = body.split_at_checked(17).ok_or("a packed column is truncated")?;
-        let (base, unit, width) = (i64_of(head), i64_of(&head[8..]), usize::from(head[16]));
-        if values.len() != n * width {
-            return Err("a column has the wrong number of values");
+    fn packed<T>(
+        &mut self,
+        count: usize,
+        convert: impl Fn(i64) -> T,
+    ) -> Result<Vec<T>, DecodeError> {
+        self.claim(count, size_of::<i64>())?;
+        let body = self.next_body()?;
+        let (head, bytes) =
+            body.split_at_checked(PACKED_HEADER_BYTES).ok_or("a packed column is truncated")?;
+        let base = leading_i64(head);
+        let unit = leading_i64(&head[size_of::<i64>()..]);
+        let width = usize::from(head[PACKED_HEADER_BYTES - 1]);
+        if bytes.len() != count * width {
+            return Err(WRONG_COUNT);
         }
-        let value = |count: u64| make(base.wrapping_add((count as i64).wrapping_mul(unit)));
+
+        let value_at = |offset: u64| convert(base.wrapping_add((offset as i64).wrapping_mul(unit)));
         Ok(match width {
-            0 => (0..n).map(|_| value(0)).collect(),
-            1 => values.iter().map(|byte| value(u64::from(*byte))).collect(),
+            0 => (0..count).map(|_| value_at(0)).collect(),
+            1 => bytes.iter().map(|byte| value_at(u64::from(*byte))).collect(),
             2 => {
-                let counts = values.chunks_exact(2).map(|b| u16::from_le_bytes([b[0], b[1]]));
-                counts.map(|count| value(u64::from(count))).collect()
+                let offsets = bytes.chunks_exact(2).map(|b| u16::from_le_bytes([b[0], b[1]]));
+                offsets.map(|offset| value_at(u64::from(offset))).collect()
             }
             4 => {
-                let counts =
-                    values.chunks_exact(4).map(|b| u32::from_le_bytes([b[0], b[1], b[2], b[3]]));
-                counts.map(|count| value(u64::from(count))).collect()
+                let offsets =
+                    bytes.chunks_exact(4).map(|b| u32::from_le_bytes([b[0], b[1], b[2], b[3]]));
+                offsets.map(|offset| value_at(u64::from(offset))).collect()
             }
             _ => return Err("a packed column has an unknown width"),
         })
     }
 
-    /// What [`put_flags`] wrote.
-    pub fn flags(&mut self, n: usize) -> Result<Vec<bool>, DecodeError> {
-        self.claim(n, 1)?;
-        let bytes = match self.bytes.first() {
-            Some(&CONST) => match self.next()?.1 {
-                [one] => return Ok(vec![*one != 0; n]),
-                _ => return Err("a constant byte is not one byte"),
+    /// Reads what [`put_flags`] wrote.
+    pub fn flags(&mut self, count: usize) -> Result<Vec<bool>, DecodeError> {
+        self.claim(count, 1)?;
+        let bytes = match self.peek_codec() {
+            Some(CONST) => match self.next_body()? {
+                [one] => return Ok(vec![*one != 0; count]),
+                _ => return Err(BAD_CONSTANT_BYTE),
             },
-            Some(&BITS) => self.next()?.1.to_vec(),
-            _ => self.compressed()?,
+            Some(BITS) => self.next_body()?.to_vec(),
+            _ => self.decompressed()?,
         };
-        if bytes.len() != n.div_ceil(8) {
-            return Err("a column has the wrong number of values");
+        if bytes.len() != count.div_ceil(8) {
+            return Err(WRONG_COUNT);
         }
+
         let eights: Vec<[bool; 8]> =
             bytes.into_iter().map(|byte| FLAGS_OF_BYTE[usize::from(byte)]).collect();
         let mut flags = eights.into_flattened();
-        flags.truncate(n);
+        flags.truncate(count);
         Ok(flags)
     }
 
     /// Reads what [`put_quick_texts`] wrote: the end offsets, and the concatenated strings.
-    pub fn quick_texts(&mut self, n: usize) -> Result<(Vec<u32>, String), DecodeError> {
-        let lens = self.integers(n)?;
-        let (codec, body) = self.next()?;
-        let bytes = match codec {
-            PLAIN => body.to_vec(),
-            LZ4 if body.len() >= 4 => {
-                let size = super::u32_at(body, 0) as usize;
-                // A byte of LZ4 decodes to at most 255.
-                if size / 255 > body.len() {
-                    return Err(TOO_LONG);
-                }
-                self.claim(size, 1)?;
-                lz4_flex::block::decompress(&body[4..], size)
-                    .map_err(|_| "LZ4 cannot decompress a column")?
-            }
-            _ => return Err("a column has an unknown codec"),
-        };
-        let text = String::from_utf8(bytes).map_err(|_| "a string is not UTF-8")?;
-        let (mut ends, mut end) = (Vec::with_capacity(n), 0usize);
+    pub fn quick_texts(&mut self, count: usize) -> Result<(Vec<u32>, String), DecodeError> {
+        const BAD_LENGTHS: DecodeError = "the lengths of a column do not fit its strings";
+        let lens = self.integers(count)?;
+        let text = String::from_utf8(self.plain_or_lz4()?).map_err(|_| "a string is not UTF-8")?;
+
+        let mut ends = Vec::with_capacity(count);
+        let mut end = 0usize;
         for len in lens {
-            end = usize::try_from(len).ok().and_then(|len| end.checked_add(len)).ok_or(TOO_LONG)?;
+            let len = usize::try_from(len).map_err(|_| TOO_LONG)?;
+            end = end.checked_add(len).ok_or(TOO_LONG)?;
             if !text.is_char_boundary(end) {
-                return Err("the lengths of a column do not fit its strings");
+                return Err(BAD_LENGTHS);
             }
             ends.push(end as u32);
         }
         if end != text.len() {
-            return Err("the lengths of a column do not fit its strings");
+            return Err(BAD_LENGTHS);
         }
         Ok((ends, text))
     }
+
+    /// Reads what [`put_quick_texts`] wrote, as [`Texts`].
+    pub(crate) fn string_list(&mut self, count: usize) -> Result<Texts, DecodeError> {
+        let (ends, text) = self.quick_texts(count)?;
+        Ok(Texts { ends, text })
+    }
+
+    /// Reads what [`put_table_name`] wrote.
+    pub(crate) fn table_name(&mut self) -> Result<TableName, DecodeError> {
+        let names = self.string_list(3)?;
+        Ok(TableName::of(names.get(0), names.get(1), names.get(2)))
+    }
+
+    fn plain_or_lz4(&mut self) -> Result<Vec<u8>, DecodeError> {
+        let (codec, body) = self.next_stream()?;
+        match codec {
+            PLAIN => Ok(body.to_vec()),
+            LZ4 if body.len() >= size_of::<u32>() => {
+                let size = u32_at(body, 0) as usize;
+                if size / MAX_LZ4_RATIO > body.len() {
+                    return Err(TOO_LONG);
+                }
+                self.claim(size, 1)?;
+                lz4_flex::block::decompress(&body[size_of::<u32>()..], size)
+                    .map_err(|_| "LZ4 cannot decompress a column")
+            }
+            _ => Err(UNKNOWN_CODEC),
+        }
+    }
 }
 
-fn i64_of(bytes: &[u8]) -> i64 {
+fn leading_i64(bytes: &[u8]) -> i64 {
     let mut array = [0; 8];
     array.copy_from_slice(&bytes[..8]);
     i64::from_le_bytes(array)

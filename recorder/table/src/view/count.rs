@@ -1,9 +1,20 @@
-//! Counts rows with as little reading as possible.
+//! Counts the rows of a view with as little reading as possible.
+//!
+//! Each layer, which is a run or a file, knows its row count. Only layers that overlap in time can
+//! overwrite each other's rows, so only those have to be read.
 
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, RangeInclusive};
 
 use super::{Layer, TableView, Want};
 use crate::error::TableError;
+
+/// A time range that is covered by one layer, or by several that overlap.
+struct LayerGroup {
+    first_time: i64,
+    last_time: i64,
+    /// The row count, which is known only for a single layer.
+    rows: Option<u64>,
+}
 
 impl TableView {
     /// The first time, last time and row count of each layer that has rows.
@@ -17,30 +28,42 @@ impl TableView {
 
     /// The row count, without overwritten rows. It reads only where layers overlap in time.
     pub fn count(&self) -> Result<u64, TableError> {
-        let mut layers = self.layer_extents();
-        layers.sort_unstable();
-        let mut groups: Vec<(i64, i64, u64, bool)> = Vec::new();
-        for (first, last, rows) in layers {
-            match groups.last_mut() {
-                Some(group) if first <= group.1 => {
-                    *group = (group.0, group.1.max(last), group.2 + rows, true);
-                }
-                _ => groups.push((first, last, rows, false)),
-            }
-        }
         let mut count = 0;
-        for (first, last, rows, overlaps) in groups {
-            if !overlaps {
-                count += rows;
-                continue;
-            }
-            let series = self.series_in(&(first..=last));
-            let want = Want { times: first..=last, ..Want::new(&series, &[]) };
-            self.read(&want, &mut |_, piece| {
-                count += piece.times.len() as u64;
-                ControlFlow::Continue(())
-            })?;
+        for group in self.layer_groups() {
+            count += match group.rows {
+                Some(rows) => rows,
+                None => self.count_by_reading(group.first_time..=group.last_time)?,
+            };
         }
+        Ok(count)
+    }
+
+    /// Groups the layers so that no two groups overlap.
+    fn layer_groups(&self) -> Vec<LayerGroup> {
+        let mut extents = self.layer_extents();
+        extents.sort_unstable();
+
+        let mut groups: Vec<LayerGroup> = Vec::new();
+        for (first_time, last_time, rows) in extents {
+            match groups.last_mut() {
+                Some(group) if first_time <= group.last_time => {
+                    group.last_time = group.last_time.max(last_time);
+                    group.rows = None;
+                }
+                _ => groups.push(LayerGroup { first_time, last_time, rows: Some(rows) }),
+            }
+        }
+        groups
+    }
+
+    fn count_by_reading(&self, times: RangeInclusive<i64>) -> Result<u64, TableError> {
+        let series = self.series_in(&times);
+        let without_fields = Want { times, ..Want::new(&series, &[]) };
+        let mut count = 0;
+        self.read(&without_fields, &mut |_, piece| {
+            count += piece.times.len() as u64;
+            ControlFlow::Continue(())
+        })?;
         Ok(count)
     }
 }

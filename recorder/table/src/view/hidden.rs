@@ -1,8 +1,14 @@
-//! The columns that a view can read beside its fields: arrival numbers, and decimals and timestamps as they are stored.
+//! The *hidden columns* that a view can read beside its fields.
+//!
+//! Read as a field, a decimal is converted to a float and a timestamp to a string. A reader that
+//! wants the exact values asks for the field's stored columns instead. The arrival numbers of an
+//! event table, which belong to no field, are a hidden column too.
+//!
+//! Readers ask for both by *index*: the fields come first, and the hidden columns follow them.
 
 use hashbrown::HashMap;
 
-use super::TableView;
+use super::{MISSING_COLUMN, TableView};
 use crate::cells::Kind;
 use crate::decimal::DecimalType;
 use crate::events::{ARRIVAL, ARRIVAL_FIELD};
@@ -10,49 +16,70 @@ use crate::logical::{Conversion, LogicalType};
 use crate::schema::{Field, Schema};
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Hidden {
-    /// Their indices follow those of the fields.
+pub(super) struct HiddenColumns {
+    /// The columns are in the order of their fields, and the arrival numbers come last.
     columns: Vec<HiddenColumn>,
-    /// The fields that have a logical type.
+    /// The logical type of each field that has one, by the field's index.
     types: HashMap<usize, LogicalType>,
-    /// The columns of all fields whose cells are converted.
+    /// The conversion of each column that needs one, by the column's number.
     conversions: HashMap<u32, Conversion>,
 }
 
 #[derive(Clone, Debug)]
 struct HiddenColumn {
-    stored: Field,
-    /// The index of its field. Arrival numbers have none.
-    of: Option<usize>,
+    /// A field of only this column, in its stored kind, so that it is read like any other.
+    as_field: Field,
+    /// The index of the field that it stores. Arrival numbers have none.
+    owner: Option<usize>,
 }
 
-impl Hidden {
-    /// `fields` are those of the schema `shown`, with the column numbers of `stored`.
+/// What a merge of overlapping layers must know about the columns that are read.
+#[derive(Default)]
+pub(super) struct MergeFields {
+    /// An id for each column. Columns with the same id store one field, so a newer value in one
+    /// replaces an older value in another. The list is empty if all columns are independent.
+    pub field_of_columns: Vec<u32>,
+    /// The number of the arrival column, if the reader has not asked for it. The merge needs it to
+    /// keep events apart, so it is read after the wanted columns.
+    pub extra_arrival_column: Option<u32>,
+}
+
+impl HiddenColumns {
+    /// Finds the hidden columns of a view. `stored` is the table's schema, and `shown` the one that
+    /// the view presents. `fields` are those of `shown`, with the column numbers of `stored`.
     pub fn new(fields: &[Field], stored: &Schema, shown: &Schema) -> Self {
-        let mut all = Self::default();
+        let mut hidden = Self::default();
         if !stored.has_special_columns() && !shown.has_special_columns() {
-            return all;
+            return hidden;
         }
-        for (at, field) in fields.iter().enumerate() {
-            let ty = shown.logical_type(&field.name);
-            let is_converted = matches!(ty, Some(LogicalType::Decimal(_) | LogicalType::Timestamp));
-            all.types.extend(ty.map(|ty| (at, ty)));
-            for number in &field.columns {
-                let Some(column) = stored.columns().get(*number as usize) else { continue };
-                all.conversions.extend(Conversion::of(column).map(|it| (*number, it)));
-                if is_converted {
-                    let (name, kind) = (column.name.clone(), column.kind);
-                    let stored = Field { name, kind, columns: vec![*number] };
-                    all.columns.push(HiddenColumn { stored, of: Some(at) });
-                }
+
+        for (index, field) in fields.iter().enumerate() {
+            hidden.add_field(index, field, shown.logical_type(&field.name), stored);
+        }
+        if stored.arrival().is_some() || shown.arrival().is_some() {
+            let columns = vec![stored.arrival().unwrap_or(MISSING_COLUMN)];
+            let as_field = Field { name: ARRIVAL.into(), kind: Kind::Integer, columns };
+            hidden.columns.push(HiddenColumn { as_field, owner: None });
+        }
+        hidden
+    }
+
+    fn add_field(&mut self, index: usize, field: &Field, ty: Option<LogicalType>, stored: &Schema) {
+        let is_converted = matches!(ty, Some(LogicalType::Decimal(_) | LogicalType::Timestamp));
+        if let Some(ty) = ty {
+            self.types.insert(index, ty);
+        }
+        for &number in &field.columns {
+            let Some(column) = stored.columns().get(number as usize) else { continue };
+            if let Some(conversion) = Conversion::of(column) {
+                self.conversions.insert(number, conversion);
+            }
+            if is_converted {
+                let as_field =
+                    Field { name: column.name.clone(), kind: column.kind, columns: vec![number] };
+                self.columns.push(HiddenColumn { as_field, owner: Some(index) });
             }
         }
-        if stored.arrival().or(shown.arrival()).is_some() {
-            let columns = vec![stored.arrival().unwrap_or(u32::MAX)];
-            let stored = Field { name: ARRIVAL.into(), kind: Kind::Integer, columns };
-            all.columns.push(HiddenColumn { stored, of: None });
-        }
-        all
     }
 
     fn conversion(&self, column: u32) -> Option<Conversion> {
@@ -72,12 +99,13 @@ impl TableView {
     pub fn field(&self, index: usize) -> &Field {
         self.fields
             .get(index)
-            .unwrap_or_else(|| &self.hidden.columns[index - self.fields.len()].stored)
+            .unwrap_or_else(|| &self.hidden.columns[index - self.fields.len()].as_field)
     }
 
     /// The index of the arrival numbers, if it is an event table.
     pub fn arrival(&self) -> Option<usize> {
-        Some(self.fields.len() + self.hidden.columns.iter().position(|it| it.of.is_none())?)
+        let position = self.hidden.columns.iter().position(|column| column.owner.is_none())?;
+        Some(self.fields.len() + position)
     }
 
     /// The logical type of a field. Read by its own index, the field has floats or strings.
@@ -93,45 +121,69 @@ impl TableView {
         }
     }
 
-    /// The indices of the columns of a decimal or timestamp field, as they are stored. A row has a value in at most one of them.
+    /// The indices of the columns of a decimal or timestamp field, as they are stored. A row has a
+    /// value in at most one of them.
     pub fn stored_columns(&self, field: usize) -> Vec<usize> {
         // The columns are in the order of their fields, and the arrival numbers come last.
         let columns = &self.hidden.columns;
-        let start = columns.partition_point(|column| column.of.is_some_and(|of| of < field));
-        let count = columns[start..].partition_point(|column| column.of == Some(field));
+        let start =
+            columns.partition_point(|column| column.owner.is_some_and(|owner| owner < field));
+        let count = columns[start..].partition_point(|column| column.owner == Some(field));
         (self.fields.len() + start..).take(count).collect()
     }
 
-    /// The same for a decimal field, each with its type. One without a type has plain numbers.
+    /// The [stored columns](Self::stored_columns) of a decimal field, each with its type. A column
+    /// without a type has plain numbers.
     pub fn decimal_columns(&self, field: usize) -> Vec<(usize, Option<DecimalType>)> {
         let columns = self.stored_columns(field).into_iter();
-        columns.map(|at| (at, self.hidden.decimal(self.field(at).columns[0]))).collect()
+        columns.map(|index| (index, self.hidden.decimal(self.field(index).columns[0]))).collect()
     }
 
     /// How the cells of a column become those of a field, unless they are the same.
     pub(super) fn conversion(&self, field: &Field, column: u32) -> Option<Conversion> {
-        self.hidden.conversion(column).filter(|it| it.kind() == field.kind)
+        // A hidden column has its stored kind, and is therefore not converted.
+        self.hidden.conversion(column).filter(|conversion| conversion.kind() == field.kind)
     }
 
-    /// For a merge of layers: the field of each column that is read, and the column of arrival numbers if it must be read after them.
-    pub(super) fn merge_fields(&self, wanted: &[usize]) -> (Vec<u32>, Option<u32>) {
-        if self.together.is_empty() && self.hidden.columns.is_empty() {
-            return (Vec::new(), None);
+    /// Prepares the merge of layers for a read of the indices `wanted`.
+    pub(super) fn merge_fields(&self, wanted: &[usize]) -> MergeFields {
+        if self.real_fields.is_empty() && self.hidden.columns.is_empty() {
+            return MergeFields::default();
         }
-        let visible = self.fields.len();
-        let field = |at: &usize| match at.checked_sub(visible) {
-            None => self.together.get(*at).copied().unwrap_or(*at as u32),
-            Some(at) => {
-                self.hidden.columns[at].of.map_or(ARRIVAL_FIELD, |of| (visible + of) as u32)
-            }
+
+        let mut merge = MergeFields {
+            field_of_columns: wanted.iter().map(|index| self.merge_id(*index)).collect(),
+            extra_arrival_column: None,
         };
-        let mut fields: Vec<u32> = wanted.iter().map(field).collect();
-        let arrival = match self.arrival() {
-            _ if fields.contains(&ARRIVAL_FIELD) => None,
-            Some(at) => Some(self.field(at).columns[0]),
-            None => self.together.iter().position(|it| *it == ARRIVAL_FIELD).map(|it| it as u32),
-        };
-        fields.extend(arrival.map(|_| ARRIVAL_FIELD));
-        (fields, arrival)
+        if !merge.field_of_columns.contains(&ARRIVAL_FIELD)
+            && let Some(column) = self.arrival_column()
+        {
+            merge.field_of_columns.push(ARRIVAL_FIELD);
+            merge.extra_arrival_column = Some(column);
+        }
+        merge
+    }
+
+    /// The id in [`MergeFields::field_of_columns`] of a field or a hidden column.
+    fn merge_id(&self, index: usize) -> u32 {
+        let field_count = self.fields.len();
+        if index < field_count {
+            // Only a view that shows each column as a field has `real_fields`.
+            return self.real_fields.get(index).copied().unwrap_or(index as u32);
+        }
+        match self.hidden.columns[index - field_count].owner {
+            // The stored columns of a field replace each other, but not the converted field.
+            Some(owner) => (field_count + owner) as u32,
+            None => ARRIVAL_FIELD,
+        }
+    }
+
+    /// The number of the arrival column, whether the view hides it or shows it as a field.
+    fn arrival_column(&self) -> Option<u32> {
+        if let Some(index) = self.arrival() {
+            return Some(self.field(index).columns[0]);
+        }
+        let number = self.real_fields.iter().position(|field| *field == ARRIVAL_FIELD)?;
+        Some(number as u32)
     }
 }

@@ -1,4 +1,8 @@
 //! A snapshot of a table across memory and files.
+//!
+//! A [`TableView`] stacks *layers*, which are in-memory runs and part files. Where they have a row
+//! with the same series and time, the newest value of each field wins. A reader describes its rows
+//! with a [`Want`], and gets them series by series, in [`Piece`]s.
 
 mod count;
 mod hidden;
@@ -9,21 +13,47 @@ mod read;
 use std::ops::{ControlFlow, Range, RangeInclusive};
 use std::sync::Arc;
 
-use hidden::Hidden;
+use hidden::HiddenColumns;
 
 use crate::cells::Cells;
 use crate::error::TableError;
 use crate::part::{ColumnStats, PartTable};
 use crate::registry::Table;
-use crate::run::{Run, within};
+use crate::run::{ALL_TIMES, Run, within};
 use crate::schema::{Column, Field, Schema};
 use crate::series::Series;
+
+/// The number for a column that the table lacks. No layer has it, so it reads as NULL.
+const MISSING_COLUMN: u32 = u32::MAX;
 
 /// One run or file with rows of a table.
 #[derive(Clone, Debug)]
 pub enum Layer {
     Run(Arc<Run>),
     Part(Arc<PartTable>),
+}
+
+impl Layer {
+    /// Visits each series that may have rows in a time range, at least once. It reads no block.
+    fn for_each_series_in(&self, times: &RangeInclusive<i64>, mut visit: impl FnMut(u32)) {
+        match self {
+            Self::Run(run) => {
+                for span in &run.spans {
+                    if !within(&run.times, span.rows(), times).is_empty() {
+                        visit(span.series);
+                    }
+                }
+            }
+            Self::Part(part) => {
+                for block in 0..part.blocks() {
+                    let (min, max) = part.block_times(block);
+                    if min <= *times.end() && max >= *times.start() {
+                        part.block_series(block).iter().copied().for_each(&mut visit);
+                    }
+                }
+            }
+        }
+    }
 }
 
 /// A snapshot of one table. Later writes do not change it.
@@ -59,14 +89,18 @@ pub struct TableView {
     table: Arc<Table>,
     series: Arc<Series>,
     fields: Vec<Field>,
-    /// If each column is read as a field: the real field of each.
-    together: Vec<u32>,
-    hidden: Hidden,
+    /// In a view from [`Self::columns`], this has the schema's field of each column. It is empty in
+    /// any other.
+    real_fields: Vec<u32>,
+    /// The arrival numbers and the unconverted decimals and timestamps, which can be read by the
+    /// indices after those of `fields`.
+    hidden: HiddenColumns,
     /// Oldest first: a later layer overwrites an earlier one.
     layers: Vec<Layer>,
 }
 
-/// Whether statistics may replace the rows of a time range.
+/// Decides whether the reader aggregates all rows of a time range together, so that their
+/// statistics may replace them.
 pub type Together<'a> = dyn Fn(&RangeInclusive<i64>) -> bool + 'a;
 
 /// Which rows to read.
@@ -81,14 +115,14 @@ pub struct Want<'a> {
     pub times: RangeInclusive<i64>,
     /// The latest piece of a series comes first; its rows are ascending all the same.
     pub newest_first: bool,
-    /// Whether statistics may replace the rows of a time range.
+    /// If this is set and agrees, a whole block comes as [`Piece::known`] and is not read.
     pub together: Option<&'a Together<'a>>,
 }
 
 impl<'a> Want<'a> {
     /// All rows, the oldest first.
     pub fn new(series: &'a [u32], fields: &'a [usize]) -> Self {
-        Self { series, fields, times: i64::MIN..=i64::MAX, newest_first: false, together: None }
+        Self { series, fields, times: ALL_TIMES, newest_first: false, together: None }
     }
 }
 
@@ -100,16 +134,17 @@ pub struct Piece<'a> {
     pub rows: Range<usize>,
     /// One for each of [`Want::fields`], in the field's kind; `None` if no row has a value.
     pub cells: &'a [Option<&'a Cells>],
-    /// The statistics of each field, in place of its rows. Then `cells` is empty, `times` has the first and last time,
-    /// and `rows` only counts them.
+    /// The statistics of each field, in place of its rows. Then `cells` is empty, `times` has the
+    /// first and last time, and `rows` only counts them.
     pub known: Option<&'a [ColumnStats<'a>]>,
 }
 
-/// Receives a series number and a piece. `Break` after rows skips to the next series. `Break` after statistics requests their rows.
+/// Receives a series number and a piece. `Break` after rows skips to the next series. `Break` after
+/// statistics requests their rows.
 pub type Take<'a> = dyn FnMut(u32, &Piece<'_>) -> ControlFlow<()> + 'a;
 
 /// Handles a read error. `Ok` skips the damaged part.
-type Fail<'a> = dyn FnMut(TableError) -> Result<(), TableError> + 'a;
+type OnReadError<'a> = dyn FnMut(TableError) -> Result<(), TableError> + 'a;
 
 impl TableView {
     /// A view of some layers, oldest first.
@@ -117,10 +152,10 @@ impl TableView {
         // Take the columns first: a writer adds columns and series before it adds rows.
         let schema = table.schema.read();
         let fields = schema.fields();
-        let hidden = Hidden::new(&fields, &schema, &schema);
+        let hidden = HiddenColumns::new(&fields, &schema, &schema);
         drop(schema);
         let series = table.series.read().clone();
-        Self { table, series, fields, together: Vec::new(), hidden, layers }
+        Self { table, series, fields, real_fields: Vec::new(), hidden, layers }
     }
 
     /// A view in which each column is a field of its own, for copying rows unchanged.
@@ -133,21 +168,22 @@ impl TableView {
             columns: vec![number],
         };
         view.fields = (0..).zip(schema.columns()).map(field).collect();
-        view.together = schema.field_of_columns();
-        view.hidden = Hidden::default();
+        view.real_fields = schema.field_of_columns();
+        view.hidden = HiddenColumns::default();
         drop(schema);
         view
     }
 
-    /// The same rows with the fields of another schema. Columns that only it has are NULL, and those that it lacks are hidden.
+    /// The same rows with the fields of another schema. Columns that only it has are NULL, and
+    /// those that it lacks are left out.
     pub fn with_schema(mut self, other: &Schema) -> Self {
         self.fields = other.fields();
-        let own = self.table.schema.read();
+        let stored = self.table.schema.read();
         for column in self.fields.iter_mut().flat_map(|field| &mut field.columns) {
-            *column = own.find(&other.columns()[*column as usize]).unwrap_or(u32::MAX);
+            *column = stored.find(&other.columns()[*column as usize]).unwrap_or(MISSING_COLUMN);
         }
-        self.hidden = Hidden::new(&self.fields, &own, other);
-        drop(own);
+        self.hidden = HiddenColumns::new(&self.fields, &stored, other);
+        drop(stored);
         self
     }
 
@@ -169,32 +205,18 @@ impl TableView {
         &self.layers
     }
 
-    /// The series with rows in a time range, ascending. It may include others if the range ends within a block.
+    /// The series with rows in a time range, ascending. It may include others if the range ends
+    /// within a block.
     pub fn series_in(&self, times: &RangeInclusive<i64>) -> Vec<u32> {
-        let mut has = vec![false; self.series.len()];
-        let mut add = |series: u32| {
-            if let Some(has) = has.get_mut(series as usize) {
-                *has = true;
-            }
-        };
+        let mut has_rows = vec![false; self.series.len()];
         for layer in &self.layers {
-            match layer {
-                Layer::Run(run) => {
-                    let own = run.spans.iter();
-                    let own = own.filter(|span| !within(&run.times, span.rows(), times).is_empty());
-                    own.for_each(|span| add(span.series));
+            layer.for_each_series_in(times, |series| {
+                if let Some(flag) = has_rows.get_mut(series as usize) {
+                    *flag = true;
                 }
-                Layer::Part(part) => {
-                    for block in 0..part.blocks() {
-                        let (min, max) = part.block_times(block);
-                        if min <= *times.end() && max >= *times.start() {
-                            part.block_series(block).iter().for_each(|series| add(*series));
-                        }
-                    }
-                }
-            }
+            });
         }
-        (0..).zip(has).filter(|(_, has)| *has).map(|(series, _)| series).collect()
+        (0..).zip(has_rows).filter(|(_, has_rows)| *has_rows).map(|(series, _)| series).collect()
     }
 
     /// Whether it has no rows.

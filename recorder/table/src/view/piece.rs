@@ -1,9 +1,15 @@
-//! Reads the fields of one run or block.
+//! Loads the wanted fields of one in-memory run, or of one block of a file.
+//!
+//! A field's cells are made from its stored columns: decimals and timestamps are *converted* to
+//! floats and strings, and several columns are *widened* into one. A large block that is mostly
+//! NULLs is loaded as *slices*, which are short ranges of rows with only the fields that they have.
+//!
+//! Throughout, `layer` is the index of a run or file in the view, and `block` is `None` for a run.
 
 use std::ops::{Deref, Range};
 use std::sync::Arc;
 
-use super::{Fail, Layer, TableView};
+use super::{Layer, OnReadError, TableView};
 use crate::cells::{Cells, Value};
 use crate::error::TableError;
 use crate::part::{BlockRows, PartTable};
@@ -11,9 +17,11 @@ use crate::pending::PendingCells;
 use crate::run::sparse::{MAX_DENSE_COLUMNS, Slices, is_sparse};
 use crate::schema::Field;
 
-/// Up to this size a block is read whole even if it is sparse, since the cache keeps only whole columns.
+/// Up to this size a block is read whole even if it is sparse, since the cache keeps only whole
+/// columns.
 const MAX_UNSLICED_CELLS: usize = 1 << 20;
 
+/// Cells that are borrowed from a run, or else decoded or computed.
 #[derive(Clone, Debug)]
 pub enum CellsRef<'a> {
     Borrowed(&'a Cells),
@@ -31,12 +39,13 @@ impl Deref for CellsRef<'_> {
     }
 }
 
-/// A run, or a block that is open.
+/// A run or a block whose wanted fields are loaded.
 #[derive(Debug)]
-pub struct Open<'a> {
+pub struct LoadedRows<'a> {
     pub block: Option<usize>,
-    pub rows: Option<Arc<BlockRows>>,
-    /// All its rows, in order. Only a sparse block has more than one slice.
+    /// The series and times of a block. This is `None` for a run, and for a block that is damaged.
+    pub block_rows: Option<Arc<BlockRows>>,
+    /// The slices cover all rows, in order. Only a sparse block has more than one slice.
     pub slices: Vec<Slice<'a>>,
 }
 
@@ -44,12 +53,13 @@ pub struct Open<'a> {
 #[derive(Debug)]
 pub struct Slice<'a> {
     pub rows: Range<usize>,
-    /// The fields that it has, each with its index among the wanted ones. Their first cell is that of the first of `rows`.
+    /// The fields that it has, each with its index among the wanted ones. Their first cell is that
+    /// of the first of `rows`.
     pub cells: Vec<(u32, CellsRef<'a>)>,
 }
 
-impl<'a> Open<'a> {
-    /// The slices that have some of these rows, each with those that it has.
+impl<'a> LoadedRows<'a> {
+    /// The slices that overlap `rows`, each with the rows of the overlap.
     pub fn slices_of(
         &self,
         rows: Range<usize>,
@@ -63,7 +73,7 @@ impl<'a> Open<'a> {
 }
 
 impl Slice<'_> {
-    /// The indices in its cells of some rows of the run or block.
+    /// Translates rows of the run or block to indices into the slice's cells.
     pub fn cells_of(&self, rows: &Range<usize>) -> Range<usize> {
         rows.start - self.rows.start..rows.end - self.rows.start
     }
@@ -76,17 +86,13 @@ impl TableView {
         layer: usize,
         block: Option<usize>,
         number: u32,
-        fail: &mut Fail<'_>,
+        on_error: &mut OnReadError<'_>,
     ) -> Result<Option<CellsRef<'_>>, TableError> {
         Ok(match (&self.layers[layer], block) {
             (Layer::Run(run), _) => run.column(number).map(CellsRef::Borrowed),
-            (Layer::Part(part), Some(block)) => match part.cells(block, number) {
-                Ok(cells) => cells.map(CellsRef::Shared),
-                Err(error) => {
-                    fail(error)?;
-                    None
-                }
-            },
+            (Layer::Part(part), Some(block)) => {
+                skip_damage(part.cells(block, number), on_error)?.map(CellsRef::Shared)
+            }
             (Layer::Part(_), None) => None,
         })
     }
@@ -97,21 +103,23 @@ impl TableView {
         layer: usize,
         block: Option<usize>,
         fields: &[usize],
-        fail: &mut Fail<'_>,
+        on_error: &mut OnReadError<'_>,
     ) -> Result<Vec<Slice<'_>>, TableError> {
         let row_count = match (&self.layers[layer], block) {
             (Layer::Part(part), Some(block)) if self.needs_slices(part, block, fields) => {
-                return self.sparse_slices(part, block, fields, fail);
+                return self.sparse_slices(part, block, fields, on_error);
             }
             (Layer::Part(part), Some(block)) => part.block_len(block) as usize,
             (Layer::Part(_), None) => 0,
             (Layer::Run(run), _) => run.len(),
         };
+
         let mut cells = Vec::new();
         for (index, field) in (0..).zip(fields) {
-            let mut column = |number| self.column(layer, block, number, fail);
-            let own = self.field_cells(self.field(*field), &mut column)?;
-            cells.extend(own.map(|own| (index, own)));
+            let mut read_column = |number| self.column(layer, block, number, on_error);
+            if let Some(field_cells) = self.field_cells(self.field(*field), &mut read_column)? {
+                cells.push((index, field_cells));
+            }
         }
         Ok(vec![Slice { rows: 0..row_count, cells }])
     }
@@ -122,18 +130,24 @@ impl TableView {
         field: &Field,
         read_column: &mut dyn FnMut(u32) -> Result<Option<CellsRef<'a>>, TableError>,
     ) -> Result<Option<CellsRef<'a>>, TableError> {
-        let mut column = |number: u32| {
-            Ok(read_column(number)?.map(|cells| match self.conversion(field, number) {
-                Some(conversion) => CellsRef::Shared(Arc::new(conversion.apply(&cells))),
-                None => cells,
-            }))
-        };
-        if let [one] = field.columns[..] {
-            return column(one);
+        if let [number] = field.columns[..] {
+            return Ok(read_column(number)?.map(|cells| self.converted(field, number, cells)));
         }
-        let all = field.columns.iter().map(|number| column(*number));
-        let all = all.collect::<Result<Vec<_>, _>>()?;
-        Ok(widen(field, all.into_iter().flatten().collect()))
+
+        let mut columns = Vec::new();
+        for &number in &field.columns {
+            if let Some(cells) = read_column(number)? {
+                columns.push(self.converted(field, number, cells));
+            }
+        }
+        Ok(widen(field, columns))
+    }
+
+    fn converted<'a>(&self, field: &Field, column: u32, stored: CellsRef<'a>) -> CellsRef<'a> {
+        match self.conversion(field, column) {
+            Some(conversion) => CellsRef::Shared(Arc::new(conversion.apply(&stored))),
+            None => stored,
+        }
     }
 
     /// Whether these fields would take much memory in a block, mostly for NULLs.
@@ -158,14 +172,17 @@ impl TableView {
         part: &PartTable,
         block: usize,
         fields: &[usize],
-        fail: &mut Fail<'_>,
+        on_error: &mut OnReadError<'_>,
     ) -> Result<Vec<Slice<'_>>, TableError> {
         let mut columns = Vec::new();
         for (index, field) in (0..).zip(fields) {
-            let values = self.field_values(part, block, self.field(*field), fail)?;
-            columns.extend(values.map(|values| (index, values)));
+            if let Some(values) = self.field_values(part, block, self.field(*field), on_error)? {
+                columns.push((index, values));
+            }
         }
-        // Slices are found by the position of their rows, so these need neither a series nor a time.
+
+        // Slices are found by the position of their rows, so these need neither a series nor a
+        // time.
         let row_count = part.block_len(block) as usize;
         let runs = Slices::in_order(vec![0; row_count], vec![0; row_count], columns);
         let mut slices = Vec::new();
@@ -186,16 +203,17 @@ impl TableView {
         part: &PartTable,
         block: usize,
         field: &Field,
-        fail: &mut Fail<'_>,
+        on_error: &mut OnReadError<'_>,
     ) -> Result<Option<PendingCells>, TableError> {
-        let mut values_of =
-            |number| part.values(block, number).or_else(|error| fail(error).map(|()| None));
-        if let [one] = field.columns[..]
-            && self.conversion(field, one).is_none()
+        let mut values_of = |number| skip_damage(part.values(block, number), on_error);
+        if let [only_column] = field.columns[..]
+            && self.conversion(field, only_column).is_none()
         {
-            return values_of(one);
+            return values_of(only_column);
         }
-        // Conversions and widening work on whole columns, of which those of one field take little memory.
+
+        // Conversions and widening work on whole columns, of which those of one field take little
+        // memory.
         let row_count = part.block_len(block) as usize;
         let cells = self.field_cells(field, &mut |number| {
             let values = values_of(number)?;
@@ -206,6 +224,20 @@ impl TableView {
             values.append(0, &cells, 0..row_count);
             values
         }))
+    }
+}
+
+/// Treats an unreadable column as missing, if `on_error` lets the read continue.
+fn skip_damage<T>(
+    column: Result<Option<T>, TableError>,
+    on_error: &mut OnReadError<'_>,
+) -> Result<Option<T>, TableError> {
+    match column {
+        Ok(column) => Ok(column),
+        Err(error) => {
+            on_error(error)?;
+            Ok(None)
+        }
     }
 }
 

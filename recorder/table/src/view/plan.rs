@@ -1,4 +1,7 @@
-//! Locates the rows of one series, in time order.
+//! Plans the read of one series: finds its rows in the runs and files of a view, without any I/O.
+//!
+//! The rows in one run, or in one block of a file, are a *segment*. Segments that overlap in time
+//! must be merged, so they form a *group*. A segment that is alone in its group is read as it is.
 
 use std::ops::RangeInclusive;
 
@@ -7,52 +10,71 @@ use super::{Layer, TableView};
 /// Rows of one series in one run or block.
 #[derive(Clone, Copy, Debug)]
 pub struct Segment {
+    /// The index of the run or file in the view.
     pub layer: usize,
-    /// A block, and the series' index in it.
-    pub block: Option<(usize, usize)>,
-    /// Time bounds. They are loose if the block has several series.
-    pub min: i64,
-    pub max: i64,
+    /// The block of the file, or `None` for a run.
+    pub block: Option<usize>,
+    /// The position of the series among those of the block. A run does not use it.
+    pub series_in_block: usize,
+    /// The time bounds are those of the whole block, so they are loose if it has several series.
+    pub min_time: i64,
+    pub max_time: i64,
 }
 
 impl TableView {
-    /// Groups of segments that may overlap in time. The groups do not overlap.
-    pub(super) fn segments(&self, series: u32, times: &RangeInclusive<i64>) -> Vec<Vec<Segment>> {
+    /// The groups of a series within a time range. They ascend in time, and do not overlap.
+    pub(super) fn segment_groups(
+        &self,
+        series: u32,
+        times: &RangeInclusive<i64>,
+    ) -> Vec<Vec<Segment>> {
+        let mut segments = self.segments(series, times);
+        segments.sort_by_key(|segment| segment.min_time);
+
+        let mut groups: Vec<Vec<Segment>> = Vec::new();
+        let mut group_end = i64::MIN;
+        for segment in segments {
+            match groups.last_mut() {
+                Some(group) if segment.min_time <= group_end => group.push(segment),
+                _ => groups.push(vec![segment]),
+            }
+            group_end = group_end.max(segment.max_time);
+        }
+        groups
+    }
+
+    fn segments(&self, series: u32, times: &RangeInclusive<i64>) -> Vec<Segment> {
         let mut segments = Vec::new();
-        for (at, layer) in self.layers.iter().enumerate() {
+        for (index, layer) in self.layers.iter().enumerate() {
             match layer {
                 Layer::Run(run) => {
                     let rows = run.rows(series, times);
                     if !rows.is_empty() {
-                        let (min, max) = (run.times[rows.start], run.times[rows.end - 1]);
-                        segments.push(Segment { layer: at, block: None, min, max });
+                        segments.push(Segment {
+                            layer: index,
+                            block: None,
+                            series_in_block: 0,
+                            min_time: run.times[rows.start],
+                            max_time: run.times[rows.end - 1],
+                        });
                     }
                 }
                 Layer::Part(part) => {
-                    for (block, own) in part.blocks_of(series) {
-                        let (min, max) = part.block_times(block);
-                        if min <= *times.end() && max >= *times.start() {
+                    for (block, series_in_block) in part.blocks_of(series) {
+                        let (min_time, max_time) = part.block_times(block);
+                        if min_time <= *times.end() && max_time >= *times.start() {
                             segments.push(Segment {
-                                layer: at,
-                                block: Some((block, own)),
-                                min,
-                                max,
+                                layer: index,
+                                block: Some(block),
+                                series_in_block,
+                                min_time,
+                                max_time,
                             });
                         }
                     }
                 }
             }
         }
-        segments.sort_by_key(|segment| segment.min);
-        let mut groups: Vec<Vec<Segment>> = Vec::new();
-        let mut end = i64::MIN;
-        for segment in segments {
-            match groups.last_mut() {
-                Some(group) if segment.min <= end => group.push(segment),
-                _ => groups.push(vec![segment]),
-            }
-            end = end.max(segment.max);
-        }
-        groups
+        segments
     }
 }

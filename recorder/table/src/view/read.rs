@@ -1,13 +1,20 @@
-//! Reads rows series by series.
+//! Reads the rows of a view, series by series.
+//!
+//! A *segment* is the rows of one series in one layer: in a run, or in a block of a file. Segments
+//! that overlap in time form a *group*. Each group is passed on in the cheapest way that fits:
+//!
+//! 1. as the statistics of a block, which need no I/O
+//! 2. as the cells of a single segment, which need no copy
+//! 3. as a merged copy of several segments, in which later layers overwrite earlier ones
 
 use std::ops::{ControlFlow, Range};
 
-use super::piece::Open;
+use super::piece::LoadedRows;
 use super::plan::Segment;
-use super::{Fail, Layer, Piece, TableView, Take, Want};
+use super::{Layer, OnReadError, Piece, TableView, Take, Want};
 use crate::cells::Cells;
 use crate::error::TableError;
-use crate::part::ColumnStats;
+use crate::part::{BlockRows, ColumnStats};
 use crate::run::{Run, Span, combine_in_slices, within};
 
 impl TableView {
@@ -16,18 +23,18 @@ impl TableView {
     /// # Errors
     /// A file cannot be read or is damaged. No row of the affected block was passed on.
     pub fn read(&self, want: &Want<'_>, take: &mut Take<'_>) -> Result<(), TableError> {
-        self.read_or(want, take, &mut Err)
+        self.read_with(want, take, &mut |error| Err(error))
     }
 
-    /// As [`Self::read`], but skips damaged columns and blocks. Older rows that a damaged block had overwritten reappear. Each damage
-    /// is reported to `damaged` at least once.
+    /// Reads like [`Self::read`], but skips damaged columns and blocks. Older rows that a damaged
+    /// block had overwritten reappear. Each damage is reported to `damaged` at least once.
     pub fn read_past_damage(
         &self,
         want: &Want<'_>,
         take: &mut Take<'_>,
         damaged: &mut dyn FnMut(TableError),
     ) {
-        let result = self.read_or(want, take, &mut |error| {
+        let result = self.read_with(want, take, &mut |error| {
             damaged(error);
             Ok(())
         });
@@ -37,32 +44,31 @@ impl TableView {
     /// Passes on the statistics of each block that has them, as [`Piece::known`]. It reads no file.
     pub fn read_statistics(&self, want: &Want<'_>, take: &mut dyn FnMut(u32, &Piece<'_>)) {
         for series in want.series {
-            for group in self.segments(*series, &want.times) {
+            for group in self.segment_groups(*series, &want.times) {
                 if let [segment] = &group[..]
-                    && let Some((rows, known)) = self.known(segment, want)
+                    && let Some(statistics) = self.statistics(segment, want)
                 {
-                    let times = &[segment.min, segment.max];
-                    take(*series, &Piece { times, rows: 0..rows, cells: &[], known: Some(&known) });
+                    take(*series, &statistics.as_piece());
                 }
             }
         }
     }
 
-    fn read_or(
+    fn read_with(
         &self,
         want: &Want<'_>,
         take: &mut Take<'_>,
-        fail: &mut Fail<'_>,
+        on_error: &mut OnReadError<'_>,
     ) -> Result<(), TableError> {
-        // Series that follow one another often share a block.
-        let mut open: Vec<Option<Open<'_>>> = self.layers.iter().map(|_| None).collect();
+        let loaded = self.layers.iter().map(|_| None).collect();
+        let mut scan = ViewScan { view: self, want, on_error, loaded };
         for series in want.series {
-            let mut groups = self.segments(*series, &want.times);
+            let mut groups = self.segment_groups(*series, &want.times);
             if want.newest_first {
                 groups.reverse();
             }
             for group in groups {
-                if self.group(*series, &group, want, &mut open, take, fail)?.is_break() {
+                if scan.read_group(*series, &group, take)?.is_break() {
                     break;
                 }
             }
@@ -70,62 +76,114 @@ impl TableView {
         Ok(())
     }
 
-    fn group<'a>(
-        &'a self,
+    /// The statistics that can stand for a segment. It must be a whole block within the wanted
+    /// times, and each wanted field must be a single column that needs no conversion.
+    fn statistics(&self, segment: &Segment, want: &Want<'_>) -> Option<BlockStatistics<'_>> {
+        const NO_VALUES: ColumnStats<'_> =
+            ColumnStats { count: 0, least: None, most: None, sum: 0.0 };
+        let Layer::Part(part) = &self.layers[segment.layer] else { return None };
+        let block = segment.block?;
+        let times = [segment.min_time, segment.max_time];
+        let is_within_times = times.iter().all(|time| want.times.contains(time));
+        if !is_within_times || part.block_series(block).len() != 1 {
+            return None;
+        }
+
+        let mut fields = Vec::new();
+        for index in want.fields {
+            let field = self.field(*index);
+            let [column] = field.columns[..] else { return None };
+            if self.conversion(field, column).is_some() {
+                return None;
+            }
+            fields.push(part.known(block, column).unwrap_or(NO_VALUES));
+        }
+        Some(BlockStatistics { times, row_count: part.block_len(block) as usize, fields })
+    }
+}
+
+struct BlockStatistics<'a> {
+    /// The first and the last time.
+    times: [i64; 2],
+    row_count: usize,
+    fields: Vec<ColumnStats<'a>>,
+}
+
+impl BlockStatistics<'_> {
+    fn as_piece(&self) -> Piece<'_> {
+        Piece { times: &self.times, rows: 0..self.row_count, cells: &[], known: Some(&self.fields) }
+    }
+}
+
+/// A read in progress.
+struct ViewScan<'a> {
+    view: &'a TableView,
+    want: &'a Want<'a>,
+    on_error: &'a mut OnReadError<'a>,
+    /// What was loaded last from each layer. Series that follow one another often share a block.
+    loaded: Vec<Option<LoadedRows<'a>>>,
+}
+
+impl<'a> ViewScan<'a> {
+    /// Passes a group to `take`. `Break` means that the reader wants no more of this series.
+    fn read_group(
+        &mut self,
         series: u32,
         group: &[Segment],
-        want: &Want<'_>,
-        open: &mut [Option<Open<'a>>],
         take: &mut Take<'_>,
-        fail: &mut Fail<'_>,
     ) -> Result<ControlFlow<()>, TableError> {
-        if let ([segment], Some(together)) = (group, want.together)
-            && let Some((rows, known)) = self.known(segment, want)
-            && together(&(segment.min..=segment.max))
+        let [segment] = group else { return self.read_overlapping(series, group, take) };
+
+        if let Some(accepts_statistics) = self.want.together
+            && let Some(statistics) = self.view.statistics(segment, self.want)
+            && accepts_statistics(&(segment.min_time..=segment.max_time))
         {
-            let times = [segment.min, segment.max];
-            let piece = Piece { times: &times, rows: 0..rows, cells: &[], known: Some(&known) };
-            if take(series, &piece).is_continue() {
-                return Ok(ControlFlow::Continue(()));
+            // A reader that answers statistics with `Break` wants the rows after all.
+            let flow = take(series, &statistics.as_piece());
+            if flow.is_continue() {
+                return Ok(flow);
             }
         }
-        let [segment] = group else {
-            return self.overlapping(series, group, want, open, take, fail);
-        };
-        let rows = self.open(series, segment, want, &mut open[segment.layer], fail)?;
-        Ok(match rows.is_empty() {
-            true => ControlFlow::Continue(()),
-            false => self.emit(series, segment.layer, rows, want, open, take),
-        })
+
+        self.ensure_loaded(segment)?;
+        let rows = self.wanted_rows(series, segment);
+        if rows.is_empty() {
+            return Ok(ControlFlow::Continue(()));
+        }
+        Ok(self.pass_on(series, segment.layer, rows, take))
     }
 
-    /// Merges segments whose times may overlap.
-    fn overlapping<'a>(
-        &'a self,
+    /// Merges segments whose times may overlap, and passes the result to `take`.
+    fn read_overlapping(
+        &mut self,
         series: u32,
         group: &[Segment],
-        want: &Want<'_>,
-        open: &mut [Option<Open<'a>>],
         take: &mut Take<'_>,
-        fail: &mut Fail<'_>,
     ) -> Result<ControlFlow<()>, TableError> {
-        let mut order: Vec<&Segment> = group.iter().collect();
-        // The later layer wins.
-        order.sort_by_key(|segment| (segment.layer, segment.min));
-        let mut runs = Vec::with_capacity(order.len());
-        let (together, arrival) = self.merge_fields(want.fields);
-        for segment in order {
-            let rows = self.open(series, segment, want, &mut open[segment.layer], fail)?;
-            if !rows.is_empty() {
-                let block = segment.block.map(|(block, _)| block);
-                let numbers = arrival.map(|column| self.column(segment.layer, block, column, fail));
-                let numbers = numbers.transpose()?.flatten();
-                let numbers = numbers.as_deref().map(|cells| (want.fields.len() as u32, cells));
-                runs.extend(self.copy(series, segment.layer, rows, open, numbers));
+        let want = self.want;
+        let merge = self.view.merge_fields(want.fields);
+        let mut oldest_first: Vec<&Segment> = group.iter().collect();
+        oldest_first.sort_by_key(|segment| (segment.layer, segment.min_time));
+
+        let mut copies = Vec::with_capacity(oldest_first.len());
+        for segment in oldest_first {
+            self.ensure_loaded(segment)?;
+            let rows = self.wanted_rows(series, segment);
+            if rows.is_empty() {
+                continue;
             }
+            // An event table needs its arrival numbers to keep rows of one time apart.
+            let arrivals = match merge.extra_arrival_column {
+                Some(column) => {
+                    self.view.column(segment.layer, segment.block, column, self.on_error)?
+                }
+                None => None,
+            };
+            copies.extend(self.copy_rows(series, segment.layer, rows, arrivals.as_deref()));
         }
-        let runs: Vec<&Run> = runs.iter().collect();
-        let merged = combine_in_slices(&runs, &want.times, &together);
+
+        let copies: Vec<&Run> = copies.iter().collect();
+        let merged = combine_in_slices(&copies, &want.times, &merge.field_of_columns);
         Ok(in_wanted_order(merged.iter().filter(|run| !run.is_empty()), want, |run| {
             let cells = by_field(run.columns.iter().map(|(index, cells)| (*index, cells)), want);
             let piece = Piece { times: &run.times, rows: 0..run.len(), cells: &cells, known: None };
@@ -133,112 +191,100 @@ impl TableView {
         }))
     }
 
-    /// Opens a segment unless it is open, and finds the rows of a series in it.
-    fn open<'a>(
-        &'a self,
-        series: u32,
-        segment: &Segment,
-        want: &Want<'_>,
-        open: &mut Option<Open<'a>>,
-        fail: &mut Fail<'_>,
-    ) -> Result<Range<usize>, TableError> {
-        let block = segment.block.map(|(block, _)| block);
-        if open.as_ref().is_none_or(|open| open.block != block) {
-            let mut rows = None;
-            let mut slices = Vec::new();
-            let read = match (&self.layers[segment.layer], block) {
-                (Layer::Part(part), Some(block)) => part.block_rows(block).map(Some),
-                _ => Ok(None),
-            };
-            match read {
-                Ok(read) => {
-                    rows = read;
-                    slices = self.slices(segment.layer, block, want.fields, fail)?;
+    fn ensure_loaded(&mut self, segment: &Segment) -> Result<(), TableError> {
+        let Segment { layer, block, .. } = *segment;
+        if self.loaded[layer].as_ref().is_none_or(|loaded| loaded.block != block) {
+            self.loaded[layer] = Some(self.load(layer, block)?);
+        }
+        Ok(())
+    }
+
+    /// Loads the wanted fields of a run or block. A damaged block that is skipped has no rows.
+    fn load(&mut self, layer: usize, block: Option<usize>) -> Result<LoadedRows<'a>, TableError> {
+        let mut loaded = LoadedRows { block, block_rows: None, slices: Vec::new() };
+        if let Layer::Part(part) = &self.view.layers[layer]
+            && let Some(block) = block
+        {
+            match part.block_rows(block) {
+                Ok(rows) => loaded.block_rows = Some(rows),
+                Err(error) => {
+                    (self.on_error)(error)?;
+                    return Ok(loaded);
                 }
-                Err(error) => fail(error)?,
             }
-            *open = Some(Open { block, rows, slices });
         }
-        Ok(match (&self.layers[segment.layer], open, segment.block) {
-            (Layer::Run(run), ..) => run.rows(series, &want.times),
-            (_, Some(Open { rows: Some(rows), .. }), Some((_, own))) => {
-                let start = if own == 0 { 0 } else { rows.ends[own - 1] as usize };
-                within(&rows.times, start..rows.ends[own] as usize, &want.times)
-            }
-            _ => 0..0,
-        })
+        loaded.slices = self.view.slices(layer, block, self.want.fields, self.on_error)?;
+        Ok(loaded)
     }
 
-    fn times<'s>(&'s self, layer: usize, open: &'s [Option<Open<'_>>]) -> &'s [i64] {
-        match (&self.layers[layer], &open[layer]) {
-            (Layer::Run(run), _) => &run.times,
-            (_, Some(Open { rows: Some(rows), .. })) => &rows.times,
-            _ => &[],
+    /// The rows of a loaded segment that are within the wanted times.
+    fn wanted_rows(&self, series: u32, segment: &Segment) -> Range<usize> {
+        if let Layer::Run(run) = &self.view.layers[segment.layer] {
+            return run.rows(series, &self.want.times);
+        }
+        let Some(block) = self.loaded_block(segment.layer) else { return 0..0 };
+        let position = segment.series_in_block;
+        let start = if position == 0 { 0 } else { block.ends[position - 1] as usize };
+        within(&block.times, start..block.ends[position] as usize, &self.want.times)
+    }
+
+    fn loaded_block(&self, layer: usize) -> Option<&BlockRows> {
+        self.loaded[layer].as_ref()?.block_rows.as_deref()
+    }
+
+    /// The times of all rows that are loaded from a layer.
+    fn loaded_times(&self, layer: usize) -> &[i64] {
+        match &self.view.layers[layer] {
+            Layer::Run(run) => &run.times,
+            Layer::Part(_) => self.loaded_block(layer).map_or(&[], |block| &block.times),
         }
     }
 
-    fn emit(
+    /// Passes loaded rows to `take` without copying them.
+    fn pass_on(
         &self,
         series: u32,
         layer: usize,
         rows: Range<usize>,
-        want: &Want<'_>,
-        open: &[Option<Open<'_>>],
         take: &mut Take<'_>,
     ) -> ControlFlow<()> {
-        let times = self.times(layer, open);
-        let Some(open) = &open[layer] else { return ControlFlow::Continue(()) };
-        in_wanted_order(open.slices_of(rows), want, |(slice, rows)| {
-            let cells = slice.cells.iter().map(|(index, cells)| (*index, &**cells));
-            let cells = by_field(cells, want);
+        let times = self.loaded_times(layer);
+        let Some(loaded) = &self.loaded[layer] else { return ControlFlow::Continue(()) };
+        in_wanted_order(loaded.slices_of(rows), self.want, |(slice, rows)| {
+            let present = slice.cells.iter().map(|(index, cells)| (*index, &**cells));
+            let cells = by_field(present, self.want);
             let times = &times[rows.clone()];
             take(series, &Piece { times, rows: slice.cells_of(&rows), cells: &cells, known: None })
         })
     }
 
-    /// Copies rows of a series. The columns are numbered as the requested fields, and `more` is a column that follows them.
-    fn copy(
+    /// Copies loaded rows into runs. Their columns are numbered by their position among the wanted
+    /// fields, and `arrivals` follows those.
+    fn copy_rows(
         &self,
         series: u32,
         layer: usize,
         rows: Range<usize>,
-        open: &[Option<Open<'_>>],
-        more: Option<(u32, &Cells)>,
+        arrivals: Option<&Cells>,
     ) -> Vec<Run> {
-        let times = self.times(layer, open);
-        let Some(open) = &open[layer] else { return Vec::new() };
+        let times = self.loaded_times(layer);
+        let Some(loaded) = &self.loaded[layer] else { return Vec::new() };
+        let arrival_index = self.want.fields.len() as u32;
+
         let mut runs = Vec::with_capacity(1);
-        for (slice, rows) in open.slices_of(rows) {
-            let own = slice.cells.iter();
-            let own = own.map(|(index, cells)| (*index, copy_of(cells, slice.cells_of(&rows))));
-            let more = more.map(|(index, cells)| (index, copy_of(cells, rows.clone())));
+        for (slice, rows) in loaded.slices_of(rows) {
+            let fields = slice
+                .cells
+                .iter()
+                .map(|(index, cells)| (*index, copy_of(cells, slice.cells_of(&rows))));
+            let arrivals = arrivals.map(|cells| (arrival_index, copy_of(cells, rows.clone())));
             runs.push(Run {
                 spans: vec![Span { series, start: 0, end: rows.len() as u32 }],
                 times: times[rows.clone()].to_vec(),
-                columns: own.chain(more).collect(),
+                columns: fields.chain(arrivals).collect(),
             });
         }
         runs
-    }
-
-    /// The row count and the statistics of all requested fields, for a block of one series that is within the range.
-    fn known(&self, segment: &Segment, want: &Want<'_>) -> Option<(usize, Vec<ColumnStats<'_>>)> {
-        let (Layer::Part(part), Some((block, _))) = (&self.layers[segment.layer], segment.block)
-        else {
-            return None;
-        };
-        let inside = want.times.contains(&segment.min) && want.times.contains(&segment.max);
-        if !inside || part.block_series(block).len() != 1 {
-            return None;
-        }
-        let nothing = ColumnStats { count: 0, least: None, most: None, sum: 0.0 };
-        let known = want.fields.iter().map(|field| {
-            let field = self.field(*field);
-            let [column] = field.columns[..] else { return None };
-            let is_stored = self.conversion(field, column).is_none();
-            is_stored.then(|| part.known(block, column).unwrap_or(nothing))
-        });
-        Some((part.block_len(block) as usize, known.collect::<Option<_>>()?))
     }
 }
 
@@ -253,14 +299,14 @@ fn by_field<'a>(
     present: impl Iterator<Item = (u32, &'a Cells)>,
     want: &Want<'_>,
 ) -> Vec<Option<&'a Cells>> {
-    let mut all = vec![None; want.fields.len()];
+    let mut by_field = vec![None; want.fields.len()];
     for (index, cells) in present {
         // The arrival numbers of a merge come after the fields.
-        if let Some(place) = all.get_mut(index as usize) {
-            *place = Some(cells);
+        if let Some(slot) = by_field.get_mut(index as usize) {
+            *slot = Some(cells);
         }
     }
-    all
+    by_field
 }
 
 /// Visits pieces that ascend in time, the newest first if that is wanted.
