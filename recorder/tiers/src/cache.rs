@@ -1,4 +1,8 @@
-//! A disk cache of block files rebuilt from objects, so that the next query need not fetch them again.
+//! A disk cache of the data files that were rebuilt from objects, so that the next query need not
+//! fetch them again.
+//!
+//! Several processes share it without a lock. A file's modification time says when it was last
+//! used.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -10,38 +14,49 @@ use tidewire_table::part::ReadAt;
 
 use crate::manifest::FOLDER;
 
-/// Beyond it, the least recently used files are evicted.
+/// Beyond this size, the least recently used files are evicted.
 const MAX_CACHE_BYTES: u64 = 2 << 30;
 
 /// The cache folder in a recording.
 #[derive(Clone, Debug)]
-pub struct Cache(PathBuf);
+pub struct FileCache {
+    folder: PathBuf,
+}
 
-/// A file that could not be written to the cache.
+/// A data file in memory, such as one that could not be written to the cache.
 #[derive(Debug)]
-pub struct Memory(pub Vec<u8>);
+pub struct MemoryFile(pub Vec<u8>);
 
-impl ReadAt for Memory {
+impl ReadAt for MemoryFile {
     fn size(&self) -> io::Result<u64> {
         Ok(self.0.len() as u64)
     }
 
     fn read_at(&self, into: &mut [u8], offset: u64) -> io::Result<()> {
         let start = usize::try_from(offset).unwrap_or(usize::MAX);
-        let own = start.checked_add(into.len()).and_then(|end| self.0.get(start..end));
-        into.copy_from_slice(own.ok_or(io::ErrorKind::UnexpectedEof)?);
+        let end = start.saturating_add(into.len());
+        let bytes = self.0.get(start..end).ok_or(io::ErrorKind::UnexpectedEof)?;
+        into.copy_from_slice(bytes);
         Ok(())
     }
 }
 
-impl Cache {
+/// A file of the cache. The least recently used one sorts first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct CachedFile {
+    last_used: SystemTime,
+    bytes: u64,
+    path: PathBuf,
+}
+
+impl FileCache {
     pub fn of(recording: &Path) -> Self {
-        Self(recording.join(FOLDER).join("cache"))
+        Self { folder: recording.join(FOLDER).join("cache") }
     }
 
     pub fn get(&self, name: &str) -> Option<Arc<dyn ReadAt>> {
-        let file = File::open(self.0.join(name)).ok()?;
-        // On a read-only disk nothing is evicted anyway.
+        let file = File::open(self.folder.join(name)).ok()?;
+        // This marks the file as used. It fails on a read-only disk, where nothing is evicted.
         let _ = file.set_modified(SystemTime::now());
         Some(Arc::new(file))
     }
@@ -51,45 +66,55 @@ impl Cache {
         match self.write(name, &bytes) {
             Ok(file) => Arc::new(file),
             Err(error) => {
-                tracing::debug!(%error, folder = %self.0.display(), "fetched data is not cached");
-                Arc::new(Memory(bytes))
+                tracing::debug!(%error, folder = %self.folder.display(), "fetched data is not cached");
+                Arc::new(MemoryFile(bytes))
             }
         }
     }
 
     fn write(&self, name: &str, bytes: &[u8]) -> io::Result<File> {
-        fs::create_dir_all(&self.0)?;
-        self.evict(bytes.len() as u64)?;
+        fs::create_dir_all(&self.folder)?;
+        self.make_room(bytes.len() as u64)?;
+
         // Another process may fetch the same at the same time.
-        let temporary = self.0.join(format!("{name}.{}.tmp", std::process::id()));
+        let temporary = self.folder.join(format!("{name}.{}.tmp", std::process::id()));
         let mut file = File::create(&temporary)?;
-        let path = self.0.join(name);
+        let path = self.folder.join(name);
         // IMPORTANT: a crash must not leave a partial file under the final name.
-        let written = file.write_all(bytes).and_then(|()| file.sync_data());
-        if let Err(error) = written.and_then(|()| fs::rename(&temporary, &path)) {
+        let written = file
+            .write_all(bytes)
+            .and_then(|()| file.sync_data())
+            .and_then(|()| fs::rename(&temporary, &path));
+        if let Err(error) = written {
             let _ = fs::remove_file(&temporary);
             return Err(error);
         }
         File::open(path)
     }
 
-    /// Evicts the least recently used files. Their current readers have them open.
-    fn evict(&self, bytes: u64) -> io::Result<()> {
+    /// Evicts the least recently used files until `new_bytes` fit. Their current readers have them
+    /// open, and can go on.
+    fn make_room(&self, new_bytes: u64) -> io::Result<()> {
         let mut files = Vec::new();
-        for file in fs::read_dir(&self.0)? {
+        for file in fs::read_dir(&self.folder)? {
             let file = file?;
             // Another process may have removed it.
             let Ok(meta) = file.metadata() else { continue };
-            files.push((meta.modified()?, meta.len(), file.path()));
+            files.push(CachedFile {
+                last_used: meta.modified()?,
+                bytes: meta.len(),
+                path: file.path(),
+            });
         }
         files.sort();
-        let mut taken = bytes + files.iter().map(|(_, bytes, _)| bytes).sum::<u64>();
-        for (_, bytes, path) in files {
-            if taken <= MAX_CACHE_BYTES {
+
+        let mut total = new_bytes + files.iter().map(|file| file.bytes).sum::<u64>();
+        for file in files {
+            if total <= MAX_CACHE_BYTES {
                 break;
             }
-            let _ = fs::remove_file(path);
-            taken -= bytes;
+            let _ = fs::remove_file(file.path);
+            total -= file.bytes;
         }
         Ok(())
     }

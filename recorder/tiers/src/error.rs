@@ -6,6 +6,9 @@ use std::path::{Path, PathBuf};
 use tidewire_store::StoreError;
 use tidewire_table::TableError;
 
+use crate::format::rows::RowsError;
+use crate::format::samples::SamplesError;
+
 /// Why data cannot be moved or fetched.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -27,21 +30,21 @@ pub enum TierError {
     Object {
         /// What was tried: `read`, `write`, `list` or `remove`.
         doing: &'static str,
-        /// Its address.
+        /// The object's address.
         object: String,
         what: String,
     },
     /// An object differs from what was written.
     #[error("{object} is damaged: {what}; restore it from a copy")]
     Damaged {
-        /// Its address.
+        /// The object's address.
         object: String,
         what: String,
     },
     /// An object does not read back as the same rows or samples. They stay in the recording.
     #[error("{object} does not read back as it was written: everything stays in the recording")]
     Differs {
-        /// Its address.
+        /// The object's address.
         object: String,
     },
     /// Some files still straddle the boundary of the volume.
@@ -49,7 +52,7 @@ pub enum TierError {
         "some files stay half in the volume up to {until}: look for damage with `tidewire verify`"
     )]
     Unready {
-        /// Where it ends, in UTC.
+        /// The day on which the volume ends, in UTC.
         until: String,
     },
     /// A file of rows cannot be read.
@@ -69,15 +72,37 @@ pub enum TierError {
 }
 
 impl TierError {
-    /// Whether an object is surely missing or damaged. After other errors it may be intact: archived, or unreachable.
+    /// Whether an object is surely missing or damaged. After other errors it may be intact:
+    /// archived, or unreachable.
     pub fn is_loss(&self) -> bool {
         match self {
+            // This variant is public and has only a text, so both sides share one constant.
             Self::Object { what, .. } => what == crate::storage::NOT_FOUND,
-            other => matches!(other, Self::Damaged { .. }),
+            Self::Damaged { .. } => true,
+            _ => false,
         }
     }
 
+    /// Adds the action and the path to an I/O error, for use with `map_err`.
     pub(crate) fn io(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
         move |source| Self::Io { doing, path: path.to_owned(), source }
+    }
+}
+
+impl From<RowsError> for TierError {
+    fn from(error: RowsError) -> Self {
+        match error {
+            RowsError::Table(error) => Self::Rows(error),
+            RowsError::Parquet(error) => Self::Parquet(error.to_string()),
+        }
+    }
+}
+
+impl From<SamplesError> for TierError {
+    fn from(error: SamplesError) -> Self {
+        match error {
+            SamplesError::Store(error) => Self::Store(error),
+            SamplesError::Parquet(error) => Self::Parquet(error.to_string()),
+        }
     }
 }

@@ -1,4 +1,8 @@
-//! Presents objects as block files, each fetched when a query first needs it.
+//! Presents Parquet objects as the store's data files, each fetched when a query first needs it.
+//!
+//! An object is downloaded, verified, converted back to a data file and cached on the disk. Reads
+//! of only that file's *head*, which is its header and its block directory, are answered from a
+//! copy in the recording and fetch nothing.
 
 use std::collections::HashMap;
 use std::io;
@@ -8,12 +12,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use parquet::errors::ParquetError;
 use tidewire_store::TopicMeta;
 use tidewire_store::volumes::{ReadAt, SamplePacker};
 
-use crate::cache::Cache;
+use crate::cache::FileCache;
 use crate::format::{rows, samples};
-use crate::heads::{self, Heads};
+use crate::heads::{FileIdentity, HeadsFile};
 use crate::manifest::{Manifest, Object};
 use crate::{ObjectStorage, TierError};
 
@@ -21,36 +26,47 @@ use crate::{ObjectStorage, TierError};
 #[derive(Debug)]
 pub struct Fetcher {
     dir: PathBuf,
-    cache: Cache,
-    /// Counts how often cached heads did not match their object.
-    pub stale: AtomicU64,
-    places: Mutex<HashMap<String, Arc<ObjectStorage>>>,
+    cache: FileCache,
+    /// Rises whenever the heads were found outdated and removed, so that readers reopen their
+    /// volumes.
+    pub heads_generation: AtomicU64,
+    /// The open stores, by address.
+    storages: Mutex<HashMap<String, Arc<ObjectStorage>>>,
 }
 
 impl Fetcher {
     pub fn of(recording: &Path) -> Self {
-        let (dir, cache) = (recording.to_owned(), Cache::of(recording));
-        Self { dir, cache, stale: AtomicU64::new(0), places: Mutex::default() }
+        Self {
+            dir: recording.to_owned(),
+            cache: FileCache::of(recording),
+            heads_generation: AtomicU64::new(0),
+            storages: Mutex::default(),
+        }
     }
 
     /// The object store at an address, opened once.
-    pub fn place(&self, address: &str) -> Result<Arc<ObjectStorage>, TierError> {
-        if let Some(place) = self.places.lock().get(address) {
-            return Ok(place.clone());
+    pub fn storage(&self, address: &str) -> Result<Arc<ObjectStorage>, TierError> {
+        if let Some(storage) = self.storages.lock().get(address) {
+            return Ok(storage.clone());
         }
-        let place = Arc::new(ObjectStorage::open(address)?);
-        Ok(self.places.lock().entry(address.to_owned()).or_insert(place).clone())
+        // The lock is not held while a store is opened. If two threads race, the first one's stays.
+        let storage = Arc::new(ObjectStorage::open(address)?);
+        Ok(self.storages.lock().entry(address.to_owned()).or_insert(storage).clone())
     }
 }
 
-/// An object that is read as a block file.
+/// An object that is read as a data file.
 #[derive(Debug)]
 pub struct RemoteObject {
     fetcher: Arc<Fetcher>,
+    /// The address of the object store.
     place: String,
+    /// The last journal sequence number of the object's volume, which the data file records.
     seq: u64,
     object: Object,
-    heads: Option<Arc<Heads>>,
+    /// The local file with this object's head, if there is one.
+    heads: Option<Arc<HeadsFile>>,
+    /// The data file, once it is fetched.
     file: Mutex<Option<Arc<dyn ReadAt>>>,
 }
 
@@ -59,11 +75,17 @@ impl RemoteObject {
         fetcher: Arc<Fetcher>,
         manifest: &Manifest,
         object: &Object,
-        heads: Option<Arc<Heads>>,
+        heads: Option<Arc<HeadsFile>>,
     ) -> Self {
-        let (place, seq) = (manifest.place.clone(), manifest.seq);
-        let heads = heads.filter(|_| object.head.size > 0);
-        Self { fetcher, place, seq, object: object.clone(), heads, file: Mutex::default() }
+        let has_head = object.head.size > 0;
+        Self {
+            fetcher,
+            place: manifest.place.clone(),
+            seq: manifest.seq,
+            object: object.clone(),
+            heads: if has_head { heads } else { None },
+            file: Mutex::default(),
+        }
     }
 
     /// Fetches the file on first use. Concurrent callers wait.
@@ -72,28 +94,40 @@ impl RemoteObject {
         if let Some(file) = &*file {
             return Ok(file.clone());
         }
-        let stem = Path::new(&self.object.name).file_stem().unwrap_or_default().to_string_lossy();
-        let ending = if self.object.item.samples { "tws" } else { "twp" };
-        let (cache, name) = (&self.fetcher.cache, format!("{stem}.{ending}"));
-        let encoded = match cache.get(&name) {
-            Some(known) => known,
+
+        let cache = &self.fetcher.cache;
+        let name = self.cache_name();
+        let rebuilt = match cache.get(&name) {
+            Some(cached) => cached,
             None => cache.put(&name, self.fetch()?),
         };
-        if let Some(heads) = &self.heads {
-            let (length, seal) =
-                heads::seal(&*encoded).map_err(|error| self.damaged(error.to_string()))?;
-            if !heads.fits(&self.object.head, length, seal) {
-                Heads::forget(&self.fetcher.dir);
-                self.fetcher.stale.fetch_add(1, Ordering::AcqRel);
-                let what = "another release of Tidewire has moved it, and this one has to index it again; retry the query";
-                return Err(TierError::Object {
-                    doing: "read",
-                    object: self.address(),
-                    what: what.to_owned(),
-                });
-            }
+        self.check_head(&*rebuilt)?;
+        *file = Some(rebuilt.clone());
+        Ok(rebuilt)
+    }
+
+    fn cache_name(&self) -> String {
+        let stem = Path::new(&self.object.name).file_stem().unwrap_or_default().to_string_lossy();
+        let extension = if self.object.item.samples { "tws" } else { "twp" };
+        format!("{stem}.{extension}")
+    }
+
+    /// Fails if the stored head describes another file than the rebuilt one.
+    ///
+    /// A release may convert an object differently than the one that moved it. The query has then
+    /// read a wrong directory and cannot go on. All heads are removed, so that its retry succeeds.
+    fn check_head(&self, rebuilt: &dyn ReadAt) -> Result<(), TierError> {
+        let Some(heads) = &self.heads else { return Ok(()) };
+        let identity =
+            FileIdentity::read(rebuilt).map_err(|error| self.damaged(error.to_string()))?;
+        if heads.describes(&self.object.head, &identity) {
+            return Ok(());
         }
-        Ok(file.insert(encoded).clone())
+
+        HeadsFile::remove_all(&self.fetcher.dir);
+        self.fetcher.heads_generation.fetch_add(1, Ordering::AcqRel);
+        let what = "another release of Tidewire has moved it, and this one has to index it again; retry the query";
+        Err(TierError::Object { doing: "read", object: self.address(), what: what.to_owned() })
     }
 
     fn address(&self) -> String {
@@ -105,15 +139,15 @@ impl RemoteObject {
     }
 
     fn fetch(&self) -> Result<Vec<u8>, TierError> {
-        let place = self.fetcher.place(&self.place)?;
-        let bytes = self.object.fetch(&place)?;
-        tracing::info!("fetched {}, {} bytes", place.of(&self.object.name), bytes.len());
+        let storage = self.fetcher.storage(&self.place)?;
+        let bytes = self.object.fetch(&storage)?;
+        tracing::info!("fetched {}, {} bytes", storage.of(&self.object.name), bytes.len());
         self.object.blocks(bytes, self.seq).map_err(|what| self.damaged(what))
     }
 }
 
 /// A failed fetch is not damage: the query fails, and can be retried.
-fn failed(error: TierError) -> io::Error {
+fn to_io_error(error: TierError) -> io::Error {
     match error {
         TierError::Damaged { .. } => io::Error::other(error),
         error => io::Error::new(io::ErrorKind::NotConnected, error),
@@ -125,7 +159,7 @@ impl ReadAt for RemoteObject {
         if self.heads.is_some() {
             return Ok(self.object.head.length);
         }
-        self.file().map_err(failed)?.size()
+        self.file().map_err(to_io_error)?.size()
     }
 
     fn read_at(&self, into: &mut [u8], offset: u64) -> io::Result<()> {
@@ -134,36 +168,45 @@ impl ReadAt for RemoteObject {
         {
             return Ok(());
         }
-        self.file().map_err(failed)?.read_at(into, offset)
+        self.file().map_err(to_io_error)?.read_at(into, offset)
     }
 }
 
 impl Object {
     /// Downloads the object, and verifies its length and checksum.
-    pub fn fetch(&self, place: &ObjectStorage) -> Result<Bytes, TierError> {
-        let bytes = place.get(&self.name)?;
-        let what = match (bytes.len() as u64, crc32fast::hash(&bytes)) {
-            (length, _) if length != self.item.bytes => "its length differs",
-            (_, crc) if crc != self.crc => "its checksum differs",
-            _ => return Ok(bytes),
+    pub fn fetch(&self, storage: &ObjectStorage) -> Result<Bytes, TierError> {
+        let bytes = storage.get(&self.name)?;
+        let what = if bytes.len() as u64 != self.item.bytes {
+            "its length differs"
+        } else if crc32fast::hash(&bytes) != self.crc {
+            "its checksum differs"
+        } else {
+            return Ok(bytes);
         };
-        Err(TierError::Damaged { object: place.of(&self.name), what: what.to_owned() })
+        Err(TierError::Damaged { object: storage.of(&self.name), what: what.to_owned() })
     }
 
-    /// Rebuilds the block file from the object's bytes.
+    /// Rebuilds the data file from the object's bytes. `seq` is that of the object's manifest.
     pub fn blocks(&self, bytes: Bytes, seq: u64) -> Result<Vec<u8>, String> {
-        if let Some(table) = self.item.tables.first() {
-            let encoded = rows::decode(bytes, &table.clone().into(), seq);
-            return encoded.map_err(|error| error.to_string());
-        }
-        // The head of an object that an earlier release has moved describes a file without lags.
+        let data_file = match self.table() {
+            Some(table) => rows::decode(bytes, &table, seq),
+            None => self.sample_file(bytes, seq),
+        };
+        data_file.map_err(|error| error.to_string())
+    }
+
+    fn sample_file(&self, bytes: Bytes, seq: u64) -> Result<Vec<u8>, ParquetError> {
+        // The file must match its head. If an earlier release has moved the object, that describes
+        // blocks that do not note how late their samples were received.
         let has_lag = self.head.received.is_some();
-        let begin = |meta: &TopicMeta| SamplePacker::new(meta, seq).with_reception_lag(has_lag);
-        let mut encoder = None;
-        let read = samples::decode(bytes, &mut |meta, sample| {
-            encoder.get_or_insert_with(|| begin(meta)).push(&sample);
-        });
-        let meta = read.map_err(|error| error.to_string())?;
-        Ok(encoder.unwrap_or_else(|| begin(&meta)).finish())
+        let new_packer =
+            |meta: &TopicMeta| SamplePacker::new(meta, seq).with_reception_lag(has_lag);
+
+        // The topic is stored in the object, so it is known only once decoding has begun.
+        let mut packer = None;
+        let meta = samples::decode(bytes, &mut |meta, sample| {
+            packer.get_or_insert_with(|| new_packer(meta)).push(&sample);
+        })?;
+        Ok(packer.unwrap_or_else(|| new_packer(&meta)).finish())
     }
 }

@@ -1,5 +1,14 @@
-//! The heads (header and block directory) of moved block files, kept in the recording, so that most queries about time
-//! ranges, counts and series need no fetch.
+//! Keeps the *heads* of moved data in the recording, so that most queries about time ranges, counts
+//! and series need no fetch.
+//!
+//! Queries read an object by converting it back to a data file. Its head is that file without the
+//! blocks. Each volume has a *heads file* with the heads of its objects, which is only a cache.
+//!
+//! ```text
+//! data file    header | blocks | directory | trailer
+//! head         header | directory | trailer
+//! heads file   head | head | ... | CRC-32 | magic
+//! ```
 
 use std::fs::{self, File};
 use std::io;
@@ -8,60 +17,68 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use tidewire_store::files::{OsFiles, replace};
+use tidewire_store::volumes::ReadAt;
 
-use crate::TierError;
 use crate::manifest::FOLDER;
+use crate::{TierError, local_files};
 
 /// Ends a heads file, after the CRC-32 of everything before it.
 const CHECKSUM_MAGIC: &[u8] = b"TWHEAD\r\n";
 
 /// Bytes in front of the first block.
 const HEADER_BYTES: usize = 16;
-/// The last bytes, which identify a directory: its offset, its length and its checksum.
-const FOOTER_BYTES: usize = 24;
 
-/// What is known of an object's block file without fetching it: above all, where its header and directory are in the heads file.
+// The trailer of either kind of data file begins with the directory's offset, as a u64.
+const ROW_TRAILER_BYTES: usize = 24;
+const SAMPLE_TRAILER_BYTES: usize = 32;
+/// So many bytes at the end of a data file include the length and the checksum of its directory.
+const IDENTIFYING_BYTES: usize = 24;
+
+/// What is known of an object's data file without fetching it: above all, where its header and
+/// directory are in the heads file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Head {
-    /// Length of the block file.
+    /// Length of the data file.
     pub length: u64,
-    /// The offset of its header. The directory follows.
+    /// The offset of the head in the heads file.
     pub at: u64,
-    /// The length of both.
+    /// The length of the head, or 0 if the heads file lacks it.
     pub size: u64,
-    /// The last reception time of its samples, in ns since the Unix epoch. Objects of rows and those of earlier releases have none.
+    /// The last reception time of its samples, in ns since the Unix epoch. Objects of rows and
+    /// those of earlier releases have none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub received: Option<i64>,
 }
 
 /// The heads file of a volume.
 #[derive(Debug)]
-pub struct Heads(File);
+pub struct HeadsFile(File);
 
-impl Heads {
+impl HeadsFile {
     fn path(dir: &Path, name: &str) -> PathBuf {
         dir.join(FOLDER).join(name)
     }
 
-    /// `None` if there is none: then reading metadata requires fetching the objects.
+    /// Opens a heads file of the recording `dir`. Without one, reading metadata requires fetching
+    /// the objects.
     pub fn open(dir: &Path, name: &str) -> Option<Self> {
         File::open(Self::path(dir, name)).ok().map(Self)
     }
 
     pub fn write(dir: &Path, name: &str, bytes: &[u8]) -> Result<(), TierError> {
         let path = Self::path(dir, name);
-        let sealed = [bytes, &crc32fast::hash(bytes).to_le_bytes(), CHECKSUM_MAGIC].concat();
-        replace(&OsFiles, &path, &sealed).map_err(TierError::io("write", &path))
+        let with_checksum = [bytes, &crc32fast::hash(bytes).to_le_bytes(), CHECKSUM_MAGIC].concat();
+        replace(&OsFiles, &path, &with_checksum).map_err(TierError::io("write", &path))
     }
 
     /// Verifies a heads file, if it has a checksum.
     pub fn check(dir: &Path, name: &str) -> Result<(), TierError> {
         let path = Self::path(dir, name);
-        let bytes = std::fs::read(&path).unwrap_or_default();
+        let bytes = fs::read(&path).unwrap_or_default();
         match bytes.strip_suffix(CHECKSUM_MAGIC).and_then(<[u8]>::split_last_chunk) {
             Some((heads, crc)) if crc32fast::hash(heads).to_le_bytes() != *crc => {
                 let what = "its checksum is wrong; it is only a cache, and can be removed";
-                Err(TierError::io("use", &path)(std::io::Error::other(what)))
+                Err(TierError::io("use", &path)(io::Error::other(what)))
             }
             _ => Ok(()),
         }
@@ -70,12 +87,13 @@ impl Heads {
     /// Removes a volume's heads files, except `kept`.
     pub fn remove(dir: &Path, volume: u64, kept: Option<&str>) {
         let prefix = format!("{volume}-");
-        each(dir, |name| name.starts_with(&prefix) && Some(name) != kept);
+        remove_matching(dir, |name| name.starts_with(&prefix) && Some(name) != kept);
     }
 
-    /// Removes those of all volumes: another release rebuilds different block files from the same objects.
-    pub fn forget(dir: &Path) {
-        each(dir, |_| true);
+    /// Removes the heads files of all volumes, for when this release rebuilds other data files than
+    /// they describe.
+    pub fn remove_all(dir: &Path) {
+        remove_matching(dir, |_| true);
     }
 
     pub fn read(&self, head: &Head) -> io::Result<Vec<u8>> {
@@ -84,49 +102,79 @@ impl Heads {
         Ok(bytes)
     }
 
-    /// Reads as from the block file. Returns `false` if the range needs the real file.
+    /// Reads the bytes at an `offset` of the data file. Returns `false` if they are not in its
+    /// head.
     pub fn read_at(&self, head: &Head, into: &mut [u8], offset: u64) -> io::Result<bool> {
-        let (begin, length) = (HEADER_BYTES as u64, into.len() as u64);
-        let end = head.length.saturating_sub(head.size.saturating_sub(begin));
-        let at = match offset {
-            _ if offset + length <= begin => offset,
-            _ if offset >= end && offset + length <= head.length => begin + offset - end,
-            _ => return Ok(false),
+        let header_len = HEADER_BYTES as u64;
+        let directory_and_trailer_len = head.size.saturating_sub(header_len);
+        let directory_start = head.length.saturating_sub(directory_and_trailer_len);
+
+        let end = offset + into.len() as u64;
+        let offset_in_head = if end <= header_len {
+            offset
+        } else if offset >= directory_start && end <= head.length {
+            header_len + offset - directory_start
+        } else {
+            return Ok(false);
         };
-        self.0.read_exact_at(into, head.at + at).map(|()| true)
+        self.0.read_exact_at(into, head.at + offset_in_head)?;
+        Ok(true)
     }
 
-    /// Whether a rebuilt block file has the recorded length and footer.
-    pub fn fits(&self, head: &Head, length: u64, seal: [u8; FOOTER_BYTES]) -> bool {
-        let mut own = [0; FOOTER_BYTES];
-        let at = (head.at + head.size).saturating_sub(FOOTER_BYTES as u64);
-        length == head.length && self.0.read_exact_at(&mut own, at).is_ok() && own == seal
+    /// Whether a head is that of a rebuilt data file.
+    pub fn describes(&self, head: &Head, file: &FileIdentity) -> bool {
+        if file.length != head.length {
+            return false;
+        }
+        let mut last_bytes = [0; IDENTIFYING_BYTES];
+        let offset = (head.at + head.size).saturating_sub(IDENTIFYING_BYTES as u64);
+        self.0.read_exact_at(&mut last_bytes, offset).is_ok() && last_bytes == file.last_bytes
     }
 }
 
-/// The length and footer of a block file, for [`Heads::fits`].
-pub fn seal(file: &dyn tidewire_store::volumes::ReadAt) -> io::Result<(u64, [u8; FOOTER_BYTES])> {
-    let (length, mut seal) = (file.size()?, [0; FOOTER_BYTES]);
-    file.read_at(&mut seal, length.saturating_sub(FOOTER_BYTES as u64))?;
-    Ok((length, seal))
+/// Enough of a data file to tell it from one with another directory.
+pub struct FileIdentity {
+    length: u64,
+    last_bytes: [u8; IDENTIFYING_BYTES],
 }
 
-/// Appends the header and the directory of a block file. `trailer` is the length of what follows its directory.
-pub fn add(heads: &mut Vec<u8>, blocks: &[u8], trailer: usize) -> Head {
-    let at = heads.len() as u64;
-    let place =
-        blocks.len().checked_sub(trailer).and_then(|at| blocks.get(at..)?.first_chunk::<8>());
-    let end = place.map_or(0, |place| u64::from_le_bytes(*place) as usize);
-    heads.extend_from_slice(blocks.get(..HEADER_BYTES).unwrap_or_default());
-    heads.extend_from_slice(blocks.get(end..).unwrap_or_default());
-    Head { length: blocks.len() as u64, at, size: heads.len() as u64 - at, received: None }
+impl FileIdentity {
+    pub fn read(file: &dyn ReadAt) -> io::Result<Self> {
+        let length = file.size()?;
+        let mut last_bytes = [0; IDENTIFYING_BYTES];
+        file.read_at(&mut last_bytes, length.saturating_sub(IDENTIFYING_BYTES as u64))?;
+        Ok(Self { length, last_bytes })
+    }
 }
 
-fn each(dir: &Path, goes: impl Fn(&str) -> bool) {
-    for file in fs::read_dir(dir.join(FOLDER)).into_iter().flatten().flatten() {
-        let name = file.file_name();
-        let own = name.to_str().filter(|name| name.ends_with(".heads"));
-        if own.is_some_and(&goes) {
+/// Appends the head of a data file to the content of a heads file, and returns where it is.
+pub fn append(heads: &mut Vec<u8>, data_file: &[u8], has_samples: bool) -> Head {
+    let trailer_len = if has_samples { SAMPLE_TRAILER_BYTES } else { ROW_TRAILER_BYTES };
+    let directory_start = directory_offset(data_file, trailer_len).unwrap_or(0);
+
+    let start = heads.len() as u64;
+    heads.extend_from_slice(data_file.get(..HEADER_BYTES).unwrap_or_default());
+    heads.extend_from_slice(data_file.get(directory_start..).unwrap_or_default());
+    Head {
+        length: data_file.len() as u64,
+        at: start,
+        size: heads.len() as u64 - start,
+        received: None,
+    }
+}
+
+fn directory_offset(data_file: &[u8], trailer_len: usize) -> Option<usize> {
+    let trailer_start = data_file.len().checked_sub(trailer_len)?;
+    let offset = data_file[trailer_start..].first_chunk()?;
+    Some(u64::from_le_bytes(*offset) as usize)
+}
+
+fn remove_matching(dir: &Path, matches: impl Fn(&str) -> bool) {
+    for file in local_files::readable_entries(dir) {
+        if let Some(name) = file.file_name().to_str()
+            && name.ends_with(".heads")
+            && matches(name)
+        {
             // A leftover only costs a little disk space.
             let _ = fs::remove_file(file.path());
         }

@@ -1,11 +1,18 @@
-//! Tiered storage: old rows and samples of a recording as Parquet in an object store, which is a folder or a bucket.
+//! Tiered storage: old rows and samples of a recording as Parquet in an object store, which is a
+//! folder or a bucket.
 //!
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
-//! A recording has [volumes](tidewire_store::volumes). [`offload`] writes one as objects, reads them back, compares,
-//! and only then deletes the local files. [`Mover`] does that in the background. For readers, `reader` and `fetch` rebuild
-//! a block file from an object when a query needs it, and cache it. Start at `offload.rs`; `format` defines the objects'
-//! format, and the user manual is `docs/guides/tiers.md`.
+//! A recording divides its old data into [volumes](tidewire_store::volumes). [`offload`] writes a
+//! volume as objects, reads them back, compares, and only then deletes the local files. A
+//! [`Manifest`] lists the objects of each volume. [`Mover`] moves and expires data in the
+//! background.
+//!
+//! Queries read only *data files*, which have the store's own format. So `reader` and `fetch`
+//! rebuild a data file from an object when a query needs it, and cache it.
+//!
+//! Start at `offload.rs`. `format` defines the objects' format, and the user manual is
+//! `docs/guides/tiers.md`.
 //!
 //! ```
 //! use std::sync::Arc;
@@ -37,10 +44,12 @@
 mod cache;
 mod deprecated;
 mod error;
+mod expiry;
 mod fetch;
 mod format;
 mod heads;
 mod intent_log;
+mod local_files;
 pub mod manifest;
 mod mover;
 mod offload;
@@ -58,8 +67,9 @@ mod verify;
 #[allow(deprecated)]
 pub use deprecated::*;
 pub use error::TierError;
+pub use expiry::expire;
 pub use manifest::{Manifest, Object};
-pub use mover::{Mover, TieringPolicy, expire};
+pub use mover::{Mover, TieringPolicy};
 pub use offload::{Moved, offload};
 pub use owner::adopt;
 pub use reader::{install, remote_volumes};

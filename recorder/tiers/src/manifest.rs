@@ -1,19 +1,26 @@
 //! The manifest of a moved volume: its objects, and what is in each.
+//!
+//! A *volume* is a share of a recording's old data that is moved as a whole. Its manifest is the
+//! file `tiers/VOLUME.json` in the recording, whose folder is `dir` throughout.
 
 use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use tidewire_store::files::{OsFiles, make_root, replace};
-use tidewire_store::json;
 use tidewire_store::volumes::{Content, Item};
+use tidewire_store::{TableName, json};
 
 use crate::heads::Head;
-use crate::{TierError, replica};
+use crate::{TierError, local_files, replica};
 
-/// Folder inside a recording.
+/// The folder in a recording that has the manifests and all other files about its tier.
 pub const FOLDER: &str = "tiers";
+
+pub(crate) const MANIFEST_EXTENSION: &str = "json";
+
+/// The only version of manifests and objects so far.
+pub(crate) const FORMAT: u32 = 1;
 
 /// The objects of a volume. It is stored in the recording, and as the volume's last object.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -28,7 +35,7 @@ pub struct Manifest {
     pub seq: u64,
     /// The manifest's own object name.
     pub name: String,
-    /// The recording's file with the heads of the objects.
+    /// The name of the local file with the objects' *heads*: what a query can know without a fetch.
     pub heads: String,
     pub objects: Vec<Object>,
 }
@@ -41,26 +48,43 @@ pub struct Object {
     pub crc: u32,
     /// The position of its head in the heads file.
     pub head: Head,
-    /// What is in it.
+    /// The table or topic, the time range and the size.
     #[serde(flatten)]
     pub item: Item,
 }
 
+/// An object of any store.
+#[derive(PartialEq, Eq)]
+pub(crate) struct ObjectAddress {
+    /// The address of the object store.
+    pub place: String,
+    pub name: String,
+}
+
 impl Object {
-    /// The name of its table or topic.
+    /// The name of the object's table or topic.
     pub fn title(&self) -> String {
-        match (self.item.topics.first(), self.item.tables.first()) {
-            (Some((_, topic)), _) => topic.name.clone(),
-            (None, Some(table)) => tidewire_store::TableName::from(table.clone()).to_string(),
-            (None, None) => String::new(),
+        if let Some((_, topic)) = self.item.topics.first() {
+            return topic.name.clone();
         }
+        self.table().map(|table| table.to_string()).unwrap_or_default()
+    }
+
+    /// The object's table, or `None` if it has samples.
+    pub(crate) fn table(&self) -> Option<TableName> {
+        self.item.tables.first().cloned().map(TableName::from)
+    }
+
+    /// The folder of the object's table or topic, such as `table=tide`.
+    pub(crate) fn folder(&self) -> &str {
+        self.name.split('/').next().unwrap_or_default()
     }
 }
 
 impl Manifest {
     /// The path of a volume's manifest in a recording.
     pub fn path(dir: &Path, volume: u64) -> PathBuf {
-        dir.join(FOLDER).join(format!("{volume}.json"))
+        dir.join(FOLDER).join(format!("{volume}.{MANIFEST_EXTENSION}"))
     }
 
     /// Reads a volume's manifest, if it has one.
@@ -75,67 +99,78 @@ impl Manifest {
             |what: String| TierError::Damaged { object: path.display().to_string(), what };
         let manifest: Self = json::decode(&bytes).map_err(damaged)?;
         match manifest.format {
-            1 => Ok(Some(manifest)),
+            FORMAT => Ok(Some(manifest)),
             other => Err(damaged(format!("its version {other} was written by a newer Tidewire"))),
         }
     }
 
     /// All manifests of a recording, oldest first.
     pub fn all(dir: &Path) -> Result<Vec<Self>, TierError> {
-        let mut volumes = numbers(dir, "json")?;
+        let mut volumes = numbers(dir, MANIFEST_EXTENSION)?;
         volumes.sort_unstable();
-        let all = volumes.into_iter().filter_map(|volume| Self::read(dir, volume).transpose());
-        all.collect()
+        volumes.into_iter().filter_map(|volume| Self::read(dir, volume).transpose()).collect()
     }
 
-    /// Writes it into a recording.
+    /// Writes the manifest into a recording, atomically.
     pub fn write(&self, dir: &Path) -> Result<(), TierError> {
-        let path = Self::path(dir, self.volume);
-        let written = make_root(&OsFiles, &dir.join(FOLDER))
-            .and_then(|()| replace(&OsFiles, &path, &self.bytes()));
-        written.map_err(TierError::io("write", &path))
+        local_files::write(dir, &Self::path(dir, self.volume), &self.bytes())
     }
 
-    /// Removes a volume's manifest from a recording.
+    /// Removes a volume's manifest from a recording, and then any marker that it is outdated.
     pub fn remove(dir: &Path, volume: u64) -> Result<(), TierError> {
-        let path = Self::path(dir, volume);
-        match fs::remove_file(&path) {
-            Err(error) if error.kind() != ErrorKind::NotFound => {
-                Err(TierError::io("remove", &path)(error))
-            }
-            _ if replica::is_outdated(dir, volume) => replica::unmark(dir, volume),
-            _ => Ok(()),
+        local_files::remove(&Self::path(dir, volume))?;
+        if replica::is_outdated(dir, volume) {
+            replica::unmark_outdated(dir, volume)?;
         }
+        Ok(())
     }
 
+    /// The manifest as JSON with a checksum.
     pub fn bytes(&self) -> Vec<u8> {
         json::encode(self)
     }
 
-    /// What the volume has.
+    /// The time range and the totals of all objects.
     pub fn content(&self) -> Content {
-        self.objects.iter().fold(Content::default(), |all, Object { item, .. }| Content {
-            first: all.first.min(item.first),
-            last: all.last.max(item.last),
-            rows: all.rows + if item.samples { 0 } else { item.rows },
-            samples: all.samples + if item.samples { item.rows } else { 0 },
-            bytes: all.bytes + item.bytes,
-        })
+        let mut content = Content::default();
+        for Object { item, .. } in &self.objects {
+            content.first = content.first.min(item.first);
+            content.last = content.last.max(item.last);
+            content.bytes += item.bytes;
+            if item.samples {
+                content.samples += item.rows;
+            } else {
+                content.rows += item.rows;
+            }
+        }
+        content
+    }
+
+    /// The names of all that the volume has in the object store. The manifest's own comes last.
+    pub(crate) fn object_names(&self) -> impl Iterator<Item = &str> {
+        self.objects.iter().map(|object| &*object.name).chain([&*self.name])
+    }
+
+    pub(crate) fn lists(&self, object: &ObjectAddress) -> bool {
+        self.place == object.place && self.object_names().any(|name| name == object.name)
     }
 }
 
 /// The numbers of the volumes that have a file with this extension.
-pub fn numbers(dir: &Path, ending: &str) -> Result<Vec<u64>, TierError> {
+pub fn numbers(dir: &Path, extension: &str) -> Result<Vec<u64>, TierError> {
     let folder = dir.join(FOLDER);
     let files = match fs::read_dir(&folder) {
         Ok(files) => files,
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
         Err(error) => return Err(TierError::io("list", &folder)(error)),
     };
-    let number = |file: std::io::Result<fs::DirEntry>| {
-        let path = file.ok()?.path();
-        let fits = path.extension().is_some_and(|own| own == ending);
-        path.file_stem().filter(|_| fits)?.to_str()?.parse().ok()
-    };
-    Ok(files.filter_map(number).collect())
+    let paths = files.filter_map(Result::ok).map(|file| file.path());
+    Ok(paths.filter_map(|path| volume_number(&path, extension)).collect())
+}
+
+fn volume_number(path: &Path, extension: &str) -> Option<u64> {
+    if path.extension()? != extension {
+        return None;
+    }
+    path.file_stem()?.to_str()?.parse().ok()
 }

@@ -1,28 +1,33 @@
-//! Background tiering and expiry while a recording is written.
+//! The background thread that looks after the tier while a recording is written.
+//!
+//! Each *scan* expires old objects, moves the data that has become old enough, and checks that one
+//! object can still be read. A scan that fails is simply repeated by the next.
 
-use std::cell::LazyCell;
-use std::collections::HashSet;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use tidewire_store::Store;
 use tidewire_store::activity::Work;
-use tidewire_store::rollups::Expiring;
-use tidewire_store::volumes::{Content, Volume};
-use tidewire_store::{Store, StoreReader, TableName};
 use tidewire_text::duration::{saturating_nanos, system_time_ns};
 
-use crate::manifest::{Manifest, Object};
-use crate::offload::{offload, sweep};
+use crate::expiry::expire;
+use crate::offload::{Moved, offload, sweep};
 use crate::patrol::Patrol;
-use crate::reader::Tiers;
-use crate::upload::DAY;
-use crate::{ObjectStorage, TierError, remove, replica};
+use crate::storage::cancel_on;
+use crate::upload::DAY_NS;
+use crate::{ObjectStorage, TierError};
 
-const SCAN_INTERVAL: Duration = Duration::from_secs(60);
-const FIRST_SCAN_DELAY: Duration = Duration::from_millis(100);
+/// Scans come this often within [`TieringPolicy::after`], as far as the next two limits allow.
+const SCANS_PER_AGE: u32 = 8;
+const MIN_SCAN_INTERVAL: Duration = Duration::from_millis(100);
+const MAX_SCAN_INTERVAL: Duration = Duration::from_secs(60);
+
+const HOUR_NS: i64 = DAY_NS / 24;
+const SECOND_NS: i64 = 1_000_000_000;
 
 /// Where old rows and samples are moved, and when.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,150 +41,124 @@ pub struct TieringPolicy {
 /// A background thread that moves old data and expires objects, until this is dropped.
 #[derive(Debug)]
 pub struct Mover {
-    /// To stop the thread, this is set and `stop` is dropped.
-    ended: Arc<AtomicBool>,
+    /// Setting this interrupts a scan.
+    cancelled: Arc<AtomicBool>,
+    /// Dropping this wakes the thread between scans, and ends it.
     stop: Option<Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Mover {
-    /// Starts the thread. Without `tiering` nothing is moved, but objects moved earlier still expire.
+    /// Starts the thread. Without `tiering` nothing is moved, but objects moved earlier still
+    /// expire.
     ///
     /// # Errors
     /// The object store's address is invalid, or the thread cannot be spawned.
     pub fn start(store: Arc<Store>, tiering: Option<TieringPolicy>) -> Result<Self, TierError> {
-        let place = tiering.as_ref().map(|tiering| ObjectStorage::open(&tiering.to)).transpose()?;
-        let after = tiering.map_or(Duration::MAX, |tiering| tiering.after);
-        let pause = SCAN_INTERVAL.min(after / 8).max(FIRST_SCAN_DELAY);
-        let (stop, stopped) = channel();
-        let ended = Arc::new(AtomicBool::new(false));
-        let is_ended = ended.clone();
-        let run = move || {
-            crate::storage::cancel_on(is_ended.clone());
-            let (mut progress, mut wait) = (String::new(), FIRST_SCAN_DELAY);
-            let mut patrol = Patrol::default();
-            while stopped.recv_timeout(wait) == Err(RecvTimeoutError::Timeout) {
-                wait = pause;
-                let turn =
-                    run_once(&store, place.as_ref(), after, &|| is_ended.load(Ordering::Relaxed));
-                let why = match turn.and_then(|()| patrol.check_next(&store)) {
-                    Ok(()) | Err(TierError::Ended) => String::new(),
-                    Err(_) if is_ended.load(Ordering::Relaxed) => String::new(),
-                    Err(error) => error.to_string(),
-                };
-                store
-                    .activity()
-                    .note_outcome(Work::TierMove, Some(&why).filter(|why| !why.is_empty()));
-                if why != progress && !why.is_empty() {
-                    tracing::warn!("old rows and samples stay here for now: {why}");
-                }
-                progress = why;
-            }
+        let storage =
+            tiering.as_ref().map(|tiering| ObjectStorage::open(&tiering.to)).transpose()?;
+        let cancelled = Arc::new(AtomicBool::new(false));
+        let scanner = TierScanner {
+            store,
+            storage,
+            min_age: tiering.map_or(Duration::MAX, |tiering| tiering.after),
+            cancelled: cancelled.clone(),
+            patrol: Patrol::default(),
         };
-        let thread = std::thread::Builder::new().name("tiers".into()).spawn(run);
-        let thread =
-            thread.map_err(TierError::io("start a thread for", std::path::Path::new("tiers")))?;
-        Ok(Self { ended, stop: Some(stop), thread: Some(thread) })
+
+        let (stop, stopped) = channel();
+        let thread = std::thread::Builder::new()
+            .name("tiers".into())
+            .spawn(move || scanner.run(&stopped))
+            .map_err(TierError::io("start a thread for", Path::new("tiers")))?;
+        Ok(Self { cancelled, stop: Some(stop), thread: Some(thread) })
     }
 }
 
 impl Drop for Mover {
     fn drop(&mut self) {
-        self.ended.store(true, Ordering::Relaxed);
+        self.cancelled.store(true, Ordering::Relaxed);
         drop(self.stop.take());
-        // It only ends early by a panic, which is already logged.
-        self.thread.take().map(JoinHandle::join);
-    }
-}
-
-fn run_once(
-    store: &Store,
-    place: Option<&ObjectStorage>,
-    after: Duration,
-    ended: &dyn Fn() -> bool,
-) -> Result<(), TierError> {
-    expire(store)?;
-    let Some(place) = place else { return sweep(store) };
-    let until = system_time_ns().saturating_sub(saturating_nanos(after));
-    // Whole days give few large objects. A shorter `after` gives smaller ones.
-    let step = [DAY, DAY / 24]
-        .into_iter()
-        .find(|step| saturating_nanos(after) >= 2 * step)
-        .unwrap_or(1_000_000_000);
-    let began = Instant::now();
-    let moved =
-        offload(store, place, until.div_euclid(step).saturating_mul(step), ended, &mut |_| {})?;
-    if moved.objects > 0 {
-        let (rows, samples, to) = (moved.rows, moved.samples, place.address());
-        let subject = format_args!("{rows} rows and {samples} samples are in {to} now");
-        store.activity().report(Work::TierMove, began, moved.bytes, subject);
-    }
-    // Queries need the store also while there is nothing to move.
-    place.probe()
-}
-
-/// Whether an object has the last sample of a collection point. Without a reader that cannot be ruled out.
-fn has_last_sample(object: &Object, reader: Option<&StoreReader>) -> bool {
-    let has_later = |point: &String, time: i64| {
-        let (points, start) = (std::slice::from_ref(point), time.saturating_add(1));
-        let later = reader?.merged_at(&[object.title()], Some(points), Some(start), None);
-        later.ok()?.next()?.ok()
-    };
-    object.item.series.iter().any(|series| has_later(&series.point, series.last).is_none())
-}
-
-/// Removes objects that are wholly expired and rolled up. Those with the last sample of a latched topic stay.
-///
-/// # Errors
-/// The object store is unreachable, or writing to the disk fails.
-pub fn expire(store: &Store) -> Result<(), TierError> {
-    let volumes = store.volumes().into_iter().map(|own| own.volume);
-    // After a snapshot the content is that of another replica, where more may have expired.
-    let has_data = |content: Content| content.rows + content.samples > 0 || store.is_replicated();
-    let away = volumes.filter(|it| it.away.is_some_and(has_data));
-    let away = away.filter(|it| !replica::is_outdated(store.dir(), it.id));
-    let topics = store.topics_from(0);
-    let latched: HashSet<&str> =
-        topics.iter().filter(|it| it.is_latched()).map(|it| &*it.name).collect();
-    for Volume { id, seq, .. } in away {
-        // Other recorders of a cluster may have it.
-        let Some(manifest) = Manifest::read(store.dir(), id)? else { continue };
-        let old = |object: &Object| {
-            let (table, is_topic, before) =
-                match object.item.tables.first().cloned().map(TableName::from) {
-                    Some(table) => (table.clone(), false, store.table_expired_before(&table)),
-                    None => (
-                        TableName::new(object.title()),
-                        true,
-                        store.expired_before(&object.title()),
-                    ),
-                };
-            let times = object.item.first..object.item.last.saturating_add(1);
-            let date = object.item.last.max(object.head.received.unwrap_or(i64::MIN));
-            (date < before).then_some(Expiring { table, is_topic, times, seq })
-        };
-        let reader =
-            LazyCell::new(|| StoreReader::open_among(store.dir(), store.replicator()).ok());
-        let is_state = |object: &Object| {
-            latched.contains(&*object.title()) && has_last_sample(object, reader.as_ref())
-        };
-        let expired = manifest.objects.iter().filter(|it| old(it).is_some() && !is_state(it));
-        let expired: HashSet<&String> = expired.map(|object| &object.name).collect();
-        drop(reader);
-        if expired.is_empty() {
-            continue;
+        if let Some(thread) = self.thread.take() {
+            // The only error is a panic, which is already logged.
+            let _ = thread.join();
         }
-        let tiers = Tiers::of(store.dir());
-        store.prune_volume(id, || {
-            let mut released = HashSet::new();
-            for object in tiers.manifest(id)?.objects.iter().filter(|it| expired.contains(&it.name))
-            {
-                if old(object).map_or(Ok(false), |rows| store.release(&[rows]))? {
-                    released.insert(object.name.clone());
-                }
-            }
-            remove::objects(&tiers, id, |object| released.contains(&object.name))
-        })?;
     }
-    Ok(())
+}
+
+/// The state of the thread.
+struct TierScanner {
+    store: Arc<Store>,
+    /// Where data is moved, if any is.
+    storage: Option<ObjectStorage>,
+    min_age: Duration,
+    cancelled: Arc<AtomicBool>,
+    patrol: Patrol,
+}
+
+impl TierScanner {
+    fn run(mut self, stopped: &Receiver<()>) {
+        cancel_on(self.cancelled.clone());
+        let interval = (self.min_age / SCANS_PER_AGE).clamp(MIN_SCAN_INTERVAL, MAX_SCAN_INTERVAL);
+        // The first scan comes soon after the start.
+        let mut delay = MIN_SCAN_INTERVAL;
+        let mut last_failure = None;
+        while stopped.recv_timeout(delay) == Err(RecvTimeoutError::Timeout) {
+            delay = interval;
+            let failure = match self.scan() {
+                Ok(()) | Err(TierError::Ended) => None,
+                // A cancelled request fails like any other.
+                Err(_) if self.is_cancelled() => None,
+                Err(error) => Some(error.to_string()),
+            };
+            self.store.activity().note_outcome(Work::TierMove, failure.as_ref());
+
+            // A failure that lasts is logged once.
+            if let Some(why) = &failure
+                && failure != last_failure
+            {
+                tracing::warn!("old rows and samples stay here for now: {why}");
+            }
+            last_failure = failure;
+        }
+    }
+
+    fn is_cancelled(&self) -> bool {
+        self.cancelled.load(Ordering::Relaxed)
+    }
+
+    fn scan(&mut self) -> Result<(), TierError> {
+        expire(&self.store)?;
+        match &self.storage {
+            Some(storage) => self.move_old_data(storage)?,
+            // A move begins by removing leftovers. Those of earlier moves must go without one too.
+            None => sweep(&self.store)?,
+        }
+        self.patrol.check_next(&self.store)
+    }
+
+    fn move_old_data(&self, storage: &ObjectStorage) -> Result<(), TierError> {
+        let until = move_boundary(self.min_age);
+        let began = Instant::now();
+        let moved = offload(&self.store, storage, until, &|| self.is_cancelled(), &mut |_| {})?;
+        if moved.objects > 0 {
+            let Moved { rows, samples, bytes, .. } = moved;
+            let address = storage.address();
+            let subject = format_args!("{rows} rows and {samples} samples are in {address} now");
+            self.store.activity().report(Work::TierMove, began, bytes, subject);
+        }
+        // Queries need the object store also while there is nothing to move.
+        storage.probe()
+    }
+}
+
+/// The time before which data is moved now, in ns since the Unix epoch.
+///
+/// It is rounded down, because whole days give few large objects. If that would add more than half
+/// to `min_age`, whole hours or seconds are moved instead.
+fn move_boundary(min_age: Duration) -> i64 {
+    let age_ns = saturating_nanos(min_age);
+    let step = [DAY_NS, HOUR_NS].into_iter().find(|step| age_ns >= 2 * step).unwrap_or(SECOND_NS);
+    let exact = system_time_ns().saturating_sub(age_ns);
+    exact.div_euclid(step).saturating_mul(step)
 }

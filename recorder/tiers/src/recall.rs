@@ -1,43 +1,54 @@
-//! Recalls moved data from the object store into the recording.
-
-use std::sync::Arc;
+//! Recalls moved data from the object store into the recording, one volume at a time.
+//!
+//! A volume's objects are deleted only once the volume is local again.
 
 use tidewire_store::Store;
+use tidewire_store::volumes::RemoteFiles;
 
 use crate::offload::{Moved, discard, sweep};
 use crate::reader::Tiers;
 use crate::upload::date;
 use crate::{TierError, replica};
 
-/// Brings back all moved data, newest first, and then removes the objects. `progress` is called after each volume.
+/// Brings back all moved data, newest first, and then removes the objects. `progress` is called
+/// after each volume.
 ///
 /// # Errors
-/// The object store is unreachable, or writing to the disk fails. What is not back by then stays where it is.
+/// The object store is unreachable, or writing to the disk fails. What is not back by then stays
+/// where it is.
 pub fn recall(store: &Store, progress: &mut dyn FnMut(&Moved)) -> Result<Moved, TierError> {
     sweep(store)?;
-    let (tiers, mut moved): (Arc<Tiers>, _) = (Tiers::of(store.dir()), Moved::default());
-    for own in store.volumes().into_iter().rev() {
-        let Some(content) = own.volume.away.filter(|own| own.rows + own.samples > 0) else {
-            continue;
-        };
-        let id = own.volume.id;
-        if replica::is_elsewhere(store.dir(), id) {
+    let tiers = Tiers::of(store.dir());
+    let mut moved = Moved::default();
+    for state in store.volumes().into_iter().rev() {
+        let id = state.volume.id;
+        let Some(content) = state.volume.away else { continue };
+        if content.rows + content.samples == 0 || replica::is_elsewhere(store.dir(), id) {
             continue;
         }
-        loop {
-            let changed = store.changed();
-            let loans = tiers.loans(id)?;
-            if store.restore_volume(id, &loans, changed)? {
-                moved.objects += loans.len() as u64;
-                moved.bytes += loans.iter().map(|loan| loan.item.bytes).sum::<u64>();
-                break;
-            }
+
+        for file in restore(store, &tiers, id)?.iter() {
+            moved.objects += 1;
+            moved.bytes += file.item.bytes;
         }
         discard(&tiers, id)?;
+
         moved.rows += content.rows;
         moved.samples += content.samples;
         moved.day = date(content.first);
         progress(&moved);
     }
     Ok(moved)
+}
+
+/// Makes a volume local again, and returns the files that were copied.
+fn restore(store: &Store, tiers: &Tiers, volume: u64) -> Result<RemoteFiles, TierError> {
+    // The store refuses a copy if data has changed since the files were listed, as by a deletion.
+    loop {
+        let change_count = store.changed();
+        let files = tiers.files(volume)?;
+        if store.restore_volume(volume, &files, change_count)? {
+            return Ok(files);
+        }
+    }
 }

@@ -1,20 +1,25 @@
 //! The tier of a cluster's recorder, which has copies of some volumes only.
 //!
-//! A copy that may have missed a deletion is marked as outdated, until the copy of another replica has replaced it.
+//! A copy that may have missed a deletion is marked as *outdated* and is not read, until the copy
+//! of another replica has replaced it. The marker is an empty file beside the volume's manifest.
+//! `dir` is the recording's folder throughout.
 
 use std::fs;
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use tidewire_store::files::{Files, OsFiles, replace};
 
 use crate::TierError;
+use crate::local_files::ignore_not_found;
 use crate::manifest::{FOLDER, Manifest};
 
+pub const MARKER_EXTENSION: &str = "outdated";
+
 fn marker(dir: &Path, volume: u64) -> PathBuf {
-    dir.join(FOLDER).join(format!("{volume}.outdated"))
+    dir.join(FOLDER).join(format!("{volume}.{MARKER_EXTENSION}"))
 }
 
+/// Whether the recording belongs to a cluster.
 pub fn is_member(dir: &Path) -> bool {
     dir.join("cluster/node.json").exists()
 }
@@ -38,13 +43,10 @@ pub fn mark_outdated(dir: &Path, volume: u64) -> Result<(), TierError> {
     replace(&OsFiles, &path, b"").map_err(TierError::io("write", &path))
 }
 
-pub fn unmark(dir: &Path, volume: u64) -> Result<(), TierError> {
-    let (path, folder) = (marker(dir, volume), dir.join(FOLDER));
-    // IMPORTANT: if the manifest was removed, it must not reappear without its marker.
-    match OsFiles.sync_dir(&folder).and_then(|()| fs::remove_file(&path)) {
-        Err(error) if error.kind() != ErrorKind::NotFound => {
-            Err(TierError::io("remove", &path)(error))
-        }
-        _ => Ok(()),
-    }
+pub fn unmark_outdated(dir: &Path, volume: u64) -> Result<(), TierError> {
+    let path = marker(dir, volume);
+    // IMPORTANT: the folder is synced first. If the manifest was removed, a crash must not bring it
+    // back without its marker.
+    let removed = OsFiles.sync_dir(&dir.join(FOLDER)).and_then(|()| fs::remove_file(&path));
+    ignore_not_found(removed).map_err(TierError::io("remove", &path))
 }

@@ -1,5 +1,11 @@
 //! Uploads the objects of a volume, and verifies each by reading it back.
+//!
+//! Each object is downloaded again, decoded, and compared with a fingerprint of the original. It is
+//! also converted to the data file that a query would get. That file's *head*, which is its header
+//! and directory, is kept for the recording. No reader knows of the objects until
+//! [`Upload::finish`] writes the manifest.
 
+use std::error::Error;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -9,152 +15,182 @@ use rand::random;
 use tidewire_store::volumes::{Item, TopicName};
 use tidewire_store::{PartitionBy, TableName, TopicMeta};
 
-use crate::cache::Memory;
-use crate::format::{rows, samples};
-use crate::heads::{self, Head, Heads};
+use crate::cache::MemoryFile;
+use crate::format::{SampleFingerprint, rows, samples};
+use crate::heads::{self, Head, HeadsFile};
 use crate::intent_log::IntentLog;
-use crate::manifest::{Manifest, Object};
+use crate::manifest::{FORMAT, Manifest, Object};
 use crate::owner::Owner;
 use crate::{ObjectStorage, TierError, schema_object};
 
 /// A day in ns. No object spans two days.
-pub const DAY: i64 = 86_400_000_000_000;
+pub const DAY_NS: i64 = 86_400_000_000_000;
 
 /// Objects of one volume that are being written.
 #[derive(Debug)]
 pub struct Upload<'a> {
+    /// The recording's folder.
     dir: &'a Path,
-    place: &'a ObjectStorage,
+    storage: &'a ObjectStorage,
     intent_log: IntentLog,
-    /// The prefix of their names. Each attempt has a new one, so that nothing is ever overwritten.
+    /// The prefix of the objects' file names. Each attempt has a new one, so that nothing is ever
+    /// overwritten.
     stem: String,
     volume: u64,
+    /// The last journal sequence number in the volume.
     seq: u64,
     pub objects: Vec<Object>,
+    /// The heads of `objects`, one after the other.
     heads: Vec<u8>,
-    written: u64,
+    /// The number that follows the stem in the name of the next object.
+    next_number: u64,
 }
 
 impl<'a> Upload<'a> {
     pub fn new(
         dir: &'a Path,
-        place: &'a ObjectStorage,
+        storage: &'a ObjectStorage,
         volume: u64,
         seq: u64,
     ) -> Result<Self, TierError> {
         // A copied recording must detect that it is a copy before it has objects of its own.
         Owner::of(dir)?;
-        let stem = format!("{volume}-{:08x}", random::<u32>());
-        let (intent_log, objects) = (IntentLog::of(dir, volume), Vec::new());
         Ok(Self {
             dir,
-            place,
-            intent_log,
-            stem,
+            storage,
+            intent_log: IntentLog::of(dir, volume),
+            stem: format!("{volume}-{:08x}", random::<u32>()),
             volume,
             seq,
-            objects,
+            objects: Vec::new(),
             heads: Vec::new(),
-            written: 0,
+            next_number: 0,
         })
     }
 
     /// Writes rows of a table into its folder.
-    pub fn rows(
+    pub fn put_rows(
         &mut self,
         table: &TableName,
         folder: &str,
-        encoded: rows::Encoded,
+        encoded: rows::EncodedRows,
     ) -> Result<(), TierError> {
-        let rows::Encoded { bytes, times: (first, last), sum } = encoded;
-        let item =
-            Item { first, last, rows: sum.rows(), tables: vec![table.into()], ..self.item(&bytes) };
-        self.put(folder, item, None, bytes, |_, blocks| {
-            let own = rows::sum(Arc::new(Memory(blocks)));
-            Ok(own.map_err(|error| error.to_string())?.matches(&sum))
+        let item = Item {
+            first: encoded.first_time,
+            last: encoded.last_time,
+            rows: encoded.fingerprint.rows(),
+            tables: vec![table.into()],
+            ..self.next_item(&encoded.bytes)
+        };
+        self.put(folder, item, None, encoded.bytes, |_, data_file| {
+            let read_back = rows::fingerprint(Arc::new(MemoryFile(data_file)))?;
+            Ok(read_back.matches(&encoded.fingerprint))
         })
     }
 
-    pub fn samples(
+    /// Writes samples of a topic into its folder.
+    pub fn put_samples(
         &mut self,
         topic: &TopicMeta,
-        encoded: samples::Encoded,
+        encoded: samples::EncodedSamples,
     ) -> Result<(), TierError> {
-        let samples::Encoded { bytes, times: (first, last), received, series, sum } = encoded;
-        let rows = series.iter().map(|own| own.samples).sum();
-        let topics = vec![(0, TopicName::of(topic))];
-        let item = Item { samples: true, first, last, rows, topics, series, ..self.item(&bytes) };
-        self.put(&folder(&topic.name), item, Some(received), bytes, |back, _| {
-            let mut own = samples::Fingerprint::default();
-            let read = samples::decode(back, &mut |_, sample| {
-                own.add(&sample);
-            });
-            read.map_err(|error| error.to_string())?;
-            Ok(own.matches(&sum))
+        let samples::EncodedSamples { bytes, summary } = encoded;
+        let item = Item {
+            samples: true,
+            first: summary.first_time,
+            last: summary.last_time,
+            rows: summary.series.iter().map(|series| series.samples).sum(),
+            // An object has a single topic, which its series know by the number 0.
+            topics: vec![(0, TopicName::of(topic))],
+            series: summary.series,
+            ..self.next_item(&bytes)
+        };
+        self.put(&folder(&topic.name), item, Some(summary.last_received), bytes, |parquet, _| {
+            let mut read_back = SampleFingerprint::default();
+            samples::decode(parquet, &mut |_, sample| read_back.add(&sample))?;
+            Ok(read_back.matches(&summary.fingerprint))
         })
     }
 
-    fn item(&self, bytes: &[u8]) -> Item {
-        Item { number: self.written, bytes: bytes.len() as u64, ..Item::default() }
+    fn next_item(&self, bytes: &[u8]) -> Item {
+        Item { number: self.next_number, bytes: bytes.len() as u64, ..Item::default() }
     }
 
-    /// Writes an object, and verifies that it reads back as the same data.
+    /// Writes an object, and verifies that it reads back as the same data. `is_same` decides that,
+    /// given the downloaded Parquet and the data file rebuilt from it. `received` is the last
+    /// reception time of samples.
     fn put(
         &mut self,
         folder: &str,
         item: Item,
         received: Option<i64>,
         bytes: Bytes,
-        is_same: impl FnOnce(Bytes, Vec<u8>) -> Result<bool, String>,
+        is_same: impl FnOnce(Bytes, Vec<u8>) -> Result<bool, Box<dyn Error>>,
     ) -> Result<(), TierError> {
-        let name =
-            format!("{folder}/date={}/{}-{}.parquet", date(item.first), self.stem, self.written);
-        self.written += 1;
-        // IMPORTANT: logged first, so that a crash leaves no orphaned object.
-        self.intent_log.add(self.place, [&*name])?;
+        let name = format!(
+            "{folder}/date={}/{}-{}.parquet",
+            date(item.first),
+            self.stem,
+            self.next_number
+        );
+        self.next_number += 1;
+
+        // IMPORTANT: the name is logged first, so that a crash leaves no orphaned object.
+        self.intent_log.add(self.storage, [&*name])?;
         let head = Head { received, ..Head::default() };
         let mut object = Object { name, crc: crc32fast::hash(&bytes), head, item };
-        self.place.put(&object.name, bytes)?;
-        let back = object.fetch(self.place)?;
-        let address = self.place.of(&object.name);
+        self.storage.put(&object.name, bytes)?;
+
+        let downloaded = object.fetch(self.storage)?;
+        let address = self.storage.of(&object.name);
         let damaged = |what| TierError::Damaged { object: address.clone(), what };
-        let blocks = object.blocks(back.clone(), self.seq).map_err(damaged)?;
-        let head = heads::add(&mut self.heads, &blocks, if object.item.samples { 32 } else { 24 });
+        let data_file = object.blocks(downloaded.clone(), self.seq).map_err(damaged)?;
+        let head = heads::append(&mut self.heads, &data_file, object.item.samples);
         object.head = Head { received, ..head };
-        if !is_same(back.clone(), blocks).map_err(damaged)? {
+        if !is_same(downloaded.clone(), data_file).map_err(|error| damaged(error.to_string()))? {
             return Err(TierError::Differs { object: address });
         }
-        schema_object::add(self.dir, self.place, folder, back)?;
+
+        schema_object::add(self.dir, self.storage, folder, downloaded)?;
         self.objects.push(object);
         Ok(())
     }
 
-    /// Carries over an existing object.
-    pub fn keep(&mut self, object: &Object, heads: Option<&Heads>) {
-        let known = heads.and_then(|heads| heads.read(&object.head).ok()).unwrap_or_default();
-        let head = Head { at: self.heads.len() as u64, size: known.len() as u64, ..object.head };
-        self.heads.extend(known);
+    /// Carries over an existing object, with its head from the old `heads`. If that cannot be read,
+    /// the object has no head from now on, and queries fetch it instead.
+    pub fn keep(&mut self, object: &Object, heads: Option<&HeadsFile>) {
+        let head_bytes = heads.and_then(|heads| heads.read(&object.head).ok()).unwrap_or_default();
+        let head =
+            Head { at: self.heads.len() as u64, size: head_bytes.len() as u64, ..object.head };
+        self.heads.extend(head_bytes);
         self.objects.push(Object { head, ..object.clone() });
     }
 
     /// Commits by writing the manifest: to the object store, and then to the recording.
-    pub fn end(self, dir: &Path) -> Result<Manifest, TierError> {
-        let name = format!("_tidewire/{}.json", self.stem);
-        let heads = format!("{}.heads", self.stem);
-        let place = self.place.address().to_owned();
-        let (volume, seq, objects) = (self.volume, self.seq, self.objects);
-        let manifest = Manifest { format: 1, place, volume, seq, name, heads, objects };
-        self.intent_log.add(self.place, [&*manifest.name])?;
-        self.place.put(&manifest.name, manifest.bytes().into())?;
-        Heads::write(dir, &manifest.heads, &self.heads)?;
-        manifest.write(dir)?;
-        Heads::remove(dir, self.volume, Some(&manifest.heads));
+    pub fn finish(self) -> Result<Manifest, TierError> {
+        let manifest = Manifest {
+            format: FORMAT,
+            place: self.storage.address().to_owned(),
+            volume: self.volume,
+            seq: self.seq,
+            name: format!("_tidewire/{}.json", self.stem),
+            heads: format!("{}.heads", self.stem),
+            objects: self.objects,
+        };
+        self.intent_log.add(self.storage, [&*manifest.name])?;
+        self.storage.put(&manifest.name, manifest.bytes().into())?;
+
+        // In this order, the heads file that the current manifest names exists at every moment.
+        HeadsFile::write(self.dir, &manifest.heads, &self.heads)?;
+        manifest.write(self.dir)?;
+        HeadsFile::remove(self.dir, self.volume, Some(&manifest.heads));
         Ok(manifest)
     }
 }
 
 /// The folder of a table or topic, from its display name.
 pub fn folder(title: &str) -> String {
+    // This escapes slashes and other characters that do not belong in a folder's name.
     format!("table={}", PartitionBy::Point.name(title))
 }
 

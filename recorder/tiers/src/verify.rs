@@ -1,24 +1,29 @@
-//! Verifies all objects, and abandons those that are lost.
+//! Verifies all objects of a recording's tier, and abandons those that are lost.
+//!
+//! An object is *lost* if it is surely missing or damaged, and not merely unreachable. Queries that
+//! need it fail until it is abandoned, which removes it from the manifest of its volume.
 
 use std::path::Path;
 
 use tidewire_store::Store;
 
-use crate::heads::Heads;
+use crate::heads::HeadsFile;
 use crate::manifest::{FOLDER, Manifest};
+use crate::offload::away_volumes;
 use crate::reader::Tiers;
-use crate::{Object, TierError, remove, replica};
+use crate::{Object, ObjectStorage, TierError, remove, replica};
 
 /// An object that failed verification.
 #[derive(Debug)]
 pub struct FailedObject {
-    /// Its address.
+    /// The object's address.
     pub object: String,
     /// The error, which includes the address.
     pub error: TierError,
 }
 
-/// Reads every object of a recording, and verifies its checksum. `progress` receives the bytes read and the total.
+/// Reads every object of a recording, and verifies its checksum. `progress` receives the bytes read
+/// and the total.
 ///
 /// # Errors
 /// The recording's manifests cannot be read. A failed object is a result, not an error.
@@ -26,74 +31,104 @@ pub fn verify(
     dir: &Path,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Vec<FailedObject>, TierError> {
-    let (tiers, all) = (Tiers::of(dir), Manifest::all(dir)?);
-    let bytes = |object: &Object| object.item.bytes;
-    let total = all.iter().flat_map(|manifest| &manifest.objects).map(bytes).sum();
-    let (mut done, mut invalid) = (0, Vec::new());
-    for manifest in &all {
-        if let Err(error) = Heads::check(dir, &manifest.heads) {
-            invalid.push(FailedObject {
+    let tiers = Tiers::of(dir);
+    let manifests = Manifest::all(dir)?;
+    let objects = manifests.iter().flat_map(|manifest| &manifest.objects);
+    let total = objects.map(|object| object.item.bytes).sum();
+
+    let mut done = 0;
+    let mut failures = Vec::new();
+    for manifest in &manifests {
+        if let Err(error) = HeadsFile::check(dir, &manifest.heads) {
+            failures.push(FailedObject {
                 object: dir.join(FOLDER).join(&manifest.heads).display().to_string(),
                 error,
             });
         }
         for object in &manifest.objects {
-            let read = tiers.place(&manifest.place).and_then(|place| object.fetch(&place));
+            let read = tiers.storage(&manifest.place).and_then(|storage| object.fetch(&storage));
             if let Err(error) = read {
-                invalid.push(FailedObject {
+                failures.push(FailedObject {
                     object: format!("{}/{}", manifest.place, object.name),
                     error,
                 });
             }
-            done += bytes(object);
+            done += object.item.bytes;
             progress(done, total);
         }
     }
-    Ok(invalid)
+    Ok(failures)
 }
 
-/// Removes missing and damaged objects from the manifests, and returns them. It deletes none of them. `progress` receives
-/// the number of objects read. A recorder of a cluster then fetches those volumes from its peers.
+/// Removes missing and damaged objects from the manifests, and returns them. It deletes none of
+/// them. `progress` receives the number of objects read. A recorder of a cluster then fetches those
+/// volumes from its peers.
 ///
 /// # Errors
-/// Writing to the disk fails; an object cannot be read for another reason; or the object store lacks even a volume's
-/// manifest, so that it may only be unreachable, and there are no peers to fetch it from.
+/// Writing to the disk fails; an object cannot be read for another reason; or the object store
+/// lacks even a volume's manifest, so that it may only be unreachable, and there are no peers to
+/// fetch it from.
 pub fn abandon_lost(
     store: &Store,
     progress: &mut dyn FnMut(u64),
 ) -> Result<Vec<Object>, TierError> {
-    let (tiers, mut all, mut read) = (Tiers::of(store.dir()), Vec::new(), 0);
-    for volume in store.volumes().into_iter().filter(|own| own.volume.away.is_some()) {
-        let id = volume.volume.id;
+    let tiers = Tiers::of(store.dir());
+    let mut abandoned = Vec::new();
+    let mut objects_read = 0;
+    for id in away_volumes(store) {
         let Some(manifest) = Manifest::read(store.dir(), id)? else { continue };
-        let (place, mut lost) = (tiers.place(&manifest.place)?, Vec::new());
-        let is_member = replica::is_member(store.dir());
-        if is_member && place.check(&manifest.name).is_err_and(|error| error.is_loss()) {
-            // The tier is empty, or not mounted. The manifest stays, so this copy is used again if no other replica has one.
+        let storage = tiers.storage(&manifest.place)?;
+        let is_in_cluster = replica::is_member(store.dir());
+        if is_in_cluster && storage.check(&manifest.name).is_err_and(|error| error.is_loss()) {
+            // The tier is empty, or not mounted. The manifest stays, so this copy is used again if
+            // no other replica has one.
             replica::mark_outdated(store.dir(), id)?;
-            all.extend(manifest.objects);
+            abandoned.extend(manifest.objects);
             continue;
         }
+
+        let mut lost = Vec::new();
         for object in &manifest.objects {
-            // Retried after the object store has responded: the first time it may have been unreachable.
-            let is_lost = || match object.fetch(&place) {
-                Err(error) if !error.is_loss() => Err(error),
-                fetched => Ok(fetched.is_err()),
-            };
-            if is_lost()? && place.get(&manifest.name).and_then(|_| is_lost())? {
+            if is_lost(&storage, &manifest, object)? {
                 lost.push(object.clone());
             }
-            read += 1;
-            progress(read);
+            objects_read += 1;
+            progress(objects_read);
         }
-        if !lost.is_empty() && is_member {
+        if lost.is_empty() {
+            continue;
+        }
+
+        if is_in_cluster {
             // The content stays as it was, so that queries read the volume from another replica.
             replica::mark_outdated(store.dir(), id)?;
             remove::forget(&tiers, id, &lost)?;
-        } else if !lost.is_empty() {
+        } else {
             store.prune_volume(id, || remove::forget(&tiers, id, &lost))?;
         }
-        all.extend(lost);
+        abandoned.extend(lost);
     }
-    Ok(all)
+    Ok(abandoned)
+}
+
+fn is_lost(
+    storage: &ObjectStorage,
+    manifest: &Manifest,
+    object: &Object,
+) -> Result<bool, TierError> {
+    if !seems_lost(storage, object)? {
+        return Ok(false);
+    }
+    // The store may have been unreachable, like a share that is not mounted. So the object is tried
+    // again once the store has shown that it has the manifest.
+    storage.get(&manifest.name)?;
+    seems_lost(storage, object)
+}
+
+fn seems_lost(storage: &ObjectStorage, object: &Object) -> Result<bool, TierError> {
+    match object.fetch(storage) {
+        Ok(_) => Ok(false),
+        Err(error) if error.is_loss() => Ok(true),
+        Err(error) => Err(error),
+    }
 }

@@ -1,4 +1,7 @@
-//! Objects as files of a folder.
+//! Objects as the files of a folder, which may be a network share.
+//!
+//! An object's name is its path in the folder. As in a bucket, an object appears whole or not at
+//! all, and a subfolder exists only while it has objects.
 
 use std::fs;
 use std::io::{Error, ErrorKind};
@@ -7,70 +10,78 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use tidewire_store::files::{OsFiles, make_root, replace};
 
-#[derive(Debug)]
-pub struct Folder(pub PathBuf);
+use super::error::StorageError;
+use crate::local_files::ignore_not_found;
 
-fn text(error: Error) -> String {
-    error.to_string()
+#[derive(Debug)]
+pub struct Folder {
+    pub root: PathBuf,
 }
 
-fn text_of_read(error: Error) -> String {
+fn read_error(error: Error) -> StorageError {
     match error.kind() {
-        ErrorKind::NotFound => super::NOT_FOUND.to_owned(),
-        _ => text(error),
+        ErrorKind::NotFound => StorageError::NotFound,
+        _ => StorageError::Io(error),
     }
 }
 
 impl Folder {
-    pub fn put(&self, name: &str, bytes: &[u8]) -> Result<(), String> {
-        let path = self.0.join(name);
-        let folder = path.parent().unwrap_or(&self.0);
-        make_root(&OsFiles, folder).map_err(text)?;
-        // Two writers of one object share its temporary file. Some network file systems have no such lock.
-        let _lock = fs::File::open(folder).inspect(|folder| _ = folder.lock());
-        replace(&OsFiles, &path, bytes).map_err(text)
+    pub fn put(&self, name: &str, bytes: &[u8]) -> Result<(), StorageError> {
+        let path = self.root.join(name);
+        let folder = path.parent().unwrap_or(&self.root);
+        make_root(&OsFiles, folder)?;
+
+        // Two writers of one object share its temporary file, so they lock the folder until the
+        // handle closes. Some network file systems have no such lock, so a failure is ignored.
+        let folder_handle = fs::File::open(folder);
+        if let Ok(handle) = &folder_handle {
+            let _ = handle.lock();
+        }
+        Ok(replace(&OsFiles, &path, bytes)?)
     }
 
-    pub fn get(&self, name: &str) -> Result<Bytes, String> {
-        fs::read(self.0.join(name)).map(Bytes::from).map_err(text_of_read)
+    pub fn get(&self, name: &str) -> Result<Bytes, StorageError> {
+        fs::read(self.root.join(name)).map(Bytes::from).map_err(read_error)
     }
 
     /// Fails unless an object exists and may be read.
-    pub fn check(&self, name: &str) -> Result<(), String> {
-        fs::File::open(self.0.join(name)).map(drop).map_err(text_of_read)
+    pub fn check(&self, name: &str) -> Result<(), StorageError> {
+        fs::File::open(self.root.join(name)).map(drop).map_err(read_error)
     }
 
-    pub fn list(&self, folder: &str) -> Result<Vec<(String, u64)>, String> {
-        let files = match fs::read_dir(self.0.join(folder)) {
+    /// The file name and the length of each object in a subfolder.
+    pub fn list(&self, folder: &str) -> Result<Vec<(String, u64)>, StorageError> {
+        let files = match fs::read_dir(self.root.join(folder)) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-            files => files.map_err(text)?,
+            files => files?,
         };
         let mut objects = Vec::new();
         for file in files {
-            let file = file.map_err(text)?;
+            let file = file?;
             let bytes = match file.metadata() {
                 // Another process has removed or renamed it meanwhile.
                 Err(error) if error.kind() == ErrorKind::NotFound => continue,
-                metadata => metadata.map_err(text)?.len(),
+                metadata => metadata?.len(),
             };
             objects.push((file.file_name().to_string_lossy().into_owned(), bytes));
         }
         Ok(objects)
     }
 
-    /// Also removes folders that become empty.
-    pub fn remove(&self, name: &str) -> Result<(), String> {
-        let path = self.0.join(name);
+    /// Removes an object if it exists, and then the subfolders that have become empty.
+    pub fn remove(&self, name: &str) -> Result<(), StorageError> {
+        let path = self.root.join(name);
+        ignore_not_found(fs::remove_file(&path))?;
         // A writer that was killed leaves the temporary file.
-        for file in [&path, &path.with_extension("tmp")] {
-            match fs::remove_file(file) {
-                Err(error) if error.kind() == ErrorKind::NotFound => {}
-                other => other.map_err(text)?,
+        ignore_not_found(fs::remove_file(path.with_extension("tmp")))?;
+
+        let subfolders = Path::new(name).ancestors().skip(1);
+        for subfolder in subfolders.filter(|subfolder| !subfolder.as_os_str().is_empty()) {
+            // This fails for the first one that is not empty.
+            if fs::remove_dir(self.root.join(subfolder)).is_err() {
+                break;
             }
         }
-        let above = Path::new(name).ancestors().skip(1).filter(|dir| !dir.as_os_str().is_empty());
-        let mut above = above.map(|dir| self.0.join(dir));
-        while above.next().is_some_and(|dir| fs::remove_dir(dir).is_ok()) {}
         Ok(())
     }
 }
