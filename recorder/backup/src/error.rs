@@ -24,7 +24,7 @@ pub enum BackupError {
         "{object} is damaged: {what}; restore an earlier backup, and remove this object before the next one"
     )]
     Damaged {
-        /// Its address.
+        /// The object's address.
         object: String,
         what: String,
     },
@@ -48,8 +48,9 @@ pub enum BackupError {
     #[error("it has no group `{group}`; its groups: {known}")]
     NoGroup { group: String, known: String },
     /// There is no such backup.
-    #[error("{place} has no backup{}", id.as_ref().map(|id| format!(" {id}: `tidewire restore --repository {place} --list` shows them")).unwrap_or_default())]
+    #[error("{place} has no backup{}", id_and_hint(place, id.as_deref()))]
     NotFound {
+        /// The repository's address.
         place: String,
         /// The backup that was asked for, unless that was the latest.
         id: Option<String>,
@@ -65,8 +66,17 @@ pub enum BackupError {
 }
 
 impl BackupError {
+    /// Adds the path to an I/O error, for use with `map_err`.
     pub(crate) fn io(path: &Path) -> impl FnOnce(io::Error) -> Self + use<> {
         let path = path.to_owned();
         move |source| Self::Io { path, source }
+    }
+}
+
+/// The end of the message for a missing backup, if a particular one was asked for.
+fn id_and_hint(place: &str, id: Option<&str>) -> String {
+    match id {
+        Some(id) => format!(" {id}: `tidewire restore --repository {place} --list` shows them"),
+        None => String::new(),
     }
 }

@@ -1,10 +1,13 @@
-//! The names of backups, which sort in the order in which the backups began.
+//! The ids of backups, such as `20261226T183000.123Z`. They are times in UTC, and sort in the order
+//! in which the backups began.
 
 use jiff::civil::DateTime;
 use jiff::tz::Offset;
 use jiff::{SignedDuration, Timestamp};
 
-/// The time of the clock, unless an earlier backup has that time or a later one. Then the clock is or was wrong.
+/// An id that sorts after all `earlier` ones. It is the time `now`, unless one of them has that
+/// time or a later one. Then the clock is or was wrong, and the id is up to a second after the
+/// latest.
 pub fn after(earlier: &[String], now: Timestamp) -> String {
     let latest = earlier.iter().filter_map(|id| time_of(id)).max();
     // The step varies, so that backups that run at the same time get different names.
@@ -18,6 +21,7 @@ pub fn after(earlier: &[String], now: Timestamp) -> String {
     begun.strftime("%Y%m%dT%H%M%S%.3fZ").to_string()
 }
 
+/// The time in an id, or `None` if the text is no id.
 pub fn time_of(id: &str) -> Option<Timestamp> {
     let clock: DateTime = id.strip_suffix('Z')?.parse().ok()?;
     Offset::UTC.to_timestamp(clock).ok()

@@ -2,8 +2,9 @@
 //!
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
-//! A repository is a folder or a bucket. `chunks/` has the contents of files, in pieces named by their SHA-256. `backups/` has one
-//! manifest for each backup, which is written last. `docs/guides/backup.md` is the guide.
+//! A repository is a folder or a bucket. `chunks/` has the contents of files, in pieces named by
+//! their SHA-256. `backups/` has one manifest for each backup, which is written last.
+//! `docs/guides/backup.md` is the guide.
 //!
 //! ```
 //! use tidewire_backup::Repository;
@@ -36,6 +37,7 @@ mod policy;
 mod prune;
 mod repository;
 mod restore;
+mod upload;
 
 pub use backup::BackupReport;
 #[allow(deprecated)]

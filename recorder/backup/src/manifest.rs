@@ -1,4 +1,7 @@
-//! The manifest of a backup.
+//! The manifest of a backup, which is stored as JSON.
+//!
+//! It lists the files of a recording. Their content is in *chunks*, which are named by their
+//! SHA-256 and shared among all backups of a repository.
 
 use std::collections::BTreeMap;
 
@@ -16,10 +19,12 @@ pub const FORMAT_WITH_GROUPS: u32 = 2;
 /// Bytes of each chunk of a file but the last.
 pub const CHUNK_BYTES: u64 = 8 << 20;
 
+/// One backup, as its manifest describes it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Backup {
     pub(crate) format: u32,
-    /// When it began, in UTC: `20261226T183000.123Z`. It is later if the clock was behind the backup before.
+    /// When the backup began, in UTC: `20261226T183000.123Z`. Ids always ascend, so this is a later
+    /// time if the clock was behind the previous id.
     pub id: String,
     /// What the clock said then, in seconds since the Unix epoch. Earlier releases do not note it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -36,18 +41,21 @@ pub struct Backup {
     pub(crate) groups: BTreeMap<String, Backup>,
 }
 
+/// Old data that was not in the recording's folder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Volume {
     pub id: u64,
+    /// Each file, with the store's description of what is in it.
     pub files: Vec<(Item, File)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct File {
-    /// Its path inside the recording.
+    /// The file's path inside the recording.
     pub name: String,
     pub bytes: u64,
-    /// Identifies the version of an immutable file, so that the next backup need not read it. Empty for other files.
+    /// Identifies the version of an immutable file, so that the next backup need not read it. It is
+    /// empty for other files.
     pub version: String,
     /// The SHA-256 of each chunk, in hexadecimal.
     pub chunks: Vec<String>,
@@ -55,9 +63,16 @@ pub struct File {
 
 impl Backup {
     pub(crate) fn empty(format: u32, id: String, source: String) -> Self {
-        let (damage, files, volumes, groups) = Default::default();
-        let clock = Some(jiff::Timestamp::now().as_second());
-        Self { format, id, clock, source, damage, files, volumes, groups }
+        Self {
+            format,
+            id,
+            clock: Some(jiff::Timestamp::now().as_second()),
+            source,
+            damage: Vec::new(),
+            files: Vec::new(),
+            volumes: Vec::new(),
+            groups: BTreeMap::new(),
+        }
     }
 
     /// The names of its groups. Only the backup of a sharded cluster has any.
@@ -77,25 +92,27 @@ impl Backup {
         })
     }
 
-    /// Bytes of all its files.
+    /// The size of all files.
     pub fn bytes(&self) -> u64 {
         self.all_files().map(|file| file.bytes).sum()
     }
 
+    /// Every file, including those of volumes and of groups.
     pub(crate) fn all_files(&self) -> impl Iterator<Item = &File> {
-        [self].into_iter().chain(self.groups.values()).flat_map(Self::own_files)
+        [self].into_iter().chain(self.groups.values()).flat_map(Self::files_without_groups)
     }
 
-    fn own_files(&self) -> impl Iterator<Item = &File> {
+    fn files_without_groups(&self) -> impl Iterator<Item = &File> {
         let remote = self.volumes.iter().flat_map(|volume| &volume.files);
         self.files.iter().chain(remote.map(|(_, file)| file))
     }
 }
 
 impl File {
-    /// Its chunks with their lengths.
-    pub fn pieces(&self) -> impl Iterator<Item = (&str, u64)> {
-        let lengths = (0..).map(|at| self.bytes.saturating_sub(at * CHUNK_BYTES).min(CHUNK_BYTES));
+    /// The name and the length of each chunk.
+    pub fn chunks_with_lengths(&self) -> impl Iterator<Item = (&str, u64)> {
+        let lengths =
+            (0..).map(|index| self.bytes.saturating_sub(index * CHUNK_BYTES).min(CHUNK_BYTES));
         self.chunks.iter().map(String::as_str).zip(lengths)
     }
 }

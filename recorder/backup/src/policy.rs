@@ -3,15 +3,22 @@
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-/// How many backups of each recording stay. A backup stays if any rule keeps it, and the latest always does.
+// Two times are in the same period if they print alike in its format. Weeks are those of ISO 8601.
+const DAY_FORMAT: &str = "%F";
+const WEEK_FORMAT: &str = "%G %V";
+const MONTH_FORMAT: &str = "%Y %m";
+
+/// How many backups of each recording stay. A backup stays if any rule keeps it, and the latest
+/// always does.
 ///
 /// The rules count backups, not time, so that neither a wrong clock nor a pause removes them all.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PrunePolicy {
-    /// The latest ones.
+    /// Keeps this many of the latest backups.
     pub last: usize,
-    /// The last one of each of so many days that have any. Days, weeks and months are those of UTC.
+    /// Keeps the last backup of each of so many days that have any. Days, weeks and months are
+    /// those of UTC.
     pub daily: usize,
     pub weekly: usize,
     pub monthly: usize,
@@ -19,25 +26,25 @@ pub struct PrunePolicy {
 
 /// What the policy needs to know of a backup.
 #[derive(Clone, Copy, Debug)]
-pub struct Candidate {
+pub struct PruneCandidate {
     pub time: Timestamp,
     pub is_intact: bool,
 }
 
 impl PrunePolicy {
     /// Whether each backup of one recording stays. The newest comes first.
-    pub(crate) fn keeps(&self, backups: &[Candidate]) -> Vec<bool> {
-        let mut keeps: Vec<bool> = (0..backups.len()).map(|at| at < self.last.max(1)).collect();
-        for (count, period) in [(self.daily, "%F"), (self.weekly, "%G %V"), (self.monthly, "%Y %m")]
-        {
-            let period_of = |backup: &Candidate| {
-                backup.time.to_zoned(TimeZone::UTC).strftime(period).to_string()
-            };
-            let mut periods: Vec<(usize, String)> =
-                backups.iter().map(period_of).enumerate().collect();
-            periods.dedup_by(|older, newer| older.1 == newer.1);
-            periods.iter().take(count).for_each(|(at, _)| keeps[*at] = true);
+    pub(crate) fn keeps(&self, backups: &[PruneCandidate]) -> Vec<bool> {
+        let latest_count = self.last.max(1);
+        let mut keeps: Vec<bool> = (0..backups.len()).map(|index| index < latest_count).collect();
+
+        let rules =
+            [(self.daily, DAY_FORMAT), (self.weekly, WEEK_FORMAT), (self.monthly, MONTH_FORMAT)];
+        for (count, format) in rules {
+            for index in newest_of_each_period(backups, format).into_iter().take(count) {
+                keeps[index] = true;
+            }
         }
+
         // Damage that goes unnoticed for long must not push out the last good backup.
         if let Some(intact) = backups.iter().position(|backup| backup.is_intact) {
             keeps[intact] = true;
@@ -46,13 +53,27 @@ impl PrunePolicy {
     }
 }
 
+/// The indices at which another period begins, among backups that come newest first.
+fn newest_of_each_period(backups: &[PruneCandidate], period_format: &str) -> Vec<usize> {
+    let mut indices = Vec::new();
+    let mut previous_period = None;
+    for (index, backup) in backups.iter().enumerate() {
+        let period = backup.time.to_zoned(TimeZone::UTC).strftime(period_format).to_string();
+        if previous_period.as_ref() != Some(&period) {
+            indices.push(index);
+        }
+        previous_period = Some(period);
+    }
+    indices
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     /// The times that stay. A `!` marks a backup with damage.
     fn kept<'a>(policy: PrunePolicy, times: &[&'a str]) -> Vec<&'a str> {
-        let candidate = |text: &&str| Candidate {
+        let candidate = |text: &&str| PruneCandidate {
             time: format!("{}:00Z", text.trim_end_matches('!')).parse().unwrap(),
             is_intact: !text.ends_with('!'),
         };

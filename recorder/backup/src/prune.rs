@@ -1,15 +1,18 @@
 //! Removes old backups, and the chunks that no other backup has.
+//!
+//! A backup is a manifest that lists *chunks* of file content, which backups share. A running
+//! backup relies on chunks that no manifest lists yet, so a prune works only while none runs.
 
 use std::collections::{BTreeMap, HashSet};
 
 use jiff::Timestamp;
 
-use crate::lock::{Holder, Lock};
-use crate::policy::{Candidate, PrunePolicy};
-use crate::repository::{CHUNKS, manifest_name};
+use crate::lock::{LockHolder, RepositoryLock};
+use crate::policy::{PruneCandidate, PrunePolicy};
+use crate::repository::{CHUNKS, chunk_object, manifest_name};
 use crate::{Backup, BackupError, Progress, Repository, id};
 
-/// The digits of a SHA-256.
+/// A chunk's name is a SHA-256 in hexadecimal.
 const CHUNK_NAME_BYTES: usize = 64;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,9 +32,9 @@ pub enum PruneStage {
     Removing(Progress),
 }
 
-struct Plan {
+struct PrunePlan {
     report: PruneReport,
-    /// Their names and lengths.
+    /// The name and the length of each chunk to remove.
     unused_chunks: Vec<(String, u64)>,
 }
 
@@ -47,7 +50,8 @@ impl Repository {
     /// Removes the backups that a policy does not keep. It waits for backups that are running.
     ///
     /// # Errors
-    /// As [`Self::plan_prune`], or an object cannot be removed. Every backup that is still listed is whole.
+    /// The repository or a manifest cannot be read, or an object cannot be removed. Every backup
+    /// that is still listed is whole.
     pub fn prune(
         &self,
         policy: &PrunePolicy,
@@ -56,10 +60,10 @@ impl Repository {
         // A wrong address is reported before anything is written there.
         self.plan(policy)?;
         loop {
-            self.await_unlocked(Holder::Backup, &mut || progress(PruneStage::AwaitingBackup))?;
-            let pruned = self.locked(Holder::Prune, |lock| {
+            self.await_unlocked(LockHolder::Backup, &mut || progress(PruneStage::AwaitingBackup))?;
+            let pruned = self.locked(LockHolder::Prune, |lock| {
                 // A backup that has begun meanwhile comes first.
-                if !self.locks(Holder::Backup)?.is_empty() {
+                if !self.locks(LockHolder::Backup)?.is_empty() {
                     return Ok(None);
                 }
                 self.carry_out(self.plan(policy)?, lock, progress).map(Some)
@@ -70,12 +74,14 @@ impl Repository {
         }
     }
 
-    fn plan(&self, policy: &PrunePolicy) -> Result<Plan, BackupError> {
+    fn plan(&self, policy: &PrunePolicy) -> Result<PrunePlan, BackupError> {
         let ids = self.ids()?;
         if ids.is_empty() {
             return Err(BackupError::NotFound { place: self.address().to_owned(), id: None });
         }
-        let mut by_source: BTreeMap<String, Vec<(&String, Candidate)>> = BTreeMap::new();
+
+        // The policy applies to each recording separately, and takes its backups newest first.
+        let mut by_source: BTreeMap<String, Vec<(&String, PruneCandidate)>> = BTreeMap::new();
         for id in ids.iter().rev() {
             let backup = self.read(id)?;
             let candidate = candidate(&backup);
@@ -84,7 +90,8 @@ impl Repository {
 
         let mut report = PruneReport::default();
         for backups in by_source.into_values() {
-            let (ids, candidates): (Vec<&String>, Vec<Candidate>) = backups.into_iter().unzip();
+            let (ids, candidates): (Vec<&String>, Vec<PruneCandidate>) =
+                backups.into_iter().unzip();
             for (id, stays) in ids.into_iter().zip(policy.keeps(&candidates)) {
                 let list = if stays { &mut report.kept } else { &mut report.removed };
                 list.push(id.clone());
@@ -95,7 +102,7 @@ impl Repository {
 
         let unused_chunks = self.chunks_outside(&report.kept)?;
         report.freed_bytes = unused_chunks.iter().map(|(_, bytes)| bytes).sum();
-        Ok(Plan { report, unused_chunks })
+        Ok(PrunePlan { report, unused_chunks })
     }
 
     /// The chunks that none of these backups has, including what interrupted ones have left.
@@ -104,25 +111,27 @@ impl Repository {
         for id in ids {
             used.extend(self.read(id)?.all_files().flat_map(|file| file.chunks.iter().cloned()));
         }
-        let mut chunks = self.place.list(CHUNKS)?;
+        let mut chunks = self.storage.list(CHUNKS)?;
         chunks.retain(|(name, _)| is_chunk(name) && !used.contains(name));
         Ok(chunks)
     }
 
     fn carry_out(
         &self,
-        plan: Plan,
-        lock: &Lock<'_>,
+        plan: PrunePlan,
+        lock: &RepositoryLock<'_>,
         progress: &mut dyn FnMut(PruneStage),
     ) -> Result<PruneReport, BackupError> {
         // IMPORTANT: manifests first, so that no listed backup lacks a chunk after an interruption.
         for id in &plan.report.removed {
-            self.place.remove(&manifest_name(id))?;
+            self.storage.remove(&manifest_name(id))?;
         }
+
         let mut removed = Progress { done: 0, total: plan.report.freed_bytes };
         for (name, bytes) in &plan.unused_chunks {
+            // If this prune has hung, a backup may have begun that uses the chunk.
             lock.check()?;
-            self.place.remove(&format!("{CHUNKS}/{name}"))?;
+            self.storage.remove(&chunk_object(name))?;
             removed.done += bytes;
             progress(PruneStage::Removing(removed));
         }
@@ -130,11 +139,11 @@ impl Repository {
     }
 }
 
-fn candidate(backup: &Backup) -> Candidate {
+fn candidate(backup: &Backup) -> PruneCandidate {
     // After a backup with a wrong clock, the names of all later ones are wrong too.
     let clock = backup.clock.and_then(|seconds| Timestamp::from_second(seconds).ok());
     let time = clock.or_else(|| id::time_of(&backup.id)).unwrap_or_default();
-    Candidate { time, is_intact: backup.damage.is_empty() }
+    PruneCandidate { time, is_intact: backup.damage.is_empty() }
 }
 
 /// Whether an object is a chunk, or the temporary file of one. Anything else is not ours to remove.

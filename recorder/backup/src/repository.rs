@@ -1,4 +1,8 @@
-//! The repository that holds backups.
+//! The repository that holds backups, and the reading and writing of its objects.
+//!
+//! `chunks/` has the content of files, in pieces named by their SHA-256. `backups/` has a manifest
+//! for each backup, which lists its chunks. A *prune* removes the chunks that no manifest lists, so
+//! committing a backup has to guard against one.
 
 use std::collections::HashSet;
 
@@ -6,7 +10,7 @@ use sha2::{Digest, Sha256};
 use tidewire_store::json;
 use tidewire_tiers::ObjectStorage;
 
-use crate::lock::Holder;
+use crate::lock::LockHolder;
 use crate::manifest::{FORMAT, FORMAT_WITH_GROUPS};
 use crate::{Backup, BackupError, id};
 
@@ -16,7 +20,7 @@ pub const CHUNKS: &str = "chunks";
 /// A folder or a bucket with backups.
 #[derive(Debug)]
 pub struct Repository {
-    pub(crate) place: ObjectStorage,
+    pub(crate) storage: ObjectStorage,
 }
 
 /// The progress of a backup or a restore.
@@ -28,8 +32,13 @@ pub struct Progress {
     pub total: u64,
 }
 
+/// The name of the chunk with these bytes.
 pub fn digest(bytes: &[u8]) -> String {
     format!("{:x}", Sha256::digest(bytes))
+}
+
+pub fn chunk_object(name: &str) -> String {
+    format!("{CHUNKS}/{name}")
 }
 
 pub fn manifest_name(id: &str) -> String {
@@ -37,16 +46,16 @@ pub fn manifest_name(id: &str) -> String {
 }
 
 impl Repository {
-    /// A folder, or `s3://bucket/prefix` with the credentials of the environment.
+    /// Opens a folder, or `s3://bucket/prefix` with the credentials of the environment.
     ///
     /// # Errors
     /// The address is neither, or there are no credentials.
     pub fn open(address: &str) -> Result<Self, BackupError> {
-        Ok(Self { place: ObjectStorage::open(address)? })
+        Ok(Self { storage: ObjectStorage::open(address)? })
     }
 
     pub fn address(&self) -> &str {
-        self.place.address()
+        self.storage.address()
     }
 
     /// The names of its backups, the oldest first.
@@ -54,7 +63,7 @@ impl Repository {
     /// # Errors
     /// The repository cannot be read.
     pub fn ids(&self) -> Result<Vec<String>, BackupError> {
-        let objects = self.place.list(BACKUPS)?;
+        let objects = self.storage.list(BACKUPS)?;
         let mut ids: Vec<_> = objects
             .iter()
             .filter_map(|(name, _)| name.strip_suffix(".json"))
@@ -74,27 +83,31 @@ impl Repository {
     /// # Errors
     /// There is none, or its manifest is damaged.
     pub fn find(&self, id: Option<&str>) -> Result<Backup, BackupError> {
-        let found = self.ids()?.into_iter().rfind(|known| id.is_none_or(|id| id == known));
-        let not_found = || BackupError::NotFound {
-            place: self.address().to_owned(),
-            id: id.map(str::to_owned),
+        let ids = self.ids()?;
+        let found = match id {
+            Some(wanted) => ids.iter().find(|known| *known == wanted),
+            None => ids.last(),
         };
-        self.read(&found.ok_or_else(not_found)?)
+        match found {
+            Some(found) => self.read(found),
+            None => Err(BackupError::NotFound {
+                place: self.address().to_owned(),
+                id: id.map(str::to_owned),
+            }),
+        }
     }
 
-    /// The same for a name that [`Self::ids`] has given.
+    /// Reads the backup with a name that [`Self::ids`] has given.
     ///
     /// # Errors
-    /// Its manifest is damaged.
+    /// The manifest is damaged.
     pub fn read(&self, id: &str) -> Result<Backup, BackupError> {
         let name = manifest_name(id);
-        let damaged = |what| BackupError::Damaged { object: self.place.of(&name), what };
-        match json::decode::<Backup>(&self.place.get(&name)?).map_err(damaged)? {
-            backup if [FORMAT, FORMAT_WITH_GROUPS].contains(&backup.format) => Ok(backup),
-            backup => Err(damaged(format!(
-                "its version {} was written by a newer Tidewire",
-                backup.format
-            ))),
+        let damaged = |what| BackupError::Damaged { object: self.storage.of(&name), what };
+        let backup: Backup = json::decode(&self.storage.get(&name)?).map_err(damaged)?;
+        match backup.format {
+            FORMAT | FORMAT_WITH_GROUPS => Ok(backup),
+            newer => Err(damaged(format!("its version {newer} was written by a newer Tidewire"))),
         }
     }
 
@@ -104,8 +117,8 @@ impl Repository {
         progress: &mut dyn FnMut(Progress),
         back_up: impl FnOnce(&mut dyn FnMut(Progress)) -> Result<T, BackupError>,
     ) -> Result<T, BackupError> {
-        self.locked(Holder::Backup, |_| {
-            self.await_unlocked(Holder::Prune, &mut || progress(Progress::default()))?;
+        self.locked(LockHolder::Backup, |_| {
+            self.await_unlocked(LockHolder::Prune, &mut || progress(Progress::default()))?;
             back_up(progress)
         })
     }
@@ -114,41 +127,43 @@ impl Repository {
     pub(crate) fn commit(&self, backup: &Backup) -> Result<(), BackupError> {
         self.require_chunks(backup)?;
         let name = manifest_name(&backup.id);
-        self.place.put(&name, json::encode(backup).into())?;
-        // A prune that begins from now on sees the manifest, but one may have run since the first check.
+        self.storage.put(&name, json::encode(backup).into())?;
+        // A prune that begins from now on sees the manifest, but one may have run since the first
+        // check.
         if let Err(error) = self.require_chunks(backup) {
-            self.place.remove(&name)?;
+            self.storage.remove(&name)?;
             return Err(error);
         }
         self.read(&backup.id).map(drop)
     }
 
-    /// A prune takes a backup that hangs for one that has died, and removes its chunks.
+    /// Fails unless all chunks of a backup are still there. A prune takes a backup that hangs for
+    /// one that has died, and removes its chunks.
     fn require_chunks(&self, backup: &Backup) -> Result<(), BackupError> {
-        self.await_unlocked(Holder::Prune, &mut || {})?;
-        let stored = self.place.list(CHUNKS)?;
+        self.await_unlocked(LockHolder::Prune, &mut || {})?;
+        let stored = self.storage.list(CHUNKS)?;
         let stored: HashSet<&String> = stored.iter().map(|(name, _)| name).collect();
         let chunks = backup.all_files().flat_map(|file| &file.chunks);
         // The listings of some object stores lag behind their writes, so only a read proves a loss.
         for unlisted in chunks.filter(|chunk| !stored.contains(chunk)) {
-            self.chunk(unlisted).map_err(|_| BackupError::Stalled)?;
+            self.read_chunk(unlisted).map_err(|_| BackupError::Stalled)?;
         }
         Ok(())
     }
 
     /// Writes a chunk, and reads it back.
     pub(crate) fn put_chunk(&self, name: &str, bytes: Vec<u8>) -> Result<(), BackupError> {
-        self.place.put(&format!("{CHUNKS}/{name}"), bytes.into())?;
-        self.chunk(name).map(drop)
+        self.storage.put(&chunk_object(name), bytes.into())?;
+        self.read_chunk(name).map(drop)
     }
 
     /// Reads a chunk, and verifies its SHA-256 against its name.
-    pub(crate) fn chunk(&self, name: &str) -> Result<impl AsRef<[u8]> + use<>, BackupError> {
-        let object = format!("{CHUNKS}/{name}");
-        let bytes = self.place.get(&object)?;
+    pub(crate) fn read_chunk(&self, name: &str) -> Result<impl AsRef<[u8]> + use<>, BackupError> {
+        let object = chunk_object(name);
+        let bytes = self.storage.get(&object)?;
         if digest(&bytes) != name {
             return Err(BackupError::Damaged {
-                object: self.place.of(&object),
+                object: self.storage.of(&object),
                 what: "its SHA-256 is wrong".into(),
             });
         }

@@ -1,7 +1,11 @@
-//! Restoring a backup, and checking one.
+//! Restores a backup into a folder, or checks that it could be restored.
+//!
+//! The files are downloaded into a staging subfolder, and opened there as a store. *Volumes*, the
+//! old data that was in a tier or on other recorders, are made local, and what refers to the old
+//! cluster is removed. Only then does the recording move up into the folder.
 
 use std::fs::{self, OpenOptions};
-use std::io::{ErrorKind, Write};
+use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
@@ -12,10 +16,11 @@ use tidewire_store::replication::shards::Share;
 use tidewire_store::volumes::RemoteFile;
 use tidewire_store::{Problem, Store};
 
-use crate::manifest::File;
+use crate::manifest::{File, Volume};
 use crate::{Backup, BackupError, Progress, Repository};
 
-/// The recording is assembled in this subfolder, so that a partial one is never mistaken for a recording.
+/// The recording is assembled in this subfolder, so that a partial one is never mistaken for a
+/// recording.
 const STAGING: &str = ".restoring";
 
 impl Repository {
@@ -28,17 +33,20 @@ impl Repository {
         backup: &Backup,
         report: &mut dyn FnMut(Progress),
     ) -> Result<(), BackupError> {
-        let mut progress = Progress { done: 0, total: backup.bytes() };
-        backup
-            .all_files()
-            .try_for_each(|file| self.fetch(file, &mut progress, report, &mut |_| Ok(())))
+        let mut download = Download::new(self, backup, report);
+        for file in backup.all_files() {
+            download.read_file(file, &mut |_| Ok(()))?;
+        }
+        Ok(())
     }
 
-    /// Makes a recording of a backup in a new or empty folder, with all its data on the local disk. It belongs to no cluster.
-    /// Returns what [`verify`](tidewire_store::verify) finds in it. The groups of a sharded cluster get a subfolder each.
+    /// Makes a recording of a backup in a new or empty folder, with all its data on the local disk.
+    /// It belongs to no cluster. Returns what [`verify`](tidewire_store::verify) finds in it. The
+    /// groups of a sharded cluster get a subfolder each.
     ///
     /// # Errors
-    /// The folder is not empty, writing to the disk fails, or a chunk is missing or damaged. It can be started again.
+    /// The folder is not empty, writing to the disk fails, or a chunk is missing or damaged. It can
+    /// be started again.
     pub fn restore(
         &self,
         backup: &Backup,
@@ -46,20 +54,22 @@ impl Repository {
         report: &mut dyn FnMut(Progress),
     ) -> Result<Vec<Problem>, BackupError> {
         make_root(&OsFiles, dir).map_err(BackupError::io(dir))?;
-        let mut there = fs::read_dir(dir).map_err(BackupError::io(dir))?.flatten();
-        if there.any(|file| file.file_name() != STAGING && file.file_name() != "lost+found") {
-            return Err(BackupError::NotEmpty(dir.to_owned()));
-        }
+        require_empty(dir)?;
         if !backup.groups.is_empty() {
             return self.restore_groups(backup, dir, report);
         }
+
         let staging = dir.join(STAGING);
         remove(&staging)?;
-        let staged = self.stage(backup, &staging, report).and_then(|()| publish(&staging, dir));
+        let staged = Download::new(self, backup, report).stage(&staging);
+        let published = staged.and_then(|()| publish(&staging, dir).map_err(BackupError::io(dir)));
+        // The staging folder goes after a failure too.
         let _ = fs::remove_dir_all(&staging);
-        staged?;
-        let verified =
-            tidewire_store::verify(dir, |it| report(Progress { done: it.done, total: it.total }))?;
+        published?;
+
+        let verified = tidewire_store::verify(dir, |progress| {
+            report(Progress { done: progress.done, total: progress.total })
+        })?;
         Ok(verified.problems)
     }
 
@@ -71,86 +81,122 @@ impl Repository {
     ) -> Result<Vec<Problem>, BackupError> {
         let mut problems = Vec::new();
         for (name, share) in &backup.groups {
-            problems.extend(self.restore(share, &self.inside(dir, name)?, report)?);
+            problems.extend(self.restore(share, &self.path_inside(dir, name)?, report)?);
         }
         Ok(problems)
     }
 
     /// The path of a name from a manifest, which must not lead out of the folder.
-    fn inside(&self, dir: &Path, name: &str) -> Result<PathBuf, BackupError> {
+    fn path_inside(&self, dir: &Path, name: &str) -> Result<PathBuf, BackupError> {
         if !Path::new(name).components().all(|part| matches!(part, Component::Normal(_))) {
             let what = format!("{name:?} is not a file of a recording");
             return Err(BackupError::Damaged { object: self.address().to_owned(), what });
         }
         Ok(dir.join(name))
     }
+}
 
-    fn stage(
-        &self,
-        backup: &Backup,
-        dir: &Path,
-        report: &mut dyn FnMut(Progress),
-    ) -> Result<(), BackupError> {
-        let mut progress = Progress { done: 0, total: backup.bytes() };
-        for file in &backup.files {
-            self.write(file, dir, &mut progress, report)?;
+/// Reads the files of one backup, and reports the progress.
+struct Download<'a> {
+    repository: &'a Repository,
+    backup: &'a Backup,
+    progress: Progress,
+    report: &'a mut dyn FnMut(Progress),
+}
+
+impl<'a> Download<'a> {
+    fn new(
+        repository: &'a Repository,
+        backup: &'a Backup,
+        report: &'a mut dyn FnMut(Progress),
+    ) -> Self {
+        Self { repository, backup, progress: Progress { done: 0, total: backup.bytes() }, report }
+    }
+
+    /// Assembles the whole recording in `dir`.
+    fn stage(mut self, dir: &Path) -> Result<(), BackupError> {
+        for file in &self.backup.files {
+            self.write_file(file, dir)?;
         }
+
         // Opening the store flushes the journal into files.
         let store = Store::open_without_maintenance(dir)?;
-        for volume in &backup.volumes {
-            let mut loans = Vec::new();
-            for (item, file) in &volume.files {
-                self.write(file, dir, &mut progress, report)?;
-                let path = dir.join(&file.name);
-                let open = fs::File::open(&path).map_err(BackupError::io(&path))?;
-                loans.push(RemoteFile { item: item.clone(), path, file: Arc::new(open) });
-            }
-            let loans = Arc::new(loans);
-            while !store.restore_volume(volume.id, &loans, store.changed())? {}
-            remove(&dir.join("volumes"))?;
+        for volume in &self.backup.volumes {
+            self.restore_volume(volume, &store, dir)?;
         }
         store.close()?;
+
         forget_recorders(dir)?;
         // All volumes are local now. Their numbers were entries of the old cluster's log.
         remove(&dir.join("volumes.json"))
     }
 
-    fn write(
-        &self,
-        file: &File,
+    /// Downloads a volume's files into `volumes/`, and has the store copy them from there.
+    fn restore_volume(
+        &mut self,
+        volume: &Volume,
+        store: &Store,
         dir: &Path,
-        progress: &mut Progress,
-        report: &mut dyn FnMut(Progress),
     ) -> Result<(), BackupError> {
-        let path = self.inside(dir, &file.name)?;
-        let folder = path.parent().unwrap_or(dir);
-        let mode = if file.name == "tokens.json" { 0o600 } else { 0o666 };
-        let create = || OpenOptions::new().write(true).create_new(true).mode(mode).open(&path);
-        let mut out =
-            make_root(&OsFiles, folder).and_then(|()| create()).map_err(BackupError::io(&path))?;
-        self.fetch(file, progress, report, &mut |bytes| {
-            out.write_all(bytes).map_err(BackupError::io(&path))
-        })?;
-        out.sync_all().and_then(|()| OsFiles.sync_dir(folder)).map_err(BackupError::io(&path))
+        let mut files = Vec::new();
+        for (item, file) in &volume.files {
+            self.write_file(file, dir)?;
+            let path = dir.join(&file.name);
+            let open = fs::File::open(&path).map_err(BackupError::io(&path))?;
+            files.push(RemoteFile { item: item.clone(), path, file: Arc::new(open) });
+        }
+
+        let files = Arc::new(files);
+        // The store refuses the copy if its data has changed meanwhile, and is then asked again.
+        while !store.restore_volume(volume.id, &files, store.changed())? {}
+        remove(&dir.join("volumes"))
     }
 
-    fn fetch(
-        &self,
+    /// Downloads a file into `dir`, and makes it durable.
+    fn write_file(&mut self, file: &File, dir: &Path) -> Result<(), BackupError> {
+        let path = self.repository.path_inside(dir, &file.name)?;
+        let folder = path.parent().unwrap_or(dir);
+        make_root(&OsFiles, folder).map_err(BackupError::io(&path))?;
+
+        // Only the owner may read the hashes of the tokens.
+        let mode = if file.name == "tokens.json" { 0o600 } else { 0o666 };
+        let mut out = OpenOptions::new()
+            .write(true)
+            .create_new(true)
+            .mode(mode)
+            .open(&path)
+            .map_err(BackupError::io(&path))?;
+        self.read_file(file, &mut |bytes| out.write_all(bytes).map_err(BackupError::io(&path)))?;
+        out.sync_all().map_err(BackupError::io(&path))?;
+        OsFiles.sync_dir(folder).map_err(BackupError::io(&path))
+    }
+
+    /// Verifies each chunk of a file, and passes it to `take`.
+    fn read_file(
+        &mut self,
         file: &File,
-        progress: &mut Progress,
-        report: &mut dyn FnMut(Progress),
         take: &mut dyn FnMut(&[u8]) -> Result<(), BackupError>,
     ) -> Result<(), BackupError> {
-        for (name, bytes) in file.pieces() {
-            take(self.chunk(name)?.as_ref())?;
-            progress.done += bytes;
-            report(*progress);
+        for (name, length) in file.chunks_with_lengths() {
+            take(self.repository.read_chunk(name)?.as_ref())?;
+            self.progress.done += length;
+            (self.report)(self.progress);
         }
         Ok(())
     }
 }
 
-/// Removes the old cluster's addresses from the shard map. The share of the only group is a whole recording, and needs no map.
+/// Fails if a folder has more than an interrupted restore or a new file system leaves in it.
+fn require_empty(dir: &Path) -> Result<(), BackupError> {
+    let mut entries = fs::read_dir(dir).map_err(BackupError::io(dir))?.flatten();
+    if entries.any(|entry| entry.file_name() != STAGING && entry.file_name() != "lost+found") {
+        return Err(BackupError::NotEmpty(dir.to_owned()));
+    }
+    Ok(())
+}
+
+/// Removes the old cluster's addresses from the shard map. The share of the only group is a whole
+/// recording, and needs no map.
 fn forget_recorders(dir: &Path) -> Result<(), BackupError> {
     let Some(mut share) = Share::read(dir)? else { return Ok(()) };
     if share.map.groups.iter().all(|group| group.id == share.group) {
@@ -160,24 +206,23 @@ fn forget_recorders(dir: &Path) -> Result<(), BackupError> {
     share.write(dir).map_err(BackupError::io(&dir.join(Share::FILE)))
 }
 
-/// Moves everything up. The manifest makes it a recording, and comes last.
-fn publish(staging: &Path, dir: &Path) -> Result<(), BackupError> {
-    let moved = || {
-        for file in fs::read_dir(staging)?.collect::<Result<Vec<_>, _>>()? {
-            if file.file_name() != MANIFEST {
-                fs::rename(file.path(), dir.join(file.file_name()))?;
-            }
+/// Moves everything from `staging` up into `dir`. The store's manifest makes a folder a recording,
+/// so it comes last, once all else is durable.
+fn publish(staging: &Path, dir: &Path) -> io::Result<()> {
+    for file in fs::read_dir(staging)?.collect::<Result<Vec<_>, _>>()? {
+        if file.file_name() != MANIFEST {
+            fs::rename(file.path(), dir.join(file.file_name()))?;
         }
-        OsFiles.sync_dir(dir)?;
-        fs::rename(staging.join(MANIFEST), dir.join(MANIFEST))?;
-        OsFiles.sync_dir(dir)
-    };
-    moved().map_err(BackupError::io(dir))
+    }
+    OsFiles.sync_dir(dir)?;
+    fs::rename(staging.join(MANIFEST), dir.join(MANIFEST))?;
+    OsFiles.sync_dir(dir)
 }
 
 /// Removes a file or a folder, if it is there.
 fn remove(path: &Path) -> Result<(), BackupError> {
-    match if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) } {
+    let removed = if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
+    match removed {
         Err(error) if error.kind() != ErrorKind::NotFound => Err(BackupError::io(path)(error)),
         _ => Ok(()),
     }

@@ -1,41 +1,47 @@
-//! Backups of a sharded cluster.
+//! Backups of a sharded cluster, whose rows are divided among *groups* of recorders by a *shard
+//! map*.
 //!
-//! One recorder of each group takes a checkpoint and keeps its files open (`serve`). All checkpoints have the same version of the
-//! shard map, with no move under way, so every row is in exactly one of them. Then their files are copied (`client`).
+//! One recorder of each group takes a *checkpoint*, a consistent set of its files, and keeps those
+//! open (`serve`). All checkpoints have the same version of the shard map, with no move under way,
+//! so every row is in exactly one of them. Then their files are copied (`client`).
 
 mod client;
 mod protocol;
 mod serve;
 
+use std::io;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use tidewire_store::replication::shards::{Group, Shards};
 
-use crate::backup::Upload;
 use crate::manifest::{FORMAT, FORMAT_WITH_GROUPS, Volume};
+use crate::upload::{FileKey, Upload};
 use crate::{Backup, BackupError, BackupReport, Progress, Repository};
-use client::{CheckpointFile, Connection, unexpected};
-use protocol::{Entry, Listing, Request, Response};
+use client::{CheckpointFile, RecorderConnection, unexpected_response};
+use protocol::{Listing, Request, Response};
 
 pub use serve::serve_checkpoints;
 
+/// How long a backup pauses when it finds the shard map changing.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The checkpoint of a group.
-struct Opened {
+struct GroupCheckpoint {
     group: String,
+    /// The recorder that holds the checkpoint.
     address: String,
-    connection: Connection,
+    connection: RecorderConnection,
     listing: Listing,
 }
 
 impl Repository {
-    /// Backs up all groups of the cluster that the recording in a folder belongs to. It waits at most `max_wait` for a moment at which
-    /// no rows move between groups.
+    /// Backs up all groups of the cluster that the recording in a folder belongs to. It waits at
+    /// most `max_wait` for a moment at which no rows move between groups.
     ///
     /// # Errors
-    /// As [`Self::back_up`]; no recorder of some group responds; or rows move for too long.
+    /// The recording or the repository cannot be used; no recorder of some group responds; or rows
+    /// move for too long.
     pub fn back_up_groups(
         &self,
         dir: &Path,
@@ -49,7 +55,8 @@ impl Repository {
         })
     }
 
-    /// `source` is the absolute path of `dir`.
+    /// Makes the backup, under a lock that the caller holds. `source` is the absolute path of
+    /// `dir`.
     fn copy_groups(
         &self,
         dir: &Path,
@@ -61,56 +68,68 @@ impl Repository {
         let id = self.next_id()?;
         let began = Instant::now();
         let mut upload = Upload::begin(self, dir, progress)?;
-        let all = loop {
-            match open_all(shards)? {
-                Some(all) => break all,
+        let checkpoints = loop {
+            match take_checkpoints(shards)? {
+                Some(checkpoints) => break checkpoints,
                 None if began.elapsed() >= max_wait => return Err(BackupError::Moving),
                 None => std::thread::sleep(RETRY_INTERVAL),
             }
         };
-        upload.expect(all.iter().flat_map(|it| &it.listing.files).map(|file| file.bytes).sum());
+        let files = checkpoints.iter().flat_map(|checkpoint| &checkpoint.listing.files);
+        upload.add_to_total(files.map(|file| file.bytes).sum());
+
         let mut backup = Backup::empty(FORMAT_WITH_GROUPS, id, source.display().to_string());
         let mut warnings = Vec::new();
-        for opened in all {
-            let (group, address) = (opened.group.clone(), opened.address.clone());
-            warnings.extend(opened.listing.lag.iter().map(|why| {
-                format!("the backup may lack the newest rows of group {group}: {address}: {why}")
-            }));
-            let share = copy(&mut upload, opened, &backup.id).map_err(|error| match error {
-                BackupError::Io { source, .. } => BackupError::Group {
-                    group: group.clone(),
-                    what: format!("{address}: {source}"),
-                },
-                error => error,
-            })?;
-            backup.damage.extend(share.damage.iter().map(|it| format!("group {group}: {it}")));
+        for checkpoint in checkpoints {
+            let group = checkpoint.group.clone();
+            let address = checkpoint.address.clone();
+            if let Some(why) = &checkpoint.listing.lag {
+                warnings.push(format!(
+                    "the backup may lack the newest rows of group {group}: {address}: {why}"
+                ));
+            }
+            let share = match copy_checkpoint(&mut upload, checkpoint, &backup.id) {
+                Ok(share) => share,
+                // The files are read over the connection, so this is a failure of the recorder.
+                Err(BackupError::Io { source, .. }) => {
+                    return Err(BackupError::Group { group, what: format!("{address}: {source}") });
+                }
+                Err(error) => return Err(error),
+            };
+            for problem in &share.damage {
+                backup.damage.push(format!("group {group}: {problem}"));
+            }
             backup.groups.insert(group, share);
         }
+
         self.commit(&backup)?;
         Ok(BackupReport { backup, new_bytes: upload.new_bytes, warnings })
     }
 }
 
-/// A checkpoint of each group. `None` if the map is changing.
-fn open_all(shards: &dyn Shards) -> Result<Option<Vec<Opened>>, BackupError> {
+/// Takes a checkpoint of each group. If the shard map is changing, it syncs the map for the next
+/// attempt and returns `None`.
+fn take_checkpoints(shards: &dyn Shards) -> Result<Option<Vec<GroupCheckpoint>>, BackupError> {
     let Some(map) = shards.map()? else { return Ok(None) };
     if map.moving.is_some() {
         shards.sync(map.coordinator());
         // A move does not end while one of its groups is down.
-        let is_down = |group: &&Group| !shards.nodes(group.id).iter().any(|it| shards.probe(it));
-        return map.groups.iter().find(is_down).map_or(Ok(None), |group| {
-            Err(BackupError::Group {
+        if let Some(group) = map.groups.iter().find(|group| is_down(shards, group)) {
+            return Err(BackupError::Group {
                 group: group.name.clone(),
                 what: "no recorder responds".into(),
-            })
-        });
+            });
+        }
+        return Ok(None);
     }
-    let mut all = Vec::new();
+
+    let mut checkpoints = Vec::new();
     for group in &map.groups {
-        match open(shards, group, map.version) {
-            Ok(Some(opened)) => all.push(opened),
+        match take_checkpoint(shards, group, map.version) {
+            Ok(Some(checkpoint)) => checkpoints.push(checkpoint),
             Ok(None) => {
-                [map.coordinator(), group.id].into_iter().for_each(|id| shards.sync(id));
+                shards.sync(map.coordinator());
+                shards.sync(group.id);
                 return Ok(None);
             }
             Err(error) => {
@@ -121,62 +140,106 @@ fn open_all(shards: &dyn Shards) -> Result<Option<Vec<Opened>>, BackupError> {
             }
         }
     }
-    Ok(Some(all))
+    Ok(Some(checkpoints))
 }
 
-/// Takes a checkpoint on a recorder of a group, if possible on one that has all its rows.
-fn open(shards: &dyn Shards, group: &Group, version: u64) -> Result<Option<Opened>, BackupError> {
-    // The same recorder as last time has the same files.
+fn is_down(shards: &dyn Shards, group: &Group) -> bool {
+    !shards.nodes(group.id).iter().any(|address| shards.probe(address))
+}
+
+/// Takes a checkpoint on a recorder of a group, if possible on one that has all its rows. Returns
+/// `None` if there is no such recorder, and some have another `version` of the shard map.
+fn take_checkpoint(
+    shards: &dyn Shards,
+    group: &Group,
+    version: u64,
+) -> Result<Option<GroupCheckpoint>, BackupError> {
+    // A fixed order picks the same recorder as last time, whose files the repository already has.
     let mut addresses = shards.nodes(group.id);
     addresses.sort();
-    let (mut lagging, mut is_changing, mut reasons) = (None, false, Vec::new());
+
+    let mut first_lagging = None;
+    let mut is_map_changing = false;
+    let mut failures = Vec::new();
     for address in addresses {
-        let request = Request::Open { group: group.id, version };
-        let call = |connection: Connection| Ok((connection.call(&request)?, connection));
-        match Connection::open(shards, &address).and_then(call) {
-            Ok((Response::Opened(listing), connection)) => {
-                let opened = Opened { group: group.name.clone(), address, connection, listing };
-                if opened.listing.lag.is_none() {
-                    return Ok(Some(opened));
+        match request_checkpoint(shards, group, version, &address) {
+            Ok(Some(checkpoint)) => {
+                if checkpoint.listing.lag.is_none() {
+                    return Ok(Some(checkpoint));
                 }
-                lagging.get_or_insert(opened);
+                first_lagging.get_or_insert(checkpoint);
             }
-            Ok((Response::OtherVersion, _)) => is_changing = true,
-            other => reasons.push(format!("{address}: {}", other.err().unwrap_or_else(unexpected))),
+            Ok(None) => is_map_changing = true,
+            Err(error) => failures.push(format!("{address}: {error}")),
         }
     }
-    if is_changing || lagging.is_some() {
-        return Ok(lagging.filter(|_| !is_changing));
+
+    if is_map_changing {
+        return Ok(None);
+    }
+    if first_lagging.is_some() {
+        return Ok(first_lagging);
     }
     let what =
-        if reasons.is_empty() { "it has not been started".into() } else { reasons.join("; ") };
+        if failures.is_empty() { "it has not been started".into() } else { failures.join("; ") };
     Err(BackupError::Group { group: group.name.clone(), what })
 }
 
-fn copy(upload: &mut Upload<'_>, opened: Opened, id: &str) -> Result<Backup, BackupError> {
-    let Opened { address, connection, listing, .. } = opened;
+/// Asks one recorder for a checkpoint. Returns `None` if it has another version of the shard map.
+fn request_checkpoint(
+    shards: &dyn Shards,
+    group: &Group,
+    version: u64,
+    address: &str,
+) -> io::Result<Option<GroupCheckpoint>> {
+    let connection = RecorderConnection::open(shards, address)?;
+    match connection.call(&Request::Open { group: group.id, version })? {
+        Response::Opened(listing) => Ok(Some(GroupCheckpoint {
+            group: group.name.clone(),
+            address: address.to_owned(),
+            connection,
+            listing,
+        })),
+        Response::OtherVersion => Ok(None),
+        _ => Err(unexpected_response()),
+    }
+}
+
+/// Copies the files of a group, and returns its share of the backup `id`.
+fn copy_checkpoint(
+    upload: &mut Upload<'_>,
+    checkpoint: GroupCheckpoint,
+    id: &str,
+) -> Result<Backup, BackupError> {
+    let GroupCheckpoint { address, connection, listing, .. } = checkpoint;
     let mut share = Backup::empty(FORMAT, id.to_owned(), format!("{address}:{}", listing.source));
     share.damage = listing.damage;
     share.volumes = listing.volumes.iter().map(|&id| Volume { id, files: Vec::new() }).collect();
-    for (file, Entry { name, bytes, mut version, volume }) in listing.files.into_iter().enumerate()
-    {
-        let source = CheckpointFile { connection: &connection, file, bytes };
-        if !version.is_empty() {
+
+    // The order matters: reading a file makes the recorder close all earlier ones.
+    for (index, entry) in listing.files.into_iter().enumerate() {
+        let source = CheckpointFile { connection: &connection, index, bytes: entry.bytes };
+        let mut key = FileKey::unversioned(entry.name);
+        if !entry.version.is_empty() {
             // Files of two recorders may have the same name, length and time.
-            version = format!("{address} {version}");
-            if !upload.knows(&name, &version)
-                && let Some(damage) = source.damage().map_err(BackupError::io(Path::new(&name)))?
+            key.version = format!("{address} {}", entry.version);
+            if !upload.has_file(&key)
+                && let Some(damage) =
+                    source.damage().map_err(BackupError::io(Path::new(&key.name)))?
             {
                 share.damage.push(damage);
-                version.clear();
+                // Without a version, the next backup checks the file again.
+                key.version.clear();
             }
         }
-        let copy = upload.file(name, version, &source, bytes)?;
-        let own = volume
-            .and_then(|(id, item)| Some((share.volumes.iter_mut().find(|it| it.id == id)?, item)));
-        match own {
-            Some((volume, item)) => volume.files.push((item, copy)),
-            None => share.files.push(copy),
+
+        let file = upload.copy_file(key, &source, entry.bytes)?;
+        if let Some((volume_id, item)) = entry.volume
+            && let Some(volume) = share.volumes.iter_mut().find(|volume| volume.id == volume_id)
+        {
+            volume.files.push((item, file));
+        } else {
+            share.files.push(file);
         }
     }
     Ok(share)

@@ -1,6 +1,8 @@
-//! The protocol on [`Service::Checkpoints`](tidewire_store::replication::shards::Service).
+//! The protocol on [`Service::Checkpoints`](tidewire_store::replication::shards::Service), with
+//! which a backup reads a *checkpoint*: a consistent set of another recorder's files.
 //!
-//! A message is its length as a little-endian `u32`, and JSON. [`Response::Bytes`] is followed by the bytes.
+//! The backup sends one request at a time, and gets one response to each. A message is its length
+//! as a little-endian `u32`, and JSON. [`Response::Bytes`] is followed by the bytes.
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
@@ -16,7 +18,7 @@ pub const TIMEOUT: Duration = Duration::from_secs(180);
 
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Request {
-    /// Takes the checkpoint that the other requests refer to.
+    /// Takes the checkpoint that the other requests refer to, if the shard map has this version.
     Open {
         group: GroupId,
         version: u64,
@@ -37,9 +39,11 @@ pub enum Request {
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Response {
     Opened(Listing),
-    /// The recorder has another version of the map.
+    /// The recorder has another version of the shard map.
     OtherVersion,
+    /// Answers `Verify` with the file's first problem, if it has one.
     Damage(Option<String>),
+    /// Answers `Read`. As many bytes follow as were asked for.
     Bytes,
     Alive,
     Failed(String),
@@ -50,7 +54,7 @@ pub enum Response {
 pub struct Listing {
     /// The recorder's folder.
     pub source: String,
-    /// Why it may lack the newest rows of its group.
+    /// Why the recorder may lack the newest rows of its group.
     pub lag: Option<String>,
     /// The damage outside of data files.
     pub damage: Vec<String>,
@@ -59,17 +63,18 @@ pub struct Listing {
     pub files: Vec<Entry>,
 }
 
+/// A file of a checkpoint.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Entry {
     pub name: String,
     pub bytes: u64,
-    /// Empty unless the file is immutable.
+    /// Identifies the content of an immutable file, and is empty for any other.
     pub version: String,
-    /// The offloaded volume that it belongs to.
+    /// The offloaded volume that the file belongs to, with the store's description of the file.
     pub volume: Option<(u64, Item)>,
 }
 
-pub fn prepare(stream: &TcpStream) -> io::Result<()> {
+pub fn configure(stream: &TcpStream) -> io::Result<()> {
     stream.set_nonblocking(false)?;
     stream.set_nodelay(true)?;
     stream.set_read_timeout(Some(TIMEOUT))?;
@@ -83,12 +88,16 @@ pub fn send(mut stream: &TcpStream, message: &impl Serialize) -> io::Result<()> 
 }
 
 pub fn receive<T: DeserializeOwned>(mut stream: &TcpStream) -> io::Result<T> {
-    let (mut length, mut json) = ([0; 4], Vec::new());
+    let mut length = [0; size_of::<u32>()];
     stream.read_exact(&mut length).map_err(|error| match error.kind() {
         io::ErrorKind::UnexpectedEof => io::Error::other("the connection was closed"),
+        // This is how a socket reports its read timeout.
         io::ErrorKind::WouldBlock => io::ErrorKind::TimedOut.into(),
         _ => error,
     })?;
+
+    // The buffer grows with the bytes that arrive, so a wrong length allocates nothing.
+    let mut json = Vec::new();
     stream.take(u32::from_le_bytes(length).into()).read_to_end(&mut json)?;
     Ok(serde_json::from_slice(&json)?)
 }

@@ -1,41 +1,64 @@
-//! A recorder's side of a backup: it takes a checkpoint, and serves its files.
+//! A recorder's side of the backup of a sharded cluster: it takes a checkpoint, and serves its
+//! files.
+//!
+//! A *checkpoint* is a consistent set of the recording's files. They are held open, so they stay
+//! readable if compaction removes them. Each connection has a thread and a checkpoint of its own.
 
-use std::error::Error;
 use std::io::{self, Write};
 use std::net::TcpStream;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
 use tempfile::TempDir;
-use tidewire_store::Store;
 use tidewire_store::checkpoint::{Checkpoint, DataFile, OpenFile, verify_other_files};
 use tidewire_store::replication::Replicator;
-use tidewire_store::replication::shards::{GroupId, Service};
+use tidewire_store::replication::shards::{GroupId, Service, Shards};
 use tidewire_store::volumes::ReadAt;
+use tidewire_store::{Store, StoreError};
 
-use super::protocol::{Entry, Listing, Request, Response, prepare, receive, send};
+use super::protocol::{Entry, Listing, Request, Response, configure, receive, send};
 use crate::BackupError;
-use crate::backup::{data_version, offloaded, volume_file};
+use crate::backup::offloaded;
 use crate::manifest::CHUNK_BYTES;
+use crate::upload::FileKey;
 
-type Failure = Box<dyn Error>;
+/// Why a request has failed. The backup gets the message.
+#[derive(Debug, thiserror::Error)]
+enum ServeError {
+    #[error("it is stopping")]
+    Stopping,
+    #[error("the request is invalid")]
+    InvalidRequest,
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error(transparent)]
+    Backup(#[from] BackupError),
+}
 
-/// A file until it is closed, and its index entry if it is a data file.
-type ServedFile = (Option<Arc<dyn ReadAt>>, Option<DataFile>);
+/// A file of the checkpoint.
+struct ServedFile {
+    /// The open file, until it is closed.
+    handle: Option<Arc<dyn ReadAt>>,
+    /// The index entry of a data file, which is needed to verify it.
+    data_file: Option<DataFile>,
+}
 
 /// An open checkpoint.
 #[derive(Default)]
-struct Session {
+struct BackupSession {
     dir: PathBuf,
-    /// In the order of the listing.
+    /// The files, in the order of the listing that the backup has got.
     files: Vec<ServedFile>,
     /// The files before this one are closed, which frees the disk space of removed ones.
-    closed: usize,
-    /// Has the copy of the index.
+    first_open: usize,
+    /// This folder has the checkpoint's copy of the index, and is removed with the session.
     _scratch: Option<TempDir>,
 }
 
-/// Lets a backup on any machine of the cluster read this recorder's files. It does nothing outside a cluster.
+/// Lets a backup on any machine of the cluster read this recorder's files. It does nothing outside
+/// a cluster.
 pub fn serve_checkpoints(store: &Arc<Store>) {
     let Some(shards) = store.replicator().and_then(|replicator| replicator.shards()) else {
         return;
@@ -43,31 +66,33 @@ pub fn serve_checkpoints(store: &Arc<Store>) {
     let store = Arc::downgrade(store);
     let accept = move |stream: TcpStream| {
         let store = store.clone();
-        // The client reports a connection that ends.
+        // Any failure ends the connection, which the backup reports.
         let _ =
             std::thread::Builder::new().name("backup".into()).spawn(move || serve(&store, &stream));
     };
     shards.accept(Service::Checkpoints, Box::new(accept));
 }
 
+/// Answers requests until the connection ends.
 fn serve(store: &Weak<Store>, mut stream: &TcpStream) -> io::Result<()> {
-    prepare(stream)?;
-    let mut session = Session::default();
+    configure(stream)?;
+    let mut session = BackupSession::default();
     loop {
-        let mut bytes = Vec::new();
+        let mut payload = Vec::new();
         let response = match receive(stream)? {
             Request::Open { group, version } => session.open(store, group, version),
             Request::Verify { file } => Ok(Response::Damage(session.damage(file))),
-            Request::Read { file, offset, length } => {
-                session.read(file, offset, length).map(|read| {
-                    bytes = read;
-                    Response::Bytes
-                })
-            }
+            Request::Read { file, offset, length } => match session.read(file, offset, length) {
+                Ok(read) => {
+                    payload = read;
+                    Ok(Response::Bytes)
+                }
+                Err(error) => Err(error),
+            },
             Request::KeepAlive => Ok(Response::Alive),
         };
         send(stream, &response.unwrap_or_else(|error| Response::Failed(error.to_string())))?;
-        stream.write_all(&bytes)?;
+        stream.write_all(&payload)?;
     }
 }
 
@@ -78,73 +103,131 @@ fn catch_up(replicator: &dyn Replicator) -> Option<String> {
     }
     replicator.catch_up();
     let applied = replicator.reached();
-    let behind = replicator.members().iter().find(|it| it.here).map_or(0, |it| it.behind);
-    (!replicator.wait_for(applied + behind)).then(|| "it lags behind the leader".to_owned())
+    let behind =
+        replicator.members().iter().find(|member| member.here).map_or(0, |member| member.behind);
+    let has_caught_up = replicator.wait_for(applied + behind);
+    if has_caught_up { None } else { Some("it lags behind the leader".to_owned()) }
 }
 
-impl Session {
+/// Takes a checkpoint while the shard map has this version. Returns `None` if it has another.
+fn checkpoint_at_version(
+    store: &Store,
+    shards: &dyn Shards,
+    group: GroupId,
+    version: u64,
+    scratch: &Path,
+) -> Result<Option<Checkpoint>, StoreError> {
+    let is_copied = |_: &DataFile| false;
+    let mut taken = None;
+    let is_current = shards.at_version(group, version, &mut || {
+        taken = Some(store.sync().and_then(|_| Checkpoint::take(store.dir(), scratch, &is_copied)));
+    });
+    if is_current { taken.transpose() } else { Ok(None) }
+}
+
+impl BackupSession {
+    /// Takes a checkpoint in place of any earlier one, and lists its files.
     fn open(
         &mut self,
         store: &Weak<Store>,
         group: GroupId,
         version: u64,
-    ) -> Result<Response, Failure> {
-        let store = store.upgrade().ok_or("it is stopping")?;
-        let replicator = store.replicator().ok_or("it is stopping")?;
-        let shards = replicator.shards().ok_or("it is stopping")?;
-        let (lag, dir) = (catch_up(&*replicator), store.dir().to_owned());
-        let (scratch, mut taken) = (tempfile::tempdir()?, None);
-        let is_current = shards.at_version(group, version, &mut || {
-            let take = || Checkpoint::take(&dir, scratch.path(), &|_| false);
-            taken = Some(store.sync().and_then(|_| take()));
-        });
-        let Some(checkpoint) = taken.filter(|_| is_current).transpose()? else {
-            return Ok(Response::OtherVersion);
+    ) -> Result<Response, ServeError> {
+        let store = store.upgrade().ok_or(ServeError::Stopping)?;
+        let replicator = store.replicator().ok_or(ServeError::Stopping)?;
+        let shards = replicator.shards().ok_or(ServeError::Stopping)?;
+        let lag = catch_up(&*replicator);
+        let scratch = tempfile::tempdir()?;
+        let checkpoint = checkpoint_at_version(&store, &*shards, group, version, scratch.path())?;
+        let Some(checkpoint) = checkpoint else { return Ok(Response::OtherVersion) };
+
+        let dir = store.dir().to_owned();
+        let mut listing = Listing {
+            lag,
+            damage: verify_other_files(&dir)?.iter().map(ToString::to_string).collect(),
+            source: std::path::absolute(&dir)?.display().to_string(),
+            volumes: offloaded(&checkpoint).collect(),
+            files: Vec::new(),
         };
-        let damage = verify_other_files(&dir)?.iter().map(ToString::to_string).collect();
-        let source = std::path::absolute(&dir)?.display().to_string();
-        let volumes = offloaded(&checkpoint).collect();
-        let mut listing = Listing { source, lag, damage, volumes, files: Vec::new() };
         *self = Self { dir, _scratch: Some(scratch), ..Self::default() };
-        let data = checkpoint.data.into_iter().filter_map(|(data, open)| Some((open?, Some(data))));
-        for (open, data) in data.chain(checkpoint.files.into_iter().map(|open| (open, None))) {
-            let OpenFile { name, file, len } = open;
-            let version =
-                if data.is_some() { data_version(&file.metadata()?) } else { String::new() };
-            listing.files.push(Entry { name, bytes: len, version, volume: None });
-            self.files.push((Some(Arc::new(file)), data));
-        }
-        for &volume in &listing.volumes {
-            let files = match replicator.tier().filter(|tier| tier.holds(volume)) {
-                Some(tier) => tier.borrow_once(volume),
-                None => Replicator::borrow(&*replicator, volume),
-            };
-            let files = files.map_err(|what| BackupError::Volume { volume, what })?;
-            for (number, remote) in files.iter().enumerate() {
-                let (name, version) = volume_file(volume, number, remote);
-                let (bytes, volume) = (remote.file.size()?, Some((volume, remote.item.clone())));
-                listing.files.push(Entry { name, bytes, version, volume });
-                self.files.push((Some(remote.file.clone()), None));
+        for (data_file, open) in checkpoint.data {
+            if let Some(open) = open {
+                listing.files.push(self.add_local_file(open, Some(data_file))?);
             }
         }
-        // IMPORTANT: a move that began since the checkpoint may have taken rows out of those volumes.
+        for open in checkpoint.files {
+            listing.files.push(self.add_local_file(open, None)?);
+        }
+        for &volume in &listing.volumes {
+            listing.files.extend(self.add_volume(&*replicator, volume)?);
+        }
+
+        // IMPORTANT: a move that began since the checkpoint may have taken rows out of those
+        // volumes, so the version is checked again.
         replicator.catch_up();
         let is_current = shards.at_version(group, version, &mut || {});
         Ok(if is_current { Response::Opened(listing) } else { Response::OtherVersion })
     }
 
-    fn damage(&self, file: usize) -> Option<String> {
-        let data = self.files.get(file)?.1.as_ref()?;
-        data.verify(&self.dir).first().map(ToString::to_string)
+    /// Serves a file of the recording's folder, and returns its entry for the listing.
+    fn add_local_file(&mut self, open: OpenFile, data_file: Option<DataFile>) -> io::Result<Entry> {
+        let FileKey { name, version } = if data_file.is_some() {
+            FileKey::of_data_file(open.name, &open.file.metadata()?)
+        } else {
+            FileKey::unversioned(open.name)
+        };
+        self.files.push(ServedFile { handle: Some(Arc::new(open.file)), data_file });
+        Ok(Entry { name, bytes: open.len, version, volume: None })
     }
 
-    fn read(&mut self, file: usize, offset: u64, length: u64) -> Result<Vec<u8>, Failure> {
-        let open = self.files.get(file).and_then(|(open, _)| open.clone());
-        let open = open.filter(|_| length <= CHUNK_BYTES).ok_or("the request is invalid")?;
-        self.files[self.closed..file].iter_mut().for_each(|(open, _)| *open = None);
-        self.closed = file;
+    /// Serves the files of an offloaded volume, from this recorder's tier or else from its peers.
+    fn add_volume(
+        &mut self,
+        replicator: &dyn Replicator,
+        volume: u64,
+    ) -> Result<Vec<Entry>, ServeError> {
+        let files = match replicator.tier().filter(|tier| tier.holds(volume)) {
+            Some(tier) => tier.borrow_once(volume),
+            None => Replicator::borrow(replicator, volume),
+        };
+        let files = files.map_err(|what| BackupError::Volume { volume, what })?;
+
+        let mut entries = Vec::new();
+        for (index, remote) in files.iter().enumerate() {
+            let FileKey { name, version } = FileKey::of_volume_file(volume, index, remote);
+            entries.push(Entry {
+                name,
+                bytes: remote.file.size()?,
+                version,
+                volume: Some((volume, remote.item.clone())),
+            });
+            self.files.push(ServedFile { handle: Some(remote.file.clone()), data_file: None });
+        }
+        Ok(entries)
+    }
+
+    /// Verifies a data file, and returns its first problem.
+    fn damage(&self, index: usize) -> Option<String> {
+        let data_file = self.files.get(index)?.data_file.as_ref()?;
+        data_file.verify(&self.dir).first().map(ToString::to_string)
+    }
+
+    /// Reads from a file, and closes all earlier ones.
+    fn read(&mut self, index: usize, offset: u64, length: u64) -> Result<Vec<u8>, ServeError> {
+        if length > CHUNK_BYTES {
+            return Err(ServeError::InvalidRequest);
+        }
+        let file = self.files.get(index).ok_or(ServeError::InvalidRequest)?;
+        let handle = file.handle.clone().ok_or(ServeError::InvalidRequest)?;
+
+        // The file is open, so its index is not below `first_open`.
+        for earlier in &mut self.files[self.first_open..index] {
+            earlier.handle = None;
+        }
+        self.first_open = index;
+
         let mut bytes = vec![0; length as usize];
-        open.read_at(&mut bytes, offset)?;
+        handle.read_at(&mut bytes, offset)?;
         Ok(bytes)
     }
 }
