@@ -16,7 +16,7 @@ pub struct DeadlineMissed {
     pub last: KeyHash,
 }
 
-pub(crate) struct Deadlines {
+pub(crate) struct DeadlineTracker {
     period: i64,
     due: HashMap<KeyHash, i64>,
     checked: i64,
@@ -24,7 +24,7 @@ pub(crate) struct Deadlines {
     missed: DeadlineMissed,
 }
 
-impl Deadlines {
+impl DeadlineTracker {
     /// `None` if there is no deadline.
     pub fn new(period: Duration) -> Option<Self> {
         let period = i64::try_from(period.nanos()?).ok()?.max(1);
@@ -85,9 +85,9 @@ mod tests {
 
     #[test]
     fn each_period_without_a_sample_counts_once_for_each_instance() {
-        assert!(Deadlines::new(Duration::INFINITE).is_none());
+        assert!(DeadlineTracker::new(Duration::INFINITE).is_none());
         let (a, b) = (KeyHash([1; 16]), KeyHash([2; 16]));
-        let mut deadlines = Deadlines::new(Duration::from_nanos(100)).unwrap();
+        let mut deadlines = DeadlineTracker::new(Duration::from_nanos(100)).unwrap();
         assert!(!deadlines.check(10_000), "nothing has begun");
         deadlines.renew(a, 10_010, 10_010);
         deadlines.renew(b, 10_050, 10_050);

@@ -41,10 +41,9 @@ use tidewire_text::{hex, unhex};
 use tidewire_transport::dds::{DdsEvent, RemoteEndpoint};
 use tidewire_transport::{EndpointSpec, Prefix};
 
-use crate::durable::is_present;
 use crate::error::BusError;
 use crate::origin::Origin;
-use crate::participant::{Core, Participant, RawTopic, TopicInfo};
+use crate::participant::{Participant, ParticipantCore, RawTopic, TopicInfo};
 use crate::select::selects;
 use crate::writer::{RawWriter, WriterCore};
 
@@ -158,7 +157,7 @@ fn read(topic: &str) -> Option<(u8, String)> {
     Some((sign, String::from_utf8(bytes).ok()?))
 }
 
-pub(crate) struct Followers {
+pub(crate) struct FollowerTracker {
     discovery_start: Mutex<Instant>,
     /// For participants on other hosts, or of other vendors, the time by which their readers are known. Past ones are dropped.
     readers_due: Mutex<BTreeMap<Prefix, Instant>>,
@@ -168,11 +167,15 @@ pub(crate) struct Followers {
     slow: Mutex<BTreeSet<Prefix>>,
 }
 
-/// A list, and the [change count](Core::changes) at which it was built. It is rebuilt when that changes.
+/// A list, and the [change count](ParticipantCore::changes) at which it was built. It is rebuilt when that changes.
 struct Cached<T>(Mutex<(Option<u64>, Arc<[T]>)>);
 
 impl<T> Cached<T> {
-    fn get(&self, core: &Core, make: impl FnOnce(&Core) -> Vec<T>) -> Arc<[T]> {
+    fn get(
+        &self,
+        core: &ParticipantCore,
+        make: impl FnOnce(&ParticipantCore) -> Vec<T>,
+    ) -> Arc<[T]> {
         // Read the count first, so that a concurrent change triggers another rebuild.
         let changes = Some(core.changes());
         let mut latest = self.0.lock();
@@ -195,7 +198,7 @@ struct Marker {
     pattern: String,
 }
 
-impl Default for Followers {
+impl Default for FollowerTracker {
     fn default() -> Self {
         let discovery_start = Mutex::new(Instant::now());
         Self {
@@ -208,8 +211,8 @@ impl Default for Followers {
     }
 }
 
-impl Followers {
-    pub fn note(&self, core: &Core, event: &DdsEvent) {
+impl FollowerTracker {
+    pub fn on_discovery_event(&self, core: &ParticipantCore, event: &DdsEvent) {
         let now = Instant::now();
         match event {
             DdsEvent::ParticipantFound(found)
@@ -230,7 +233,7 @@ impl Followers {
     }
 
     /// Whether discovery has had time to find all followers and readers.
-    fn are_known(&self, core: &Core) -> bool {
+    fn are_known(&self, core: &ParticipantCore) -> bool {
         if core.dds.is_none() {
             return true;
         }
@@ -240,18 +243,18 @@ impl Followers {
     }
 
     /// The followers that a writer of `topic` in this participant waits for.
-    fn of(&self, core: &Core, topic: &str) -> BTreeSet<Prefix> {
+    fn of(&self, core: &ParticipantCore, topic: &str) -> BTreeSet<Prefix> {
         let markers = self.known_markers.get(core, markers);
         let is_relay = markers.iter().any(|it| it.sign == RELAY && it.follower == core.prefix);
         self.with_signs(core, topic, if is_relay { &[INCLUDE] } else { &[INCLUDE, RELAY] })
     }
 
-    pub fn relays_of(&self, core: &Core, topic: &str) -> BTreeSet<Prefix> {
+    pub fn relays_of(&self, core: &ParticipantCore, topic: &str) -> BTreeSet<Prefix> {
         self.with_signs(core, topic, &[RELAY])
     }
 
     /// The participants that select a topic with one of these signs, and do not exclude it.
-    fn with_signs(&self, core: &Core, topic: &str, signs: &[u8]) -> BTreeSet<Prefix> {
+    fn with_signs(&self, core: &ParticipantCore, topic: &str, signs: &[u8]) -> BTreeSet<Prefix> {
         if topic.starts_with(RESERVED_PREFIX) {
             return BTreeSet::new();
         }
@@ -263,11 +266,11 @@ impl Followers {
         let selecting =
             markers.iter().filter(|it| signs.contains(&it.sign) && selects(&it.pattern, topic));
         let followers = selecting.map(|marker| marker.follower);
-        followers.filter(|follower| !excludes(follower) && is_present(core, follower)).collect()
+        followers.filter(|follower| !excludes(follower) && core.is_alive(follower)).collect()
     }
 }
 
-fn markers(core: &Core) -> Vec<Marker> {
+fn markers(core: &ParticipantCore) -> Vec<Marker> {
     let mut found = Vec::new();
     let mut note = |guid: &Guid, topic: &str| {
         if let Some((sign, pattern)) = read(topic) {
@@ -287,9 +290,9 @@ fn markers(core: &Core) -> Vec<Marker> {
 }
 
 /// Whether all expected readers of `writer` are matched, or have timed out.
-pub(crate) fn all_read(writer: &WriterCore) -> bool {
-    let (core, followers) = (&writer.core, &writer.core.followers);
-    let waited = writer.first_check.get_or_init(Instant::now).elapsed();
+pub(crate) fn is_followed(writer: &WriterCore) -> bool {
+    let (core, followers) = (&writer.participant, &writer.participant.followers);
+    let waited = writer.first_follower_check.get_or_init(Instant::now).elapsed();
     let matched = &writer.matched_subscriptions();
     let mut slow = followers.slow.lock();
     slow.retain(|follower| !reads(matched, follower));
@@ -302,7 +305,7 @@ pub(crate) fn all_read(writer: &WriterCore) -> bool {
                 topic = writer.spec.topic,
                 "`{}` follows topics and does not read this one after {FOLLOWER_TIMEOUT:?}: it misses the first \
                  samples; `tidewire why` shows why it does not match",
-                core.point(&follower)
+                core.participant_name(&follower)
             );
         }
     }
@@ -317,7 +320,7 @@ pub(crate) fn all_read(writer: &WriterCore) -> bool {
 
 /// The followers of the topic that have not subscribed yet.
 fn late(writer: &WriterCore, matched: &[Guid], waited: Duration) -> BTreeSet<Prefix> {
-    let (core, spec) = (&writer.core, &writer.spec);
+    let (core, spec) = (&writer.participant, &writer.spec);
     // No relay reads a writer that has an origin.
     let mut late = match Origin::of(&spec.qos) {
         Some(_) => core.followers.with_signs(core, &spec.topic, &[INCLUDE]),
@@ -326,7 +329,7 @@ fn late(writer: &WriterCore, matched: &[Guid], waited: Duration) -> BTreeSet<Pre
     late.retain(|follower| !reads(matched, follower));
     if !late.is_empty() && waited >= MATCH_TIMEOUT {
         // Some have subscribed with another type, and will never match.
-        let topics = core.followers.topics.get(core, Core::topics);
+        let topics = core.followers.topics.get(core, ParticipantCore::topics);
         let readers = topics.iter().filter(|t| t.name == spec.topic).flat_map(|t| &t.readers);
         for reader in readers.filter(|reader| !is_of(spec, &reader.type_name, &reader.guid)) {
             late.remove(&reader.guid.prefix());
@@ -345,7 +348,7 @@ fn is_of(spec: &EndpointSpec, type_name: &str, reader: &Guid) -> bool {
 
 /// Whether DDS has discovered readers that are not matched yet. Shared memory matches at once.
 fn are_readers_matching(writer: &WriterCore, matched: &[Guid]) -> bool {
-    let (core, spec) = (&writer.core, &writer.spec);
+    let (core, spec) = (&writer.participant, &writer.spec);
     let matches = |reader: &&RemoteEndpoint| {
         reader.topic == spec.topic
             && is_of(spec, &reader.type_name, &reader.guid)
@@ -378,7 +381,14 @@ mod tests {
         tidewire_skip::until("the peer is discovered", || {
             dds.with_discovered(|known| known.participants.contains_key(&peer.prefix()))
         });
-        let core = Core::start("writer".into(), domain, dds.prefix(), Some(dds), None, Vec::new());
+        let core = ParticipantCore::start(
+            "writer".into(),
+            domain,
+            dds.prefix(),
+            Some(dds),
+            None,
+            Vec::new(),
+        );
         assert!(core.followers.readers_due.lock().contains_key(&peer.prefix()));
     }
 

@@ -121,7 +121,7 @@ impl LivelinessTracker {
         Self { registers, ..Self::default() }
     }
 
-    pub fn watch(&mut self, local: WriterWatch) {
+    pub fn watch_local_writers(&mut self, local: WriterWatch) {
         self.local = Some(local);
     }
 
@@ -143,7 +143,7 @@ impl LivelinessTracker {
     }
 
     /// Discovery reports these remote writers as matched. A writer whose samples came first is kept.
-    pub fn remotes(&mut self, matched: &[Guid]) {
+    pub fn set_remote_matches(&mut self, matched: &[Guid]) {
         for writer in matched {
             if !self.writers.contains_key(writer) {
                 self.set_alive(*writer, true, false);
@@ -157,7 +157,7 @@ impl LivelinessTracker {
 
     /// DDS reports the liveliness of a remote writer. A new one counts as alive from its match, so that
     /// LIVELINESS_CHANGED does not precede SUBSCRIPTION_MATCHED.
-    pub fn report(&mut self, writer: Guid, alive: bool) {
+    pub fn on_dds_report(&mut self, writer: Guid, alive: bool) {
         if !alive || self.writers.contains_key(&writer) {
             self.set_alive(writer, alive, false);
         }
@@ -199,7 +199,7 @@ impl LivelinessTracker {
         });
     }
 
-    pub fn is_silent(&self, writer: &Guid) -> bool {
+    pub fn is_not_alive(&self, writer: &Guid) -> bool {
         self.writers.get(writer).is_some_and(|vital| !vital.alive)
     }
 
@@ -241,7 +241,7 @@ impl LivelinessTracker {
         ends
     }
 
-    pub fn changed(&self) -> LivelinessChanged {
+    pub fn status(&self) -> LivelinessChanged {
         let alive = self.writers.values().filter(|vital| vital.alive).count();
         LivelinessChanged {
             alive_count: alive as u32,
@@ -296,20 +296,20 @@ mod tests {
     fn samples_and_liveliness_may_arrive_before_the_match() {
         let (early, gone, key) = (Guid([1; 16]), Guid([2; 16]), KeyHash([1; 16]));
         let mut tracker = LivelinessTracker::new(true);
-        tracker.report(early, true);
-        assert_eq!(tracker.changed().changes, 0);
+        tracker.on_dds_report(early, true);
+        assert_eq!(tracker.status().changes, 0);
         tracker.on_sample(early, false);
         tracker.register(early, key, InstanceState::Alive);
-        tracker.remotes(&[]);
-        assert_eq!((tracker.changed().alive_count, tracker.take_ends()), (1, vec![]));
-        tracker.remotes(&[early]);
+        tracker.set_remote_matches(&[]);
+        assert_eq!((tracker.status().alive_count, tracker.take_ends()), (1, vec![]));
+        tracker.set_remote_matches(&[early]);
 
         // The last sample of a writer that is no longer matched.
         tracker.on_sample(gone, false);
         tracker.register(gone, KeyHash::default(), InstanceState::Alive);
         assert!(tracker.check(monotonic_ns() + 2 * MATCH_TIMEOUT_NS));
         assert_eq!(tracker.take_ends(), [(gone, KeyHash::default())]);
-        tracker.report(early, false);
+        tracker.on_dds_report(early, false);
         assert_eq!(tracker.take_ends(), [(early, key)]);
     }
 
@@ -318,31 +318,31 @@ mod tests {
         let (a, b) = (Guid([1; 16]), Guid([2; 16]));
         let (one, two) = (KeyHash([1; 16]), KeyHash([2; 16]));
         let mut tracker = LivelinessTracker::new(true);
-        tracker.remotes(&[a, b]);
-        assert_eq!((tracker.changed().alive_count, tracker.changed().changes), (2, 2));
+        tracker.set_remote_matches(&[a, b]);
+        assert_eq!((tracker.status().alive_count, tracker.status().changes), (2, 2));
         for (writer, key) in [(a, one), (b, one), (a, two), (b, KeyHash::default())] {
             tracker.register(writer, key, InstanceState::Alive);
         }
         tracker.set_alive(a, false, false);
         tracker.set_alive(a, false, false);
-        assert!(tracker.is_silent(&a) && tracker.has_ends());
+        assert!(tracker.is_not_alive(&a) && tracker.has_ends());
         assert_eq!(tracker.take_ends(), [(a, two)], "b still writes the other");
-        let changed = tracker.changed();
+        let changed = tracker.status();
         assert_eq!((changed.alive_count, changed.not_alive_count, changed.changes), (1, 1, 3));
         assert_eq!(changed.last, Some(a));
         tracker.set_alive(b, false, false);
         tracker.on_sample(b, false);
         assert_eq!(tracker.take_ends(), [], "it was heard of again");
-        tracker.remotes(&[a]);
+        tracker.set_remote_matches(&[a]);
         let ends = HashSet::from_iter(tracker.take_ends());
         // A key of zeros has a hash of zeros.
         assert_eq!(ends, HashSet::from([(b, one), (b, KeyHash::default())]), "it has left");
         tracker.register(a, two, InstanceState::Alive);
         tracker.register(a, two, InstanceState::Disposed);
-        tracker.remotes(&[]);
+        tracker.set_remote_matches(&[]);
         assert_eq!(tracker.take_ends(), [], "it has ended already");
         assert_eq!(
-            tracker.changed(),
+            tracker.status(),
             LivelinessChanged { changes: 7, last: Some(a), ..Default::default() }
         );
     }

@@ -176,7 +176,10 @@ impl Participant {
     #[doc(hidden)]
     pub fn relays_of(&self, topic: &str) -> Vec<Relay> {
         let core = &self.core;
-        let relay = |prefix| Relay { name: core.point(&prefix), is_local: core.is_local(&prefix) };
+        let relay = |prefix| Relay {
+            name: core.participant_name(&prefix),
+            is_local: core.is_local(&prefix),
+        };
         core.followers.relays_of(core, topic).into_iter().map(relay).collect()
     }
 }

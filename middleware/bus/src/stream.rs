@@ -9,22 +9,22 @@ use tokio::sync::Notify;
 use tokio::sync::futures::OwnedNotified;
 
 /// Yields what `next` returns. After `None`, it calls `next` again at the next wake-up.
-pub(crate) struct Polled<F> {
+pub(crate) struct PolledStream<F> {
     notify: Arc<Notify>,
     /// Reused while items keep coming, so that only a wait allocates.
     listening: Option<Pin<Box<OwnedNotified>>>,
     next: F,
 }
 
-impl<F> Polled<F> {
+impl<F> PolledStream<F> {
     pub fn new(notify: Arc<Notify>, next: F) -> Self {
         Self { notify, listening: None, next }
     }
 }
 
-impl<F> Unpin for Polled<F> {}
+impl<F> Unpin for PolledStream<F> {}
 
-impl<R, F: FnMut() -> Option<R>> Stream for Polled<F> {
+impl<R, F: FnMut() -> Option<R>> Stream for PolledStream<F> {
     type Item = R;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<R>> {

@@ -21,7 +21,7 @@ const MIN_LEASE: Duration = Duration::from_millis(20);
 const MIN_RUSTDDS_LEASE: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Role {
+pub(crate) enum EndpointRole {
     Reader,
     Writer,
 }
@@ -37,14 +37,14 @@ pub(crate) struct ActiveTransports {
 pub(crate) fn check(
     topic: &str,
     qos: &Qos,
-    role: Role,
+    role: EndpointRole,
     transports: ActiveTransports,
 ) -> Result<(), BusError> {
     let refuse = |policy: Policy, value: String, remedy: &'static str| {
         Err(BusError::Policy {
             policy,
             value,
-            role: if role == Role::Reader { "a reader" } else { "a writer" },
+            role: if role == EndpointRole::Reader { "a reader" } else { "a writer" },
             topic: topic.to_owned(),
             remedy,
         })
@@ -107,7 +107,7 @@ pub(crate) fn check(
     }
     let by_name = transports.shm || transports.dds != Some(Backend::Cyclone);
     let strictness = strictness(&qos.type_consistency);
-    if role == Role::Reader && by_name && !strictness.is_empty() {
+    if role == EndpointRole::Reader && by_name && !strictness.is_empty() {
         return refuse(
             Policy::TypeConsistency,
             strictness,
@@ -119,7 +119,8 @@ pub(crate) fn check(
         return refuse(Policy::History, "KEEP_LAST(0)".to_owned(), "use a depth of at least 1");
     }
     let xml = qos.data_representation.contains(&DataRepresentation::Xml);
-    if xml && (role == Role::Reader || qos.representations()[0] == DataRepresentation::Xml) {
+    if xml && (role == EndpointRole::Reader || qos.representations()[0] == DataRepresentation::Xml)
+    {
         return refuse(Policy::DataRepresentation, "XML".to_owned(), "use XCDR1 or XCDR2");
     }
     Ok(())
@@ -203,7 +204,11 @@ fn partition_remedy(qos: &Qos, transports: ActiveTransports) -> Option<&'static 
     }
 }
 
-fn liveliness_remedy(qos: &Qos, role: Role, transports: ActiveTransports) -> Option<&'static str> {
+fn liveliness_remedy(
+    qos: &Qos,
+    role: EndpointRole,
+    transports: ActiveTransports,
+) -> Option<&'static str> {
     let liveliness = &qos.liveliness;
     if liveliness.lease < MIN_LEASE {
         return Some(
@@ -220,11 +225,11 @@ fn liveliness_remedy(qos: &Qos, role: Role, transports: ActiveTransports) -> Opt
         );
     }
     match role {
-        Role::Reader if !liveliness.lease.is_infinite() => Some(
+        EndpointRole::Reader if !liveliness.lease.is_infinite() => Some(
             "RustDDS does not notify readers of lost liveliness: leave the lease infinite, or \
              use the Cyclone backend or shared memory only",
         ),
-        Role::Writer if liveliness.lease < MIN_RUSTDDS_LEASE => Some(
+        EndpointRole::Writer if liveliness.lease < MIN_RUSTDDS_LEASE => Some(
             "RustDDS asserts liveliness at most once a second: use a lease of at least 3s, or \
              the Cyclone backend or shared memory only",
         ),
@@ -266,7 +271,7 @@ mod tests {
         ActiveTransports { dds: Some(Backend::Cyclone), shm: false },
     ];
 
-    fn accepted(qos: &Qos, role: Role) -> [bool; 3] {
+    fn accepted(qos: &Qos, role: EndpointRole) -> [bool; 3] {
         TRANSPORTS.map(|transports| match check("plant/vibration", qos, role, transports) {
             Ok(()) => true,
             Err(BusError::Policy { remedy, .. }) => remedy.is_empty(),
@@ -277,11 +282,11 @@ mod tests {
     #[test]
     fn presets_are_accepted_everywhere() {
         for qos in [Qos::sensor_data(), Qos::reliable(), Qos::event(), Qos::default_writer()] {
-            for role in [Role::Reader, Role::Writer] {
+            for role in [EndpointRole::Reader, EndpointRole::Writer] {
                 assert_eq!(accepted(&qos, role), [true; 3]);
             }
         }
-        assert!(check("", &Qos::reliable(), Role::Reader, TRANSPORTS[0]).is_err());
+        assert!(check("", &Qos::reliable(), EndpointRole::Reader, TRANSPORTS[0]).is_err());
     }
 
     #[test]
@@ -291,13 +296,14 @@ mod tests {
             ..Qos::reliable()
         };
         let qos = of(&["east", "north*"]);
-        let error =
-            check("plant/vibration", &qos, Role::Writer, TRANSPORTS[1]).unwrap_err().to_string();
+        let error = check("plant/vibration", &qos, EndpointRole::Writer, TRANSPORTS[1])
+            .unwrap_err()
+            .to_string();
         assert!(
             error.contains("PARTITION = east,north* on a writer of `plant/vibration`"),
             "{error}"
         );
-        for role in [Role::Reader, Role::Writer] {
+        for role in [EndpointRole::Reader, EndpointRole::Writer] {
             assert_eq!(accepted(&qos, role), [true, false, true]);
             assert_eq!(accepted(&of(&[""]), role), [true; 3], "the default partition");
             assert_eq!(accepted(&of(&["east[12]"]), role), [true, false, false]);
@@ -312,12 +318,12 @@ mod tests {
     fn types_are_compared_on_cyclone_alone() {
         let mut qos = Qos::reliable();
         qos.type_consistency.ignore_member_names = true;
-        assert_eq!(accepted(&qos, Role::Reader), [true; 3], "less than is done");
+        assert_eq!(accepted(&qos, EndpointRole::Reader), [true; 3], "less than is done");
         qos.type_consistency.prevent_type_widening = true;
-        assert_eq!(accepted(&qos, Role::Reader), [false, false, true]);
-        assert_eq!(accepted(&qos, Role::Writer), [true; 3], "a policy of readers");
+        assert_eq!(accepted(&qos, EndpointRole::Reader), [false, false, true]);
+        assert_eq!(accepted(&qos, EndpointRole::Writer), [true; 3], "a policy of readers");
         let both = ActiveTransports { dds: Some(Backend::Cyclone), shm: true };
-        let error = check("t", &qos, Role::Reader, both).unwrap_err().to_string();
+        let error = check("t", &qos, EndpointRole::Reader, both).unwrap_err().to_string();
         assert!(error.contains("ENFORCEMENT = prevent_type_widening=true on a reader"), "{error}");
     }
 
@@ -362,7 +368,7 @@ mod tests {
             qos
         };
         use LivelinessKind::{Automatic, ManualByParticipant, ManualByTopic};
-        for role in [Role::Reader, Role::Writer] {
+        for role in [EndpointRole::Reader, EndpointRole::Writer] {
             for kind in [ManualByParticipant, ManualByTopic] {
                 for lease in [Duration::from_millis(20), Duration::INFINITE] {
                     assert_eq!(accepted(&of(kind, lease), role), [true, false, true]);
@@ -373,7 +379,7 @@ mod tests {
             assert_eq!(accepted(&of(Automatic, Duration::from_millis(19)), role), [false; 3]);
         }
         let three = of(Automatic, Duration::from_secs(3));
-        assert_eq!(accepted(&three, Role::Writer), [true; 3]);
-        assert_eq!(accepted(&three, Role::Reader), [true, false, true]);
+        assert_eq!(accepted(&three, EndpointRole::Writer), [true; 3]);
+        assert_eq!(accepted(&three, EndpointRole::Reader), [true, false, true]);
     }
 }

@@ -11,10 +11,10 @@ use tidewire_idl::{Guid, InstanceState, KeyHash};
 use tidewire_transport::dds::DdsSample;
 use tidewire_transport::{EndpointSpec, Prefix, history, now_ns};
 
-use super::{Services, history_qos, history_topic};
+use super::{KnownServices, history_qos, history_topic};
 use crate::error::BusError;
-use crate::participant::Core;
-use crate::reader::{FilterState, QueuedSample, ReaderCore};
+use crate::participant::ParticipantCore;
+use crate::reader::{FilterState, QueuedSample, ReaderCore, ReaderKind};
 
 /// How long a reader withholds live samples for a service that is present but silent. RustDDS may
 /// take seconds to retransmit the lost fragments of a large sample on a busy host.
@@ -23,7 +23,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 /// A reader remembers each live sample while it waits for a service, and gives up after this many.
 const MAX_LIVE_SAMPLES: usize = 65_536;
 
-pub(crate) enum Progress {
+pub(crate) enum HistoryProgress {
     /// No service is present, or the request was completed earlier.
     NoService,
     /// A service is present and has not sent everything yet.
@@ -62,11 +62,12 @@ struct State {
 
 impl HistoryClient {
     /// Opens the response topic of `reader`.
-    pub fn begin(&self, core: &Arc<Core>, reader: &Guid) -> Result<(), BusError> {
+    pub fn begin(&self, core: &Arc<ParticipantCore>, reader: &Guid) -> Result<(), BusError> {
         let topic = history_topic(reader);
         let mut spec = EndpointSpec::new(topic.name, topic.type_name, topic.keyed);
         spec.qos = history_qos();
-        self.state.lock().reader = Some(ReaderCore::new(core, spec, None, None, false)?);
+        self.state.lock().reader =
+            Some(ReaderCore::new(core, spec, None, None, ReaderKind::Plain)?);
         self.open.store(true, Ordering::Release);
         Ok(())
     }
@@ -82,7 +83,7 @@ impl HistoryClient {
     }
 
     /// Whether live samples are withheld until the history has arrived.
-    pub fn is_holding(&self) -> bool {
+    pub fn is_withholding_live(&self) -> bool {
         self.holding.load(Ordering::Acquire)
     }
 
@@ -105,7 +106,7 @@ impl HistoryClient {
             let (count, newest) = all.instances.entry(key).or_insert((0, i64::MIN));
             *count += 1;
             *newest = source_time.max(*newest);
-            if all.live_samples.len() >= MAX_LIVE_SAMPLES && !self.is_holding() {
+            if all.live_samples.len() >= MAX_LIVE_SAMPLES && !self.is_withholding_live() {
                 tracing::debug!("no durability service was found: no longer waiting for history");
                 self.close(&mut all);
             }
@@ -127,9 +128,13 @@ impl HistoryClient {
         }
     }
 
-    pub fn collect(&self, core: &Arc<Core>, services: &Services) -> Progress {
+    pub fn collect(
+        &self,
+        core: &Arc<ParticipantCore>,
+        services: &KnownServices,
+    ) -> HistoryProgress {
         let mut all = self.state.lock();
-        let Some(reader) = all.reader.clone() else { return Progress::NoService };
+        let Some(reader) = all.reader.clone() else { return HistoryProgress::NoService };
         while let Ok(Some((info, payload))) = reader.take() {
             let service = info.writer.prefix();
             let Some((last, samples)) = history::read(&payload.into_bytes()) else {
@@ -149,16 +154,16 @@ impl HistoryClient {
             }
             all.last = Some(Instant::now());
         }
-        let present = services.present(core);
+        let present = services.alive(core);
         if present.is_empty() && all.responded.is_empty() && all.response.is_empty() {
             self.holding.store(false, Ordering::Release);
-            return Progress::NoService;
+            return HistoryProgress::NoService;
         }
         let last = *all.last.get_or_insert_with(Instant::now);
         if !present.is_subset(&all.responded) {
             if last.elapsed() < RESPONSE_TIMEOUT {
                 self.holding.store(true, Ordering::Release);
-                return Progress::Pending;
+                return HistoryProgress::Pending;
             }
             tracing::warn!(
                 topic = reader.spec.topic,
@@ -169,7 +174,7 @@ impl HistoryClient {
         if all.responded.len() > 1 {
             response.sort_by_key(|arrived| arrived.sample.source_time);
         }
-        Progress::Complete(response)
+        HistoryProgress::Complete(response)
     }
 
     /// Ends the request, and returns the history to deliver before the queued live samples.
@@ -235,7 +240,7 @@ impl HistoryClient {
 /// Deletes the response reader on a new thread. Deletion waits for deliveries in progress to any
 /// reader, and the caller may hold locks that those deliveries need.
 fn retire(reader: Arc<ReaderCore>) {
-    let hold = reader.core.thread_refs.hold();
+    let hold = reader.participant.thread_refs.hold();
     let leave = move || {
         drop(reader);
         drop(hold);

@@ -22,33 +22,29 @@ use tidewire_transport::dds::DdsEvent;
 use tidewire_transport::{EndpointSpec, Prefix};
 
 use crate::error::BusError;
-use crate::followers;
-use crate::participant::{Core, RawTopic};
+use crate::participant::{ParticipantCore, RawTopic};
 
-pub(crate) use client::{HistoryClient, Progress};
+pub(crate) use client::{HistoryClient, HistoryProgress};
 pub use service::{AnswerError, DurabilityService, HistoryRequest};
 
 /// A durability service announces itself with a writer on this topic, which carries no data.
-const SERVICES: &str = "_tidewire/durability";
+const SERVICE_TOPIC: &str = "_tidewire/durability";
 
 /// Prefix of the response topics. The GUID of the requesting reader follows.
-const HISTORY: &str = "_tidewire/history/";
+const RESPONSE_TOPIC_PREFIX: &str = "_tidewire/history/";
 
-/// Whether a topic is internal to the bus's own protocols.
-pub(crate) fn is_service_topic(topic: &str) -> bool {
-    [SERVICES, crate::receipts::TOPIC].contains(&topic)
-        || topic.starts_with(HISTORY)
-        || topic.starts_with(crate::type_offers::TOPIC_PREFIX)
-        || followers::is_marker(topic)
+/// Whether `topic` carries the announcements or the responses of durability services.
+pub(crate) fn is_durability_topic(topic: &str) -> bool {
+    topic == SERVICE_TOPIC || topic.starts_with(RESPONSE_TOPIC_PREFIX)
 }
 
 fn history_topic(reader: &Guid) -> RawTopic {
     let guid = hex(&reader.0);
-    RawTopic::new(format!("{HISTORY}{guid}"), "tidewire::History", false)
+    RawTopic::new(format!("{RESPONSE_TOPIC_PREFIX}{guid}"), "tidewire::History", false)
 }
 
 fn requester_of(topic: &str) -> Option<Guid> {
-    unhex(topic.strip_prefix(HISTORY)?)?.try_into().ok().map(Guid)
+    unhex(topic.strip_prefix(RESPONSE_TOPIC_PREFIX)?)?.try_into().ok().map(Guid)
 }
 
 /// The QoS of responses: lossless, whichever side is created first.
@@ -62,7 +58,11 @@ fn history_qos() -> Qos {
 }
 
 /// Rejects endpoints that no service could serve: services and readers meet through DDS discovery.
-pub(crate) fn check(core: &Core, spec: &EndpointSpec, role: &'static str) -> Result<(), BusError> {
+pub(crate) fn check(
+    core: &ParticipantCore,
+    spec: &EndpointSpec,
+    role: &'static str,
+) -> Result<(), BusError> {
     if spec.qos.durability <= Durability::TransientLocal || core.dds.is_some() {
         return Ok(());
     }
@@ -77,17 +77,17 @@ pub(crate) fn check(core: &Core, spec: &EndpointSpec, role: &'static str) -> Res
 }
 
 #[derive(Default)]
-pub(crate) struct Services {
+pub(crate) struct KnownServices {
     /// Fast path: usually there is no service.
     any: AtomicBool,
-    /// Their writers on [`SERVICES`].
+    /// Their writers on [`SERVICE_TOPIC`].
     writers: RwLock<BTreeSet<Guid>>,
 }
 
-impl Services {
-    pub fn note(&self, event: &DdsEvent) {
+impl KnownServices {
+    pub fn on_discovery_event(&self, event: &DdsEvent) {
         match event {
-            DdsEvent::WriterFound(writer) if writer.topic == SERVICES => self.add(writer.guid),
+            DdsEvent::WriterFound(writer) if writer.topic == SERVICE_TOPIC => self.add(writer.guid),
             DdsEvent::EndpointLost(guid) if self.any() => self.retain(|writer| writer != guid),
             DdsEvent::ParticipantLost(prefix) if self.any() => {
                 self.retain(|writer| writer.prefix() != *prefix);
@@ -112,20 +112,12 @@ impl Services {
     }
 
     /// The live services. One that died on this host is excluded before its lease expires.
-    pub fn present(&self, core: &Arc<Core>) -> BTreeSet<Prefix> {
+    pub fn alive(&self, core: &Arc<ParticipantCore>) -> BTreeSet<Prefix> {
         if !self.any() {
             return BTreeSet::new();
         }
         let known: BTreeSet<Prefix> = self.writers.read().iter().map(Guid::prefix).collect();
-        known.into_iter().filter(|prefix| is_present(core, prefix)).collect()
-    }
-}
-
-/// Whether a discovered participant is alive, as far as this host knows.
-pub(crate) fn is_present(core: &Core, prefix: &Prefix) -> bool {
-    match &core.shm {
-        Some(shm) if shm.is_local(prefix) => shm.locals().iter().any(|l| l.prefix == *prefix),
-        _ => true,
+        known.into_iter().filter(|prefix| core.is_alive(prefix)).collect()
     }
 }
 
@@ -141,7 +133,7 @@ mod tests {
             assert_eq!(requester_of(other), None, "{other}");
         }
         assert_eq!(
-            requester_of(&format!("{HISTORY}{}", "+1".repeat(16))),
+            requester_of(&format!("{RESPONSE_TOPIC_PREFIX}{}", "+1".repeat(16))),
             None,
             "no sign is a digit"
         );
@@ -149,7 +141,7 @@ mod tests {
 
     #[test]
     fn services_come_and_go() {
-        let services = Services::default();
+        let services = KnownServices::default();
         let writer = |prefix: u8, topic: &str| {
             DdsEvent::WriterFound(tidewire_transport::dds::RemoteEndpoint {
                 guid: Guid([prefix; 16]),
@@ -159,13 +151,13 @@ mod tests {
                 qos: Qos::default_writer(),
             })
         };
-        services.note(&writer(1, "plant/vibration"));
+        services.on_discovery_event(&writer(1, "plant/vibration"));
         assert!(!services.any());
-        services.note(&writer(2, SERVICES));
-        services.note(&writer(3, SERVICES));
-        services.note(&DdsEvent::EndpointLost(Guid([2; 16])));
+        services.on_discovery_event(&writer(2, SERVICE_TOPIC));
+        services.on_discovery_event(&writer(3, SERVICE_TOPIC));
+        services.on_discovery_event(&DdsEvent::EndpointLost(Guid([2; 16])));
         assert!(services.any());
-        services.note(&DdsEvent::ParticipantLost([3; 12]));
+        services.on_discovery_event(&DdsEvent::ParticipantLost([3; 12]));
         assert!(!services.any());
     }
 }

@@ -8,7 +8,7 @@ use tidewire_idl::{Guid, Sample};
 use tidewire_qos::Qos;
 use tidewire_transport::history::Message;
 
-use super::{SERVICES, history_qos, history_topic, is_present, requester_of};
+use super::{SERVICE_TOPIC, history_qos, history_topic, requester_of};
 use crate::error::{BusError, WriteError};
 use crate::participant::{EndpointInfo, Participant, RawTopic};
 use crate::writer::RawWriter;
@@ -84,7 +84,7 @@ impl DurabilityService {
     /// # Errors
     /// The same as for creating a writer.
     pub fn new(participant: &Participant) -> Result<Self, BusError> {
-        let topic = RawTopic::new(SERVICES, "tidewire::DurabilityService", false);
+        let topic = RawTopic::new(SERVICE_TOPIC, "tidewire::DurabilityService", false);
         let marker = participant.raw_writer(&topic, &history_qos())?;
         participant.core.services.add(marker.guid());
         Ok(Self { participant: participant.clone(), marker, known: Mutex::default() })
@@ -150,7 +150,7 @@ impl DurabilityService {
                 readers.filter_map(|reader| requester_of(&reader.topic)).collect()
             }));
         }
-        asking.retain(|reader| is_present(core, &reader.prefix()));
+        asking.retain(|reader| core.is_alive(&reader.prefix()));
         asking.sort_unstable();
         asking.dedup();
         asking

@@ -7,7 +7,7 @@ use tidewire_qos::{Profile, Security};
 use tidewire_shm::{ShmDomain, ShmOptions};
 use tidewire_transport::dds::{DdsOptions, DiscoveryRange};
 
-use super::core::Core;
+use super::core::ParticipantCore;
 use super::{Participant, dispose, interfaces};
 use crate::backend::{Backend, DdsParticipant};
 use crate::error::BusError;
@@ -165,7 +165,7 @@ impl Builder {
         } else {
             None
         };
-        Ok(Participant::new(Core::start(name, domain, prefix, dds, shm, chosen)))
+        Ok(Participant::new(ParticipantCore::start(name, domain, prefix, dds, shm, chosen)))
     }
 
     /// Also returns the interfaces on which the bus itself may multicast; none stands for all.

@@ -15,16 +15,16 @@ use tokio::sync::Notify;
 
 use super::discovery::{self, Event, TopicInfo, to_event};
 use super::heartbeat::Heartbeat;
-use super::points::{KnownOrigin, Points};
+use super::points::{KnownOrigin, PointCache};
 use super::thread_refs::{EndpointRefs, ThreadRefs, WaiterNotifier};
-use super::wake::Wake;
+use super::wake::EventCount;
 use crate::backend::DdsParticipant;
-use crate::durable::Services;
+use crate::durable::KnownServices;
 use crate::error::BusError;
-use crate::followers::Followers;
+use crate::followers::FollowerTracker;
 use crate::origin::{BRIDGE_PREFIX, Origin};
 use crate::reader::ReaderCore;
-use crate::support::ActiveTransports;
+use crate::support::{ActiveTransports, EndpointRole};
 use crate::writer::WriterCore;
 
 /// How often durable writers check for late joiners on shared memory.
@@ -79,14 +79,14 @@ impl OwnEndpoint {
     }
 }
 
-pub(crate) struct Core {
+pub(crate) struct ParticipantCore {
     pub name: Arc<str>,
     pub domain: u16,
     pub prefix: Prefix,
-    pub wake: Arc<Wake>,
-    pub points: Points,
-    pub services: Services,
-    pub followers: Followers,
+    pub wakeups: Arc<EventCount>,
+    pub points: PointCache,
+    pub services: KnownServices,
+    pub followers: FollowerTracker,
     pub dds: Option<DdsParticipant>,
     pub shm: Option<ShmDomain>,
     /// The interfaces that DDS uses; all if empty.
@@ -106,7 +106,7 @@ pub(crate) struct Core {
     notifier: OnceLock<Arc<WaiterNotifier>>,
 }
 
-impl Core {
+impl ParticipantCore {
     pub fn start(
         name: Arc<str>,
         domain: u16,
@@ -116,10 +116,10 @@ impl Core {
         interfaces: Vec<IpAddr>,
     ) -> Arc<Self> {
         let core = Arc::new(Self {
-            wake: Arc::new(Wake::new(shm.as_ref())),
-            points: Points::default(),
-            services: Services::default(),
-            followers: Followers::default(),
+            wakeups: Arc::new(EventCount::new(shm.as_ref())),
+            points: PointCache::default(),
+            services: KnownServices::default(),
+            followers: FollowerTracker::default(),
             endpoints: Mutex::default(),
             subscribers: Mutex::default(),
             discovery_count: AtomicU64::new(0),
@@ -139,7 +139,7 @@ impl Core {
             shm,
             interfaces,
         });
-        core.points.set(prefix, name);
+        core.points.set_name(prefix, name);
         if let Some(dds) = &core.dds {
             let (weak, thread_refs) = (Arc::downgrade(&core), core.thread_refs.clone());
             let notifier = core.notifier.get_or_init(|| {
@@ -171,7 +171,7 @@ impl Core {
             self.apply(event);
         }
         self.discovery_count.fetch_add(1, Ordering::Release);
-        self.wake.wake();
+        self.wakeups.wake();
     }
 
     /// Passes an event on to the endpoints and the subscribers.
@@ -179,15 +179,15 @@ impl Core {
         if let DdsEvent::ParticipantFound(participant) = event
             && participant.prefix != self.prefix
         {
-            self.points.forget(&participant.prefix);
+            self.points.forget_name(&participant.prefix);
         }
         if let DdsEvent::WriterFound(writer) = event
             && let Some(origin) = Origin::of(&writer.qos)
         {
             self.points.set_origin(writer.guid, origin);
         }
-        self.services.note(event);
-        self.followers.note(self, event);
+        self.services.on_discovery_event(event);
+        self.followers.on_discovery_event(self, event);
         for writer in self.writers().iter() {
             writer.rematch();
             if let DdsEvent::Incompatible { local, remote, offered, requested } = event
@@ -202,7 +202,7 @@ impl Core {
                 DdsEvent::Incompatible { local, remote, offered, requested }
                     if reader.guid() == *local =>
                 {
-                    reader.block(*remote, offered, requested);
+                    reader.block_incompatible(*remote, offered, requested);
                 }
                 DdsEvent::Status {
                     local,
@@ -235,14 +235,14 @@ impl Core {
     /// Blocks until the epoch is no longer `seen`, or `timeout` has passed (then false).
     pub fn wait_since(&self, seen: u32, timeout: Duration) -> bool {
         let Some(dds) = self.dds.as_ref().filter(|dds| dds.is_polled_by_waiters()) else {
-            return self.wake.wait_since(seen, timeout);
+            return self.wakeups.wait_since(seen, timeout);
         };
-        let attending = self.wake.register_poller();
+        let attending = self.wakeups.register_poller();
         dds.poll_before_wait();
-        let woken = self.wake.wait_since(seen, timeout);
+        let woken = self.wakeups.wait_since(seen, timeout);
         drop(attending);
         dds.poll_after_wait();
-        woken || self.wake.epoch() != seen
+        woken || self.wakeups.epoch() != seen
     }
 
     /// Every topic of the domain: see [`Participant::topics`](super::Participant::topics).
@@ -272,8 +272,19 @@ impl Core {
         self.shm.as_ref().is_some_and(|shm| shm.is_local(prefix))
     }
 
-    pub fn point(&self, prefix: &Prefix) -> Arc<str> {
-        self.points.of(prefix, self.shm.as_ref(), self.dds.as_ref())
+    /// Whether a discovered participant is alive, as far as this host knows. Shared memory notices
+    /// the death of a local one before its DDS lease expires.
+    pub fn is_alive(&self, prefix: &Prefix) -> bool {
+        match &self.shm {
+            Some(shm) if shm.is_local(prefix) => {
+                shm.locals().iter().any(|local| local.prefix == *prefix)
+            }
+            _ => true,
+        }
+    }
+
+    pub fn participant_name(&self, prefix: &Prefix) -> Arc<str> {
+        self.points.participant_name(prefix, self.shm.as_ref(), self.dds.as_ref())
     }
 
     /// The collection point of a writer's samples.
@@ -282,7 +293,9 @@ impl Core {
         if origin.is_none() {
             self.points.assume_no_origin(writer);
         }
-        origin.and_then(|known| known.point).unwrap_or_else(|| self.point(&writer.prefix()))
+        origin
+            .and_then(|known| known.point)
+            .unwrap_or_else(|| self.participant_name(&writer.prefix()))
     }
 
     pub(crate) fn origin(&self, writer: &Guid) -> Option<KnownOrigin> {
@@ -299,7 +312,7 @@ impl Core {
             return writers.map(|writer| (writer.guid, Origin::of(&writer.qos))).collect();
         }
         let Some(dds) = &self.dds else { return Vec::new() };
-        let is_bridge = self.point(&prefix).starts_with(BRIDGE_PREFIX);
+        let is_bridge = self.participant_name(&prefix).starts_with(BRIDGE_PREFIX);
         let begun = Instant::now();
         loop {
             let found =
@@ -311,19 +324,21 @@ impl Core {
         }
     }
 
-    /// A GUID for an endpoint that DDS does not number.
-    pub fn own_guid(&self, spec: &EndpointSpec, writer: bool) -> Guid {
-        let kind = match (writer, spec.keyed) {
-            (true, true) => 0x02,
-            (true, false) => 0x03,
-            (false, false) => 0x04,
-            (false, true) => 0x07,
+    /// Makes a GUID for an endpoint of a participant without DDS, which would otherwise assign one.
+    pub fn allocate_guid(&self, spec: &EndpointSpec, role: EndpointRole) -> Guid {
+        // These are the entity kinds of RTPS 2.5, table 9.1.
+        let entity_kind = match role {
+            EndpointRole::Writer if spec.keyed => 0x02,
+            EndpointRole::Writer => 0x03,
+            EndpointRole::Reader if spec.keyed => 0x07,
+            EndpointRole::Reader => 0x04,
         };
-        let number = self.next_entity.fetch_add(1, Ordering::Relaxed).to_be_bytes();
+        let entity_key = self.next_entity.fetch_add(1, Ordering::Relaxed).to_be_bytes();
+
         let mut guid = [0; 16];
         guid[..12].copy_from_slice(&self.prefix);
-        guid[12..15].copy_from_slice(&number[1..]);
-        guid[15] = kind;
+        guid[12..15].copy_from_slice(&entity_key[1..]);
+        guid[15] = entity_kind;
         Guid(guid)
     }
 
@@ -343,7 +358,7 @@ impl Core {
     }
 
     /// Starts the thread that sends history to late joiners on shared memory, unless it is running.
-    pub fn start_history(self: &Arc<Self>) -> Result<(), BusError> {
+    pub fn start_serving_late_joiners(self: &Arc<Self>) -> Result<(), BusError> {
         self.spawn_periodic(HISTORY_PERIOD, "tidewire-late", &self.history, |core| {
             core.writers().iter().for_each(|writer| writer.serve_late_joiners());
         })
@@ -355,12 +370,12 @@ impl Core {
             let now = now_ns();
             let mut missed = false;
             for reader in core.readers().iter() {
-                missed |= reader.watch(now);
-                missed |= reader.watch_liveliness();
+                missed |= reader.monitor(now);
+                missed |= reader.monitor_liveliness();
             }
-            core.writers().iter().for_each(|writer| missed |= writer.watch(now));
+            core.writers().iter().for_each(|writer| missed |= writer.monitor(now));
             if missed {
-                core.wake.wake();
+                core.wakeups.wake();
             }
         })
     }
@@ -373,7 +388,7 @@ impl Core {
                 has_moved |= reader.relieve_writers();
             }
             if has_moved {
-                core.wake.wake();
+                core.wakeups.wake();
             }
         })
     }
@@ -407,8 +422,9 @@ impl Core {
         if self.listening.set(()).is_err() {
             return Ok(());
         }
-        let notice = |core: &Self| core.readers().iter().for_each(|reader| reader.notice());
-        Ok(self.spawn_on_wake("tidewire-listen", notice)?)
+        let call_listener =
+            |core: &Self| core.readers().iter().for_each(|reader| reader.call_listener());
+        Ok(self.spawn_on_wake("tidewire-listen", call_listener)?)
     }
 
     /// Runs `task` on a new thread after each wake-up, while the participant lives.
@@ -418,11 +434,11 @@ impl Core {
         task: impl Fn(&Self) + Send + 'static,
     ) -> std::io::Result<()> {
         let (weak, thread_refs) = (Arc::downgrade(self), self.thread_refs.clone());
-        let mut seen = self.wake.epoch();
+        let mut seen = self.wakeups.epoch();
         let mut step = move |core: &Self| {
             core.wait_since(seen, LISTEN_PERIOD);
             // Read the epoch first, so that later arrivals end the next wait.
-            seen = core.wake.epoch();
+            seen = core.wakeups.epoch();
             task(core);
         };
         let run = move || while thread_refs.with(&weak, |core| step(core)) {};
@@ -433,7 +449,7 @@ impl Core {
     pub fn wait_until(&self, timeout: Duration, is_done: impl Fn() -> bool) -> bool {
         let deadline = Instant::now() + timeout;
         loop {
-            let epoch = self.wake.epoch();
+            let epoch = self.wakeups.epoch();
             if is_done() {
                 return true;
             }
@@ -447,7 +463,7 @@ impl Core {
     }
 
     /// The error for a timeout while waiting for `what` on a topic.
-    pub fn unmatched(&self, what: &'static str, topic: &str, waited: Duration) -> BusError {
+    pub fn not_found_error(&self, what: &'static str, topic: &str, waited: Duration) -> BusError {
         BusError::NobodyThere { what, topic: topic.to_owned(), waited, domain: self.domain }
     }
 
@@ -464,13 +480,13 @@ impl Core {
     }
 
     /// What async readers wait on: one thread per participant turns wake-ups into notifications.
-    pub fn notify(self: &Arc<Self>) -> Result<Arc<Notify>, std::io::Error> {
+    pub fn async_notify(self: &Arc<Self>) -> Result<Arc<Notify>, std::io::Error> {
         if let Some(notify) = self.notify.get() {
             return Ok(notify.clone());
         }
         let notify = Arc::new(Notify::new());
         if self.notify.set(notify.clone()).is_err() {
-            return self.notify();
+            return self.async_notify();
         }
         let waiters = notify.clone();
         self.spawn_on_wake("tidewire-async", move |_| waiters.notify_waiters())?;

@@ -10,8 +10,8 @@ use tidewire_shm::LocalEndpoint;
 use tidewire_transport::dds::{DdsEvent, RemoteEndpoint};
 use tidewire_transport::{EndpointSpec, Prefix};
 
-use super::core::Core;
-use crate::durable;
+use super::core::ParticipantCore;
+use crate::{durable, followers, receipts, type_offers};
 
 /// A reader or writer of a topic.
 #[derive(Clone, Debug, PartialEq)]
@@ -108,13 +108,21 @@ pub enum Event {
     },
 }
 
-fn remote(core: &Core, endpoint: &RemoteEndpoint) -> EndpointInfo {
+/// Whether `topic` belongs to one of the bus's own protocols, which listings and events leave out.
+fn is_protocol_topic(topic: &str) -> bool {
+    durable::is_durability_topic(topic)
+        || topic == receipts::TOPIC
+        || topic.starts_with(type_offers::TOPIC_PREFIX)
+        || followers::is_marker(topic)
+}
+
+fn remote(core: &ParticipantCore, endpoint: &RemoteEndpoint) -> EndpointInfo {
     let prefix = endpoint.guid.prefix();
     EndpointInfo {
         guid: endpoint.guid,
         type_name: endpoint.type_name.clone(),
         type_hash: endpoint.type_hash,
-        participant_name: core.point(&prefix),
+        participant_name: core.participant_name(&prefix),
         local: core.is_local(&prefix),
         own: false,
         qos: endpoint.qos.clone(),
@@ -122,7 +130,7 @@ fn remote(core: &Core, endpoint: &RemoteEndpoint) -> EndpointInfo {
 }
 
 /// RustDDS does not announce USER_DATA, so the origin of a writer on this host is taken from shared memory.
-fn remote_writer(core: &Core, endpoint: &RemoteEndpoint) -> EndpointInfo {
+fn remote_writer(core: &ParticipantCore, endpoint: &RemoteEndpoint) -> EndpointInfo {
     let mut writer = remote(core, endpoint);
     if writer.local
         && writer.qos.user_data.is_empty()
@@ -134,19 +142,19 @@ fn remote_writer(core: &Core, endpoint: &RemoteEndpoint) -> EndpointInfo {
 }
 
 /// An endpoint discovered through shared memory.
-fn local(core: &Core, endpoint: &LocalEndpoint) -> EndpointInfo {
+fn local(core: &ParticipantCore, endpoint: &LocalEndpoint) -> EndpointInfo {
     EndpointInfo {
         guid: endpoint.guid,
         type_name: endpoint.type_name.clone(),
         type_hash: None,
-        participant_name: core.point(&endpoint.guid.prefix()),
+        participant_name: core.participant_name(&endpoint.guid.prefix()),
         local: true,
         own: false,
         qos: endpoint.qos.clone(),
     }
 }
 
-fn own(core: &Core, spec: &EndpointSpec, guid: Guid) -> EndpointInfo {
+fn own(core: &ParticipantCore, spec: &EndpointSpec, guid: Guid) -> EndpointInfo {
     EndpointInfo {
         guid,
         type_name: spec.type_name.clone(),
@@ -158,10 +166,10 @@ fn own(core: &Core, spec: &EndpointSpec, guid: Guid) -> EndpointInfo {
     }
 }
 
-pub(crate) fn topics(core: &Core) -> Vec<TopicInfo> {
+pub(crate) fn topics(core: &ParticipantCore) -> Vec<TopicInfo> {
     let mut topics: BTreeMap<String, TopicInfo> = BTreeMap::new();
     let mut put = |name: &str, endpoint: EndpointInfo, writer: bool| {
-        if durable::is_service_topic(name) {
+        if is_protocol_topic(name) {
             return;
         }
         let topic = topics.entry(name.to_owned()).or_insert_with(|| TopicInfo {
@@ -210,7 +218,7 @@ pub(crate) fn topics(core: &Core) -> Vec<TopicInfo> {
     topics
 }
 
-pub(crate) fn participants(core: &Core) -> Vec<ParticipantInfo> {
+pub(crate) fn participants(core: &ParticipantCore) -> Vec<ParticipantInfo> {
     let vendors: BTreeMap<Prefix, [u8; 2]> = core
         .dds
         .as_ref()
@@ -229,10 +237,10 @@ pub(crate) fn participants(core: &Core) -> Vec<ParticipantInfo> {
         .collect()
 }
 
-fn participant(core: &Core, prefix: Prefix, vendor: Option<[u8; 2]>) -> ParticipantInfo {
+fn participant(core: &ParticipantCore, prefix: Prefix, vendor: Option<[u8; 2]>) -> ParticipantInfo {
     ParticipantInfo {
         prefix,
-        name: core.point(&prefix),
+        name: core.participant_name(&prefix),
         local: core.is_local(&prefix),
         own: prefix == core.prefix,
         vendor,
@@ -240,16 +248,14 @@ fn participant(core: &Core, prefix: Prefix, vendor: Option<[u8; 2]>) -> Particip
 }
 
 /// Converts a backend event. `None` for events about this participant itself.
-pub(crate) fn to_event(core: &Core, event: &DdsEvent) -> Option<Event> {
+pub(crate) fn to_event(core: &ParticipantCore, event: &DdsEvent) -> Option<Event> {
     let ours = |prefix: Prefix| prefix == core.prefix;
     Some(match event {
         DdsEvent::ParticipantFound(p) if ours(p.prefix) => return None,
         DdsEvent::WriterFound(e) | DdsEvent::ReaderFound(e) if ours(e.guid.prefix()) => {
             return None;
         }
-        DdsEvent::WriterFound(e) | DdsEvent::ReaderFound(e)
-            if durable::is_service_topic(&e.topic) =>
-        {
+        DdsEvent::WriterFound(e) | DdsEvent::ReaderFound(e) if is_protocol_topic(&e.topic) => {
             return None;
         }
         DdsEvent::ParticipantFound(p) => {

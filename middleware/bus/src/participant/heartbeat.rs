@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use tidewire_qos::policy::LivelinessKind;
 use tidewire_shm::monotonic_ns;
 
-use super::core::Core;
+use super::core::ParticipantCore;
 use crate::error::BusError;
 use crate::liveliness::Lease;
 
@@ -27,7 +27,7 @@ pub(crate) struct Heartbeat {
     sent: AtomicU64,
 }
 
-impl Core {
+impl ParticipantCore {
     /// Asserts the MANUAL_BY_PARTICIPANT writers on this host.
     pub fn assert_liveliness(&self, now: u64) {
         self.heartbeat.asserted.fetch_max(now, Ordering::Relaxed);
@@ -74,7 +74,7 @@ impl Core {
                 core.assert_over_dds(asserted);
             }
             if lost {
-                core.wake.wake();
+                core.wakeups.wake();
             }
         })
     }

@@ -37,13 +37,13 @@ use tidewire_transport::Waiting;
 use tidewire_transport::{EndpointSpec, Prefix};
 
 pub use builder::{Builder, Transports};
-pub(crate) use core::{Core, OwnEndpoint, OwnWriter};
+pub(crate) use core::{OwnEndpoint, OwnWriter, ParticipantCore};
 pub use discovery::{EndpointInfo, Event, ParticipantInfo, TopicInfo};
 pub(crate) use points::LastPoint;
-pub(crate) use thread_refs::{CoreRef, ThreadRefs};
+pub(crate) use thread_refs::{ParticipantRef, ThreadRefs};
 
 use crate::error::BusError;
-use crate::reader::{CachedReader, RawCachedReader, RawReader, Reader};
+use crate::reader::{CachedReader, RawCachedReader, RawReader, Reader, ReaderKind};
 use crate::waitset::{GuardCondition, WaitSet};
 use crate::writer::{RawWriter, Writer};
 
@@ -71,14 +71,14 @@ impl RawTopic {
 #[derive(Clone)]
 pub struct Participant {
     // Dropped before `_shutdown`, which waits for the remaining references.
-    pub(crate) core: Arc<Core>,
+    pub(crate) core: Arc<ParticipantCore>,
     _shutdown: ShutdownGuard,
 }
 
 /// Its drop waits until no background thread holds the participant.
 #[derive(Clone)]
 struct ShutdownGuard {
-    core: Weak<Core>,
+    core: Weak<ParticipantCore>,
     thread_refs: Arc<ThreadRefs>,
 }
 
@@ -93,7 +93,7 @@ impl Drop for ShutdownGuard {
 }
 
 impl Participant {
-    pub(crate) fn new(core: Arc<Core>) -> Self {
+    pub(crate) fn new(core: Arc<ParticipantCore>) -> Self {
         let leaving =
             ShutdownGuard { core: Arc::downgrade(&core), thread_refs: core.thread_refs.clone() };
         Self { core, _shutdown: leaving }
@@ -111,7 +111,7 @@ impl Participant {
 
     /// A reader of `T`.
     pub fn reader<T: TypeSupport>(&self, topic: &str, qos: &Qos) -> Result<Reader<T>, BusError> {
-        Reader::new(&self.core, topic, qos, None, false)
+        Reader::new(&self.core, topic, qos, None, ReaderKind::Plain)
     }
 
     /// A reader of the samples of `T` that pass a filter: a content-filtered topic (DDS 1.4,
@@ -128,7 +128,7 @@ impl Participant {
         parameters: &[&str],
     ) -> Result<Reader<T>, BusError> {
         let filter = Filter::new(&T::descriptor(), expression, parameters)?;
-        Reader::new(&self.core, topic, qos, Some(filter), false)
+        Reader::new(&self.core, topic, qos, Some(filter), ReaderKind::Plain)
     }
 
     /// A writer of serialised payloads.
@@ -150,7 +150,7 @@ impl Participant {
     /// A reader of serialised payloads. It cannot distinguish instances: samples from DDS have a
     /// zero key hash. See [`raw_reader_of`](Self::raw_reader_of).
     pub fn raw_reader(&self, topic: &RawTopic, qos: &Qos) -> Result<RawReader, BusError> {
-        RawReader::new(&self.core, topic, None, qos, None, false)
+        RawReader::new(&self.core, topic, None, qos, None, ReaderKind::Plain)
     }
 
     /// A reader of serialised payloads that knows the type, so that every sample has its key hash.
@@ -160,7 +160,7 @@ impl Participant {
         ty: &TypeHandle,
         qos: &Qos,
     ) -> Result<RawReader, BusError> {
-        RawReader::new(&self.core, topic, Some(ty), qos, None, false)
+        RawReader::new(&self.core, topic, Some(ty), qos, None, ReaderKind::Plain)
     }
 
     /// Like [`raw_reader_of`](Self::raw_reader_of), with a content filter. See
@@ -177,7 +177,7 @@ impl Participant {
         parameters: &[&str],
     ) -> Result<RawReader, BusError> {
         let filter = Filter::new(ty, expression, parameters)?;
-        RawReader::new(&self.core, topic, Some(ty), qos, Some(filter), false)
+        RawReader::new(&self.core, topic, Some(ty), qos, Some(filter), ReaderKind::Plain)
     }
 
     /// A reader of `T` with a DDS reader cache: read or take by state and by instance. Only this
@@ -187,7 +187,7 @@ impl Participant {
         topic: &str,
         qos: &Qos,
     ) -> Result<CachedReader<T>, BusError> {
-        Reader::new(&self.core, topic, qos, None, true)?.cached()
+        Reader::new(&self.core, topic, qos, None, ReaderKind::Cached)?.cached()
     }
 
     /// Like [`cached_reader`](Self::cached_reader), for serialised payloads. `ty` provides the key.
@@ -200,7 +200,7 @@ impl Participant {
         ty: Option<&TypeHandle>,
         qos: &Qos,
     ) -> Result<RawCachedReader, BusError> {
-        RawReader::new(&self.core, topic, ty, qos, None, true)?.cached()
+        RawReader::new(&self.core, topic, ty, qos, None, ReaderKind::Cached)?.cached()
     }
 
     /// A wait set for conditions of this participant's entities.
@@ -226,7 +226,7 @@ impl Participant {
             }
             let left = deadline.saturating_duration_since(std::time::Instant::now());
             if left.is_zero() {
-                return Err(self.core.unmatched("writer or reader", topic, timeout));
+                return Err(self.core.not_found_error("writer or reader", topic, timeout));
             }
             self.wait_since(epoch, left);
         }
@@ -277,12 +277,12 @@ impl Participant {
     /// Whether the endpoint's participant is alive, as far as this host knows. The death of a local
     /// participant is detected before its lease expires.
     pub fn is_there(&self, endpoint: &Guid) -> bool {
-        crate::durable::is_present(&self.core, &endpoint.prefix())
+        self.core.is_alive(&endpoint.prefix())
     }
 
     /// The GUID prefixes of the domain's [`DurabilityService`](crate::DurabilityService)s.
     pub fn durability_services(&self) -> Vec<Prefix> {
-        self.core.services.present(&self.core).into_iter().collect()
+        self.core.services.alive(&self.core).into_iter().collect()
     }
 
     /// All participants in the domain, including this one.
@@ -299,12 +299,12 @@ impl Participant {
     /// one loop per thread: take from all readers until they are empty, then wait. A sample that
     /// arrives between the two steps ends the wait at once.
     pub fn wait(&self, timeout: Duration) -> bool {
-        self.core.wake.wait(|seen| self.wait_since(seen, timeout))
+        self.core.wakeups.wait(|seen| self.wait_since(seen, timeout))
     }
 
     /// Counts arrivals and discoveries; wraps. For [`wait_since`](Self::wait_since).
     pub fn epoch(&self) -> u32 {
-        self.core.wake.epoch()
+        self.core.wakeups.epoch()
     }
 
     /// Blocks until [`epoch`](Self::epoch) differs from `epoch`, using the process's [wait

@@ -22,7 +22,7 @@ const MAX_CACHED_WRITERS: usize = 1 << 16;
 
 /// Names by prefix and origins by writer, looked up once each.
 #[derive(Default)]
-pub(crate) struct Points {
+pub(crate) struct PointCache {
     names: RwLock<HashMap<Prefix, CachedName>>,
     /// A writer without an origin has `None`. Entries outlive their writers, whose samples may still be queued.
     origins: RwLock<HashMap<Guid, Option<KnownOrigin>>>,
@@ -63,9 +63,9 @@ pub(crate) struct LastPoint(Option<(Guid, u64, CachedName)>);
 
 impl LastPoint {
     /// The point of a writer. It calls `look_up` only on a cache miss.
-    pub fn of(
+    pub fn point_of(
         &mut self,
-        points: &Points,
+        points: &PointCache,
         writer: &Guid,
         look_up: impl FnOnce() -> Arc<str>,
     ) -> Arc<str> {
@@ -84,12 +84,12 @@ impl LastPoint {
     }
 }
 
-impl Points {
-    pub fn set(&self, prefix: Prefix, name: Arc<str>) {
+impl PointCache {
+    pub fn set_name(&self, prefix: Prefix, name: Arc<str>) {
         self.names.write().insert(prefix, CachedName { name, until: None });
     }
 
-    pub fn forget(&self, prefix: &Prefix) {
+    pub fn forget_name(&self, prefix: &Prefix) {
         self.names.write().remove(prefix);
         self.version.fetch_add(1, Ordering::Release);
     }
@@ -127,7 +127,7 @@ impl Points {
     }
 
     /// The participant's announced name, or else eight hex digits of its prefix.
-    pub fn of(
+    pub fn participant_name(
         &self,
         prefix: &Prefix,
         shm: Option<&ShmDomain>,
@@ -160,32 +160,33 @@ mod tests {
 
     #[test]
     fn an_unnamed_participant_is_eight_hex_digits() {
-        let points = Points::default();
+        let points = PointCache::default();
         let prefix = [1, 16, 0, 0, 0xde, 0xad, 0xbe, 0xef, 0, 0, 0, 1];
-        assert_eq!(&*points.of(&prefix, None, None), "deadbeef");
-        points.set(prefix, "plant/arm".into());
-        assert_eq!(&*points.of(&prefix, None, None), "plant/arm");
+        assert_eq!(&*points.participant_name(&prefix, None, None), "deadbeef");
+        points.set_name(prefix, "plant/arm".into());
+        assert_eq!(&*points.participant_name(&prefix, None, None), "plant/arm");
     }
 
     #[test]
     fn a_fallback_name_is_replaced_later() {
-        let (points, mut last) = (Points::default(), LastPoint::default());
+        let (points, mut last) = (PointCache::default(), LastPoint::default());
         let prefix = [7; 12];
         assert_eq!(
-            &*last.of(&points, &Guid([7; 16]), || points.of(&prefix, None, None)),
+            &*last
+                .point_of(&points, &Guid([7; 16]), || points.participant_name(&prefix, None, None)),
             "07070707"
         );
         std::thread::sleep(2 * FALLBACK_NAME_TTL);
-        assert_eq!(&*last.of(&points, &Guid([7; 16]), || "plant/arm".into()), "plant/arm");
+        assert_eq!(&*last.point_of(&points, &Guid([7; 16]), || "plant/arm".into()), "plant/arm");
     }
 
     #[test]
     fn a_name_is_looked_up_again_after_a_discovery_event() {
-        let (points, mut last) = (Points::default(), LastPoint::default());
-        let mut name = |now: &str| last.of(&points, &Guid([7; 16]), || now.into());
+        let (points, mut last) = (PointCache::default(), LastPoint::default());
+        let mut name = |now: &str| last.point_of(&points, &Guid([7; 16]), || now.into());
         assert_eq!(&*name("deadbeef"), "deadbeef");
         assert_eq!(&*name("plant/arm"), "deadbeef", "nothing has changed");
-        points.forget(&[8; 12]);
+        points.forget_name(&[8; 12]);
         assert_eq!(&*name("plant/arm"), "plant/arm");
     }
 }

@@ -6,7 +6,7 @@ use tidewire_idl::Guid;
 use tidewire_transport::dds::DdsEvent;
 
 use super::Participant;
-use super::core::Core;
+use super::core::ParticipantCore;
 
 impl Participant {
     /// Whether DDS is known to refuse a reader for a writer's type. Their types are asked for up to `timeout`.
@@ -15,7 +15,7 @@ impl Participant {
     }
 }
 
-impl Core {
+impl ParticipantCore {
     /// Logs the event if it says that a reader refuses the type of one of our writers. Returns whether it says so.
     pub(super) fn report_refused_type(&self, event: &DdsEvent) -> bool {
         let DdsEvent::Incompatible { remote, offered, requested, .. } = event else { return false };
@@ -31,7 +31,7 @@ impl Core {
                 "topic {:?}: DDS refuses a reader of {:?}, whose definition of {} does not fit the writer's: \
                  give both the same IDL, in which even `octet` and `uint8` differ",
                 reader.topic,
-                self.point(&remote.prefix()),
+                self.participant_name(&remote.prefix()),
                 reader.type_name.escape_debug(),
             );
         }

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Condvar, Mutex};
 use tidewire_transport::dds::Waiters;
 
-use super::core::Core;
+use super::core::ParticipantCore;
 
 /// Far longer than a background thread holds a reference.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -31,7 +31,7 @@ struct Counts {
 }
 
 impl Counts {
-    fn is_kept_by_others(&self, core: &Weak<Core>) -> bool {
+    fn is_kept_by_others(&self, core: &Weak<ParticipantCore>) -> bool {
         let alone = |(endpoint, times): &&(Weak<_>, usize)| endpoint.strong_count() <= *times;
         core.strong_count() > self.threads + self.endpoints.iter().filter(alone).count()
     }
@@ -43,13 +43,17 @@ impl Counts {
 
 impl ThreadRefs {
     /// Upgrades `core` for a background thread.
-    pub fn borrow(self: &Arc<Self>, core: &Weak<Core>) -> Option<CoreRef> {
+    pub fn borrow(self: &Arc<Self>, core: &Weak<ParticipantCore>) -> Option<ParticipantRef> {
         // Count first, so that a concurrent drop waits.
         let hold = self.hold();
-        core.upgrade().map(|core| CoreRef { core, _hold: hold })
+        core.upgrade().map(|core| ParticipantRef { core, _hold: hold })
     }
 
-    pub fn with(self: &Arc<Self>, core: &Weak<Core>, work: impl FnOnce(&Core)) -> bool {
+    pub fn with(
+        self: &Arc<Self>,
+        core: &Weak<ParticipantCore>,
+        work: impl FnOnce(&ParticipantCore),
+    ) -> bool {
         self.borrow(core).map(|core| work(&core)).is_some()
     }
 
@@ -79,7 +83,7 @@ impl ThreadRefs {
 
     /// Waits until no background thread holds the participant, unless other references keep it
     /// alive anyway. Returns false on timeout.
-    pub fn wait(&self, core: &Weak<Core>) -> bool {
+    pub fn wait(&self, core: &Weak<ParticipantCore>) -> bool {
         let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
         let mut counts = self.counts.lock();
         while counts.threads > 0 && !counts.is_kept_by_others(core) {
@@ -92,29 +96,29 @@ impl ThreadRefs {
 }
 
 /// A counted reference: the participant shuts down before the program exits, even if this is the last one.
-pub(crate) struct CoreRef {
+pub(crate) struct ParticipantRef {
     // Dropped before the guard, whose drop signals the release.
-    core: Arc<Core>,
+    core: Arc<ParticipantCore>,
     _hold: ThreadGuard,
 }
 
-impl Deref for CoreRef {
-    type Target = Core;
+impl Deref for ParticipantRef {
+    type Target = ParticipantCore;
 
-    fn deref(&self) -> &Core {
+    fn deref(&self) -> &ParticipantCore {
         &self.core
     }
 }
 
 /// Lets transport threads wake the participant's waiting threads.
 pub(crate) struct WaiterNotifier {
-    pub core: Weak<Core>,
+    pub core: Weak<ParticipantCore>,
     pub thread_refs: Arc<ThreadRefs>,
 }
 
 impl Waiters for WaiterNotifier {
     fn ring(&self) -> bool {
-        self.thread_refs.borrow(&self.core).is_some_and(|core| core.wake.wake_pollers())
+        self.thread_refs.borrow(&self.core).is_some_and(|core| core.wakeups.wake_pollers())
     }
 }
 
@@ -167,8 +171,8 @@ mod tests {
     use super::*;
     use crate::{Participant, RawTopic};
 
-    fn core() -> Arc<Core> {
-        Core::start("p".into(), 1, [1; 12], None, None, Vec::new())
+    fn core() -> Arc<ParticipantCore> {
+        ParticipantCore::start("p".into(), 1, [1; 12], None, None, Vec::new())
     }
 
     #[test]
@@ -244,7 +248,7 @@ mod tests {
         for _ in 0..20 {
             let core = core();
             let weak = Arc::downgrade(&core);
-            core.notify().unwrap();
+            core.async_notify().unwrap();
             drop(Participant::new(core));
             assert!(weak.upgrade().is_none(), "it has left");
         }

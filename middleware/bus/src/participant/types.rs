@@ -85,7 +85,7 @@ impl Participant {
         if let Some(ty) = self.type_on_this_host(topic) {
             return Ok(ty);
         }
-        let mut failed = self.core.unmatched("other writer or reader", topic, timeout);
+        let mut failed = self.core.not_found_error("other writer or reader", topic, timeout);
         let Some(dds) = &self.core.dds else { return Err(failed) };
         let others: Vec<Guid> = dds.with_discovered(|known| {
             let all = known.writers.values().chain(known.readers.values());

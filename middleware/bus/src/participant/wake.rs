@@ -12,7 +12,7 @@ use tidewire_shm::ShmDomain;
 const MAX_WAIT: Duration = Duration::from_secs(1 << 30);
 
 /// An event count: an epoch, and the threads that sleep until it changes.
-pub(crate) struct Wake {
+pub(crate) struct EventCount {
     id: u64,
     /// The number of waiting threads that poll the DDS backend when they wake.
     pollers: AtomicU32,
@@ -30,7 +30,7 @@ thread_local! {
     static SEEN: RefCell<HashMap<u64, u32>> = RefCell::new(HashMap::new());
 }
 
-impl Wake {
+impl EventCount {
     pub fn new(shm: Option<&ShmDomain>) -> Self {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let mechanism = match shm {
@@ -96,7 +96,7 @@ impl Wake {
     }
 }
 
-struct PollerGuard<'wake>(&'wake Wake);
+struct PollerGuard<'wake>(&'wake EventCount);
 
 impl Drop for PollerGuard<'_> {
     fn drop(&mut self) {
@@ -104,7 +104,7 @@ impl Drop for PollerGuard<'_> {
     }
 }
 
-impl Wake {
+impl EventCount {
     /// Wakes the [registered](Self::register_poller) threads. Returns false if there are none.
     pub fn wake_pollers(&self) -> bool {
         let has_pollers = self.pollers.load(Ordering::SeqCst) > 0;

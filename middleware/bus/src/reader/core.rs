@@ -16,30 +16,39 @@ use tidewire_transport::{Counter, EndpointSpec, Latch, now_ns};
 
 use super::cache::Cache;
 use super::content::ContentFilter;
-use super::dedup::Tracks;
-use super::incoming::Incoming;
+use super::dedup::Deduplicator;
+use super::incoming::IncomingSamples;
 use super::queued::QueuedSample;
 use super::relief::Spared;
 use crate::backend::DdsReader;
 use crate::durable;
 use crate::error::{BusError, ReadError};
-use crate::keys::Keys;
+use crate::keys::KeyExtractor;
 use crate::liveliness::LivelinessChanged;
-use crate::participant::{Core, LastPoint, OwnEndpoint};
-use crate::status::Statuses;
-use crate::support::{self, Role};
+use crate::participant::{LastPoint, OwnEndpoint, ParticipantCore};
+use crate::status::EndpointStatuses;
+use crate::support::{self, EndpointRole};
 
 /// How often a reader that waits for history checks for the timeout.
 const HISTORY_POLL_PERIOD: Duration = Duration::from_millis(100);
 
+/// Whether a reader has a cache from the start, which decides the policies that it supports.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ReaderKind {
+    /// The reader only queues samples until they are taken.
+    Plain,
+    /// The reader keeps samples by instance, with the states of the DDS standard.
+    Cached,
+}
+
 pub(crate) struct ReaderCore {
     pub spec: EndpointSpec,
     pub(super) guid: Guid,
-    pub core: Arc<Core>,
-    pub(super) incoming: Arc<Incoming>,
+    pub participant: Arc<ParticipantCore>,
+    pub(super) incoming: Arc<IncomingSamples>,
     /// The port of `state.shm`, for samples that outlive the lock.
     pub(super) port: Option<Arc<SubscriberPort>>,
-    pub(super) state: Latch<State>,
+    pub(super) state: Latch<TakeState>,
     pub(super) received: Counter,
     /// Whether the reader requests history.
     pub(super) durable: bool,
@@ -62,15 +71,15 @@ pub(crate) struct ReaderCore {
     /// Serialises match updates, so that an older result never overwrites a newer one.
     matching: Mutex<()>,
     pub(super) content: Option<Arc<ContentFilter>>,
-    pub statuses: Box<Statuses>,
+    pub statuses: Box<EndpointStatuses>,
     pub(super) cache: OnceLock<Box<Cache>>,
     /// Measures latency, and from when (ns since the Unix epoch). Earlier samples are history.
     pub(super) stopwatch: Option<(Stopwatch, i64)>,
 }
 
-pub(super) struct State {
+pub(super) struct TakeState {
     pub(super) shm: Option<ShmReader>,
-    pub(super) tracks: Tracks,
+    pub(super) tracks: Deduplicator,
     pub(super) point: LastPoint,
     /// Which transport to try first next time, so that neither starves the other.
     pub(super) dds_first: bool,
@@ -80,49 +89,55 @@ pub(super) struct State {
 
 impl ReaderCore {
     pub fn new(
-        core: &Arc<Core>,
+        participant: &Arc<ParticipantCore>,
         mut spec: EndpointSpec,
         ty: Option<&TypeDescriptor>,
         content: Option<Filter>,
-        cached: bool,
+        kind: ReaderKind,
     ) -> Result<Arc<Self>, BusError> {
+        let cached = kind == ReaderKind::Cached;
         // RustDDS limits its cache by sample count, so it needs the size to bound its memory.
         spec.max_payload = ty.and_then(TypeDescriptor::usual_size).map(|size| size + HEADER);
         if cached {
             // The cache implements READER_DATA_LIFECYCLE.
             let qos = Qos { reader_data_lifecycle: Default::default(), ..spec.qos.clone() };
-            support::check(&spec.topic, &qos, Role::Reader, core.transports())?;
+            support::check(&spec.topic, &qos, EndpointRole::Reader, participant.transports())?;
         } else {
-            support::check(&spec.topic, &spec.qos, Role::Reader, core.transports())?;
+            support::check(&spec.topic, &spec.qos, EndpointRole::Reader, participant.transports())?;
             support::check_limits(&spec)?;
         }
-        durable::check(core, &spec, "a reader")?;
-        let keys = Keys::of(ty.filter(|_| spec.keyed));
-        support::check_instances(&spec, keys.known())?;
+        durable::check(participant, &spec, "a reader")?;
+        let keys = KeyExtractor::new(ty.filter(|_| spec.keyed));
+        support::check_instances(&spec, keys.knows_key())?;
         let content = content.map(|filter| Arc::new(ContentFilter::new(filter)));
-        let incoming = Arc::new(Incoming::new(core, keys, &spec, content.clone(), cached));
+        let incoming =
+            Arc::new(IncomingSamples::new(participant, keys, &spec, content.clone(), cached));
         // Shared memory first, so that a writer that discovers the DDS reader already finds it
         // there. It gets its GUID once DDS has assigned one.
-        let unnamed =
-            if core.dds.is_some() { Guid::default() } else { core.own_guid(&spec, false) };
-        let shm = core.shm.as_ref().map(|shm| shm.reader(&spec, unnamed)).transpose()?;
-        let dds = core.dds.as_ref().map(|dds| dds.reader(&spec, incoming.clone())).transpose()?;
+        let unnamed = if participant.dds.is_some() {
+            Guid::default()
+        } else {
+            participant.allocate_guid(&spec, EndpointRole::Reader)
+        };
+        let shm = participant.shm.as_ref().map(|shm| shm.reader(&spec, unnamed)).transpose()?;
+        let dds =
+            participant.dds.as_ref().map(|dds| dds.reader(&spec, incoming.clone())).transpose()?;
         let guid = dds.as_ref().map_or(unnamed, DdsReader::guid);
         if let (Some(shm), Some(_)) = (&shm, &dds) {
             shm.identify(guid);
         }
         if let Some(shm) = &shm {
-            incoming.tracker().lock().watch(shm.watch());
+            incoming.tracker().lock().watch_local_writers(shm.watch());
         }
         let joined = shm.as_ref().map_or(0, ShmReader::joined);
         let reader = Arc::new(Self {
             guid,
-            core: core.clone(),
+            participant: participant.clone(),
             incoming,
             port: shm.as_ref().map(ShmReader::port),
-            state: Latch::new(State {
+            state: Latch::new(TakeState {
                 shm,
-                tracks: Tracks::new(spec.qos.reliability.is_reliable(), joined),
+                tracks: Deduplicator::new(spec.qos.reliability.is_reliable(), joined),
                 point: LastPoint::default(),
                 dds_first: false,
                 run: Vec::new(),
@@ -140,22 +155,22 @@ impl ReaderCore {
             was_emptied: AtomicBool::new(true),
             matching: Mutex::default(),
             content,
-            statuses: Statuses::new(),
+            statuses: EndpointStatuses::new(),
             cache: OnceLock::new(),
             stopwatch: Stopwatch::new(Stage::Bus, &spec.topic).map(|it| (it, now_ns())),
             spec,
         });
-        core.register(OwnEndpoint::Reader(Arc::downgrade(&reader)));
+        participant.register(OwnEndpoint::Reader(Arc::downgrade(&reader)));
         if reader.timed || reader.incoming.shared_filters.holds() {
-            core.start_monitor()?;
+            participant.start_monitor()?;
         }
         // Live samples are already being recorded, so history does not duplicate them.
         if let Some(history_client) = &reader.incoming.history_client {
-            history_client.begin(core, &reader.guid)?;
+            history_client.begin(participant, &reader.guid)?;
         }
         // A writer may have matched before the reader was registered.
         reader.rematch();
-        reader.statuses.review(core, &reader.spec, false);
+        reader.statuses.find_incompatible(participant, &reader.spec, EndpointRole::Reader);
         if cached {
             reader.keep_cache()?;
         }
@@ -169,20 +184,20 @@ impl ReaderCore {
         }
         self.cache.get_or_init(|| Box::new(Cache::new(&self.spec.qos, keys)));
         self.incoming.records_filtered();
-        self.core.start_monitor()
+        self.participant.start_monitor()
     }
 
     pub fn rematch(&self) {
         self.incoming.rematch();
-        if self.incoming.awaits_history() && self.core.services.any() {
+        if self.incoming.awaits_history() && self.participant.services.any() {
             self.behind.store(true, Ordering::Relaxed);
         }
         if let Some(dds) = &self.dds {
             let alone = self.matching.lock();
             let mut remotes = dds.matched();
-            remotes.retain(|writer| !self.core.is_local(&writer.prefix()));
+            remotes.retain(|writer| !self.participant.is_local(&writer.prefix()));
             self.polls_dds.store(dds.needs_polling() && !remotes.is_empty(), Ordering::Relaxed);
-            self.incoming.tracker().lock().remotes(&remotes);
+            self.incoming.tracker().lock().set_remote_matches(&remotes);
             drop(alone);
             self.statuses.invalidate();
         }
@@ -192,29 +207,34 @@ impl ReaderCore {
     /// Updates the match statuses, and wakes waiters if they changed.
     pub fn refresh_matches(&self) {
         let over_dds = || self.dds.as_ref().map(DdsReader::matched).unwrap_or_default();
-        if self.statuses.refresh_matches(&self.core, &self.spec, false, over_dds) {
-            self.core.wake.wake();
+        if self.statuses.refresh_matches(
+            &self.participant,
+            &self.spec,
+            EndpointRole::Reader,
+            over_dds,
+        ) {
+            self.participant.wakeups.wake();
         }
     }
 
     /// Applies a liveliness change from DDS. Local writers are checked through shared memory instead.
     pub fn on_liveliness_changed(&self, writer: Guid, is_alive: bool) {
-        if !self.core.is_local(&writer.prefix()) {
-            self.incoming.tracker().lock().report(writer, is_alive);
+        if !self.participant.is_local(&writer.prefix()) {
+            self.incoming.tracker().lock().on_dds_report(writer, is_alive);
         }
     }
 
     pub fn liveliness(&self) -> LivelinessChanged {
         let mut tracker = self.incoming.tracker().lock();
         tracker.check(monotonic_ns());
-        tracker.changed()
+        tracker.status()
     }
 
     pub fn guid(&self) -> Guid {
         self.guid
     }
 
-    pub fn block(&self, writer: Guid, offered: &Qos, requested: &Qos) {
+    pub fn block_incompatible(&self, writer: Guid, offered: &Qos, requested: &Qos) {
         self.incoming.block(writer);
         self.statuses.add_incompatible(writer, offered, requested);
     }
@@ -227,7 +247,7 @@ impl ReaderCore {
     ) -> Result<Option<R>, ReadError> {
         let deadline = Instant::now() + timeout;
         loop {
-            let epoch = self.core.wake.epoch();
+            let epoch = self.participant.wakeups.epoch();
             if let Some(found) = attempt()? {
                 return Ok(Some(found));
             }
@@ -236,9 +256,12 @@ impl ReaderCore {
                 return Ok(None);
             }
             // A silent durability service causes no wake-up.
-            let left =
-                if self.incoming.is_holding() { left.min(HISTORY_POLL_PERIOD) } else { left };
-            self.core.wait_since(epoch, left);
+            let left = if self.incoming.is_withholding_live() {
+                left.min(HISTORY_POLL_PERIOD)
+            } else {
+                left
+            };
+            self.participant.wait_since(epoch, left);
         }
     }
 
@@ -247,7 +270,7 @@ impl ReaderCore {
         &self,
         mut attempt: impl FnMut() -> Result<Option<R>, ReadError>,
     ) -> Result<R, ReadError> {
-        let notify = self.core.notify().map_err(DdsError::Io)?;
+        let notify = self.participant.async_notify().map_err(DdsError::Io)?;
         loop {
             let notified = notify.notified();
             tokio::pin!(notified);
@@ -283,14 +306,17 @@ impl ReaderCore {
         self.lost_of(&self.state.lock())
     }
 
-    pub(super) fn lost_of(&self, state: &State) -> u64 {
+    pub(super) fn lost_of(&self, state: &TakeState) -> u64 {
         state.shm.as_ref().map_or(0, ShmReader::lost) + self.incoming.lost()
     }
 
     pub fn matched_writers(&self) -> usize {
         let shared = self.state.lock().shm.as_ref().map_or(0, ShmReader::matched);
         let remote = self.dds.as_ref().map_or(0, |dds| {
-            dds.matched().iter().filter(|writer| !self.core.is_local(&writer.prefix())).count()
+            dds.matched()
+                .iter()
+                .filter(|writer| !self.participant.is_local(&writer.prefix()))
+                .count()
         });
         shared + remote
     }
@@ -301,10 +327,10 @@ impl ReaderCore {
     }
 
     pub fn wait_for_writers(&self, count: usize, timeout: Duration) -> Result<(), BusError> {
-        let is_matched = self.core.wait_until(timeout, || self.matched_writers() >= count);
+        let is_matched = self.participant.wait_until(timeout, || self.matched_writers() >= count);
         is_matched
             .then_some(())
-            .ok_or_else(|| self.core.unmatched("writer", &self.spec.topic, timeout))
+            .ok_or_else(|| self.participant.not_found_error("writer", &self.spec.topic, timeout))
     }
 }
 

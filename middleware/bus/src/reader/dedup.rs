@@ -9,8 +9,8 @@ use tidewire_transport::{PruneThreshold, SampleMeta};
 const MAX_GENERATION_DISTANCE: u64 = 1 << 20;
 
 /// What the reader has seen of each durable writer on shared memory.
-pub(crate) struct Tracks {
-    tracks: HashMap<Guid, Track>,
+pub(crate) struct Deduplicator {
+    tracks: HashMap<Guid, WriterTrack>,
     /// Whether the start of a history is certain to arrive. BEST_EFFORT readers lose the oldest samples.
     reliable: bool,
     /// See [`ShmReader::joined`](tidewire_shm::ShmReader::joined).
@@ -19,7 +19,7 @@ pub(crate) struct Tracks {
 }
 
 #[derive(Default)]
-struct Track {
+struct WriterTrack {
     /// The first live sample; history lies before it.
     first_live: Option<u64>,
     last_live: u64,
@@ -33,7 +33,7 @@ struct Track {
     over: bool,
 }
 
-impl Tracks {
+impl Deduplicator {
     pub fn new(reliable: bool, joined: u64) -> Self {
         Self { tracks: HashMap::new(), reliable, joined, prune: PruneThreshold::default() }
     }
@@ -93,7 +93,7 @@ mod tests {
 
     #[test]
     fn history_and_live_samples_come_once_in_any_interleaving() {
-        let mut tracks = Tracks::new(true, 0);
+        let mut tracks = Deduplicator::new(true, 0);
         let mut see = |sequence, flags| {
             tracks.is_new(&SampleMeta { sequence, flags, ..SampleMeta::default() }, || 9)
         };
@@ -112,7 +112,7 @@ mod tests {
     #[test]
     fn what_was_missed_of_a_history_does_not_come_late_with_that_of_another() {
         for reliable in [true, false] {
-            let mut tracks = Tracks::new(reliable, 0);
+            let mut tracks = Deduplicator::new(reliable, 0);
             let mut see = |sequence, flags| {
                 tracks.is_new(&SampleMeta { sequence, flags, ..SampleMeta::default() }, || 9)
             };
@@ -129,7 +129,7 @@ mod tests {
 
     #[test]
     fn what_is_sent_before_the_writer_knows_of_us_comes_with_the_history() {
-        let mut tracks = Tracks::new(true, 8);
+        let mut tracks = Deduplicator::new(true, 8);
         let mut see = |sequence, flags| {
             tracks.is_new(&SampleMeta { sequence, flags, ..SampleMeta::default() }, || 9)
         };
@@ -137,7 +137,7 @@ mod tests {
         assert!(see(5, HISTORY | HISTORY_START) && see(6, HISTORY) && !see(6, HISTORY));
         assert!(see(7, SampleMeta::looked(7)), "the history came all the same");
         // Without a history there is nothing to wait for.
-        let mut tracks = Tracks::new(true, 8);
+        let mut tracks = Deduplicator::new(true, 8);
         let mut see = |generation| {
             let flags = SampleMeta::looked(generation);
             tracks
@@ -145,7 +145,7 @@ mod tests {
         };
         assert!(!see(7) && see(8) && see(9));
         // A reader so old that the generation in samples has wrapped.
-        let mut tracks = Tracks::new(true, 8);
+        let mut tracks = Deduplicator::new(true, 8);
         let new = SampleMeta {
             sequence: 1,
             flags: SampleMeta::looked((1 << 23) + 9),
@@ -156,7 +156,7 @@ mod tests {
 
     #[test]
     fn best_effort_readers_take_what_is_left_of_a_history() {
-        let mut tracks = Tracks::new(false, 0);
+        let mut tracks = Deduplicator::new(false, 0);
         let mut see = |sequence| {
             tracks.is_new(&SampleMeta { sequence, flags: HISTORY, ..SampleMeta::default() }, || 9)
         };
@@ -165,7 +165,7 @@ mod tests {
 
     #[test]
     fn best_effort_readers_take_their_history_after_a_sample_sent_before_the_writer_knew_of_them() {
-        let mut tracks = Tracks::new(false, 8);
+        let mut tracks = Deduplicator::new(false, 8);
         let mut see = |sequence, flags| {
             tracks.is_new(&SampleMeta { sequence, flags, ..SampleMeta::default() }, || 9)
         };
@@ -177,7 +177,7 @@ mod tests {
 
     #[test]
     fn writers_that_are_gone_are_forgotten_when_there_are_many() {
-        let mut tracks = Tracks::new(true, 0);
+        let mut tracks = Deduplicator::new(true, 0);
         let guid = |n: u16| {
             let mut guid = [0; 16];
             guid[..2].copy_from_slice(&n.to_be_bytes());

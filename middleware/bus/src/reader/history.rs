@@ -8,12 +8,12 @@ use parking_lot::MutexGuard;
 use tidewire_idl::KeyHash;
 use tidewire_transport::now_ns;
 
-use super::core::{ReaderCore, State};
-use super::incoming::Incoming;
-use super::policy_filters::{Change, PolicyFilters, Verdict};
+use super::core::{ReaderCore, TakeState};
+use super::incoming::IncomingSamples;
+use super::policy_filters::{Change, FilterVerdict, PolicyFilters};
 use super::queued::{FilterState, QueuedSample};
 use super::take::BoxedError;
-use crate::durable::{HistoryClient, Progress};
+use crate::durable::{HistoryClient, HistoryProgress};
 use crate::error::ReadError;
 
 /// Shared-memory samples that are queued while history is pending. Beyond that, their writers block.
@@ -21,19 +21,19 @@ const MAX_WITHHELD_SAMPLES: usize = 65_536;
 
 impl ReaderCore {
     /// Takes history from the durability services. Returns true while live samples are withheld.
-    pub(super) fn align(&self, state: &mut State) -> Result<bool, BoxedError> {
+    pub(super) fn align(&self, state: &mut TakeState) -> Result<bool, BoxedError> {
         let Some(history_client) =
             self.incoming.history_client.as_ref().filter(|history_client| history_client.is_open())
         else {
             return Ok(false);
         };
-        match history_client.collect(&self.core, &self.core.services) {
-            Progress::NoService => Ok(false),
-            Progress::Pending => {
+        match history_client.collect(&self.participant, &self.participant.services) {
+            HistoryProgress::NoService => Ok(false),
+            HistoryProgress::Pending => {
                 self.park_up_to(MAX_WITHHELD_SAMPLES, state)?;
                 Ok(true)
             }
-            Progress::Complete(history) => {
+            HistoryProgress::Complete(history) => {
                 self.park_up_to(MAX_WITHHELD_SAMPLES, state)?;
                 self.incoming.put_first(history, history_client);
                 Ok(false)
@@ -45,7 +45,9 @@ impl ReaderCore {
     pub(super) fn catch_up(&self) {
         self.behind.store(self.incoming.waits(), Ordering::SeqCst);
         // This comes second: a service discovered meanwhile has either set the flag or is seen here.
-        if self.incoming.awaits_history() && !self.core.services.present(&self.core).is_empty() {
+        if self.incoming.awaits_history()
+            && !self.participant.services.alive(&self.participant).is_empty()
+        {
             self.behind.store(true, Ordering::SeqCst);
         }
     }
@@ -63,13 +65,13 @@ impl ReaderCore {
     }
 }
 
-impl Incoming {
+impl IncomingSamples {
     pub fn awaits_history(&self) -> bool {
         self.history_client.as_ref().is_some_and(HistoryClient::is_open)
     }
 
-    pub fn is_holding(&self) -> bool {
-        self.history_client.as_ref().is_some_and(HistoryClient::is_holding)
+    pub fn is_withholding_live(&self) -> bool {
+        self.history_client.as_ref().is_some_and(HistoryClient::is_withholding_live)
     }
 
     /// Records a live sample. Returns false if it was already delivered as history.
@@ -97,7 +99,7 @@ impl Incoming {
 
     /// Whether arriving samples are filtered only after the pending history.
     pub fn filters_after_history(&self) -> bool {
-        self.is_holding() && !self.shared_filters.filters_on_arrival()
+        self.is_withholding_live() && !self.shared_filters.filters_on_arrival()
     }
 
     /// Filters the history, then filters the live samples behind it again.
@@ -116,13 +118,13 @@ impl Incoming {
             let arrived = &mut *rest[0];
             let verdict = past.pass(&arrived.change(), now, &writers);
             arrived.filter_state = match verdict {
-                Verdict::Passes => FilterState::Passed,
-                Verdict::Filtered | Verdict::TooSoon => FilterState::Filtered,
+                FilterVerdict::Passes => FilterState::Passed,
+                FilterVerdict::Filtered | FilterVerdict::TooSoon => FilterState::Filtered,
             };
-            if verdict == Verdict::TooSoon {
+            if verdict == FilterVerdict::TooSoon {
                 past.hold(arrived.clone(), now);
             }
-            if verdict == Verdict::Passes && arrived.is_end() {
+            if verdict == FilterVerdict::Passes && arrived.is_end() {
                 // The held sample does precede this one, so it passes in place.
                 let pending =
                     QueuedSample { filter_state: FilterState::Pending, ..arrived.clone() };
@@ -186,6 +188,7 @@ mod tests {
     use tidewire_transport::dds::{DdsSample, Sink};
 
     use super::*;
+    use crate::reader::ReaderKind;
     use crate::{Participant, Transports};
 
     fn sample(ms: i64, state: InstanceState) -> DdsSample {
@@ -222,7 +225,7 @@ mod tests {
                     time_based_filter: Duration::from_millis(10),
                     ..Qos::reliable()
                 };
-                let reader = ReaderCore::new(core, spec, None, None, false).unwrap();
+                let reader = ReaderCore::new(core, spec, None, None, ReaderKind::Plain).unwrap();
                 let incoming = &reader.incoming;
                 let (history, live) = changes.split_at(past);
                 live.iter().for_each(|(ms, state)| incoming.deliver(sample(*ms, *state)));

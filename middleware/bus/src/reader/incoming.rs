@@ -15,15 +15,15 @@ use tidewire_transport::{
 
 use super::content::ContentFilter;
 use super::listen::Listener;
-use super::policy_filters::{Change, Verdict};
-use super::queue::Queue;
+use super::policy_filters::{Change, FilterVerdict};
+use super::queue::SampleQueue;
 use super::queued::{FilterState, QueuedSample};
 use super::shared_filters::SharedFilters;
-use crate::deadline::Deadlines;
+use crate::deadline::DeadlineTracker;
 use crate::durable::HistoryClient;
-use crate::keys::Keys;
+use crate::keys::KeyExtractor;
 use crate::liveliness::LivelinessTracker;
-use crate::participant::{Core, CoreRef, ThreadRefs};
+use crate::participant::{ParticipantCore, ParticipantRef, ThreadRefs};
 
 /// How many times its budget a process may hold before even RELIABLE samples are dropped.
 const MAX_OVERDRAFT: usize = 2;
@@ -36,10 +36,10 @@ const MAX_CACHED_PEERS: usize = 1024;
 /// KEEP_LAST replaces the oldest sample of the same instance, but a dispose or unregister never
 /// replaces data. A RELIABLE reader with KEEP_ALL slows down its writers, where the backend can.
 /// Otherwise what exceeds the process's memory budget counts as lost.
-pub(crate) struct Incoming {
-    core: std::sync::Weak<Core>,
+pub(crate) struct IncomingSamples {
+    core: std::sync::Weak<ParticipantCore>,
     thread_refs: Arc<ThreadRefs>,
-    keys: Keys,
+    keys: KeyExtractor,
     pub(super) keyed: bool,
     depth: Option<usize>,
     /// The depth for samples that carry their key hash, as on shared memory.
@@ -61,7 +61,7 @@ pub(crate) struct Incoming {
     /// Fast path: `blocked` is almost always empty.
     blocks: AtomicBool,
     pub(super) lost: Counter,
-    deadlines: Option<Mutex<Deadlines>>,
+    deadlines: Option<Mutex<DeadlineTracker>>,
     tracker: Mutex<LivelinessTracker>,
     /// Whether the writers of shared-memory and of DDS samples are tracked for liveliness. An owner
     /// must be alive, but a local owner asserts that through shared memory.
@@ -80,7 +80,7 @@ pub(crate) struct Incoming {
 /// What the receive thread locks for each sample.
 #[derive(Default)]
 pub(super) struct Arrivals {
-    pub(super) queue: Queue,
+    pub(super) queue: SampleQueue,
     pub(super) gaps: SequenceGaps,
     prune: PruneThreshold,
     sources: HashMap<Guid, WriterInfo>,
@@ -101,17 +101,17 @@ struct WriterInfo {
     lifespan: Option<i64>,
 }
 
-impl Incoming {
+impl IncomingSamples {
     pub fn new(
-        core: &Arc<Core>,
-        keys: Keys,
+        core: &Arc<ParticipantCore>,
+        keys: KeyExtractor,
         spec: &EndpointSpec,
         content: Option<Arc<ContentFilter>>,
         cached: bool,
     ) -> Self {
         let (qos, keyed) = (&spec.qos, spec.keyed);
         // Without keys, a keyed topic looks like one instance, to which the depth must not apply.
-        let knows_instances = !keyed || keys.known();
+        let knows_instances = !keyed || keys.knows_key();
         let has_lease = !qos.liveliness.lease.is_infinite();
         let gauge = Arc::<PressureGauge>::default();
         let mut arrivals = Arrivals::default();
@@ -139,7 +139,7 @@ impl Incoming {
             blocked: RwLock::default(),
             blocks: AtomicBool::new(false),
             lost: Counter::default(),
-            deadlines: Deadlines::new(qos.deadline).map(Mutex::new),
+            deadlines: DeadlineTracker::new(qos.deadline).map(Mutex::new),
             tracker: Mutex::new(LivelinessTracker::new(keyed && knows_instances && has_lease)),
             tracks_local_writers: has_lease,
             tracks_remote_writers: has_lease || qos.ownership == Ownership::Exclusive,
@@ -159,7 +159,7 @@ impl Incoming {
     }
 
     /// The participant, if it still exists. Transport threads call this too.
-    pub(super) fn core(&self) -> Option<CoreRef> {
+    pub(super) fn core(&self) -> Option<ParticipantRef> {
         self.thread_refs.borrow(&self.core)
     }
 
@@ -171,8 +171,8 @@ impl Incoming {
     pub fn instance(&self, meta: &SampleMeta, payload: &[u8]) -> KeyHash {
         match meta.state {
             _ if meta.key != KeyHash::default() => meta.key,
-            InstanceState::Alive => self.keys.of_sample(payload),
-            InstanceState::Disposed | InstanceState::Unregistered => self.keys.of_key(payload),
+            InstanceState::Alive => self.keys.hash_of_sample(payload),
+            InstanceState::Disposed | InstanceState::Unregistered => self.keys.hash_of_key(payload),
         }
     }
 
@@ -269,7 +269,7 @@ impl Incoming {
         self.blocks_any() && self.blocked.read().contains(writer)
     }
 
-    pub fn deadlines(&self) -> Option<&Mutex<Deadlines>> {
+    pub fn deadlines(&self) -> Option<&Mutex<DeadlineTracker>> {
         self.deadlines.as_ref()
     }
 
@@ -400,24 +400,24 @@ impl Incoming {
 }
 
 /// Whether a sample is queued although there is no room, since its writer is about to be refused and would not send it again.
-fn may_overdraw(queue: &Queue, source: &WriterInfo) -> bool {
+fn may_overdraw(queue: &SampleQueue, source: &WriterInfo) -> bool {
     // The last condition holds unless the backend fails to refuse.
     queue.gauge.is_some()
         && source.is_pressed
         && tidewire_memory::used() / MAX_OVERDRAFT < tidewire_memory::budget()
 }
 
-impl Sink for Incoming {
+impl Sink for IncomingSamples {
     fn key_of(&self, payload: &[u8]) -> KeyHash {
-        self.keys.of_sample(payload)
+        self.keys.hash_of_sample(payload)
     }
 
     fn key_of_disposed(&self, key_payload: &[u8]) -> KeyHash {
-        self.keys.of_key(key_payload)
+        self.keys.hash_of_key(key_payload)
     }
 
     fn key_payload(&self, payload: &[u8]) -> Option<Bytes> {
-        self.keys.payload_of(payload)
+        self.keys.key_payload_of(payload)
     }
 
     fn ignores(&self, writer: &Guid) -> bool {
@@ -470,15 +470,15 @@ impl Sink for Incoming {
         });
         let filter_state = match verdict {
             None => FilterState::Pending,
-            Some(Verdict::Passes) => FilterState::Passed,
-            Some(Verdict::Filtered | Verdict::TooSoon) => {
+            Some(FilterVerdict::Passes) => FilterState::Passed,
+            Some(FilterVerdict::Filtered | FilterVerdict::TooSoon) => {
                 self.discount(&change.key);
                 FilterState::Filtered
             }
         };
         let disposes = sample.state == InstanceState::Disposed;
         let arrived = QueuedSample { sample, reception_time, expires, filter_state, disposes };
-        if verdict == Some(Verdict::TooSoon)
+        if verdict == Some(FilterVerdict::TooSoon)
             && let Some(filters) = &mut filters
         {
             filters.hold(arrived.clone(), reception_time);
@@ -508,7 +508,7 @@ impl Sink for Incoming {
             return;
         }
         if let Some(core) = self.core() {
-            core.wake.wake();
+            core.wakeups.wake();
         }
     }
 
@@ -541,8 +541,9 @@ mod tests {
     use tidewire_transport::EndpointSpec;
 
     use super::*;
-    use crate::reader::ReaderCore;
     use crate::reader::queue::queued_bytes;
+    use crate::reader::{ReaderCore, ReaderKind};
+    use crate::support::EndpointRole;
     use crate::writer::WriterCore;
 
     fn alive(writer: u8, sequence: u64, key: u8) -> DdsSample {
@@ -558,12 +559,12 @@ mod tests {
 
     /// A KEEP_LAST reader that only the test feeds.
     fn keeping_last(depth: u32) -> Arc<ReaderCore> {
-        let core = Core::start("p".into(), 1, [1; 12], None, None, Vec::new());
+        let core = ParticipantCore::start("p".into(), 1, [1; 12], None, None, Vec::new());
         let mut spec = EndpointSpec::new("t", "T", true);
         spec.qos = tidewire_qos::Qos::sensor_data();
         spec.qos.history = tidewire_qos::policy::History::KeepLast(depth);
         let ty = <tidewire_types::sensor::Temperature as tidewire_idl::TypeSupport>::descriptor();
-        ReaderCore::new(&core, spec, Some(&*ty), None, false).unwrap()
+        ReaderCore::new(&core, spec, Some(&*ty), None, ReaderKind::Plain).unwrap()
     }
 
     #[test]
@@ -605,12 +606,12 @@ mod tests {
 
     #[test]
     fn nothing_is_queued_between_filtering_and_queueing() {
-        let core = Core::start("p".into(), 1, [1; 12], None, None, Vec::new());
+        let core = ParticipantCore::start("p".into(), 1, [1; 12], None, None, Vec::new());
         let mut spec = EndpointSpec::new("t", "T", false);
         spec.qos = tidewire_qos::Qos::reliable();
         spec.qos.history = tidewire_qos::policy::History::KeepLast(1);
         spec.qos.destination_order = tidewire_qos::policy::DestinationOrder::BySourceTimestamp;
-        let reader = ReaderCore::new(&core, spec, None, None, false).unwrap();
+        let reader = ReaderCore::new(&core, spec, None, None, ReaderKind::Plain).unwrap();
         let incoming = &reader.incoming;
         let change = Change::of_sample(&alive(1, 1, 0), 0);
         let filter_guard = incoming.apply_filters(&change, now_ns(), &core, || unreachable!());
@@ -639,22 +640,22 @@ mod tests {
 
     #[test]
     fn samples_without_a_number_are_all_delivered() {
-        let core = Core::start("p".into(), 1, [1; 12], None, None, Vec::new());
+        let core = ParticipantCore::start("p".into(), 1, [1; 12], None, None, Vec::new());
         let mut spec = EndpointSpec::new("t", "T", false);
         spec.qos = tidewire_qos::Qos::reliable();
-        let reader = ReaderCore::new(&core, spec, None, None, false).unwrap();
+        let reader = ReaderCore::new(&core, spec, None, None, ReaderKind::Plain).unwrap();
         (0..3).for_each(|_| reader.incoming.deliver(alive(1, 0, 0)));
         assert_eq!(reader.incoming.waiting(), 3);
     }
 
     #[test]
     fn writer_info_is_cached_until_a_discovery_event() {
-        let core = Core::start("p".into(), 1, [1; 12], None, None, Vec::new());
+        let core = ParticipantCore::start("p".into(), 1, [1; 12], None, None, Vec::new());
         let mut spec = EndpointSpec::new("t", "T", false);
-        let reader = ReaderCore::new(&core, spec.clone(), None, None, false).unwrap();
+        let reader = ReaderCore::new(&core, spec.clone(), None, None, ReaderKind::Plain).unwrap();
         spec.qos.lifespan = tidewire_qos::Duration::from_secs(3600);
         // The writer gets the next entity id.
-        let mut guid = core.own_guid(&spec, true);
+        let mut guid = core.allocate_guid(&spec, EndpointRole::Writer);
         guid.0[14] += 1;
         let expires = |sequence| {
             reader.incoming.deliver(DdsSample {

@@ -115,10 +115,10 @@ impl ReaderCore {
         self: &Arc<Self>,
         mut call: impl FnMut(Arc<Self>) + Send + 'static,
     ) -> Result<(), BusError> {
-        if self.core.shm.is_some() {
-            self.core.start_listening()?;
+        if self.participant.shm.is_some() {
+            self.participant.start_listening()?;
         }
-        let (weak, thread_refs) = (Arc::downgrade(self), self.core.thread_refs.clone());
+        let (weak, thread_refs) = (Arc::downgrade(self), self.participant.thread_refs.clone());
         self.incoming.listener.set(Some(Box::new(move || {
             let _hold = thread_refs.hold();
             if let Some(reader) = weak.upgrade() {
@@ -127,7 +127,7 @@ impl ReaderCore {
         })));
         self.set_called(true);
         // For samples that arrived earlier.
-        self.notice();
+        self.call_listener();
         Ok(())
     }
 
@@ -143,7 +143,7 @@ impl ReaderCore {
     }
 
     /// Calls the listener for samples that may have arrived through shared memory.
-    pub fn notice(&self) {
+    pub fn call_listener(&self) {
         self.incoming.listener.arrived();
     }
 }

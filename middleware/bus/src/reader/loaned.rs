@@ -89,7 +89,7 @@ impl<T: PlainCdr> Reader<T> {
                         let hold = Hold::Wire(arrived);
                         return Ok(Some(LoanedSample { value, hold, reception_time, reader }));
                     }
-                    let point = reader.core.point_of(&arrived.sample.writer);
+                    let point = reader.participant.point_of(&arrived.sample.writer);
                     self.apart(arrived.info(point), &arrived.sample.payload)?
                 }
             };
@@ -131,7 +131,9 @@ impl<T> LoanedSample<'_, T> {
     pub fn info(&self) -> SampleInfo {
         match &self.hold {
             Hold::Shm(sample) => self.reader.info_of(&sample.meta(), self.reception_time),
-            Hold::Wire(arrived) => arrived.info(self.reader.core.point_of(&arrived.sample.writer)),
+            Hold::Wire(arrived) => {
+                arrived.info(self.reader.participant.point_of(&arrived.sample.writer))
+            }
             Hold::Other(other) => other.0.clone(),
         }
     }

@@ -47,12 +47,12 @@ mod take;
 mod time_filter;
 mod typed;
 
+pub(crate) use cache::{CacheQuery, InstanceScope};
 pub use cache::{
     CachedSample, InstanceStateKind, SampleStateKind, SampleStates, States, ViewStateKind,
 };
-pub(crate) use cache::{InstanceScope, Query};
 pub use cached::{CachedReader, RawCachedReader};
-pub(crate) use core::ReaderCore;
+pub(crate) use core::{ReaderCore, ReaderKind};
 pub use loaned::LoanedSample;
 pub(crate) use queued::{FilterState, QueuedSample};
 pub use raw::RawReader;

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use tidewire_shm::{ShmReader, monotonic_ns};
 use tidewire_transport::now_ns;
 
-use super::core::{ReaderCore, State};
+use super::core::{ReaderCore, TakeState};
 use crate::deadline::DeadlineMissed;
 
 /// How many shared-memory samples the periodic checks may copy into the queue.
@@ -17,29 +17,29 @@ impl ReaderCore {
     }
 
     /// Checks statuses, deadlines and the cache. Returns whether to wake waiters.
-    pub fn watch(&self, now: i64) -> bool {
+    pub fn monitor(&self, now: i64) -> bool {
         self.refresh_matches();
         if let Some(cache) = self.cache.get() {
-            cache.watch(self, now);
+            cache.monitor(self, now);
         }
         // If a take holds the lock, try again next time.
         let lost = self.state.try_lock().map(|state| self.lost_of(&state));
         let has_lost = lost.is_some_and(|lost| self.statuses.notice_lost(lost));
-        let has_deadline = self.watch_deadlines(now);
-        has_deadline || has_lost || self.watch_held(now)
+        let has_deadline = self.monitor_deadlines(now);
+        has_deadline || has_lost || self.monitor_held(now)
     }
 
     /// Returns whether a held sample has just become due.
-    fn watch_held(&self, now: i64) -> bool {
+    fn monitor_held(&self, now: i64) -> bool {
         let due = self.incoming.shared_filters.is_newly_due(now);
         // With shared memory, its listener thread calls the listener.
-        if due && self.core.shm.is_none() {
-            self.notice();
+        if due && self.participant.shm.is_none() {
+            self.call_listener();
         }
         due
     }
 
-    fn watch_deadlines(&self, now: i64) -> bool {
+    fn monitor_deadlines(&self, now: i64) -> bool {
         let Some(deadlines) = self.incoming.deadlines() else { return false };
         if !deadlines.lock().may_have_unseen(now) {
             return false;
@@ -51,7 +51,7 @@ impl ReaderCore {
     }
 
     /// Checks the writers' liveliness. Returns whether it changed.
-    pub fn watch_liveliness(&self) -> bool {
+    pub fn monitor_liveliness(&self) -> bool {
         if !self.has_lease {
             return false;
         }
@@ -76,7 +76,7 @@ impl ReaderCore {
 
     /// Moves shared-memory samples into the queue, and returns whether none are left. Beyond the
     /// limit, writers block as they do without a deadline.
-    fn park_some(&self, state: &mut State) -> bool {
+    fn park_some(&self, state: &mut TakeState) -> bool {
         while self.incoming.waiting() < MAX_PARKED_SAMPLES {
             let Ok(Some((sample, time, filter_guard))) = self.take_shm(state) else { return true };
             self.park(&sample, time, filter_guard);

@@ -44,7 +44,7 @@ pub(crate) trait Writers {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub(crate) enum FilterVerdict {
     Passes,
     Filtered,
     /// It is filtered out but [held](PolicyFilters::hold), because it may turn out to be the last.
@@ -108,22 +108,22 @@ impl PolicyFilters {
     /// Whether the sample is delivered at `now`. An expired sample (LIFESPAN, DDS 1.4, 2.2.3.16)
     /// does not affect later ones.
     #[inline]
-    pub fn pass(&mut self, change: &Change, now: i64, writers: &dyn Writers) -> Verdict {
+    pub fn pass(&mut self, change: &Change, now: i64, writers: &dyn Writers) -> FilterVerdict {
         let fits = !tidewire_transport::is_over(change.expires, now)
             && self.owners.as_mut().is_none_or(|owners| owners.pass(change, now, writers))
             && self.order.as_mut().is_none_or(|order| order.pass(change));
         if !fits {
-            return Verdict::Filtered;
+            return FilterVerdict::Filtered;
         }
         if let Some(filter) = &mut self.separation
             && !filter.pass(change)
         {
-            return if filter.holds() { Verdict::TooSoon } else { Verdict::Filtered };
+            return if filter.holds() { FilterVerdict::TooSoon } else { FilterVerdict::Filtered };
         }
         if !self.are_open() {
             self.note(change, now, writers);
         }
-        Verdict::Passes
+        FilterVerdict::Passes
     }
 
     pub fn holds(&self) -> bool {
@@ -275,7 +275,7 @@ mod tests {
     }
 
     fn passes(filters: &mut PolicyFilters, change: &Change, now: i64, writers: &Strengths) -> bool {
-        filters.pass(change, now, writers) == Verdict::Passes
+        filters.pass(change, now, writers) == FilterVerdict::Passes
     }
 
     struct Strengths(HashMap<Guid, i32>);

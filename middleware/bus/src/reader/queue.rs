@@ -25,7 +25,7 @@ const WITHHOLDING_BYTES: usize = 16 << 20;
 const MAX_IDLE_CAPACITY: usize = 16_384;
 
 #[derive(Default)]
-pub(super) struct Queue {
+pub(super) struct SampleQueue {
     /// Replaced samples leave a hole, so that positions stay.
     pub(super) samples: VecDeque<Option<QueuedSample>>,
     /// Position of the first entry of `samples`.
@@ -54,7 +54,7 @@ pub(super) fn queued_bytes(payload: &Bytes) -> usize {
     payload.len() + size_of::<Option<QueuedSample>>()
 }
 
-impl Queue {
+impl SampleQueue {
     /// Whether the process's memory budget allows another sample.
     pub(super) fn has_room(&self) -> bool {
         self.charge.has_room()

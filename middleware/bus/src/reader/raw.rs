@@ -9,10 +9,10 @@ use tidewire_idl::{Guid, Sample, TypeHandle};
 use tidewire_qos::Qos;
 use tidewire_transport::EndpointSpec;
 
-use super::core::ReaderCore;
+use super::core::{ReaderCore, ReaderKind};
 use super::status::reader_statuses;
 use crate::error::{BusError, ReadError};
-use crate::participant::{Core, RawTopic};
+use crate::participant::{ParticipantCore, RawTopic};
 
 /// Reads serialised samples, including the encapsulation header, without knowing their type. Disposes and
 /// unregisters arrive as samples with that `info.state`, and with the serialised key as payload.
@@ -22,16 +22,16 @@ pub struct RawReader {
 
 impl RawReader {
     pub(crate) fn new(
-        core: &Arc<Core>,
+        core: &Arc<ParticipantCore>,
         topic: &RawTopic,
         ty: Option<&TypeHandle>,
         qos: &Qos,
         filter: Option<Filter>,
-        cached: bool,
+        kind: ReaderKind,
     ) -> Result<Self, BusError> {
         let mut spec = EndpointSpec::new(&topic.name, &topic.type_name, topic.keyed);
         spec.qos = qos.clone();
-        Ok(Self { core: ReaderCore::new(core, spec, ty.map(|ty| &**ty), filter, cached)? })
+        Ok(Self { core: ReaderCore::new(core, spec, ty.map(|ty| &**ty), filter, kind)? })
     }
 
     /// Takes the next sample, if any.

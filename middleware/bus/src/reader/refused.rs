@@ -4,7 +4,7 @@
 
 use tidewire_idl::Guid;
 
-use super::incoming::Incoming;
+use super::incoming::IncomingSamples;
 use super::raw::RawReader;
 
 impl RawReader {
@@ -16,7 +16,7 @@ impl RawReader {
     }
 }
 
-impl Incoming {
+impl IncomingSamples {
     /// Counts the refused samples of writers that are gone as lost. Returns how many the other writers still owe.
     pub(super) fn settle_refused(&self) -> u64 {
         let mut owed = 0;

@@ -36,7 +36,7 @@ impl RawReader {
             return Ok(());
         }
         let _ = reader.spared.set(spared);
-        reader.core.start_relief()
+        reader.participant.start_relief()
     }
 }
 

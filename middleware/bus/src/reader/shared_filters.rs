@@ -5,10 +5,10 @@ use tidewire_idl::Guid;
 use tidewire_qos::Qos;
 use tidewire_shm::WriterStrengths;
 
-use super::incoming::Incoming;
-use super::policy_filters::{Change, PolicyFilters, Verdict, Writers};
+use super::incoming::IncomingSamples;
+use super::policy_filters::{Change, FilterVerdict, PolicyFilters, Writers};
 use super::queued::QueuedSample;
-use crate::participant::Core;
+use crate::participant::ParticipantCore;
 
 /// A reader's policy filters, behind the lock that both transports share.
 pub(super) struct SharedFilters {
@@ -85,35 +85,40 @@ impl SharedFilters {
 /// queued the sample, so that the queue is in filter order.
 pub(super) type FilterGuard<'reader> = Option<MutexGuard<'reader, PolicyFilters>>;
 
-impl Incoming {
+impl IncomingSamples {
     /// `Some` if the sample is delivered at `now`. `copy` is called if it must be held.
     pub fn apply_filters(
         &self,
         change: &Change,
         now: i64,
-        core: &Core,
+        core: &ParticipantCore,
         copy: impl FnOnce() -> QueuedSample,
     ) -> Option<FilterGuard<'_>> {
         let mut filters = self.shared_filters.filters.lock();
         match filters.pass(change, now, &self.writers(core)) {
-            Verdict::Passes => Some(self.shared_filters.filters_on_arrival.then_some(filters)),
-            Verdict::Filtered => None,
-            Verdict::TooSoon => {
+            FilterVerdict::Passes => {
+                Some(self.shared_filters.filters_on_arrival.then_some(filters))
+            }
+            FilterVerdict::Filtered => None,
+            FilterVerdict::TooSoon => {
                 filters.hold(copy(), now);
                 None
             }
         }
     }
 
-    pub(super) fn writers<'reader>(&'reader self, core: &'reader Core) -> WriterLookup<'reader> {
+    pub(super) fn writers<'reader>(
+        &'reader self,
+        core: &'reader ParticipantCore,
+    ) -> WriterLookup<'reader> {
         WriterLookup { core, incoming: self }
     }
 }
 
 /// Looks writers up in shared memory and DDS discovery.
 pub(super) struct WriterLookup<'reader> {
-    core: &'reader Core,
-    incoming: &'reader Incoming,
+    core: &'reader ParticipantCore,
+    incoming: &'reader IncomingSamples,
 }
 
 impl Writers for WriterLookup<'_> {
@@ -123,7 +128,7 @@ impl Writers for WriterLookup<'_> {
             return Some(strength);
         }
         let dds = self.core.dds.as_ref()?;
-        if self.incoming.tracker().lock().is_silent(&writer) {
+        if self.incoming.tracker().lock().is_not_alive(&writer) {
             return None;
         }
         if writer.prefix() == self.core.prefix {

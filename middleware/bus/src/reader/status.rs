@@ -47,12 +47,12 @@ impl ReaderCore {
             let changed = self.statuses.is_liveliness_new(self.liveliness().changes);
             changes |= StatusMask::LIVELINESS_CHANGED.when(changed);
         }
-        let of_matching = StatusMask::SUBSCRIPTION_MATCHED | StatusMask::REQUESTED_INCOMPATIBLE_QOS;
-        if !(mask & of_matching).is_empty() {
+        let matching = StatusMask::SUBSCRIPTION_MATCHED | StatusMask::REQUESTED_INCOMPATIBLE_QOS;
+        if !(mask & matching).is_empty() {
             self.refresh_matches();
-            let (matched, incompatible) = self.statuses.is_new();
-            changes |= StatusMask::SUBSCRIPTION_MATCHED.when(matched);
-            changes |= StatusMask::REQUESTED_INCOMPATIBLE_QOS.when(incompatible);
+            let unread = self.statuses.unread_matching();
+            changes |= StatusMask::SUBSCRIPTION_MATCHED.when(unread.matched);
+            changes |= StatusMask::REQUESTED_INCOMPATIBLE_QOS.when(unread.incompatible);
         }
         if mask.contains(StatusMask::SAMPLE_LOST) {
             changes |= StatusMask::SAMPLE_LOST.when(self.statuses.is_lost_new(self.lost()));

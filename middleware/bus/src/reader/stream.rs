@@ -13,7 +13,7 @@ use crate::deadline::DeadlineMissed;
 use crate::error::{BusError, ReadError};
 use crate::liveliness::LivelinessChanged;
 use crate::status::{IncompatibleQos, Matched, SampleLost, SampleRejected, StatusMask};
-use crate::stream::Polled;
+use crate::stream::PolledStream;
 
 /// A changed reader status, as `status_stream` yields it.
 ///
@@ -84,8 +84,8 @@ impl ReaderCore {
         &self,
         mask: StatusMask,
     ) -> Result<impl Stream<Item = ReaderStatus> + Unpin + use<'_>, BusError> {
-        self.core.start_monitor()?;
-        Ok(Polled::new(self.core.notify()?, move || self.next_status(mask)))
+        self.participant.start_monitor()?;
+        Ok(PolledStream::new(self.participant.async_notify()?, move || self.next_status(mask)))
     }
 }
 
@@ -99,7 +99,7 @@ impl<T: TypeSupport> Reader<T> {
         &self,
     ) -> Result<impl Stream<Item = Result<TypedSample<T>, ReadError>> + Unpin + use<'_, T>, BusError>
     {
-        Ok(Polled::new(self.core.core.notify()?, || self.take().transpose()))
+        Ok(PolledStream::new(self.core.participant.async_notify()?, || self.take().transpose()))
     }
 }
 
@@ -112,7 +112,7 @@ impl RawReader {
     pub fn stream(
         &self,
     ) -> Result<impl Stream<Item = Result<Sample, ReadError>> + Unpin + use<'_>, BusError> {
-        Ok(Polled::new(self.core.core.notify()?, || self.take().transpose()))
+        Ok(PolledStream::new(self.core.participant.async_notify()?, || self.take().transpose()))
     }
 }
 
@@ -128,7 +128,7 @@ impl<T: TypeSupport> CachedReader<T> {
     ) -> Result<impl Stream<Item = Result<CachedSample<T>, ReadError>> + Unpin + use<'_, T>, BusError>
     {
         let next = move || self.take(1, states).map(|mut taken| taken.pop()).transpose();
-        Ok(Polled::new(self.core.core.notify()?, next))
+        Ok(PolledStream::new(self.core.participant.async_notify()?, next))
     }
 }
 
@@ -146,6 +146,6 @@ impl RawCachedReader {
         BusError,
     > {
         let next = move || self.take(1, states).map(|mut taken| taken.pop()).transpose();
-        Ok(Polled::new(self.core.core.notify()?, next))
+        Ok(PolledStream::new(self.core.participant.async_notify()?, next))
     }
 }

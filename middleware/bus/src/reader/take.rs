@@ -11,8 +11,8 @@ use tidewire_transport::buffer;
 use tidewire_transport::dds::DdsSample;
 use tidewire_transport::{SampleMeta, now_ns};
 
-use super::core::{ReaderCore, State};
-use super::dedup::Tracks;
+use super::core::{ReaderCore, TakeState};
+use super::dedup::Deduplicator;
 use super::monitor::MAX_PARKED_SAMPLES;
 use super::policy_filters::Change;
 use super::queued::{FilterState, QueuedSample};
@@ -88,7 +88,7 @@ impl ReaderCore {
         if self.behind.load(Ordering::Relaxed) {
             return 0;
         }
-        let State { shm, point, run, .. } = &mut *state;
+        let TakeState { shm, point, run, .. } = &mut *state;
         // Shared memory must get its turn, too.
         let is_shared = shm.as_ref().is_some_and(ShmReader::waits);
         let share = if is_shared { 2 } else { 1 };
@@ -179,7 +179,7 @@ impl ReaderCore {
     #[cold]
     fn take_newest<R>(
         &self,
-        state: &mut State,
+        state: &mut TakeState,
         dds: impl FnOnce(QueuedSample, &mut LastPoint) -> R,
     ) -> Result<Option<R>, BoxedError> {
         if self.align(state)? {
@@ -197,7 +197,7 @@ impl ReaderCore {
     }
 
     /// Moves shared-memory samples into the queue until it has `max` entries.
-    pub(super) fn park_up_to(&self, max: usize, state: &mut State) -> Result<(), BoxedError> {
+    pub(super) fn park_up_to(&self, max: usize, state: &mut TakeState) -> Result<(), BoxedError> {
         while self.incoming.waiting() < max
             && let Some((sample, time, filter_guard)) = self.take_shm(state)?
         {
@@ -234,7 +234,7 @@ impl ReaderCore {
     #[inline]
     fn nothing<R>(&self) -> Result<Option<R>, BoxedError> {
         self.was_emptied.store(true, Ordering::Relaxed);
-        match self.core.check() {
+        match self.participant.check() {
             Ok(()) => Ok(None),
             Err(error) => Err(Box::new(error.into())),
         }
@@ -244,7 +244,7 @@ impl ReaderCore {
     fn arrived<R>(
         &self,
         arrived: QueuedSample,
-        state: &mut State,
+        state: &mut TakeState,
         dds: impl FnOnce(QueuedSample, &mut LastPoint) -> R,
     ) -> R {
         self.idle.store(0, Ordering::Relaxed);
@@ -271,9 +271,9 @@ impl ReaderCore {
     #[inline(always)]
     pub(super) fn take_shm(
         &self,
-        state: &mut State,
+        state: &mut TakeState,
     ) -> Result<Option<FilteredShm<'_>>, BoxedError> {
-        let (Some(port), State { shm: Some(shm), tracks, .. }) = (&self.port, state) else {
+        let (Some(port), TakeState { shm: Some(shm), tracks, .. }) = (&self.port, state) else {
             return Ok(None);
         };
         let guarded = self.timed || self.durable || self.incoming.may_filter();
@@ -297,7 +297,7 @@ impl ReaderCore {
     /// Whether a sample on shared memory is delivered at `now`.
     fn apply_filters(
         &self,
-        (shm, tracks): (&ShmReader, &mut Tracks),
+        (shm, tracks): (&ShmReader, &mut Deduplicator),
         meta: &SampleMeta,
         payload: &[u8],
         now: i64,
@@ -322,7 +322,7 @@ impl ReaderCore {
             return Some(None);
         }
         let copy = || self.copied(meta, payload, now);
-        let filter_guard = self.incoming.apply_filters(&change, now, &self.core, copy);
+        let filter_guard = self.incoming.apply_filters(&change, now, &self.participant, copy);
         if filter_guard.is_none() {
             self.incoming.discount(&change.key);
             self.record_filtered(&change);
@@ -337,7 +337,9 @@ impl ReaderCore {
                 FilterState::Filtered => false,
                 FilterState::Pending if !self.incoming.shared_filters.is_open() => {
                     let copy = || arrived.clone();
-                    self.incoming.apply_filters(&change, now_ns(), &self.core, copy).is_some()
+                    self.incoming
+                        .apply_filters(&change, now_ns(), &self.participant, copy)
+                        .is_some()
                 }
                 _ => {
                     arrived.expires == 0 || !tidewire_transport::is_over(arrived.expires, now_ns())
@@ -388,7 +390,7 @@ impl ReaderCore {
     }
 
     pub fn info_of(&self, meta: &SampleMeta, reception_time: i64) -> SampleInfo {
-        info_of(meta, reception_time, self.core.point_of(&meta.writer))
+        info_of(meta, reception_time, self.participant.point_of(&meta.writer))
     }
 
     /// Like [`info_of`](Self::info_of), with the cached collection point of the last sample.
@@ -402,7 +404,7 @@ impl ReaderCore {
     }
 
     pub(super) fn point(&self, last: &mut LastPoint, writer: &Guid) -> Arc<str> {
-        last.of(&self.core.points, writer, || self.core.point_of(writer))
+        last.point_of(&self.participant.points, writer, || self.participant.point_of(writer))
     }
 }
 

@@ -9,11 +9,11 @@ use tidewire_idl::{Guid, InstanceState, SampleInfo, TypeSupport};
 use tidewire_qos::Qos;
 use tidewire_transport::EndpointSpec;
 
-use super::core::ReaderCore;
+use super::core::{ReaderCore, ReaderKind};
 use super::raw::reader_state;
 use super::status::reader_statuses;
 use crate::error::{BusError, ReadError};
-use crate::participant::Core;
+use crate::participant::ParticipantCore;
 
 /// A decoded sample and its metadata.
 #[derive(Clone, Debug, PartialEq)]
@@ -46,17 +46,17 @@ pub struct Reader<T> {
 
 impl<T: TypeSupport> Reader<T> {
     pub(crate) fn new(
-        core: &Arc<Core>,
+        core: &Arc<ParticipantCore>,
         topic: &str,
         qos: &Qos,
         filter: Option<Filter>,
-        cached: bool,
+        kind: ReaderKind,
     ) -> Result<Self, BusError> {
         let mut spec = EndpointSpec::new(topic, T::TYPE_NAME, T::KEYED);
         spec.qos = qos.clone();
         let ty = T::descriptor();
         spec.ty = Some(ty.clone());
-        Ok(Self::of(ReaderCore::new(core, spec, Some(&ty), filter, cached)?))
+        Ok(Self::of(ReaderCore::new(core, spec, Some(&ty), filter, kind)?))
     }
 
     pub(super) fn of(core: Arc<ReaderCore>) -> Self {

@@ -11,14 +11,15 @@ use tidewire_transport::EndpointSpec;
 use tidewire_transport::dds::RemoteEndpoint;
 
 use super::counts::{IncompatibleQos, Matched, SampleLost};
-use super::matches::Matches;
+use super::matches::MatchTracker;
 use crate::deadline::DeadlineMissed;
 use crate::liveliness::{LivelinessChanged, LivelinessLost};
-use crate::participant::Core;
+use crate::participant::ParticipantCore;
+use crate::support::EndpointRole;
 
 /// The statuses of an endpoint. The data path does not touch them.
-pub(crate) struct Statuses {
-    matches: Mutex<Matches>,
+pub(crate) struct EndpointStatuses {
+    matches: Mutex<MatchTracker>,
     /// Whether DDS discovery had an event since the last refresh.
     is_stale: AtomicBool,
     /// Locked for a whole refresh, so that no thread sees "unchanged" while another is still
@@ -41,7 +42,13 @@ struct LocalPeers {
     neighbours: Vec<(Guid, Vec<Mismatch>)>,
 }
 
-impl Statuses {
+/// Whether the matched and the incompatible-QoS status have changed since they were last read.
+pub(crate) struct UnreadMatching {
+    pub matched: bool,
+    pub incompatible: bool,
+}
+
+impl EndpointStatuses {
     pub fn new() -> Box<Self> {
         Box::new(Self {
             matches: Mutex::default(),
@@ -64,9 +71,9 @@ impl Statuses {
     /// list locked, so it must not touch that list.
     pub fn refresh_matches(
         &self,
-        core: &Core,
+        core: &ParticipantCore,
         spec: &EndpointSpec,
-        writer: bool,
+        role: EndpointRole,
         over_dds: impl FnOnce() -> Vec<Guid>,
     ) -> bool {
         let mut local_peers = self.local_peers.lock();
@@ -78,7 +85,7 @@ impl Statuses {
         if moved {
             local_peers.generation = generation;
             local_peers.neighbours = match &core.shm {
-                Some(shm) if writer => shm.readers_of(spec),
+                Some(shm) if role == EndpointRole::Writer => shm.readers_of(spec),
                 Some(shm) => shm.writers_of(spec),
                 None => Vec::new(),
             };
@@ -88,7 +95,8 @@ impl Statuses {
         if let Some(dds) = &core.dds {
             // RustDDS matches by topic name alone. An unknown endpoint belongs to this participant.
             dds.with_discovered(|known| {
-                let theirs = if writer { &known.readers } else { &known.writers };
+                let theirs =
+                    if role == EndpointRole::Writer { &known.readers } else { &known.writers };
                 peers.retain(|guid| {
                     theirs.get(guid).is_none_or(|other| other.type_name == spec.type_name)
                 });
@@ -120,10 +128,15 @@ impl Statuses {
 
     /// Finds existing incompatible endpoints. DDS reported them before this endpoint was
     /// registered, so those events were lost.
-    pub fn review(&self, core: &Core, spec: &EndpointSpec, writer: bool) {
+    pub fn find_incompatible(
+        &self,
+        core: &ParticipantCore,
+        spec: &EndpointSpec,
+        role: EndpointRole,
+    ) {
         let Some(dds) = &core.dds else { return };
         let found: Vec<(Guid, Qos)> = dds.with_discovered(|known| {
-            let theirs = if writer { &known.readers } else { &known.writers };
+            let theirs = if role == EndpointRole::Writer { &known.readers } else { &known.writers };
             let on_topic = |other: &&RemoteEndpoint| {
                 other.topic == spec.topic
                     && other.type_name == spec.type_name
@@ -133,12 +146,13 @@ impl Statuses {
             others.map(|other| (other.guid, other.qos.clone())).collect()
         });
         let mut own = spec.qos.clone();
-        if !writer && own.data_representation.is_empty() {
+        if role == EndpointRole::Reader && own.data_representation.is_empty() {
             // A reader that names no representation accepts both.
             own.data_representation = vec![DataRepresentation::Xcdr1, DataRepresentation::Xcdr2];
         }
         for (guid, theirs) in found {
-            let (offered, requested) = if writer { (&own, &theirs) } else { (&theirs, &own) };
+            let (offered, requested) =
+                if role == EndpointRole::Writer { (&own, &theirs) } else { (&theirs, &own) };
             self.add_incompatible(guid, offered, requested);
         }
     }
@@ -157,7 +171,7 @@ impl Statuses {
     }
 
     /// Whether `guid` was ever matched, and is remembered.
-    pub fn was_matched(&self, guid: &Guid) -> bool {
+    pub fn has_left(&self, guid: &Guid) -> bool {
         self.matches.lock().has_left(guid)
     }
 
@@ -207,10 +221,12 @@ impl Statuses {
         changes > self.liveliness.lock().changes
     }
 
-    /// Whether the matched and the incompatible-QoS status have unread changes.
-    pub fn is_new(&self) -> (bool, bool) {
+    pub fn unread_matching(&self) -> UnreadMatching {
         let matches = self.matches.lock();
-        (matches.is_matched_new(), matches.is_incompatible_new())
+        UnreadMatching {
+            matched: matches.is_matched_new(),
+            incompatible: matches.is_incompatible_new(),
+        }
     }
 
     /// Records the loss total. Returns true if waiters have not been woken for it yet.

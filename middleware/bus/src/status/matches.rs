@@ -10,7 +10,7 @@ use super::counts::{IncompatibleQos, Matched};
 const MAX_DEPARTED: usize = 1024;
 
 #[derive(Default)]
-pub(crate) struct Matches {
+pub(crate) struct MatchTracker {
     current: BTreeSet<Guid>,
     /// The most recently unmatched endpoints.
     left: VecDeque<Guid>,
@@ -20,7 +20,7 @@ pub(crate) struct Matches {
     by_policy: BTreeMap<u32, (Policy, u64)>,
 }
 
-impl Matches {
+impl MatchTracker {
     /// Sets the matched endpoints. Returns true if they changed.
     pub fn set_peers(&mut self, peers: &BTreeSet<Guid>) -> bool {
         if self.current == *peers {
@@ -113,7 +113,7 @@ mod tests {
 
     #[test]
     fn totals_grow_currents_follow_and_reading_resets_what_is_new() {
-        let mut matches = Matches::default();
+        let mut matches = MatchTracker::default();
         assert!(matches.set_peers(&guids(&[1, 2])) && !matches.set_peers(&guids(&[1, 2])));
         let last = Some(Guid([2; 16]));
         let matched = Matched { total: 2, total_change: 2, current: 2, current_change: 2, last };
@@ -137,7 +137,7 @@ mod tests {
 
     #[test]
     fn an_incompatible_endpoint_counts_once_per_policy() {
-        let mut matches = Matches::default();
+        let mut matches = MatchTracker::default();
         let (a, b) = (Guid([1; 16]), Guid([2; 16]));
         assert!(matches.add_incompatible(a, [Policy::Durability, Policy::Reliability]));
         assert!(

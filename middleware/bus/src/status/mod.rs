@@ -27,5 +27,5 @@ mod mask;
 mod matches;
 
 pub use counts::{IncompatibleQos, Matched, RejectedReason, SampleLost, SampleRejected};
-pub(crate) use endpoint::Statuses;
+pub(crate) use endpoint::EndpointStatuses;
 pub use mask::StatusMask;

@@ -6,8 +6,8 @@ use std::sync::{Arc, Weak};
 use parking_lot::RwLock;
 use tidewire_filter::{Filter, FilterError};
 
-use crate::participant::Core;
-use crate::reader::{InstanceScope, Query, ReaderCore, States};
+use crate::participant::ParticipantCore;
+use crate::reader::{CacheQuery, InstanceScope, ReaderCore, States};
 use crate::status::StatusMask;
 use crate::writer::WriterCore;
 
@@ -80,10 +80,10 @@ impl StatusCondition {
         .unwrap_or_default()
     }
 
-    fn core(&self) -> Option<Arc<Core>> {
+    fn core(&self) -> Option<Arc<ParticipantCore>> {
         match &self.0.entity {
-            Entity::Reader(reader) => Some(reader.upgrade()?.core.clone()),
-            Entity::Writer(writer) => Some(writer.upgrade()?.core.clone()),
+            Entity::Reader(reader) => Some(reader.upgrade()?.participant.clone()),
+            Entity::Writer(writer) => Some(writer.upgrade()?.participant.clone()),
         }
     }
 }
@@ -156,15 +156,15 @@ impl ReadCondition {
         let Some(reader) = self.0.reader.upgrade() else { return false };
         let filter = self.filter();
         let Self(condition) = self;
-        reader.has(&Query {
-            which: InstanceScope::All,
+        reader.has_cached(&CacheQuery {
+            scope: InstanceScope::All,
             states: condition.states,
             filter: filter.as_ref(),
             max: 1,
         })
     }
 
-    pub(crate) fn is_of(&self, reader: &Arc<ReaderCore>) -> bool {
+    pub(crate) fn belongs_to(&self, reader: &Arc<ReaderCore>) -> bool {
         std::ptr::eq(self.0.reader.as_ptr(), Arc::as_ptr(reader))
     }
 }
@@ -186,7 +186,7 @@ impl ReadCondition {
 pub struct GuardCondition(Arc<GuardInner>);
 
 struct GuardInner {
-    core: Weak<Core>,
+    core: Weak<ParticipantCore>,
     value: AtomicBool,
 }
 
@@ -197,7 +197,7 @@ impl std::fmt::Debug for GuardCondition {
 }
 
 impl GuardCondition {
-    pub(crate) fn new(core: &Arc<Core>) -> Self {
+    pub(crate) fn new(core: &Arc<ParticipantCore>) -> Self {
         let value = AtomicBool::new(false);
         Self(Arc::new(GuardInner { core: Arc::downgrade(core), value }))
     }
@@ -206,7 +206,7 @@ impl GuardCondition {
     pub fn set_trigger_value(&self, value: bool) {
         self.0.value.store(value, Ordering::Release);
         if value && let Some(core) = self.0.core.upgrade() {
-            core.wake.wake();
+            core.wakeups.wake();
         }
     }
 
@@ -237,10 +237,10 @@ impl Condition {
         }
     }
 
-    pub(super) fn core(&self) -> Option<Arc<Core>> {
+    pub(super) fn core(&self) -> Option<Arc<ParticipantCore>> {
         match self {
             Self::Status(condition) => condition.core(),
-            Self::Read(condition) => Some(condition.0.reader.upgrade()?.core.clone()),
+            Self::Read(condition) => Some(condition.0.reader.upgrade()?.participant.clone()),
             Self::Guard(condition) => condition.0.core.upgrade(),
         }
     }

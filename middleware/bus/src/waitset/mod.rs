@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use crate::error::BusError;
-use crate::participant::Core;
+use crate::participant::ParticipantCore;
 
 pub use condition::{Condition, GuardCondition, ReadCondition, StatusCondition};
 
@@ -45,12 +45,12 @@ pub use condition::{Condition, GuardCondition, ReadCondition, StatusCondition};
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 pub struct WaitSet {
-    core: Arc<Core>,
+    core: Arc<ParticipantCore>,
     conditions: Mutex<Vec<Condition>>,
 }
 
 impl WaitSet {
-    pub(crate) fn new(core: &Arc<Core>) -> Self {
+    pub(crate) fn new(core: &Arc<ParticipantCore>) -> Self {
         Self { core: core.clone(), conditions: Mutex::default() }
     }
 
@@ -77,7 +77,7 @@ impl WaitSet {
             conditions.push(condition);
         }
         drop(conditions);
-        core.wake.wake();
+        core.wakeups.wake();
         Ok(())
     }
 
@@ -99,7 +99,7 @@ impl WaitSet {
     pub fn wait(&self, timeout: Duration) -> Vec<Condition> {
         let deadline = Instant::now().checked_add(timeout);
         loop {
-            let epoch = self.core.wake.epoch();
+            let epoch = self.core.wakeups.epoch();
             let active = self.active();
             let left = match deadline {
                 Some(deadline) => deadline.saturating_duration_since(Instant::now()),
@@ -117,7 +117,7 @@ impl WaitSet {
     /// # Errors
     /// [`BusError::Thread`] if the thread that wakes async code cannot be started.
     pub async fn wait_async(&self) -> Result<Vec<Condition>, BusError> {
-        let notify = self.core.notify()?;
+        let notify = self.core.async_notify()?;
         loop {
             let notified = notify.notified();
             tokio::pin!(notified);

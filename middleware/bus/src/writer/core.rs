@@ -16,16 +16,16 @@ use tidewire_transport::{
 };
 
 use super::history::History;
-use super::registered::{Instances, Registered};
+use super::registered::{Instances, RegisteredKeys};
 use crate::backend::DdsWriter;
-use crate::deadline::Deadlines;
+use crate::deadline::DeadlineTracker;
 use crate::durable;
 use crate::error::{BusError, WriteError};
 use crate::followers;
 use crate::liveliness::Lease;
-use crate::participant::{Core, OwnEndpoint, OwnWriter};
-use crate::status::Statuses;
-use crate::support::{self, Role};
+use crate::participant::{OwnEndpoint, OwnWriter, ParticipantCore};
+use crate::status::EndpointStatuses;
+use crate::support::{self, EndpointRole};
 
 /// Payloads of at least this size are handed to DDS without a copy.
 const MIN_ZERO_COPY_BYTES: usize = 4096;
@@ -33,7 +33,7 @@ const MIN_ZERO_COPY_BYTES: usize = 4096;
 pub(crate) struct WriterCore {
     pub spec: EndpointSpec,
     pub guid: Guid,
-    pub core: Arc<Core>,
+    pub participant: Arc<ParticipantCore>,
     pub(super) dds: Option<DdsWriter>,
     /// Whether samples must go over DDS: a remote reader is matched, or the writer is durable.
     wire: AtomicBool,
@@ -43,7 +43,7 @@ pub(crate) struct WriterCore {
     /// How many of the written changes reached no reader.
     unread: Counter,
     /// When the application first checked for the topic's [followers](crate::followers).
-    pub first_check: OnceLock<Instant>,
+    pub first_follower_check: OnceLock<Instant>,
     /// In ns; `None` if infinite.
     lifespan: Option<i64>,
     encoding: Encoding,
@@ -51,15 +51,15 @@ pub(crate) struct WriterCore {
     pub(super) lease: Option<Arc<Lease>>,
     /// `max_blocking_time`, or an hour.
     blocking_time: Duration,
-    pub(super) state: Mutex<State>,
-    pub statuses: Box<Statuses>,
-    pub(super) registered: Registered,
+    pub(super) state: Mutex<WriteState>,
+    pub statuses: Box<EndpointStatuses>,
+    pub(super) registered: RegisteredKeys,
     /// The known instances, if they are limited. Not in `state`, which a loan keeps locked.
     instances: Option<Mutex<Instances>>,
 }
 
 /// The state that a write locks.
-pub(crate) struct State {
+pub(crate) struct WriteState {
     pub shm: Option<ShmWriter>,
     pub sequence: u64,
     /// Reused by every write: no allocation once it has grown to the type's size.
@@ -67,7 +67,7 @@ pub(crate) struct State {
     /// The last key and its hash: most writers write one instance over and over.
     pub key: (Vec<u8>, KeyHash),
     history: Option<History>,
-    pub(super) deadlines: Option<Deadlines>,
+    pub(super) deadlines: Option<DeadlineTracker>,
     /// Whether a write must renew a deadline or a lease.
     timed: bool,
     served: Served,
@@ -86,26 +86,32 @@ struct Served {
 }
 
 impl WriterCore {
-    pub fn new(core: &Arc<Core>, spec: EndpointSpec) -> Result<Arc<Self>, BusError> {
-        support::check(&spec.topic, &spec.qos, Role::Writer, core.transports())?;
-        Self::open(core, spec)
+    pub fn new(
+        participant: &Arc<ParticipantCore>,
+        spec: EndpointSpec,
+    ) -> Result<Arc<Self>, BusError> {
+        support::check(&spec.topic, &spec.qos, EndpointRole::Writer, participant.transports())?;
+        Self::open(participant, spec)
     }
 
     /// Like [`new`](Self::new), for policies that are checked already.
-    pub fn open(core: &Arc<Core>, spec: EndpointSpec) -> Result<Arc<Self>, BusError> {
-        durable::check(core, &spec, "a writer")?;
-        if let (Some(shm), Some(ty)) = (&core.shm, &spec.ty) {
+    pub fn open(
+        participant: &Arc<ParticipantCore>,
+        spec: EndpointSpec,
+    ) -> Result<Arc<Self>, BusError> {
+        durable::check(participant, &spec, "a writer")?;
+        if let (Some(shm), Some(ty)) = (&participant.shm, &spec.ty) {
             shm.announce_type(&spec.topic, ty)?;
         }
-        let dds = match &core.dds {
+        let dds = match &participant.dds {
             Some(dds) => Some(dds.writer(&spec)?),
             None => None,
         };
         let guid = match &dds {
             Some(dds) => dds.guid(),
-            None => core.own_guid(&spec, true),
+            None => participant.allocate_guid(&spec, EndpointRole::Writer),
         };
-        let shm = match &core.shm {
+        let shm = match &participant.shm {
             Some(shm) => Some(shm.writer(&spec, guid)?),
             None => None,
         };
@@ -115,19 +121,19 @@ impl WriterCore {
         let manual = |lease: &Arc<Lease>| lease.kind != LivelinessKind::Automatic;
         let writer = Arc::new(Self {
             guid,
-            core: core.clone(),
+            participant: participant.clone(),
             wire: AtomicBool::new(durable && dds.is_some()),
             deciding: Mutex::default(),
             dds,
             written: Counter::default(),
             unread: Counter::default(),
-            first_check: OnceLock::new(),
+            first_follower_check: OnceLock::new(),
             lifespan: spec.qos.lifespan.nanos().and_then(|nanos| i64::try_from(nanos).ok()),
             encoding: tidewire_transport::dds::encoding_for(&spec.qos),
             blocking_time: blocking_time(&spec.qos),
-            state: Mutex::new(State {
+            state: Mutex::new(WriteState {
                 history: serves.then(|| History::new(&spec.qos)),
-                deadlines: Deadlines::new(spec.qos.deadline),
+                deadlines: DeadlineTracker::new(spec.qos.deadline),
                 timed: !spec.qos.deadline.is_infinite() || lease.as_ref().is_some_and(manual),
                 shm,
                 sequence: 0,
@@ -136,8 +142,8 @@ impl WriterCore {
                 served: Served::default(),
                 unsent: false,
             }),
-            statuses: Statuses::new(),
-            registered: Registered::default(),
+            statuses: EndpointStatuses::new(),
+            registered: RegisteredKeys::default(),
             instances: Instances::new(&spec).map(Mutex::new),
             lease,
             spec,
@@ -147,19 +153,19 @@ impl WriterCore {
             lifespan: writer.lifespan,
             strength: writer.spec.qos.ownership_strength,
         };
-        core.register(OwnEndpoint::Writer(Arc::downgrade(&writer), known));
+        participant.register(OwnEndpoint::Writer(Arc::downgrade(&writer), known));
         super::trim::register_for_trim(&writer);
         // A reader may have matched before the writer was registered.
         writer.rematch();
-        writer.statuses.review(core, &writer.spec, true);
+        writer.statuses.find_incompatible(participant, &writer.spec, EndpointRole::Writer);
         if serves {
-            core.start_history()?;
+            participant.start_serving_late_joiners()?;
         }
         if writer.is_timed() {
-            core.start_monitor()?;
+            participant.start_monitor()?;
         }
         if let Some(lease) = &writer.lease {
-            core.start_heartbeat(lease)?;
+            participant.start_heartbeat(lease)?;
         }
         Ok(writer)
     }
@@ -181,7 +187,7 @@ impl WriterCore {
         let _alone = self.deciding.lock();
         let matched = dds.matched();
         let durable = self.spec.qos.durability > Durability::Volatile;
-        let wire = durable || matched.iter().any(|r| !self.core.is_local(&r.prefix()));
+        let wire = durable || matched.iter().any(|r| !self.participant.is_local(&r.prefix()));
         self.wire.store(wire, Ordering::Release);
         matched
     }
@@ -189,7 +195,7 @@ impl WriterCore {
     /// Sends one change on both transports. `payload` is the sample, or the serialised key.
     pub fn send(
         &self,
-        state: &mut State,
+        state: &mut WriteState,
         change: InstanceState,
         key: KeyHash,
         source_time: i64,
@@ -203,7 +209,7 @@ impl WriterCore {
     /// more than a new buffer, DDS gets the buffer itself and `another` allocates its replacement.
     pub fn send_buffer(
         &self,
-        state: &mut State,
+        state: &mut WriteState,
         key: KeyHash,
         source_time: i64,
         mut buffer: Vec<u8>,
@@ -226,7 +232,7 @@ impl WriterCore {
     /// Like [`send`](Self::send). DDS gets the payload itself, unless a history would then keep the larger buffer that it is part of.
     pub fn send_shared(
         &self,
-        state: &mut State,
+        state: &mut WriteState,
         change: InstanceState,
         key: KeyHash,
         source_time: i64,
@@ -240,7 +246,7 @@ impl WriterCore {
 
     fn send_as(
         &self,
-        state: &mut State,
+        state: &mut WriteState,
         (change, key, source_time): (InstanceState, KeyHash, i64),
         payload: &[u8],
         owned: impl Fn() -> Bytes,
@@ -311,7 +317,7 @@ impl WriterCore {
     #[inline]
     pub(super) fn next(
         &self,
-        state: &mut State,
+        state: &mut WriteState,
         change: InstanceState,
         key: KeyHash,
         source_time: i64,
@@ -339,7 +345,7 @@ impl WriterCore {
 
     /// Renews the instance's deadline and the writer's lease.
     #[cold]
-    fn renew(&self, state: &mut State, change: InstanceState, key: KeyHash) {
+    fn renew(&self, state: &mut WriteState, change: InstanceState, key: KeyHash) {
         if let Some(deadlines) = &mut state.deadlines {
             let now = now_ns();
             match change {
@@ -384,11 +390,11 @@ impl WriterCore {
     }
 
     #[inline]
-    pub(super) fn keeps_history(state: &State) -> bool {
+    pub(super) fn keeps_history(state: &WriteState) -> bool {
         state.history.is_some()
     }
 
-    pub(super) fn keep(&self, state: &mut State, meta: SampleMeta, payload: Bytes) {
+    pub(super) fn keep(&self, state: &mut WriteState, meta: SampleMeta, payload: Bytes) {
         if let Some(history) = &mut state.history {
             history.keep(meta, payload);
         }
@@ -425,14 +431,14 @@ impl WriterCore {
     }
 
     #[inline]
-    pub(super) fn serve(&self, state: &mut State) {
+    pub(super) fn serve(&self, state: &mut WriteState) {
         if state.history.is_some() {
             self.serve_history(state);
         }
     }
 
-    fn serve_history(&self, state: &mut State) {
-        let State { shm: Some(shm), history: Some(history), served, .. } = state else {
+    fn serve_history(&self, state: &mut WriteState) {
+        let WriteState { shm: Some(shm), history: Some(history), served, .. } = state else {
             return;
         };
         // Read the generation first, so that a reader that joins meanwhile is found in a later one.
@@ -470,18 +476,18 @@ impl WriterCore {
     pub fn matched_readers(&self) -> usize {
         let shared = self.state.lock().shm.as_ref().map_or(0, ShmWriter::matched);
         let matched = self.matched_over_dds();
-        let remote = matched.iter().filter(|reader| !self.core.is_local(&reader.prefix()));
+        let remote = matched.iter().filter(|reader| !self.participant.is_local(&reader.prefix()));
         shared + remote.count()
     }
 
     pub fn wait_for_readers(&self, count: usize, timeout: Duration) -> Result<(), BusError> {
-        let is_matched = self.core.wait_until(timeout, || {
+        let is_matched = self.participant.wait_until(timeout, || {
             self.rematch();
             self.matched_readers() >= count
         });
         is_matched
             .then_some(())
-            .ok_or_else(|| self.core.unmatched("reader", &self.spec.topic, timeout))
+            .ok_or_else(|| self.participant.not_found_error("reader", &self.spec.topic, timeout))
     }
 
     pub fn written(&self) -> u64 {
@@ -494,7 +500,7 @@ impl WriterCore {
 
     /// Waits until all [followers](crate::followers) read the topic.
     pub fn wait_for_followers(&self, timeout: Duration) -> bool {
-        self.core.wait_until(timeout, || followers::all_read(self))
+        self.participant.wait_until(timeout, || followers::is_followed(self))
     }
 
     pub fn dds_data_written(&self) -> u64 {

@@ -11,7 +11,7 @@ impl WriterCore {
     pub(super) fn renew_lease(&self, lease: &Lease, now: u64) {
         lease.assert(now);
         if lease.kind == LivelinessKind::ManualByParticipant {
-            self.core.assert_liveliness(now);
+            self.participant.assert_liveliness(now);
         }
     }
 

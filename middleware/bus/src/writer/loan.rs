@@ -10,7 +10,7 @@ use tidewire_shm::Delivered;
 use tidewire_transport::buffer::{self, LEAD};
 use tidewire_transport::now_ns;
 
-use super::core::{State, WriterCore};
+use super::core::{WriteState, WriterCore};
 use crate::error::WriteError;
 
 /// Encapsulation header of a plain sample: XCDR1, little endian, no options.
@@ -36,7 +36,7 @@ const HEADER: [u8; 4] = [0, 1, 0, 0];
 /// ```
 pub struct Loan<'writer, T: PlainCdr> {
     writer: &'writer WriterCore,
-    state: MutexGuard<'writer, State>,
+    state: MutexGuard<'writer, WriteState>,
     storage: Storage<T>,
 }
 
@@ -117,7 +117,7 @@ impl<'writer, T: PlainCdr> Loan<'writer, T> {
     /// For big-endian hosts and XCDR2, where the memory layout differs from the encoding.
     fn send_encoded(
         writer: &WriterCore,
-        mut state: MutexGuard<'_, State>,
+        mut state: MutexGuard<'_, WriteState>,
         value: &T,
         source_time: i64,
     ) -> Result<(), WriteError> {

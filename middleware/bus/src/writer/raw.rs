@@ -13,8 +13,8 @@ use super::status::writer_statuses;
 use crate::backend::Backend;
 use crate::error::{BusError, WriteError};
 use crate::origin::Origin;
-use crate::participant::{Core, RawTopic};
-use crate::support::{self, Role};
+use crate::participant::{ParticipantCore, RawTopic};
+use crate::support::{self, EndpointRole};
 
 /// Writes serialised samples, encapsulation header included, without knowing their type.
 pub struct RawWriter {
@@ -25,7 +25,7 @@ pub struct RawWriter {
 
 impl RawWriter {
     pub(crate) fn new(
-        core: &Arc<Core>,
+        core: &Arc<ParticipantCore>,
         topic: &RawTopic,
         ty: Option<&TypeHandle>,
         qos: &Qos,
@@ -34,7 +34,7 @@ impl RawWriter {
     }
 
     pub(crate) fn proxy(
-        core: &Arc<Core>,
+        core: &Arc<ParticipantCore>,
         topic: &RawTopic,
         ty: Option<&TypeHandle>,
         qos: &Qos,
@@ -47,7 +47,7 @@ impl RawWriter {
             // RustDDS leaves USER_DATA out, and shared memory still announces it.
             checked.user_data.clear();
         }
-        support::check(&spec.topic, &checked, Role::Writer, core.transports())?;
+        support::check(&spec.topic, &checked, EndpointRole::Writer, core.transports())?;
         Ok(Self { _flush: FlushOnDrop, core: WriterCore::open(core, spec)? })
     }
 
@@ -200,7 +200,7 @@ macro_rules! writer_state {
             /// and within about 50 ms otherwise. After 5 s it is true regardless, and a warning
             /// names the missing followers.
             pub fn is_followed(&self) -> bool {
-                crate::followers::all_read(&self.core)
+                crate::followers::is_followed(&self.core)
             }
 
             /// Waits until [`is_followed`](Self::is_followed); false after `timeout`.

@@ -10,9 +10,9 @@ use tidewire_transport::EndpointSpec;
 /// Serialised keys by handle. Implicitly registered instances are left out, to save a look-up per
 /// write.
 #[derive(Default)]
-pub(crate) struct Registered(Mutex<HashMap<KeyHash, Bytes>>);
+pub(crate) struct RegisteredKeys(Mutex<HashMap<KeyHash, Bytes>>);
 
-impl Registered {
+impl RegisteredKeys {
     pub fn add(&self, handle: KeyHash, key: Vec<u8>) {
         self.0.lock().entry(handle).or_insert_with(|| key.into());
     }

@@ -4,17 +4,23 @@ use futures_core::Stream;
 use tidewire_idl::Guid;
 
 use super::core::WriterCore;
-use crate::deadline::{DeadlineMissed, Deadlines};
+use crate::deadline::{DeadlineMissed, DeadlineTracker};
 use crate::error::BusError;
 use crate::liveliness::LivelinessLost;
 use crate::status::{IncompatibleQos, Matched, StatusMask};
-use crate::stream::Polled;
+use crate::stream::PolledStream;
+use crate::support::EndpointRole;
 
 impl WriterCore {
     /// Updates the match statuses, and wakes waiters if they changed.
     pub fn refresh_matches(&self) {
-        if self.statuses.refresh_matches(&self.core, &self.spec, true, || self.matched_over_dds()) {
-            self.core.wake.wake();
+        if self.statuses.refresh_matches(
+            &self.participant,
+            &self.spec,
+            EndpointRole::Writer,
+            || self.matched_over_dds(),
+        ) {
+            self.participant.wakeups.wake();
         }
     }
 
@@ -23,16 +29,16 @@ impl WriterCore {
     }
 
     pub fn deadline_missed(&self) -> DeadlineMissed {
-        self.state.lock().deadlines.as_ref().map_or_else(Default::default, Deadlines::missed)
+        self.state.lock().deadlines.as_ref().map_or_else(Default::default, DeadlineTracker::missed)
     }
 
     /// Checks statuses and deadlines. Returns whether to wake waiters.
-    pub fn watch(&self, now: i64) -> bool {
+    pub fn monitor(&self, now: i64) -> bool {
         self.refresh_matches();
-        self.is_timed() && self.watch_deadlines(now)
+        self.is_timed() && self.monitor_deadlines(now)
     }
 
-    fn watch_deadlines(&self, now: i64) -> bool {
+    fn monitor_deadlines(&self, now: i64) -> bool {
         // A blocked write renews its instance's deadline when it completes.
         let Some(mut state) = self.state.try_lock() else { return false };
         state.deadlines.as_mut().is_some_and(|deadlines| deadlines.check(now))
@@ -64,12 +70,12 @@ impl WriterCore {
     /// The statuses in `mask` that changed since they were last read.
     pub fn status_changes(&self, mask: StatusMask) -> StatusMask {
         let mut changes = StatusMask::NONE;
-        let of_matching = StatusMask::PUBLICATION_MATCHED | StatusMask::OFFERED_INCOMPATIBLE_QOS;
-        if !(mask & of_matching).is_empty() {
+        let matching = StatusMask::PUBLICATION_MATCHED | StatusMask::OFFERED_INCOMPATIBLE_QOS;
+        if !(mask & matching).is_empty() {
             self.refresh_matches();
-            let (matched, incompatible) = self.statuses.is_new();
-            changes |= StatusMask::PUBLICATION_MATCHED.when(matched);
-            changes |= StatusMask::OFFERED_INCOMPATIBLE_QOS.when(incompatible);
+            let unread = self.statuses.unread_matching();
+            changes |= StatusMask::PUBLICATION_MATCHED.when(unread.matched);
+            changes |= StatusMask::OFFERED_INCOMPATIBLE_QOS.when(unread.incompatible);
         }
         if mask.contains(StatusMask::OFFERED_DEADLINE_MISSED) && self.is_timed() {
             let missed = self.statuses.is_missed_new(self.deadline_missed().total);
@@ -138,8 +144,8 @@ impl WriterCore {
         &self,
         mask: StatusMask,
     ) -> Result<impl Stream<Item = WriterStatus> + Unpin + use<'_>, BusError> {
-        self.core.start_monitor()?;
-        Ok(Polled::new(self.core.notify()?, move || self.next_status(mask)))
+        self.participant.start_monitor()?;
+        Ok(PolledStream::new(self.participant.async_notify()?, move || self.next_status(mask)))
     }
 }
 

@@ -10,12 +10,12 @@ use tidewire_transport::buffer::{self, LEAD};
 use tidewire_transport::{EndpointSpec, now_ns};
 
 use super::batch::FlushOnDrop;
-use super::core::{State, WriterCore};
+use super::core::{WriteState, WriterCore};
 use super::loan::Loan;
 use super::raw::writer_state;
 use super::status::writer_statuses;
 use crate::error::{BusError, WriteError};
-use crate::participant::Core;
+use crate::participant::ParticipantCore;
 
 /// Writes samples of `T`.
 pub struct Writer<T> {
@@ -26,7 +26,11 @@ pub struct Writer<T> {
 }
 
 impl<T: TypeSupport> Writer<T> {
-    pub(crate) fn new(core: &Arc<Core>, topic: &str, qos: &Qos) -> Result<Self, BusError> {
+    pub(crate) fn new(
+        core: &Arc<ParticipantCore>,
+        topic: &str,
+        qos: &Qos,
+    ) -> Result<Self, BusError> {
         let mut spec = EndpointSpec::new(topic, T::TYPE_NAME, T::KEYED);
         spec.qos = qos.clone();
         spec.ty = Some(T::descriptor());
@@ -113,7 +117,7 @@ impl<T: TypeSupport> Writer<T> {
     }
 
     /// The key hash of `value`, cached for the last key.
-    fn key(&self, state: &mut State, value: &T) -> KeyHash {
+    fn key(&self, state: &mut WriteState, value: &T) -> KeyHash {
         if !T::KEYED {
             return KeyHash::default();
         }

@@ -1,7 +1,7 @@
 //! The reader cache: samples by instance, with the states of DDS 1.4, 2.2.2.5.1.
 //!
 //! It is a layer above the plain `take`. Each read, wait or periodic check first moves new samples
-//! into the [`Store`].
+//! into the [`InstanceStore`].
 
 mod instance;
 mod kinds;
@@ -29,8 +29,8 @@ pub use kinds::{
     CachedSample, InstanceStateKind, SampleStateKind, SampleStates, States, ViewStateKind,
 };
 use select::EntryId;
-pub(crate) use select::{InstanceScope, Query, Selected};
-use store::Store;
+pub(crate) use select::{CacheQuery, InstanceScope, SelectedSample};
+use store::InstanceStore;
 
 /// Samples moved into the cache per call, so that a fast writer cannot starve the reader.
 const FILL_BATCH_SAMPLES: usize = 4096;
@@ -47,7 +47,7 @@ pub(crate) struct Cache {
 }
 
 struct Inner {
-    store: Store,
+    store: InstanceStore,
     /// RELIABLE only: a sample that waits for capacity, and blocks all later ones.
     waiting: Option<NewChange>,
     rejected: SampleRejected,
@@ -58,7 +58,7 @@ impl Cache {
     pub fn new(qos: &Qos, keys: Option<KeyReader>) -> Self {
         Self {
             inner: Mutex::new(Inner {
-                store: Store::new(qos),
+                store: InstanceStore::new(qos),
                 waiting: None,
                 rejected: SampleRejected::default(),
             }),
@@ -76,12 +76,12 @@ impl Cache {
     pub fn get<R>(
         &self,
         reader: &ReaderCore,
-        query: &Query<'_>,
+        query: &CacheQuery<'_>,
         take: bool,
-        mut decode: impl FnMut(&Selected) -> Result<R, ReadError>,
+        mut decode: impl FnMut(&SelectedSample) -> Result<R, ReadError>,
     ) -> Result<Vec<R>, ReadError> {
         let mut inner = self.up_to_date(reader)?;
-        if let InstanceScope::One(handle) = query.which
+        if let InstanceScope::One(handle) = query.scope
             && !inner.store.instances.contains_key(&handle)
         {
             return Err(ReadError::Instance { topic: reader.spec.topic.clone(), handle });
@@ -107,7 +107,7 @@ impl Cache {
         Ok(made)
     }
 
-    pub fn has(&self, reader: &ReaderCore, query: &Query<'_>) -> bool {
+    pub fn has(&self, reader: &ReaderCore, query: &CacheQuery<'_>) -> bool {
         // The next read reports the error.
         self.up_to_date(reader).is_ok_and(|inner| inner.store.has(query))
     }
@@ -128,7 +128,7 @@ impl Cache {
     }
 
     /// Keeps the cache current between reads.
-    pub fn watch(&self, reader: &ReaderCore, now: i64) {
+    pub fn monitor(&self, reader: &ReaderCore, now: i64) {
         // If the lock is held, its holder fills the cache. The next read reports any error.
         if let Some(mut inner) = self.inner.try_lock() {
             let _ = self.fill(&mut inner, reader, now);
@@ -181,7 +181,7 @@ impl Cache {
         // Wake other waiters for what this thread detected. Samples have woken them already, unless
         // they exceeded one batch.
         if ended || held || purged || inner.rejected.total != rejected || (came && !all) {
-            reader.core.wake.wake();
+            reader.participant.wakeups.wake();
         }
         Ok(())
     }
@@ -282,12 +282,13 @@ impl ReaderCore {
         if self.statuses.is_matched(writer) {
             return true;
         }
-        if self.statuses.was_matched(writer) || self.core.is_local(&writer.prefix()) {
+        if self.statuses.has_left(writer) || self.participant.is_local(&writer.prefix()) {
             return false;
         }
         let known = |dds: &crate::backend::DdsParticipant| {
             dds.with_discovered(|known| known.writers.contains_key(writer))
         };
-        self.core.dds.as_ref().is_some_and(known) || self.core.own_writer(writer).is_some()
+        self.participant.dds.as_ref().is_some_and(known)
+            || self.participant.own_writer(writer).is_some()
     }
 }

@@ -9,7 +9,7 @@ use tidewire_idl::{KeyHash, SampleInfo};
 
 use super::instance::{Entry, Instance};
 use super::kinds::{SampleStateKind, SampleStates, States, ViewStateKind};
-use super::store::Store;
+use super::store::InstanceStore;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum InstanceScope {
@@ -19,8 +19,8 @@ pub(crate) enum InstanceScope {
     After(Option<KeyHash>),
 }
 
-pub(crate) struct Query<'query> {
-    pub which: InstanceScope,
+pub(crate) struct CacheQuery<'query> {
+    pub scope: InstanceScope,
     pub states: States,
     pub filter: Option<&'query Filter>,
     pub max: usize,
@@ -33,7 +33,7 @@ pub(crate) struct EntryId {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Selected {
+pub(crate) struct SelectedSample {
     pub id: EntryId,
     pub info: SampleInfo,
     pub payload: Option<Bytes>,
@@ -42,16 +42,16 @@ pub(crate) struct Selected {
     pub states: SampleStates,
 }
 
-impl Store {
-    pub fn has(&self, query: &Query<'_>) -> bool {
-        !self.choose(&Query { max: 1, ..*query }).is_empty()
+impl InstanceStore {
+    pub fn has(&self, query: &CacheQuery<'_>) -> bool {
+        !self.choose(&CacheQuery { max: 1, ..*query }).is_empty()
     }
 
     /// The samples that `query` selects: grouped by instance, or in arrival order if PRESENTATION
     /// requires it.
-    pub fn choose(&self, query: &Query<'_>) -> Vec<Selected> {
+    pub fn choose(&self, query: &CacheQuery<'_>) -> Vec<SelectedSample> {
         let mut chosen: Vec<(KeyHash, &Instance, &Entry)> = Vec::new();
-        let (from, to) = match query.which {
+        let (from, to) = match query.scope {
             InstanceScope::All => (Bound::Unbounded, Bound::Unbounded),
             InstanceScope::One(handle) => (Bound::Included(handle), Bound::Included(handle)),
             InstanceScope::After(None) => (Bound::Unbounded, Bound::Unbounded),
@@ -63,7 +63,7 @@ impl Store {
             let remaining = enough - chosen.len();
             let found = matching(instance, query).take(remaining);
             chosen.extend(found.map(|entry| (*handle, instance, entry)));
-            let found_one = matches!(query.which, InstanceScope::After(_)) && !chosen.is_empty();
+            let found_one = matches!(query.scope, InstanceScope::After(_)) && !chosen.is_empty();
             if found_one || chosen.len() >= enough {
                 break;
             }
@@ -76,7 +76,7 @@ impl Store {
     }
 
     /// Marks these samples as READ and their instances as NOT_NEW.
-    pub fn mark(&mut self, selected: &[Selected]) {
+    pub fn mark(&mut self, selected: &[SelectedSample]) {
         for (handle, orders) in by_instance(selected) {
             let Some(instance) = self.instances.get_mut(&handle) else { continue };
             instance.view = ViewStateKind::NotNew;
@@ -86,7 +86,7 @@ impl Store {
     }
 
     /// Like [`mark`](Self::mark), and removes the samples.
-    pub fn remove_selected(&mut self, selected: &[Selected]) {
+    pub fn remove_selected(&mut self, selected: &[SelectedSample]) {
         for (handle, orders) in by_instance(selected) {
             if let Some(instance) = self.instances.get_mut(&handle) {
                 instance.view = ViewStateKind::NotNew;
@@ -98,9 +98,9 @@ impl Store {
 
 fn matching<'store>(
     instance: &'store Instance,
-    query: &Query<'_>,
+    query: &CacheQuery<'_>,
 ) -> impl Iterator<Item = &'store Entry> {
-    let Query { states, filter, .. } = *query;
+    let CacheQuery { states, filter, .. } = *query;
     let wanted = states.has_instance(instance.view, instance.state);
     instance.samples.iter().filter(move |entry| {
         wanted
@@ -123,10 +123,10 @@ fn sample_state(entry: &Entry) -> SampleStateKind {
 }
 
 /// Adds the ranks of DDS 1.4, 2.2.2.5.1, which are relative to later samples of the same instance.
-fn rank(chosen: &[(KeyHash, &Instance, &Entry)]) -> Vec<Selected> {
+fn rank(chosen: &[(KeyHash, &Instance, &Entry)]) -> Vec<SelectedSample> {
     // Scanning backwards: how many samples follow, and the generation of the last one.
     let mut following: BTreeMap<KeyHash, (u32, u32)> = BTreeMap::new();
-    let mut selected: Vec<Selected> = Vec::with_capacity(chosen.len());
+    let mut selected: Vec<SelectedSample> = Vec::with_capacity(chosen.len());
     for (handle, instance, entry) in chosen.iter().rev() {
         let (rank, last) = following.entry(*handle).or_insert((0, entry.generation()));
         let states = SampleStates {
@@ -140,7 +140,7 @@ fn rank(chosen: &[(KeyHash, &Instance, &Entry)]) -> Vec<Selected> {
             absolute_generation_rank: instance.generation() - entry.generation(),
         };
         *rank += 1;
-        selected.push(Selected {
+        selected.push(SelectedSample {
             id: EntryId { handle: *handle, order: entry.order },
             info: entry.info.clone(),
             payload: entry.payload.clone(),
@@ -152,9 +152,9 @@ fn rank(chosen: &[(KeyHash, &Instance, &Entry)]) -> Vec<Selected> {
     selected
 }
 
-fn by_instance(selected: &[Selected]) -> BTreeMap<KeyHash, BTreeSet<u64>> {
+fn by_instance(selected: &[SelectedSample]) -> BTreeMap<KeyHash, BTreeSet<u64>> {
     let mut all: BTreeMap<KeyHash, BTreeSet<u64>> = BTreeMap::new();
-    for Selected { id, .. } in selected {
+    for SelectedSample { id, .. } in selected {
         all.entry(id.handle).or_default().insert(id.order);
     }
     all

@@ -13,7 +13,7 @@ use super::instance::{Instance, NewChange};
 use super::kinds::InstanceStateKind;
 use crate::status::RejectedReason;
 
-pub(crate) struct Store {
+pub(crate) struct InstanceStore {
     /// `None` under KEEP_ALL.
     depth: Option<usize>,
     limits: ResourceLimits,
@@ -30,7 +30,7 @@ pub(crate) struct Store {
     next: u64,
 }
 
-impl Store {
+impl InstanceStore {
     pub fn new(qos: &Qos) -> Self {
         let presentation = &qos.presentation;
         Self {

@@ -11,7 +11,7 @@ use tidewire_filter::Filter;
 use tidewire_idl::{Guid, KeyHash, TypeHandle, TypeSupport};
 use tidewire_qos::Qos;
 
-use super::cache::{CachedSample, InstanceScope, Query, Selected, States};
+use super::cache::{CacheQuery, CachedSample, InstanceScope, SelectedSample, States};
 use super::core::ReaderCore;
 use super::raw::{RawReader, reader_state};
 use super::status::reader_statuses;
@@ -110,15 +110,15 @@ impl RawReader {
 }
 
 impl ReaderCore {
-    pub fn has(&self, query: &Query<'_>) -> bool {
+    pub fn has_cached(&self, query: &CacheQuery<'_>) -> bool {
         self.cache.get().is_some_and(|cache| cache.has(self, query))
     }
 
     fn get<R>(
         &self,
-        query: &Query<'_>,
+        query: &CacheQuery<'_>,
         take: bool,
-        decode: impl FnMut(&Selected) -> Result<R, ReadError>,
+        decode: impl FnMut(&SelectedSample) -> Result<R, ReadError>,
     ) -> Result<Vec<R>, ReadError> {
         match self.cache.get() {
             Some(cache) => cache.get(self, query, take, decode),
@@ -138,11 +138,11 @@ impl ReaderCore {
 
 /// Builds the public sample, with `decode` for data and `decode_key` for keys.
 fn sample<D>(
-    selected: &Selected,
+    selected: &SelectedSample,
     decode: impl FnOnce(&Bytes) -> Result<D, ReadError>,
     decode_key: impl FnOnce(&Bytes) -> Option<D>,
 ) -> Result<CachedSample<D>, ReadError> {
-    let Selected { info, payload, key, states, .. } = selected;
+    let SelectedSample { info, payload, key, states, .. } = selected;
     Ok(CachedSample {
         data: payload.as_ref().map(decode).transpose()?,
         key: match payload {
@@ -155,7 +155,7 @@ fn sample<D>(
 }
 
 impl<T: TypeSupport> CachedReader<T> {
-    fn show(&self, selected: &Selected) -> Result<CachedSample<T>, ReadError> {
+    fn show(&self, selected: &SelectedSample) -> Result<CachedSample<T>, ReadError> {
         let decode = |payload: &Bytes| {
             T::decode(payload).map_err(|error| ReadError::Decode {
                 topic: self.core.spec.topic.clone(),
@@ -194,7 +194,7 @@ impl<T: TypeSupport> CachedReader<T> {
 }
 
 impl RawCachedReader {
-    fn show(&self, selected: &Selected) -> Result<CachedSample<Bytes>, ReadError> {
+    fn show(&self, selected: &SelectedSample) -> Result<CachedSample<Bytes>, ReadError> {
         sample(selected, |payload| Ok(payload.clone()), |key| Some(key.clone()))
     }
 

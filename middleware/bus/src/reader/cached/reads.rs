@@ -111,7 +111,7 @@ macro_rules! reads {
                 max: usize,
                 take: bool,
             ) -> Result<Vec<$item>, ReadError> {
-                if !condition.is_of(&self.core) {
+                if !condition.belongs_to(&self.core) {
                     return Err(ReadError::Condition(self.core.spec.topic.clone()));
                 }
                 let filter = condition.filter();
@@ -120,13 +120,13 @@ macro_rules! reads {
 
             fn get(
                 &self,
-                which: InstanceScope,
+                scope: InstanceScope,
                 states: States,
                 filter: Option<&Filter>,
                 max: usize,
                 take: bool,
             ) -> Result<Vec<$item>, ReadError> {
-                let query = Query { which, states, filter, max };
+                let query = CacheQuery { scope, states, filter, max };
                 self.core.get(&query, take, |selected| self.show(selected))
             }
         }

@@ -12,8 +12,8 @@ use tidewire_qos::policy::History;
 use super::super::policy_filters::Change;
 use super::instance::NewChange;
 use super::kinds::{InstanceStateKind as Is, SampleStateKind as Ss, States, ViewStateKind as Vs};
-use super::select::{InstanceScope, Query, Selected};
-use super::store::Store;
+use super::select::{CacheQuery, InstanceScope, SelectedSample};
+use super::store::InstanceStore;
 
 const W: Guid = Guid([1; 16]);
 const V: Guid = Guid([2; 16]);
@@ -45,11 +45,11 @@ fn keep_all() -> Qos {
     qos
 }
 
-struct Cache(Store);
+struct Cache(InstanceStore);
 
 impl Cache {
     fn new(qos: &Qos) -> Self {
-        Self(Store::new(qos))
+        Self(InstanceStore::new(qos))
     }
 
     fn put(&mut self, new_change: NewChange) {
@@ -69,21 +69,21 @@ impl Cache {
         self.put(new_change(InstanceState::Unregistered, key, writer, 0));
     }
 
-    fn choose(&self, which: InstanceScope, states: States, max: usize) -> Vec<Selected> {
-        self.0.choose(&Query { which, states, filter: None, max })
+    fn choose(&self, scope: InstanceScope, states: States, max: usize) -> Vec<SelectedSample> {
+        self.0.choose(&CacheQuery { scope, states, filter: None, max })
     }
 
-    fn all(&self) -> Vec<Selected> {
+    fn all(&self) -> Vec<SelectedSample> {
         self.choose(InstanceScope::All, States::ANY, usize::MAX)
     }
 
-    fn read(&mut self) -> Vec<Selected> {
+    fn read(&mut self) -> Vec<SelectedSample> {
         let selected = self.all();
         self.0.mark(&selected);
         selected
     }
 
-    fn take(&mut self) -> Vec<Selected> {
+    fn take(&mut self) -> Vec<SelectedSample> {
         let selected = self.all();
         self.0.remove_selected(&selected);
         selected
@@ -94,7 +94,7 @@ impl Cache {
     }
 }
 
-fn values(selected: &[Selected]) -> Vec<u8> {
+fn values(selected: &[SelectedSample]) -> Vec<u8> {
     selected
         .iter()
         .filter_map(|selected| selected.payload.as_ref().map(|payload| payload[0]))
@@ -228,7 +228,7 @@ fn generations_are_counted_and_ranked() {
     cache.write(1, W, 3);
     cache.unregister(1, W);
     cache.write(1, W, 4);
-    let ranks = |selected: &[Selected]| -> Vec<[u32; 5]> {
+    let ranks = |selected: &[SelectedSample]| -> Vec<[u32; 5]> {
         let ranks = selected.iter().map(|selected| {
             let s = selected.states;
             let (disposed, no_writers) =
