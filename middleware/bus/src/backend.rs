@@ -1,6 +1,11 @@
 //! The DDS backend that carries samples between hosts: RustDDS, or Cyclone DDS if it is built in.
 //!
-//! Both have the same interface. With only one built in, the enums have one variant and cost nothing.
+//! [`Backend`] is the public choice between the two. [`DdsParticipant`], [`DdsWriter`] and
+//! [`DdsReader`] wrap the entities of either, so that the rest of the bus has one interface. With
+//! only one backend built in, these enums have one variant and cost nothing.
+//!
+//! The main difference is how samples reach a reader's [`Sink`]. Cyclone DDS pushes them from its
+//! own thread. From RustDDS, a thread that polls or waits can also fetch ("pump") them itself.
 
 use std::str::FromStr;
 use std::sync::{Arc, OnceLock, Weak};
@@ -9,7 +14,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use tidewire_idl::{Guid, KeyHash, TypeDescriptor};
 use tidewire_transport::dds::{
-    DdsError, DdsEvent, DdsOptions, DdsWriteError, Discovered, DiscoveryRange, Sink, Waiters,
+    DdsError, DdsEvent, DdsOptions, DdsWriteError, Discovered, DiscoveryRange, RequestId, Sink,
+    Waiters,
 };
 use tidewire_transport::{EndpointSpec, Prefix};
 
@@ -87,17 +93,18 @@ impl FromStr for Backend {
     }
 }
 
-/// Evaluates `$run` on the backend inside `$on`.
-macro_rules! either {
-    ($on:expr, $inner:ident => $run:expr) => {
-        match $on {
-            Self::RustDds($inner) => $run,
+/// Evaluates `$body` with `$backend` bound to the entity inside `$wrapper`, whichever its type is.
+macro_rules! with_backend {
+    ($wrapper:expr, $backend:ident => $body:expr) => {
+        match $wrapper {
+            Self::RustDds($backend) => $body,
             #[cfg(feature = "cyclone")]
-            Self::Cyclone($inner) => $run,
+            Self::Cyclone($backend) => $body,
         }
     };
 }
 
+/// A participant of either backend.
 #[derive(Clone)]
 pub(crate) enum DdsParticipant {
     RustDds(tidewire_dds::DdsParticipant),
@@ -106,7 +113,7 @@ pub(crate) enum DdsParticipant {
 }
 
 impl DdsParticipant {
-    /// RustDDS has no range: its interfaces limit it.
+    /// Joins the domain. Only Cyclone DDS applies `range`: RustDDS is limited by its interfaces.
     #[cfg_attr(not(feature = "cyclone"), allow(unused_variables))]
     pub fn start(
         backend: Backend,
@@ -133,7 +140,7 @@ impl DdsParticipant {
     }
 
     pub fn prefix(&self) -> Prefix {
-        either!(self, dds => dds.prefix())
+        with_backend!(self, dds => dds.prefix())
     }
 
     /// Asserts the MANUAL_BY_PARTICIPANT writers. RustDDS has no such writers.
@@ -145,8 +152,9 @@ impl DdsParticipant {
         }
     }
 
+    /// Has `observer` called for each later event, on a thread of the backend.
     pub fn observe(&self, observer: impl Fn(&DdsEvent) + Send + Sync + 'static) {
-        either!(self, dds => dds.observe(observer))
+        with_backend!(self, dds => dds.observe(observer))
     }
 
     /// Lets waiting threads fetch samples from RustDDS themselves. Cyclone DDS pushes its samples.
@@ -184,12 +192,14 @@ impl DdsParticipant {
         }
     }
 
+    /// Returns a copy of all that discovery knows.
     pub fn discovered(&self) -> Discovered {
-        either!(self, dds => dds.discovered())
+        with_backend!(self, dds => dds.discovered())
     }
 
-    pub fn with_discovered<R>(&self, f: impl FnOnce(&Discovered) -> R) -> R {
-        either!(self, dds => dds.with_discovered(f))
+    /// Lets `inspect` see what discovery knows, without a copy.
+    pub fn with_discovered<R>(&self, inspect: impl FnOnce(&Discovered) -> R) -> R {
+        with_backend!(self, dds => dds.with_discovered(inspect))
     }
 
     /// Whether late joiners get only the last samples of each instance, so that sequence gaps on a
@@ -202,7 +212,8 @@ impl DdsParticipant {
         }
     }
 
-    /// Whether a reader that is behind can slow down this writer. RustDDS acknowledges whatever it receives.
+    /// Whether a reader that is behind can slow down this writer. RustDDS acknowledges whatever it
+    /// receives.
     pub fn may_press(&self, writer: &Guid) -> bool {
         match self {
             Self::RustDds(_) => {
@@ -233,6 +244,7 @@ impl DdsParticipant {
         }
     }
 
+    /// Asks for the type that `endpoint` announces, and waits up to `timeout` for it.
     pub fn type_of(&self, endpoint: &Guid, timeout: Duration) -> Result<TypeDescriptor, DdsError> {
         match self {
             Self::RustDds(_) => {
@@ -248,8 +260,9 @@ impl DdsParticipant {
         }
     }
 
+    /// Fails if the backend has stopped.
     pub fn check(&self) -> Result<(), DdsError> {
-        either!(self, dds => dds.check())
+        with_backend!(self, dds => dds.check())
     }
 
     pub fn writer(&self, spec: &EndpointSpec) -> Result<DdsWriter, DdsError> {
@@ -269,7 +282,8 @@ impl DdsParticipant {
     }
 }
 
-// Not boxed: a few hundred unused bytes per writer cost less than an indirection per write.
+/// A writer of either backend. It is not boxed, because a few hundred unused bytes per writer cost
+/// less than an indirection per write.
 #[cfg_attr(feature = "cyclone", allow(clippy::large_enum_variant))]
 pub(crate) enum DdsWriter {
     RustDds(tidewire_dds::DdsWriter),
@@ -279,19 +293,31 @@ pub(crate) enum DdsWriter {
 
 impl DdsWriter {
     pub fn guid(&self) -> Guid {
-        either!(self, dds => dds.guid())
+        with_backend!(self, dds => dds.guid())
     }
 
+    /// The readers that DDS has matched, including those on this host.
     pub fn matched(&self) -> Vec<Guid> {
-        either!(self, dds => dds.matched())
+        with_backend!(self, dds => dds.matched())
     }
 
     pub fn written(&self) -> u64 {
-        either!(self, dds => dds.written())
+        with_backend!(self, dds => dds.written())
     }
 
     pub fn write(&self, payload: Bytes, key: KeyHash, time: i64) -> Result<u64, DdsWriteError> {
-        either!(self, dds => dds.write(payload, key, time))
+        with_backend!(self, dds => dds.write(payload, key, time))
+    }
+
+    /// Writes a sample that names the request to which it replies.
+    pub fn write_reply(
+        &self,
+        payload: Bytes,
+        request: RequestId,
+        time: i64,
+    ) -> Result<(), DdsWriteError> {
+        with_backend!(self, dds => dds.write_reply(payload, request, time))?;
+        Ok(())
     }
 
     pub fn dispose(
@@ -300,7 +326,7 @@ impl DdsWriter {
         key: KeyHash,
         time: i64,
     ) -> Result<(), DdsWriteError> {
-        either!(self, dds => dds.dispose(key_payload, key, time))
+        with_backend!(self, dds => dds.dispose(key_payload, key, time))
     }
 
     /// Disposes the instance too if `dispose`. RustDDS cannot unregister without disposing.
@@ -329,10 +355,11 @@ impl DdsWriter {
     }
 
     pub fn wait_for_acknowledgments(&self, timeout: Duration) -> bool {
-        either!(self, dds => dds.wait_for_acknowledgments(timeout))
+        with_backend!(self, dds => dds.wait_for_acknowledgments(timeout))
     }
 }
 
+/// A reader of either backend. It delivers its samples to a [`Sink`].
 pub(crate) enum DdsReader {
     RustDds(tidewire_dds::DdsReader),
     #[cfg(feature = "cyclone")]
@@ -341,15 +368,18 @@ pub(crate) enum DdsReader {
 
 impl DdsReader {
     pub fn guid(&self) -> Guid {
-        either!(self, dds => dds.guid())
+        with_backend!(self, dds => dds.guid())
     }
 
+    /// The writers that DDS has matched, including those on this host.
     pub fn matched(&self) -> Vec<Guid> {
-        either!(self, dds => dds.matched())
+        with_backend!(self, dds => dds.matched())
     }
 
+    /// Moves received samples to the sink on the calling thread. Returns whether the sink now has
+    /// all of them.
     pub fn pump(&self) -> bool {
-        either!(self, dds => dds.pump())
+        with_backend!(self, dds => dds.pump())
     }
 
     /// Whether the reader needs [`pump`](Self::pump). Cyclone DDS delivers on its own thread.
@@ -370,6 +400,7 @@ impl DdsReader {
         }
     }
 
+    /// Tells RustDDS whether the reader has a listener, which must be called for every arrival.
     pub fn set_called(&self, called: bool) {
         match self {
             Self::RustDds(dds) => dds.set_called(called),
@@ -378,7 +409,8 @@ impl DdsReader {
         }
     }
 
+    /// How many samples were dropped because their writer has another type on this topic.
     pub fn foreign(&self) -> u64 {
-        either!(self, dds => dds.foreign())
+        with_backend!(self, dds => dds.foreign())
     }
 }

@@ -1,11 +1,16 @@
 //! DEADLINE (DDS 1.4, 2.2.3.7): tracks when each instance needs its next sample, and counts misses.
+//!
+//! A reader or writer renews an instance's deadline with each sample, and the participant's monitor
+//! thread checks for misses. A reader sees a shared-memory sample only when it takes it, which may
+//! be long after it arrived. All times are nanoseconds since the Unix epoch.
 
 use std::collections::HashMap;
 
 use tidewire_idl::KeyHash;
 use tidewire_qos::Duration;
 
-/// Deadlines that passed without a sample (REQUESTED_ and OFFERED_DEADLINE_MISSED, DDS 1.4, 2.2.4.1).
+/// Deadlines that passed without a sample (REQUESTED_ and OFFERED_DEADLINE_MISSED, DDS 1.4,
+/// 2.2.4.1).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DeadlineMissed {
     /// Cumulative count: one for each period in which an instance had no sample.
@@ -16,11 +21,18 @@ pub struct DeadlineMissed {
     pub last: KeyHash,
 }
 
+/// A reader that sees no samples looks for them this often in each deadline period.
+const LOOKS_PER_PERIOD: i64 = 4;
+
+/// The deadlines of the instances of one reader or writer.
 pub(crate) struct DeadlineTracker {
     period: i64,
+    /// The time by which each live instance needs its next sample.
     due: HashMap<KeyHash, i64>,
-    checked: i64,
-    found: i64,
+    /// When misses were last counted.
+    last_check: i64,
+    /// When a sample was last seen, or the reader was last told to look for some.
+    last_look: i64,
     missed: DeadlineMissed,
 }
 
@@ -31,31 +43,36 @@ impl DeadlineTracker {
         Some(Self {
             period,
             due: HashMap::new(),
-            checked: 0,
-            found: 0,
+            last_check: 0,
+            last_look: 0,
             missed: DeadlineMissed::default(),
         })
     }
 
-    /// Restarts the instance's deadline from `now`, or from the source time if the sample was
-    /// written since the last check and only seen now.
+    /// Restarts the instance's deadline for a sample that is seen at `now`.
     pub fn renew(&mut self, key: KeyHash, source_time: i64, now: i64) {
-        self.found = now;
-        let came = source_time.clamp(self.checked.min(now), now);
-        let due = came.saturating_add(self.period);
-        let entry = self.due.entry(key).or_insert(due);
-        *entry = due.max(*entry);
+        self.last_look = now;
+
+        // The sample arrived between the last check and now. Its source time is believed only
+        // within that span, because it may be arbitrary, as in a replay.
+        let earliest_arrival = self.last_check.min(now);
+        let arrival = source_time.clamp(earliest_arrival, now);
+
+        let new_due = arrival.saturating_add(self.period);
+        let due = self.due.entry(key).or_insert(new_due);
+        *due = new_due.max(*due);
     }
 
+    /// Stops expecting samples of an instance that was disposed or unregistered.
     pub fn end(&mut self, key: &KeyHash) {
         self.due.remove(key);
     }
 
-    /// Whether unseen samples may be queued: an instance seems late, or no sample was seen for a
-    /// while.
+    /// Whether the reader should look for unseen samples and then [check](Self::check): an instance
+    /// seems late, or no sample was seen for a while. The latter counts as a look.
     pub fn may_have_unseen(&mut self, now: i64) -> bool {
-        if now - self.found > self.period / 4 {
-            self.found = now;
+        if now - self.last_look > self.period / LOOKS_PER_PERIOD {
+            self.last_look = now;
             return true;
         }
         self.due.values().any(|due| *due < now)
@@ -63,15 +80,15 @@ impl DeadlineTracker {
 
     /// Counts missed deadlines. Returns true if there are new ones.
     pub fn check(&mut self, now: i64) -> bool {
-        let before = self.missed.total;
+        let total_before = self.missed.total;
         for (key, due) in self.due.iter_mut().filter(|(_, due)| **due < now) {
             let periods = (now - *due) / self.period + 1;
             *due += periods * self.period;
             self.missed.total += periods as u64;
             self.missed.last = *key;
         }
-        self.checked = now;
-        self.missed.total > before
+        self.last_check = now;
+        self.missed.total > total_before
     }
 
     pub fn missed(&self) -> DeadlineMissed {

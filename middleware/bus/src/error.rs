@@ -50,12 +50,13 @@ pub enum BusError {
     /// A peer that is not a valid address.
     #[error("`{0}` is not a peer address: write an IPv4 address such as 192.168.1.7")]
     Peer(String),
-    /// A policy that neither the DDS backend nor the bus supports. Policies are never silently ignored.
+    /// A policy that neither the DDS backend nor the bus supports. Policies are never silently
+    /// ignored.
     #[error("{policy} = {value} on {role} of `{topic}` is not supported: {remedy}")]
     Policy {
         /// The policy.
         policy: Policy,
-        /// Its value.
+        /// The value that is not supported.
         value: String,
         /// `a reader`, `a writer` or `the participant`.
         role: &'static str,
@@ -142,7 +143,8 @@ pub enum WriteError {
         /// The member and its bound.
         reason: String,
     },
-    /// A new instance beyond RESOURCE_LIMITS `max_instances` (OUT_OF_RESOURCES in DDS 1.4, 2.2.2.4.2.11).
+    /// A new instance beyond RESOURCE_LIMITS `max_instances` (OUT_OF_RESOURCES in DDS 1.4,
+    /// 2.2.2.4.2.11).
     #[error(
         "writer of `{topic}` has {limit} instances, as many as max_instances allows: unregister one, or \
          raise it"
@@ -173,6 +175,7 @@ pub enum WriteError {
 }
 
 impl WriteError {
+    /// Wraps an error of shared memory. A timeout gets the variant that both transports share.
     pub(crate) fn shm(topic: &str, error: ShmError) -> Self {
         match error {
             ShmError::WriteTimeout { .. } => Self::Timeout { topic: topic.to_owned() },
@@ -180,6 +183,7 @@ impl WriteError {
         }
     }
 
+    /// Wraps an error of the DDS backend, unless it has a variant of its own.
     pub(crate) fn dds(topic: &str, source: DdsWriteError) -> Self {
         let topic = topic.to_owned();
         match source {

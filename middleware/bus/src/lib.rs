@@ -1,4 +1,5 @@
-//! Publish and subscribe with typed or raw writers and readers: DDS between hosts, shared memory within a host.
+//! Publish and subscribe with typed or raw writers and readers: DDS between hosts, shared memory
+//! within a host.
 //!
 //! A reader receives each sample once, whichever transport carried it. A writer whose readers are
 //! all on this host sends no DDS data. Start at [`Participant`], then [`Writer`] and [`Reader`].
@@ -58,7 +59,8 @@ mod waitset;
 pub mod why;
 mod writer;
 
-/// The topic on which `tidewire up` reports resource changes of its nodes. It is neither recorded nor bridged.
+/// The topic on which `tidewire up` reports resource changes of its nodes. It is neither recorded
+/// nor bridged.
 pub const STEPS_TOPIC: &str = "_tidewire/resources";
 
 pub use backend::{BACKEND_VARIABLE, Backend};

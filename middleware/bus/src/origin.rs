@@ -1,8 +1,11 @@
 //! Where the samples of a proxy writer come from.
 //!
-//! A bridge publishes the samples of each remote writer through a proxy writer. The proxy names the original's site and collection
-//! point in its USER_DATA, as `key=value;` pairs beside those of ROS 2. Readers then report that point, and no bridge forwards the
-//! samples again.
+//! A *site* is one of the places that bridges connect. A *collection point*, or point, is the
+//! machine, robot or gateway that a sample comes from.
+//!
+//! A bridge publishes the samples of each remote writer through a proxy writer. The proxy names the
+//! original's site and collection point in its USER_DATA, as `key=value;` pairs beside those of ROS
+//! 2. Readers then report that point, and no bridge forwards the samples again.
 //!
 //! ```
 //! use tidewire_bus::origin::{Origin, in_namespace, point_at};
@@ -33,7 +36,8 @@ pub const BRIDGE_PREFIX: &str = "tidewire-bridge:";
 const SITE_KEY: &str = "tidewiresite=";
 const POINT_KEY: &str = "tidewirepoint=";
 
-/// A writer's point ends with this if its site is to be put before the points that keys name.
+/// A sample's key may name its point. A writer whose own point is `<site>/*` asks readers to put
+/// that site before such names.
 const ANY_KEY_POINT: &str = "/*";
 
 /// The site and the collection point that a proxy writer stands for.
@@ -41,7 +45,8 @@ const ANY_KEY_POINT: &str = "/*";
 pub struct Origin {
     /// The site where the samples were written. It is empty for [`Origin::local`].
     pub site: String,
-    /// What readers report as the collection point. If it is empty, they report the participant's name.
+    /// What readers report as the collection point. If it is empty, they report the participant's
+    /// name.
     pub point: String,
 }
 
@@ -62,11 +67,9 @@ impl Origin {
 
     /// The origin that a writer with this QoS announces.
     pub fn of(qos: &Qos) -> Option<Self> {
-        let value = |key: &str| {
-            let value = entries(&qos.user_data).find_map(|it| it.strip_prefix(key.as_bytes()))?;
-            Some(unescape(&String::from_utf8_lossy(value)))
-        };
-        Some(Self { site: value(SITE_KEY)?, point: value(POINT_KEY).unwrap_or_default() })
+        let site = find_value(&qos.user_data, SITE_KEY)?;
+        let point = find_value(&qos.user_data, POINT_KEY).unwrap_or_default();
+        Some(Self { site, point })
     }
 
     /// Adds this origin to the USER_DATA, in place of an earlier one.
@@ -86,15 +89,19 @@ impl Origin {
         let is_origin = |entry: &[u8]| {
             entry.starts_with(SITE_KEY.as_bytes()) || entry.starts_with(POINT_KEY.as_bytes())
         };
-        let all = qos.user_data.split_inclusive(|byte| *byte == b';');
-        qos.user_data = all.filter(|entry| !is_origin(entry)).flatten().copied().collect();
+        let entries = qos.user_data.split_inclusive(|byte| *byte == b';');
+        qos.user_data = entries.filter(|entry| !is_origin(entry)).flatten().copied().collect();
     }
 }
 
-fn entries(user_data: &[u8]) -> impl Iterator<Item = &[u8]> {
-    user_data.split(|byte| *byte == b';')
+/// The value of the first entry that begins with `key`, which includes the `=`.
+fn find_value(user_data: &[u8], key: &str) -> Option<String> {
+    let mut entries = user_data.split(|byte| *byte == b';');
+    let value = entries.find_map(|entry| entry.strip_prefix(key.as_bytes()))?;
+    Some(unescape(&String::from_utf8_lossy(value)))
 }
 
+/// Percent-encodes the `;` that would end an entry.
 fn escape(text: &str) -> String {
     text.replace('%', "%25").replace(';', "%3B")
 }
@@ -103,22 +110,29 @@ fn unescape(text: &str) -> String {
     text.replace("%3B", ";").replace("%25", "%")
 }
 
-/// What other sites call a collection point of `site`. A name that begins with the site already, as in launch files, stays.
+/// What other sites call a collection point of `site`. A name that begins with the site already, as
+/// in launch files, stays.
 pub fn point_at(site: &str, point: &str) -> String {
     let point = point.trim_start_matches('/');
-    match point.strip_prefix(site) {
-        Some(rest) if rest.is_empty() || rest.starts_with('/') => point.to_owned(),
-        _ if point.is_empty() => site.to_owned(),
-        _ => format!("{site}/{point}"),
+    let begins_with_site =
+        point.strip_prefix(site).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
+    if begins_with_site {
+        point.to_owned()
+    } else if point.is_empty() {
+        site.to_owned()
+    } else {
+        format!("{site}/{point}")
     }
 }
 
-/// The point of a proxy writer whose keys name points that another site uses, too. See [`point_of_key`].
+/// The point for a proxy writer whose keys name points that another site has, too. It makes
+/// [`point_of_key`] tell them apart by their site.
 pub fn any_point_at(site: &str) -> String {
     format!("{site}{ANY_KEY_POINT}")
 }
 
-/// The collection point of a sample whose key names one. That is the key's, with the site before it if the writer asks for that.
+/// The collection point of a sample whose key names `key_point`. The site is put before it if
+/// `writer_point` comes from [`any_point_at`].
 pub fn point_of_key<'a>(writer_point: &str, key_point: &'a str) -> Cow<'a, str> {
     match writer_point.strip_suffix(ANY_KEY_POINT) {
         Some(site) => point_at(site, key_point).into(),
@@ -138,6 +152,7 @@ pub fn in_namespace(site: &str, topic: &str) -> String {
 pub fn out_of_namespace(site: &str, topic: &str) -> Option<String> {
     match ros_topic(topic) {
         Some(name) => {
+            // The name of a ROS 2 topic begins with a slash.
             let rest = name[1..].strip_prefix(&ros_namespace(site))?.strip_prefix('/')?;
             Some(format!("rt/{rest}"))
         }
@@ -152,7 +167,8 @@ fn ros_namespace(site: &str) -> String {
 }
 
 impl Participant {
-    /// A raw writer that announces an origin. RustDDS has no USER_DATA, so there only this host learns it.
+    /// A raw writer that announces an origin. RustDDS has no USER_DATA, so there only this host
+    /// learns it.
     #[doc(hidden)]
     pub fn proxy_writer(
         &self,

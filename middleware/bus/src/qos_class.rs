@@ -1,8 +1,8 @@
 //! Which QoS a recorder or a bridge requests.
 //!
-//! A reader matches only writers that offer at least what it requests (DDS 1.4, 2.2.3), and it gets no more than it
-//! requests. So the writers of a topic are grouped into classes of equal offers, and each class gets a reader that
-//! requests exactly that.
+//! A reader matches only writers that offer at least what it requests (DDS 1.4, 2.2.3), and it gets
+//! no more than it requests. So the writers of a topic are grouped into classes of equal offers,
+//! and each class gets a reader that requests exactly that.
 
 use tidewire_qos::Qos;
 use tidewire_qos::policy::{DataRepresentation, Durability, History, Ownership, Reliability};
@@ -18,6 +18,7 @@ pub struct QosClass {
 }
 
 impl QosClass {
+    /// The class of a writer that offers this QoS.
     pub fn of(offered: &Qos) -> Self {
         let mut partition = offered.partition.clone();
         partition.sort();
@@ -30,8 +31,8 @@ impl QosClass {
         }
     }
 
-    /// The reader QoS that receives all this class offers. History is KEEP_ALL: the reader drops nothing, and when it
-    /// cannot keep up, a RELIABLE writer blocks.
+    /// The reader QoS that receives all this class offers. History is KEEP_ALL: the reader drops
+    /// nothing, and when it cannot keep up, a RELIABLE writer blocks.
     pub fn request(&self) -> Qos {
         let mut qos = Qos::default_reader();
         if self.reliable {
@@ -49,11 +50,11 @@ impl QosClass {
         qos
     }
 
-    /// Whether writers of this class also match the other class's reader.
+    /// Whether writers of this class also match the other class's reader, partitions aside.
     pub fn serves(&self, reader: &Self) -> bool {
-        self.reliable >= reader.reliable
-            && self.history >= reader.history
-            && self.exclusive == reader.exclusive
+        let offers_reliability = self.reliable || !reader.reliable;
+        let offers_history = self.history || !reader.history;
+        offers_reliability && offers_history && self.exclusive == reader.exclusive
     }
 }
 

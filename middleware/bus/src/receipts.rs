@@ -1,7 +1,17 @@
-//! Receipts: recorders report which samples of a writer are on their disks, so that a writer with a log can release them.
+//! Receipts: recorders report which samples of a writer are on their disks, so that a writer with a
+//! log can release them.
 //!
-//! Internal to Tidewire. Receipts are cumulative and repeated, so they travel BEST_EFFORT and never block a recorder. See
-//! `docs/decisions/0030-mqtt-acknowledgements.md`.
+//! Internal to Tidewire. Receipts are cumulative and repeated, so they travel BEST_EFFORT and never
+//! block a recorder. See `docs/decisions/0030-mqtt-acknowledgements.md`.
+//!
+//! A message is an encapsulation header and any number of receipts, each in this layout:
+//!
+//! | bytes | content |
+//! |---|---|
+//! | 16 | the writer's GUID |
+//! | 8 + 8 | the start and the end of `stored`, little-endian |
+//! | 1 + 1 + 1 | `is_local`, `is_idle` and `is_events` |
+//! | 5 | padding |
 
 use std::ops::Range;
 
@@ -13,25 +23,28 @@ use crate::{BusError, Participant, RawReader, RawTopic, RawWriter, WriteError, n
 
 pub(crate) const TOPIC: &str = "_tidewire/receipts";
 
-/// The name of a row's last field, if that is its arrival number. A recorder stores such a row in an event table, and only once.
+/// The name of a row's last field, if that is its arrival number. A recorder stores such a row in
+/// an event table, and only once.
 pub const ARRIVAL_FIELD: &str = "_arrival";
 
 /// The encapsulation header of XCDR1, little-endian.
 const HEADER: [u8; 4] = [0, 1, 0, 0];
 
-/// A GUID, two sequence numbers, three flags and padding.
 const RECEIPT_BYTES: usize = 40;
+const PADDING_BYTES: usize = 5;
 
-/// Messages that wait for a reader.
+/// How many messages wait for a reader before the oldest is dropped.
 const DEPTH: u32 = 64;
 
 /// What one recorder has of one writer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Receipt {
     pub writer: Guid,
-    /// The latest sequence numbers without a gap whose samples are on disk, or rejected for good. Empty before the first.
+    /// The latest sequence numbers without a gap whose samples are on disk, or rejected for good.
+    /// Empty before the first.
     pub stored: Range<u64>,
-    /// Whether they are those of shared memory. DDS counts only what it has carried.
+    /// Whether `stored` has the sequence numbers of shared memory. Those of DDS differ, because it
+    /// counts only what it has carried.
     pub is_local: bool,
     /// Whether the recorder has finished with all that it has received on the topic.
     pub is_idle: bool,
@@ -39,17 +52,17 @@ pub struct Receipt {
     pub is_events: bool,
 }
 
-fn topic() -> (RawTopic, Qos) {
+fn topic_and_qos() -> (RawTopic, Qos) {
     let qos = Qos { history: History::KeepLast(DEPTH), ..Qos::sensor_data() };
     (RawTopic::new(TOPIC, "tidewire::Receipts", false), qos)
 }
 
-/// A recorder's side.
+/// Sends the receipts of a recorder.
 pub struct ReceiptWriter(RawWriter);
 
 impl ReceiptWriter {
     pub fn new(participant: &Participant) -> Result<Self, BusError> {
-        let (topic, qos) = topic();
+        let (topic, qos) = topic_and_qos();
         participant.raw_writer(&topic, &qos).map(Self)
     }
 
@@ -57,22 +70,18 @@ impl ReceiptWriter {
     pub fn write(&self, receipts: &[Receipt]) -> Result<(), WriteError> {
         let mut bytes = HEADER.to_vec();
         for receipt in receipts {
-            bytes.extend(receipt.writer.0);
-            bytes.extend(receipt.stored.start.to_le_bytes());
-            bytes.extend(receipt.stored.end.to_le_bytes());
-            bytes.extend([receipt.is_local, receipt.is_idle, receipt.is_events].map(u8::from));
-            bytes.extend([0; 5]);
+            encode(receipt, &mut bytes);
         }
         self.0.write(&bytes, now_ns(), None)
     }
 }
 
-/// The side of a writer with a log.
+/// Receives the receipts of all recorders, for a writer with a log.
 pub struct ReceiptReader(RawReader);
 
 impl ReceiptReader {
     pub fn new(participant: &Participant) -> Result<Self, BusError> {
-        let (topic, qos) = topic();
+        let (topic, qos) = topic_and_qos();
         participant.raw_reader(&topic, &qos).map(Self)
     }
 
@@ -85,8 +94,17 @@ impl ReceiptReader {
     pub fn take(&self) -> Option<(Guid, Vec<Receipt>)> {
         let sample = self.0.take().ok()??;
         let body = sample.payload.strip_prefix(&HEADER).unwrap_or_default();
-        Some((sample.info.writer, body.chunks_exact(RECEIPT_BYTES).filter_map(decode).collect()))
+        let receipts = body.chunks_exact(RECEIPT_BYTES).filter_map(decode).collect();
+        Some((sample.info.writer, receipts))
     }
+}
+
+fn encode(receipt: &Receipt, bytes: &mut Vec<u8>) {
+    bytes.extend(receipt.writer.0);
+    bytes.extend(receipt.stored.start.to_le_bytes());
+    bytes.extend(receipt.stored.end.to_le_bytes());
+    bytes.extend([receipt.is_local, receipt.is_idle, receipt.is_events].map(u8::from));
+    bytes.extend([0; PADDING_BYTES]);
 }
 
 fn decode(bytes: &[u8]) -> Option<Receipt> {

@@ -1,7 +1,8 @@
-//! Whom all participants of a process may reach, unless their builders say otherwise.
+//! The scope of a process: how far its participants look for others, and under which security.
+//! Settings of a participant's builder take precedence.
 //!
-//! A command that acts as a ROS 2 node imposes a scope once. Bridges, viewers and Python code build participants of their own, and
-//! none of them can miss it.
+//! A command that acts as a ROS 2 node imposes a scope once. It is global, because bridges, viewers
+//! and Python code build participants of their own, and none of them may miss it.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::OnceLock;
@@ -24,7 +25,8 @@ pub struct Scope {
 }
 
 impl Scope {
-    /// Applies it to all later participants of this process. Only the first call has an effect, and returns `true`.
+    /// Applies this scope to all later participants of this process. Only the first call has an
+    /// effect, and returns `true`.
     pub fn impose(self) -> bool {
         IMPOSED.set(self).is_ok()
     }
@@ -33,32 +35,43 @@ impl Scope {
         IMPOSED.get()
     }
 
-    /// Completes the options of a participant that names no peers. Returns `None` if its interfaces replace the range.
+    /// Completes the options of a participant that names no peers, and returns its discovery range.
+    /// That is `None` if the interfaces that it names replace the range.
     pub(crate) fn complete(
         &self,
         options: &mut DdsOptions,
         backend: Backend,
     ) -> Option<DiscoveryRange> {
         if options.interfaces.is_empty() {
-            // RustDDS multicasts on every interface that it has.
-            let needs_loopback = match self.range {
-                DiscoveryRange::Loopback => true,
-                DiscoveryRange::OnlyPeers | DiscoveryRange::Localhost => {
-                    backend == Backend::RustDds
-                }
-                DiscoveryRange::Subnet => false,
-            };
-            if needs_loopback {
+            if self.needs_loopback_interface(backend) {
                 options.interfaces.push(Ipv4Addr::LOCALHOST.into());
             }
-        } else if options.interfaces.iter().all(IpAddr::is_loopback) {
+            options.peers.clone_from(&self.peers);
             return Some(self.range);
-        } else if self.peers.is_empty() {
+        }
+
+        // The peers are on other hosts, which loopback cannot reach.
+        if options.interfaces.iter().all(IpAddr::is_loopback) {
+            return Some(self.range);
+        }
+
+        // Without peers, naming an interface asks for multicast on it. With peers, it only says how
+        // to reach them.
+        if self.peers.is_empty() {
             return None;
         }
-        // Named interfaces get here only with peers. They are then the way to those, and no request for multicast.
         options.peers.clone_from(&self.peers);
         Some(self.range)
+    }
+
+    /// Whether the backend keeps to the range only if loopback is its sole interface.
+    fn needs_loopback_interface(&self, backend: Backend) -> bool {
+        match self.range {
+            DiscoveryRange::Loopback => true,
+            // RustDDS multicasts on every interface that it has.
+            DiscoveryRange::OnlyPeers | DiscoveryRange::Localhost => backend == Backend::RustDds,
+            DiscoveryRange::Subnet => false,
+        }
     }
 }
 

@@ -1,8 +1,8 @@
 //! Which topics a pattern selects for reading or writing.
 //!
-//! ROS 2 carries the requests and replies of services and actions on topics that begin with `rq/` and `rr/`. Another reader of
-//! requests makes the service unavailable to its clients, and another writer calls it. So only a pattern that begins in the same
-//! way selects such a topic.
+//! ROS 2 carries the requests and replies of services and actions on topics that begin with `rq/`
+//! and `rr/`. Another reader of requests makes the service unavailable to its clients, and another
+//! writer calls it. So only a pattern that begins in the same way selects such a topic.
 //!
 //! ```
 //! use tidewire_bus::select::selects;
@@ -21,6 +21,8 @@ pub fn is_ros_service(name: &str) -> bool {
 
 /// Whether a name or a shell pattern selects `topic`.
 pub fn selects(pattern: &str, topic: &str) -> bool {
-    pattern == topic
-        || (is_ros_service(pattern) || !is_ros_service(topic)) && matches(pattern, topic)
+    if is_ros_service(topic) && !is_ros_service(pattern) {
+        return false;
+    }
+    pattern == topic || matches(pattern, topic)
 }

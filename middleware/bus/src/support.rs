@@ -1,12 +1,14 @@
 //! Rejects unsupported policies when an endpoint is created, so that none is ignored later.
+//!
+//! What is supported depends on the endpoint's role and on the participant's transports. [`check`]
+//! applies to every endpoint. The other `pub(crate)` checks add what a participant, or one kind of
+//! reader or writer, cannot do. Each error names a remedy.
 
-use tidewire_qos::Qos;
 use tidewire_qos::policy::{
     AccessScope, DataRepresentation, DestinationOrder, History, LivelinessKind, Ownership, Policy,
     TypeConsistency, TypeConsistencyKind,
 };
-
-use tidewire_qos::Duration;
+use tidewire_qos::{Duration, Qos};
 use tidewire_shm::{ANNOUNCED_MAX, announced_len};
 use tidewire_transport::EndpointSpec;
 
@@ -20,16 +22,37 @@ const MIN_LEASE: Duration = Duration::from_millis(20);
 /// lease has passed since its last assertion.
 const MIN_RUSTDDS_LEASE: Duration = Duration::from_secs(3);
 
+const MAX_TOPIC_NAME_BYTES: usize = 255;
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum EndpointRole {
     Reader,
     Writer,
 }
 
+/// The transports that a participant has started.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct ActiveTransports {
     pub dds: Option<Backend>,
     pub shm: bool,
+}
+
+/// A policy that is refused, before it is known for whom.
+struct UnsupportedPolicy {
+    policy: Policy,
+    value: String,
+    remedy: &'static str,
+}
+
+impl UnsupportedPolicy {
+    fn new(policy: Policy, value: impl ToString, remedy: &'static str) -> Self {
+        Self { policy, value: value.to_string(), remedy }
+    }
+
+    fn into_error(self, role: &'static str, topic: &str) -> BusError {
+        let Self { policy, value, remedy } = self;
+        BusError::Policy { policy, value, role, topic: topic.to_owned(), remedy }
+    }
 }
 
 /// Rejects a policy unless every active transport supports it. Hints (LATENCY_BUDGET,
@@ -40,133 +63,132 @@ pub(crate) fn check(
     role: EndpointRole,
     transports: ActiveTransports,
 ) -> Result<(), BusError> {
-    let refuse = |policy: Policy, value: String, remedy: &'static str| {
-        Err(BusError::Policy {
-            policy,
-            value,
-            role: if role == EndpointRole::Reader { "a reader" } else { "a writer" },
-            topic: topic.to_owned(),
-            remedy,
-        })
-    };
-    if topic.is_empty() || topic.len() > 255 || topic.contains('\0') {
+    if topic.is_empty() || topic.len() > MAX_TOPIC_NAME_BYTES || topic.contains('\0') {
         return Err(BusError::TopicName(topic.to_owned()));
     }
+    let role_name = match role {
+        EndpointRole::Reader => "a reader",
+        EndpointRole::Writer => "a writer",
+    };
+    check_policies(qos, role, transports).map_err(|refused| refused.into_error(role_name, topic))
+}
+
+fn check_policies(
+    qos: &Qos,
+    role: EndpointRole,
+    transports: ActiveTransports,
+) -> Result<(), UnsupportedPolicy> {
     if let Some(remedy) = partition_remedy(qos, transports) {
-        return refuse(Policy::Partition, qos.partition.join(","), remedy);
+        return Err(UnsupportedPolicy::new(Policy::Partition, qos.partition.join(","), remedy));
     }
     if let Some(remedy) = liveliness_remedy(qos, role, transports) {
-        return refuse(Policy::Liveliness, qos.liveliness.to_string(), remedy);
+        return Err(UnsupportedPolicy::new(Policy::Liveliness, qos.liveliness, remedy));
     }
+    check_presentation(qos)?;
+    check_announced_data(qos, transports)?;
+    check_lifecycle(qos)?;
+    if role == EndpointRole::Reader {
+        check_type_consistency(qos, transports)?;
+    }
+    if qos.history == History::KeepLast(0) {
+        let remedy = "use a depth of at least 1";
+        return Err(UnsupportedPolicy::new(Policy::History, "KEEP_LAST(0)", remedy));
+    }
+    check_representation(qos, role)
+}
+
+fn check_presentation(qos: &Qos) -> Result<(), UnsupportedPolicy> {
     let presentation = &qos.presentation;
     if presentation.coherent_access || presentation.access_scope == AccessScope::Group {
-        return refuse(
+        return Err(UnsupportedPolicy::new(
             Policy::Presentation,
             format!("{} coherent={}", presentation.access_scope, presentation.coherent_access),
             "use INSTANCE or TOPIC scope without coherent access",
-        );
-    }
-    let octets = [
-        (Policy::UserData, &qos.user_data),
-        (Policy::TopicData, &qos.topic_data),
-        (Policy::GroupData, &qos.group_data),
-    ];
-    for (policy, data) in octets {
-        if !data.is_empty() && transports.dds == Some(Backend::RustDds) {
-            let remedy = "RustDDS does not announce it: leave it empty, or use the Cyclone backend or \
-                          shared memory only";
-            return refuse(policy, format!("{} bytes", data.len()), remedy);
-        }
-    }
-    if announced_len(qos) > ANNOUNCED_MAX {
-        let names = qos.partition.iter().map(String::len).sum();
-        let lengths = octets.map(|(policy, data)| (data.len(), policy));
-        let (len, policy) = lengths
-            .into_iter()
-            .fold((names, Policy::Partition), |a, b| if b.0 > a.0 { b } else { a });
-        let remedy = "partition names and user, topic and group data of an endpoint are limited to \
-                      4,096 bytes in total, including 2 bytes of overhead for each";
-        return refuse(policy, format!("{len} bytes"), remedy);
-    }
-    let lifecycle = &qos.reader_data_lifecycle;
-    if !lifecycle.autopurge_nowriter_samples_delay.is_infinite()
-        || !lifecycle.autopurge_disposed_samples_delay.is_infinite()
-    {
-        return refuse(
-            Policy::ReaderDataLifecycle,
-            "a finite autopurge delay".to_owned(),
-            "leave the delays infinite: samples are removed when they are taken",
-        );
-    }
-    if !qos.entity_factory.autoenable_created_entities {
-        return refuse(
-            Policy::EntityFactory,
-            "autoenable_created_entities=false".to_owned(),
-            "create the endpoint when it is needed",
-        );
-    }
-    let by_name = transports.shm || transports.dds != Some(Backend::Cyclone);
-    let strictness = strictness(&qos.type_consistency);
-    if role == EndpointRole::Reader && by_name && !strictness.is_empty() {
-        return refuse(
-            Policy::TypeConsistency,
-            strictness,
-            "RustDDS and shared memory compare types by name only: leave it at its default, or use the \
-             Cyclone backend without shared memory",
-        );
-    }
-    if qos.history == History::KeepLast(0) {
-        return refuse(Policy::History, "KEEP_LAST(0)".to_owned(), "use a depth of at least 1");
-    }
-    let xml = qos.data_representation.contains(&DataRepresentation::Xml);
-    if xml && (role == EndpointRole::Reader || qos.representations()[0] == DataRepresentation::Xml)
-    {
-        return refuse(Policy::DataRepresentation, "XML".to_owned(), "use XCDR1 or XCDR2");
+        ));
     }
     Ok(())
 }
 
-/// Rejects a profile's policies for the participant `name` itself.
-pub(crate) fn check_participant(name: &str, qos: &Qos) -> Result<(), BusError> {
-    let (policy, value, remedy) = if !qos.user_data.is_empty() {
-        let remedy = "participants announce only their name: set the data on a reader or a writer";
-        (Policy::UserData, format!("{} bytes", qos.user_data.len()), remedy)
-    } else if !qos.entity_factory.autoenable_created_entities {
-        let value = "autoenable_created_entities=false".to_owned();
-        (Policy::EntityFactory, value, "create endpoints when they are needed")
-    } else {
+/// Checks the policies of variable length, which discovery must carry.
+fn check_announced_data(qos: &Qos, transports: ActiveTransports) -> Result<(), UnsupportedPolicy> {
+    let lengths = [
+        (Policy::UserData, qos.user_data.len()),
+        (Policy::TopicData, qos.topic_data.len()),
+        (Policy::GroupData, qos.group_data.len()),
+    ];
+    for (policy, len) in lengths {
+        if len > 0 && transports.dds == Some(Backend::RustDds) {
+            let remedy = "RustDDS does not announce it: leave it empty, or use the Cyclone backend or \
+                          shared memory only";
+            return Err(UnsupportedPolicy::new(policy, format!("{len} bytes"), remedy));
+        }
+    }
+    if announced_len(qos) <= ANNOUNCED_MAX {
         return Ok(());
-    };
-    Err(BusError::Policy { policy, value, role: "the participant", topic: name.to_owned(), remedy })
+    }
+
+    // The limit is on the sum, and the error names the policy that adds most to it.
+    let mut longest_policy = Policy::Partition;
+    let mut longest_len: usize = qos.partition.iter().map(String::len).sum();
+    for (policy, len) in lengths {
+        if len > longest_len {
+            longest_policy = policy;
+            longest_len = len;
+        }
+    }
+    let remedy = "partition names and user, topic and group data of an endpoint are limited to \
+                  4,096 bytes in total, including 2 bytes of overhead for each";
+    Err(UnsupportedPolicy::new(longest_policy, format!("{longest_len} bytes"), remedy))
 }
 
-/// Rejects per-instance limits on a reader without a cache, which only queues samples.
-pub(crate) fn check_limits(spec: &EndpointSpec) -> Result<(), BusError> {
-    let limits = &spec.qos.resource_limits;
-    let (value, remedy) = match (limits.max_samples_per_instance, limits.max_instances) {
-        (Some(max), _) if spec.qos.history.depth().is_none_or(|depth| depth > max) => {
-            let remedy =
-                "leave it unlimited, use KEEP_LAST with at most that depth, or use a cached reader";
-            (format!("max_samples_per_instance={max}"), remedy)
-        }
-        (_, Some(max)) if spec.keyed => {
-            (format!("max_instances={max}"), "leave it unlimited, or use a cached reader")
-        }
-        _ => return Ok(()),
-    };
-    let (policy, role, topic) = (Policy::ResourceLimits, "a reader", spec.topic.clone());
-    Err(BusError::Policy { policy, value, role, topic, remedy })
+/// Checks READER_DATA_LIFECYCLE and ENTITY_FACTORY.
+fn check_lifecycle(qos: &Qos) -> Result<(), UnsupportedPolicy> {
+    let lifecycle = &qos.reader_data_lifecycle;
+    if !lifecycle.autopurge_nowriter_samples_delay.is_infinite()
+        || !lifecycle.autopurge_disposed_samples_delay.is_infinite()
+    {
+        return Err(UnsupportedPolicy::new(
+            Policy::ReaderDataLifecycle,
+            "a finite autopurge delay",
+            "leave the delays infinite: samples are removed when they are taken",
+        ));
+    }
+    if !qos.entity_factory.autoenable_created_entities {
+        return Err(UnsupportedPolicy::new(
+            Policy::EntityFactory,
+            "autoenable_created_entities=false",
+            "create the endpoint when it is needed",
+        ));
+    }
+    Ok(())
 }
 
-/// Rejects `max_instances` on a raw writer, which does not know the instance of a sample.
-pub(crate) fn check_raw_writer(spec: &EndpointSpec) -> Result<(), BusError> {
-    let Some(max) = spec.qos.resource_limits.max_instances.filter(|_| spec.keyed) else {
-        return Ok(());
-    };
-    let (policy, value) = (Policy::ResourceLimits, format!("max_instances={max}"));
-    let (role, topic) = ("a raw writer", spec.topic.clone());
-    let remedy = "leave it unlimited: a raw writer cannot distinguish instances";
-    Err(BusError::Policy { policy, value, role, topic, remedy })
+fn check_type_consistency(
+    qos: &Qos,
+    transports: ActiveTransports,
+) -> Result<(), UnsupportedPolicy> {
+    let matches_by_name = transports.shm || transports.dds != Some(Backend::Cyclone);
+    let strictness = strictness(&qos.type_consistency);
+    if matches_by_name && !strictness.is_empty() {
+        return Err(UnsupportedPolicy::new(
+            Policy::TypeConsistency,
+            strictness,
+            "RustDDS and shared memory compare types by name only: leave it at its default, or use the \
+             Cyclone backend without shared memory",
+        ));
+    }
+    Ok(())
+}
+
+fn check_representation(qos: &Qos, role: EndpointRole) -> Result<(), UnsupportedPolicy> {
+    // A reader accepts every representation that it lists, but a writer uses only the first.
+    let needs_xml = qos.data_representation.contains(&DataRepresentation::Xml)
+        && (role == EndpointRole::Reader || qos.representations()[0] == DataRepresentation::Xml);
+    if needs_xml {
+        let remedy = "use XCDR1 or XCDR2";
+        return Err(UnsupportedPolicy::new(Policy::DataRepresentation, "XML", remedy));
+    }
+    Ok(())
 }
 
 /// Describes what `consistency` requires beyond equal type names.
@@ -185,6 +207,7 @@ fn strictness(consistency: &TypeConsistency) -> String {
         .join(" ")
 }
 
+/// What to do instead, if the partitions are not supported.
 fn partition_remedy(qos: &Qos, transports: ActiveTransports) -> Option<&'static str> {
     let mut names = qos.partition.iter().filter(|name| !name.is_empty());
     if names.clone().any(|name| name.contains('\0')) {
@@ -204,6 +227,7 @@ fn partition_remedy(qos: &Qos, transports: ActiveTransports) -> Option<&'static 
     }
 }
 
+/// What to do instead, if the liveliness is not supported.
 fn liveliness_remedy(
     qos: &Qos,
     role: EndpointRole,
@@ -240,25 +264,75 @@ fn liveliness_remedy(
 /// Rejects per-instance policies, such as deadline and ownership, on a reader that cannot
 /// distinguish instances.
 pub(crate) fn check_instances(spec: &EndpointSpec, keys_known: bool) -> Result<(), BusError> {
+    const GIVE_THE_TYPE: &str = "give the type, whose key identifies instances";
+
     if !spec.keyed || keys_known {
         return Ok(());
     }
-    let (policy, value, remedy) = if spec.qos.destination_order
-        == DestinationOrder::BySourceTimestamp
-    {
+    let qos = &spec.qos;
+    let refused = if qos.destination_order == DestinationOrder::BySourceTimestamp {
         let remedy = "give the type, whose key identifies instances, or use BY_RECEPTION_TIMESTAMP";
-        (Policy::DestinationOrder, spec.qos.destination_order.to_string(), remedy)
-    } else if spec.qos.ownership == Ownership::Exclusive {
-        let remedy = "give the type, whose key identifies instances";
-        (Policy::Ownership, spec.qos.ownership.to_string(), remedy)
-    } else if !spec.qos.deadline.is_infinite() {
-        let remedy = "give the type, whose key identifies instances";
-        (Policy::Deadline, spec.qos.deadline.to_string(), remedy)
+        UnsupportedPolicy::new(Policy::DestinationOrder, qos.destination_order, remedy)
+    } else if qos.ownership == Ownership::Exclusive {
+        UnsupportedPolicy::new(Policy::Ownership, qos.ownership, GIVE_THE_TYPE)
+    } else if !qos.deadline.is_infinite() {
+        UnsupportedPolicy::new(Policy::Deadline, qos.deadline, GIVE_THE_TYPE)
     } else {
         return Ok(());
     };
-    let role = "a reader that does not know the type";
-    Err(BusError::Policy { policy, value, role, topic: spec.topic.clone(), remedy })
+    Err(refused.into_error("a reader that does not know the type", &spec.topic))
+}
+
+/// Rejects a profile's policies for the participant `name` itself.
+pub(crate) fn check_participant(name: &str, qos: &Qos) -> Result<(), BusError> {
+    let refused = if !qos.user_data.is_empty() {
+        let remedy = "participants announce only their name: set the data on a reader or a writer";
+        UnsupportedPolicy::new(Policy::UserData, format!("{} bytes", qos.user_data.len()), remedy)
+    } else if !qos.entity_factory.autoenable_created_entities {
+        let remedy = "create endpoints when they are needed";
+        UnsupportedPolicy::new(Policy::EntityFactory, "autoenable_created_entities=false", remedy)
+    } else {
+        return Ok(());
+    };
+    Err(refused.into_error("the participant", name))
+}
+
+/// Rejects per-instance limits on a reader without a cache, which only queues samples.
+pub(crate) fn check_limits(spec: &EndpointSpec) -> Result<(), BusError> {
+    let limits = &spec.qos.resource_limits;
+    // A history depth within the limit of samples enforces that limit by itself.
+    let refused = if let Some(max) = limits.max_samples_per_instance
+        && spec.qos.history.depth().is_none_or(|depth| depth > max)
+    {
+        UnsupportedPolicy::new(
+            Policy::ResourceLimits,
+            format!("max_samples_per_instance={max}"),
+            "leave it unlimited, use KEEP_LAST with at most that depth, or use a cached reader",
+        )
+    } else if spec.keyed
+        && let Some(max) = limits.max_instances
+    {
+        let remedy = "leave it unlimited, or use a cached reader";
+        UnsupportedPolicy::new(Policy::ResourceLimits, format!("max_instances={max}"), remedy)
+    } else {
+        return Ok(());
+    };
+    Err(refused.into_error("a reader", &spec.topic))
+}
+
+/// Rejects `max_instances` on a raw writer, which does not know the instance of a sample.
+pub(crate) fn check_raw_writer(spec: &EndpointSpec) -> Result<(), BusError> {
+    if spec.keyed
+        && let Some(max) = spec.qos.resource_limits.max_instances
+    {
+        let refused = UnsupportedPolicy::new(
+            Policy::ResourceLimits,
+            format!("max_instances={max}"),
+            "leave it unlimited: a raw writer cannot distinguish instances",
+        );
+        return Err(refused.into_error("a raw writer", &spec.topic));
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -1,5 +1,8 @@
 //! Why a writer and a reader of a topic do, or do not, exchange samples.
 //!
+//! This is the analysis behind `tidewire why`. It compares what the endpoints have announced in
+//! discovery, so it needs no reader or writer of its own.
+//!
 //! ```
 //! use tidewire_bus::{Participant, RawTopic, why};
 //! use tidewire_qos::Qos;
@@ -81,9 +84,7 @@ impl Reason {
     pub fn remedy(&self) -> String {
         match self {
             Self::Type { writer, reader } => {
-                let plain =
-                    |name: &str| name.replace("dds_::", "").trim_end_matches('_').to_owned();
-                if plain(writer) == plain(reader) {
+                if demangled(writer) == demangled(reader) {
                     "one side mangles its type name as ROS 2 does (`pkg::msg::dds_::Name_`): \
                      give the other side that name, too"
                         .to_owned()
@@ -99,16 +100,25 @@ impl Reason {
     }
 }
 
+/// Turns ROS 2's `pkg::msg::dds_::Name_` into `pkg::msg::Name`.
+fn demangled(type_name: &str) -> String {
+    type_name.replace("dds_::", "").trim_end_matches('_').to_owned()
+}
+
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Type { writer, reader } => write!(f, "type: writes {writer}, reads {reader}"),
             Self::Key { writer } => {
-                let side = |has| if has { "with a key" } else { "without" };
+                let side = |has_key| if has_key { "with a key" } else { "without" };
                 write!(f, "key: writes {}, reads {}", side(*writer), side(!writer))
             }
-            Self::Policy(m) => {
-                write!(f, "{}: offered {}, requested {}", m.policy, m.offered, m.requested)
+            Self::Policy(mismatch) => {
+                write!(
+                    f,
+                    "{}: offered {}, requested {}",
+                    mismatch.policy, mismatch.offered, mismatch.requested
+                )
             }
         }
     }
@@ -116,12 +126,18 @@ impl fmt::Display for Reason {
 
 /// Every writer of the topic with every reader.
 pub fn pairs(topic: &TopicInfo) -> Vec<Pair<'_>> {
-    let of = |writer| topic.readers.iter().map(move |reader| pair(writer, reader));
-    topic.writers.iter().flat_map(of).collect()
+    let mut pairs = Vec::new();
+    for writer in &topic.writers {
+        for reader in &topic.readers {
+            pairs.push(compare(writer, reader));
+        }
+    }
+    pairs
 }
 
-/// Like [`pairs`], but also compares the definitions that the endpoints announce for their type, as DDS does. A reader that refuses
-/// the writer's gets a mismatch of TYPE_CONSISTENCY_ENFORCEMENT. The definitions are asked for up to `timeout`, on Cyclone DDS only.
+/// Like [`pairs`], but also compares the definitions that the endpoints announce for their type, as
+/// DDS does. A reader that refuses the writer's gets a mismatch of TYPE_CONSISTENCY_ENFORCEMENT.
+/// The definitions are asked for up to `timeout`, on Cyclone DDS only.
 pub fn pairs_with_types<'topic>(
     participant: &Participant,
     topic: &'topic TopicInfo,
@@ -131,8 +147,8 @@ pub fn pairs_with_types<'topic>(
     let mut pairs = pairs(topic);
     // Shared memory matches by the type's name.
     for pair in pairs.iter_mut().filter(|pair| pair.matches() && !pair.shares_memory()) {
-        let left = timeout.saturating_sub(begun.elapsed());
-        if participant.refuses_type(&pair.writer.guid, &pair.reader.guid, left) {
+        let remaining = timeout.saturating_sub(begun.elapsed());
+        if participant.refuses_type(&pair.writer.guid, &pair.reader.guid, remaining) {
             pair.hints.clear();
             pair.reasons.push(Reason::Policy(Mismatch {
                 policy: Policy::TypeConsistency,
@@ -154,7 +170,7 @@ fn announced_type(endpoint: &EndpointInfo) -> String {
     }
 }
 
-fn pair<'topic>(writer: &'topic EndpointInfo, reader: &'topic EndpointInfo) -> Pair<'topic> {
+fn compare<'topic>(writer: &'topic EndpointInfo, reader: &'topic EndpointInfo) -> Pair<'topic> {
     let mut reasons = Vec::new();
     if writer.type_name != reader.type_name {
         reasons.push(Reason::Type {
@@ -167,31 +183,37 @@ fn pair<'topic>(writer: &'topic EndpointInfo, reader: &'topic EndpointInfo) -> P
     }
     let policies = tidewire_qos::check(&writer.qos, &reader.qos);
     reasons.extend(policies.into_iter().map(Reason::Policy));
-    let mut hints = Vec::new();
-    if reasons.is_empty() {
-        hints = matching::type_hints(&reader.qos);
-        if let (Some(writes), Some(reads)) = (writer.type_hash, reader.type_hash)
-            && writes != reads
-        {
-            hints.push(format!(
-                "both call their type {}, but announce different ones (minimal hashes {writes} and \
-                 {reads}): they match only if what one writes the other can read; compare the IDL \
-                 of both",
-                reader.type_name
-            ));
-        }
-    }
+
+    let hints = if reasons.is_empty() { type_hints(writer, reader) } else { Vec::new() };
     Pair { writer, reader, reasons, hints }
 }
 
-/// A warning about TRANSIENT and PERSISTENT endpoints that have no durability service (DDS 1.4, 2.2.3.4).
+/// How the definitions of their type may keep two endpoints apart that otherwise match.
+fn type_hints(writer: &EndpointInfo, reader: &EndpointInfo) -> Vec<String> {
+    let mut hints = matching::type_hints(&reader.qos);
+    if let (Some(writes), Some(reads)) = (writer.type_hash, reader.type_hash)
+        && writes != reads
+    {
+        hints.push(format!(
+            "both call their type {}, but announce different ones (minimal hashes {writes} and \
+             {reads}): they match only if what one writes the other can read; compare the IDL \
+             of both",
+            reader.type_name
+        ));
+    }
+    hints
+}
+
+/// A warning about TRANSIENT and PERSISTENT endpoints that have no durability service (DDS 1.4,
+/// 2.2.3.4).
 pub fn unserved(participant: &Participant, topic: &TopicInfo) -> Option<String> {
-    let most = topic.writers.iter().chain(&topic.readers).map(|e| e.qos.durability).max()?;
-    if most <= Durability::TransientLocal || !participant.durability_services().is_empty() {
+    let endpoints = topic.writers.iter().chain(&topic.readers);
+    let highest = endpoints.map(|endpoint| endpoint.qos.durability).max()?;
+    if highest <= Durability::TransientLocal || !participant.durability_services().is_empty() {
         return None;
     }
     Some(format!(
-        "DURABILITY {most}: no durability service is in the domain, so late readers get at most what \
+        "DURABILITY {highest}: no durability service is in the domain, so late readers get at most what \
          live writers still hold; run `tidewire record --durable`"
     ))
 }
@@ -199,11 +221,14 @@ pub fn unserved(participant: &Participant, topic: &TopicInfo) -> Option<String> 
 /// Topics that `name` probably means: they differ only in case, a leading slash, or ROS 2's `rt/`
 /// prefix.
 pub fn lookalikes<'topics>(name: &str, topics: &'topics [TopicInfo]) -> Vec<&'topics TopicInfo> {
-    let bare = |name: &str| {
-        let name = name.trim_start_matches('/');
-        ros_topic(name).map_or(name, |ros_name| &ros_name[1..]).to_lowercase()
-    };
-    topics.iter().filter(|t| t.name != name && bare(&t.name) == bare(name)).collect()
+    let wanted = bare_name(name);
+    topics.iter().filter(|topic| topic.name != name && bare_name(&topic.name) == wanted).collect()
+}
+
+/// A topic's name in lower case, without leading slashes and without `rt/`.
+fn bare_name(name: &str) -> String {
+    let name = name.trim_start_matches('/');
+    ros_topic(name).map_or(name, |ros_name| &ros_name[1..]).to_lowercase()
 }
 
 #[cfg(test)]

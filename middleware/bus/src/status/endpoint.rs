@@ -1,6 +1,11 @@
-//! Keeps the statuses of one endpoint in step with discovery.
+//! Keeps the statuses of one reader or writer, and what the application has read of them.
+//!
+//! The matched and incompatible *peers* (the readers of a writer's topic, or the reverse) are
+//! merged here from shared memory and DDS discovery. The endpoint counts the other statuses itself,
+//! and passes their totals in. A `read_*` method resets a status's change, and an `is_*_new` method
+//! only tells whether there is one.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
@@ -8,7 +13,7 @@ use tidewire_idl::Guid;
 use tidewire_qos::policy::DataRepresentation;
 use tidewire_qos::{Mismatch, Qos};
 use tidewire_transport::EndpointSpec;
-use tidewire_transport::dds::RemoteEndpoint;
+use tidewire_transport::dds::{Discovered, RemoteEndpoint};
 
 use super::counts::{IncompatibleQos, Matched, SampleLost};
 use super::matches::MatchTracker;
@@ -22,24 +27,23 @@ pub(crate) struct EndpointStatuses {
     matches: Mutex<MatchTracker>,
     /// Whether DDS discovery had an event since the last refresh.
     is_stale: AtomicBool,
-    /// Locked for a whole refresh, so that no thread sees "unchanged" while another is still
-    /// recording a change.
+    /// This is locked for a whole refresh, so that no thread sees "unchanged" while another is
+    /// still recording a change.
     local_peers: Mutex<LocalPeers>,
     /// The loss total for which waiters were last woken.
     noticed_lost: AtomicU64,
-    /// Totals when they were last read.
-    lost: AtomicU64,
-    missed: AtomicU64,
-    liveliness_lost: AtomicU64,
-    /// LIVELINESS_CHANGED when it was last read.
-    liveliness: Mutex<LivelinessChanged>,
+    lost_when_read: AtomicU64,
+    missed_when_read: AtomicU64,
+    liveliness_lost_when_read: AtomicU64,
+    liveliness_when_read: Mutex<LivelinessChanged>,
 }
 
 /// What shared memory reported at the last refresh.
 struct LocalPeers {
+    /// Shared memory's generation changes whenever an endpoint on this host comes or goes.
     generation: u64,
     /// The local endpoints on the topic, each with its incompatible policies.
-    neighbours: Vec<(Guid, Vec<Mismatch>)>,
+    endpoints: Vec<(Guid, Vec<Mismatch>)>,
 }
 
 /// Whether the matched and the incompatible-QoS status have changed since they were last read.
@@ -53,15 +57,16 @@ impl EndpointStatuses {
         Box::new(Self {
             matches: Mutex::default(),
             is_stale: AtomicBool::new(true),
-            local_peers: Mutex::new(LocalPeers { generation: u64::MAX, neighbours: Vec::new() }),
+            local_peers: Mutex::new(LocalPeers { generation: u64::MAX, endpoints: Vec::new() }),
             noticed_lost: AtomicU64::new(0),
-            lost: AtomicU64::new(0),
-            missed: AtomicU64::new(0),
-            liveliness_lost: AtomicU64::new(0),
-            liveliness: Mutex::default(),
+            lost_when_read: AtomicU64::new(0),
+            missed_when_read: AtomicU64::new(0),
+            liveliness_lost_when_read: AtomicU64::new(0),
+            liveliness_when_read: Mutex::default(),
         })
     }
 
+    /// Makes the next refresh ask DDS again.
     pub fn invalidate(&self) {
         self.is_stale.store(true, Ordering::Release);
     }
@@ -78,50 +83,35 @@ impl EndpointStatuses {
     ) -> bool {
         let mut local_peers = self.local_peers.lock();
         let generation = core.shm.as_ref().map_or(0, |shm| shm.generation());
-        let moved = local_peers.generation != generation;
-        if !self.is_stale.swap(false, Ordering::AcqRel) && !moved {
+        let shm_has_changed = local_peers.generation != generation;
+        let dds_has_changed = self.is_stale.swap(false, Ordering::AcqRel);
+        if !dds_has_changed && !shm_has_changed {
             return false;
         }
-        if moved {
+
+        if shm_has_changed {
             local_peers.generation = generation;
-            local_peers.neighbours = match &core.shm {
-                Some(shm) if role == EndpointRole::Writer => shm.readers_of(spec),
-                Some(shm) => shm.writers_of(spec),
-                None => Vec::new(),
+            local_peers.endpoints = match (&core.shm, role) {
+                (Some(shm), EndpointRole::Writer) => shm.readers_of(spec),
+                (Some(shm), EndpointRole::Reader) => shm.writers_of(spec),
+                (None, _) => Vec::new(),
             };
         }
-        let mut peers: BTreeSet<Guid> =
-            over_dds().into_iter().filter(|guid| !core.is_local(&guid.prefix())).collect();
-        if let Some(dds) = &core.dds {
-            // RustDDS matches by topic name alone. An unknown endpoint belongs to this participant.
-            dds.with_discovered(|known| {
-                let theirs =
-                    if role == EndpointRole::Writer { &known.readers } else { &known.writers };
-                peers.retain(|guid| {
-                    theirs.get(guid).is_none_or(|other| other.type_name == spec.type_name)
-                });
-            });
+        let mut peers = remote_peers(core, spec, role, over_dds());
+        for (guid, mismatches) in &local_peers.endpoints {
+            if mismatches.is_empty() {
+                peers.insert(*guid);
+            }
         }
-        let fits = local_peers
-            .neighbours
-            .iter()
-            .filter(|(_, incompatible_peers)| incompatible_peers.is_empty());
-        peers.extend(fits.map(|(guid, _)| *guid));
+
         let mut matches = self.matches.lock();
         let mut changed = matches.set_peers(&peers);
-        for (guid, incompatible_peers) in &local_peers.neighbours {
-            changed |= matches.add_incompatible(
-                *guid,
-                incompatible_peers.iter().map(|add_incompatible| add_incompatible.policy),
-            );
+        for (guid, mismatches) in &local_peers.endpoints {
+            let policies = mismatches.iter().map(|mismatch| mismatch.policy);
+            changed |= matches.add_incompatible(*guid, policies);
         }
         matches.retain_incompatible(|guid| {
-            local_peers.neighbours.iter().any(|(neighbour, _)| neighbour == guid)
-                || core.dds.as_ref().is_some_and(|dds| {
-                    dds.with_discovered(|known| {
-                        known.writers.contains_key(guid) || known.readers.contains_key(guid)
-                    })
-                })
+            local_peers.endpoints.iter().any(|(peer, _)| peer == guid) || is_discovered(core, guid)
         });
         changed
     }
@@ -135,34 +125,35 @@ impl EndpointStatuses {
         role: EndpointRole,
     ) {
         let Some(dds) = &core.dds else { return };
-        let found: Vec<(Guid, Qos)> = dds.with_discovered(|known| {
-            let theirs = if role == EndpointRole::Writer { &known.readers } else { &known.writers };
-            let on_topic = |other: &&RemoteEndpoint| {
-                other.topic == spec.topic
-                    && other.type_name == spec.type_name
-                    && other.guid.is_keyed() == spec.keyed
-            };
-            let others = theirs.values().filter(on_topic);
-            others.map(|other| (other.guid, other.qos.clone())).collect()
+        let peers: Vec<(Guid, Qos)> = dds.with_discovered(|known| {
+            opposite_endpoints(known, role)
+                .values()
+                .filter(|peer| peer.topic == spec.topic)
+                .filter(|peer| {
+                    peer.type_name == spec.type_name && peer.guid.is_keyed() == spec.keyed
+                })
+                .map(|peer| (peer.guid, peer.qos.clone()))
+                .collect()
         });
-        let mut own = spec.qos.clone();
-        if role == EndpointRole::Reader && own.data_representation.is_empty() {
+
+        let mut qos = spec.qos.clone();
+        if role == EndpointRole::Reader && qos.data_representation.is_empty() {
             // A reader that names no representation accepts both.
-            own.data_representation = vec![DataRepresentation::Xcdr1, DataRepresentation::Xcdr2];
+            qos.data_representation = vec![DataRepresentation::Xcdr1, DataRepresentation::Xcdr2];
         }
-        for (guid, theirs) in found {
-            let (offered, requested) =
-                if role == EndpointRole::Writer { (&own, &theirs) } else { (&theirs, &own) };
-            self.add_incompatible(guid, offered, requested);
+        for (guid, peer_qos) in peers {
+            match role {
+                EndpointRole::Writer => self.add_incompatible(guid, &qos, &peer_qos),
+                EndpointRole::Reader => self.add_incompatible(guid, &peer_qos, &qos),
+            }
         }
     }
 
+    /// Counts the peer `guid` as incompatible, if `offered` does not satisfy `requested`.
     pub fn add_incompatible(&self, guid: Guid, offered: &Qos, requested: &Qos) {
-        let incompatible_peers: Vec<Mismatch> = tidewire_qos::check(offered, requested);
-        self.matches.lock().add_incompatible(
-            guid,
-            incompatible_peers.iter().map(|add_incompatible| add_incompatible.policy),
-        );
+        let mismatches = tidewire_qos::check(offered, requested);
+        let policies = mismatches.iter().map(|mismatch| mismatch.policy);
+        self.matches.lock().add_incompatible(guid, policies);
     }
 
     /// Whether `guid` was matched at the last refresh.
@@ -170,7 +161,7 @@ impl EndpointStatuses {
         self.matches.lock().peers().contains(guid)
     }
 
-    /// Whether `guid` was ever matched, and is remembered.
+    /// Whether `guid` was matched recently, and no longer is.
     pub fn has_left(&self, guid: &Guid) -> bool {
         self.matches.lock().has_left(guid)
     }
@@ -189,26 +180,26 @@ impl EndpointStatuses {
     }
 
     pub fn read_lost(&self, total: u64) -> SampleLost {
-        let before = self.lost.swap(total, Ordering::AcqRel);
+        let before = self.lost_when_read.swap(total, Ordering::AcqRel);
         SampleLost { total, total_change: total.saturating_sub(before) }
     }
 
     pub fn read_missed(&self, missed: DeadlineMissed) -> DeadlineMissed {
-        let before = self.missed.swap(missed.total, Ordering::AcqRel);
+        let before = self.missed_when_read.swap(missed.total, Ordering::AcqRel);
         DeadlineMissed { total_change: missed.total.saturating_sub(before), ..missed }
     }
 
     pub fn read_liveliness_lost(&self, lost: LivelinessLost) -> LivelinessLost {
-        let before = self.liveliness_lost.swap(lost.total, Ordering::AcqRel);
+        let before = self.liveliness_lost_when_read.swap(lost.total, Ordering::AcqRel);
         LivelinessLost { total_change: lost.total.saturating_sub(before), ..lost }
     }
 
     pub fn is_liveliness_lost_new(&self, total: u64) -> bool {
-        total > self.liveliness_lost.load(Ordering::Acquire)
+        total > self.liveliness_lost_when_read.load(Ordering::Acquire)
     }
 
     pub fn read_liveliness(&self, now: LivelinessChanged) -> LivelinessChanged {
-        let before = std::mem::replace(&mut *self.liveliness.lock(), now);
+        let before = std::mem::replace(&mut *self.liveliness_when_read.lock(), now);
         let change = |now: u32, before: u32| now.wrapping_sub(before) as i32;
         LivelinessChanged {
             alive_count_change: change(now.alive_count, before.alive_count),
@@ -218,7 +209,7 @@ impl EndpointStatuses {
     }
 
     pub fn is_liveliness_new(&self, changes: u64) -> bool {
-        changes > self.liveliness.lock().changes
+        changes > self.liveliness_when_read.lock().changes
     }
 
     pub fn unread_matching(&self) -> UnreadMatching {
@@ -235,10 +226,45 @@ impl EndpointStatuses {
     }
 
     pub fn is_lost_new(&self, total: u64) -> bool {
-        total > self.lost.load(Ordering::Acquire)
+        total > self.lost_when_read.load(Ordering::Acquire)
     }
 
     pub fn is_missed_new(&self, total: u64) -> bool {
-        total > self.missed.load(Ordering::Acquire)
+        total > self.missed_when_read.load(Ordering::Acquire)
     }
+}
+
+/// Those of the DDS matches with which samples are really exchanged over DDS.
+fn remote_peers(
+    core: &ParticipantCore,
+    spec: &EndpointSpec,
+    role: EndpointRole,
+    dds_matches: Vec<Guid>,
+) -> BTreeSet<Guid> {
+    let mut peers: BTreeSet<Guid> =
+        dds_matches.into_iter().filter(|guid| !core.is_local(&guid.prefix())).collect();
+    if let Some(dds) = &core.dds {
+        // RustDDS matches by topic name alone. An unknown endpoint belongs to this participant.
+        dds.with_discovered(|known| {
+            let endpoints = opposite_endpoints(known, role);
+            peers.retain(|guid| {
+                endpoints.get(guid).is_none_or(|peer| peer.type_name == spec.type_name)
+            });
+        });
+    }
+    peers
+}
+
+fn opposite_endpoints(known: &Discovered, role: EndpointRole) -> &BTreeMap<Guid, RemoteEndpoint> {
+    match role {
+        EndpointRole::Writer => &known.readers,
+        EndpointRole::Reader => &known.writers,
+    }
+}
+
+fn is_discovered(core: &ParticipantCore, guid: &Guid) -> bool {
+    let Some(dds) = &core.dds else { return false };
+    dds.with_discovered(|known| {
+        known.writers.contains_key(guid) || known.readers.contains_key(guid)
+    })
 }

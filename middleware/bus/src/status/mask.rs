@@ -3,7 +3,8 @@
 use std::fmt;
 use std::ops::{BitAnd, BitOr, BitOrAssign};
 
-/// A set of communication statuses (DDS 1.4, 2.2.4.1), with the bits of the standard's `StatusMask`.
+/// A set of communication statuses (DDS 1.4, 2.2.4.1), with the bits of the standard's
+/// `StatusMask`.
 ///
 /// ```
 /// use tidewire_bus::StatusMask;
@@ -15,6 +16,7 @@ use std::ops::{BitAnd, BitOr, BitOrAssign};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct StatusMask(u32);
 
+/// Defines a constant for each status from its bit number, and the table of their names.
 macro_rules! statuses {
     ($($bit:literal $name:ident, $doc:literal;)*) => {
         impl StatusMask {
@@ -60,7 +62,7 @@ impl StatusMask {
         self.0
     }
 
-    /// This one if `holds`, else none.
+    /// Returns this mask if `holds` is true, and the empty mask otherwise.
     pub(crate) fn when(self, holds: bool) -> Self {
         if holds { self } else { Self::NONE }
     }

@@ -1,4 +1,7 @@
-//! The matched and the incompatible endpoints, each counted once however often it is reported.
+//! Counts the peers of one endpoint for its matched and incompatible-QoS statuses.
+//!
+//! The peers of a writer are the readers of its topic, and the reverse. Both transports may report
+//! a peer, and do so repeatedly, but each counts once.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -7,16 +10,19 @@ use tidewire_qos::Policy;
 
 use super::counts::{IncompatibleQos, Matched};
 
+/// How many unmatched peers are remembered, to tell them from those that are yet to be matched.
 const MAX_DEPARTED: usize = 1024;
 
 #[derive(Default)]
 pub(crate) struct MatchTracker {
     current: BTreeSet<Guid>,
     /// The most recently unmatched endpoints.
-    left: VecDeque<Guid>,
+    departed: VecDeque<Guid>,
     matched: Matched,
     incompatible_peers: BTreeSet<Guid>,
     incompatible: IncompatibleQos,
+    /// How many peers each policy has kept apart. The key is the policy's id, by which the status
+    /// is ordered.
     by_policy: BTreeMap<u32, (Policy, u64)>,
 }
 
@@ -26,13 +32,14 @@ impl MatchTracker {
         if self.current == *peers {
             return false;
         }
-        let Self { current, left, matched, .. } = self;
+        let Self { current, departed, matched, .. } = self;
         for guid in current.difference(peers) {
             matched.last = Some(*guid);
             matched.current_change -= 1;
-            left.push_back(*guid);
+            departed.push_back(*guid);
         }
-        left.drain(..left.len().saturating_sub(MAX_DEPARTED));
+        let excess = departed.len().saturating_sub(MAX_DEPARTED);
+        departed.drain(..excess);
         for guid in peers.difference(current) {
             matched.last = Some(*guid);
             matched.total += 1;
@@ -48,8 +55,9 @@ impl MatchTracker {
         &self.current
     }
 
+    /// Whether `guid` was matched recently, and no longer is.
     pub fn has_left(&self, guid: &Guid) -> bool {
-        self.left.contains(guid) && !self.current.contains(guid)
+        self.departed.contains(guid) && !self.current.contains(guid)
     }
 
     /// Records an incompatible endpoint. Returns true if it is new.
@@ -69,23 +77,26 @@ impl MatchTracker {
         self.incompatible.total_change += 1;
         self.incompatible.last_policy = Some(*last);
         for policy in policies {
-            self.by_policy.entry(policy.id()).or_insert((policy, 0)).1 += 1;
+            let (_, count) = self.by_policy.entry(policy.id()).or_insert((policy, 0));
+            *count += 1;
         }
         true
     }
 
     /// Forgets incompatible endpoints that are gone. GUIDs are never reused.
-    pub fn retain_incompatible(&mut self, is_there: impl Fn(&Guid) -> bool) {
-        self.incompatible_peers.retain(is_there);
+    pub fn retain_incompatible(&mut self, still_exists: impl Fn(&Guid) -> bool) {
+        self.incompatible_peers.retain(still_exists);
     }
 
     /// Reads the status and resets its change counts (DDS 1.4, 2.2.4.2).
     pub fn read_matched(&mut self) -> Matched {
         let matched = self.matched;
-        (self.matched.total_change, self.matched.current_change) = (0, 0);
+        self.matched.total_change = 0;
+        self.matched.current_change = 0;
         matched
     }
 
+    /// Reads the status and resets its change count.
     pub fn read_incompatible(&mut self) -> IncompatibleQos {
         let policies = self.by_policy.values().copied().collect();
         let incompatible = IncompatibleQos { policies, ..self.incompatible.clone() };

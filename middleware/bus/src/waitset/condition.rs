@@ -1,4 +1,7 @@
 //! Conditions for wait sets (DDS 1.4, 2.2.2.1.7 to 2.2.2.1.9, 2.2.2.5.8 and 2.2.2.5.9).
+//!
+//! A condition is a shared handle with a *trigger value*, which a wait set evaluates after each
+//! wake-up. It refers to its reader, writer or participant weakly, and does not keep that alive.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
@@ -37,17 +40,17 @@ pub struct StatusCondition(Arc<StatusInner>);
 
 #[derive(Debug)]
 struct StatusInner {
-    entity: Entity,
+    entity: WeakEndpoint,
     mask: StatusMask,
 }
 
-/// Weak: a condition does not keep its entity alive.
-enum Entity {
+/// The endpoint whose statuses a condition watches.
+enum WeakEndpoint {
     Reader(Weak<ReaderCore>),
     Writer(Weak<WriterCore>),
 }
 
-impl std::fmt::Debug for Entity {
+impl std::fmt::Debug for WeakEndpoint {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
             Self::Reader(_) => "Reader",
@@ -58,11 +61,11 @@ impl std::fmt::Debug for Entity {
 
 impl StatusCondition {
     pub(crate) fn of_reader(reader: &Arc<ReaderCore>, mask: StatusMask) -> Self {
-        Self(Arc::new(StatusInner { entity: Entity::Reader(Arc::downgrade(reader)), mask }))
+        Self(Arc::new(StatusInner { entity: WeakEndpoint::Reader(Arc::downgrade(reader)), mask }))
     }
 
     pub(crate) fn of_writer(writer: &Arc<WriterCore>, mask: StatusMask) -> Self {
-        Self(Arc::new(StatusInner { entity: Entity::Writer(Arc::downgrade(writer)), mask }))
+        Self(Arc::new(StatusInner { entity: WeakEndpoint::Writer(Arc::downgrade(writer)), mask }))
     }
 
     /// The enabled statuses.
@@ -73,17 +76,21 @@ impl StatusCondition {
     /// The enabled statuses that have changed.
     pub fn changes(&self) -> StatusMask {
         let mask = self.0.mask;
-        match &self.0.entity {
-            Entity::Reader(reader) => reader.upgrade().map(|reader| reader.status_changes(mask)),
-            Entity::Writer(writer) => writer.upgrade().map(|writer| writer.status_changes(mask)),
-        }
-        .unwrap_or_default()
+        let changes = match &self.0.entity {
+            WeakEndpoint::Reader(reader) => {
+                reader.upgrade().map(|reader| reader.status_changes(mask))
+            }
+            WeakEndpoint::Writer(writer) => {
+                writer.upgrade().map(|writer| writer.status_changes(mask))
+            }
+        };
+        changes.unwrap_or(StatusMask::NONE)
     }
 
-    fn core(&self) -> Option<Arc<ParticipantCore>> {
+    fn participant(&self) -> Option<Arc<ParticipantCore>> {
         match &self.0.entity {
-            Entity::Reader(reader) => Some(reader.upgrade()?.participant.clone()),
-            Entity::Writer(writer) => Some(writer.upgrade()?.participant.clone()),
+            WeakEndpoint::Reader(reader) => Some(reader.upgrade()?.participant.clone()),
+            WeakEndpoint::Writer(writer) => Some(writer.upgrade()?.participant.clone()),
         }
     }
 }
@@ -108,15 +115,15 @@ impl StatusCondition {
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone, Debug)]
-pub struct ReadCondition(Arc<ReadInner>);
+pub struct ReadCondition(Arc<ReadConditionInner>);
 
-struct ReadInner {
+struct ReadConditionInner {
     reader: Weak<ReaderCore>,
     states: States,
     filter: Option<RwLock<Filter>>,
 }
 
-impl std::fmt::Debug for ReadInner {
+impl std::fmt::Debug for ReadConditionInner {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let filter = self.filter.as_ref().map(|filter| filter.read().clone());
         f.debug_struct("OfSamples").field("states", &self.states).field("filter", &filter).finish()
@@ -126,7 +133,7 @@ impl std::fmt::Debug for ReadInner {
 impl ReadCondition {
     pub(crate) fn new(reader: &Arc<ReaderCore>, states: States, filter: Option<Filter>) -> Self {
         let reader = Arc::downgrade(reader);
-        Self(Arc::new(ReadInner { reader, states, filter: filter.map(RwLock::new) }))
+        Self(Arc::new(ReadConditionInner { reader, states, filter: filter.map(RwLock::new) }))
     }
 
     /// The states that samples must have.
@@ -143,7 +150,7 @@ impl ReadCondition {
     ///
     /// # Errors
     /// [`FilterError`] if the parameters do not fit, in which case the old ones stay. A condition
-    /// without an expression accepts no parameters.
+    /// without an expression ignores the parameters.
     pub fn set_query_parameters(&self, parameters: &[&str]) -> Result<(), FilterError> {
         match &self.0.filter {
             Some(filter) => filter.write().set_parameters(parameters),
@@ -155,10 +162,9 @@ impl ReadCondition {
     pub fn trigger_value(&self) -> bool {
         let Some(reader) = self.0.reader.upgrade() else { return false };
         let filter = self.filter();
-        let Self(condition) = self;
         reader.has_cached(&CacheQuery {
             scope: InstanceScope::All,
-            states: condition.states,
+            states: self.states(),
             filter: filter.as_ref(),
             max: 1,
         })
@@ -183,9 +189,9 @@ impl ReadCondition {
 /// # Ok::<(), tidewire_bus::BusError>(())
 /// ```
 #[derive(Clone)]
-pub struct GuardCondition(Arc<GuardInner>);
+pub struct GuardCondition(Arc<GuardConditionInner>);
 
-struct GuardInner {
+struct GuardConditionInner {
     core: Weak<ParticipantCore>,
     value: AtomicBool,
 }
@@ -199,7 +205,7 @@ impl std::fmt::Debug for GuardCondition {
 impl GuardCondition {
     pub(crate) fn new(core: &Arc<ParticipantCore>) -> Self {
         let value = AtomicBool::new(false);
-        Self(Arc::new(GuardInner { core: Arc::downgrade(core), value }))
+        Self(Arc::new(GuardConditionInner { core: Arc::downgrade(core), value }))
     }
 
     /// Sets the trigger value. Setting it to true wakes the wait sets that it is attached to.
@@ -216,7 +222,8 @@ impl GuardCondition {
     }
 }
 
-/// Something to wait for with a [`WaitSet`](crate::WaitSet). Two are equal if they are clones of one.
+/// Something to wait for with a [`WaitSet`](crate::WaitSet). Two are equal if they are clones of
+/// one.
 #[derive(Clone, Debug)]
 pub enum Condition {
     /// A status has changed.
@@ -237,9 +244,10 @@ impl Condition {
         }
     }
 
-    pub(super) fn core(&self) -> Option<Arc<ParticipantCore>> {
+    /// The participant of the condition's entity, or `None` if that entity was dropped.
+    pub(super) fn participant(&self) -> Option<Arc<ParticipantCore>> {
         match self {
-            Self::Status(condition) => condition.core(),
+            Self::Status(condition) => condition.participant(),
             Self::Read(condition) => Some(condition.0.reader.upgrade()?.participant.clone()),
             Self::Guard(condition) => condition.0.core.upgrade(),
         }
@@ -259,7 +267,8 @@ impl PartialEq for Condition {
 
 impl Eq for Condition {}
 
-macro_rules! from {
+/// Lets each kind of condition be converted into a [`Condition`], and compared with one.
+macro_rules! impl_condition_traits {
     ($($variant:ident $condition:ident;)*) => {$(
         impl From<&$condition> for Condition {
             fn from(condition: &$condition) -> Self {
@@ -269,13 +278,13 @@ macro_rules! from {
 
         impl PartialEq<$condition> for Condition {
             fn eq(&self, other: &$condition) -> bool {
-                matches!(self, Self::$variant(own) if Arc::ptr_eq(&own.0, &other.0))
+                matches!(self, Self::$variant(condition) if Arc::ptr_eq(&condition.0, &other.0))
             }
         }
     )*};
 }
 
-from! {
+impl_condition_traits! {
     Status StatusCondition;
     Read ReadCondition;
     Guard GuardCondition;

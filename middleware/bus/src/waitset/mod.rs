@@ -1,4 +1,7 @@
-//! Wait sets (DDS 1.4, 2.2.2.1.6 and 2.2.4.4).
+//! Wait sets (DDS 1.4, 2.2.2.1.6 and 2.2.4.4): one thread waits for any of several conditions.
+//!
+//! A wait set has no wake-up of its own. It evaluates all its conditions whenever the participant
+//! wakes its waiters, which it does for samples, status changes and guard conditions.
 
 mod condition;
 
@@ -11,6 +14,9 @@ use crate::error::BusError;
 use crate::participant::ParticipantCore;
 
 pub use condition::{Condition, GuardCondition, ReadCondition, StatusCondition};
+
+/// An unlimited wait is a series of waits of this length.
+const WAIT_SLICE: Duration = Duration::from_secs(3600);
 
 /// Waits until one of its conditions is true. All conditions must belong to one participant, on
 /// whose futex it sleeps. See [`Participant::wait_set`](crate::Participant::wait_set).
@@ -45,13 +51,13 @@ pub use condition::{Condition, GuardCondition, ReadCondition, StatusCondition};
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 pub struct WaitSet {
-    core: Arc<ParticipantCore>,
+    participant: Arc<ParticipantCore>,
     conditions: Mutex<Vec<Condition>>,
 }
 
 impl WaitSet {
-    pub(crate) fn new(core: &Arc<ParticipantCore>) -> Self {
-        Self { core: core.clone(), conditions: Mutex::default() }
+    pub(crate) fn new(participant: &Arc<ParticipantCore>) -> Self {
+        Self { participant: participant.clone(), conditions: Mutex::default() }
     }
 
     /// Adds a condition, unless it is already attached. A waiting thread evaluates it at once.
@@ -61,23 +67,24 @@ impl WaitSet {
     /// [`BusError::Gone`] if the entity was dropped.
     pub fn attach(&self, condition: impl Into<Condition>) -> Result<(), BusError> {
         let condition = condition.into();
-        let core = condition.core().ok_or(BusError::Gone)?;
-        if !Arc::ptr_eq(&core, &self.core) {
+        let participant = condition.participant().ok_or(BusError::Gone)?;
+        if !Arc::ptr_eq(&participant, &self.participant) {
             return Err(BusError::OtherParticipant {
-                theirs: core.name.to_string(),
-                ours: self.core.name.to_string(),
+                theirs: participant.name.to_string(),
+                ours: self.participant.name.to_string(),
             });
         }
         if matches!(condition, Condition::Status(_)) {
-            // Shared memory sends no wake-up when endpoints come and go, so the monitor thread polls for that.
-            core.start_monitor()?;
+            // Shared memory sends no wake-up when endpoints come and go, so the monitor thread
+            // polls for that.
+            participant.start_monitor()?;
         }
         let mut conditions = self.conditions.lock();
         if !conditions.contains(&condition) {
             conditions.push(condition);
         }
         drop(conditions);
-        core.wakeups.wake();
+        participant.wakeups.wake();
         Ok(())
     }
 
@@ -99,16 +106,18 @@ impl WaitSet {
     pub fn wait(&self, timeout: Duration) -> Vec<Condition> {
         let deadline = Instant::now().checked_add(timeout);
         loop {
-            let epoch = self.core.wakeups.epoch();
-            let active = self.active();
-            let left = match deadline {
+            // The epoch counts wake-ups. It is read first, so that one during the evaluation ends
+            // the wait.
+            let epoch = self.participant.wakeups.epoch();
+            let triggered = self.triggered();
+            let remaining = match deadline {
                 Some(deadline) => deadline.saturating_duration_since(Instant::now()),
                 None => Duration::MAX,
             };
-            if !active.is_empty() || left.is_zero() {
-                return active;
+            if !triggered.is_empty() || remaining.is_zero() {
+                return triggered;
             }
-            self.core.wait_since(epoch, left.min(WAIT_SLICE));
+            self.participant.wait_since(epoch, remaining.min(WAIT_SLICE));
         }
     }
 
@@ -117,28 +126,25 @@ impl WaitSet {
     /// # Errors
     /// [`BusError::Thread`] if the thread that wakes async code cannot be started.
     pub async fn wait_async(&self) -> Result<Vec<Condition>, BusError> {
-        let notify = self.core.async_notify()?;
+        let notify = self.participant.async_notify()?;
         loop {
             let notified = notify.notified();
             tokio::pin!(notified);
             // Register before checking, so that no wake-up is missed.
             notified.as_mut().enable();
-            let active = self.active();
-            if !active.is_empty() {
-                return Ok(active);
+            let triggered = self.triggered();
+            if !triggered.is_empty() {
+                return Ok(triggered);
             }
             notified.await;
         }
     }
 
-    fn active(&self) -> Vec<Condition> {
+    fn triggered(&self) -> Vec<Condition> {
         // Evaluating a condition locks its reader, so release our lock first.
         self.conditions().into_iter().filter(Condition::trigger_value).collect()
     }
 }
-
-/// An unlimited wait is a series of waits of this length.
-const WAIT_SLICE: Duration = Duration::from_secs(3600);
 
 impl std::fmt::Debug for WaitSet {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
