@@ -1,10 +1,14 @@
-//! Participant configuration.
+//! Configures a participant, and starts its transports: first DDS, then shared memory.
+//!
+//! A setting of the [`Builder`] takes precedence. What it leaves open comes from its profile, from
+//! the [`Scope`] that may be imposed on the whole process, or from the environment.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use tidewire_qos::{Profile, Security};
 use tidewire_shm::{ShmDomain, ShmOptions};
+use tidewire_transport::Prefix;
 use tidewire_transport::dds::{DdsOptions, DiscoveryRange};
 
 use super::core::ParticipantCore;
@@ -17,9 +21,9 @@ use crate::{environment, support};
 /// The transports that a participant uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Transports {
-    /// Between hosts, and to programs that are not Tidewire.
+    /// DDS carries samples between hosts, and to programs that are not Tidewire.
     pub dds: bool,
-    /// Between processes of this host.
+    /// Shared memory carries samples between processes of this host.
     pub shm: bool,
 }
 
@@ -44,7 +48,8 @@ pub struct Builder {
 }
 
 impl Builder {
-    /// The DDS domain, 0 to 232. Default: `TIDEWIRE_DOMAIN`, which a launch file sets for its programs, or else 0.
+    /// The DDS domain, 0 to 232. Default: `TIDEWIRE_DOMAIN`, which a launch file sets for its
+    /// programs, or else 0.
     pub fn domain(mut self, domain: u16) -> Self {
         self.domain = Some(domain);
         self
@@ -69,8 +74,8 @@ impl Builder {
         self
     }
 
-    /// Announce and multicast only on this interface: its name (`eth0`, `lo`) or its address. May be
-    /// called more than once. Default: all; on Cyclone DDS at most four.
+    /// Announce and multicast only on this interface: its name (`eth0`, `lo`) or its address. May
+    /// be called more than once. Default: all; on Cyclone DDS at most four.
     pub fn interface(mut self, interface: impl Into<Option<String>>) -> Self {
         self.interfaces.extend(interface.into());
         self
@@ -116,66 +121,98 @@ impl Builder {
     /// participant: it never falls back to plain DDS. If shared memory fails while DDS runs, a
     /// warning is logged and DDS carries everything.
     pub fn build(self) -> Result<Participant, BusError> {
-        let domain = self.domain.map_or_else(environment::default_domain, Ok)?;
+        let domain = match self.domain {
+            Some(domain) => domain,
+            None => environment::default_domain()?,
+        };
         let name: Arc<str> = self.name.clone().unwrap_or_else(default_name).into();
         if let Some(profile) = &self.profile {
             support::check_participant(&name, &profile.participant_qos())?;
         }
-        let security = match (self.security.clone(), &self.profile) {
-            (None, Some(profile)) => profile.security()?,
-            (security, _) => security,
-        };
-        let security = security.or_else(|| Scope::imposed()?.security.clone());
-        let usual = Transports { dds: true, shm: security.is_none() };
-        let transports = self.transports.unwrap_or(usual);
-        if !transports.dds && !transports.shm {
-            return Err(BusError::NoTransport(name.to_string()));
+        let security = self.resolve_security()?;
+        let transports = self.resolve_transports(&name, security.is_some())?;
+
+        let mut dds = None;
+        let mut multicast_interfaces = Vec::new();
+        if transports.dds {
+            let started = self.start_dds(domain, &name, security)?;
+            dds = Some(started.participant);
+            multicast_interfaces = started.multicast_interfaces;
         }
-        if security.is_some() && transports.shm {
-            return Err(BusError::SecureShm(name.to_string()));
-        }
-        let (dds, chosen) = if transports.dds {
-            let (dds, chosen) = self.start_dds(domain, &name, security)?;
-            (Some(dds), chosen)
-        } else {
-            (None, Vec::new())
-        };
-        let prefix = match &dds {
-            Some(dds) => dds.prefix(),
-            None => random_prefix(),
-        };
+
+        // Both transports use one prefix, by which others tell that a DDS peer is local.
+        let prefix = dds.as_ref().map_or_else(random_prefix, DdsParticipant::prefix);
         let shm = if transports.shm {
-            match ShmDomain::join(domain, prefix, &name, &self.shm) {
-                Ok(shm) => {
-                    if dds.is_some() {
-                        let chosen = chosen.clone();
-                        shm.observe_deaths(move |dead| dispose::send(domain, &chosen, dead));
-                    }
-                    Some(shm)
-                }
-                Err(error) if dds.is_some() => {
-                    tracing::warn!(
-                        participant = &*name, %error,
-                        "cannot start shared memory: all traffic uses DDS"
-                    );
-                    None
-                }
-                Err(error) => return Err(error.into()),
-            }
+            self.start_shm(domain, prefix, &name, dds.is_some())?
         } else {
             None
         };
-        Ok(Participant::new(ParticipantCore::start(name, domain, prefix, dds, shm, chosen)))
+        if dds.is_some()
+            && let Some(shm) = &shm
+        {
+            // Shared memory notices a killed process long before DDS does.
+            let interfaces = multicast_interfaces.clone();
+            shm.observe_deaths(move |dead| dispose::send(domain, &interfaces, dead));
+        }
+
+        let core = ParticipantCore::start(name, domain, prefix, dds, shm, multicast_interfaces);
+        Ok(Participant::new(core))
     }
 
-    /// Also returns the interfaces on which the bus itself may multicast; none stands for all.
+    fn resolve_security(&self) -> Result<Option<Security>, BusError> {
+        if self.security.is_some() {
+            return Ok(self.security.clone());
+        }
+        if let Some(profile) = &self.profile
+            && let Some(security) = profile.security()?
+        {
+            return Ok(Some(security));
+        }
+        Ok(Scope::imposed().and_then(|scope| scope.security.clone()))
+    }
+
+    fn resolve_transports(&self, name: &str, is_secure: bool) -> Result<Transports, BusError> {
+        let transports = self.transports.unwrap_or(Transports { dds: true, shm: !is_secure });
+        if !transports.dds && !transports.shm {
+            return Err(BusError::NoTransport(name.to_owned()));
+        }
+        if is_secure && transports.shm {
+            return Err(BusError::SecureShm(name.to_owned()));
+        }
+        Ok(transports)
+    }
+
+    /// Joins the domain in shared memory. Returns `None` if that fails and DDS can take over.
+    fn start_shm(
+        &self,
+        domain: u16,
+        prefix: Prefix,
+        name: &str,
+        has_dds: bool,
+    ) -> Result<Option<ShmDomain>, BusError> {
+        match ShmDomain::join(domain, prefix, name, &self.shm) {
+            Ok(shm) => Ok(Some(shm)),
+            Err(error) if has_dds => {
+                tracing::warn!(
+                    participant = name, %error,
+                    "cannot start shared memory: all traffic uses DDS"
+                );
+                Ok(None)
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
     fn start_dds(
         &self,
         domain: u16,
         name: &str,
         security: Option<Security>,
-    ) -> Result<(DdsParticipant, Vec<IpAddr>), BusError> {
-        let backend = self.backend.map_or_else(Backend::chosen, Ok)?;
+    ) -> Result<StartedDds, BusError> {
+        let backend = match self.backend {
+            Some(backend) => backend,
+            None => Backend::chosen()?,
+        };
         let mut options = DdsOptions::new(domain, name);
         options.security = security;
         for interface in &self.interfaces {
@@ -187,33 +224,42 @@ impl Builder {
                 options.peers.push(address);
             }
         }
+
         let range = match Scope::imposed() {
-            // Named peers replace the scope's, and turn multicast off. RustDDS has none, so it stays in the range.
+            // Named peers replace the scope's, and turn multicast off. RustDDS gets no loopback
+            // peers above, so it stays in the range.
             Some(scope) if options.peers.is_empty() => scope.complete(&mut options, backend),
             _ => None,
         };
         let is_local = range.is_some_and(|range| range != DiscoveryRange::Subnet);
         let multicast_interfaces =
             if is_local { vec![Ipv4Addr::LOCALHOST.into()] } else { options.interfaces.clone() };
+
         // Cyclone's own configuration may name interfaces too, but a local range does not apply it.
         let is_configured = !is_local && environment::is_cyclone_configured();
         if backend == Backend::Cyclone && options.interfaces.is_empty() && !is_configured {
             options.interfaces = interfaces::default_for_cyclone();
         }
-        Ok((DdsParticipant::start(backend, options, range)?, multicast_interfaces))
+
+        let participant = DdsParticipant::start(backend, options, range)?;
+        Ok(StartedDds { participant, multicast_interfaces })
     }
 }
 
+struct StartedDds {
+    participant: DdsParticipant,
+    /// The interfaces on which the bus itself may multicast. An empty list stands for all.
+    multicast_interfaces: Vec<IpAddr>,
+}
+
 fn default_name() -> String {
-    let program = std::env::current_exe()
-        .ok()
-        .and_then(|path| Some(path.file_name()?.to_string_lossy().into_owned()))
-        .unwrap_or_else(|| "tidewire".to_owned());
+    let path = std::env::current_exe().unwrap_or_default();
+    let program = path.file_name().map_or("tidewire".into(), |name| name.to_string_lossy());
     format!("{program}-{}", std::process::id())
 }
 
 /// A GUID prefix for a participant without DDS, unique enough on one host.
-fn random_prefix() -> [u8; 12] {
+fn random_prefix() -> Prefix {
     use std::hash::{BuildHasher, RandomState};
     let mut prefix = [0; 12];
     prefix[..4].copy_from_slice(b"TIDE");

@@ -1,4 +1,7 @@
-//! Discovery results: participants, topics, endpoints and incompatible QoS.
+//! What the application sees of discovery: listings of participants and topics, and events.
+//!
+//! A listing merges three sources: the participant's own endpoints, DDS discovery, and shared
+//! memory. Events come from DDS only.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,14 +14,15 @@ use tidewire_transport::dds::{DdsEvent, RemoteEndpoint};
 use tidewire_transport::{EndpointSpec, Prefix};
 
 use super::core::ParticipantCore;
+use crate::support::EndpointRole;
 use crate::{durable, followers, receipts, type_offers};
 
 /// A reader or writer of a topic.
 #[derive(Clone, Debug, PartialEq)]
 pub struct EndpointInfo {
-    /// Its GUID.
+    /// The endpoint's GUID.
     pub guid: Guid,
-    /// Its type name.
+    /// The name of the endpoint's type.
     pub type_name: String,
     /// The hash of its minimal TypeObject (DDS-XTypes 1.3, 7.3.4.2). Only the Cyclone backend has
     /// it, for remote endpoints that announce it.
@@ -29,8 +33,8 @@ pub struct EndpointInfo {
     pub local: bool,
     /// Whether it belongs to this participant.
     pub own: bool,
-    /// Its policies. DDS does not announce history and resource limits, so other participants'
-    /// endpoints show the defaults for those.
+    /// The endpoint's policies. DDS does not announce history and resource limits, so other
+    /// participants' endpoints show the defaults for those.
     pub qos: Qos,
 }
 
@@ -43,18 +47,18 @@ pub struct TopicInfo {
     pub type_name: String,
     /// Whether the type has a key, according to a writer if there is one.
     pub keyed: bool,
-    /// Writers by GUID.
+    /// The writers, sorted by GUID.
     pub writers: Vec<EndpointInfo>,
-    /// Readers by GUID.
+    /// The readers, sorted by GUID.
     pub readers: Vec<EndpointInfo>,
 }
 
 /// A participant in the domain.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ParticipantInfo {
-    /// Its GUID prefix.
+    /// The prefix that the GUIDs of the participant's endpoints share.
     pub prefix: Prefix,
-    /// Its name, or eight hex digits where it has none.
+    /// The participant's name, or eight hex digits where it has none.
     pub name: Arc<str>,
     /// Whether it shares memory with this participant.
     pub local: bool,
@@ -116,7 +120,7 @@ fn is_protocol_topic(topic: &str) -> bool {
         || followers::is_marker(topic)
 }
 
-fn remote(core: &ParticipantCore, endpoint: &RemoteEndpoint) -> EndpointInfo {
+fn dds_endpoint(core: &ParticipantCore, endpoint: &RemoteEndpoint) -> EndpointInfo {
     let prefix = endpoint.guid.prefix();
     EndpointInfo {
         guid: endpoint.guid,
@@ -129,9 +133,10 @@ fn remote(core: &ParticipantCore, endpoint: &RemoteEndpoint) -> EndpointInfo {
     }
 }
 
-/// RustDDS does not announce USER_DATA, so the origin of a writer on this host is taken from shared memory.
-fn remote_writer(core: &ParticipantCore, endpoint: &RemoteEndpoint) -> EndpointInfo {
-    let mut writer = remote(core, endpoint);
+/// RustDDS does not announce USER_DATA, so the origin of a writer on this host is taken from shared
+/// memory.
+fn dds_writer(core: &ParticipantCore, endpoint: &RemoteEndpoint) -> EndpointInfo {
+    let mut writer = dds_endpoint(core, endpoint);
     if writer.local
         && writer.qos.user_data.is_empty()
         && let Some(known) = core.origin(&writer.guid)
@@ -142,7 +147,7 @@ fn remote_writer(core: &ParticipantCore, endpoint: &RemoteEndpoint) -> EndpointI
 }
 
 /// An endpoint discovered through shared memory.
-fn local(core: &ParticipantCore, endpoint: &LocalEndpoint) -> EndpointInfo {
+fn shm_endpoint(core: &ParticipantCore, endpoint: &LocalEndpoint) -> EndpointInfo {
     EndpointInfo {
         guid: endpoint.guid,
         type_name: endpoint.type_name.clone(),
@@ -154,7 +159,7 @@ fn local(core: &ParticipantCore, endpoint: &LocalEndpoint) -> EndpointInfo {
     }
 }
 
-fn own(core: &ParticipantCore, spec: &EndpointSpec, guid: Guid) -> EndpointInfo {
+fn own_endpoint(core: &ParticipantCore, spec: &EndpointSpec, guid: Guid) -> EndpointInfo {
     EndpointInfo {
         guid,
         type_name: spec.type_name.clone(),
@@ -166,66 +171,93 @@ fn own(core: &ParticipantCore, spec: &EndpointSpec, guid: Guid) -> EndpointInfo 
     }
 }
 
-pub(crate) fn topics(core: &ParticipantCore) -> Vec<TopicInfo> {
-    let mut topics: BTreeMap<String, TopicInfo> = BTreeMap::new();
-    let mut put = |name: &str, endpoint: EndpointInfo, writer: bool| {
+/// Groups endpoints by the name of their topic.
+#[derive(Default)]
+struct TopicListing(BTreeMap<String, TopicInfo>);
+
+impl TopicListing {
+    fn add(&mut self, name: &str, role: EndpointRole, endpoint: EndpointInfo) {
         if is_protocol_topic(name) {
             return;
         }
-        let topic = topics.entry(name.to_owned()).or_insert_with(|| TopicInfo {
+        let topic = self.0.entry(name.to_owned()).or_insert_with(|| TopicInfo {
             name: name.to_owned(),
             type_name: endpoint.type_name.clone(),
             keyed: endpoint.guid.is_keyed(),
             writers: Vec::new(),
             readers: Vec::new(),
         });
-        if writer && topic.writers.is_empty() {
-            topic.type_name.clone_from(&endpoint.type_name);
-            topic.keyed = endpoint.guid.is_keyed();
-        }
-        let list = if writer { &mut topic.writers } else { &mut topic.readers };
-        list.push(endpoint);
-    };
-    for writer in core.writers().iter() {
-        put(&writer.spec.topic, own(core, &writer.spec, writer.guid), true);
-    }
-    for reader in core.readers().iter() {
-        put(&reader.spec.topic, own(core, &reader.spec, reader.guid()), false);
-    }
-    // DDS discovery has more detail. Shared memory adds the participants that have no DDS.
-    let mut listed: BTreeSet<Prefix> = BTreeSet::from([core.prefix]);
-    if let Some(dds) = &core.dds {
-        let known = dds.discovered();
-        let others = |endpoint: &&RemoteEndpoint| endpoint.guid.prefix() != core.prefix;
-        listed.extend(known.participants.keys());
-        for writer in known.writers.values().filter(others) {
-            put(&writer.topic, remote_writer(core, writer), true);
-        }
-        for reader in known.readers.values().filter(others) {
-            put(&reader.topic, remote(core, reader), false);
+        match role {
+            EndpointRole::Reader => topic.readers.push(endpoint),
+            EndpointRole::Writer => {
+                // The first writer decides the topic's type, even if a reader came before it.
+                if topic.writers.is_empty() {
+                    topic.type_name.clone_from(&endpoint.type_name);
+                    topic.keyed = endpoint.guid.is_keyed();
+                }
+                topic.writers.push(endpoint);
+            }
         }
     }
-    if let Some(shm) = &core.shm {
-        for endpoint in shm.endpoints().iter().filter(|e| !listed.contains(&e.guid.prefix())) {
-            put(&endpoint.topic, local(core, endpoint), endpoint.writer);
+
+    fn into_sorted(self) -> Vec<TopicInfo> {
+        let mut topics: Vec<TopicInfo> = self.0.into_values().collect();
+        for topic in &mut topics {
+            topic.writers.sort_by_key(|endpoint| endpoint.guid);
+            topic.readers.sort_by_key(|endpoint| endpoint.guid);
         }
+        topics
     }
-    let mut topics: Vec<TopicInfo> = topics.into_values().collect();
-    for topic in &mut topics {
-        topic.writers.sort_by_key(|endpoint| endpoint.guid);
-        topic.readers.sort_by_key(|endpoint| endpoint.guid);
-    }
-    topics
 }
 
+/// Every topic that has an endpoint in the domain, sorted by name.
+pub(crate) fn topics(core: &ParticipantCore) -> Vec<TopicInfo> {
+    let mut listing = TopicListing::default();
+    for writer in core.writers().iter() {
+        let endpoint = own_endpoint(core, &writer.spec, writer.guid);
+        listing.add(&writer.spec.topic, EndpointRole::Writer, endpoint);
+    }
+    for reader in core.readers().iter() {
+        let endpoint = own_endpoint(core, &reader.spec, reader.guid());
+        listing.add(&reader.spec.topic, EndpointRole::Reader, endpoint);
+    }
+    let mut listed_participants = BTreeSet::from([core.prefix]);
+
+    if let Some(dds) = &core.dds {
+        let known = dds.discovered();
+        listed_participants.extend(known.participants.keys());
+        let is_other = |endpoint: &&RemoteEndpoint| endpoint.guid.prefix() != core.prefix;
+        for writer in known.writers.values().filter(is_other) {
+            listing.add(&writer.topic, EndpointRole::Writer, dds_writer(core, writer));
+        }
+        for reader in known.readers.values().filter(is_other) {
+            listing.add(&reader.topic, EndpointRole::Reader, dds_endpoint(core, reader));
+        }
+    }
+
+    // DDS discovery has more detail. Shared memory adds the participants that have no DDS.
+    if let Some(shm) = &core.shm {
+        for endpoint in &shm.endpoints() {
+            if listed_participants.contains(&endpoint.guid.prefix()) {
+                continue;
+            }
+            let role = if endpoint.writer { EndpointRole::Writer } else { EndpointRole::Reader };
+            listing.add(&endpoint.topic, role, shm_endpoint(core, endpoint));
+        }
+    }
+    listing.into_sorted()
+}
+
+/// Every participant in the domain, including this one, sorted by prefix.
 pub(crate) fn participants(core: &ParticipantCore) -> Vec<ParticipantInfo> {
-    let vendors: BTreeMap<Prefix, [u8; 2]> = core
-        .dds
-        .as_ref()
-        .map(|dds| {
-            dds.with_discovered(|k| k.participants.values().map(|p| (p.prefix, p.vendor)).collect())
-        })
-        .unwrap_or_default();
+    let mut vendors = BTreeMap::new();
+    if let Some(dds) = &core.dds {
+        dds.with_discovered(|known| {
+            for participant in known.participants.values() {
+                vendors.insert(participant.prefix, participant.vendor);
+            }
+        });
+    }
     let mut prefixes: BTreeSet<Prefix> = vendors.keys().copied().collect();
     prefixes.insert(core.prefix);
     if let Some(shm) = &core.shm {
@@ -233,11 +265,15 @@ pub(crate) fn participants(core: &ParticipantCore) -> Vec<ParticipantInfo> {
     }
     prefixes
         .into_iter()
-        .map(|prefix| participant(core, prefix, vendors.get(&prefix).copied()))
+        .map(|prefix| participant_info(core, prefix, vendors.get(&prefix).copied()))
         .collect()
 }
 
-fn participant(core: &ParticipantCore, prefix: Prefix, vendor: Option<[u8; 2]>) -> ParticipantInfo {
+fn participant_info(
+    core: &ParticipantCore,
+    prefix: Prefix,
+    vendor: Option<[u8; 2]>,
+) -> ParticipantInfo {
     ParticipantInfo {
         prefix,
         name: core.participant_name(&prefix),
@@ -247,27 +283,24 @@ fn participant(core: &ParticipantCore, prefix: Prefix, vendor: Option<[u8; 2]>) 
     }
 }
 
-/// Converts a backend event. `None` for events about this participant itself.
+/// Converts a backend event for the application. Returns `None` if it is not to be reported.
 pub(crate) fn to_event(core: &ParticipantCore, event: &DdsEvent) -> Option<Event> {
-    let ours = |prefix: Prefix| prefix == core.prefix;
+    if is_hidden(core, event) {
+        return None;
+    }
     Some(match event {
-        DdsEvent::ParticipantFound(p) if ours(p.prefix) => return None,
-        DdsEvent::WriterFound(e) | DdsEvent::ReaderFound(e) if ours(e.guid.prefix()) => {
-            return None;
-        }
-        DdsEvent::WriterFound(e) | DdsEvent::ReaderFound(e) if is_protocol_topic(&e.topic) => {
-            return None;
-        }
-        DdsEvent::ParticipantFound(p) => {
-            Event::ParticipantFound(participant(core, p.prefix, Some(p.vendor)))
+        DdsEvent::ParticipantFound(found) => {
+            Event::ParticipantFound(participant_info(core, found.prefix, Some(found.vendor)))
         }
         DdsEvent::ParticipantLost(prefix) => Event::ParticipantLost(*prefix),
-        DdsEvent::WriterFound(endpoint) => {
-            Event::WriterFound { topic: endpoint.topic.clone(), writer: remote(core, endpoint) }
-        }
-        DdsEvent::ReaderFound(endpoint) => {
-            Event::ReaderFound { topic: endpoint.topic.clone(), reader: remote(core, endpoint) }
-        }
+        DdsEvent::WriterFound(endpoint) => Event::WriterFound {
+            topic: endpoint.topic.clone(),
+            writer: dds_endpoint(core, endpoint),
+        },
+        DdsEvent::ReaderFound(endpoint) => Event::ReaderFound {
+            topic: endpoint.topic.clone(),
+            reader: dds_endpoint(core, endpoint),
+        },
         DdsEvent::EndpointLost(guid) => Event::EndpointLost(*guid),
         DdsEvent::Unmatched { .. } | DdsEvent::Status { .. } => return None,
         DdsEvent::Matched { local, remote } => Event::Matched { local: *local, remote: *remote },
@@ -278,4 +311,15 @@ pub(crate) fn to_event(core: &ParticipantCore, event: &DdsEvent) -> Option<Event
             requested: requested.clone(),
         },
     })
+}
+
+/// Whether the event announces this participant, one of its endpoints, or one of a protocol topic.
+fn is_hidden(core: &ParticipantCore, event: &DdsEvent) -> bool {
+    match event {
+        DdsEvent::ParticipantFound(found) => found.prefix == core.prefix,
+        DdsEvent::WriterFound(endpoint) | DdsEvent::ReaderFound(endpoint) => {
+            endpoint.guid.prefix() == core.prefix || is_protocol_topic(&endpoint.topic)
+        }
+        _ => false,
+    }
 }

@@ -17,20 +17,16 @@ use super::interfaces;
 const MULTICAST_GROUP: Ipv4Addr = Ipv4Addr::new(239, 255, 0, 1);
 /// How many participants of a domain on one host have well-known ports.
 const MAX_PARTICIPANTS: u32 = 120;
+/// Each participant has one port for discovery, and the next for data.
+const PORTS_PER_PARTICIPANT: u32 = 2;
 /// The datagram may be lost, and a duplicate is harmless.
 const SEND_COUNT: usize = 2;
 
-/// Disposes the participant `dead` of `domain` by multicast on `chosen` interfaces, on all if empty.
+/// Disposes the participant `dead` of `domain` by multicast on `chosen` interfaces, on all if
+/// empty.
 pub(crate) fn send(domain: u16, chosen: &[IpAddr], dead: &Prefix) {
     let message = rtps::participant_dispose(dead);
-    let all;
-    let interfaces = match chosen {
-        [] => {
-            all = interfaces::all();
-            &all
-        }
-        some => some,
-    };
+    let interfaces = if chosen.is_empty() { &interfaces::all() } else { chosen };
     for interface in interfaces {
         let IpAddr::V4(interface) = interface else { continue };
         if let Err(error) = multicast(*interface, domain, &message) {
@@ -45,7 +41,8 @@ pub(crate) fn send_to_local_ports(domain: u16, dead: &Prefix) -> io::Result<()> 
     let message = rtps::participant_dispose(dead);
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
     let first = rtps::first_port(domain) + u32::from(rtps::UNICAST_OFFSET);
-    let ports = (0..MAX_PARTICIPANTS).map(|participant| first + 2 * participant);
+    let ports =
+        (0..MAX_PARTICIPANTS).map(|participant| first + PORTS_PER_PARTICIPANT * participant);
     for port in ports.map_while(|port| u16::try_from(port).ok()) {
         // Most of these ports are closed, which may make a later send fail.
         let _ = socket.send_to(&message, (Ipv4Addr::LOCALHOST, port));
@@ -57,9 +54,11 @@ fn multicast(interface: Ipv4Addr, domain: u16, message: &[u8]) -> io::Result<()>
     let socket = UdpSocket::bind((interface, 0))?;
     rustix::net::sockopt::set_ip_multicast_if(&socket, &interface)?;
     socket.set_multicast_loop_v4(true)?;
-    let to = SocketAddrV4::new(
-        MULTICAST_GROUP,
-        u16::try_from(rtps::first_port(domain)).map_err(io::Error::other)?,
-    );
-    (0..SEND_COUNT).try_for_each(|_| socket.send_to(message, to).map(drop))
+
+    let port = u16::try_from(rtps::first_port(domain)).map_err(io::Error::other)?;
+    let group = SocketAddrV4::new(MULTICAST_GROUP, port);
+    for _ in 0..SEND_COUNT {
+        socket.send_to(message, group)?;
+    }
+    Ok(())
 }

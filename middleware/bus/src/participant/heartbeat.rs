@@ -1,4 +1,7 @@
-//! The heartbeat thread: asserts this participant (LIVELINESS, DDS 1.4, 2.2.3.11) and detects expired leases.
+//! The heartbeat thread, which keeps up LIVELINESS (DDS 1.4, 2.2.3.11) for a participant's writers.
+//!
+//! Each beat asserts the AUTOMATIC writers in shared memory, checks every writer's lease, and
+//! passes MANUAL_BY_PARTICIPANT assertions on to DDS. All times are from [`monotonic_ns`].
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
@@ -12,33 +15,38 @@ use super::core::ParticipantCore;
 use crate::error::BusError;
 use crate::liveliness::Lease;
 
+/// This gives four beats within the shortest lease that a writer may have.
 const HEARTBEAT_PERIOD: Duration = Duration::from_millis(5);
 
-/// Times are from [`monotonic_ns`].
+/// Assertions that writes imply go over DDS at most this often within the shortest lease.
+const MAX_DDS_ASSERTIONS_PER_LEASE: u64 = 20;
+
 #[derive(Default)]
 pub(crate) struct Heartbeat {
     started: OnceLock<()>,
-    /// The leases of this participant's writers. Not the writers, since dropping one last may block.
+    /// The leases of this participant's writers. The thread does not hold the writers themselves,
+    /// because dropping the last reference to one may block.
     leases: Mutex<Vec<Weak<Lease>>>,
-    beat: AtomicU64,
-    /// When the application last asserted MANUAL_BY_PARTICIPANT liveliness, and when that was last
-    /// sent over DDS.
-    asserted: AtomicU64,
-    sent: AtomicU64,
+    last_beat: AtomicU64,
+    /// When the application last asserted MANUAL_BY_PARTICIPANT liveliness.
+    last_asserted: AtomicU64,
+    /// The time of the last such assertion that was sent over DDS.
+    last_sent: AtomicU64,
 }
 
 impl ParticipantCore {
     /// Asserts the MANUAL_BY_PARTICIPANT writers on this host.
     pub fn assert_liveliness(&self, now: u64) {
-        self.heartbeat.asserted.fetch_max(now, Ordering::Relaxed);
+        self.heartbeat.last_asserted.fetch_max(now, Ordering::Relaxed);
         if let Some(shm) = &self.shm {
             shm.assert_alive(now);
         }
     }
 
-    /// Asserts them over DDS: directly for an explicit assertion, otherwise from the heartbeat thread.
+    /// Asserts the MANUAL_BY_PARTICIPANT writers over DDS. An explicit assertion calls this at
+    /// once, and the heartbeat thread does so for writes.
     pub fn assert_over_dds(&self, now: u64) {
-        self.heartbeat.sent.store(now, Ordering::Relaxed);
+        self.heartbeat.last_sent.store(now, Ordering::Relaxed);
         if let Some(dds) = &self.dds {
             dds.assert_liveliness();
         }
@@ -48,34 +56,42 @@ impl ParticipantCore {
     /// others busy.
     pub fn start_heartbeat(self: &Arc<Self>, lease: &Arc<Lease>) -> Result<(), BusError> {
         self.heartbeat.leases.lock().push(Arc::downgrade(lease));
-        self.spawn_periodic(HEARTBEAT_PERIOD, "tidewire-pulse", &self.heartbeat.started, |core| {
-            let now = monotonic_ns();
-            let beat = core.heartbeat.beat.swap(now, Ordering::Relaxed);
-            if let Some(shm) = &core.shm {
-                shm.beat(now);
+        self.spawn_periodic(HEARTBEAT_PERIOD, "tidewire-pulse", &self.heartbeat.started, Self::beat)
+    }
+
+    fn beat(&self) {
+        let heartbeat = &self.heartbeat;
+        let now = monotonic_ns();
+        let previous_beat = heartbeat.last_beat.swap(now, Ordering::Relaxed);
+        if let Some(shm) = &self.shm {
+            shm.beat(now);
+        }
+
+        let last_asserted = heartbeat.last_asserted.load(Ordering::Relaxed);
+        let mut any_lost = false;
+        let mut shortest_lease = u64::MAX;
+        let mut leases = heartbeat.leases.lock();
+        leases.retain(|lease| lease.strong_count() > 0);
+        for lease in leases.iter().filter_map(Weak::upgrade) {
+            any_lost |= match lease.kind {
+                // Such a writer is lost if this thread did not run for a whole lease.
+                LivelinessKind::Automatic => lease.check(previous_beat, now),
+                _ => lease.check(last_asserted, now),
+            };
+            if lease.kind == LivelinessKind::ManualByParticipant {
+                shortest_lease = shortest_lease.min(lease.nanos);
             }
-            let asserted = core.heartbeat.asserted.load(Ordering::Relaxed);
-            let (mut lost, mut shortest) = (false, u64::MAX);
-            core.heartbeat.leases.lock().retain(|lease| {
-                let Some(lease) = lease.upgrade() else { return false };
-                lost |= match lease.kind {
-                    // Lost if this thread did not run for a whole lease, and regained now that it runs.
-                    LivelinessKind::Automatic => lease.check(beat, now),
-                    _ => lease.check(asserted, now),
-                };
-                if lease.kind == LivelinessKind::ManualByParticipant {
-                    shortest = shortest.min(lease.nanos);
-                }
-                true
-            });
-            // Writes to local readers also assert the writers that remote readers match.
-            if asserted > core.heartbeat.sent.load(Ordering::Relaxed).saturating_add(shortest / 20)
-            {
-                core.assert_over_dds(asserted);
-            }
-            if lost {
-                core.wakeups.wake();
-            }
-        })
+        }
+        drop(leases);
+
+        // Writes to local readers also assert the writers that remote readers match.
+        let min_interval = shortest_lease / MAX_DDS_ASSERTIONS_PER_LEASE;
+        let last_sent = heartbeat.last_sent.load(Ordering::Relaxed);
+        if last_asserted > last_sent.saturating_add(min_interval) {
+            self.assert_over_dds(last_asserted);
+        }
+        if any_lost {
+            self.wakeups.wake();
+        }
     }
 }

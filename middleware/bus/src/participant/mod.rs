@@ -17,24 +17,25 @@ mod builder;
 mod core;
 mod discovery;
 mod dispose;
+mod events;
 mod heartbeat;
 mod interfaces;
 mod points;
 mod refusals;
 mod thread_refs;
+mod threads;
 mod types;
 mod wake;
 
 use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crossbeam_channel::Receiver;
 use tidewire_filter::Filter;
 use tidewire_idl::{Guid, TypeHandle, TypeSupport};
 use tidewire_qos::Qos;
 use tidewire_shm::Segment;
-use tidewire_transport::Waiting;
-use tidewire_transport::{EndpointSpec, Prefix};
+use tidewire_transport::{EndpointSpec, Prefix, Waiting};
 
 pub use builder::{Builder, Transports};
 pub(crate) use core::{OwnEndpoint, OwnWriter, ParticipantCore};
@@ -70,12 +71,12 @@ impl RawTopic {
 /// the last endpoint are dropped.
 #[derive(Clone)]
 pub struct Participant {
-    // Dropped before `_shutdown`, which waits for the remaining references.
+    // This field is dropped before `_shutdown`, which waits for the remaining references.
     pub(crate) core: Arc<ParticipantCore>,
     _shutdown: ShutdownGuard,
 }
 
-/// Its drop waits until no background thread holds the participant.
+/// Dropping this waits until no background thread holds the participant.
 #[derive(Clone)]
 struct ShutdownGuard {
     core: Weak<ParticipantCore>,
@@ -84,7 +85,7 @@ struct ShutdownGuard {
 
 impl Drop for ShutdownGuard {
     fn drop(&mut self) {
-        if !self.thread_refs.wait(&self.core) {
+        if !self.thread_refs.wait_for_release(&self.core) {
             tracing::warn!(
                 "a thread still holds the participant: if the program exits now, its files are left behind"
             );
@@ -94,12 +95,13 @@ impl Drop for ShutdownGuard {
 
 impl Participant {
     pub(crate) fn new(core: Arc<ParticipantCore>) -> Self {
-        let leaving =
+        let shutdown =
             ShutdownGuard { core: Arc::downgrade(&core), thread_refs: core.thread_refs.clone() };
-        Self { core, _shutdown: leaving }
+        Self { core, _shutdown: shutdown }
     }
 
-    /// The defaults are the domain in `TIDEWIRE_DOMAIN` or else 0, both transports, and multicast discovery on all interfaces.
+    /// Starts to configure a participant. The defaults are the domain in `TIDEWIRE_DOMAIN` or else
+    /// 0, both transports, and multicast discovery on all interfaces.
     pub fn builder() -> Builder {
         Builder::default()
     }
@@ -213,22 +215,23 @@ impl Participant {
         GuardCondition::new(&self.core)
     }
 
-    /// Waits until `topic` is discovered and returns its description, for a reader that knows only the name.
+    /// Waits until `topic` is discovered and returns its description, for a reader that knows only
+    /// the name.
     ///
     /// # Errors
     /// [`BusError::NobodyThere`] after `timeout`.
     pub fn find_topic(&self, topic: &str, timeout: Duration) -> Result<RawTopic, BusError> {
-        let deadline = std::time::Instant::now() + timeout;
+        let deadline = Instant::now() + timeout;
         loop {
             let epoch = self.epoch();
-            if let Some(found) = self.topics().into_iter().find(|t| t.name == topic) {
+            if let Some(found) = self.topics().into_iter().find(|info| info.name == topic) {
                 return Ok(RawTopic::new(found.name, found.type_name, found.keyed));
             }
-            let left = deadline.saturating_duration_since(std::time::Instant::now());
-            if left.is_zero() {
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            if remaining.is_zero() {
                 return Err(self.core.not_found_error("writer or reader", topic, timeout));
             }
-            self.wait_since(epoch, left);
+            self.wait_since(epoch, remaining);
         }
     }
 
@@ -251,8 +254,8 @@ impl Participant {
         self.core.assert_over_dds(now);
     }
 
-    /// Whether types are read from DDS discovery, which depends on the backend. Those of Tidewire's writers
-    /// on this host are known either way.
+    /// Whether types are read from DDS discovery, which depends on the backend. Those of Tidewire's
+    /// writers on this host are known either way.
     pub fn reads_types(&self) -> bool {
         self.core.dds.as_ref().is_some_and(crate::backend::DdsParticipant::reads_types)
     }
@@ -299,10 +302,11 @@ impl Participant {
     /// one loop per thread: take from all readers until they are empty, then wait. A sample that
     /// arrives between the two steps ends the wait at once.
     pub fn wait(&self, timeout: Duration) -> bool {
-        self.core.wakeups.wait(|seen| self.wait_since(seen, timeout))
+        self.core.wakeups.wait_since_last_call(|seen| self.wait_since(seen, timeout))
     }
 
-    /// Counts arrivals and discoveries; wraps. For [`wait_since`](Self::wait_since).
+    /// A wrapping count of arrivals and discoveries. Read it before taking samples, and pass it to
+    /// [`wait_since`](Self::wait_since), so that nothing in between is missed.
     pub fn epoch(&self) -> u32 {
         self.core.wakeups.epoch()
     }
@@ -318,7 +322,7 @@ impl Participant {
                 self.core.wait_since(epoch, timeout - pause)
             }
             Waiting::Spin => {
-                let begun = std::time::Instant::now();
+                let begun = Instant::now();
                 while self.epoch() == epoch && begun.elapsed() < timeout {
                     std::hint::spin_loop();
                 }
@@ -327,7 +331,8 @@ impl Participant {
         }
     }
 
-    /// The participant's name. It is the collection point of its samples, unless their type names another.
+    /// The participant's name. It is the collection point of its samples, unless their type names
+    /// another.
     pub fn name(&self) -> &str {
         &self.core.name
     }
@@ -342,15 +347,19 @@ impl Participant {
         self.core.prefix
     }
 
-    /// Saves the work of passing samples from this participant's writers to its own readers in shared memory. They may still get them
-    /// if there is no shared memory. Call it before there are any endpoints.
+    /// Saves the work of passing samples from this participant's writers to its own readers in
+    /// shared memory. They may still get them if there is no shared memory. Call it before there
+    /// are any endpoints.
     #[doc(hidden)]
     pub fn ignore_own_writers(&self) {
-        self.core.shm.iter().for_each(|shm| shm.ignore_own_writers());
+        if let Some(shm) = &self.core.shm {
+            shm.ignore_own_writers();
+        }
     }
 
-    /// Announces to the domain that another participant was killed. Otherwise its RELIABLE readers block
-    /// writers on other hosts until its lease expires. A participant that is in fact alive is rediscovered.
+    /// Announces to the domain that another participant was killed. Otherwise its RELIABLE readers
+    /// block writers on other hosts until its lease expires. A participant that is in fact alive is
+    /// rediscovered.
     pub fn declare_dead(&self, other: &Prefix) {
         dispose::send(self.core.domain, &self.core.interfaces, other);
         if let Err(error) = dispose::send_to_local_ports(self.core.domain, other) {

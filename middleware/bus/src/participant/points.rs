@@ -1,4 +1,8 @@
-//! Collection points: the origin that a writer announces, or else the name of its participant.
+//! Finds the collection point of a sample: the machine, robot or gateway that it comes from.
+//!
+//! That is the name of the writer's participant, unless the writer is a bridge's proxy and
+//! announces the [`Origin`] that it stands for. Every sample needs its point, so there are two
+//! caches before discovery: a [`PointCache`] per participant, and a [`LastPoint`] per reader.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -11,22 +15,82 @@ use tidewire_shm::ShmDomain;
 use tidewire_text::hex;
 use tidewire_transport::Prefix;
 
+use super::core::ParticipantCore;
 use crate::backend::DdsParticipant;
-use crate::origin::Origin;
+use crate::origin::{BRIDGE_PREFIX, Origin};
 
 /// How long the fallback name is cached. A participant's first messages may arrive before its name.
 const FALLBACK_NAME_TTL: Duration = Duration::from_millis(100);
 
-/// Beyond this many writers the cached origins are dropped. Those of living writers are then looked up again.
+/// Beyond this many writers the cached origins are dropped. Those of living writers are then looked
+/// up again.
 const MAX_CACHED_WRITERS: usize = 1 << 16;
+
+/// How long a sample waits for the discovery of its writer, if that is a bridge's. Cyclone DDS may
+/// match a writer before it reports it.
+const ORIGIN_TIMEOUT: Duration = Duration::from_millis(50);
+
+const ORIGIN_POLL_PERIOD: Duration = Duration::from_millis(1);
+
+impl ParticipantCore {
+    pub fn participant_name(&self, prefix: &Prefix) -> Arc<str> {
+        self.points.participant_name(prefix, self.shm.as_ref(), self.dds.as_ref())
+    }
+
+    /// The collection point of a writer's samples.
+    pub fn point_of(&self, writer: &Guid) -> Arc<str> {
+        let origin = self.origin(writer);
+        if origin.is_none() {
+            self.points.assume_no_origin(writer);
+        }
+        let announced_point = origin.and_then(|known| known.point);
+        announced_point.unwrap_or_else(|| self.participant_name(&writer.prefix()))
+    }
+
+    pub fn origin(&self, writer: &Guid) -> Option<KnownOrigin> {
+        self.points.origin(writer, || self.discover_origins(writer))
+    }
+
+    /// Asks discovery for the origin of `writer`. Shared memory returns those of all its writers.
+    fn discover_origins(&self, writer: &Guid) -> Vec<(Guid, Option<Origin>)> {
+        let prefix = writer.prefix();
+        // This participant's proxy writers enter the cache when they are created.
+        if prefix == self.prefix {
+            return Vec::new();
+        }
+        if let Some(shm) = &self.shm
+            && shm.is_local(&prefix)
+        {
+            let writers = shm.endpoints().into_iter().filter(|endpoint| endpoint.writer);
+            return writers.map(|writer| (writer.guid, Origin::of(&writer.qos))).collect();
+        }
+
+        let Some(dds) = &self.dds else { return Vec::new() };
+        let is_bridge = self.participant_name(&prefix).starts_with(BRIDGE_PREFIX);
+        let begun = Instant::now();
+        loop {
+            let discovered = dds.with_discovered(|known| {
+                known.writers.get(writer).map(|endpoint| Origin::of(&endpoint.qos))
+            });
+            if let Some(origin) = discovered {
+                return vec![(*writer, origin)];
+            }
+            if !is_bridge || begun.elapsed() > ORIGIN_TIMEOUT {
+                return Vec::new();
+            }
+            std::thread::sleep(ORIGIN_POLL_PERIOD);
+        }
+    }
+}
 
 /// Names by prefix and origins by writer, looked up once each.
 #[derive(Default)]
 pub(crate) struct PointCache {
     names: RwLock<HashMap<Prefix, CachedName>>,
-    /// A writer without an origin has `None`. Entries outlive their writers, whose samples may still be queued.
+    /// A writer without an origin has `None`. Entries outlive their writers, whose samples may
+    /// still be queued.
     origins: RwLock<HashMap<Guid, Option<KnownOrigin>>>,
-    /// Counts invalidations.
+    /// This grows when a name or an origin may have changed, which invalidates each [`LastPoint`].
     version: AtomicU64,
 }
 
@@ -44,22 +108,28 @@ impl From<Origin> for KnownOrigin {
     }
 }
 
-/// A cached name. A fallback name expires at `until`.
+/// A name that discovery has provided, or a fallback. Only a fallback expires.
 #[derive(Clone)]
 struct CachedName {
     name: Arc<str>,
-    until: Option<Instant>,
+    expires: Option<Instant>,
 }
 
 impl CachedName {
     fn is_valid(&self) -> bool {
-        self.until.is_none_or(|until| Instant::now() < until)
+        self.expires.is_none_or(|expires| Instant::now() < expires)
     }
 }
 
-/// Caches the last name, because samples arrive in runs.
+/// The point of the last sample's writer. Samples arrive in runs, so this saves most look-ups.
 #[derive(Default)]
-pub(crate) struct LastPoint(Option<(Guid, u64, CachedName)>);
+pub(crate) struct LastPoint(Option<WriterPoint>);
+
+struct WriterPoint {
+    writer: Guid,
+    cache_version: u64,
+    point: CachedName,
+}
 
 impl LastPoint {
     /// The point of a writer. It calls `look_up` only on a cache miss.
@@ -70,23 +140,26 @@ impl LastPoint {
         look_up: impl FnOnce() -> Arc<str>,
     ) -> Arc<str> {
         let version = points.version.load(Ordering::Acquire);
-        match &self.0 {
-            Some((last, at, known)) if last == writer && *at == version && known.is_valid() => {
-                known.name.clone()
-            }
-            _ => {
-                let name = look_up();
-                let until = points.names.read().get(&writer.prefix()).and_then(|known| known.until);
-                self.0 = Some((*writer, version, CachedName { name: name.clone(), until }));
-                name
-            }
+        if let Some(last) = &self.0
+            && last.writer == *writer
+            && last.cache_version == version
+            && last.point.is_valid()
+        {
+            return last.point.name.clone();
         }
+
+        let name = look_up();
+        // A fallback name expires here when it does in the participant's cache.
+        let expires = points.names.read().get(&writer.prefix()).and_then(|known| known.expires);
+        let point = CachedName { name: name.clone(), expires };
+        self.0 = Some(WriterPoint { writer: *writer, cache_version: version, point });
+        name
     }
 }
 
 impl PointCache {
     pub fn set_name(&self, prefix: Prefix, name: Arc<str>) {
-        self.names.write().insert(prefix, CachedName { name, until: None });
+        self.names.write().insert(prefix, CachedName { name, expires: None });
     }
 
     pub fn forget_name(&self, prefix: &Prefix) {
@@ -99,7 +172,8 @@ impl PointCache {
         self.version.fetch_add(1, Ordering::Release);
     }
 
-    /// The origin of a writer. On a cache miss, `look_up` returns those of this writer and of any others that it came across.
+    /// The origin of a writer. On a cache miss, `look_up` returns those of this writer and of any
+    /// others that it came across.
     pub fn origin(
         &self,
         writer: &Guid,
@@ -133,24 +207,34 @@ impl PointCache {
         shm: Option<&ShmDomain>,
         dds: Option<&DdsParticipant>,
     ) -> Arc<str> {
-        // DDS may find a participant of this host before shared memory does.
-        let is_named_now = || shm.is_some_and(|shm| shm.name_of(prefix).is_some());
-        let known = self.names.read().get(prefix).filter(|known| known.is_valid()).cloned();
-        if let Some(known) = known.filter(|known| known.until.is_none() || !is_named_now()) {
-            return known.name;
+        let name_in_shm = || shm?.name_of(prefix);
+        let name_in_dds =
+            || dds?.with_discovered(|known| known.participants.get(prefix)?.name.clone());
+
+        let cached = self.names.read().get(prefix).filter(|cached| cached.is_valid()).cloned();
+        if let Some(cached) = cached {
+            // DDS may find a participant of this host before shared memory does. Its fallback
+            // name is replaced as soon as shared memory has the real one.
+            let is_outdated = cached.expires.is_some() && name_in_shm().is_some();
+            if !is_outdated {
+                return cached.name;
+            }
         }
-        let name = shm
-            .and_then(|shm| shm.name_of(prefix))
-            .or_else(|| dds?.with_discovered(|known| known.participants.get(prefix)?.name.clone()));
-        let until = name.is_none().then(|| Instant::now() + FALLBACK_NAME_TTL);
-        let name = name.unwrap_or_else(|| unnamed(prefix));
-        self.names.write().insert(*prefix, CachedName { name: name.clone(), until });
-        name
+
+        let entry = match name_in_shm().or_else(name_in_dds) {
+            Some(name) => CachedName { name, expires: None },
+            None => CachedName {
+                expires: Some(Instant::now() + FALLBACK_NAME_TTL),
+                name: fallback_name(prefix),
+            },
+        };
+        self.names.write().insert(*prefix, entry.clone());
+        entry.name
     }
 }
 
 /// Vendors put their random bits into different places; the middle four bytes have some in all.
-fn unnamed(prefix: &Prefix) -> Arc<str> {
+fn fallback_name(prefix: &Prefix) -> Arc<str> {
     hex(&prefix[4..8]).into()
 }
 

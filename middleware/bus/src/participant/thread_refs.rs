@@ -3,6 +3,9 @@
 //! If a background thread dropped the last reference, the participant would shut down on that
 //! thread. A program that exits meanwhile would leave its shared-memory files behind until another
 //! participant joins. So dropping a participant waits for these threads.
+//!
+//! Such a thread keeps only weak references, and upgrades them through [`ThreadRefs`], which counts
+//! them. Strong references beyond those counts are the application's.
 
 use std::any::Any;
 use std::ops::Deref;
@@ -14,30 +17,58 @@ use tidewire_transport::dds::Waiters;
 
 use super::core::ParticipantCore;
 
-/// Far longer than a background thread holds a reference.
+/// How long a drop waits at most. That is far longer than a background thread holds a reference.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
 pub(crate) struct ThreadRefs {
-    counts: Mutex<Counts>,
+    counts: Mutex<HeldReferences>,
     changed: Condvar,
 }
 
 #[derive(Default)]
-struct Counts {
+struct HeldReferences {
+    /// The number of [`ThreadGuard`]s.
     threads: usize,
-    /// The endpoints that they hold, which also keep the participant alive, with a count each.
-    endpoints: Vec<(Weak<dyn Any + Send + Sync>, usize)>,
+    /// The endpoints that threads hold. Each has one reference to the participant.
+    endpoints: Vec<HeldEndpoint>,
 }
 
-impl Counts {
+/// A reader or a writer. Only its identity and its reference count matter.
+type AnyEndpoint = Weak<dyn Any + Send + Sync>;
+
+struct HeldEndpoint {
+    endpoint: AnyEndpoint,
+    /// How many [`EndpointRefs`] contain the endpoint.
+    holders: usize,
+}
+
+impl HeldReferences {
+    /// Whether the participant would stay alive if all background threads let go of it.
     fn is_kept_by_others(&self, core: &Weak<ParticipantCore>) -> bool {
-        let alone = |(endpoint, times): &&(Weak<_>, usize)| endpoint.strong_count() <= *times;
-        core.strong_count() > self.threads + self.endpoints.iter().filter(alone).count()
+        let references = core.strong_count();
+        let kept_only_by_threads =
+            self.endpoints.iter().filter(|held| held.endpoint.strong_count() <= held.holders);
+        references > self.threads + kept_only_by_threads.count()
     }
 
-    fn position(&mut self, endpoint: &Weak<dyn Any + Send + Sync>) -> Option<usize> {
-        self.endpoints.iter().position(|(other, _)| other.ptr_eq(endpoint))
+    fn add_holder(&mut self, endpoint: AnyEndpoint) {
+        match self.position(&endpoint) {
+            Some(position) => self.endpoints[position].holders += 1,
+            None => self.endpoints.push(HeldEndpoint { endpoint, holders: 1 }),
+        }
+    }
+
+    fn remove_holder(&mut self, endpoint: &AnyEndpoint) {
+        let Some(position) = self.position(endpoint) else { return };
+        self.endpoints[position].holders -= 1;
+        if self.endpoints[position].holders == 0 {
+            self.endpoints.swap_remove(position);
+        }
+    }
+
+    fn position(&self, endpoint: &AnyEndpoint) -> Option<usize> {
+        self.endpoints.iter().position(|held| held.endpoint.ptr_eq(endpoint))
     }
 }
 
@@ -45,16 +76,19 @@ impl ThreadRefs {
     /// Upgrades `core` for a background thread.
     pub fn borrow(self: &Arc<Self>, core: &Weak<ParticipantCore>) -> Option<ParticipantRef> {
         // Count first, so that a concurrent drop waits.
-        let hold = self.hold();
-        core.upgrade().map(|core| ParticipantRef { core, _hold: hold })
+        let guard = self.hold();
+        core.upgrade().map(|core| ParticipantRef { core, _guard: guard })
     }
 
+    /// Runs `work` on the participant. Returns false if that is gone.
     pub fn with(
         self: &Arc<Self>,
         core: &Weak<ParticipantCore>,
         work: impl FnOnce(&ParticipantCore),
     ) -> bool {
-        self.borrow(core).map(|core| work(&core)).is_some()
+        let Some(core) = self.borrow(core) else { return false };
+        work(&core);
+        true
     }
 
     /// Counts the calling thread until the guard is dropped.
@@ -64,26 +98,24 @@ impl ThreadRefs {
     }
 
     /// Upgrades `endpoints` for a background thread. Each is counted before it is returned.
-    pub fn keep<T: Any + Send + Sync>(
+    pub fn borrow_endpoints<T: Any + Send + Sync>(
         self: &Arc<Self>,
         endpoints: impl Iterator<Item = Weak<T>>,
     ) -> EndpointRefs<T> {
         let mut counts = self.counts.lock();
-        let keep = |weak: Weak<T>| {
-            let endpoint = weak.upgrade()?;
-            let weak: Weak<dyn Any + Send + Sync> = weak;
-            match counts.position(&weak) {
-                Some(position) => counts.endpoints[position].1 += 1,
-                None => counts.endpoints.push((weak, 1)),
+        let mut upgraded = Vec::new();
+        for weak in endpoints {
+            if let Some(endpoint) = weak.upgrade() {
+                counts.add_holder(weak);
+                upgraded.push(endpoint);
             }
-            Some(endpoint)
-        };
-        EndpointRefs { endpoints: endpoints.filter_map(keep).collect(), thread_refs: self.clone() }
+        }
+        EndpointRefs { endpoints: upgraded, thread_refs: self.clone() }
     }
 
     /// Waits until no background thread holds the participant, unless other references keep it
     /// alive anyway. Returns false on timeout.
-    pub fn wait(&self, core: &Weak<ParticipantCore>) -> bool {
+    pub fn wait_for_release(&self, core: &Weak<ParticipantCore>) -> bool {
         let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
         let mut counts = self.counts.lock();
         while counts.threads > 0 && !counts.is_kept_by_others(core) {
@@ -95,11 +127,12 @@ impl ThreadRefs {
     }
 }
 
-/// A counted reference: the participant shuts down before the program exits, even if this is the last one.
+/// A counted reference: the participant shuts down before the program exits, even if this is the
+/// last one.
 pub(crate) struct ParticipantRef {
-    // Dropped before the guard, whose drop signals the release.
+    // This field is dropped before the guard, whose drop signals the release.
     core: Arc<ParticipantCore>,
-    _hold: ThreadGuard,
+    _guard: ThreadGuard,
 }
 
 impl Deref for ParticipantRef {
@@ -122,6 +155,7 @@ impl Waiters for WaiterNotifier {
     }
 }
 
+/// Counts a thread as holding the participant, until it is dropped.
 pub(crate) struct ThreadGuard(Arc<ThreadRefs>);
 
 impl Drop for ThreadGuard {
@@ -148,16 +182,10 @@ impl<T: Any + Send + Sync> Deref for EndpointRefs<T> {
 impl<T: Any + Send + Sync> Drop for EndpointRefs<T> {
     fn drop(&mut self) {
         for endpoint in self.endpoints.drain(..) {
-            let weak: Weak<dyn Any + Send + Sync> = Arc::<T>::downgrade(&endpoint);
+            let weak: AnyEndpoint = Arc::<T>::downgrade(&endpoint);
             // This may be the last reference, so it stays counted until it is dropped.
             drop(endpoint);
-            let mut counts = self.thread_refs.counts.lock();
-            if let Some(position) = counts.position(&weak) {
-                counts.endpoints[position].1 -= 1;
-                if counts.endpoints[position].1 == 0 {
-                    counts.endpoints.swap_remove(position);
-                }
-            }
+            self.thread_refs.counts.lock().remove_holder(&weak);
         }
         self.thread_refs.changed.notify_all();
     }
@@ -235,12 +263,12 @@ mod tests {
             })
         });
         there.recv().unwrap();
-        assert!(thread_refs.wait(&weak), "we keep it");
+        assert!(thread_refs.wait_for_release(&weak), "we keep it");
         drop(core);
-        assert!(!thread_refs.wait(&weak), "the thread alone does");
+        assert!(!thread_refs.wait_for_release(&weak), "the thread alone does");
         drop(end);
         assert!(thread.join().unwrap());
-        assert!(thread_refs.wait(&weak));
+        assert!(thread_refs.wait_for_release(&weak));
     }
 
     #[test]

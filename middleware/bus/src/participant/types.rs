@@ -1,4 +1,8 @@
-//! The types that other participants announce: on this host through shared memory, else through DDS-XTypes.
+//! Finds the type of a topic from what other participants announce, so that no IDL is needed.
+//!
+//! There are three sources. Tidewire's writers on this host put their type into shared memory.
+//! Cyclone DDS can ask any endpoint through DDS-XTypes. ROS 2 nodes do not answer that, but a
+//! bridge offers the types of those that it stands for, on topics of their own.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -21,34 +25,39 @@ impl Participant {
         timeout: Duration,
     ) -> Option<TypeHandle> {
         let begun = Instant::now();
-        known.get(&topic.type_name).or_else(|| {
-            let mut writers = topic.writers.iter().filter(|it| it.type_name == topic.type_name);
-            writers.find_map(|writer| {
-                self.writer_type(&topic.name, writer, timeout.saturating_sub(begun.elapsed()))
-            })
+        if let Some(ty) = known.get(&topic.type_name) {
+            return Some(ty);
+        }
+        let mut writers = topic.writers.iter().filter(|writer| writer.type_name == topic.type_name);
+        writers.find_map(|writer| {
+            let remaining = timeout.saturating_sub(begun.elapsed());
+            self.writer_type(&topic.name, writer, remaining)
         })
     }
 
-    /// The type that one writer of `topic` announces. That of a Tidewire writer on this host is known at
-    /// once. Others are asked for up to `timeout`, on Cyclone DDS only, unless they belong to ROS 2.
+    /// The type that one writer of `topic` announces. That of a Tidewire writer on this host is
+    /// known at once. Others are asked for up to `timeout`, on Cyclone DDS only, unless they belong
+    /// to ROS 2.
     pub fn writer_type(
         &self,
         topic: &str,
         writer: &EndpointInfo,
         timeout: Duration,
     ) -> Option<TypeHandle> {
-        self.local_type(topic, writer).or_else(|| {
-            if is_ros(topic, &writer.type_name) {
-                // ROS 2 nodes do not respond, but a bridge offers the types of those that it stands for.
-                let offered = type_offers::fetch(self, &writer.type_name, &writer.qos, timeout);
-                return offered.map(Arc::new);
-            }
-            self.core.dds.as_ref()?.type_of(&writer.guid, timeout).ok().map(Arc::new)
-        })
+        if let Some(ty) = self.local_type(topic, writer) {
+            return Some(ty);
+        }
+        let descriptor = if is_ros(topic, &writer.type_name) {
+            type_offers::fetch(self, &writer.type_name, &writer.qos, timeout)?
+        } else {
+            let dds = self.core.dds.as_ref()?;
+            dds.type_of(&writer.guid, timeout).ok()?
+        };
+        Some(Arc::new(descriptor))
     }
 
-    /// Whether a writer announces the type that a writer of `ty` would, so that the one can stand in for the other. `None` if that is
-    /// unknown, or if `ty` is never announced.
+    /// Whether a writer announces the type that a writer of `ty` would, so that the one can stand
+    /// in for the other. `None` if that is unknown, or if `ty` is never announced.
     #[doc(hidden)]
     pub fn announces_type(
         &self,
@@ -64,18 +73,21 @@ impl Participant {
         if writer.type_hash == Some(hash) {
             return Some(true);
         }
-        // A descriptor keeps less than a TypeObject, so even the one that is read from this writer may have another hash.
+        // A descriptor keeps less than a TypeObject, so even the one that is read from this writer
+        // may have another hash.
         if let Some(announced) = self.writer_type(topic, writer, timeout) {
             return Some(minimal_hash(&announced) == Some(hash));
         }
-        // What a writer has announced is forgotten when it leaves.
+
+        // No type was found. That means "no" only if the writer has another hash, or if its type
+        // would have been seen. What a writer has announced is forgotten when it leaves.
         let is_visible = (writer.local || self.reads_types()) && self.is_there(&writer.guid);
-        (is_visible || writer.type_hash.is_some()).then_some(false)
+        if is_visible || writer.type_hash.is_some() { Some(false) } else { None }
     }
 
-    /// The type of `topic` as any endpoint announces it, writers first, for decoding unknown topics.
-    /// Waits up to `timeout` for the description. The RustDDS backend knows only the types of Tidewire's
-    /// writers on this host.
+    /// The type of `topic` as any endpoint announces it, writers first, for decoding unknown
+    /// topics. Waits up to `timeout` for the description. The RustDDS backend knows only the types
+    /// of Tidewire's writers on this host.
     ///
     /// # Errors
     /// [`BusError::Dds`] if no endpoint announces the type, or Tidewire cannot describe it;
@@ -85,32 +97,36 @@ impl Participant {
         if let Some(ty) = self.type_on_this_host(topic) {
             return Ok(ty);
         }
-        let mut failed = self.core.not_found_error("other writer or reader", topic, timeout);
-        let Some(dds) = &self.core.dds else { return Err(failed) };
+        let mut last_error = self.core.not_found_error("other writer or reader", topic, timeout);
+        let Some(dds) = &self.core.dds else { return Err(last_error) };
         let others: Vec<Guid> = dds.with_discovered(|known| {
-            let all = known.writers.values().chain(known.readers.values());
-            all.filter(|endpoint| endpoint.topic == topic).map(|endpoint| endpoint.guid).collect()
+            let endpoints = known.writers.values().chain(known.readers.values());
+            endpoints
+                .filter(|endpoint| endpoint.topic == topic)
+                .map(|endpoint| endpoint.guid)
+                .collect()
         });
         for endpoint in others {
             match dds.type_of(&endpoint, deadline.saturating_duration_since(Instant::now())) {
                 Ok(descriptor) => return Ok(Arc::new(descriptor)),
-                Err(error) => failed = error.into(),
+                Err(error) => last_error = error.into(),
             }
         }
-        Err(failed)
+        Err(last_error)
     }
 
-    /// This asks shared memory itself. [`topics`](Self::topics) leaves out the writers of a participant that DDS has discovered, until
-    /// DDS has discovered them, too.
+    /// The type that a writer of `topic` has put into shared memory. The writers are not taken from
+    /// [`topics`](Self::topics): once DDS has discovered a participant, that lists only those of
+    /// its writers that DDS has discovered, too.
     fn type_on_this_host(&self, topic: &str) -> Option<TypeHandle> {
         let shm = self.core.shm.as_ref()?;
         let mut writers = shm.endpoints();
         writers.retain(|endpoint| endpoint.writer && endpoint.topic == topic);
         // Where writers disagree, the topic has the type that discovery lists first.
-        if let Some(info) =
-            self.topics().iter().find(|it| it.name == topic && !it.writers.is_empty())
-        {
-            writers.retain(|writer| writer.type_name == info.type_name);
+        let topics = self.topics();
+        let listed = topics.iter().find(|info| info.name == topic && !info.writers.is_empty());
+        if let Some(listed) = listed {
+            writers.retain(|writer| writer.type_name == listed.type_name);
         }
         writers.sort_by_key(|writer| writer.guid);
         let announced = writers
@@ -125,6 +141,7 @@ impl Participant {
     }
 }
 
+/// The hash by which DDS-XTypes identifies a type when it matches endpoints.
 fn minimal_hash(ty: &TypeDescriptor) -> Option<TypeHash> {
     TypeObjects::of(ty).ok().map(|objects| objects.hash(Relation::Minimal))
 }
