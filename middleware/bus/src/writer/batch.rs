@@ -1,12 +1,16 @@
-//! Several samples in one datagram.
+//! Lets several samples share one datagram.
+//!
+//! The Cyclone backend does the packing, per thread, and calls it a *burst*. Without that backend,
+//! everything here does nothing.
 
 use std::marker::PhantomData;
 
 /// Lets the samples that this thread writes share datagrams, until it is dropped.
 ///
-/// Use it for samples that are ready together. A datagram leaves when it is full, on [`flush`](Self::flush), and when the batch is
-/// dropped, so drop it before the thread waits for anything. It covers all writers that the thread uses, and keeps their order.
-/// Readers on this host get each sample at once, as they do on RustDDS, where a batch has no effect.
+/// Use it for samples that are ready together. A datagram leaves when it is full, on
+/// [`flush`](Self::flush), and when the batch is dropped, so drop it before the thread waits for
+/// anything. It covers all writers that the thread uses, and keeps their order. Readers on this
+/// host get each sample at once, as they do on RustDDS, where a batch has no effect.
 ///
 /// ```
 /// use tidewire_bus::{Participant, WriteBatch};
@@ -52,8 +56,17 @@ impl WriteBatch {
     }
 }
 
-/// A field of each writer. A discovery thread may hold the rest of the writer for a moment, and then deletes it. Only the thread that
-/// has the batch can send it before that.
+impl Drop for WriteBatch {
+    fn drop(&mut self) {
+        #[cfg(feature = "cyclone")]
+        tidewire_cyclone::end_burst();
+    }
+}
+
+/// Flushes this thread's batch when the application drops a writer, whose first field this is.
+///
+/// The writer's core cannot do that. A discovery thread may hold it for a moment, and would then be
+/// the one to delete it, but only the thread that has the batch can send it.
 pub(super) struct FlushOnDrop;
 
 impl Drop for FlushOnDrop {
@@ -65,11 +78,4 @@ impl Drop for FlushOnDrop {
 fn flush_this_thread() {
     #[cfg(feature = "cyclone")]
     tidewire_cyclone::flush_burst();
-}
-
-impl Drop for WriteBatch {
-    fn drop(&mut self) {
-        #[cfg(feature = "cyclone")]
-        tidewire_cyclone::end_burst();
-    }
 }

@@ -1,4 +1,5 @@
-//! What a TRANSIENT_LOCAL writer keeps for late joiners: the last samples of *each* instance.
+//! What a durable writer keeps for late joiners on shared memory: the last changes of *each*
+//! instance. The DDS backend keeps its own history for remote readers.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
@@ -10,14 +11,18 @@ use tidewire_transport::SampleMeta;
 /// The limit across all instances if the QoS sets none. Late joiners get them in one burst.
 const MAX_SAMPLES: usize = 65_536;
 
-pub(crate) struct History {
+pub(crate) struct WriterHistory {
+    /// How many changes are kept per instance.
     depth: usize,
+    /// How many changes are kept across all instances.
     limit: usize,
+    /// The changes by sequence number.
     samples: BTreeMap<u64, (SampleMeta, Bytes)>,
+    /// The sequence numbers of each instance's changes, oldest first.
     instances: HashMap<KeyHash, VecDeque<u64>>,
 }
 
-impl History {
+impl WriterHistory {
     pub fn new(qos: &Qos) -> Self {
         let (history, limits) = qos.for_late_joiners();
         let depth = history.depth().or(limits.max_samples_per_instance);
@@ -39,14 +44,18 @@ impl History {
         }
         instance.push_back(meta.sequence);
         self.samples.insert(meta.sequence, (meta, payload));
+
         while self.samples.len() > self.limit {
-            let Some((sequence, (meta, _))) = self.samples.pop_first() else { break };
-            if let Some(instance) = self.instances.get_mut(&meta.key) {
-                instance.retain(|kept| *kept != sequence);
-                if instance.is_empty() {
-                    self.instances.remove(&meta.key);
-                }
-            }
+            self.drop_oldest();
+        }
+    }
+
+    fn drop_oldest(&mut self) {
+        let Some((sequence, (meta, _))) = self.samples.pop_first() else { return };
+        let Some(instance) = self.instances.get_mut(&meta.key) else { return };
+        instance.retain(|kept| *kept != sequence);
+        if instance.is_empty() {
+            self.instances.remove(&meta.key);
         }
     }
 
@@ -60,18 +69,18 @@ mod tests {
     use super::*;
     use tidewire_qos::policy::History as Keep;
 
-    fn kept(history: &History) -> Vec<u64> {
+    fn kept(history: &WriterHistory) -> Vec<u64> {
         history.in_order().map(|(meta, _)| meta.sequence).collect()
     }
 
-    fn write(history: &mut History, sequence: u64, instance: u8) {
+    fn write(history: &mut WriterHistory, sequence: u64, instance: u8) {
         let key = KeyHash([instance; 16]);
         history.keep(SampleMeta { sequence, key, ..Default::default() }, Bytes::new());
     }
 
     #[test]
     fn depth_counts_per_instance() {
-        let mut history = History::new(&Qos { history: Keep::KeepLast(2), ..Qos::event() });
+        let mut history = WriterHistory::new(&Qos { history: Keep::KeepLast(2), ..Qos::event() });
         for (sequence, instance) in [(1, 1), (2, 2), (3, 1), (4, 1), (5, 1)] {
             write(&mut history, sequence, instance);
         }
@@ -82,7 +91,7 @@ mod tests {
     fn the_limit_over_all_instances_lets_the_oldest_go() {
         let mut qos = Qos { history: Keep::KeepAll, ..Qos::event() };
         qos.resource_limits.max_samples = Some(3);
-        let mut history = History::new(&qos);
+        let mut history = WriterHistory::new(&qos);
         for sequence in 1..=5 {
             write(&mut history, sequence, sequence as u8);
         }

@@ -1,4 +1,8 @@
-//! Asserting a writer's liveliness (LIVELINESS, DDS 1.4, 2.2.3.11).
+//! Asserts a writer's liveliness (LIVELINESS, DDS 1.4, 2.2.3.11).
+//!
+//! An assertion goes to three places: the writer's own [`Lease`], which counts its lapses, shared
+//! memory for local readers, and DDS for remote ones. An AUTOMATIC writer needs none, because its
+//! participant asserts it in the background.
 
 use tidewire_qos::policy::LivelinessKind;
 use tidewire_shm::monotonic_ns;
@@ -8,6 +12,7 @@ use crate::error::WriteError;
 use crate::liveliness::{Lease, LivelinessLost};
 
 impl WriterCore {
+    /// Renews this writer's lease. Under MANUAL_BY_PARTICIPANT that asserts all such writers.
     pub(super) fn renew_lease(&self, lease: &Lease, now: u64) {
         lease.assert(now);
         if lease.kind == LivelinessKind::ManualByParticipant {
@@ -35,6 +40,7 @@ impl WriterCore {
         }
     }
 
+    /// How often the lease has run out. This does not count as reading the status.
     pub fn liveliness_losses(&self) -> LivelinessLost {
         self.lease.as_ref().map_or_else(Default::default, |lease| lease.lost())
     }

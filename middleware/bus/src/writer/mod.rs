@@ -1,5 +1,8 @@
 //! Writing samples.
 //!
+//! [`Writer`] encodes values of a known type, and [`RawWriter`] takes payloads that are encoded
+//! already. Both are thin handles of a [`WriterCore`], which sends on both transports.
+//!
 //! ```
 //! use std::time::Duration;
 //! use tidewire_bus::Participant;
@@ -22,9 +25,11 @@ mod core;
 mod history;
 mod lease;
 mod loan;
+mod methods;
 mod raw;
 mod registered;
 mod reply;
+mod send;
 mod status;
 mod trim;
 mod typed;

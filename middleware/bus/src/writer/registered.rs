@@ -1,4 +1,5 @@
-//! A writer's registered instances (`register_instance`, DDS 1.4, 2.2.2.4.2.5) and its instance limit.
+//! A writer's registered instances (`register_instance`, DDS 1.4, 2.2.2.4.2.5) and its instance
+//! limit.
 
 use std::collections::{HashMap, HashSet};
 
@@ -7,8 +8,8 @@ use parking_lot::Mutex;
 use tidewire_idl::{InstanceState, KeyHash};
 use tidewire_transport::EndpointSpec;
 
-/// Serialised keys by handle. Implicitly registered instances are left out, to save a look-up per
-/// write.
+/// The serialised keys of the instances that the application has registered, by their handle (the
+/// key hash). Those that a write registers implicitly are left out, to save a look-up per write.
 #[derive(Default)]
 pub(crate) struct RegisteredKeys(Mutex<HashMap<KeyHash, Bytes>>);
 
@@ -27,15 +28,18 @@ impl RegisteredKeys {
 }
 
 /// Enforces RESOURCE_LIMITS `max_instances` on a writer (DDS 1.4, 2.2.3.19).
-pub(crate) struct Instances {
+pub(crate) struct InstanceLimit {
     pub limit: usize,
     known: HashSet<KeyHash>,
 }
 
-impl Instances {
+impl InstanceLimit {
     /// `None` if there is no limit, or the topic has no key.
     pub fn new(spec: &EndpointSpec) -> Option<Self> {
-        let limit = spec.qos.resource_limits.max_instances.filter(|_| spec.keyed)?;
+        if !spec.keyed {
+            return None;
+        }
+        let limit = spec.qos.resource_limits.max_instances?;
         Some(Self { limit: limit as usize, known: HashSet::new() })
     }
 
@@ -45,10 +49,15 @@ impl Instances {
         if change == InstanceState::Unregistered || self.known.contains(&key) {
             return Some(false);
         }
-        (self.known.len() < self.limit).then(|| self.known.insert(key))
+        if self.known.len() >= self.limit {
+            return None;
+        }
+        self.known.insert(key);
+        Some(true)
     }
 
-    pub fn leave(&mut self, key: &KeyHash) {
+    /// Frees the place of an instance for another one.
+    pub fn release(&mut self, key: &KeyHash) {
         self.known.remove(key);
     }
 }

@@ -1,4 +1,7 @@
-//! The statuses of writers (DDS 1.4, 2.2.4.1).
+//! The statuses of writers (DDS 1.4, 2.2.4.1): their public methods, and their stream.
+//!
+//! A method that is named after a status reads it, which resets its change. Those about matches
+//! refresh them first, because shared memory sends no event when a reader comes or goes.
 
 use futures_core::Stream;
 use tidewire_idl::Guid;
@@ -14,28 +17,27 @@ use crate::support::EndpointRole;
 impl WriterCore {
     /// Updates the match statuses, and wakes waiters if they changed.
     pub fn refresh_matches(&self) {
-        if self.statuses.refresh_matches(
-            &self.participant,
-            &self.spec,
-            EndpointRole::Writer,
-            || self.matched_over_dds(),
-        ) {
+        let over_dds = || self.refresh_dds_matches();
+        let role = EndpointRole::Writer;
+        let changed = self.statuses.refresh_matches(&self.participant, &self.spec, role, over_dds);
+        if changed {
             self.participant.wakeups.wake();
         }
     }
 
-    pub fn is_timed(&self) -> bool {
+    pub fn has_deadline(&self) -> bool {
         !self.spec.qos.deadline.is_infinite()
     }
 
+    /// The deadlines missed so far. This does not count as reading the status.
     pub fn deadline_missed(&self) -> DeadlineMissed {
         self.state.lock().deadlines.as_ref().map_or_else(Default::default, DeadlineTracker::missed)
     }
 
-    /// Checks statuses and deadlines. Returns whether to wake waiters.
+    /// Checks matches and deadlines, on the monitor thread. Returns whether to wake waiters.
     pub fn monitor(&self, now: i64) -> bool {
         self.refresh_matches();
-        self.is_timed() && self.monitor_deadlines(now)
+        self.has_deadline() && self.monitor_deadlines(now)
     }
 
     fn monitor_deadlines(&self, now: i64) -> bool {
@@ -77,7 +79,7 @@ impl WriterCore {
             changes |= StatusMask::PUBLICATION_MATCHED.when(unread.matched);
             changes |= StatusMask::OFFERED_INCOMPATIBLE_QOS.when(unread.incompatible);
         }
-        if mask.contains(StatusMask::OFFERED_DEADLINE_MISSED) && self.is_timed() {
+        if mask.contains(StatusMask::OFFERED_DEADLINE_MISSED) && self.has_deadline() {
             let missed = self.statuses.is_missed_new(self.deadline_missed().total);
             changes |= StatusMask::OFFERED_DEADLINE_MISSED.when(missed);
         }
@@ -124,16 +126,16 @@ pub enum WriterStatus {
 }
 
 impl WriterCore {
+    /// Reads one of the statuses in `mask` that have changed.
     fn next_status(&self, mask: StatusMask) -> Option<WriterStatus> {
         let changes = self.status_changes(mask);
-        let is = |status| changes.contains(status);
-        Some(if is(StatusMask::PUBLICATION_MATCHED) {
+        Some(if changes.contains(StatusMask::PUBLICATION_MATCHED) {
             WriterStatus::PublicationMatched(self.publication_matched())
-        } else if is(StatusMask::OFFERED_INCOMPATIBLE_QOS) {
+        } else if changes.contains(StatusMask::OFFERED_INCOMPATIBLE_QOS) {
             WriterStatus::OfferedIncompatibleQos(self.offered_incompatible_qos())
-        } else if is(StatusMask::OFFERED_DEADLINE_MISSED) {
+        } else if changes.contains(StatusMask::OFFERED_DEADLINE_MISSED) {
             WriterStatus::OfferedDeadlineMissed(self.offered_deadline_missed())
-        } else if is(StatusMask::LIVELINESS_LOST) {
+        } else if changes.contains(StatusMask::LIVELINESS_LOST) {
             WriterStatus::LivelinessLost(self.liveliness_lost())
         } else {
             return None;
@@ -149,7 +151,8 @@ impl WriterCore {
     }
 }
 
-/// The status methods of typed and raw writers.
+/// Generates the public status methods under an `impl` header, for a type with a field `core:
+/// Arc<WriterCore>`.
 macro_rules! writer_statuses {
     ($($head:tt)*) => {
         $($head)* {
@@ -194,10 +197,12 @@ macro_rules! writer_statuses {
                 crate::StatusCondition::of_writer(&self.core, mask)
             }
 
-            /// An endless stream of the changes of the statuses in `mask`. Yielding a status reads it.
+            /// An endless stream of the changes of the statuses in `mask`. Yielding a status reads
+            /// it.
             ///
             /// # Errors
-            /// [`BusError::Thread`](crate::BusError::Thread) if a background thread cannot be started.
+            /// [`BusError::Thread`](crate::BusError::Thread) if a background thread cannot be
+            /// started.
             pub fn status_stream(
                 &self,
                 mask: crate::StatusMask,

@@ -1,4 +1,4 @@
-//! Writing values of a known type.
+//! The writer of a known type: it validates and encodes values, and computes their key hashes.
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -12,29 +12,33 @@ use tidewire_transport::{EndpointSpec, now_ns};
 use super::batch::FlushOnDrop;
 use super::core::{WriteState, WriterCore};
 use super::loan::Loan;
-use super::raw::writer_state;
+use super::methods::writer_methods;
 use super::status::writer_statuses;
 use crate::error::{BusError, WriteError};
 use crate::participant::ParticipantCore;
 
 /// Writes samples of `T`.
 pub struct Writer<T> {
-    // It is dropped first.
+    // This field comes first, so that batched samples are sent before the writer is deleted.
     _flush: FlushOnDrop,
     pub(super) core: Arc<WriterCore>,
-    of: PhantomData<fn(&T)>,
+    _type: PhantomData<fn(&T)>,
 }
 
 impl<T: TypeSupport> Writer<T> {
     pub(crate) fn new(
-        core: &Arc<ParticipantCore>,
+        participant: &Arc<ParticipantCore>,
         topic: &str,
         qos: &Qos,
     ) -> Result<Self, BusError> {
         let mut spec = EndpointSpec::new(topic, T::TYPE_NAME, T::KEYED);
         spec.qos = qos.clone();
         spec.ty = Some(T::descriptor());
-        Ok(Self { _flush: FlushOnDrop, core: WriterCore::new(core, spec)?, of: PhantomData })
+        Ok(Self {
+            _flush: FlushOnDrop,
+            core: WriterCore::new(participant, spec)?,
+            _type: PhantomData,
+        })
     }
 
     /// Writes `value` with the current time.
@@ -54,7 +58,9 @@ impl<T: TypeSupport> Writer<T> {
             reason: error.to_string(),
         })?;
         let mut state = self.core.state.lock();
-        let key = self.key(&mut state, value);
+        let key = self.cached_key_hash(&mut state, value);
+
+        // The lead before the payload aligns its body. Sending puts a buffer back into `state`.
         let mut buffer = std::mem::take(&mut state.buffer);
         buffer.clear();
         buffer.resize(LEAD, 0);
@@ -64,13 +70,13 @@ impl<T: TypeSupport> Writer<T> {
 
     /// Disposes the instance `value` belongs to; only its key members count.
     pub fn dispose(&self, value: &T) -> Result<(), WriteError> {
-        self.end(value, InstanceState::Disposed)
+        self.end_instance(value, InstanceState::Disposed)
     }
 
-    /// Unregisters the instance `value` belongs to: this writer will not write it again. Disposes it
-    /// too, unless the QoS says `autodispose_unregistered_instances = false`.
+    /// Unregisters the instance `value` belongs to: this writer will not write it again. Disposes
+    /// it too, unless the QoS says `autodispose_unregistered_instances = false`.
     pub fn unregister(&self, value: &T) -> Result<(), WriteError> {
-        self.end(value, InstanceState::Unregistered)
+        self.end_instance(value, InstanceState::Unregistered)
     }
 
     /// Registers the instance of `value` and returns its handle: the key hash, which readers use
@@ -79,19 +85,18 @@ impl<T: TypeSupport> Writer<T> {
     /// per write.
     ///
     /// # Errors
-    /// [`WriteError::NoKey`] on a topic without a key, [`WriteError::Instances`] beyond `max_instances`.
+    /// [`WriteError::NoKey`] on a topic without a key, [`WriteError::Instances`] beyond
+    /// `max_instances`.
     pub fn register_instance(&self, value: &T) -> Result<KeyHash, WriteError> {
-        if !T::KEYED {
-            return Err(WriteError::NoKey(self.core.spec.topic.clone()));
-        }
-        let (handle, mut key) = (value.key_hash(), Vec::new());
-        value.encode_key(self.core.encoding(), &mut key);
+        let key_payload = self.encode_key(value)?;
+        let handle = value.key_hash();
         self.core.admit(InstanceState::Alive, handle)?;
-        self.core.registered.add(handle, key);
+        self.core.registered.add(handle, key_payload);
         Ok(handle)
     }
 
-    /// The handle of the instance `value` belongs to, if it was registered and not unregistered since.
+    /// The handle of the instance `value` belongs to, if it was registered and not unregistered
+    /// since.
     pub fn lookup_instance(&self, value: &T) -> Option<KeyHash> {
         let handle = value.key_hash();
         self.core.registered.key(&handle).map(|_| handle)
@@ -102,34 +107,42 @@ impl<T: TypeSupport> Writer<T> {
         T::decode_key(&self.core.registered.key(&handle)?).ok()
     }
 
-    fn end(&self, value: &T, change: InstanceState) -> Result<(), WriteError> {
-        if !T::KEYED {
-            return Err(WriteError::NoKey(self.core.spec.topic.clone()));
-        }
-        let (handle, mut payload) = (value.key_hash(), Vec::new());
-        value.encode_key(self.core.encoding(), &mut payload);
+    /// Sends a dispose or an unregister, whose payload is the serialised key.
+    fn end_instance(&self, value: &T, change: InstanceState) -> Result<(), WriteError> {
+        let key_payload = self.encode_key(value)?;
+        let handle = value.key_hash();
+
         let mut state = self.core.state.lock();
-        self.core.send(&mut state, change, handle, now_ns(), &payload)?;
+        self.core.send(&mut state, change, handle, now_ns(), &key_payload)?;
         if change == InstanceState::Unregistered {
             self.core.registered.remove(&handle);
         }
         Ok(())
     }
 
+    fn encode_key(&self, value: &T) -> Result<Vec<u8>, WriteError> {
+        if !T::KEYED {
+            return Err(WriteError::NoKey(self.core.spec.topic.clone()));
+        }
+        let mut key_payload = Vec::new();
+        value.encode_key(self.core.encoding(), &mut key_payload);
+        Ok(key_payload)
+    }
+
     /// The key hash of `value`, cached for the last key.
-    fn key(&self, state: &mut WriteState, value: &T) -> KeyHash {
+    fn cached_key_hash(&self, state: &mut WriteState, value: &T) -> KeyHash {
         if !T::KEYED {
             return KeyHash::default();
         }
         let mut buffer = std::mem::take(&mut state.buffer);
         buffer.clear();
         value.encode_key(self.core.encoding(), &mut buffer);
-        if buffer != state.key.0 {
-            state.key.0.clone_from(&buffer);
-            state.key.1 = value.key_hash();
+        if buffer != state.last_key {
+            state.last_key.clone_from(&buffer);
+            state.last_key_hash = value.key_hash();
         }
         state.buffer = buffer;
-        state.key.1
+        state.last_key_hash
     }
 }
 
@@ -144,5 +157,5 @@ impl<T: PlainCdr> Writer<T> {
     }
 }
 
-writer_state!(impl<T> Writer<T>);
+writer_methods!(impl<T> Writer<T>);
 writer_statuses!(impl<T> Writer<T>);
