@@ -1,4 +1,12 @@
-//! The reader's side: requests history and delivers it before live samples, without duplicates.
+//! The reader's side of durability: requests history from the services, and merges it with the
+//! *live* samples that come from writers directly.
+//!
+//! The request is a subscription to a private response topic. It stays open until the services have
+//! responded, and while one is responding the reader withholds its live samples.
+//!
+//! A sample may arrive both ways, in either order, and is delivered once. The client remembers a
+//! fingerprint of each live sample to remove it from the history, and one of each history sample to
+//! drop its live copy later.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::hash::{BuildHasher, Hasher, RandomState};
@@ -8,13 +16,13 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tidewire_idl::{Guid, InstanceState, KeyHash};
-use tidewire_transport::dds::DdsSample;
+use tidewire_transport::dds::HEADER;
 use tidewire_transport::{EndpointSpec, Prefix, history, now_ns};
 
 use super::{KnownServices, history_qos, history_topic};
 use crate::error::BusError;
 use crate::participant::ParticipantCore;
-use crate::reader::{FilterState, QueuedSample, ReaderCore, ReaderKind};
+use crate::reader::{ChangeHeader, FilterState, QueuedSample, ReaderCore, ReaderKind};
 
 /// How long a reader withholds live samples for a service that is present but silent. RustDDS may
 /// take seconds to retransmit the lost fragments of a large sample on a busy host.
@@ -35,29 +43,81 @@ pub(crate) enum HistoryProgress {
 /// The history request of a TRANSIENT or PERSISTENT reader.
 #[derive(Default)]
 pub(crate) struct HistoryClient {
+    /// Whether the request has begun and not ended.
     open: AtomicBool,
-    holding: AtomicBool,
-    /// Whether no duplicates are left to detect.
+    withholds_live: AtomicBool,
+    /// Whether no duplicates are left to detect, so that live samples skip the hash and the lock.
     idle: AtomicBool,
     hasher: RandomState,
-    state: Mutex<State>,
+    state: Mutex<RequestState>,
 }
 
 #[derive(Default)]
-struct State {
+struct RequestState {
     /// The reader of the response topic.
     reader: Option<Arc<ReaderCore>>,
-    over: bool,
-    /// Fingerprints of the live samples so far.
+    is_closed: bool,
+    /// The fingerprints of the live samples so far.
     live_samples: HashSet<u64>,
-    /// Their count per instance, and the source time of the newest.
-    instances: HashMap<KeyHash, (usize, i64)>,
-    /// Samples delivered as history whose live copy has not arrived yet.
-    ahead: HashSet<u64>,
+    live_instances: HashMap<KeyHash, LiveInstance>,
+    /// The fingerprints of samples delivered as history whose live copy has not arrived yet.
+    history_samples: HashSet<u64>,
+    /// The history that has arrived so far.
     response: Vec<QueuedSample>,
+    /// The services that have sent their last message.
     responded: BTreeSet<Prefix>,
-    /// When a service was last discovered or last sent a message.
-    last: Option<Instant>,
+    /// When the first service was found, or a service last sent a message.
+    last_activity: Option<Instant>,
+}
+
+/// The live samples of one instance since the request began.
+struct LiveInstance {
+    /// How many there were, without those that the reader's policies filtered out.
+    count: usize,
+    newest_source_time: i64,
+}
+
+impl RequestState {
+    fn add_live(&mut self, change: &ChangeHeader, fingerprint: u64) {
+        self.live_samples.insert(fingerprint);
+        let empty = LiveInstance { count: 0, newest_source_time: i64::MIN };
+        let instance = self.live_instances.entry(change.key).or_insert(empty);
+        instance.count += 1;
+        instance.newest_source_time = instance.newest_source_time.max(change.source_time);
+    }
+
+    /// Whether a history sample is too late: its instance has a newer live sample, and some of its
+    /// live samples have left the queue.
+    fn is_superseded(
+        &self,
+        change: &ChangeHeader,
+        queued_count: impl Fn(&KeyHash) -> usize,
+    ) -> bool {
+        self.live_instances.get(&change.key).is_some_and(|live| {
+            live.count > queued_count(&change.key) && change.source_time < live.newest_source_time
+        })
+    }
+
+    fn receive_messages(&mut self, reader: &ReaderCore) {
+        while let Ok(Some((info, payload))) = reader.take() {
+            let Some((is_last, samples)) = history::read(&payload.into_bytes()) else {
+                tracing::warn!(topic = reader.spec.topic, "dropped an invalid history message");
+                continue;
+            };
+            let reception_time = now_ns();
+            self.response.extend(samples.into_iter().map(|(sample, expires)| QueuedSample {
+                disposes: sample.state == InstanceState::Disposed,
+                sample,
+                reception_time,
+                expires,
+                filter_state: FilterState::Pending,
+            }));
+            if is_last {
+                self.responded.insert(info.writer.prefix());
+            }
+            self.last_activity = Some(Instant::now());
+        }
+    }
 }
 
 impl HistoryClient {
@@ -74,6 +134,7 @@ impl HistoryClient {
 
     /// Closes the response topic, as the requesting reader is dropped.
     pub fn end(&self) {
+        // The reader is dropped after the lock is released, because deleting it may wait.
         let reader = self.state.lock().reader.take();
         drop(reader);
     }
@@ -84,85 +145,66 @@ impl HistoryClient {
 
     /// Whether live samples are withheld until the history has arrived.
     pub fn is_withholding_live(&self) -> bool {
-        self.holding.load(Ordering::Acquire)
+        self.withholds_live.load(Ordering::Acquire)
     }
 
     /// Records a live sample. Returns false if it was already delivered as history.
-    pub fn record_live(&self, sample: (Guid, i64, InstanceState, KeyHash), payload: &[u8]) -> bool {
+    pub fn record_live(&self, change: &ChangeHeader, payload: &[u8]) -> bool {
         if self.idle.load(Ordering::Acquire) {
             return true;
         }
-        let (writer, source_time, state, key) = sample;
-        let name = self.fingerprint(writer, source_time, state, payload);
-        let mut all = self.state.lock();
-        if all.ahead.remove(&name) {
-            if all.over && all.ahead.is_empty() {
+        let fingerprint = self.fingerprint(change, payload);
+        let mut state = self.state.lock();
+
+        let came_as_history = state.history_samples.remove(&fingerprint);
+        if came_as_history {
+            if state.is_closed && state.history_samples.is_empty() {
                 self.idle.store(true, Ordering::Release);
             }
             return false;
         }
-        if !all.over {
-            all.live_samples.insert(name);
-            let (count, newest) = all.instances.entry(key).or_insert((0, i64::MIN));
-            *count += 1;
-            *newest = source_time.max(*newest);
-            if all.live_samples.len() >= MAX_LIVE_SAMPLES && !self.is_withholding_live() {
+
+        if !state.is_closed {
+            state.add_live(change, fingerprint);
+            if state.live_samples.len() >= MAX_LIVE_SAMPLES && !self.is_withholding_live() {
                 tracing::debug!("no durability service was found: no longer waiting for history");
-                self.close(&mut all);
+                self.close(&mut state);
             }
         }
         true
     }
 
-    /// Discounts a recorded live sample of the instance that was filtered out.
+    /// Stops counting a recorded live sample that was filtered out. It would otherwise look as if
+    /// the application had taken it.
     pub fn discount(&self, key: &KeyHash) {
-        if let Some((count, _)) = self.state.lock().instances.get_mut(key) {
-            *count = count.saturating_sub(1);
+        if let Some(live) = self.state.lock().live_instances.get_mut(key) {
+            live.count = live.count.saturating_sub(1);
         }
     }
 
     /// Counts a discounted sample again, because it will be delivered after all.
     pub fn recount(&self, key: &KeyHash) {
-        if let Some((count, _)) = self.state.lock().instances.get_mut(key) {
-            *count += 1;
+        if let Some(live) = self.state.lock().live_instances.get_mut(key) {
+            live.count += 1;
         }
     }
 
-    pub fn collect(
-        &self,
-        core: &Arc<ParticipantCore>,
-        services: &KnownServices,
-    ) -> HistoryProgress {
-        let mut all = self.state.lock();
-        let Some(reader) = all.reader.clone() else { return HistoryProgress::NoService };
-        while let Ok(Some((info, payload))) = reader.take() {
-            let service = info.writer.prefix();
-            let Some((last, samples)) = history::read(&payload.into_bytes()) else {
-                tracing::warn!(topic = reader.spec.topic, "dropped an invalid history message");
-                continue;
-            };
-            let reception_time = now_ns();
-            all.response.extend(samples.into_iter().map(|(sample, expires)| QueuedSample {
-                disposes: sample.state == InstanceState::Disposed,
-                sample,
-                reception_time,
-                expires,
-                filter_state: FilterState::Pending,
-            }));
-            if last {
-                all.responded.insert(service);
-            }
-            all.last = Some(Instant::now());
-        }
-        let present = services.alive(core);
-        if present.is_empty() && all.responded.is_empty() && all.response.is_empty() {
-            self.holding.store(false, Ordering::Release);
+    /// Receives what the services have sent, and decides whether the history is complete.
+    pub fn poll(&self, core: &Arc<ParticipantCore>, services: &KnownServices) -> HistoryProgress {
+        let mut state = self.state.lock();
+        let Some(reader) = state.reader.clone() else { return HistoryProgress::NoService };
+        state.receive_messages(&reader);
+
+        let alive = services.alive(core);
+        if alive.is_empty() && state.responded.is_empty() && state.response.is_empty() {
+            self.withholds_live.store(false, Ordering::Release);
             return HistoryProgress::NoService;
         }
-        let last = *all.last.get_or_insert_with(Instant::now);
-        if !present.is_subset(&all.responded) {
-            if last.elapsed() < RESPONSE_TIMEOUT {
-                self.holding.store(true, Ordering::Release);
+
+        let last_activity = *state.last_activity.get_or_insert_with(Instant::now);
+        if !alive.is_subset(&state.responded) {
+            if last_activity.elapsed() < RESPONSE_TIMEOUT {
+                self.withholds_live.store(true, Ordering::Release);
                 return HistoryProgress::Pending;
             }
             tracing::warn!(
@@ -170,90 +212,90 @@ impl HistoryClient {
                 "a durability service does not respond: continuing with the history received so far"
             );
         }
-        let mut response = std::mem::take(&mut all.response);
-        if all.responded.len() > 1 {
-            response.sort_by_key(|arrived| arrived.sample.source_time);
+
+        let mut response = std::mem::take(&mut state.response);
+        // Each service sends the oldest sample first, but the messages of several are interleaved.
+        if state.responded.len() > 1 {
+            response.sort_by_key(|queued| queued.sample.source_time);
         }
         HistoryProgress::Complete(response)
     }
 
     /// Ends the request, and returns the history to deliver before the queued live samples.
-    /// `waiting` gives their count per instance. Under KEEP_LAST, no old sample follows one that
-    /// was already taken.
-    pub fn settle(
+    /// `queued_count` gives their count per instance. Under KEEP_LAST, no old sample follows one
+    /// that was already taken.
+    pub fn finish(
         &self,
         response: Vec<QueuedSample>,
         keeps_last: bool,
-        waiting: impl Fn(&KeyHash) -> usize,
+        queued_count: impl Fn(&KeyHash) -> usize,
     ) -> Vec<QueuedSample> {
-        let mut all = self.state.lock();
-        let state = &mut *all;
-        let mut left = Vec::with_capacity(response.len());
-        for arrived in response {
-            let DdsSample { writer, source_time, state: change, key, .. } = arrived.sample;
-            let name = self.fingerprint(writer, source_time, change, &arrived.sample.payload);
-            let stale = keeps_last
-                && state
-                    .instances
-                    .get(&key)
-                    .is_some_and(|(count, newest)| *count > waiting(&key) && source_time < *newest);
-            if !stale && !state.live_samples.contains(&name) && state.ahead.insert(name) {
-                left.push(arrived);
+        let mut state = self.state.lock();
+        let mut history = Vec::with_capacity(response.len());
+        for queued in response {
+            let change = queued.change();
+            let fingerprint = self.fingerprint(&change, &queued.sample.payload);
+            let is_superseded = keeps_last && state.is_superseded(&change, &queued_count);
+            if is_superseded || state.live_samples.contains(&fingerprint) {
+                continue;
+            }
+            // Several services may have sent the same sample.
+            let is_first_copy = state.history_samples.insert(fingerprint);
+            if is_first_copy {
+                history.push(queued);
             }
         }
-        self.close(state);
-        left
+        self.close(&mut state);
+        history
     }
 
-    fn close(&self, state: &mut State) {
+    fn close(&self, state: &mut RequestState) {
         if let Some(reader) = state.reader.take() {
-            retire(reader);
+            delete_in_background(reader);
         }
-        state.over = true;
+        state.is_closed = true;
         state.live_samples = HashSet::new();
-        state.instances = HashMap::new();
-        self.idle.store(state.ahead.is_empty(), Ordering::Release);
-        self.holding.store(false, Ordering::Release);
+        state.live_instances = HashMap::new();
+        self.idle.store(state.history_samples.is_empty(), Ordering::Release);
+        self.withholds_live.store(false, Ordering::Release);
         self.open.store(false, Ordering::Release);
     }
 
-    /// Identifies a sample across transports. Sequence numbers cannot: RTPS and shared memory count separately.
-    /// Transports may pad a payload, and RustDDS does not distinguish unregister from dispose.
-    fn fingerprint(
-        &self,
-        writer: Guid,
-        source_time: i64,
-        state: InstanceState,
-        payload: &[u8],
-    ) -> u64 {
-        let body = payload.get(4..).unwrap_or_default();
-        let end = body.iter().rposition(|byte| *byte != 0).map_or(0, |at| at + 1);
+    /// Identifies a sample across transports. Sequence numbers cannot: RTPS and shared memory count
+    /// separately.
+    fn fingerprint(&self, change: &ChangeHeader, payload: &[u8]) -> u64 {
+        // A transport may pad the payload with zeros, and note that in the header.
+        let body = payload.get(HEADER..).unwrap_or_default();
+        let unpadded_len = body.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
+
         let mut hasher = self.hasher.build_hasher();
-        hasher.write(&writer.0);
-        hasher.write_i64(source_time);
-        hasher.write_u8(u8::from(state == InstanceState::Alive));
-        hasher.write(&body[..end]);
+        hasher.write(&change.writer.0);
+        hasher.write_i64(change.source_time);
+        // RustDDS does not distinguish unregister from dispose.
+        hasher.write_u8(u8::from(change.state == InstanceState::Alive));
+        hasher.write(&body[..unpadded_len]);
         hasher.finish()
     }
 }
 
 /// Deletes the response reader on a new thread. Deletion waits for deliveries in progress to any
 /// reader, and the caller may hold locks that those deliveries need.
-fn retire(reader: Arc<ReaderCore>) {
-    let hold = reader.participant.thread_refs.hold();
-    let leave = move || {
+fn delete_in_background(reader: Arc<ReaderCore>) {
+    let guard = reader.participant.thread_refs.hold();
+    let delete = move || {
         drop(reader);
-        drop(hold);
+        drop(guard);
     };
     // If no thread can be started, the reader is dropped here.
-    let _ = std::thread::Builder::new().name("tidewire-leave".into()).spawn(leave);
+    let _ = std::thread::Builder::new().name("tidewire-leave".into()).spawn(delete);
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use tidewire_transport::dds::DdsSample;
 
-    fn arrived(writer: u8, time: i64, key: u8, payload: &'static [u8]) -> QueuedSample {
+    fn queued(writer: u8, time: i64, key: u8, payload: &'static [u8]) -> QueuedSample {
         let sample = DdsSample {
             writer: Guid([writer; 16]),
             sequence: 0,
@@ -273,11 +315,18 @@ mod tests {
 
     fn record_live(client: &HistoryClient, writer: u8, time: i64, key: u8, payload: &[u8]) -> bool {
         let key = KeyHash([key; 16]);
-        client.record_live((Guid([writer; 16]), time, InstanceState::Alive, key), payload)
+        let change = ChangeHeader {
+            state: InstanceState::Alive,
+            key,
+            writer: Guid([writer; 16]),
+            source_time: time,
+            expires: 0,
+        };
+        client.record_live(&change, payload)
     }
 
     fn times(left: &[QueuedSample]) -> Vec<i64> {
-        left.iter().map(|arrived| arrived.sample.source_time).collect()
+        left.iter().map(|queued| queued.sample.source_time).collect()
     }
 
     const A: &[u8] = &[0, 1, 0, 0, 7];
@@ -286,8 +335,8 @@ mod tests {
     #[test]
     fn history_brings_each_sample_once_and_writers_do_not_repeat_it() {
         let client = HistoryClient::default();
-        let response = vec![arrived(1, 5, 1, A), arrived(1, 6, 1, A), arrived(1, 6, 1, PADDED)];
-        let left = client.settle(response, false, |_| 0);
+        let response = vec![queued(1, 5, 1, A), queued(1, 6, 1, A), queued(1, 6, 1, PADDED)];
+        let left = client.finish(response, false, |_| 0);
         assert_eq!(times(&left), [5, 6]);
         assert!(!record_live(&client, 1, 5, 1, PADDED), "came as history");
         assert!(record_live(&client, 2, 6, 1, A), "another writer's");

@@ -38,13 +38,16 @@ pub(crate) fn is_durability_topic(topic: &str) -> bool {
     topic == SERVICE_TOPIC || topic.starts_with(RESPONSE_TOPIC_PREFIX)
 }
 
+/// The private topic on which `reader` gets its history.
 fn history_topic(reader: &Guid) -> RawTopic {
     let guid = hex(&reader.0);
     RawTopic::new(format!("{RESPONSE_TOPIC_PREFIX}{guid}"), "tidewire::History", false)
 }
 
+/// The reverse of [`history_topic`]. It is `None` for any other topic.
 fn requester_of(topic: &str) -> Option<Guid> {
-    unhex(topic.strip_prefix(RESPONSE_TOPIC_PREFIX)?)?.try_into().ok().map(Guid)
+    let bytes = unhex(topic.strip_prefix(RESPONSE_TOPIC_PREFIX)?)?;
+    Some(Guid(bytes.try_into().ok()?))
 }
 
 /// The QoS of responses: lossless, whichever side is created first.
@@ -76,11 +79,12 @@ pub(crate) fn check(
     })
 }
 
+/// The durability services that a participant has discovered, or runs itself.
 #[derive(Default)]
 pub(crate) struct KnownServices {
-    /// Fast path: usually there is no service.
+    /// Whether `writers` has an entry. Usually there is no service, and this saves the lock.
     any: AtomicBool,
-    /// Their writers on [`SERVICE_TOPIC`].
+    /// The writers by which the services announce themselves on [`SERVICE_TOPIC`].
     writers: RwLock<BTreeSet<Guid>>,
 }
 

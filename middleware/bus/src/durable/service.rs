@@ -1,4 +1,7 @@
-//! The service's side: lists history requests and responds to them.
+//! The service's side of durability: lists history requests and responds to them.
+//!
+//! A request is no message. A reader makes it by subscribing to a *response topic* that is named
+//! after its GUID, and the service finds that subscription in discovery.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -55,14 +58,16 @@ const RESPONSE_DELAY: Duration = Duration::from_millis(100);
 /// ```
 pub struct DurabilityService {
     participant: Participant,
+    /// A writer without data, by which readers discover the service.
     marker: RawWriter,
+    /// The readers that are subscribed to their response topic.
     known: Mutex<HashMap<Guid, Requester>>,
 }
 
 struct Requester {
-    since: Instant,
+    discovered_at: Instant,
     /// The writer of the response, kept while the reader is subscribed.
-    answer: Option<RawWriter>,
+    response_writer: Option<RawWriter>,
 }
 
 /// A reader that is waiting for history.
@@ -92,18 +97,21 @@ impl DurabilityService {
 
     /// The pending requests. Respond to each, even with no samples, because the reader is waiting.
     pub fn requests(&self) -> Vec<HistoryRequest> {
-        let asking = self.requesters();
+        let requesters = self.requesters();
         let mut known = self.known.lock();
-        known.retain(|reader, _| asking.contains(reader));
+        known.retain(|reader, _| requesters.contains(reader));
         let mut requests = Vec::new();
-        for guid in asking {
-            let requester = known.entry(guid);
-            let requester =
-                requester.or_insert_with(|| Requester { since: Instant::now(), answer: None });
-            if requester.answer.is_some() || requester.since.elapsed() < RESPONSE_DELAY {
+        for guid in requesters {
+            let requester = known.entry(guid).or_insert_with(|| Requester {
+                discovered_at: Instant::now(),
+                response_writer: None,
+            });
+            if requester.response_writer.is_some()
+                || requester.discovered_at.elapsed() < RESPONSE_DELAY
+            {
                 continue;
             }
-            if let Some((topic, reader)) = self.reader(&guid) {
+            if let Some((topic, reader)) = self.find_reader(&guid) {
                 let EndpointInfo { type_name, qos, .. } = reader;
                 requests.push(HistoryRequest { reader: guid, topic, type_name, qos });
             }
@@ -128,12 +136,14 @@ impl DurabilityService {
         for (sample, expires) in samples {
             message.push(&sample, expires);
             if message.is_full() {
-                send(std::mem::replace(&mut message, Message::new()).finish(false))?;
+                let full = std::mem::replace(&mut message, Message::new());
+                send(full.finish(false))?;
             }
         }
+        // The last message marks the end of the history, so it is sent even if it is empty.
         send(message.finish(true))?;
         if let Some(known) = self.known.lock().get_mut(&request.reader) {
-            known.answer = Some(writer);
+            known.response_writer = Some(writer);
         }
         Ok(())
     }
@@ -141,22 +151,23 @@ impl DurabilityService {
     /// The readers that have subscribed to their response topic.
     fn requesters(&self) -> Vec<Guid> {
         let core = &self.participant.core;
-        let ours = core.readers();
-        let mut asking: Vec<Guid> =
-            ours.iter().filter_map(|reader| requester_of(&reader.spec.topic)).collect();
+        let own_readers = core.readers();
+        let mut requesters: Vec<Guid> =
+            own_readers.iter().filter_map(|reader| requester_of(&reader.spec.topic)).collect();
         if let Some(dds) = &core.dds {
-            asking.extend(dds.with_discovered(|known| -> Vec<Guid> {
+            dds.with_discovered(|known| {
                 let readers = known.readers.values();
-                readers.filter_map(|reader| requester_of(&reader.topic)).collect()
-            }));
+                requesters.extend(readers.filter_map(|reader| requester_of(&reader.topic)));
+            });
         }
-        asking.retain(|reader| core.is_alive(&reader.prefix()));
-        asking.sort_unstable();
-        asking.dedup();
-        asking
+        requesters.retain(|reader| core.is_alive(&reader.prefix()));
+        requesters.sort_unstable();
+        requesters.dedup();
+        requesters
     }
 
-    fn reader(&self, guid: &Guid) -> Option<(String, EndpointInfo)> {
+    /// The name of a reader's topic, and what the reader has announced.
+    fn find_reader(&self, guid: &Guid) -> Option<(String, EndpointInfo)> {
         self.participant.topics().into_iter().find_map(|topic| {
             let reader = topic.readers.into_iter().find(|reader| reader.guid == *guid)?;
             Some((topic.name, reader))

@@ -28,6 +28,7 @@ use tidewire_transport::Counter;
 /// A reader's content filter, whose parameters may change while samples arrive.
 pub(crate) struct ContentFilter {
     filter: RwLock<Filter>,
+    /// How many changes did not pass.
     filtered: Counter,
 }
 
@@ -36,7 +37,7 @@ impl ContentFilter {
         Self { filter: RwLock::new(filter), filtered: Counter::default() }
     }
 
-    /// Counts a sample that does not pass.
+    /// Returns whether a change passes the filter, and counts it if it does not.
     pub fn pass(&self, state: InstanceState, payload: &[u8]) -> bool {
         let passes = self.filter.read().passes(state, payload);
         if !passes {

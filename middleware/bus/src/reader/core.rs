@@ -1,4 +1,9 @@
-//! The core of typed and raw readers: merges both transports and delivers each sample once.
+//! The core that all kinds of readers share: its creation, its matches, and waiting for samples.
+//!
+//! A reader has an endpoint on each transport of its participant. Samples of *local* writers wait
+//! in shared memory, and those of *remote* writers in the queue of [`IncomingSamples`]. Sibling
+//! modules add methods to [`ReaderCore`]: `take` merges the two, `monitor` runs the periodic
+//! checks, and `status` reports the statuses.
 
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -14,7 +19,7 @@ use tidewire_transport::dds::{DdsError, HEADER};
 use tidewire_transport::latency::{Stage, Stopwatch};
 use tidewire_transport::{Counter, EndpointSpec, Latch, now_ns};
 
-use super::cache::Cache;
+use super::cache::ReaderCache;
 use super::content::ContentFilter;
 use super::dedup::Deduplicator;
 use super::incoming::IncomingSamples;
@@ -53,41 +58,66 @@ pub(crate) struct ReaderCore {
     /// Whether the reader requests history.
     pub(super) durable: bool,
     /// Whether it has a deadline or a lease to monitor.
-    pub(super) timed: bool,
+    pub(super) is_monitored: bool,
     /// Whether it requests a finite lease.
     pub(super) has_lease: bool,
     pub(super) keeps_last: bool,
-    /// Whether shared-memory samples are queued in `incoming`.
-    pub(super) behind: AtomicBool,
+    /// Whether takes must move shared-memory samples through the queue to keep their order. That is
+    /// so while earlier ones are queued there, or history is expected.
+    pub(super) takes_via_queue: AtomicBool,
     /// Consecutive empty takes. More than one means that the application is polling.
-    pub(super) idle: AtomicU32,
-    /// Whether `take` must poll the DDS backend: a remote writer is matched, and the backend does not push.
+    pub(super) empty_takes: AtomicU32,
+    /// Whether `take` must poll the DDS backend: a remote writer is matched, and the backend does
+    /// not push.
     pub(super) polls_dds: AtomicBool,
     pub(super) dds: Option<DdsReader>,
-    /// Set if some local writers must not be held up.
+    /// The local writers that this reader must not block when it is behind, if there are any.
     pub(super) spared: OnceLock<Spared>,
-    /// Whether a take has found nothing since the writers were last relieved.
+    /// Whether a take has found nothing since the last check for such writers.
     pub(super) was_emptied: AtomicBool,
     /// Serialises match updates, so that an older result never overwrites a newer one.
-    matching: Mutex<()>,
+    match_lock: Mutex<()>,
     pub(super) content: Option<Arc<ContentFilter>>,
     pub statuses: Box<EndpointStatuses>,
-    pub(super) cache: OnceLock<Box<Cache>>,
-    /// Measures latency, and from when (ns since the Unix epoch). Earlier samples are history.
-    pub(super) stopwatch: Option<(Stopwatch, i64)>,
+    pub(super) cache: OnceLock<Box<ReaderCache>>,
+    /// This is set if latencies are measured.
+    pub(super) latency: Option<LatencyProbe>,
 }
 
+/// Measures the time from a write to its take.
+pub(super) struct LatencyProbe {
+    stopwatch: Stopwatch,
+    /// When the reader was created. Earlier samples are history, and are not measured.
+    since: i64,
+}
+
+impl LatencyProbe {
+    fn new(topic: &str) -> Option<Self> {
+        let stopwatch = Stopwatch::new(Stage::Bus, topic)?;
+        Some(Self { stopwatch, since: now_ns() })
+    }
+
+    #[inline]
+    pub fn record(&self, source_time: i64) {
+        if source_time >= self.since {
+            self.stopwatch.note(now_ns() - source_time, 1);
+        }
+    }
+}
+
+/// The state that a take locks.
 pub(super) struct TakeState {
     pub(super) shm: Option<ShmReader>,
-    pub(super) tracks: Deduplicator,
+    pub(super) dedup: Deduplicator,
     pub(super) point: LastPoint,
     /// Which transport to try first next time, so that neither starves the other.
     pub(super) dds_first: bool,
-    /// Empty between takes, and kept for its capacity.
+    /// The buffer of a bulk take. It is empty between takes, and kept for its capacity.
     pub(super) run: Vec<QueuedSample>,
 }
 
 impl ReaderCore {
+    /// Creates a reader. It can tell instances apart only if `ty` gives it their key.
     pub fn new(
         participant: &Arc<ParticipantCore>,
         mut spec: EndpointSpec,
@@ -95,40 +125,35 @@ impl ReaderCore {
         content: Option<Filter>,
         kind: ReaderKind,
     ) -> Result<Arc<Self>, BusError> {
-        let cached = kind == ReaderKind::Cached;
         // RustDDS limits its cache by sample count, so it needs the size to bound its memory.
         spec.max_payload = ty.and_then(TypeDescriptor::usual_size).map(|size| size + HEADER);
-        if cached {
-            // The cache implements READER_DATA_LIFECYCLE.
-            let qos = Qos { reader_data_lifecycle: Default::default(), ..spec.qos.clone() };
-            support::check(&spec.topic, &qos, EndpointRole::Reader, participant.transports())?;
-        } else {
-            support::check(&spec.topic, &spec.qos, EndpointRole::Reader, participant.transports())?;
-            support::check_limits(&spec)?;
-        }
-        durable::check(participant, &spec, "a reader")?;
-        let keys = KeyExtractor::new(ty.filter(|_| spec.keyed));
-        support::check_instances(&spec, keys.knows_key())?;
+        let keys = KeyExtractor::new(if spec.keyed { ty } else { None });
+        check_policies(participant, &spec, kind, &keys)?;
+
         let content = content.map(|filter| Arc::new(ContentFilter::new(filter)));
         let incoming =
-            Arc::new(IncomingSamples::new(participant, keys, &spec, content.clone(), cached));
-        // Shared memory first, so that a writer that discovers the DDS reader already finds it
-        // there. It gets its GUID once DDS has assigned one.
-        let unnamed = if participant.dds.is_some() {
+            Arc::new(IncomingSamples::new(participant, keys, &spec, content.clone(), kind));
+
+        // The reader joins shared memory first, so that a writer that discovers the DDS reader
+        // already finds it there. It gets its GUID there once DDS has assigned one.
+        let initial_guid = if participant.dds.is_some() {
             Guid::default()
         } else {
             participant.allocate_guid(&spec, EndpointRole::Reader)
         };
-        let shm = participant.shm.as_ref().map(|shm| shm.reader(&spec, unnamed)).transpose()?;
+        let shm =
+            participant.shm.as_ref().map(|shm| shm.reader(&spec, initial_guid)).transpose()?;
         let dds =
             participant.dds.as_ref().map(|dds| dds.reader(&spec, incoming.clone())).transpose()?;
-        let guid = dds.as_ref().map_or(unnamed, DdsReader::guid);
-        if let (Some(shm), Some(_)) = (&shm, &dds) {
-            shm.identify(guid);
-        }
+        let guid = dds.as_ref().map_or(initial_guid, DdsReader::guid);
         if let Some(shm) = &shm {
-            incoming.tracker().lock().watch_local_writers(shm.watch());
+            if dds.is_some() {
+                shm.identify(guid);
+            }
+            incoming.liveliness().lock().watch_local_writers(shm.watch());
         }
+
+        let has_lease = !spec.qos.liveliness.lease.is_infinite();
         let joined = shm.as_ref().map_or(0, ShmReader::joined);
         let reader = Arc::new(Self {
             guid,
@@ -137,68 +162,80 @@ impl ReaderCore {
             port: shm.as_ref().map(ShmReader::port),
             state: Latch::new(TakeState {
                 shm,
-                tracks: Deduplicator::new(spec.qos.reliability.is_reliable(), joined),
+                dedup: Deduplicator::new(spec.qos.reliability.is_reliable(), joined),
                 point: LastPoint::default(),
                 dds_first: false,
                 run: Vec::new(),
             }),
             received: Counter::default(),
             durable: spec.qos.durability > Durability::Volatile,
-            timed: !(spec.qos.deadline.is_infinite() && spec.qos.liveliness.lease.is_infinite()),
-            has_lease: !spec.qos.liveliness.lease.is_infinite(),
+            is_monitored: has_lease || !spec.qos.deadline.is_infinite(),
+            has_lease,
             keeps_last: spec.qos.history.depth().is_some(),
-            behind: AtomicBool::new(false),
-            idle: AtomicU32::new(0),
+            takes_via_queue: AtomicBool::new(false),
+            empty_takes: AtomicU32::new(0),
             polls_dds: AtomicBool::new(false),
             dds,
             spared: OnceLock::new(),
             was_emptied: AtomicBool::new(true),
-            matching: Mutex::default(),
+            match_lock: Mutex::default(),
             content,
             statuses: EndpointStatuses::new(),
             cache: OnceLock::new(),
-            stopwatch: Stopwatch::new(Stage::Bus, &spec.topic).map(|it| (it, now_ns())),
+            latency: LatencyProbe::new(&spec.topic),
             spec,
         });
-        participant.register(OwnEndpoint::Reader(Arc::downgrade(&reader)));
-        if reader.timed || reader.incoming.shared_filters.holds() {
-            participant.start_monitor()?;
-        }
-        // Live samples are already being recorded, so history does not duplicate them.
-        if let Some(history_client) = &reader.incoming.history_client {
-            history_client.begin(participant, &reader.guid)?;
-        }
-        // A writer may have matched before the reader was registered.
-        reader.rematch();
-        reader.statuses.find_incompatible(participant, &reader.spec, EndpointRole::Reader);
-        if cached {
-            reader.keep_cache()?;
+
+        reader.start()?;
+        if kind == ReaderKind::Cached {
+            reader.enable_cache()?;
         }
         Ok(reader)
     }
 
-    pub fn keep_cache(&self) -> Result<(), BusError> {
-        let keys = self.incoming.keys();
+    /// Lets discovery events and background threads reach this reader, and requests its history.
+    fn start(self: &Arc<Self>) -> Result<(), BusError> {
+        let participant = &self.participant;
+        participant.register(OwnEndpoint::Reader(Arc::downgrade(self)));
+        if self.is_monitored || self.incoming.shared_filters.holds_last() {
+            participant.start_monitor()?;
+        }
+
+        // Live samples are already being recorded, so history does not duplicate them.
+        if let Some(history_client) = &self.incoming.history_client {
+            history_client.begin(participant, &self.guid)?;
+        }
+
+        // A writer may have matched before the reader was registered.
+        self.rematch();
+        self.statuses.find_incompatible(participant, &self.spec, EndpointRole::Reader);
+        Ok(())
+    }
+
+    /// Makes this a cached reader, unless it is one already.
+    pub fn enable_cache(&self) -> Result<(), BusError> {
+        let keys = self.incoming.key_reader();
         if self.spec.keyed && keys.is_none() {
             return Err(BusError::UnknownKey(self.spec.topic.clone()));
         }
-        self.cache.get_or_init(|| Box::new(Cache::new(&self.spec.qos, keys)));
-        self.incoming.records_filtered();
+        self.cache.get_or_init(|| Box::new(ReaderCache::new(&self.spec.qos, keys)));
+        self.incoming.start_recording_filtered();
         self.participant.start_monitor()
     }
 
+    /// Updates all that depends on the matched writers, after a discovery event.
     pub fn rematch(&self) {
-        self.incoming.rematch();
+        self.incoming.invalidate_writers();
         if self.incoming.awaits_history() && self.participant.services.any() {
-            self.behind.store(true, Ordering::Relaxed);
+            self.takes_via_queue.store(true, Ordering::Relaxed);
         }
         if let Some(dds) = &self.dds {
-            let alone = self.matching.lock();
+            let guard = self.match_lock.lock();
             let mut remotes = dds.matched();
             remotes.retain(|writer| !self.participant.is_local(&writer.prefix()));
             self.polls_dds.store(dds.needs_polling() && !remotes.is_empty(), Ordering::Relaxed);
-            self.incoming.tracker().lock().set_remote_matches(&remotes);
-            drop(alone);
+            self.incoming.liveliness().lock().set_remote_matches(&remotes);
+            drop(guard);
             self.statuses.invalidate();
         }
         self.refresh_matches();
@@ -207,25 +244,23 @@ impl ReaderCore {
     /// Updates the match statuses, and wakes waiters if they changed.
     pub fn refresh_matches(&self) {
         let over_dds = || self.dds.as_ref().map(DdsReader::matched).unwrap_or_default();
-        if self.statuses.refresh_matches(
-            &self.participant,
-            &self.spec,
-            EndpointRole::Reader,
-            over_dds,
-        ) {
+        let role = EndpointRole::Reader;
+        let changed = self.statuses.refresh_matches(&self.participant, &self.spec, role, over_dds);
+        if changed {
             self.participant.wakeups.wake();
         }
     }
 
-    /// Applies a liveliness change from DDS. Local writers are checked through shared memory instead.
+    /// Applies a liveliness change from DDS. Local writers are checked through shared memory
+    /// instead.
     pub fn on_liveliness_changed(&self, writer: Guid, is_alive: bool) {
         if !self.participant.is_local(&writer.prefix()) {
-            self.incoming.tracker().lock().on_dds_report(writer, is_alive);
+            self.incoming.liveliness().lock().on_dds_report(writer, is_alive);
         }
     }
 
     pub fn liveliness(&self) -> LivelinessChanged {
-        let mut tracker = self.incoming.tracker().lock();
+        let mut tracker = self.incoming.liveliness().lock();
         tracker.check(monotonic_ns());
         tracker.status()
     }
@@ -234,39 +269,43 @@ impl ReaderCore {
         self.guid
     }
 
+    /// Drops all samples of a writer whose QoS has proved incompatible, and counts it in the
+    /// status.
     pub fn block_incompatible(&self, writer: Guid, offered: &Qos, requested: &Qos) {
         self.incoming.block(writer);
         self.statuses.add_incompatible(writer, offered, requested);
     }
 
     /// Repeats `attempt` until it returns a value or `timeout` has passed.
-    pub fn until<R>(
+    pub fn retry_until<R>(
         &self,
         timeout: Duration,
         mut attempt: impl FnMut() -> Result<Option<R>, ReadError>,
     ) -> Result<Option<R>, ReadError> {
         let deadline = Instant::now() + timeout;
         loop {
+            // The epoch counts wake-ups. It is read first, so that one during the attempt ends the
+            // wait.
             let epoch = self.participant.wakeups.epoch();
             if let Some(found) = attempt()? {
                 return Ok(Some(found));
             }
-            let left = deadline.saturating_duration_since(Instant::now());
-            if left.is_zero() {
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            if remaining.is_zero() {
                 return Ok(None);
             }
             // A silent durability service causes no wake-up.
-            let left = if self.incoming.is_withholding_live() {
-                left.min(HISTORY_POLL_PERIOD)
+            let remaining = if self.incoming.is_withholding_live() {
+                remaining.min(HISTORY_POLL_PERIOD)
             } else {
-                left
+                remaining
             };
-            self.participant.wait_since(epoch, left);
+            self.participant.wait_since(epoch, remaining);
         }
     }
 
     /// Repeats `attempt` until it returns a value, without blocking the thread.
-    pub async fn until_async<R>(
+    pub async fn retry_async<R>(
         &self,
         mut attempt: impl FnMut() -> Result<Option<R>, ReadError>,
     ) -> Result<R, ReadError> {
@@ -303,22 +342,22 @@ impl ReaderCore {
     }
 
     pub fn lost(&self) -> u64 {
-        self.lost_of(&self.state.lock())
+        self.lost_while_locked(&self.state.lock())
     }
 
-    pub(super) fn lost_of(&self, state: &TakeState) -> u64 {
+    pub(super) fn lost_while_locked(&self, state: &TakeState) -> u64 {
         state.shm.as_ref().map_or(0, ShmReader::lost) + self.incoming.lost()
     }
 
     pub fn matched_writers(&self) -> usize {
-        let shared = self.state.lock().shm.as_ref().map_or(0, ShmReader::matched);
+        let local = self.state.lock().shm.as_ref().map_or(0, ShmReader::matched);
         let remote = self.dds.as_ref().map_or(0, |dds| {
             dds.matched()
                 .iter()
                 .filter(|writer| !self.participant.is_local(&writer.prefix()))
                 .count()
         });
-        shared + remote
+        local + remote
     }
 
     /// Samples dropped because their writer uses another type on this topic.
@@ -328,9 +367,10 @@ impl ReaderCore {
 
     pub fn wait_for_writers(&self, count: usize, timeout: Duration) -> Result<(), BusError> {
         let is_matched = self.participant.wait_until(timeout, || self.matched_writers() >= count);
-        is_matched
-            .then_some(())
-            .ok_or_else(|| self.participant.not_found_error("writer", &self.spec.topic, timeout))
+        if !is_matched {
+            return Err(self.participant.not_found_error("writer", &self.spec.topic, timeout));
+        }
+        Ok(())
     }
 }
 
@@ -345,4 +385,27 @@ impl Drop for ReaderCore {
             history_client.end();
         }
     }
+}
+
+/// Rejects the policies that such a reader could not keep.
+fn check_policies(
+    participant: &ParticipantCore,
+    spec: &EndpointSpec,
+    kind: ReaderKind,
+    keys: &KeyExtractor,
+) -> Result<(), BusError> {
+    let transports = participant.transports();
+    match kind {
+        ReaderKind::Cached => {
+            // The cache implements READER_DATA_LIFECYCLE, which the check would refuse.
+            let qos = Qos { reader_data_lifecycle: Default::default(), ..spec.qos.clone() };
+            support::check(&spec.topic, &qos, EndpointRole::Reader, transports)?;
+        }
+        ReaderKind::Plain => {
+            support::check(&spec.topic, &spec.qos, EndpointRole::Reader, transports)?;
+            support::check_limits(spec)?;
+        }
+    }
+    durable::check(participant, spec, "a reader")?;
+    support::check_instances(spec, keys.knows_key())
 }

@@ -1,4 +1,8 @@
-//! Delivers history from a durability service before live samples. See [`crate::durable`].
+//! Puts the history from durability services before a reader's live samples.
+//!
+//! The [`HistoryClient`] fetches the history. While it is arriving, takes return nothing, and live
+//! samples from shared memory are *parked*: copied into the queue that DDS samples wait in. The
+//! queue is then rebuilt with the history first, as if everything had arrived in that order.
 
 use std::collections::HashMap;
 use std::sync::atomic::Ordering;
@@ -8,26 +12,26 @@ use parking_lot::MutexGuard;
 use tidewire_idl::KeyHash;
 use tidewire_transport::now_ns;
 
+use super::change::ChangeHeader;
 use super::core::{ReaderCore, TakeState};
 use super::incoming::IncomingSamples;
-use super::policy_filters::{Change, FilterVerdict, PolicyFilters};
+use super::policy_filters::{FilterVerdict, PolicyFilters};
 use super::queued::{FilterState, QueuedSample};
 use super::take::BoxedError;
 use crate::durable::{HistoryClient, HistoryProgress};
 use crate::error::ReadError;
 
-/// Shared-memory samples that are queued while history is pending. Beyond that, their writers block.
+/// How many samples may be queued while history is pending. Beyond that, local writers block.
 const MAX_WITHHELD_SAMPLES: usize = 65_536;
 
 impl ReaderCore {
     /// Takes history from the durability services. Returns true while live samples are withheld.
-    pub(super) fn align(&self, state: &mut TakeState) -> Result<bool, BoxedError> {
-        let Some(history_client) =
-            self.incoming.history_client.as_ref().filter(|history_client| history_client.is_open())
-        else {
+    pub(super) fn receive_history(&self, state: &mut TakeState) -> Result<bool, BoxedError> {
+        let Some(history_client) = &self.incoming.history_client else { return Ok(false) };
+        if !history_client.is_open() {
             return Ok(false);
-        };
-        match history_client.collect(&self.participant, &self.participant.services) {
+        }
+        match history_client.poll(&self.participant, &self.participant.services) {
             HistoryProgress::NoService => Ok(false),
             HistoryProgress::Pending => {
                 self.park_up_to(MAX_WITHHELD_SAMPLES, state)?;
@@ -35,33 +39,35 @@ impl ReaderCore {
             }
             HistoryProgress::Complete(history) => {
                 self.park_up_to(MAX_WITHHELD_SAMPLES, state)?;
-                self.incoming.put_first(history, history_client);
+                self.incoming.prepend_history(history, history_client);
                 Ok(false)
             }
         }
     }
 
-    /// Decides whether the next take starts with the queue or with history.
-    pub(super) fn catch_up(&self) {
-        self.behind.store(self.incoming.waits(), Ordering::SeqCst);
-        // This comes second: a service discovered meanwhile has either set the flag or is seen here.
+    /// Decides whether the next take must go through the queue: while that has samples, or a
+    /// service may send history.
+    pub(super) fn update_take_path(&self) {
+        self.takes_via_queue.store(self.incoming.has_queued(), Ordering::SeqCst);
+        // This comes second: a service discovered meanwhile has either set the flag or is seen
+        // here.
         if self.incoming.awaits_history()
             && !self.participant.services.alive(&self.participant).is_empty()
         {
-            self.behind.store(true, Ordering::SeqCst);
+            self.takes_via_queue.store(true, Ordering::SeqCst);
         }
     }
 
     /// Waits until the durability services have sent the complete history.
     pub fn wait_for_historical_data(&self, timeout: Duration) -> Result<bool, ReadError> {
         let Some(history_client) = &self.incoming.history_client else { return Ok(true) };
-        let over = || {
+        let poll_history = || {
             let mut state = self.state.lock();
-            self.align(&mut state).map_err(|error| *error)?;
-            self.catch_up();
+            self.receive_history(&mut state).map_err(|error| *error)?;
+            self.update_take_path();
             Ok((!history_client.is_open()).then_some(()))
         };
-        Ok(self.until(timeout, over)?.is_some())
+        Ok(self.retry_until(timeout, poll_history)?.is_some())
     }
 }
 
@@ -75,15 +81,15 @@ impl IncomingSamples {
     }
 
     /// Records a live sample. Returns false if it was already delivered as history.
-    pub fn record_live(&self, change: &Change, payload: &[u8]) -> bool {
-        let Change { state, key, writer, source_time, .. } = *change;
-        let name = (writer, source_time, state, key);
-        self.history_client
-            .as_ref()
-            .is_none_or(|history_client| history_client.record_live(name, payload))
+    pub fn record_live(&self, change: &ChangeHeader, payload: &[u8]) -> bool {
+        match &self.history_client {
+            Some(history_client) => history_client.record_live(change, payload),
+            None => true,
+        }
     }
 
-    /// Discounts a recorded live sample of the instance that was filtered out.
+    /// Tells the history client that a recorded live sample was filtered out, and so was never seen
+    /// by the application.
     pub fn discount(&self, key: &KeyHash) {
         if let Some(history_client) = &self.history_client {
             history_client.discount(key);
@@ -109,73 +115,104 @@ impl IncomingSamples {
         history: &mut [QueuedSample],
         live: &mut [QueuedSample],
     ) {
-        let Some(core) = self.core() else { return };
-        let (mut past, writers, now) = (filters.fresh_copy(), self.writers(&core), now_ns());
-        let live = live.iter_mut().filter(|arrived| arrived.counts_in_depth());
-        let mut all: Vec<&mut QueuedSample> = history.iter_mut().chain(live).collect();
-        for place in 0..all.len() {
-            let (before, rest) = all.split_at_mut(place);
-            let arrived = &mut *rest[0];
-            let verdict = past.pass(&arrived.change(), now, &writers);
-            arrived.filter_state = match verdict {
-                FilterVerdict::Passes => FilterState::Passed,
-                FilterVerdict::Filtered | FilterVerdict::TooSoon => FilterState::Filtered,
-            };
-            if verdict == FilterVerdict::TooSoon {
-                past.hold(arrived.clone(), now);
-            }
-            if verdict == FilterVerdict::Passes && arrived.is_end() {
-                // The held sample does precede this one, so it passes in place.
-                let pending =
-                    QueuedSample { filter_state: FilterState::Pending, ..arrived.clone() };
-                let name =
-                    |a: &QueuedSample| (a.sample.writer, a.sample.sequence, a.sample.source_time);
-                let held = past.release(&pending).map(|held| name(&held));
-                let mut before = before.iter_mut().rev();
-                if let Some(last) = before.find(|before| Some(name(before)) == held) {
-                    last.filter_state = FilterState::Passed;
+        let Some(participant) = self.participant() else { return };
+        // `filters` have seen the live samples, and would reject the history as too old.
+        let mut replay = filters.fresh_copy();
+        let writers = self.strength_lookup(&participant);
+        let now = now_ns();
+
+        let live = live.iter_mut().filter(|queued| queued.counts_in_depth());
+        let mut samples: Vec<&mut QueuedSample> = history.iter_mut().chain(live).collect();
+        for index in 0..samples.len() {
+            let (earlier, rest) = samples.split_at_mut(index);
+            let queued = &mut *rest[0];
+            match replay.pass(&queued.change(), now, &writers) {
+                FilterVerdict::Passes => {
+                    queued.filter_state = FilterState::Passed;
+                    if queued.is_end() {
+                        pass_held_sample(&mut replay, queued, earlier);
+                    }
+                }
+                FilterVerdict::Filtered => queued.filter_state = FilterState::Filtered,
+                FilterVerdict::TooSoon => {
+                    queued.filter_state = FilterState::Filtered;
+                    replay.hold(queued.clone(), now);
                 }
             }
         }
-        filters.merge_history(past);
+        filters.merge_history(replay);
     }
 
     /// Inserts history before the queued samples, under the same depth.
-    pub fn put_first(&self, mut history: Vec<QueuedSample>, history_client: &HistoryClient) {
-        history
-            .retain(|QueuedSample { sample, .. }| self.pass_content(sample.state, &sample.payload));
-        // Locked before the queue, so that every recorded sample is already in the queue.
-        let mut filters = self.shared_filters.for_arrival();
+    pub fn prepend_history(&self, mut history: Vec<QueuedSample>, history_client: &HistoryClient) {
+        history.retain(|QueuedSample { sample, .. }| {
+            self.passes_content_filter(sample.state, &sample.payload)
+        });
+
+        // The filters are locked before the queue, so that every recorded sample is already in it.
+        let mut filters = self.shared_filters.lock_for_arrival();
         let mut arrivals = self.arrivals.lock();
-        let queue = &mut arrivals.queue;
-        let mut live: Vec<QueuedSample> = queue.samples.drain(..).flatten().collect();
-        let mut waiting: HashMap<KeyHash, usize> = HashMap::new();
-        for arrived in live.iter().filter(|arrived| arrived.counts_in_depth()) {
-            *waiting.entry(arrived.sample.key).or_default() += 1;
-        }
-        let before = live.len();
-        let keeps_last = self.depth_by_key.is_some();
-        let mut history = history_client
-            .settle(history, keeps_last, |key| waiting.get(key).copied().unwrap_or(0));
-        queue.clear();
+        let mut live: Vec<QueuedSample> = arrivals.queue.samples.drain(..).flatten().collect();
+        let count_before = live.len();
+
+        let live_counts = count_by_instance(&live);
+        let queued_count = |key: &KeyHash| live_counts.get(key).copied().unwrap_or(0);
+        let keeps_last = self.history_depth.is_some();
+        let mut history = history_client.finish(history, keeps_last, queued_count);
+        arrivals.queue.clear();
+
         if let Some(filters) = &mut filters {
-            // Discovery must not be queried under the queue's lock. No sample arrives meanwhile.
-            let filter = || self.filter_history(filters, &mut history, &mut live);
-            MutexGuard::unlocked(&mut arrivals, filter);
+            // Discovery must not be queried under the queue's lock. No sample arrives meanwhile,
+            // because the filters stay locked.
+            MutexGuard::unlocked(&mut arrivals, || {
+                self.filter_history(filters, &mut history, &mut live);
+            });
         }
-        let queue = &mut arrivals.queue;
-        for arrived in history.into_iter().chain(live) {
+
+        for queued in history.into_iter().chain(live) {
             // DDS samples without a key hash may each belong to a different instance.
-            let known = self.knows_instances || arrived.sample.key != KeyHash::default();
-            queue.push(arrived, self.depth_by_key.filter(|_| known));
+            let knows_instance = self.knows_instances || queued.sample.key != KeyHash::default();
+            let depth = if knows_instance { self.history_depth } else { None };
+            arrivals.queue.push(queued, depth);
         }
-        let after = queue.samples.iter().flatten().count();
-        if after >= before {
-            self.waiting.fetch_add(after - before, Ordering::AcqRel);
+
+        let count_after = arrivals.queue.samples.iter().flatten().count();
+        if count_after >= count_before {
+            self.queued_count.fetch_add(count_after - count_before, Ordering::AcqRel);
         } else {
-            self.waiting.fetch_sub(before - after, Ordering::AcqRel);
+            self.queued_count.fetch_sub(count_before - count_after, Ordering::AcqRel);
         }
     }
+}
+
+/// TIME_BASED_FILTER delivers an instance's last value before its `end`, even if that value came
+/// too soon. If `filters` hold such a sample, this lets it pass in its place among the `earlier`
+/// ones.
+fn pass_held_sample(
+    filters: &mut PolicyFilters,
+    end: &QueuedSample,
+    earlier: &mut [&mut QueuedSample],
+) {
+    // The held sample is known to precede the end. A pending end releases it without a check.
+    let pending_end = QueuedSample { filter_state: FilterState::Pending, ..end.clone() };
+    let Some(held) = filters.release(&pending_end) else { return };
+
+    let original = earlier.iter_mut().rfind(|queued| {
+        queued.sample.writer == held.sample.writer
+            && queued.sample.sequence == held.sample.sequence
+            && queued.sample.source_time == held.sample.source_time
+    });
+    if let Some(original) = original {
+        original.filter_state = FilterState::Passed;
+    }
+}
+
+fn count_by_instance(samples: &[QueuedSample]) -> HashMap<KeyHash, usize> {
+    let mut counts = HashMap::new();
+    for queued in samples.iter().filter(|queued| queued.counts_in_depth()) {
+        *counts.entry(queued.sample.key).or_default() += 1;
+    }
+    counts
 }
 
 #[cfg(test)]
@@ -208,7 +245,7 @@ mod tests {
         use InstanceState::{Alive, Disposed};
         let changes =
             [(50, Alive), (55, Alive), (56, Disposed), (80, Alive), (83, Alive), (85, Disposed)];
-        // Without DDS, so that it finds no durability service.
+        // The domain is unused, so the reader finds no durability service.
         let participant = Participant::builder()
             .domain(crate::testing::free_domain())
             .transports(Transports { dds: true, shm: false })
@@ -237,10 +274,11 @@ mod tests {
                     disposes: *state == Disposed,
                 });
                 let history_client = incoming.history_client.as_ref().unwrap();
-                incoming.put_first(history.collect(), history_client);
+                incoming.prepend_history(history.collect(), history_client);
                 let next = || reader.take().unwrap().map(|(info, _)| info.source_time / 1_000_000);
                 let taken: Vec<i64> = std::iter::from_fn(next).collect();
-                // A sample filtered before the first end was taken may have replaced that end's last value.
+                // A sample filtered before the first end was taken may have replaced that end's
+                // last value.
                 let expected = [[50, 55, 56, 80, 83, 85].as_slice(), &[50, 56, 80, 83, 85]];
                 assert!(expected.contains(&&*taken), "{past}: {taken:?}");
             }

@@ -34,77 +34,84 @@ use super::raw::RawReader;
 use super::typed::Reader;
 use crate::error::BusError;
 
-type Call = Box<dyn FnMut() + Send>;
+type Callback = Box<dyn FnMut() + Send>;
 
+/// A reader's callback. Any thread may trigger it, but its calls never overlap.
 #[derive(Default)]
-pub(super) struct Listener {
-    /// Fast path: a reader without a listener pays only for this flag.
-    set: AtomicBool,
-    /// Arrivals that no call has been made for yet.
+pub(super) struct DataListener {
+    /// A reader without a listener pays only for this flag.
+    is_set: AtomicBool,
+    /// Counts the arrivals since the listener was last idle. The thread that raises it from zero
+    /// makes the calls.
     pending: AtomicU32,
-    slot: Mutex<Slot>,
+    slot: Mutex<CallbackSlot>,
 }
 
 #[derive(Default)]
-struct Slot {
-    /// `None` while it runs.
-    call: Option<Call>,
+struct CallbackSlot {
+    /// The callback is taken out while it runs, so that it runs without the lock.
+    callback: Option<Callback>,
     /// Detects that the listener was replaced during a call.
     generation: u64,
 }
 
-impl Listener {
-    pub(super) fn set(&self, call: Option<Call>) {
+impl DataListener {
+    pub(super) fn set(&self, callback: Option<Callback>) {
         let mut slot = self.slot.lock();
         slot.generation += 1;
-        self.set.store(call.is_some(), Ordering::Release);
-        let before = std::mem::replace(&mut slot.call, call);
+        self.is_set.store(callback.is_some(), Ordering::Release);
+        let previous = std::mem::replace(&mut slot.callback, callback);
         drop(slot);
-        // Its captures may run arbitrary code when dropped, so not under the lock.
-        drop(before);
+        // A callback is dropped outside the lock, because its captures may then run arbitrary code.
+        drop(previous);
     }
 
     /// Calls the listener, or leaves that to the thread that is already inside it. Returns false if
     /// none is set.
     #[inline]
-    pub fn arrived(&self) -> bool {
-        self.set.load(Ordering::Acquire) && self.run()
+    pub fn on_arrival(&self) -> bool {
+        if !self.is_set() {
+            return false;
+        }
+        self.run();
+        true
     }
 
+    #[inline]
     pub fn is_set(&self) -> bool {
-        self.set.load(Ordering::Acquire)
+        self.is_set.load(Ordering::Acquire)
     }
 
-    fn run(&self) -> bool {
-        // One call at a time, without blocking: an arrival during a call triggers another call.
-        if self.pending.fetch_add(1, Ordering::AcqRel) > 0 {
-            return true;
+    fn run(&self) {
+        let is_running = self.pending.fetch_add(1, Ordering::AcqRel) > 0;
+        if is_running {
+            return;
         }
         loop {
             let seen = self.pending.load(Ordering::Acquire);
-            self.call();
+            self.call_once();
+            // An arrival during the call makes the exchange fail, and so gets another call.
             if self.pending.compare_exchange(seen, 0, Ordering::AcqRel, Ordering::Acquire).is_ok() {
-                return true;
+                return;
             }
         }
     }
 
-    fn call(&self) {
-        let (call, generation) = {
-            let mut slot = self.slot.lock();
-            (slot.call.take(), slot.generation)
-        };
-        let Some(mut call) = call else { return };
-        let ended = catch_unwind(AssertUnwindSafe(&mut call));
+    fn call_once(&self) {
+        let mut slot = self.slot.lock();
+        let generation = slot.generation;
+        let Some(mut callback) = slot.callback.take() else { return };
+        drop(slot);
+        let outcome = catch_unwind(AssertUnwindSafe(&mut callback));
         let mut slot = self.slot.lock();
         if slot.generation != generation {
             // The listener was replaced or removed.
             drop(slot);
-            drop(call);
-        } else if ended.is_ok() {
-            slot.call = Some(call);
+            drop(callback);
+        } else if outcome.is_ok() {
+            slot.callback = Some(callback);
         } else {
-            self.set.store(false, Ordering::Release);
+            self.is_set.store(false, Ordering::Release);
             tracing::error!("a listener has panicked: it is no longer called");
         }
     }
@@ -113,38 +120,42 @@ impl Listener {
 impl ReaderCore {
     fn listen(
         self: &Arc<Self>,
-        mut call: impl FnMut(Arc<Self>) + Send + 'static,
+        mut callback: impl FnMut(Arc<Self>) + Send + 'static,
     ) -> Result<(), BusError> {
         if self.participant.shm.is_some() {
             self.participant.start_listening()?;
         }
-        let (weak, thread_refs) = (Arc::downgrade(self), self.participant.thread_refs.clone());
+
+        // The reader owns the callback, so a strong reference would keep it alive for ever.
+        let weak = Arc::downgrade(self);
+        let thread_refs = self.participant.thread_refs.clone();
         self.incoming.listener.set(Some(Box::new(move || {
-            let _hold = thread_refs.hold();
+            // While this guard lives, dropping the participant waits for the call.
+            let _guard = thread_refs.hold();
             if let Some(reader) = weak.upgrade() {
-                call(reader);
+                callback(reader);
             }
         })));
-        self.set_called(true);
-        // For samples that arrived earlier.
+        self.set_has_listener(true);
+        // The first call is for the samples that arrived earlier.
         self.call_listener();
         Ok(())
     }
 
     fn no_listener(&self) {
-        self.set_called(false);
+        self.set_has_listener(false);
         self.incoming.listener.set(None);
     }
 
-    fn set_called(&self, called: bool) {
+    fn set_has_listener(&self, has_listener: bool) {
         if let Some(dds) = &self.dds {
-            dds.set_called(called);
+            dds.set_called(has_listener);
         }
     }
 
     /// Calls the listener for samples that may have arrived through shared memory.
     pub fn call_listener(&self) {
-        self.incoming.listener.arrived();
+        self.incoming.listener.on_arrival();
     }
 }
 
@@ -164,7 +175,7 @@ impl<T: TypeSupport> Reader<T> {
         &self,
         mut listener: impl FnMut(&Self) + Send + 'static,
     ) -> Result<(), BusError> {
-        self.core.listen(move |core| listener(&Self::of(core)))
+        self.core.listen(move |core| listener(&Self::from_core(core)))
     }
 
     /// Removes the listener. A call in progress on another thread may still finish.
@@ -174,10 +185,10 @@ impl<T: TypeSupport> Reader<T> {
 }
 
 impl RawReader {
-    /// As [`Reader::on_data`].
+    /// Calls `listener` when samples may have arrived, under the rules of [`Reader::on_data`].
     ///
     /// # Errors
-    /// As for [`Reader::on_data`].
+    /// [`BusError::Thread`] if the thread that calls it for shared memory cannot be started.
     pub fn on_data(
         &self,
         mut listener: impl FnMut(&Self) + Send + 'static,
@@ -185,7 +196,7 @@ impl RawReader {
         self.core.listen(move |core| listener(&Self { core }))
     }
 
-    /// As [`Reader::no_listener`].
+    /// Removes the listener. A call in progress on another thread may still finish.
     pub fn no_listener(&self) {
         self.core.no_listener();
     }

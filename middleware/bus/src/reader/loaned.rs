@@ -1,4 +1,7 @@
-//! Zero-copy reads of plain samples.
+//! Zero-copy reads: the application looks at a sample where the transport has put it.
+//!
+//! This works for *plain* types, whose bytes in memory are also their little-endian XCDR1 encoding.
+//! A payload with another encoding or a wrong alignment is decoded into a copy instead.
 //!
 //! ```
 //! use std::time::Duration;
@@ -30,8 +33,8 @@ use tidewire_transport::dds::HEADER;
 
 use super::core::ReaderCore;
 use super::queued::QueuedSample;
-use super::take::Shm;
-use super::typed::Reader;
+use super::take_shm::BorrowedShmSample;
+use super::typed::{Reader, TypedSample};
 use crate::error::ReadError;
 
 /// CDR_LE without options: the body is the value's memory (RTPS 2.5, 10.2).
@@ -41,22 +44,28 @@ const CDR_LE: [u8; 2] = [0, 1];
 /// is dropped. A reader can hold at most 64 shared-memory samples per writer.
 pub struct LoanedSample<'reader, T> {
     value: NonNull<T>,
-    hold: Hold<'reader, T>,
+    backing: LoanBacking<'reader, T>,
     reception_time: i64,
     reader: &'reader ReaderCore,
 }
 
-enum Hold<'reader, T> {
-    Shm(Shm<'reader>),
-    Wire(Box<QueuedSample>),
-    /// A decoded copy, if the payload cannot be used in place. Not a `Box`, since moving one
-    /// invalidates pointers into it.
-    Other(Arc<(SampleInfo, T)>),
+/// Owns the memory that a loaned value is in.
+enum LoanBacking<'reader, T> {
+    Shm(BorrowedShmSample<'reader>),
+    Queued(Box<QueuedSample>),
+    /// This is not a `Box`, since moving one invalidates pointers into it.
+    Decoded(Arc<TypedSample<T>>),
+}
+
+/// A change that was taken, and is yet to be examined.
+enum TakenChange<'reader> {
+    Shm { sample: BorrowedShmSample<'reader>, reception_time: i64 },
+    Queued(Box<QueuedSample>),
 }
 
 // SAFETY: the value is only read, through memory that any thread may read and release.
 unsafe impl<T: Send + Sync> Send for LoanedSample<'_, T> {}
-// SAFETY: as above.
+// SAFETY: a shared reference only reads, and any thread may read that memory.
 unsafe impl<T: Sync> Sync for LoanedSample<'_, T> {}
 
 impl<T: PlainCdr> Reader<T> {
@@ -64,43 +73,48 @@ impl<T: PlainCdr> Reader<T> {
     /// are skipped.
     ///
     /// # Errors
-    /// [`ReadError::Decode`] for a payload that is not a valid `T`. The next call continues after it.
+    /// [`ReadError::Decode`] for a payload that is not a valid `T`. The next call continues after
+    /// it.
     #[inline]
     pub fn take_loaned(&self) -> Result<Option<LoanedSample<'_, T>>, ReadError> {
+        let reader = &*self.core;
         loop {
-            let reader = &*self.core;
-            let taken = reader
-                .take_as(|sample, time, _| Ok((sample, time)), |arrived, _| Err(Box::new(arrived)));
-            let other = match taken.map_err(|error| *error)? {
+            let taken = reader.take_as(
+                |sample, reception_time, _| TakenChange::Shm { sample, reception_time },
+                |queued, _| TakenChange::Queued(Box::new(queued)),
+            );
+            let decoded = match taken.map_err(|error| *error)? {
                 None => return Ok(None),
-                Some(Ok((sample, reception_time))) => {
-                    let plain = sample.is_alive().then(|| body::<T>(&sample)).flatten();
-                    if let Some(value) = plain.map(NonNull::from) {
-                        let hold = Hold::Shm(sample);
-                        return Ok(Some(LoanedSample { value, hold, reception_time, reader }));
+                Some(TakenChange::Shm { sample, reception_time }) => {
+                    if sample.is_alive()
+                        && let Some(value) = value_in_place(&sample)
+                    {
+                        let backing = LoanBacking::Shm(sample);
+                        return Ok(Some(LoanedSample { value, backing, reception_time, reader }));
                     }
-                    self.apart(reader.info_of(&sample.meta(), reception_time), &sample)?
+                    self.decoded_copy(reader.info_of(&sample.meta(), reception_time), &sample)?
                 }
-                Some(Err(arrived)) => {
-                    let reception_time = arrived.reception_time;
-                    let alive = arrived.sample.state == InstanceState::Alive;
-                    let plain = alive.then(|| body::<T>(&arrived.sample.payload)).flatten();
-                    if let Some(value) = plain.map(NonNull::from) {
-                        let hold = Hold::Wire(arrived);
-                        return Ok(Some(LoanedSample { value, hold, reception_time, reader }));
+                Some(TakenChange::Queued(queued)) => {
+                    if queued.sample.state == InstanceState::Alive
+                        && let Some(value) = value_in_place(&queued.sample.payload)
+                    {
+                        let reception_time = queued.reception_time;
+                        let backing = LoanBacking::Queued(queued);
+                        return Ok(Some(LoanedSample { value, backing, reception_time, reader }));
                     }
-                    let point = reader.participant.point_of(&arrived.sample.writer);
-                    self.apart(arrived.info(point), &arrived.sample.payload)?
+                    let point = reader.participant.point_of(&queued.sample.writer);
+                    self.decoded_copy(queued.info(point), &queued.sample.payload)?
                 }
             };
-            if let Some(sample) = other {
+            if let Some(sample) = decoded {
                 return Ok(Some(sample));
             }
         }
     }
 
+    /// Decodes a payload that cannot be used in place. Returns `None` for a dispose or unregister.
     #[cold]
-    fn apart(
+    fn decoded_copy(
         &self,
         info: SampleInfo,
         payload: &[u8],
@@ -108,33 +122,34 @@ impl<T: PlainCdr> Reader<T> {
         if info.state != InstanceState::Alive {
             return Ok(None);
         }
-        let value = self.decode(&info, payload)?;
+        let data = self.core.decode(&info, payload)?;
         let reception_time = info.reception_time;
-        let other = Arc::new((info, value));
-        let value = NonNull::from(&other.1);
-        let hold = Hold::Other(other);
-        Ok(Some(LoanedSample { value, hold, reception_time, reader: &self.core }))
+        let decoded = Arc::new(TypedSample { data, info });
+        let value = NonNull::from(&decoded.data);
+        let backing = LoanBacking::Decoded(decoded);
+        Ok(Some(LoanedSample { value, backing, reception_time, reader: &self.core }))
     }
 }
 
-/// The value in place; `None` if it must be decoded.
+/// Points to the value inside `payload`. Returns `None` if that must be decoded.
 #[inline]
-fn body<T: PlainCdr>(payload: &[u8]) -> Option<&T> {
+fn value_in_place<T: PlainCdr>(payload: &[u8]) -> Option<NonNull<T>> {
     if cfg!(target_endian = "big") || !payload.starts_with(&CDR_LE) {
         return None;
     }
-    plain_ref(payload.get(HEADER..HEADER + size_of::<T>())?)
+    let body = payload.get(HEADER..HEADER + size_of::<T>())?;
+    plain_ref::<T>(body).map(NonNull::from)
 }
 
 impl<T> LoanedSample<'_, T> {
     /// Writer, time and instance.
     pub fn info(&self) -> SampleInfo {
-        match &self.hold {
-            Hold::Shm(sample) => self.reader.info_of(&sample.meta(), self.reception_time),
-            Hold::Wire(arrived) => {
-                arrived.info(self.reader.participant.point_of(&arrived.sample.writer))
+        match &self.backing {
+            LoanBacking::Shm(sample) => self.reader.info_of(&sample.meta(), self.reception_time),
+            LoanBacking::Queued(queued) => {
+                queued.info(self.reader.participant.point_of(&queued.sample.writer))
             }
-            Hold::Other(other) => other.0.clone(),
+            LoanBacking::Decoded(decoded) => decoded.info.clone(),
         }
     }
 }
@@ -144,7 +159,7 @@ impl<T: PlainCdr> Deref for LoanedSample<'_, T> {
 
     #[inline]
     fn deref(&self) -> &T {
-        // SAFETY: `value` points into memory that `hold` owns. A shared-memory sample, a payload
+        // SAFETY: `value` points into memory that `backing` owns. A shared-memory sample, a payload
         // and an `Arc` all stay in place and unchanged while they are held.
         unsafe { self.value.as_ref() }
     }

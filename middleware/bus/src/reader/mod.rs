@@ -1,5 +1,15 @@
 //! Reading samples.
 //!
+//! [`Reader`], [`RawReader`] and their cached forms are thin handles of a [`ReaderCore`]. A sample
+//! reaches the application in one of two ways:
+//!
+//! - A sample from this host stays in shared memory until a take finds it there (`take_shm`).
+//! - A DDS sample is put into the reader's queue on arrival (`incoming`), and taken from there
+//!   (`take_queued`).
+//!
+//! `take` alternates between the two. Both apply the content filter (`content`) and the policies
+//! (`policy_filters`). A cached reader moves what it takes into its `cache`.
+//!
 //! ```
 //! use std::time::Duration;
 //! use tidewire_bus::{Participant, RawTopic};
@@ -25,6 +35,7 @@
 
 mod cache;
 mod cached;
+mod change;
 mod content;
 mod core;
 mod dedup;
@@ -33,7 +44,9 @@ mod history;
 mod incoming;
 mod listen;
 mod loaned;
+mod methods;
 mod monitor;
+mod ownership;
 mod policy_filters;
 mod queue;
 mod queued;
@@ -41,9 +54,12 @@ mod raw;
 mod refused;
 mod relief;
 mod shared_filters;
+mod source_order;
 mod status;
 mod stream;
 mod take;
+mod take_queued;
+mod take_shm;
 mod time_filter;
 mod typed;
 
@@ -52,6 +68,7 @@ pub use cache::{
     CachedSample, InstanceStateKind, SampleStateKind, SampleStates, States, ViewStateKind,
 };
 pub use cached::{CachedReader, RawCachedReader};
+pub(crate) use change::ChangeHeader;
 pub(crate) use core::{ReaderCore, ReaderKind};
 pub use loaned::LoanedSample;
 pub(crate) use queued::{FilterState, QueuedSample};

@@ -1,4 +1,9 @@
-//! The periodic checks of a reader: deadlines, liveliness, held samples and the cache.
+//! The checks that the participant's monitor thread runs on each reader every few milliseconds:
+//! matches, the cache, losses, deadlines, liveliness, and samples that TIME_BASED_FILTER holds
+//! back.
+//!
+//! A shared-memory sample counts for these only once it is taken. If the application is not taking,
+//! the checks therefore *park* such samples: they copy them into the reader's queue.
 
 use std::sync::atomic::Ordering;
 
@@ -13,7 +18,10 @@ pub(super) const MAX_PARKED_SAMPLES: usize = 1024;
 
 impl ReaderCore {
     pub fn deadline_missed(&self) -> DeadlineMissed {
-        self.incoming.deadlines().map_or_else(Default::default, |d| d.lock().missed())
+        match self.incoming.deadlines() {
+            Some(deadlines) => deadlines.lock().missed(),
+            None => DeadlineMissed::default(),
+        }
     }
 
     /// Checks statuses, deadlines and the cache. Returns whether to wake waiters.
@@ -22,11 +30,18 @@ impl ReaderCore {
         if let Some(cache) = self.cache.get() {
             cache.monitor(self, now);
         }
-        // If a take holds the lock, try again next time.
-        let lost = self.state.try_lock().map(|state| self.lost_of(&state));
-        let has_lost = lost.is_some_and(|lost| self.statuses.notice_lost(lost));
-        let has_deadline = self.monitor_deadlines(now);
-        has_deadline || has_lost || self.monitor_held(now)
+        let has_lost = self.monitor_losses();
+        let has_missed = self.monitor_deadlines(now);
+        has_missed || has_lost || self.monitor_held(now)
+    }
+
+    /// Returns whether samples were lost since the last check.
+    fn monitor_losses(&self) -> bool {
+        // If a take holds the lock, the next check reports the loss.
+        let Some(state) = self.state.try_lock() else { return false };
+        let lost = self.lost_while_locked(&state);
+        drop(state);
+        self.statuses.notice_lost(lost)
     }
 
     /// Returns whether a held sample has just become due.
@@ -39,6 +54,7 @@ impl ReaderCore {
         due
     }
 
+    /// Returns whether a deadline was newly missed.
     fn monitor_deadlines(&self, now: i64) -> bool {
         let Some(deadlines) = self.incoming.deadlines() else { return false };
         if !deadlines.lock().may_have_unseen(now) {
@@ -50,26 +66,30 @@ impl ReaderCore {
         deadlines.lock().check(now)
     }
 
-    /// Checks the writers' liveliness. Returns whether it changed.
+    /// Checks the writers' liveliness, and ends the instances that have no live writer left.
+    /// Returns whether anything changed.
     pub fn monitor_liveliness(&self) -> bool {
         if !self.has_lease {
             return false;
         }
-        let mut tracker = self.incoming.tracker().lock();
+        let mut tracker = self.incoming.liveliness().lock();
         let changed = tracker.check(monotonic_ns());
         if !tracker.has_ends() {
             return changed;
         }
         drop(tracker);
-        // An instance ends after its last sample. Do not block a concurrent take.
+
+        // An instance ends after its last sample, so shared memory must be emptied first. If that
+        // fails, or would block a concurrent take, a later check ends the instance.
         let Some(mut state) = self.state.try_lock() else { return changed };
-        if !self.park_some(&mut state) {
+        let is_emptied = self.park_some(&mut state);
+        if !is_emptied {
             return changed;
         }
-        let ends = self.incoming.tracker().lock().take_ends();
+        let ends = self.incoming.liveliness().lock().take_ends();
         for (writer, key) in &ends {
-            self.incoming.end(*writer, *key, now_ns());
-            self.behind.store(true, Ordering::Relaxed);
+            self.incoming.push_no_writers(*writer, *key, now_ns());
+            self.takes_via_queue.store(true, Ordering::Relaxed);
         }
         changed || !ends.is_empty()
     }
@@ -77,17 +97,17 @@ impl ReaderCore {
     /// Moves shared-memory samples into the queue, and returns whether none are left. Beyond the
     /// limit, writers block as they do without a deadline.
     fn park_some(&self, state: &mut TakeState) -> bool {
-        while self.incoming.waiting() < MAX_PARKED_SAMPLES {
-            let Ok(Some((sample, time, filter_guard))) = self.take_shm(state) else { return true };
-            self.park(&sample, time, filter_guard);
-            self.behind.store(true, Ordering::Relaxed);
+        while self.incoming.queued_count() < MAX_PARKED_SAMPLES {
+            let Ok(Some(taken)) = self.take_shm(state) else { return true };
+            self.park(&taken.sample, taken.reception_time, taken.filter_guard);
+            self.takes_via_queue.store(true, Ordering::Relaxed);
         }
         false
     }
 
     /// Whether any sample is queued, even if it will be filtered out.
-    pub fn waits(&self) -> bool {
-        self.incoming.waits()
+    pub fn has_pending_samples(&self) -> bool {
+        self.incoming.has_queued()
             || self.state.lock().shm.as_ref().is_some_and(ShmReader::waits)
             || self.incoming.shared_filters.is_due(now_ns())
     }

@@ -1,4 +1,11 @@
 //! The samples that wait in a reader's own memory, and the pressure that they put on its writers.
+//!
+//! Each entry has a *position*, which counts up from the queue's creation. Under KEEP_LAST an index
+//! has the positions of each instance's samples. A sample that a newer one replaces leaves a
+//! *hole*, so that the other positions stay valid.
+//!
+//! The queue is charged to the process's memory budget. As it grows, a RELIABLE reader with
+//! KEEP_ALL first withholds acknowledgments, and then refuses samples: see [`Pressure`].
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -6,7 +13,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tidewire_idl::KeyHash;
 use tidewire_memory::Charge;
-use tidewire_transport::dds::{DdsSample, Pressure, PressureGauge};
+use tidewire_transport::dds::{Pressure, PressureGauge};
 
 use super::queued::QueuedSample;
 
@@ -17,8 +24,9 @@ const MAX_FILTERED_ENTRIES: usize = 65_536;
 /// A queue with no more holes than this is never compacted.
 const MIN_HOLES_TO_COMPACT: usize = 64;
 
-/// Beyond this backlog acknowledgments are withheld, until half of it is taken. It rides out a hiccup of the reader, and is small
-/// enough for samples to be taken while they are still in the CPU's cache.
+/// Beyond this backlog acknowledgments are withheld, until half of it is taken. It rides out a
+/// hiccup of the reader, and is small enough for samples to be taken while they are still in the
+/// CPU's cache.
 const WITHHOLDING_BYTES: usize = 16 << 20;
 
 /// A queue that a backlog has grown beyond this many entries is freed once it is empty.
@@ -26,17 +34,18 @@ const MAX_IDLE_CAPACITY: usize = 16_384;
 
 #[derive(Default)]
 pub(super) struct SampleQueue {
-    /// Replaced samples leave a hole, so that positions stay.
+    /// The entries, oldest first. `None` is a hole.
     pub(super) samples: VecDeque<Option<QueuedSample>>,
     /// Position of the first entry of `samples`.
-    first: u64,
+    first_position: u64,
     /// Positions by instance, under KEEP_LAST.
     pub(super) instances: HashMap<HistoryKey, VecDeque<u64>>,
     pub(super) bytes: usize,
     /// The number of `None` entries in `samples`.
     pub(super) holes: usize,
+    /// This queue's share of the memory budget.
     charge: Charge,
-    /// Present while the reader slows down its remote writers instead of losing their samples.
+    /// This is set while the reader slows down its remote writers instead of losing their samples.
     pub(super) gauge: Option<Arc<PressureGauge>>,
     /// Whether it has ever refused samples.
     pub(super) has_refused: bool,
@@ -44,12 +53,18 @@ pub(super) struct SampleQueue {
 
 /// Samples with the same history key replace each other. An instance's data and its ends have
 /// different keys, so that the last value stays.
-pub(super) type HistoryKey = (KeyHash, bool);
-
-fn history_key(arrived: &QueuedSample) -> HistoryKey {
-    (arrived.sample.key, arrived.is_end())
+#[derive(PartialEq, Eq, Hash)]
+pub(super) struct HistoryKey {
+    instance: KeyHash,
+    /// Whether the change is a dispose or an unregister.
+    is_end: bool,
 }
 
+fn history_key(queued: &QueuedSample) -> HistoryKey {
+    HistoryKey { instance: queued.sample.key, is_end: queued.is_end() }
+}
+
+/// The memory that an entry with this payload is charged for.
 pub(super) fn queued_bytes(payload: &Bytes) -> usize {
     payload.len() + size_of::<Option<QueuedSample>>()
 }
@@ -63,12 +78,12 @@ impl SampleQueue {
     /// The oldest sample.
     pub(super) fn pop(&mut self) -> Option<QueuedSample> {
         while let Some(entry) = self.samples.pop_front() {
-            self.first += 1;
+            self.first_position += 1;
             match entry {
-                Some(arrived) => {
-                    self.unindex(&arrived);
-                    self.account();
-                    return Some(arrived);
+                Some(queued) => {
+                    self.unindex(&queued);
+                    self.update_pressure();
+                    return Some(queued);
                 }
                 None => self.holes -= 1,
             }
@@ -76,8 +91,8 @@ impl SampleQueue {
         None
     }
 
-    /// Brings the memory budget and the pressure up to date.
-    fn account(&mut self) {
+    /// Brings the memory budget and the pressure up to date, and frees a large empty queue.
+    fn update_pressure(&mut self) {
         self.charge.set(self.bytes);
         if self.samples.is_empty() && self.samples.capacity() > MAX_IDLE_CAPACITY {
             self.samples = VecDeque::new();
@@ -91,7 +106,9 @@ impl SampleQueue {
         }
     }
 
-    /// Each pressure ends well below where it begins, since each change costs a round trip to the writer.
+    /// The pressure for the current backlog. Each level ends well below where it begins, since each
+    /// change costs a round trip to the writer: refusing when the backlog could grow by a quarter,
+    /// and withholding at half its limit.
     fn pressure_after(&self, before: Pressure) -> Pressure {
         let margin = if before == Pressure::Refusing { self.bytes / 4 } else { 0 };
         let limit =
@@ -105,27 +122,29 @@ impl SampleQueue {
         }
     }
 
-    /// Appends a filtered-out change. Returns false if that is redundant: the first of a writer's
-    /// run is enough.
+    /// Appends a filtered-out change without its payload, so that a cache learns of its writer.
+    /// Returns whether it did: the first of a run of equal changes is enough.
     pub(super) fn push_filtered(&mut self, mut change: QueuedSample) -> bool {
-        let name = |arrived: &QueuedSample| {
-            let DdsSample { writer, key, state, .. } = arrived.sample;
-            (arrived.filter_state, writer, key, state)
-        };
-        let repeats = self.samples.back().and_then(Option::as_ref).map(name) == Some(name(&change));
-        let adds = !repeats && self.samples.len() < MAX_FILTERED_ENTRIES;
-        if adds {
-            change.sample.payload = Bytes::new();
-            self.push(change, None);
+        let last = self.samples.back().and_then(Option::as_ref);
+        let repeats_last = last.is_some_and(|last| {
+            last.filter_state == change.filter_state
+                && last.sample.writer == change.sample.writer
+                && last.sample.key == change.sample.key
+                && last.sample.state == change.sample.state
+        });
+        if repeats_last || self.samples.len() >= MAX_FILTERED_ENTRIES {
+            return false;
         }
-        adds
+        change.sample.payload = Bytes::new();
+        self.push(change, None)
     }
 
     pub(super) fn clear(&mut self) {
         self.samples.clear();
         self.instances.clear();
-        (self.bytes, self.holes) = (0, 0);
-        self.account();
+        self.bytes = 0;
+        self.holes = 0;
+        self.update_pressure();
     }
 
     /// Updates the index after the first entry was taken.
@@ -134,70 +153,82 @@ impl SampleQueue {
         if self.instances.is_empty() {
             return;
         }
-        let place = history_key(taken);
-        let Some(positions) = self.instances.get_mut(&place) else { return };
+        let key = history_key(taken);
+        let Some(positions) = self.instances.get_mut(&key) else { return };
         // Not every entry of an instance is in the index.
-        if positions.front() == Some(&(self.first - 1)) {
+        if positions.front() == Some(&(self.first_position - 1)) {
             positions.pop_front();
         }
         if positions.is_empty() {
-            self.instances.remove(&place);
+            self.instances.remove(&key);
         }
     }
 
     /// Reinserts the first entry, which can no longer be replaced.
-    pub(super) fn put_back(&mut self, arrived: QueuedSample) {
-        self.first -= 1;
-        self.bytes += queued_bytes(&arrived.sample.payload);
-        self.samples.push_front(Some(arrived));
-        self.account();
+    pub(super) fn put_back(&mut self, queued: QueuedSample) {
+        self.first_position -= 1;
+        self.bytes += queued_bytes(&queued.sample.payload);
+        self.samples.push_front(Some(queued));
+        self.update_pressure();
     }
 
-    pub(super) fn push(&mut self, arrived: QueuedSample, depth: Option<usize>) -> usize {
-        let position = self.first + self.samples.len() as u64;
-        let mut replaced = 0;
-        if let Some(depth) = depth.filter(|_| arrived.counts_in_depth()) {
-            let positions = self.instances.entry(history_key(&arrived)).or_default();
-            positions.push_back(position);
-            if positions.len() > depth
-                && let Some(oldest) = positions.pop_front()
-                && let Some(old) = self.samples[(oldest - self.first) as usize].take()
-            {
-                self.bytes -= queued_bytes(&old.sample.payload);
-                self.holes += 1;
-                replaced = 1;
-            }
-        }
-        self.bytes += queued_bytes(&arrived.sample.payload);
-        self.samples.push_back(Some(arrived));
-        // Drop leading holes at once, so that the queue stays short even if the application never takes.
+    /// Appends a sample. It replaces the oldest of its instance if that would exceed `depth`.
+    /// Returns whether the number of samples has grown.
+    pub(super) fn push(&mut self, queued: QueuedSample, depth: Option<usize>) -> bool {
+        let has_replaced = match depth {
+            Some(depth) if queued.counts_in_depth() => self.index_next(history_key(&queued), depth),
+            _ => false,
+        };
+        self.bytes += queued_bytes(&queued.sample.payload);
+        self.samples.push_back(Some(queued));
+
+        // Drop leading holes at once, so that the queue stays short even if the application never
+        // takes.
         while matches!(self.samples.front(), Some(None)) {
             self.samples.pop_front();
-            self.first += 1;
+            self.first_position += 1;
             self.holes -= 1;
         }
         // Holes can pile up without bound behind a sample that stays.
         if self.holes > MIN_HOLES_TO_COMPACT && 2 * self.holes > self.samples.len() {
             self.compact();
         }
-        self.account();
-        replaced
+
+        self.update_pressure();
+        !has_replaced
     }
 
+    /// Adds the next position to the index. Returns whether that turned an older sample into a
+    /// hole.
+    #[inline]
+    fn index_next(&mut self, key: HistoryKey, depth: usize) -> bool {
+        let positions = self.instances.entry(key).or_default();
+        positions.push_back(self.first_position + self.samples.len() as u64);
+        if positions.len() <= depth {
+            return false;
+        }
+
+        let Some(oldest) = positions.pop_front() else { return false };
+        let entry = &mut self.samples[(oldest - self.first_position) as usize];
+        let Some(replaced) = entry.take() else { return false };
+        self.bytes -= queued_bytes(&replaced.sample.payload);
+        self.holes += 1;
+        true
+    }
+
+    /// Removes all holes, and renumbers the positions in the index.
     #[cold]
     fn compact(&mut self) {
-        let mut filled = 0;
-        let moved: Vec<u64> = self
-            .samples
-            .iter()
-            .map(|entry| {
-                let position = self.first + filled;
-                filled += u64::from(entry.is_some());
-                position
-            })
-            .collect();
+        let mut new_positions = Vec::with_capacity(self.samples.len());
+        let mut next_position = self.first_position;
+        for entry in &self.samples {
+            new_positions.push(next_position);
+            if entry.is_some() {
+                next_position += 1;
+            }
+        }
         for position in self.instances.values_mut().flatten() {
-            *position = moved[(*position - self.first) as usize];
+            *position = new_positions[(*position - self.first_position) as usize];
         }
         self.samples.retain(Option::is_some);
         self.holes = 0;

@@ -1,11 +1,14 @@
-//! A sample queued in process memory.
+//! An entry of a reader's queue: a change that the process owns, and how far it has been filtered.
+//!
+//! It came over DDS, from a durability service, or as a copy from shared memory. All of these use
+//! the form of a [`DdsSample`].
 
 use std::sync::Arc;
 
 use tidewire_idl::{InstanceState, SampleInfo};
 use tidewire_transport::dds::DdsSample;
 
-use super::policy_filters::Change;
+use super::change::ChangeHeader;
 
 /// The result of applying the reader's policies to a sample.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,19 +26,19 @@ pub(crate) enum FilterState {
 pub(crate) struct QueuedSample {
     pub sample: DdsSample,
     pub reception_time: i64,
-    /// As in the header of samples on shared memory.
+    /// When the LIFESPAN ends, in nanoseconds since the Unix epoch, or 0 for never.
     pub expires: i64,
     pub filter_state: FilterState,
-    /// As [`SampleMeta::disposes`](tidewire_transport::SampleMeta::disposes).
+    /// Whether it ends the instance for all writers: a dispose, or an unregister that is one too.
     pub disposes: bool,
 }
 
 impl QueuedSample {
-    pub fn change(&self) -> Change {
-        let DdsSample { state, key, writer, source_time, .. } = self.sample;
-        Change { state, key, writer, source_time, expires: self.expires }
+    pub fn change(&self) -> ChangeHeader {
+        ChangeHeader::of_sample(&self.sample, self.expires)
     }
 
+    /// Whether it is a dispose or an unregister.
     pub fn is_end(&self) -> bool {
         self.sample.state != InstanceState::Alive
     }
@@ -45,6 +48,7 @@ impl QueuedSample {
         matches!(self.filter_state, FilterState::Pending | FilterState::Passed)
     }
 
+    /// The metadata for the application. `point` is the writer's collection point.
     pub fn info(&self, point: Arc<str>) -> SampleInfo {
         let sample = &self.sample;
         SampleInfo {

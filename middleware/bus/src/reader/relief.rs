@@ -1,7 +1,8 @@
 //! Keeps a reader that is behind from holding up local writers that have not asked for that.
 //!
-//! A RELIABLE writer waits while a reader's queue in shared memory is full. For the readers of recorders and bridges, a thread moves
-//! the samples into the process's own memory instead. What does not fit there counts as lost.
+//! A RELIABLE writer waits while a reader's queue in shared memory is full. For the readers of
+//! recorders and bridges, a thread moves the samples into the process's own memory instead. What
+//! does not fit there counts as lost.
 
 use std::sync::atomic::Ordering;
 
@@ -9,13 +10,15 @@ use super::core::ReaderCore;
 use super::raw::RawReader;
 use crate::error::BusError;
 
-/// It is several full queues. A writer that is faster still must not keep the application from its reader.
+/// One round moves at most this many samples, which is several full queues. It locks the reader,
+/// and a writer that is faster still must not keep the application out.
 const MAX_SAMPLES_PER_RELIEF: usize = 65_536;
 
 /// The RELIABLE writers that a reader never holds up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Spared {
-    /// Those with a KEEP_LAST history, which would rather lose old samples than wait. Over DDS that is so for every reader.
+    /// Those with a KEEP_LAST history, which would rather lose old samples than wait. Over DDS that
+    /// is so for every reader.
     KeepLast,
     /// All of them.
     All,
@@ -32,6 +35,7 @@ impl RawReader {
         if spared == Spared::All {
             reader.incoming.stop_pressing();
         }
+        // Only a RELIABLE reader with shared memory can block local writers.
         if reader.port.is_none() || !reader.spec.qos.reliability.is_reliable() {
             return Ok(());
         }
@@ -41,7 +45,8 @@ impl RawReader {
 }
 
 impl ReaderCore {
-    /// Empties the queue in shared memory, if the application has not done so since the last call. Returns whether to wake it.
+    /// Empties the queue in shared memory, if the application has not done so since the last call.
+    /// Returns whether to wake it.
     pub fn relieve_writers(&self) -> bool {
         let Some(spared) = self.spared.get() else { return false };
         if self.was_emptied.swap(false, Ordering::Relaxed) {
@@ -53,11 +58,12 @@ impl ReaderCore {
         if *spared == Spared::KeepLast && !shm.has_only_impatient_writers() {
             return false;
         }
+
         for _ in 0..MAX_SAMPLES_PER_RELIEF {
-            let Ok(Some((sample, time, filter_guard))) = self.take_shm(&mut state) else { break };
+            let Ok(Some(taken)) = self.take_shm(&mut state) else { break };
             if self.incoming.has_room() {
-                self.park(&sample, time, filter_guard);
-                self.behind.store(true, Ordering::Relaxed);
+                self.park(&taken.sample, taken.reception_time, taken.filter_guard);
+                self.takes_via_queue.store(true, Ordering::Relaxed);
             } else {
                 self.incoming.count_lost();
             }

@@ -1,4 +1,7 @@
-//! The statuses of readers (DDS 1.4, 2.2.4.1).
+//! The statuses of readers (DDS 1.4, 2.2.4.1), and the public methods that read them.
+//!
+//! A method that is named after a status reads it, which resets its change. Those about matches
+//! refresh them first, because shared memory sends no event when a writer comes or goes.
 
 use tidewire_idl::Guid;
 
@@ -42,7 +45,8 @@ impl ReaderCore {
     /// The statuses in `mask` that changed since they were last read.
     pub fn status_changes(&self, mask: StatusMask) -> StatusMask {
         let mut changes = StatusMask::NONE;
-        // Before the matches: a writer that matches in between must not show as alive but unmatched.
+        // Liveliness is checked before the matches: a writer that matches in between must not show
+        // as alive but unmatched.
         if mask.contains(StatusMask::LIVELINESS_CHANGED) {
             let changed = self.statuses.is_liveliness_new(self.liveliness().changes);
             changes |= StatusMask::LIVELINESS_CHANGED.when(changed);
@@ -57,7 +61,7 @@ impl ReaderCore {
         if mask.contains(StatusMask::SAMPLE_LOST) {
             changes |= StatusMask::SAMPLE_LOST.when(self.statuses.is_lost_new(self.lost()));
         }
-        if mask.contains(StatusMask::REQUESTED_DEADLINE_MISSED) && self.timed {
+        if mask.contains(StatusMask::REQUESTED_DEADLINE_MISSED) && self.is_monitored {
             let missed = self.statuses.is_missed_new(self.deadline_missed().total);
             changes |= StatusMask::REQUESTED_DEADLINE_MISSED.when(missed);
         }
@@ -77,12 +81,13 @@ impl ReaderCore {
     fn has_data(&self) -> bool {
         match self.cache.get() {
             Some(cache) => cache.has_new_data(self),
-            None => self.waits(),
+            None => self.has_pending_samples(),
         }
     }
 }
 
-/// The status methods of all readers.
+/// Generates the public status methods under an `impl` header, for a type with a field `core:
+/// Arc<ReaderCore>`.
 macro_rules! reader_statuses {
     ($($head:tt)*) => {
         $($head)* {
@@ -144,7 +149,8 @@ macro_rules! reader_statuses {
             /// it. For DATA_AVAILABLE, use the stream of samples.
             ///
             /// # Errors
-            /// [`BusError::Thread`](crate::BusError::Thread) if a background thread cannot be started.
+            /// [`BusError::Thread`](crate::BusError::Thread) if a background thread cannot be
+            /// started.
             pub fn status_stream(
                 &self,
                 mask: crate::StatusMask,

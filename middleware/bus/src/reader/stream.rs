@@ -1,4 +1,6 @@
-//! Samples and statuses as streams, for async code.
+//! A reader's samples and statuses as streams, for async code.
+//!
+//! Each stream repeats a non-blocking read or take whenever the participant wakes its waiters.
 
 use bytes::Bytes;
 use futures_core::Stream;
@@ -60,20 +62,20 @@ pub enum ReaderStatus {
 }
 
 impl ReaderCore {
+    /// Reads one of the statuses in `mask` that have changed.
     fn next_status(&self, mask: StatusMask) -> Option<ReaderStatus> {
         let changes = self.status_changes(mask);
-        let is = |status| changes.contains(status);
-        Some(if is(StatusMask::SUBSCRIPTION_MATCHED) {
+        Some(if changes.contains(StatusMask::SUBSCRIPTION_MATCHED) {
             ReaderStatus::SubscriptionMatched(self.subscription_matched())
-        } else if is(StatusMask::REQUESTED_INCOMPATIBLE_QOS) {
+        } else if changes.contains(StatusMask::REQUESTED_INCOMPATIBLE_QOS) {
             ReaderStatus::RequestedIncompatibleQos(self.requested_incompatible_qos())
-        } else if is(StatusMask::SAMPLE_LOST) {
+        } else if changes.contains(StatusMask::SAMPLE_LOST) {
             ReaderStatus::SampleLost(self.sample_lost())
-        } else if is(StatusMask::SAMPLE_REJECTED) {
+        } else if changes.contains(StatusMask::SAMPLE_REJECTED) {
             ReaderStatus::SampleRejected(self.sample_rejected())
-        } else if is(StatusMask::REQUESTED_DEADLINE_MISSED) {
+        } else if changes.contains(StatusMask::REQUESTED_DEADLINE_MISSED) {
             ReaderStatus::RequestedDeadlineMissed(self.requested_deadline_missed())
-        } else if is(StatusMask::LIVELINESS_CHANGED) {
+        } else if changes.contains(StatusMask::LIVELINESS_CHANGED) {
             ReaderStatus::LivelinessChanged(self.liveliness_changed())
         } else {
             return None;

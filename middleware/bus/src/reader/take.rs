@@ -1,4 +1,11 @@
-//! The take path: picks the transport with the next sample, and applies the filters.
+//! The take path: picks the source of a reader's next change.
+//!
+//! There are two sources, which take turns: shared memory, and the reader's queue, where DDS
+//! samples wait. On the fast path a shared-memory sample goes to the application without a copy.
+//!
+//! If it must be ordered among others, as in a backlog under KEEP_LAST, it is *parked*: copied into
+//! the queue. Later ones must not overtake it, so all takes then go through the queue until that is
+//! empty. A sample that TIME_BASED_FILTER has held back comes only when both sources are empty.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -6,17 +13,14 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use tidewire_idl::{Guid, Sample, SampleInfo};
-use tidewire_shm::{ShmError, ShmReader, ShmSample, SubscriberPort};
-use tidewire_transport::buffer;
-use tidewire_transport::dds::DdsSample;
+use tidewire_shm::ShmReader;
 use tidewire_transport::{SampleMeta, now_ns};
 
 use super::core::{ReaderCore, TakeState};
-use super::dedup::Deduplicator;
 use super::monitor::MAX_PARKED_SAMPLES;
-use super::policy_filters::Change;
 use super::queued::{FilterState, QueuedSample};
 use super::shared_filters::FilterGuard;
+use super::take_shm::{BorrowedShmSample, PassedShmSample};
 use crate::backend::DdsReader;
 use crate::error::ReadError;
 use crate::participant::LastPoint;
@@ -25,49 +29,47 @@ use crate::participant::LastPoint;
 /// for newer ones. That search would slow every reader that keeps up.
 const NO_BACKLOG_NS: i64 = 100_000;
 
-pub(super) type Shm<'reader> = ShmSample<&'reader SubscriberPort>;
-
-/// A shared-memory sample, its reception time, and the lock of the filters that it passed.
-pub(super) type FilteredShm<'reader> = (Shm<'reader>, i64, FilterGuard<'reader>);
+/// The take path boxes its error, so that it moves as one word.
+pub(super) type BoxedError = Box<ReadError>;
 
 /// A payload, not yet copied.
-pub(crate) enum Payload<'reader> {
-    Shm(Shm<'reader>),
-    Dds(Bytes),
+pub(crate) enum TakenPayload<'reader> {
+    Shm(BorrowedShmSample<'reader>),
+    Queued(Bytes),
 }
 
-impl Deref for Payload<'_> {
+impl Deref for TakenPayload<'_> {
     type Target = [u8];
 
     fn deref(&self) -> &[u8] {
         match self {
             Self::Shm(sample) => sample,
-            Self::Dds(bytes) => bytes,
+            Self::Queued(bytes) => bytes,
         }
     }
 }
 
-impl Payload<'_> {
+impl TakenPayload<'_> {
     pub fn into_bytes(self) -> Bytes {
         match self {
             Self::Shm(sample) => sample.into_bytes(),
-            Self::Dds(bytes) => bytes,
+            Self::Queued(bytes) => bytes,
         }
     }
 }
 
 impl ReaderCore {
     /// The next change, from either transport.
-    pub fn take(&self) -> Result<Option<(SampleInfo, Payload<'_>)>, ReadError> {
+    pub fn take(&self) -> Result<Option<(SampleInfo, TakenPayload<'_>)>, ReadError> {
         let taken = self.take_as(
-            |sample, reception_time, last| {
+            |sample, reception_time, last_point| {
                 let mut meta = sample.meta();
-                meta.key = self.incoming.instance(&meta, &sample);
-                (self.info_at(&meta, reception_time, last), Payload::Shm(sample))
+                meta.key = self.incoming.key_hash(&meta, &sample);
+                (self.cached_info_of(&meta, reception_time, last_point), TakenPayload::Shm(sample))
             },
-            |arrived, last| {
-                let point = self.point(last, &arrived.sample.writer);
-                (arrived.info(point), Payload::Dds(arrived.sample.payload))
+            |queued, last_point| {
+                let point = self.cached_point(last_point, &queued.sample.writer);
+                (queued.info(point), TakenPayload::Queued(queued.sample.payload))
             },
         );
         if let Ok(Some((info, _))) = &taken {
@@ -76,163 +78,151 @@ impl ReaderCore {
         taken.map_err(|error| *error)
     }
 
-    /// Appends a run of queued samples to `out` under one lock, if no policy needs them one by one. Returns their bytes.
+    /// Appends a run of queued samples to `out` under one lock, if no policy needs them one by one.
+    /// Returns their bytes.
     pub fn take_run(&self, out: &mut Vec<Sample>, max: usize, max_bytes: usize) -> usize {
-        if !self.incoming.waits()
-            || !self.incoming.shared_filters.is_open()
+        if !self.incoming.has_queued()
+            || !self.incoming.shared_filters.passes_all()
             || self.cache.get().is_some()
         {
             return 0;
         }
         let mut state = self.state.lock();
-        if self.behind.load(Ordering::Relaxed) {
+        if self.takes_via_queue.load(Ordering::Relaxed) {
             return 0;
         }
         let TakeState { shm, point, run, .. } = &mut *state;
-        // Shared memory must get its turn, too.
-        let is_shared = shm.as_ref().is_some_and(ShmReader::waits);
-        let share = if is_shared { 2 } else { 1 };
-        self.incoming.pop_into(run, max / share, max_bytes / share);
+
+        // If shared memory has samples too, half of the batch is left for them.
+        let shm_has_samples = shm.as_ref().is_some_and(ShmReader::waits);
+        let sources = if shm_has_samples { 2 } else { 1 };
+        self.incoming.pop_into(run, max / sources, max_bytes / sources);
         let now = now_ns();
         let mut bytes = 0;
-        for arrived in run.drain(..) {
-            let is_dropped = arrived.filter_state == FilterState::Filtered
-                || tidewire_transport::is_over(arrived.expires, now)
-                || self.incoming.is_blocked(&arrived.sample.writer);
+        for queued in run.drain(..) {
+            let is_dropped = queued.filter_state == FilterState::Filtered
+                || tidewire_transport::is_over(queued.expires, now)
+                || self.incoming.is_blocked(&queued.sample.writer);
             if is_dropped {
                 continue;
             }
-            let info = arrived.info(self.point(point, &arrived.sample.writer));
+            let info = queued.info(self.cached_point(point, &queued.sample.writer));
             self.note_latency(&info);
             self.received.step();
-            bytes += arrived.sample.payload.len();
-            out.push(Sample { info, payload: arrived.sample.payload });
+            bytes += queued.sample.payload.len();
+            out.push(Sample { info, payload: queued.sample.payload });
         }
-        self.idle.store(0, Ordering::Relaxed);
+        self.empty_takes.store(0, Ordering::Relaxed);
         bytes
     }
 
     #[inline]
     fn note_latency(&self, info: &SampleInfo) {
-        if let Some((stopwatch, since)) = &self.stopwatch
-            && info.source_time >= *since
-        {
-            stopwatch.note(now_ns() - info.source_time, 1);
+        if let Some(latency) = &self.latency {
+            latency.record(info.source_time);
         }
     }
 
-    /// The next change, converted by `shm` or `dds`. The transports take turns.
+    /// Takes the next change, and converts it with `from_shm` or `from_queue` while the reader is
+    /// locked. The former also gets the reception time, and both get the cache of the last
+    /// collection point.
     #[inline(always)]
     pub fn take_as<'reader, R>(
         &'reader self,
-        shm: impl FnOnce(Shm<'reader>, i64, &mut LastPoint) -> R,
-        dds: impl FnOnce(QueuedSample, &mut LastPoint) -> R,
+        from_shm: impl FnOnce(BorrowedShmSample<'reader>, i64, &mut LastPoint) -> R,
+        from_queue: impl FnOnce(QueuedSample, &mut LastPoint) -> R,
     ) -> Result<Option<R>, BoxedError> {
         let mut state = self.state.lock();
-        if self.behind.load(Ordering::Relaxed) {
-            return self.take_newest(&mut state, dds);
+        if self.takes_via_queue.load(Ordering::Relaxed) {
+            return self.take_via_queue(&mut state, from_queue);
         }
+
+        // Every other take tries the queue first, so that neither source starves the other.
         state.dds_first = !state.dds_first;
         if state.dds_first
-            && self.incoming.waits()
-            && let Some(arrived) = self.take_dds()
+            && self.incoming.has_queued()
+            && let Some(queued) = self.take_queued()
         {
-            return Ok(Some(self.arrived(arrived, &mut state, dds)));
+            return Ok(Some(self.deliver_queued(queued, &mut state, from_queue)));
         }
-        if let Some((sample, time, filter_guard)) = self.take_shm(&mut state)? {
-            if self.is_behind(&sample, time, &filter_guard) {
-                self.park(&sample, time, filter_guard);
-                return self.take_newest(&mut state, dds);
+
+        if let Some(PassedShmSample { sample, reception_time, filter_guard }) =
+            self.take_shm(&mut state)?
+        {
+            if self.must_park(&sample, reception_time, &filter_guard) {
+                self.park(&sample, reception_time, filter_guard);
+                return self.take_via_queue(&mut state, from_queue);
             }
             drop(filter_guard);
-            // Under the lock of `state`.
+            // `step` allows only one thread at a time, which the lock of `state` ensures.
             self.received.step();
-            return Ok(Some(shm(sample, time, &mut state.point)));
+            return Ok(Some(from_shm(sample, reception_time, &mut state.point)));
         }
-        if !self.incoming.waits() {
+
+        if !self.incoming.has_queued() {
             if self.polls_dds.load(Ordering::Relaxed) {
+                // Polling may call this reader's listener, whose takes need the lock.
                 drop(state);
                 self.poll_dds();
                 state = self.state.lock();
-            } else if !self.incoming.shared_filters.holds() {
-                return self.nothing();
+            } else if !self.incoming.shared_filters.holds_last() {
+                return self.finish_empty_take();
             }
         }
-        match self.take_dds().or_else(|| self.take_due()) {
-            Some(arrived) => Ok(Some(self.arrived(arrived, &mut state, dds))),
-            None => self.nothing(),
+        match self.take_queued().or_else(|| self.take_due()) {
+            Some(queued) => Ok(Some(self.deliver_queued(queued, &mut state, from_queue))),
+            None => self.finish_empty_take(),
         }
     }
 
-    /// Whether a shared-memory sample must go through the queue: newer samples may replace it under
-    /// KEEP_LAST, and samples filtered earlier precede it, as does the held sample of an instance
-    /// that ends.
+    /// Whether a shared-memory sample must go through the queue.
     #[inline]
-    fn is_behind(&self, sample: &Shm<'_>, time: i64, filter_guard: &FilterGuard<'_>) -> bool {
-        let has_waited = || time.saturating_sub(sample.source_time()) > NO_BACKLOG_NS;
-        (self.keeps_last && (has_waited() || (filter_guard.is_some() && self.incoming.waits())))
-            || (self.incoming.shared_filters.holds() && !sample.is_alive())
+    fn must_park(
+        &self,
+        sample: &BorrowedShmSample<'_>,
+        reception_time: i64,
+        filter_guard: &FilterGuard<'_>,
+    ) -> bool {
+        if self.keeps_last {
+            // The sample has waited, so newer ones may be there to replace it.
+            if reception_time.saturating_sub(sample.source_time()) > NO_BACKLOG_NS {
+                return true;
+            }
+            // The queued samples have passed the filters earlier, and so precede it.
+            if filter_guard.is_some() && self.incoming.has_queued() {
+                return true;
+            }
+        }
+        // The held sample of an instance precedes its dispose or unregister.
+        self.incoming.shared_filters.holds_last() && !sample.is_alive()
     }
 
-    /// Under KEEP_LAST with a backlog: moves shared-memory samples into the DDS queue, where the
-    /// newest of each instance replace older ones, and takes from there.
+    /// The slow path: parks the shared-memory samples, and takes from the queue. Under KEEP_LAST
+    /// the newest of each instance replace older ones there.
     #[cold]
-    fn take_newest<R>(
+    fn take_via_queue<R>(
         &self,
         state: &mut TakeState,
-        dds: impl FnOnce(QueuedSample, &mut LastPoint) -> R,
+        from_queue: impl FnOnce(QueuedSample, &mut LastPoint) -> R,
     ) -> Result<Option<R>, BoxedError> {
-        if self.align(state)? {
-            return self.nothing();
+        let is_history_pending = self.receive_history(state)?;
+        if is_history_pending {
+            return self.finish_empty_take();
         }
         // Samples that replace nothing are limited. Beyond that their writers block, as usual.
         let max = if self.keeps_last { usize::MAX } else { MAX_PARKED_SAMPLES };
         self.park_up_to(max, state)?;
-        let taken = self.take_dds().or_else(|| self.take_due());
-        self.catch_up();
+        let taken = self.take_queued().or_else(|| self.take_due());
+        self.update_take_path();
         match taken {
-            Some(arrived) => Ok(Some(self.arrived(arrived, state, dds))),
-            None => self.nothing(),
+            Some(queued) => Ok(Some(self.deliver_queued(queued, state, from_queue))),
+            None => self.finish_empty_take(),
         }
-    }
-
-    /// Moves shared-memory samples into the queue until it has `max` entries.
-    pub(super) fn park_up_to(&self, max: usize, state: &mut TakeState) -> Result<(), BoxedError> {
-        while self.incoming.waiting() < max
-            && let Some((sample, time, filter_guard)) = self.take_shm(state)?
-        {
-            self.park(&sample, time, filter_guard);
-        }
-        Ok(())
-    }
-
-    pub(super) fn park(
-        &self,
-        sample: &Shm<'_>,
-        reception_time: i64,
-        filter_guard: FilterGuard<'_>,
-    ) {
-        let mut arrived = self.copied(&sample.meta(), sample, reception_time);
-        if self.incoming.filters_after_history() {
-            arrived.filter_state = FilterState::Pending;
-        }
-        self.incoming.park(arrived);
-        drop(filter_guard);
-    }
-
-    /// Copies a shared-memory sample that passed the filters.
-    fn copied(&self, meta: &SampleMeta, payload: &[u8], reception_time: i64) -> QueuedSample {
-        let SampleMeta { writer, sequence, source_time, state, expires, .. } = *meta;
-        let key = self.incoming.instance(meta, payload);
-        let payload = buffer::copied(payload);
-        let sample = DdsSample { writer, sequence, source_time, key, state, payload };
-        let (filter_state, disposes) = (FilterState::Passed, meta.disposes());
-        QueuedSample { sample, reception_time, expires, filter_state, disposes }
     }
 
     /// The result of an empty take: `None`, or an error if the DDS backend has stopped.
     #[inline]
-    fn nothing<R>(&self) -> Result<Option<R>, BoxedError> {
+    fn finish_empty_take<R>(&self) -> Result<Option<R>, BoxedError> {
         self.was_emptied.store(true, Ordering::Relaxed);
         match self.participant.check() {
             Ok(()) => Ok(None),
@@ -241,23 +231,22 @@ impl ReaderCore {
     }
 
     #[cold]
-    fn arrived<R>(
+    fn deliver_queued<R>(
         &self,
-        arrived: QueuedSample,
+        queued: QueuedSample,
         state: &mut TakeState,
-        dds: impl FnOnce(QueuedSample, &mut LastPoint) -> R,
+        from_queue: impl FnOnce(QueuedSample, &mut LastPoint) -> R,
     ) -> R {
-        self.idle.store(0, Ordering::Relaxed);
+        self.empty_takes.store(0, Ordering::Relaxed);
         self.received.step();
-        dds(arrived, &mut state.point)
+        from_queue(queued, &mut state.point)
     }
 
     /// Polls the DDS backend if the application is polling, which saves waiting for the receive
     /// thread. A blocking reader finds its samples in the queue.
     fn poll_dds(&self) {
-        if self.idle.fetch_add(1, Ordering::Relaxed) > 0
-            && let Some(dds) = &self.dds
-        {
+        let is_polling = self.empty_takes.fetch_add(1, Ordering::Relaxed) > 0;
+        if is_polling && let Some(dds) = &self.dds {
             dds.pump();
         }
     }
@@ -267,153 +256,24 @@ impl ReaderCore {
         self.dds.as_ref().is_none_or(DdsReader::pump_all)
     }
 
-    /// The next shared-memory sample and its reception time.
-    #[inline(always)]
-    pub(super) fn take_shm(
-        &self,
-        state: &mut TakeState,
-    ) -> Result<Option<FilteredShm<'_>>, BoxedError> {
-        let (Some(port), TakeState { shm: Some(shm), tracks, .. }) = (&self.port, state) else {
-            return Ok(None);
-        };
-        let guarded = self.timed || self.durable || self.incoming.may_filter();
-        while let Some(sample) = shm.take_from(port).map_err(|error| boxed(*error))? {
-            let now = now_ns();
-            if !guarded && sample.is_ordinary() {
-                return Ok(Some((sample, now, None)));
-            }
-            if let Some(filter_guard) =
-                self.apply_filters((shm, tracks), &sample.meta(), &sample, now)
-            {
-                return Ok(Some((sample, now, filter_guard)));
-            }
-        }
-        if tracks.needs_pruning() {
-            tracks.forget(|writer| shm.is_there(writer));
-        }
-        Ok(None)
-    }
-
-    /// Whether a sample on shared memory is delivered at `now`.
-    fn apply_filters(
-        &self,
-        (shm, tracks): (&ShmReader, &mut Deduplicator),
-        meta: &SampleMeta,
-        payload: &[u8],
-        now: i64,
-    ) -> Option<FilterGuard<'_>> {
-        let new = match self.durable {
-            true => tracks.is_new(meta, || shm.generation()),
-            false => !meta.is_history(),
-        };
-        if !new
-            || self.incoming.is_blocked(&meta.writer)
-            || !self.incoming.pass_content(meta.state, payload)
-        {
-            return None;
-        }
-        let mut change = Change::of(meta);
-        change.key = self.incoming.instance(meta, payload);
-        if !self.incoming.record_live(&change, payload) {
-            return None;
-        }
-        self.incoming.renew(&change, true, meta.source_time, now);
-        if self.incoming.filters_after_history() {
-            return Some(None);
-        }
-        let copy = || self.copied(meta, payload, now);
-        let filter_guard = self.incoming.apply_filters(&change, now, &self.participant, copy);
-        if filter_guard.is_none() {
-            self.incoming.discount(&change.key);
-            self.record_filtered(&change);
-        }
-        filter_guard
-    }
-
-    fn take_dds(&self) -> Option<QueuedSample> {
-        while let Some(arrived) = self.incoming.pop() {
-            let change = arrived.change();
-            let passes = match arrived.filter_state {
-                FilterState::Filtered => false,
-                FilterState::Pending if !self.incoming.shared_filters.is_open() => {
-                    let copy = || arrived.clone();
-                    self.incoming
-                        .apply_filters(&change, now_ns(), &self.participant, copy)
-                        .is_some()
-                }
-                _ => {
-                    arrived.expires == 0 || !tidewire_transport::is_over(arrived.expires, now_ns())
-                }
-            };
-            if !passes {
-                self.record_filtered(&change);
-                continue;
-            }
-            return Some(match self.incoming.shared_filters.holds() && arrived.is_end() {
-                true => self.last_or(arrived),
-                false => arrived,
-            });
-        }
-        None
-    }
-
-    /// Returns the instance's held sample and requeues `end`, or returns `end` if none is held.
-    #[cold]
-    fn last_or(&self, mut end: QueuedSample) -> QueuedSample {
-        let last = self.incoming.shared_filters.release(&end);
-        match last.filter(|last| !tidewire_transport::is_over(last.expires, now_ns())) {
-            Some(last) => {
-                end.filter_state = FilterState::Passed;
-                self.incoming.put_back(end);
-                self.behind.store(true, Ordering::Relaxed);
-                self.incoming.recount(&last.sample.key);
-                last
-            }
-            None => end,
-        }
-    }
-
-    /// Takes a held sample that is due. Call it only when nothing else is queued, since that might
-    /// be newer.
-    fn take_due(&self) -> Option<QueuedSample> {
-        if !self.incoming.shared_filters.holds() {
-            return None;
-        }
-        let now = now_ns();
-        while let Some(arrived) = self.incoming.shared_filters.due(now, || self.incoming.waits()) {
-            if !tidewire_transport::is_over(arrived.expires, now) {
-                self.incoming.recount(&arrived.sample.key);
-                return Some(arrived);
-            }
-        }
-        None
-    }
-
+    /// The metadata of a shared-memory sample, for the application.
     pub fn info_of(&self, meta: &SampleMeta, reception_time: i64) -> SampleInfo {
         info_of(meta, reception_time, self.participant.point_of(&meta.writer))
     }
 
     /// Like [`info_of`](Self::info_of), with the cached collection point of the last sample.
-    pub(super) fn info_at(
+    pub(super) fn cached_info_of(
         &self,
         meta: &SampleMeta,
         reception_time: i64,
-        last: &mut LastPoint,
+        last_point: &mut LastPoint,
     ) -> SampleInfo {
-        info_of(meta, reception_time, self.point(last, &meta.writer))
+        info_of(meta, reception_time, self.cached_point(last_point, &meta.writer))
     }
 
-    pub(super) fn point(&self, last: &mut LastPoint, writer: &Guid) -> Arc<str> {
-        last.point_of(&self.participant.points, writer, || self.participant.point_of(writer))
+    pub(super) fn cached_point(&self, last_point: &mut LastPoint, writer: &Guid) -> Arc<str> {
+        last_point.point_of(&self.participant.points, writer, || self.participant.point_of(writer))
     }
-}
-
-/// Boxed, so that the error moves as one word.
-pub(super) type BoxedError = Box<ReadError>;
-
-#[cold]
-fn boxed(error: ShmError) -> BoxedError {
-    Box::new(ReadError::Shm(error))
 }
 
 fn info_of(meta: &SampleMeta, reception_time: i64, point: Arc<str>) -> SampleInfo {

@@ -1,4 +1,4 @@
-//! Reading values of a known type.
+//! The reader of a known type: it decodes the payloads that its [`ReaderCore`] takes.
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use tidewire_qos::Qos;
 use tidewire_transport::EndpointSpec;
 
 use super::core::{ReaderCore, ReaderKind};
-use super::raw::reader_state;
+use super::methods::reader_methods;
 use super::status::reader_statuses;
 use crate::error::{BusError, ReadError};
 use crate::participant::ParticipantCore;
@@ -41,12 +41,12 @@ pub enum Change<T> {
 /// Reads samples of `T`.
 pub struct Reader<T> {
     pub(super) core: Arc<ReaderCore>,
-    of: PhantomData<fn() -> T>,
+    _type: PhantomData<fn() -> T>,
 }
 
 impl<T: TypeSupport> Reader<T> {
     pub(crate) fn new(
-        core: &Arc<ParticipantCore>,
+        participant: &Arc<ParticipantCore>,
         topic: &str,
         qos: &Qos,
         filter: Option<Filter>,
@@ -56,18 +56,19 @@ impl<T: TypeSupport> Reader<T> {
         spec.qos = qos.clone();
         let ty = T::descriptor();
         spec.ty = Some(ty.clone());
-        Ok(Self::of(ReaderCore::new(core, spec, Some(&ty), filter, kind)?))
+        Ok(Self::from_core(ReaderCore::new(participant, spec, Some(&ty), filter, kind)?))
     }
 
-    pub(super) fn of(core: Arc<ReaderCore>) -> Self {
-        Self { core, of: PhantomData }
+    pub(super) fn from_core(core: Arc<ReaderCore>) -> Self {
+        Self { core, _type: PhantomData }
     }
 
     /// Takes the next sample, if any. Disposes and unregisters are skipped: see
     /// [`take_change`](Self::take_change).
     ///
     /// # Errors
-    /// [`ReadError::Decode`] for a payload that is not a valid `T`. The next call continues after it.
+    /// [`ReadError::Decode`] for a payload that is not a valid `T`. The next call continues after
+    /// it.
     pub fn take(&self) -> Result<Option<TypedSample<T>>, ReadError> {
         loop {
             match self.take_change()? {
@@ -87,28 +88,34 @@ impl<T: TypeSupport> Reader<T> {
             let key = T::decode_key(&payload).ok();
             return Ok(Some(Change::Ended { info, key }));
         }
-        let data = self.decode(&info, &payload)?;
+        let data = self.core.decode(&info, &payload)?;
         Ok(Some(Change::Data(TypedSample { data, info })))
-    }
-
-    pub(super) fn decode(&self, info: &SampleInfo, payload: &[u8]) -> Result<T, ReadError> {
-        T::decode(payload).map_err(|error| ReadError::Decode {
-            topic: self.core.spec.topic.clone(),
-            writer: info.writer,
-            reason: error.to_string(),
-        })
     }
 
     /// The next sample, waiting for it up to `timeout`.
     pub fn recv_timeout(&self, timeout: Duration) -> Result<Option<TypedSample<T>>, ReadError> {
-        self.core.until(timeout, || self.take())
+        self.core.retry_until(timeout, || self.take())
     }
 
     /// The next sample, for async code.
     pub async fn recv(&self) -> Result<TypedSample<T>, ReadError> {
-        self.core.until_async(|| self.take()).await
+        self.core.retry_async(|| self.take()).await
     }
 }
 
-reader_state!(impl<T> Reader<T>);
+impl ReaderCore {
+    pub(super) fn decode<T: TypeSupport>(
+        &self,
+        info: &SampleInfo,
+        payload: &[u8],
+    ) -> Result<T, ReadError> {
+        T::decode(payload).map_err(|error| ReadError::Decode {
+            topic: self.spec.topic.clone(),
+            writer: info.writer,
+            reason: error.to_string(),
+        })
+    }
+}
+
+reader_methods!(impl<T> Reader<T>);
 reader_statuses!(impl<T> Reader<T>);

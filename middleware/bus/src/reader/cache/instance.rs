@@ -1,4 +1,8 @@
-//! One instance: its life cycle (DDS 1.4, 2.2.2.5.1.4) and its samples.
+//! One instance in a reader's cache: its life cycle (DDS 1.4, 2.2.2.5.1.4) and its samples.
+//!
+//! An instance *ends* when it is disposed or has no writers left, which adds an entry without data.
+//! A later write revives it and begins a new *generation*. Generations are counted separately for
+//! the two ways to end.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -7,6 +11,7 @@ use tidewire_idl::{Guid, InstanceState, SampleInfo};
 
 use super::kinds::{InstanceStateKind, ViewStateKind};
 
+/// A sample, dispose or unregister on its way into the cache.
 #[derive(Clone, Debug)]
 pub(crate) struct NewChange {
     pub info: SampleInfo,
@@ -17,12 +22,14 @@ pub(crate) struct NewChange {
     pub disposes: bool,
 }
 
+/// A cached sample, with the generation counts that its instance had when it arrived.
 #[derive(Debug)]
-pub(super) struct Entry {
+pub(super) struct CacheEntry {
     pub info: SampleInfo,
     /// `None` for a state change without data.
     pub payload: Option<Bytes>,
     pub expires: i64,
+    /// The entry's number in the arrival order of the whole cache, which also identifies it.
     pub order: u64,
     pub read: bool,
     pub disposed_generation: u32,
@@ -30,24 +37,25 @@ pub(super) struct Entry {
 }
 
 #[derive(Debug)]
-pub(super) struct Instance {
+pub(super) struct CachedInstance {
     pub state: InstanceStateKind,
     pub view: ViewStateKind,
     pub disposed_generation: u32,
     pub no_writers_generation: u32,
     /// The writers that have registered it, by writing or disposing, and not unregistered it since.
     pub writers: BTreeSet<Guid>,
-    pub samples: VecDeque<Entry>,
+    pub samples: VecDeque<CacheEntry>,
     /// The number of samples with data, which HISTORY and RESOURCE_LIMITS limit.
-    pub values: usize,
+    pub data_count: usize,
     /// When it entered its current NOT_ALIVE state, in ns since the Unix epoch.
-    pub ended: i64,
-    /// Its serialised key, where it is known.
+    pub ended_at: i64,
+    /// The instance's serialised key, if it is known.
     pub key: Option<Bytes>,
-    last: SampleInfo,
+    /// The metadata of the last change, from which an end for a departed writer is made.
+    last_info: SampleInfo,
 }
 
-impl Instance {
+impl CachedInstance {
     pub fn new(first: &SampleInfo) -> Self {
         Self {
             state: InstanceStateKind::Alive,
@@ -56,22 +64,23 @@ impl Instance {
             no_writers_generation: 0,
             writers: BTreeSet::new(),
             samples: VecDeque::new(),
-            values: 0,
-            ended: 0,
+            data_count: 0,
+            ended_at: 0,
             key: None,
-            last: first.clone(),
+            last_info: first.clone(),
         }
     }
 
+    /// Applies a change. An entry that it adds gets the number `order`.
     pub fn insert(&mut self, new_change: NewChange, order: u64, now: i64) {
         let NewChange { info, payload, expires, disposes } = new_change;
-        self.last = info.clone();
+        self.last_info = info.clone();
         match info.state {
             InstanceState::Alive => {
                 self.writers.insert(info.writer);
                 self.revive();
-                self.values += 1;
-                self.keep(info, Some(payload), expires, order);
+                self.data_count += 1;
+                self.push_entry(info, Some(payload), expires, order);
             }
             InstanceState::Disposed => {
                 self.writers.insert(info.writer);
@@ -90,9 +99,9 @@ impl Instance {
 
     /// Removes a writer that is gone. Returns true if that ends an instance.
     pub fn remove_writer(&mut self, writer: &Guid, order: u64, now: i64) -> bool {
-        let ends = self.writers.remove(writer)
-            && self.writers.is_empty()
-            && self.state == InstanceStateKind::Alive;
+        let was_registered = self.writers.remove(writer);
+        let ends =
+            was_registered && self.writers.is_empty() && self.state == InstanceStateKind::Alive;
         if ends {
             let info = SampleInfo {
                 source_time: now,
@@ -100,7 +109,7 @@ impl Instance {
                 writer: *writer,
                 sequence: 0,
                 state: InstanceState::Unregistered,
-                ..self.last.clone()
+                ..self.last_info.clone()
             };
             self.end(InstanceStateKind::NotAliveNoWriters, info, order, now);
         }
@@ -122,14 +131,15 @@ impl Instance {
         if self.state == state {
             return;
         }
-        (self.state, self.ended) = (state, now);
+        self.state = state;
+        self.ended_at = now;
         // Only the last state change without data is kept.
         self.samples.retain(|entry| entry.payload.is_some());
-        self.keep(info, None, 0, order);
+        self.push_entry(info, None, 0, order);
     }
 
-    fn keep(&mut self, info: SampleInfo, payload: Option<Bytes>, expires: i64, order: u64) {
-        self.samples.push_back(Entry {
+    fn push_entry(&mut self, info: SampleInfo, payload: Option<Bytes>, expires: i64, order: u64) {
+        self.samples.push_back(CacheEntry {
             info,
             payload,
             expires,
@@ -143,37 +153,39 @@ impl Instance {
     pub fn drop_oldest_value(&mut self) {
         if let Some(oldest) = self.samples.iter().position(|entry| entry.payload.is_some()) {
             self.samples.remove(oldest);
-            self.values -= 1;
+            self.data_count -= 1;
         }
     }
 
     /// Removes these samples and returns how many had data. Removing from the front, the usual
     /// case, needs no scan.
     pub fn remove(&mut self, orders: &BTreeSet<u64>) -> usize {
-        let (before, mut left) = (self.values, orders.len());
+        let before = self.data_count;
+        let mut remaining = orders.len();
         while let Some(front) = self.samples.front()
             && orders.contains(&front.order)
         {
-            self.values -= usize::from(front.payload.is_some());
+            self.data_count -= usize::from(front.payload.is_some());
             self.samples.pop_front();
-            left -= 1;
+            remaining -= 1;
         }
-        if left > 0 {
+        if remaining > 0 {
             self.retain(|entry| !orders.contains(&entry.order));
         }
-        before - self.values
+        before - self.data_count
     }
 
     /// Removes the samples that `keep` rejects and returns how many had data.
-    pub fn retain(&mut self, mut keep: impl FnMut(&Entry) -> bool) -> usize {
-        let before = self.values;
-        let values = &mut self.values;
+    pub fn retain(&mut self, mut keep: impl FnMut(&CacheEntry) -> bool) -> usize {
+        let before = self.data_count;
         self.samples.retain(|entry| {
             let stays = keep(entry);
-            *values -= usize::from(!stays && entry.payload.is_some());
+            if !stays && entry.payload.is_some() {
+                self.data_count -= 1;
+            }
             stays
         });
-        before - self.values
+        before - self.data_count
     }
 
     /// Whether the instance can be reclaimed: it has no writers and no samples left.
@@ -187,7 +199,7 @@ impl Instance {
     }
 }
 
-impl Entry {
+impl CacheEntry {
     pub fn generation(&self) -> u32 {
         self.disposed_generation + self.no_writers_generation
     }

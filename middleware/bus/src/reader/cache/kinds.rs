@@ -1,4 +1,8 @@
-//! Sample, view and instance states, and masks that select by them.
+//! The sample, view and instance states that a cached reader reports, and masks that select by
+//! them.
+//!
+//! The value of each state is its bit in a [`States`] mask. An instance begins a new *generation*
+//! each time that it becomes alive again.
 
 use tidewire_idl::SampleInfo;
 
@@ -31,7 +35,8 @@ pub enum InstanceStateKind {
     NotAliveNoWriters = 4,
 }
 
-/// A mask of sample, view and instance states. A sample is selected if all three of its states are in the mask.
+/// A mask of sample, view and instance states. A sample is selected if all three of its states are
+/// in the mask.
 ///
 /// ```
 /// use tidewire_bus::{InstanceStateKind, SampleStateKind, States};
@@ -51,7 +56,7 @@ pub struct States {
 
 impl States {
     /// All states.
-    pub const ANY: Self = Self { samples: 3, views: 3, instances: 7 };
+    pub const ANY: Self = Self { samples: 0b11, views: 0b11, instances: 0b111 };
     /// Samples that were not read yet.
     pub const NOT_READ: Self = Self { samples: SampleStateKind::NotRead as u8, ..Self::ANY };
     /// Samples of ALIVE instances.
@@ -75,7 +80,7 @@ impl States {
 
     /// Restricts the mask to these instance states.
     pub fn instances(self, kinds: impl IntoIterator<Item = InstanceStateKind>) -> Self {
-        let instances = kinds.into_iter().fold(0, |all, kind| all | kind as u8);
+        let instances = kinds.into_iter().fold(0, |mask, kind| mask | kind as u8);
         Self { instances, ..self }
     }
 
@@ -99,7 +104,8 @@ pub struct SampleStates {
     pub instance_state: InstanceStateKind,
     /// How often the instance had become alive again after a dispose, when the sample arrived.
     pub disposed_generation_count: u32,
-    /// How often the instance had become alive again after having no writers, when the sample arrived.
+    /// How often the instance had become alive again after having no writers, when the sample
+    /// arrived.
     pub no_writers_generation_count: u32,
     /// How many samples of the same instance follow in the returned collection.
     pub sample_rank: u32,
@@ -109,7 +115,8 @@ pub struct SampleStates {
     pub absolute_generation_rank: u32,
 }
 
-/// A sample from a cached reader. `D` is the topic's type, or [`Bytes`](bytes::Bytes) for a raw reader.
+/// A sample from a cached reader. `D` is the topic's type, or [`Bytes`](bytes::Bytes) for a raw
+/// reader.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CachedSample<D> {
     /// The value; `None` where only the state of the instance has changed (`valid_data` is false,

@@ -1,5 +1,8 @@
 //! The instances of a cached reader under HISTORY, RESOURCE_LIMITS, LIFESPAN and
 //! READER_DATA_LIFECYCLE. This module is independent of transports and threads.
+//!
+//! An instance's *handle* is its key hash. A writer *registers* an instance by writing or disposing
+//! it. An instance that is no longer alive is *reclaimed* once it has neither samples nor writers.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -8,26 +11,26 @@ use tidewire_idl::{Guid, InstanceState, KeyHash};
 use tidewire_qos::policy::{AccessScope, ReaderDataLifecycle, ResourceLimits};
 use tidewire_qos::{Duration, Qos};
 
-use super::super::policy_filters::Change;
-use super::instance::{Instance, NewChange};
+use super::instance::{CachedInstance, NewChange};
 use super::kinds::InstanceStateKind;
+use crate::reader::change::ChangeHeader;
 use crate::status::RejectedReason;
 
 pub(crate) struct InstanceStore {
-    /// `None` under KEEP_ALL.
+    /// The depth of KEEP_LAST, or `None` under KEEP_ALL.
     depth: Option<usize>,
     limits: ResourceLimits,
     delays: ReaderDataLifecycle,
     /// Whether samples of different instances stay in order (PRESENTATION, DDS 1.4, 2.2.3.6).
     pub(super) ordered: bool,
-    pub(super) instances: BTreeMap<KeyHash, Instance>,
+    pub(super) instances: BTreeMap<KeyHash, CachedInstance>,
     /// The number of samples with data.
-    values: usize,
-    /// How many instances each writer has registered.
-    writers: HashMap<Guid, usize>,
+    data_count: usize,
+    registrations: RegistrationCounts,
     /// Whether any sample had a lifespan.
-    expires: bool,
-    next: u64,
+    has_lifespans: bool,
+    /// Entries are numbered by arrival, across all instances.
+    next_order: u64,
 }
 
 impl InstanceStore {
@@ -40,33 +43,33 @@ impl InstanceStore {
             ordered: presentation.ordered_access
                 && presentation.access_scope != AccessScope::Instance,
             instances: BTreeMap::new(),
-            values: 0,
-            writers: HashMap::new(),
-            expires: false,
-            next: 0,
+            data_count: 0,
+            registrations: RegistrationCounts::default(),
+            has_lifespans: false,
+            next_order: 0,
         }
     }
 
     /// Checks a change against RESOURCE_LIMITS (DDS 1.4, 2.2.3.19). Only samples with data count.
     pub fn check_limits(&self, new_change: &NewChange) -> Result<(), RejectedReason> {
         let instance = self.instances.get(&new_change.info.key);
-        let is_full = |limit: Option<u32>, held: usize| limit.is_some_and(|n| held >= n as usize);
+
         if instance.is_none()
             && new_change.info.state != InstanceState::Unregistered
             && is_full(self.limits.max_instances, self.instances.len())
         {
             return Err(RejectedReason::ByInstancesLimit);
         }
-        let held = instance.map_or(0, |instance| instance.values);
+        let count = instance.map_or(0, |instance| instance.data_count);
         // Under KEEP_LAST a new sample takes the place of the instance's oldest.
-        let replaces = self.depth.is_some_and(|depth| held >= depth);
+        let replaces = self.depth.is_some_and(|depth| count >= depth);
         if new_change.info.state != InstanceState::Alive || replaces {
             return Ok(());
         }
-        if is_full(self.limits.max_samples_per_instance, held) {
+        if is_full(self.limits.max_samples_per_instance, count) {
             return Err(RejectedReason::BySamplesPerInstanceLimit);
         }
-        if is_full(self.limits.max_samples, self.values) {
+        if is_full(self.limits.max_samples, self.data_count) {
             return Err(RejectedReason::BySamplesLimit);
         }
         Ok(())
@@ -81,32 +84,35 @@ impl InstanceStore {
         key: impl FnOnce(&NewChange) -> Option<Bytes>,
     ) {
         let handle = new_change.info.key;
-        let order = self.order();
+        let order = self.allocate_order();
         if new_change.info.state == InstanceState::Unregistered
             && !self.instances.contains_key(&handle)
         {
             return;
         }
+
         let instance =
-            self.instances.entry(handle).or_insert_with(|| Instance::new(&new_change.info));
+            self.instances.entry(handle).or_insert_with(|| CachedInstance::new(&new_change.info));
         if instance.key.is_none() {
             instance.key = key(&new_change);
         }
         if new_change.info.state == InstanceState::Alive {
-            if self.depth.is_some_and(|depth| instance.values >= depth) {
+            if self.depth.is_some_and(|depth| instance.data_count >= depth) {
                 instance.drop_oldest_value();
-                self.values -= 1;
+                self.data_count -= 1;
             }
-            self.values += 1;
+            self.data_count += 1;
         }
-        self.expires |= new_change.expires != 0;
+        self.has_lifespans |= new_change.expires != 0;
+
         let writer = new_change.info.writer;
-        let before = instance.writers.contains(&writer);
+        let was_registered = instance.writers.contains(&writer);
         instance.insert(new_change, order, now);
-        match (before, instance.writers.contains(&writer)) {
-            (false, true) => *self.writers.entry(writer).or_default() += 1,
-            (true, false) => leave(&mut self.writers, &writer),
-            _ => {}
+        let is_registered = instance.writers.contains(&writer);
+        if is_registered && !was_registered {
+            self.registrations.add(writer);
+        } else if was_registered && !is_registered {
+            self.registrations.remove(&writer);
         }
         if instance.is_reclaimable() {
             self.instances.remove(&handle);
@@ -115,22 +121,23 @@ impl InstanceStore {
 
     /// Writers that have registered instances.
     pub fn writers(&self) -> impl Iterator<Item = &Guid> {
-        self.writers.keys()
+        self.registrations.by_writer.keys()
     }
 
-    /// Updates the writers of a known instance for a change that was filtered out, for example by OWNERSHIP.
-    pub fn note(&mut self, change: &Change, now: i64) {
-        let Change { state, key, writer, .. } = *change;
-        let order = self.order();
+    /// Updates the writers of a known instance for a change that was filtered out, for example by
+    /// OWNERSHIP.
+    pub fn apply_filtered(&mut self, change: &ChangeHeader, now: i64) {
+        let ChangeHeader { state, key, writer, .. } = *change;
+        let order = self.allocate_order();
         let Some(instance) = self.instances.get_mut(&key) else { return };
         if state != InstanceState::Unregistered {
             if instance.writers.insert(writer) {
-                *self.writers.entry(writer).or_default() += 1;
+                self.registrations.add(writer);
             }
             return;
         }
         if instance.writers.contains(&writer) {
-            leave(&mut self.writers, &writer);
+            self.registrations.remove(&writer);
         }
         instance.remove_writer(&writer, order, now);
         if instance.is_reclaimable() {
@@ -141,15 +148,15 @@ impl InstanceStore {
     /// Removes a writer that is gone. Returns true if that ends an instance.
     pub fn remove_writer(&mut self, writer: &Guid, now: i64) -> bool {
         let mut ended = false;
-        let mut order = self.next;
+        let mut order = self.next_order;
         for instance in self.instances.values_mut() {
             if instance.remove_writer(writer, order, now) {
                 ended = true;
                 order += 1;
             }
         }
-        self.next = order;
-        self.writers.remove(writer);
+        self.next_order = order;
+        self.registrations.by_writer.remove(writer);
         // Reclaims disposed instances that have no samples left.
         self.instances.retain(|_, instance| !instance.is_reclaimable());
         ended
@@ -159,35 +166,34 @@ impl InstanceStore {
     /// 2.2.3.22). Returns true if an ended instance was affected.
     pub fn purge(&mut self, now: i64) -> bool {
         let delays = self.delays;
-        let is_kept = delays.autopurge_disposed_samples_delay.is_infinite()
+        let never_purges = delays.autopurge_disposed_samples_delay.is_infinite()
             && delays.autopurge_nowriter_samples_delay.is_infinite();
-        if is_kept && !self.expires {
+        if never_purges && !self.has_lifespans {
             return false;
         }
-        let is_due = |delay: Duration, ended: i64| {
-            let delay = delay.nanos().and_then(|nanos| i64::try_from(nanos).ok());
-            delay.is_some_and(|delay| now.saturating_sub(ended) >= delay)
-        };
-        let (values, mut purged) = (&mut self.values, false);
+
+        let mut purged = false;
         self.instances.retain(|_, instance| {
-            *values -= instance.retain(|entry| !tidewire_transport::is_over(entry.expires, now));
+            self.data_count -=
+                instance.retain(|entry| !tidewire_transport::is_over(entry.expires, now));
             let delay = match instance.state {
                 InstanceStateKind::Alive => return true,
                 InstanceStateKind::NotAliveDisposed => delays.autopurge_disposed_samples_delay,
                 InstanceStateKind::NotAliveNoWriters => delays.autopurge_nowriter_samples_delay,
             };
-            if is_due(delay, instance.ended) {
+            if has_elapsed(delay, instance.ended_at, now) {
                 purged |= !instance.samples.is_empty();
-                *values -= instance.retain(|_| false);
+                self.data_count -= instance.retain(|_| false);
             }
             !instance.is_reclaimable()
         });
         purged
     }
 
+    /// Removes the entries with these numbers from an instance.
     pub fn remove(&mut self, handle: KeyHash, orders: &BTreeSet<u64>) {
         if let Some(instance) = self.instances.get_mut(&handle) {
-            self.values -= instance.remove(orders);
+            self.data_count -= instance.remove(orders);
             if instance.is_reclaimable() {
                 self.instances.remove(&handle);
             }
@@ -198,26 +204,50 @@ impl InstanceStore {
     /// spurious instance.
     pub fn remove_broken(&mut self, handle: KeyHash, order: u64, keyed: bool) {
         self.remove(handle, &[order].into());
-        let unread = |instance: &Instance| instance.key.is_none() && instance.samples.is_empty();
-        if keyed
-            && self.instances.get(&handle).is_some_and(unread)
-            && let Some(instance) = self.instances.remove(&handle)
-        {
-            instance.writers.iter().for_each(|writer| leave(&mut self.writers, writer));
+
+        let Some(instance) = self.instances.get(&handle) else { return };
+        let is_spurious = keyed && instance.key.is_none() && instance.samples.is_empty();
+        if is_spurious {
+            for writer in &instance.writers {
+                self.registrations.remove(writer);
+            }
+            self.instances.remove(&handle);
         }
     }
 
-    fn order(&mut self) -> u64 {
-        self.next += 1;
-        self.next - 1
+    fn allocate_order(&mut self) -> u64 {
+        let order = self.next_order;
+        self.next_order += 1;
+        order
     }
 }
 
-fn leave(writers: &mut HashMap<Guid, usize>, writer: &Guid) {
-    if let Some(instances) = writers.get_mut(writer) {
-        *instances -= 1;
-        if *instances == 0 {
-            writers.remove(writer);
+/// How many instances each writer has registered. A writer with none has no entry.
+#[derive(Default)]
+struct RegistrationCounts {
+    by_writer: HashMap<Guid, usize>,
+}
+
+impl RegistrationCounts {
+    fn add(&mut self, writer: Guid) {
+        *self.by_writer.entry(writer).or_default() += 1;
+    }
+
+    fn remove(&mut self, writer: &Guid) {
+        let Some(count) = self.by_writer.get_mut(writer) else { return };
+        *count -= 1;
+        if *count == 0 {
+            self.by_writer.remove(writer);
         }
     }
+}
+
+fn is_full(limit: Option<u32>, count: usize) -> bool {
+    limit.is_some_and(|limit| count >= limit as usize)
+}
+
+/// Whether `delay` has passed between two times in nanoseconds. An infinite one never has.
+fn has_elapsed(delay: Duration, since: i64, now: i64) -> bool {
+    let delay = delay.nanos().and_then(|nanos| i64::try_from(nanos).ok());
+    delay.is_some_and(|delay| now.saturating_sub(since) >= delay)
 }

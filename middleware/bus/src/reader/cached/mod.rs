@@ -1,4 +1,7 @@
 //! Cached readers: `read` as well as `take`, with sample and instance states (DDS 1.4, 2.2.2.5).
+//!
+//! These are the public handles, which build queries and decode their results. The samples are in
+//! the cache of their [`ReaderCore`]. An instance's *handle* is its key hash.
 
 mod reads;
 
@@ -11,16 +14,18 @@ use tidewire_filter::Filter;
 use tidewire_idl::{Guid, KeyHash, TypeHandle, TypeSupport};
 use tidewire_qos::Qos;
 
-use super::cache::{CacheQuery, CachedSample, InstanceScope, SelectedSample, States};
+use super::cache::{CacheAccess, CacheQuery, CachedSample, InstanceScope, SelectedSample, States};
 use super::core::ReaderCore;
-use super::raw::{RawReader, reader_state};
+use super::methods::reader_methods;
+use super::raw::RawReader;
 use super::status::reader_statuses;
 use super::typed::Reader;
 use crate::error::{BusError, ReadError};
 use crate::waitset::ReadCondition;
 use reads::reads;
 
-/// A reader of `T` with a cache. See [`Participant::cached_reader`](crate::Participant::cached_reader).
+/// A reader of `T` with a cache. See
+/// [`Participant::cached_reader`](crate::Participant::cached_reader).
 ///
 /// HISTORY, RESOURCE_LIMITS, LIFESPAN and READER_DATA_LIFECYCLE limit the cache. Samples move into
 /// it on each read or wait, and every 5 ms, so writers do not block on a reader with free capacity.
@@ -55,7 +60,7 @@ use reads::reads;
 /// ```
 pub struct CachedReader<T> {
     pub(super) core: Arc<ReaderCore>,
-    of: PhantomData<fn() -> T>,
+    _type: PhantomData<fn() -> T>,
 }
 
 /// A cached reader whose samples have serialised `data` and `key`. See
@@ -92,8 +97,8 @@ impl<T: TypeSupport> Reader<T> {
     /// # Errors
     /// [`BusError::Thread`](crate::BusError::Thread) if a background thread cannot be started.
     pub fn cached(self) -> Result<CachedReader<T>, BusError> {
-        self.core.keep_cache()?;
-        Ok(CachedReader { core: self.core, of: PhantomData })
+        self.core.enable_cache()?;
+        Ok(CachedReader { core: self.core, _type: PhantomData })
     }
 }
 
@@ -104,12 +109,13 @@ impl RawReader {
     /// [`BusError::UnknownKey`] if the topic has a key and the reader does not know the type;
     /// [`BusError::Thread`] if a background thread cannot be started.
     pub fn cached(self) -> Result<RawCachedReader, BusError> {
-        self.core.keep_cache()?;
+        self.core.enable_cache()?;
         Ok(RawCachedReader { core: self.core })
     }
 }
 
 impl ReaderCore {
+    /// Whether `query` selects any sample of the cache.
     pub fn has_cached(&self, query: &CacheQuery<'_>) -> bool {
         self.cache.get().is_some_and(|cache| cache.has(self, query))
     }
@@ -117,16 +123,17 @@ impl ReaderCore {
     fn get<R>(
         &self,
         query: &CacheQuery<'_>,
-        take: bool,
+        access: CacheAccess,
         decode: impl FnMut(&SelectedSample) -> Result<R, ReadError>,
     ) -> Result<Vec<R>, ReadError> {
         match self.cache.get() {
-            Some(cache) => cache.get(self, query, take, decode),
+            Some(cache) => cache.get(self, query, access, decode),
             None => Ok(Vec::new()),
         }
     }
 
-    fn handle_of(&self, handle: KeyHash) -> Result<Option<KeyHash>, ReadError> {
+    /// Returns `handle` if the cache has that instance.
+    fn known_handle(&self, handle: KeyHash) -> Result<Option<KeyHash>, ReadError> {
         let Some(cache) = self.cache.get() else { return Ok(None) };
         Ok(cache.knows(self, handle)?.then_some(handle))
     }
@@ -137,7 +144,7 @@ impl ReaderCore {
 }
 
 /// Builds the public sample, with `decode` for data and `decode_key` for keys.
-fn sample<D>(
+fn to_cached_sample<D>(
     selected: &SelectedSample,
     decode: impl FnOnce(&Bytes) -> Result<D, ReadError>,
     decode_key: impl FnOnce(&Bytes) -> Option<D>,
@@ -155,24 +162,19 @@ fn sample<D>(
 }
 
 impl<T: TypeSupport> CachedReader<T> {
-    fn show(&self, selected: &SelectedSample) -> Result<CachedSample<T>, ReadError> {
-        let decode = |payload: &Bytes| {
-            T::decode(payload).map_err(|error| ReadError::Decode {
-                topic: self.core.spec.topic.clone(),
-                writer: selected.info.writer,
-                reason: error.to_string(),
-            })
-        };
-        sample(selected, decode, |key| T::decode_key(key).ok())
+    fn decode(&self, selected: &SelectedSample) -> Result<CachedSample<T>, ReadError> {
+        let decode = |payload: &Bytes| self.core.decode(&selected.info, payload);
+        to_cached_sample(selected, decode, |key| T::decode_key(key).ok())
     }
 
-    /// The handle of the instance `value` belongs to, if the reader knows it; only key members count.
+    /// The handle of the instance `value` belongs to, if the reader knows it; only key members
+    /// count.
     pub fn lookup_instance(&self, value: &T) -> Result<Option<KeyHash>, ReadError> {
-        self.core.handle_of(value.key_hash())
+        self.core.known_handle(value.key_hash())
     }
 
-    /// The key members of an instance, with defaults in all others; `None` if it is not known, or the
-    /// topic has no key.
+    /// The key members of an instance, with defaults in all others; `None` if it is not known, or
+    /// the topic has no key.
     pub fn key_value(&self, handle: KeyHash) -> Result<Option<T>, ReadError> {
         Ok(self.core.key_of(handle)?.and_then(|key| T::decode_key(&key).ok()))
     }
@@ -194,15 +196,16 @@ impl<T: TypeSupport> CachedReader<T> {
 }
 
 impl RawCachedReader {
-    fn show(&self, selected: &SelectedSample) -> Result<CachedSample<Bytes>, ReadError> {
-        sample(selected, |payload| Ok(payload.clone()), |key| Some(key.clone()))
+    fn decode(&self, selected: &SelectedSample) -> Result<CachedSample<Bytes>, ReadError> {
+        to_cached_sample(selected, |payload| Ok(payload.clone()), |key| Some(key.clone()))
     }
 
-    /// The handle of the instance with this serialised key, header included, if the reader knows it.
+    /// The handle of the instance with this serialised key, header included, if the reader knows
+    /// it.
     pub fn lookup_instance(&self, key_payload: &[u8]) -> Result<Option<KeyHash>, ReadError> {
-        let keys = self.core.incoming.keys();
+        let keys = self.core.incoming.key_reader();
         let handle = keys.and_then(|keys| keys.key_hash_of_key(key_payload).ok());
-        self.core.handle_of(handle.unwrap_or_default())
+        self.core.known_handle(handle.unwrap_or_default())
     }
 
     /// The serialised key of an instance; `None` if it is not known, or the topic has no key.
@@ -229,7 +232,7 @@ impl RawCachedReader {
 
 reads!(CachedSample<T>; impl<T: TypeSupport> CachedReader<T>);
 reads!(CachedSample<Bytes>; impl RawCachedReader);
-reader_state!(impl<T> CachedReader<T>);
+reader_methods!(impl<T> CachedReader<T>);
 reader_statuses!(impl<T> CachedReader<T>);
-reader_state!(impl RawCachedReader);
+reader_methods!(impl RawCachedReader);
 reader_statuses!(impl RawCachedReader);

@@ -1,6 +1,8 @@
 //! The methods that typed and raw cached readers share.
 
-/// The read and take operations of DDS 1.4, 2.2.2.5.3.
+/// Generates the read and take operations of DDS 1.4, 2.2.2.5.3 under an `impl` header. The type
+/// needs a field `core: Arc<ReaderCore>`, and a method `decode` that turns a selected sample into
+/// an `$item`. The caller imports the types that the methods name.
 macro_rules! reads {
     ($item:ty; $($head:tt)*) => {
         $($head)* {
@@ -12,92 +14,96 @@ macro_rules! reads {
             /// [`ReadError::Decode`] for a payload that does not match the type. It is dropped,
             /// nothing else changes, and the next call continues.
             pub fn read(&self, max: usize, states: States) -> Result<Vec<$item>, ReadError> {
-                self.get(InstanceScope::All, states, None, max, false)
+                self.get(InstanceScope::All, states, None, max, CacheAccess::Read)
             }
 
             /// Like [`read`](Self::read), but removes the samples.
             ///
             /// # Errors
-            /// As for [`read`](Self::read).
+            /// It fails like [`read`](Self::read).
             pub fn take(&self, max: usize, states: States) -> Result<Vec<$item>, ReadError> {
-                self.get(InstanceScope::All, states, None, max, true)
+                self.get(InstanceScope::All, states, None, max, CacheAccess::Take)
             }
 
-            /// Like [`read`](Self::read), for one instance. A topic without a key has one instance, with handle zero.
+            /// Like [`read`](Self::read), for one instance. A topic without a key has one instance,
+            /// with handle zero.
             ///
             /// # Errors
-            /// As for [`read`](Self::read); [`ReadError::Instance`] if the handle is unknown.
+            /// It fails like [`read`](Self::read); [`ReadError::Instance`] if the handle is
+            /// unknown.
             pub fn read_instance(
                 &self,
                 handle: KeyHash,
                 max: usize,
                 states: States,
             ) -> Result<Vec<$item>, ReadError> {
-                self.get(InstanceScope::One(handle), states, None, max, false)
+                self.get(InstanceScope::One(handle), states, None, max, CacheAccess::Read)
             }
 
             /// Like [`read_instance`](Self::read_instance), but removes the samples.
             ///
             /// # Errors
-            /// As for [`read_instance`](Self::read_instance).
+            /// It fails like [`read_instance`](Self::read_instance).
             pub fn take_instance(
                 &self,
                 handle: KeyHash,
                 max: usize,
                 states: States,
             ) -> Result<Vec<$item>, ReadError> {
-                self.get(InstanceScope::One(handle), states, None, max, true)
+                self.get(InstanceScope::One(handle), states, None, max, CacheAccess::Take)
             }
 
-            /// Like [`read`](Self::read), for the first instance after the handle `previous` that has
-            /// such samples. `None` starts at the beginning. `previous` need not exist any more.
+            /// Like [`read`](Self::read), for the first instance after the handle `previous` that
+            /// has such samples. `None` starts at the beginning. `previous` need not exist any
+            /// more.
             ///
             /// # Errors
-            /// As for [`read`](Self::read).
+            /// It fails like [`read`](Self::read).
             pub fn read_next_instance(
                 &self,
                 previous: Option<KeyHash>,
                 max: usize,
                 states: States,
             ) -> Result<Vec<$item>, ReadError> {
-                self.get(InstanceScope::After(previous), states, None, max, false)
+                self.get(InstanceScope::After(previous), states, None, max, CacheAccess::Read)
             }
 
             /// Like [`read_next_instance`](Self::read_next_instance), but removes the samples.
             ///
             /// # Errors
-            /// As for [`read`](Self::read).
+            /// It fails like [`read`](Self::read).
             pub fn take_next_instance(
                 &self,
                 previous: Option<KeyHash>,
                 max: usize,
                 states: States,
             ) -> Result<Vec<$item>, ReadError> {
-                self.get(InstanceScope::After(previous), states, None, max, true)
+                self.get(InstanceScope::After(previous), states, None, max, CacheAccess::Take)
             }
 
             /// Reads the samples that satisfy `condition` (`read_w_condition`).
             ///
             /// # Errors
-            /// As for [`read`](Self::read); [`ReadError::Condition`] if it is another reader's.
+            /// It fails like [`read`](Self::read); [`ReadError::Condition`] if it is another
+            /// reader's.
             pub fn read_with(
                 &self,
                 condition: &ReadCondition,
                 max: usize,
             ) -> Result<Vec<$item>, ReadError> {
-                self.get_with(condition, max, false)
+                self.get_with(condition, max, CacheAccess::Read)
             }
 
             /// Takes the samples that satisfy `condition` (`take_w_condition`).
             ///
             /// # Errors
-            /// As for [`read_with`](Self::read_with).
+            /// It fails like [`read_with`](Self::read_with).
             pub fn take_with(
                 &self,
                 condition: &ReadCondition,
                 max: usize,
             ) -> Result<Vec<$item>, ReadError> {
-                self.get_with(condition, max, true)
+                self.get_with(condition, max, CacheAccess::Take)
             }
 
             /// A condition that is true while there are samples in these states.
@@ -109,13 +115,13 @@ macro_rules! reads {
                 &self,
                 condition: &ReadCondition,
                 max: usize,
-                take: bool,
+                access: CacheAccess,
             ) -> Result<Vec<$item>, ReadError> {
                 if !condition.belongs_to(&self.core) {
                     return Err(ReadError::Condition(self.core.spec.topic.clone()));
                 }
                 let filter = condition.filter();
-                self.get(InstanceScope::All, condition.states(), filter.as_ref(), max, take)
+                self.get(InstanceScope::All, condition.states(), filter.as_ref(), max, access)
             }
 
             fn get(
@@ -124,10 +130,10 @@ macro_rules! reads {
                 states: States,
                 filter: Option<&Filter>,
                 max: usize,
-                take: bool,
+                access: CacheAccess,
             ) -> Result<Vec<$item>, ReadError> {
                 let query = CacheQuery { scope, states, filter, max };
-                self.core.get(&query, take, |selected| self.show(selected))
+                self.core.get(&query, access, |selected| self.decode(selected))
             }
         }
     };

@@ -9,7 +9,7 @@ use tidewire_idl::{Guid, InstanceState, KeyHash, SampleInfo};
 use tidewire_qos::Qos;
 use tidewire_qos::policy::History;
 
-use super::super::policy_filters::Change;
+use super::super::change::ChangeHeader;
 use super::instance::NewChange;
 use super::kinds::{InstanceStateKind as Is, SampleStateKind as Ss, States, ViewStateKind as Vs};
 use super::select::{CacheQuery, InstanceScope, SelectedSample};
@@ -69,17 +69,17 @@ impl Cache {
         self.put(new_change(InstanceState::Unregistered, key, writer, 0));
     }
 
-    fn choose(&self, scope: InstanceScope, states: States, max: usize) -> Vec<SelectedSample> {
-        self.0.choose(&CacheQuery { scope, states, filter: None, max })
+    fn select(&self, scope: InstanceScope, states: States, max: usize) -> Vec<SelectedSample> {
+        self.0.select(&CacheQuery { scope, states, filter: None, max })
     }
 
     fn all(&self) -> Vec<SelectedSample> {
-        self.choose(InstanceScope::All, States::ANY, usize::MAX)
+        self.select(InstanceScope::All, States::ANY, usize::MAX)
     }
 
     fn read(&mut self) -> Vec<SelectedSample> {
         let selected = self.all();
-        self.0.mark(&selected);
+        self.0.mark_read(&selected);
         selected
     }
 
@@ -110,8 +110,8 @@ fn a_sample_is_not_read_until_it_is_read() {
     let states: Vec<Ss> =
         cache.read().iter().map(|selected| selected.states.sample_state).collect();
     assert_eq!(states, [Ss::Read, Ss::NotRead]);
-    assert_eq!(values(&cache.choose(InstanceScope::All, States::NOT_READ, 9)), [0; 0]);
-    assert_eq!(values(&cache.choose(InstanceScope::All, States::ANY.samples(Ss::Read), 9)), [1, 2]);
+    assert_eq!(values(&cache.select(InstanceScope::All, States::NOT_READ, 9)), [0; 0]);
+    assert_eq!(values(&cache.select(InstanceScope::All, States::ANY.samples(Ss::Read), 9)), [1, 2]);
     assert_eq!(cache.take().len(), 2);
     assert!(cache.take().is_empty() && cache.state(1) == Some(Is::Alive));
 }
@@ -171,8 +171,8 @@ fn disposed_stays_disposed_when_its_writers_go() {
 fn filtered_writers_count() {
     let note = |cache: &mut Cache, key, writer, state| {
         let key = handle(key);
-        let change = Change { state, key, writer, source_time: 0, expires: 0 };
-        cache.0.note(&change, 100);
+        let change = ChangeHeader { state, key, writer, source_time: 0, expires: 0 };
+        cache.0.apply_filtered(&change, 100);
     };
     let mut cache = Cache::new(&keep_all());
     note(&mut cache, 1, V, InstanceState::Alive);
@@ -206,12 +206,12 @@ fn an_instance_is_new_until_it_is_looked_at_and_again_when_it_comes_back() {
     let mut cache = Cache::new(&keep_all());
     cache.write(1, W, 1);
     cache.write(2, W, 2);
-    let selected = cache.choose(InstanceScope::One(handle(1)), States::ANY, 9);
+    let selected = cache.select(InstanceScope::One(handle(1)), States::ANY, 9);
     assert_eq!(selected[0].states.view_state, Vs::New);
-    cache.0.mark(&selected);
+    cache.0.mark_read(&selected);
     let views: Vec<Vs> = cache.all().iter().map(|selected| selected.states.view_state).collect();
     assert_eq!(views, [Vs::NotNew, Vs::New], "each instance by itself");
-    assert_eq!(values(&cache.choose(InstanceScope::All, States::ANY.views(Vs::New), 9)), [2]);
+    assert_eq!(values(&cache.select(InstanceScope::All, States::ANY.views(Vs::New), 9)), [2]);
     cache.dispose(1, W);
     assert_eq!(cache.read()[1].states.view_state, Vs::NotNew, "ending makes nothing new");
     cache.write(1, W, 3);
@@ -246,7 +246,7 @@ fn generations_are_counted_and_ranked() {
         [[0, 0, 4, 2, 2], [0, 0, 3, 2, 2], [1, 0, 2, 1, 1], [1, 0, 1, 1, 1], [1, 1, 0, 0, 0]]
     );
     // Ranks are relative to the returned collection, except the absolute one.
-    let first = cache.choose(InstanceScope::All, States::ANY, 3);
+    let first = cache.select(InstanceScope::All, States::ANY, 3);
     assert_eq!(ranks(&first), [[0, 0, 2, 1, 2], [0, 0, 1, 1, 2], [1, 0, 0, 0, 1]]);
     // What was taken counts for the absolute rank.
     let last: BTreeSet<u64> = [all[4].id.order].into();
@@ -263,7 +263,7 @@ fn instances_are_walked_in_the_order_of_their_handles() {
     let mut walked = Vec::new();
     let mut previous = None;
     loop {
-        let selected = cache.choose(InstanceScope::After(previous), States::ANY, 9);
+        let selected = cache.select(InstanceScope::After(previous), States::ANY, 9);
         let Some(first) = selected.first() else { break };
         previous = Some(first.id.handle);
         walked.push(values(&selected));
@@ -272,11 +272,11 @@ fn instances_are_walked_in_the_order_of_their_handles() {
     let gone = Some(KeyHash([2; 16]));
     cache.0.remove(handle(2), &[2].into());
     assert_eq!(
-        values(&cache.choose(InstanceScope::After(gone), States::ANY, 1)),
+        values(&cache.select(InstanceScope::After(gone), States::ANY, 1)),
         [1],
         "one of them"
     );
-    assert!(cache.choose(InstanceScope::All, States::ANY, 0).is_empty());
+    assert!(cache.select(InstanceScope::All, States::ANY, 0).is_empty());
 }
 
 #[test]
@@ -287,7 +287,7 @@ fn collections_are_by_instance_or_in_order() {
         for (key, value) in [(2, 1), (1, 2), (2, 3), (1, 4)] {
             cache.write(key, W, value);
         }
-        let first = values(&cache.choose(InstanceScope::All, States::ANY, 3));
+        let first = values(&cache.select(InstanceScope::All, States::ANY, 3));
         (values(&cache.all()), first)
     };
     assert_eq!(fill(&qos), (vec![2, 4, 1, 3], vec![2, 4, 1]));
