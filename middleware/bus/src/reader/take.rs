@@ -5,7 +5,8 @@
 //!
 //! If it must be ordered among others, as in a backlog under KEEP_LAST, it is *parked*: copied into
 //! the queue. Later ones must not overtake it, so all takes then go through the queue until that is
-//! empty. A sample that TIME_BASED_FILTER has held back comes only when both sources are empty.
+//! empty. A sample that TIME_BASED_FILTER has held back comes when it is due and both sources are
+//! empty, or just before its instance ends.
 
 use std::ops::Deref;
 use std::sync::Arc;

@@ -2,8 +2,8 @@
 //!
 //! A sample is dropped if it is a duplicate, fails the content filter, or finds no room. Otherwise
 //! it renews deadline and liveliness, and is queued. Under KEEP_LAST the policy filters (ownership,
-//! order, minimum separation) run here, so that a rejected sample replaces no other. Under KEEP_ALL
-//! they run when it is taken.
+//! order, minimum separation) run here, so that a rejected sample replaces no other. They run when
+//! it is taken under KEEP_ALL, or if the reader cannot tell instances apart.
 
 use std::collections::HashSet;
 use std::sync::atomic::Ordering;
