@@ -1,4 +1,5 @@
-//! Counting what was carried and what was lost.
+//! The statistics of a transport: [`Counter`] counts events, and [`SequenceGaps`] finds the samples
+//! that a reader has lost or received twice.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -41,8 +42,10 @@ impl Counter {
 /// ```
 #[derive(Debug, Default)]
 pub struct SequenceGaps {
-    /// The writer seen last and its number, not yet in `others`: samples come in runs.
+    /// The writer that was seen last, and its highest number. Samples come in runs from one writer,
+    /// so this saves most look-ups. It overrides that writer's entry in `others`.
     current: Option<(Guid, u64)>,
+    /// The highest number of each writer, as of the end of its last run.
     others: HashMap<Guid, u64>,
 }
 
@@ -66,16 +69,19 @@ impl SequenceGaps {
         let last = match &mut self.current {
             Some((current, last)) if *current == writer => last,
             _ => {
-                if let Some((old, number)) = self.current.take() {
-                    self.others.insert(old, number);
+                // Another writer's run begins.
+                if let Some((previous_writer, previous_last)) = self.current.take() {
+                    self.others.insert(previous_writer, previous_last);
                 }
                 let Some(last) = self.others.get(&writer) else {
                     self.current = Some((writer, sequence));
                     return Arrival::New { missed: 0 };
                 };
-                &mut self.current.insert((writer, *last)).1
+                let (_, last) = self.current.insert((writer, *last));
+                last
             }
         };
+
         if sequence <= *last {
             return Arrival::Seen;
         }
@@ -105,12 +111,12 @@ impl SequenceGaps {
         }
     }
 
-    /// How many writers it remembers.
+    /// How many writers are remembered. The one that was seen last may be counted twice.
     pub fn writers(&self) -> usize {
         self.others.len() + usize::from(self.current.is_some())
     }
 
-    /// Forgets all writers but these.
+    /// Forgets the writers for which `keep` returns false.
     pub fn retain(&mut self, mut keep: impl FnMut(&Guid) -> bool) {
         self.others.retain(|writer, _| keep(writer));
         self.current = self.current.filter(|(writer, _)| keep(writer));

@@ -17,22 +17,12 @@ pub struct EndpointSpec {
     /// Bytes of the CDR body when every sample of the type has the same (plain types), without the
     /// 4-byte encapsulation header.
     pub plain_size: Option<usize>,
-    /// Bytes that hardly any payload exceeds, header included: a hint for preallocation. A transport
-    /// must still carry larger ones or say clearly why it cannot.
+    /// Bytes that hardly any payload exceeds, header included: a hint for preallocation. A
+    /// transport must still carry larger ones or say clearly why it cannot.
     pub max_payload: Option<usize>,
-    /// The type to announce, where the transport can; readers are then matched by it (DDS-XTypes 1.3,
-    /// 7.6.3.4.2). `None` takes whatever has the type's name.
+    /// The type to announce, where the transport can; readers are then matched by it (DDS-XTypes
+    /// 1.3, 7.6.3.4.2). `None` takes whatever has the type's name.
     pub ty: Option<TypeHandle>,
-}
-
-/// Whether a writer would rather lose samples than wait for a recorder or a bridge: it has a KEEP_LAST history, and would not wait for
-/// ever. Tidewire's writers announce that to each other, since they block whatever their history is.
-pub fn is_impatient(qos: &Qos) -> bool {
-    let waits_forever = matches!(
-        qos.reliability,
-        Reliability::Reliable { max_blocking_time } if max_blocking_time.is_infinite()
-    );
-    qos.history.depth().is_some() && !waits_forever
 }
 
 impl EndpointSpec {
@@ -48,4 +38,17 @@ impl EndpointSpec {
             ty: None,
         }
     }
+}
+
+/// Whether a writer would rather lose samples than wait for a recorder or a bridge: it has a
+/// KEEP_LAST history, and does not ask to block for ever.
+///
+/// Tidewire's writers block on a full reader whatever their history is. So an impatient one says so
+/// in discovery, and such readers then do not slow it down.
+pub fn is_impatient(qos: &Qos) -> bool {
+    let waits_forever = matches!(
+        qos.reliability,
+        Reliability::Reliable { max_blocking_time } if max_blocking_time.is_infinite()
+    );
+    qos.history.depth().is_some() && !waits_forever
 }

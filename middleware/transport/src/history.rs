@@ -1,4 +1,6 @@
-//! The message format of durability services: a batch of samples, and whether it is the last.
+//! The message format in which a durability service sends a topic's history to a late reader.
+//!
+//! A message holds a batch of samples, and says whether it is the last.
 //!
 //! ```
 //! use tidewire_transport::history::{Message, read};
@@ -7,20 +9,30 @@
 //! assert!(last && samples.is_empty());
 //! ```
 //!
-//! After the encapsulation header all numbers are little-endian: version (1 byte), whether it is the
-//! last message (1), reserved (2), number of samples (4). Each sample: writer (16), key hash (16),
-//! sequence number (8), source time (8), expiry (8), state (1), reserved (3), length (4), payload,
-//! zeros up to a multiple of four.
+//! Sizes are in bytes, and numbers are little-endian:
+//!
+//! ```text
+//! message: encapsulation 4 | version 1 | is last 1 | reserved 2 | sample count 4 | samples
+//! sample:  writer 16 | key hash 16 | sequence number 8 | source time 8 | expiry 8 | state 1 |
+//!          reserved 3 | payload length 4 | payload | zeros up to a multiple of four
+//! ```
 
 use bytes::Bytes;
 use tidewire_idl::{Guid, InstanceState, KeyHash, Sample};
 
 use crate::dds::DdsSample;
 
+/// The header of little-endian CDR, since a message travels as the payload of a DDS sample.
 const ENCAPSULATION: [u8; 4] = [0, 1, 0, 0];
 const VERSION: u8 = 1;
 const HEADER_BYTES: usize = 12;
 const SAMPLE_HEADER_BYTES: usize = 64;
+const SAMPLE_ALIGNMENT: usize = 4;
+
+// Where the fields of the message header are.
+const VERSION_OFFSET: usize = 4;
+const IS_LAST_OFFSET: usize = 5;
+const COUNT_RANGE: std::ops::Range<usize> = 8..12;
 
 /// A message is full at this size. RustDDS keeps only 8,192 messages for a reader that is not
 /// matched yet, so many samples share one.
@@ -45,13 +57,15 @@ impl Message {
     /// An empty message.
     pub fn new() -> Self {
         let mut bytes = ENCAPSULATION.to_vec();
+        // `finish` fills in the rest of the header.
         bytes.extend_from_slice(&[VERSION, 0, 0, 0, 0, 0, 0, 0]);
         Self { bytes, count: 0 }
     }
 
     /// Adds a sample with its expiry time (ns since the Unix epoch, 0 for never).
     pub fn push(&mut self, sample: &Sample, expires: i64) {
-        let (info, bytes) = (&sample.info, &mut self.bytes);
+        let info = &sample.info;
+        let bytes = &mut self.bytes;
         bytes.extend_from_slice(&info.writer.0);
         bytes.extend_from_slice(&info.key.0);
         bytes.extend_from_slice(&info.sequence.to_le_bytes());
@@ -61,7 +75,7 @@ impl Message {
         // The bus carries no payload beyond `u32::MAX` bytes.
         bytes.extend_from_slice(&(sample.payload.len() as u32).to_le_bytes());
         bytes.extend_from_slice(&sample.payload);
-        bytes.resize(bytes.len().next_multiple_of(4), 0);
+        bytes.resize(bytes.len().next_multiple_of(SAMPLE_ALIGNMENT), 0);
         self.count += 1;
     }
 
@@ -72,40 +86,59 @@ impl Message {
 
     /// The message, encapsulation header included; `last` if no more follow.
     pub fn finish(mut self, last: bool) -> Vec<u8> {
-        self.bytes[5] = u8::from(last);
-        self.bytes[8..12].copy_from_slice(&self.count.to_le_bytes());
+        self.bytes[IS_LAST_OFFSET] = u8::from(last);
+        self.bytes[COUNT_RANGE].copy_from_slice(&self.count.to_le_bytes());
         self.bytes
     }
 }
 
 /// Returns whether the message is the last, and its samples. `None` if it is invalid.
 pub fn read(message: &Bytes) -> Option<(bool, Vec<Kept>)> {
-    let head = message.get(..HEADER_BYTES)?;
-    if head[4] != VERSION {
+    let header = message.get(..HEADER_BYTES)?;
+    if header[VERSION_OFFSET] != VERSION {
         return None;
     }
-    let count = u32::from_le_bytes(head[8..12].try_into().ok()?) as usize;
-    let mut at = HEADER_BYTES;
-    // Do not trust the count when reserving memory.
+    let is_last = header[IS_LAST_OFFSET] != 0;
+    let count = u32::from_le_bytes(header[COUNT_RANGE].try_into().ok()?) as usize;
+
+    // The count comes from the network, so it alone must not decide how much memory is reserved.
     let mut samples = Vec::with_capacity(count.min(message.len() / SAMPLE_HEADER_BYTES));
+    let mut offset = HEADER_BYTES;
     for _ in 0..count {
-        let head = message.get(at..at.checked_add(SAMPLE_HEADER_BYTES)?)?;
-        let number = |from: usize| Some(i64::from_le_bytes(head[from..from + 8].try_into().ok()?));
-        let length = u32::from_le_bytes(head[60..64].try_into().ok()?) as usize;
-        let start = at + SAMPLE_HEADER_BYTES;
-        let end = start.checked_add(length).filter(|end| *end <= message.len())?;
-        let sample = DdsSample {
-            writer: Guid(head[..16].try_into().ok()?),
-            key: KeyHash(head[16..32].try_into().ok()?),
-            sequence: number(32)? as u64,
-            source_time: number(40)?,
-            state: InstanceState::from_u8(head[56])?,
-            payload: message.slice(start..end),
-        };
-        samples.push((sample, number(48)?));
-        at = end.next_multiple_of(4);
+        let (sample, expires) = read_sample(message, offset)?;
+        let end = offset + SAMPLE_HEADER_BYTES + sample.payload.len();
+        offset = end.next_multiple_of(SAMPLE_ALIGNMENT);
+        samples.push((sample, expires));
     }
-    Some((head[5] != 0, samples))
+    Some((is_last, samples))
+}
+
+/// Reads the sample at `offset`. The payload shares the message's memory.
+fn read_sample(message: &Bytes, offset: usize) -> Option<Kept> {
+    let payload_start = offset.checked_add(SAMPLE_HEADER_BYTES)?;
+    let mut header = message.get(offset..payload_start)?;
+    let writer = Guid(take_field(&mut header)?);
+    let key = KeyHash(take_field(&mut header)?);
+    let sequence = u64::from_le_bytes(take_field(&mut header)?);
+    let source_time = i64::from_le_bytes(take_field(&mut header)?);
+    let expires = i64::from_le_bytes(take_field(&mut header)?);
+    let [state, _, _, _] = take_field(&mut header)?;
+    let state = InstanceState::from_u8(state)?;
+    let length = u32::from_le_bytes(take_field(&mut header)?) as usize;
+
+    let payload_end = payload_start.checked_add(length)?;
+    if payload_end > message.len() {
+        return None;
+    }
+    let payload = message.slice(payload_start..payload_end);
+    Some((DdsSample { writer, sequence, source_time, key, state, payload }, expires))
+}
+
+/// Removes the first `N` bytes from `header`, and returns them.
+fn take_field<const N: usize>(header: &mut &[u8]) -> Option<[u8; N]> {
+    let (field, rest) = header.split_first_chunk()?;
+    *header = rest;
+    Some(*field)
 }
 
 #[cfg(test)]

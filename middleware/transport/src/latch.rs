@@ -19,13 +19,14 @@ use parking_lot::lock_api;
 /// ```
 pub type Latch<T> = lock_api::Mutex<RawLatch, T>;
 
-/// The lock of a [`Latch`].
+/// The lock of a [`Latch`]. The flag is true while it is held.
 #[derive(Debug)]
 pub struct RawLatch(AtomicBool);
 
+/// A contender first spins this many times, then yields the CPU [`YIELDS`] times, and then sleeps.
 const SPINS: u32 = 64;
 const YIELDS: u32 = 64;
-/// The holder may have been preempted, by us if we have the higher priority: let it run.
+/// A contender of higher priority may have preempted the holder. Sleeping lets the holder run.
 const SLEEP: Duration = Duration::from_micros(50);
 
 // SAFETY: `lock` and `try_lock` return having changed `false` to `true`, which one thread at a time
@@ -37,7 +38,7 @@ unsafe impl lock_api::RawMutex for RawLatch {
     #[inline]
     fn lock(&self) {
         if !self.try_lock() {
-            self.wait();
+            self.lock_contended();
         }
     }
 
@@ -54,8 +55,9 @@ unsafe impl lock_api::RawMutex for RawLatch {
 
 impl RawLatch {
     #[cold]
-    fn wait(&self) {
+    fn lock_contended(&self) {
         let mut round = 0;
+        // The load comes first so that waiting does not write to the holder's cache line.
         while self.0.load(Ordering::Relaxed) || self.0.swap(true, Ordering::Acquire) {
             round += 1;
             if round < SPINS {

@@ -2,8 +2,8 @@
 //!
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
-//! This crate holds plain data only. `tidewire-dds` and `tidewire-shm` implement transports with
-//! it, and `tidewire-bus` combines them. Start at [`SampleMeta`].
+//! This crate holds plain data only. `tidewire-dds`, `tidewire-cyclone` and `tidewire-shm`
+//! implement transports with it, and `tidewire-bus` combines them. Start at [`SampleMeta`].
 //!
 //! ```
 //! use tidewire_transport::{EndpointSpec, SampleMeta, HISTORY};

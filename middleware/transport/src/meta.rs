@@ -1,4 +1,9 @@
 //! The header that travels with a payload inside one host.
+//!
+//! A *late joiner* is a reader that appears after samples were written. A writer that keeps a
+//! *history* resends it for such a reader; all other samples are *live*. The domain's *generation*
+//! is a counter that rises whenever an endpoint comes or goes on the host. Live samples carry it,
+//! so that a late joiner can tell whether their writer has noticed it yet.
 
 use tidewire_idl::{Guid, InstanceState, KeyHash};
 
@@ -34,7 +39,7 @@ pub struct SampleMeta {
     pub writer: Guid,
     /// The writer's own count, from 1, without gaps.
     pub sequence: u64,
-    /// ns since the Unix epoch, UTC.
+    /// When the sample was written, in ns since the Unix epoch, UTC.
     pub source_time: i64,
     /// The instance; all zero on topics without a key.
     pub key: KeyHash,
@@ -42,7 +47,8 @@ pub struct SampleMeta {
     pub state: InstanceState,
     /// The expiry time in ns since the Unix epoch (LIFESPAN, DDS 1.4, 2.2.3.16); 0 for never.
     pub expires: i64,
-    /// Bits such as [`HISTORY`] and [`DISPOSES`], and where history is kept [`looked`](Self::looked).
+    /// The low byte has bits such as [`HISTORY`] and [`DISPOSES`]. A writer that keeps a history
+    /// puts a generation into the other 24 bits: see [`looked`](Self::looked).
     pub flags: u32,
 }
 
@@ -54,11 +60,15 @@ impl SampleMeta {
         (generation as u32) << KIND.count_ones()
     }
 
-    /// Whether the writer has [served late joiners](Self::looked) since `generation`, which must be within
-    /// 2^23. If not, a reader that joined in that generation may get this sample before its history.
+    /// Whether the writer has [served late joiners](Self::looked) since `generation`, which must be
+    /// within 2^23. If not, a reader that joined in that generation may get this sample before its
+    /// history.
     #[inline]
     pub fn looked_since(&self, generation: u64) -> bool {
-        ((self.flags & !KIND).wrapping_sub(Self::looked(generation)) as i32) >= 0
+        let generation_bits = self.flags & !KIND;
+        // The 24 bits wrap around, so the sign of the difference tells which generation is later.
+        let difference = generation_bits.wrapping_sub(Self::looked(generation)) as i32;
+        difference >= 0
     }
 
     /// Whether the sample is resent for late joiners.

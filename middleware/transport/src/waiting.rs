@@ -26,32 +26,39 @@ pub enum Waiting {
     Sleep,
     /// Lets samples accumulate before it waits, so that it takes them in batches.
     Gather {
-        /// For how long.
+        /// How long samples accumulate, in milliseconds.
         ms: u16,
     },
 }
 
-static CHOSEN: AtomicU32 = AtomicU32::new(0);
+/// The strategy of this process: a tag in the low half, and the `ms` of `Gather` in the high half.
+static CHOSEN: AtomicU32 = AtomicU32::new(TAG_LOOK);
+
+const TAG_LOOK: u32 = 0;
+const TAG_SPIN: u32 = 1;
+const TAG_SLEEP: u32 = 2;
+const TAG_GATHER: u32 = 3;
+const TAG_BITS: u32 = 16;
 
 impl Waiting {
     /// The strategy of this process.
     #[inline]
     pub fn chosen() -> Self {
         match CHOSEN.load(Ordering::Relaxed) {
-            0 => Self::Look,
-            1 => Self::Spin,
-            2 => Self::Sleep,
-            word => Self::Gather { ms: (word >> 16) as u16 },
+            TAG_LOOK => Self::Look,
+            TAG_SPIN => Self::Spin,
+            TAG_SLEEP => Self::Sleep,
+            word => Self::Gather { ms: (word >> TAG_BITS) as u16 },
         }
     }
 
     /// Sets the strategy of this process, from each thread's next wait on.
     pub fn choose(self) {
         let word = match self {
-            Self::Look => 0,
-            Self::Spin => 1,
-            Self::Sleep => 2,
-            Self::Gather { ms } => 3 | u32::from(ms) << 16,
+            Self::Look => TAG_LOOK,
+            Self::Spin => TAG_SPIN,
+            Self::Sleep => TAG_SLEEP,
+            Self::Gather { ms } => TAG_GATHER | (u32::from(ms) << TAG_BITS),
         };
         CHOSEN.store(word, Ordering::Relaxed);
     }

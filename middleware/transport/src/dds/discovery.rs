@@ -1,4 +1,7 @@
-//! Discovery state: participants, endpoints and their matches.
+//! What a participant knows of its DDS domain: other participants, their endpoints, and matches.
+//!
+//! A backend reports each change as a [`DdsEvent`], and [`Discovered`] is the sum of those events.
+//! An endpoint is a reader or a writer. *Local* endpoints belong to this participant.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,7 +15,7 @@ use crate::Prefix;
 /// A participant of the domain other than ours.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RemoteParticipant {
-    /// Its GUID prefix.
+    /// The 12 bytes with which the GUIDs of all its endpoints begin.
     pub prefix: Prefix,
     /// `entity_name` of its SPDP announcement, where its vendor sends one.
     pub name: Option<Arc<str>>,
@@ -23,7 +26,7 @@ pub struct RemoteParticipant {
 /// A discovered reader or writer.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RemoteEndpoint {
-    /// Its GUID, whose entity kind shows whether it is keyed.
+    /// The endpoint's GUID, whose entity kind shows whether the topic is keyed.
     pub guid: Guid,
     /// Topic name.
     pub topic: String,
@@ -63,7 +66,8 @@ pub enum DdsEvent {
         /// The other endpoint.
         remote: Guid,
     },
-    /// Same topic, but incompatible policies. If they are compatible, the reader refuses the type of our writer.
+    /// Two endpoints share a topic but cannot match. Either the policies are incompatible, or, if
+    /// they are compatible, the reader refuses the type of our writer.
     Incompatible {
         /// This participant's endpoint.
         local: Guid,
@@ -83,7 +87,8 @@ pub enum DdsEvent {
     },
 }
 
-/// A communication status (DDS 1.4, 2.2.4.1) that the backend itself has noticed; counts are totals.
+/// A communication status (DDS 1.4, 2.2.4.1) that the backend itself has noticed; counts are
+/// totals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DdsStatus {
     /// A reader's writers that are alive, and those that no longer assert it.
@@ -92,9 +97,9 @@ pub enum DdsStatus {
         writer: Option<Guid>,
         /// Whether that writer is alive; `None` if it has left.
         is_alive: Option<bool>,
-        /// Alive now.
+        /// How many matched writers are alive now.
         alive: u32,
-        /// Not alive now.
+        /// How many matched writers are not alive now.
         not_alive: u32,
     },
     /// A writer did not assert its liveliness within its lease.
@@ -118,7 +123,7 @@ pub struct Discovered {
     pub writers: BTreeMap<Guid, RemoteEndpoint>,
     /// Readers of other participants.
     pub readers: BTreeMap<Guid, RemoteEndpoint>,
-    /// Our endpoints' matches.
+    /// For each local endpoint, the endpoints that it has matched.
     pub matches: BTreeMap<Guid, BTreeSet<Guid>>,
 }
 
@@ -127,42 +132,45 @@ impl Discovered {
     pub fn apply(&mut self, event: &DdsEvent) -> bool {
         match event {
             DdsEvent::ParticipantFound(participant) => {
-                self.participants.insert(participant.prefix, participant.clone()).as_ref()
-                    != Some(participant)
+                upsert(&mut self.participants, participant.prefix, participant)
             }
-            DdsEvent::ParticipantLost(prefix) => {
-                let of = |guid: &Guid| guid.prefix() == *prefix;
-                self.writers.retain(|guid, _| !of(guid));
-                self.readers.retain(|guid, _| !of(guid));
-                for remotes in self.matches.values_mut() {
-                    remotes.retain(|guid| !of(guid));
-                }
-                self.participants.remove(prefix).is_some()
-            }
-            DdsEvent::WriterFound(endpoint) => {
-                self.writers.insert(endpoint.guid, endpoint.clone()).as_ref() != Some(endpoint)
-            }
-            DdsEvent::ReaderFound(endpoint) => {
-                self.readers.insert(endpoint.guid, endpoint.clone()).as_ref() != Some(endpoint)
-            }
-            DdsEvent::EndpointLost(guid) => {
-                let mut known = self.writers.remove(guid).is_some();
-                known |= self.readers.remove(guid).is_some();
-                for remotes in self.matches.values_mut() {
-                    known |= remotes.remove(guid);
-                }
-                known
-            }
+            DdsEvent::ParticipantLost(prefix) => self.remove_participant(prefix),
+            DdsEvent::WriterFound(writer) => upsert(&mut self.writers, writer.guid, writer),
+            DdsEvent::ReaderFound(reader) => upsert(&mut self.readers, reader.guid, reader),
+            DdsEvent::EndpointLost(guid) => self.remove_endpoint(guid),
             DdsEvent::Matched { local, remote } => {
                 // RustDDS matches keyed with unkeyed endpoints, but no sample goes between them.
-                local.is_keyed() == remote.is_keyed()
-                    && self.matches.entry(*local).or_default().insert(*remote)
+                if local.is_keyed() != remote.is_keyed() {
+                    return false;
+                }
+                self.matches.entry(*local).or_default().insert(*remote)
             }
             DdsEvent::Unmatched { local, remote } => {
-                self.matches.get_mut(local).is_some_and(|remotes| remotes.remove(remote))
+                let Some(remotes) = self.matches.get_mut(local) else { return false };
+                remotes.remove(remote)
             }
             DdsEvent::Incompatible { .. } | DdsEvent::Status { .. } => true,
         }
+    }
+
+    /// Removes a participant with its endpoints and their matches. Returns whether it was known.
+    fn remove_participant(&mut self, prefix: &Prefix) -> bool {
+        self.writers.retain(|guid, _| guid.prefix() != *prefix);
+        self.readers.retain(|guid, _| guid.prefix() != *prefix);
+        for remotes in self.matches.values_mut() {
+            remotes.retain(|guid| guid.prefix() != *prefix);
+        }
+        self.participants.remove(prefix).is_some()
+    }
+
+    /// Removes an endpoint and its matches. Returns whether it was known or matched.
+    fn remove_endpoint(&mut self, guid: &Guid) -> bool {
+        let mut was_known = self.writers.remove(guid).is_some();
+        was_known |= self.readers.remove(guid).is_some();
+        for remotes in self.matches.values_mut() {
+            was_known |= remotes.remove(guid);
+        }
+        was_known
     }
 
     /// Remote endpoints matched with our endpoint `local`.
@@ -175,12 +183,19 @@ impl Discovered {
         self.writers.get(guid).map(|writer| writer.type_name.as_str())
     }
 
-    /// Whether `topic` has instances, by the entity kinds seen on it; `None` before anyone was seen.
+    /// Whether `topic` has instances, judging by the GUID of one of its writers, or else of a
+    /// reader. `None` if no endpoint on it is known.
     pub fn keyed(&self, topic: &str) -> Option<bool> {
-        let on_topic = |e: &&RemoteEndpoint| e.topic == topic;
-        let writer = self.writers.values().find(on_topic);
-        writer.or_else(|| self.readers.values().find(on_topic)).map(|e| e.guid.is_keyed())
+        let mut endpoints = self.writers.values().chain(self.readers.values());
+        let endpoint = endpoints.find(|endpoint| endpoint.topic == topic)?;
+        Some(endpoint.guid.is_keyed())
     }
+}
+
+/// Inserts or replaces an entry. Returns whether that changed the map.
+fn upsert<K: Ord, V: Clone + PartialEq>(map: &mut BTreeMap<K, V>, key: K, value: &V) -> bool {
+    let previous = map.insert(key, value.clone());
+    previous.as_ref() != Some(value)
 }
 
 #[cfg(test)]

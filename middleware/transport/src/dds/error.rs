@@ -19,7 +19,7 @@ pub enum DdsError {
     /// The domain's ports would not fit below 65536.
     #[error("DDS domain {0} does not exist: use 0 to 232")]
     Domain(u16),
-    /// The backend does not support an option or policy.
+    /// The backend's name: `RustDDS` or `Cyclone`.
     #[error("{what} is not supported by the {backend} backend: {remedy}")]
     Unsupported {
         /// Its name: `RustDDS`, `Cyclone`.
@@ -90,8 +90,9 @@ pub enum DdsWriteError {
         "the send window stayed full for max_blocking_time: a matched reliable reader does not keep up; \
          write slower or raise max_blocking_time"
     )]
+    /// The send window of a RELIABLE writer stayed full for `max_blocking_time`.
     Timeout,
-    /// Fewer than the four bytes of encapsulation header.
+    /// The payload, of this length, is shorter than the 4-byte encapsulation header.
     #[error("payload of {0} bytes has no encapsulation header (RTPS 2.5, 10.2)")]
     Header(usize),
     /// The payload's encoding differs from the announced one.
@@ -105,10 +106,10 @@ pub enum DdsWriteError {
         /// The representation announced in discovery.
         announced: String,
     },
-    /// Dispose on a topic without instances.
+    /// An instance was to be disposed on this topic, which has none.
     #[error("topic `{0}` has no key: nothing to dispose")]
     NoKey(String),
-    /// Unregister without dispose, which RustDDS cannot send.
+    /// An instance was to be unregistered without a dispose, which RustDDS cannot send.
     #[error("this DDS backend cannot unregister an instance without disposing it: dispose instead")]
     Unregister,
     /// The backend failed.

@@ -28,8 +28,8 @@ pub struct DdsOptions {
     /// Interfaces to announce and to send multicast on, by address; empty means all. The sockets
     /// themselves stay bound to every address: this is no firewall.
     pub interfaces: Vec<IpAddr>,
-    /// Unicast discovery peers. RustDDS has none beyond this host's own ports, so a non-empty list is
-    /// refused.
+    /// Unicast discovery peers. RustDDS has none beyond this host's own ports, so a non-empty list
+    /// is refused.
     pub peers: Vec<IpAddr>,
     /// DDS Security; none means plain DDS. RustDDS has none and refuses it.
     pub security: Option<Security>,

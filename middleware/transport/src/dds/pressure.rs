@@ -1,4 +1,9 @@
-//! How a reader that is behind slows down its RELIABLE writers (`docs/decisions/0033-back-pressure.md`).
+//! How a reader that is behind slows down its RELIABLE writers
+//! (`docs/decisions/0033-back-pressure.md`).
+//!
+//! The reader sets a [`PressureGauge`] by the size of its backlog, and the backend acts on it. In
+//! return the backend notes which samples it has refused, so that the reader can count them as lost
+//! if their writer leaves before it has resent them.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -12,7 +17,8 @@ pub enum Pressure {
     /// Samples are received and acknowledged.
     #[default]
     Relaxed,
-    /// Samples are received, and not acknowledged. A KEEP_ALL writer blocks once its history is full. A KEEP_LAST writer goes on.
+    /// Samples are received, and not acknowledged. A KEEP_ALL writer blocks once its history is
+    /// full. A KEEP_LAST writer goes on.
     Withholding,
     /// Samples are ignored as if the network had lost them, and requested again later.
     Refusing,
@@ -21,8 +27,10 @@ pub enum Pressure {
 /// The pressure of one reader, which sets it. The backend watches it.
 #[derive(Debug, Default)]
 pub struct PressureGauge {
+    /// A [`Pressure`], stored as its discriminant.
     level: AtomicU8,
-    /// For each writer whose samples were refused, the last sequence number that it had used by then.
+    /// For each writer whose samples were refused, the last sequence number that it had used by
+    /// then.
     refused: Mutex<HashMap<Guid, u64>>,
 }
 
@@ -47,7 +55,7 @@ impl PressureGauge {
         self.refused.lock().insert(writer, last_written);
     }
 
-    /// What [`Self::note_refused`] has noted.
+    /// The writers whose samples were refused, each with the sequence number that was noted last.
     pub fn refused(&self) -> Vec<(Guid, u64)> {
         self.refused.lock().iter().map(|(writer, last_written)| (*writer, *last_written)).collect()
     }
@@ -55,6 +63,10 @@ impl PressureGauge {
     /// Removes a note. Returns false if another thread has changed or removed it meanwhile.
     pub fn forget_refused(&self, writer: Guid, last_written: u64) -> bool {
         let mut refused = self.refused.lock();
-        refused.get(&writer) == Some(&last_written) && refused.remove(&writer).is_some()
+        let is_unchanged = refused.get(&writer) == Some(&last_written);
+        if is_unchanged {
+            refused.remove(&writer);
+        }
+        is_unchanged
     }
 }

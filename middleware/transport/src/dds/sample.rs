@@ -1,4 +1,7 @@
 //! Received samples, and the traits through which a backend delivers them.
+//!
+//! A payload begins with an *encapsulation header*, whose first two bytes say how the rest is
+//! encoded. Backends never decode the rest: they ask the reader's [`Sink`] for a sample's key.
 
 use bytes::Bytes;
 use tidewire_idl::{Encoding, Endian, Guid, InstanceState, KeyHash, Representation};
@@ -32,7 +35,7 @@ pub fn encoding_for(qos: &Qos) -> Encoding {
 /// One sample received over DDS.
 #[derive(Clone, Debug)]
 pub struct DdsSample {
-    /// Its writer.
+    /// The writer that sent the sample.
     pub writer: Guid,
     /// RTPS sequence number of that writer.
     pub sequence: u64,
@@ -42,7 +45,7 @@ pub struct DdsSample {
     pub key: KeyHash,
     /// Data, dispose or unregister. RustDDS does not distinguish unregister from dispose.
     pub state: InstanceState,
-    /// With encapsulation header; RustDDS drops its two option bytes, they are zero then.
+    /// The bytes, including the encapsulation header. RustDDS zeroes the header's two option bytes.
     pub payload: Bytes,
 }
 
@@ -61,11 +64,13 @@ pub trait Sink: Send + Sync {
     fn key_of(&self, payload: &[u8]) -> KeyHash;
     /// The instance of a serialised key, as a dispose carries it.
     fn key_of_disposed(&self, key_payload: &[u8]) -> KeyHash;
-    /// The serialised key of a data payload, as a dispose carries it; `None` if the type is not known.
+    /// The serialised key of a data payload, as a dispose carries it; `None` if the type is not
+    /// known.
     fn key_payload(&self, _payload: &[u8]) -> Option<Bytes> {
         None
     }
-    /// Whether all samples of this writer would be dropped, so that the backend need not deliver them.
+    /// Whether all samples of this writer would be dropped, so that the backend need not deliver
+    /// them.
     fn ignores(&self, _writer: &Guid) -> bool {
         false
     }
@@ -77,7 +82,8 @@ pub trait Sink: Send + Sync {
     fn takes_batches(&self) -> bool {
         false
     }
-    /// Whether to acknowledge before a writer asks. That costs both sides a wake-up, and pays only for bulk traffic.
+    /// Whether to acknowledge before a writer asks. That costs both sides a wake-up, and pays only
+    /// for bulk traffic.
     fn acknowledges_early(&self) -> bool {
         false
     }
@@ -98,22 +104,22 @@ pub trait Waiters: Send + Sync {
 /// Rejects a payload whose encoding is not `announced`.
 ///
 /// # Errors
-/// [`DdsWriteError::Header`] without an encapsulation header, [`DdsWriteError::Representation`] with
-/// another one's.
+/// [`DdsWriteError::Header`] without an encapsulation header, [`DdsWriteError::Representation`] if
+/// the header names another representation.
 pub fn check_payload(payload: &[u8], announced: DataRepresentation) -> Result<(), DdsWriteError> {
     if payload.len() < HEADER {
         return Err(DdsWriteError::Header(payload.len()));
     }
-    match representation_of(payload) {
-        Some(found) if found == announced => Ok(()),
-        found => Err(DdsWriteError::Representation {
-            found: match found {
-                Some(DataRepresentation::Xcdr1) => "XCDR1",
-                Some(DataRepresentation::Xml) => "XML",
-                Some(DataRepresentation::Xcdr2) => "XCDR2",
-                None => "something that DDS-XTypes does not know",
-            },
-            announced: announced.to_string(),
-        }),
+    let found = representation_of(payload);
+    if found == Some(announced) {
+        return Ok(());
     }
+
+    let found = match found {
+        Some(DataRepresentation::Xcdr1) => "XCDR1",
+        Some(DataRepresentation::Xml) => "XML",
+        Some(DataRepresentation::Xcdr2) => "XCDR2",
+        None => "something that DDS-XTypes does not know",
+    };
+    Err(DdsWriteError::Representation { found, announced: announced.to_string() })
 }

@@ -1,4 +1,7 @@
-//! A latency histogram.
+//! A latency histogram of constant size and bounded relative error.
+//!
+//! Durations below 16 ns have a bucket each. From there on, each power of two is divided into 16
+//! *sub-buckets* of equal width. A bucket stands for the duration in its middle.
 //!
 //! ```
 //! use tidewire_transport::latency::Histogram;
@@ -14,10 +17,12 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Each power of two is divided into this many buckets, so a quantile is off by at most 1/32.
-const SUB_BITS: u32 = 4;
-const SUB: usize = 1 << SUB_BITS;
-const BUCKETS: usize = SUB + (64 - SUB_BITS as usize) * SUB;
+/// How many bits after a duration's leading one select its sub-bucket. With four, the middle of a
+/// bucket is off by at most 1/32.
+const SUB_BUCKET_BITS: u32 = 4;
+const SUB_BUCKETS: usize = 1 << SUB_BUCKET_BITS;
+/// The exact buckets, and the sub-buckets of each further power of two in a `u64`.
+const BUCKETS: usize = SUB_BUCKETS + (u64::BITS - SUB_BUCKET_BITS) as usize * SUB_BUCKETS;
 
 /// Counts durations in logarithmic buckets: constant memory, any range, mergeable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,9 +51,11 @@ impl Histogram {
         if times == 0 {
             return;
         }
-        self.negative += if ns < 0 { times } else { 0 };
+        if ns < 0 {
+            self.negative += times;
+        }
         let ns = ns.max(0);
-        self.counts[bucket(ns as u64)] += times;
+        self.counts[bucket_index(ns as u64)] += times;
         self.count += times;
         self.max = self.max.max(ns);
     }
@@ -58,7 +65,7 @@ impl Histogram {
         self.count
     }
 
-    /// The longest, in ns, exactly.
+    /// The longest duration in ns. Unlike the quantiles, it is exact.
     pub fn max(&self) -> Option<i64> {
         (self.count > 0).then_some(self.max)
     }
@@ -74,17 +81,21 @@ impl Histogram {
             return None;
         }
         let rank = ((q.clamp(0.0, 1.0) * self.count as f64).ceil() as u64).max(1);
-        let mut seen = 0;
-        let index = self.counts.iter().position(|n| {
-            seen += n;
-            seen >= rank
-        })?;
-        Some(middle(index).min(self.max))
+
+        let mut cumulative = 0;
+        for (index, count) in self.counts.iter().enumerate() {
+            cumulative += count;
+            if cumulative >= rank {
+                // The middle of the highest bucket may exceed every recorded duration.
+                return Some(bucket_middle(index).min(self.max));
+            }
+        }
+        None
     }
 
     /// How many took longer than `ns`, within 1/16 of that time.
     pub fn above(&self, ns: i64) -> u64 {
-        self.counts[bucket(ns.max(0) as u64) + 1..].iter().sum()
+        self.counts[bucket_index(ns.max(0) as u64) + 1..].iter().sum()
     }
 
     /// Adds what `other` counted.
@@ -108,9 +119,11 @@ impl Histogram {
     }
 }
 
-/// The serialised form of a [`Histogram`]: its non-empty buckets, each identified by a duration in it.
+/// The serialised form of a [`Histogram`]: its non-empty buckets, each identified by a duration in
+/// it.
 #[derive(Serialize, Deserialize)]
 struct Sparse {
+    /// Pairs of a duration in ns and how often it occurred. A bucket may be listed repeatedly.
     counts: Vec<(i64, u32)>,
     max_ns: i64,
     #[serde(default)]
@@ -118,25 +131,32 @@ struct Sparse {
 }
 
 impl From<Histogram> for Sparse {
-    fn from(all: Histogram) -> Self {
+    fn from(histogram: Histogram) -> Self {
         let mut counts = Vec::new();
-        for (index, mut left) in all.counts.iter().copied().enumerate() {
-            // In parts, so that no sum of what is read can overflow.
+        for (index, mut left) in histogram.counts.iter().copied().enumerate() {
+            // A count is written in parts of 32 bits, so that a reader's 64-bit sums cannot
+            // overflow, whatever it is given.
             while left > 0 {
                 let part = u32::try_from(left).unwrap_or(u32::MAX);
-                counts.push((middle(index), part));
+                counts.push((bucket_middle(index), part));
                 left -= u64::from(part);
             }
         }
-        Self { counts, max_ns: all.max, negative: all.negative }
+        Self { counts, max_ns: histogram.max, negative: histogram.negative }
     }
 }
 
 impl From<Sparse> for Histogram {
     fn from(sparse: Sparse) -> Self {
-        let mut all = Self::default();
-        sparse.counts.into_iter().for_each(|(ns, times)| all.record_times(ns, times.into()));
-        Self { max: sparse.max_ns.max(0), negative: sparse.negative.min(all.count), ..all }
+        let mut histogram = Self::default();
+        for (ns, times) in sparse.counts {
+            histogram.record_times(ns, times.into());
+        }
+        Self {
+            max: sparse.max_ns.max(0),
+            negative: sparse.negative.min(histogram.count),
+            ..histogram
+        }
     }
 }
 
@@ -153,21 +173,24 @@ pub struct Latency {
     pub max_ns: Option<i64>,
 }
 
-fn bucket(ns: u64) -> usize {
-    if ns < SUB as u64 {
+/// The index of the bucket that counts `ns`.
+fn bucket_index(ns: u64) -> usize {
+    if ns < SUB_BUCKETS as u64 {
         return ns as usize;
     }
-    let exponent = 63 - ns.leading_zeros();
-    let within = (ns >> (exponent - SUB_BITS)) as usize & (SUB - 1);
-    SUB + (exponent - SUB_BITS) as usize * SUB + within
+    let exponent = ns.ilog2();
+    let sub_bucket = (ns >> (exponent - SUB_BUCKET_BITS)) as usize & (SUB_BUCKETS - 1);
+    SUB_BUCKETS + (exponent - SUB_BUCKET_BITS) as usize * SUB_BUCKETS + sub_bucket
 }
 
-fn middle(index: usize) -> i64 {
-    if index < SUB {
+/// The duration in ns that a bucket stands for.
+fn bucket_middle(index: usize) -> i64 {
+    if index < SUB_BUCKETS {
         return index as i64;
     }
-    let shift = (index - SUB) / SUB;
-    let low = ((SUB + (index - SUB) % SUB) as u128) << shift;
+    let shift = (index - SUB_BUCKETS) / SUB_BUCKETS;
+    let sub_bucket = (index - SUB_BUCKETS) % SUB_BUCKETS;
+    let low = ((SUB_BUCKETS + sub_bucket) as u128) << shift;
     let width = 1u128 << shift;
     i64::try_from(low + width / 2).unwrap_or(i64::MAX)
 }
@@ -180,13 +203,13 @@ mod tests {
     fn buckets_cover_everything_in_order() {
         let mut last = 0;
         for value in (0..64).map(|e| 1u64 << e).chain([0, 15, 16, 17, u64::MAX]) {
-            assert!(bucket(value) < BUCKETS);
+            assert!(bucket_index(value) < BUCKETS);
         }
         for value in 0..100_000u64 {
-            assert!(bucket(value) >= last);
-            last = bucket(value);
-            let error = (middle(last) - value as i64).unsigned_abs();
-            assert!(error <= value / 16 + 1, "{value} is read as {}", middle(last));
+            assert!(bucket_index(value) >= last);
+            last = bucket_index(value);
+            let error = (bucket_middle(last) - value as i64).unsigned_abs();
+            assert!(error <= value / 16 + 1, "{value} is read as {}", bucket_middle(last));
         }
     }
 
@@ -204,11 +227,11 @@ mod tests {
 
     #[test]
     fn it_is_the_same_after_it_was_written_and_read() {
-        let mut all = Histogram::default();
-        (-3..2000).for_each(|ns| all.record(ns * ns * ns));
-        all.record_times(i64::MAX, 1 << 33);
-        assert_eq!(Histogram::from(Sparse::from(all.clone())), all);
-        assert_eq!((all.above(9_000_000_000), all.above(i64::MAX)), (1 << 33, 0));
+        let mut histogram = Histogram::default();
+        (-3..2000).for_each(|ns| histogram.record(ns * ns * ns));
+        histogram.record_times(i64::MAX, 1 << 33);
+        assert_eq!(Histogram::from(Sparse::from(histogram.clone())), histogram);
+        assert_eq!((histogram.above(9_000_000_000), histogram.above(i64::MAX)), (1 << 33, 0));
     }
 
     #[test]

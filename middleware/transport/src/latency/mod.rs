@@ -1,6 +1,7 @@
 //! Latency measurement in this process, by stage.
 //!
-//! Nothing is measured until a program calls [`watch`]. Readers created after that time each sample.
+//! Nothing is measured until a program calls [`watch`]. Readers created after that time each
+//! sample.
 //!
 //! ```
 //! use tidewire_transport::latency::{self, Stage, Stopwatch};
@@ -24,7 +25,8 @@ use serde::{Deserialize, Serialize};
 pub use self::histogram::{Histogram, Latency};
 use crate::Latch;
 
-/// A stage of a sample's path. Each begins where the previous one ends; `Work` and `Disk` both follow `Bus`.
+/// A stage of a sample's path. Each begins where the previous one ends; `Work` and `Disk` both
+/// follow `Bus`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Stage {
@@ -32,14 +34,14 @@ pub enum Stage {
     Wake,
     /// From when a sample was written until a reader took it.
     Bus,
-    /// From there until a detector had scored it.
+    /// From when a reader took a sample until a detector had scored it.
     Work,
-    /// From there until a recorder had it on disk.
+    /// From when a reader took a sample until a recorder had it on disk.
     Disk,
 }
 
 impl Stage {
-    /// As reports call it.
+    /// The stage's name in reports.
     pub fn name(self) -> &'static str {
         match self {
             Self::Wake => "wake",
@@ -55,9 +57,9 @@ impl Stage {
 pub struct Measured {
     /// The stage.
     pub stage: Stage,
-    /// Empty where it holds for all topics of a node.
+    /// The topic, or an empty string if the measurement holds for all topics of a node.
     pub topic: String,
-    /// In ns.
+    /// The durations, in ns.
     pub times: Histogram,
 }
 
@@ -65,13 +67,15 @@ pub struct Measured {
 #[derive(Clone, Debug, Default)]
 pub struct Stopwatch(Arc<Latch<Histogram>>);
 
-/// `None` until [`watch`] is called.
-static ALL: Mutex<Option<BTreeMap<(Stage, String), Stopwatch>>> = Mutex::new(None);
+/// The process's stopwatches by stage and topic, or `None` until [`watch`] is called.
+static STOPWATCHES: Mutex<Option<BTreeMap<(Stage, String), Stopwatch>>> = Mutex::new(None);
 
 impl Stopwatch {
     /// The stopwatch of this stage and topic; `None` unless [`watch`] was called.
     pub fn new(stage: Stage, topic: &str) -> Option<Self> {
-        Some(ALL.lock().as_mut()?.entry((stage, topic.to_owned())).or_default().clone())
+        let mut stopwatches = STOPWATCHES.lock();
+        let stopwatch = stopwatches.as_mut()?.entry((stage, topic.to_owned())).or_default();
+        Some(stopwatch.clone())
     }
 
     /// Records that `samples` samples took `ns`.
@@ -79,6 +83,7 @@ impl Stopwatch {
         self.0.lock().record_times(ns, samples);
     }
 
+    /// Takes the recorded durations, if there are any, and starts afresh.
     fn take(&self) -> Option<Histogram> {
         if self.0.lock().count() == 0 {
             return None;
@@ -91,17 +96,20 @@ impl Stopwatch {
 
 /// Enables measurement in this process.
 pub fn watch() {
-    ALL.lock().get_or_insert_default();
+    STOPWATCHES.lock().get_or_insert_default();
 }
 
 /// What was measured since the last call.
 pub fn take() -> Vec<Measured> {
     let mut measured = Vec::new();
-    if let Some(all) = ALL.lock().as_mut() {
-        all.retain(|(stage, topic), stopwatch| {
+    if let Some(stopwatches) = STOPWATCHES.lock().as_mut() {
+        stopwatches.retain(|(stage, topic), stopwatch| {
+            // A stopwatch that only this map holds is removed. That is checked before the durations
+            // are taken, so that none can be added in between and get lost.
             let is_used = Arc::strong_count(&stopwatch.0) > 1;
-            let of = |times| Measured { stage: *stage, topic: topic.clone(), times };
-            measured.extend(stopwatch.take().map(of));
+            if let Some(times) = stopwatch.take() {
+                measured.push(Measured { stage: *stage, topic: topic.clone(), times });
+            }
             is_used
         });
     }
