@@ -2,7 +2,7 @@
 //!
 //! A tmpfs file gets its pages when they are first touched. If the file system is full by then, the
 //! kernel kills the process that touches the mapping (SIGBUS). So pages are allocated before use,
-//! where failure is an ordinary error.
+//! where failure is an ordinary error. A page that is allocated is called *backed*.
 
 use std::fs::File;
 use std::path::Path;
@@ -10,13 +10,14 @@ use std::path::Path;
 use rustix::fs::FallocateFlags;
 use rustix::io::Errno;
 
+use crate::directory::DEV_SHM;
 use crate::error::ShmError;
+use crate::map::PAGE_BYTES;
 
-const PAGE: usize = 4096;
-
-/// What iceoryx2 writes for a new port: the service's port list and a segment header, plus one
-/// connection per peer port.
+/// What iceoryx2 writes for a new publisher or subscriber: the service's port list and a segment
+/// header.
 const PORT_BYTES: u64 = 512 << 10;
+/// What iceoryx2 writes for each connection between a publisher and a subscriber.
 const CONNECTION_BYTES: u64 = 64 << 10;
 
 /// Allocates `len` bytes of our own `file`, starting at `offset`.
@@ -40,44 +41,58 @@ pub(crate) fn back_file(
     }
 }
 
-/// Checks the free space for a port with `others` connections, because iceoryx2 touches its pages unchecked.
-pub(crate) fn check_space(topic: &str, others: usize) -> Result<(), ShmError> {
-    let Ok(stat) = rustix::fs::statvfs("/dev/shm") else { return Ok(()) };
+/// Checks the free space for a port with this many connections, because iceoryx2 touches its pages
+/// unchecked.
+pub(crate) fn check_space(topic: &str, connections: usize) -> Result<(), ShmError> {
+    let Ok(stat) = rustix::fs::statvfs(DEV_SHM) else { return Ok(()) };
     let free = stat.f_bavail.saturating_mul(stat.f_frsize);
-    let needed = PORT_BYTES + CONNECTION_BYTES * others as u64;
+    let needed = PORT_BYTES + CONNECTION_BYTES * connections as u64;
+    // A tmpfs without a size limit reports zero blocks.
     if stat.f_blocks > 0 && free < needed {
         return Err(ShmError::NoMemory { topic: topic.to_owned(), bytes: needed as usize });
     }
     Ok(())
 }
 
-/// Allocates the pages of a mapping between two addresses. Returns false if the file system is full.
+/// Allocates the pages of a mapping between two addresses. Returns false if the file system is
+/// full.
 ///
-/// The kernel adds zero to a word of each page; doing so in user space would raise SIGBUS. Since
-/// Linux 5.14, `MADV_POPULATE_WRITE` does the same in one call.
+/// Since Linux 5.14, `MADV_POPULATE_WRITE` does the same in one call.
 #[cold]
-pub(crate) fn back(start: usize, end: usize) -> bool {
-    /// `*word += 0`, without waking any thread.
-    const ADD_NOTHING: u32 = (libc::FUTEX_OP_ADD as u32) << 28;
-    let operation = libc::FUTEX_WAKE_OP | libc::FUTEX_PRIVATE_FLAG;
-    (start & !(PAGE - 1)..end).step_by(PAGE).all(|page| {
-        // SAFETY: the kernel checks the address, and changes nothing there.
-        let done = unsafe {
-            libc::syscall(libc::SYS_futex, page, operation, 0, 0usize, page, ADD_NOTHING)
-        };
-        // If the call is not permitted, assume success.
-        done >= 0 || std::io::Error::last_os_error().raw_os_error() != Some(libc::EFAULT)
-    })
+pub(crate) fn back_pages(start: usize, end: usize) -> bool {
+    (page_start(start)..end).step_by(PAGE_BYTES).all(back_page)
 }
 
-/// Frees the whole pages of a shared mapping between two addresses, in all processes. Locked pages stay.
+/// Has the kernel add zero to the first word of a page. Where the same write from user space would
+/// raise SIGBUS, the system call fails with EFAULT.
+fn back_page(page: usize) -> bool {
+    /// The futex operation `*word += 0`.
+    const ADD_NOTHING: u32 = (libc::FUTEX_OP_ADD as u32) << 28;
+    let operation = libc::FUTEX_WAKE_OP | libc::FUTEX_PRIVATE_FLAG;
+    // The two zeros are the numbers of threads to wake.
+    // SAFETY: the kernel checks the address, and changes nothing there.
+    let result =
+        unsafe { libc::syscall(libc::SYS_futex, page, operation, 0, 0usize, page, ADD_NOTHING) };
+
+    // Any other error counts as success, since the call may not be permitted.
+    result >= 0 || std::io::Error::last_os_error().raw_os_error() != Some(libc::EFAULT)
+}
+
+fn page_start(address: usize) -> usize {
+    address & !(PAGE_BYTES - 1)
+}
+
+/// Frees the whole pages of a shared mapping between two addresses, in all processes. Locked pages
+/// stay.
 ///
 /// # Safety
-/// No process may use these bytes until they are [backed](back) again.
+/// No process may use these bytes until they are [backed](back_pages) again.
 pub(crate) unsafe fn release_pages(start: usize, end: usize) {
-    let (start, end) = (start.next_multiple_of(PAGE), end & !(PAGE - 1));
+    let start = start.next_multiple_of(PAGE_BYTES);
+    let end = page_start(end);
     if start < end {
-        // SAFETY: the caller's promise. Where it fails, the memory is kept.
+        // SAFETY: the caller guarantees that the bytes are unused. If the call fails, the memory is
+        // kept.
         unsafe { libc::madvise(start as *mut libc::c_void, end - start, libc::MADV_REMOVE) };
     }
 }
@@ -87,31 +102,32 @@ mod tests {
     use std::sync::atomic::{AtomicU64, Ordering};
 
     use super::*;
-    use crate::map::{Mapping, Shared};
+    use crate::map::{Mapping, SharedLayout};
 
     #[repr(C)]
     struct Word(AtomicU64);
 
     // SAFETY: repr(C), one atomic.
-    unsafe impl Shared for Word {}
+    unsafe impl SharedLayout for Word {}
 
     #[test]
     fn pages_are_there_before_they_are_written_and_keep_what_they_hold() {
         let file = tempfile::tempfile_in("/dev/shm").unwrap();
-        let size = |pages: usize| rustix::fs::ftruncate(&file, (pages * PAGE) as u64).unwrap();
+        let size =
+            |pages: usize| rustix::fs::ftruncate(&file, (pages * PAGE_BYTES) as u64).unwrap();
         let used = || rustix::fs::fstat(&file).unwrap().st_blocks as usize * 512;
         size(8);
-        let map = Mapping::new(&file, Path::new("test"), 8 * PAGE).unwrap();
+        let map = Mapping::new(&file, Path::new("test"), 8 * PAGE_BYTES).unwrap();
         let word = &map.get::<Word>().0;
         word.store(7, Ordering::Relaxed);
-        assert_eq!(used(), PAGE);
+        assert_eq!(used(), PAGE_BYTES);
         let start = std::ptr::from_ref(word) as usize;
-        assert!(back(start + 5, start + 2 * PAGE + 1));
-        assert_eq!((used(), word.load(Ordering::Relaxed)), (3 * PAGE, 7));
-        back_file(&file, Path::new("test"), 4 * PAGE, PAGE).unwrap();
-        assert_eq!(used(), 4 * PAGE);
+        assert!(back_pages(start + 5, start + 2 * PAGE_BYTES + 1));
+        assert_eq!((used(), word.load(Ordering::Relaxed)), (3 * PAGE_BYTES, 7));
+        back_file(&file, Path::new("test"), 4 * PAGE_BYTES, PAGE_BYTES).unwrap();
+        assert_eq!(used(), 4 * PAGE_BYTES);
         // A write there would raise SIGBUS.
         size(2);
-        assert!(!back(start, start + 3 * PAGE));
+        assert!(!back_pages(start, start + 3 * PAGE_BYTES));
     }
 }

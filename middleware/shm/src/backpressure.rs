@@ -1,4 +1,9 @@
 //! Back-pressure: what a RELIABLE writer does while a reader's queue is full.
+//!
+//! iceoryx2 calls [`Backpressure::decide`] over and over while a queue is full, and that either
+//! retries or lets the reader miss the sample. A writer has one publisher for each channel (a group
+//! of its readers). Each publisher tracks its own slow readers, but all share one clock, so that a
+//! whole write blocks for at most `max_blocking_time`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,7 +15,7 @@ use parking_lot::Mutex;
 use crate::janitor::JanitorWaker;
 
 /// Retries without sleeping. iceoryx2 yields the CPU between them.
-const YIELDS: u64 = 32;
+const YIELDING_RETRIES: u64 = 32;
 /// Retries between two wake-ups of the janitor: about 50 ms.
 const RETRIES_PER_JANITOR_WAKE: u64 = 512;
 const RETRY_SLEEP: Duration = Duration::from_micros(100);
@@ -20,40 +25,54 @@ const RETRY_SLEEP: Duration = Duration::from_micros(100);
 /// process does not delay the others on every sample.
 #[derive(Clone)]
 pub(crate) struct Backpressure {
+    /// The writer's `max_blocking_time`.
     limit: Duration,
     janitor_waker: JanitorWaker,
     slow: Arc<SlowReaders>,
-    clock: Arc<Clock>,
+    clock: Arc<BlockingClock>,
 }
 
 /// How long the current write has waited, summed over readers, channels and memory.
 #[derive(Default)]
-struct Clock {
-    waits: Mutex<Waits>,
+struct BlockingClock {
+    waits: Mutex<BlockedTime>,
     /// Whether it has waited at all. That is rare, so the usual case takes no lock.
     has_waited: AtomicBool,
 }
 
 #[derive(Default)]
-struct Waits {
+struct BlockedTime {
+    /// The sum of the waits that have ended.
     spent: Duration,
+    /// When the current wait began, or `None` while the clock is paused.
     since: Option<Instant>,
 }
 
+/// The readers of one publisher whose queues were full.
 #[derive(Default)]
 struct SlowReaders {
-    readers: Mutex<Readers>,
-    /// Whether a reader is lagging or missed a sample. That is rare, so the usual case takes no
-    /// lock. Only the one thread that is sending accesses this.
-    any: AtomicBool,
+    readers: Mutex<SlowReaderIds>,
+    /// Whether a reader is lagging, or a queue was full during this sample. That is rare, so the
+    /// usual case takes no lock. Only the one thread that is sending accesses this.
+    has_any: AtomicBool,
 }
 
+/// Readers, by the ids of their iceoryx2 ports.
 #[derive(Default)]
-struct Readers {
-    /// Readers that exceeded the limit on the last sample.
+struct SlowReaderIds {
+    /// Readers that missed the previous sample. The writer does not wait for them.
     lagging: Vec<u128>,
     /// Readers that missed the current sample.
     missed: Vec<u128>,
+}
+
+/// How full queues affected one sample.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Congestion {
+    /// How many readers missed the sample.
+    pub(crate) timed_out: usize,
+    /// Whether a queue was full, or a reader was still lagging.
+    pub(crate) was_full: bool,
 }
 
 impl Backpressure {
@@ -62,12 +81,12 @@ impl Backpressure {
     }
 
     /// The same limit and clock, for another publisher and its readers.
-    pub(crate) fn apart(&self) -> Self {
+    pub(crate) fn for_another_publisher(&self) -> Self {
         Self { slow: Arc::default(), ..self.clone() }
     }
 
     /// Whether this write has used up its blocking time. It also starts the clock.
-    pub(crate) fn is_over(&self) -> bool {
+    pub(crate) fn has_timed_out(&self) -> bool {
         let mut waits = self.clock.waits.lock();
         self.clock.has_waited.store(true, Ordering::Relaxed);
         let since = *waits.since.get_or_insert_with(Instant::now);
@@ -78,14 +97,16 @@ impl Backpressure {
     pub(crate) fn pause(&self) {
         if self.clock.has_waited.load(Ordering::Relaxed) {
             let mut waits = self.clock.waits.lock();
-            let now = waits.since.take().map_or(Duration::ZERO, |since| since.elapsed());
-            waits.spent += now;
+            if let Some(since) = waits.since.take() {
+                waits.spent += since.elapsed();
+            }
         }
     }
 
+    /// Ends a write, so that the next one has the whole blocking time again.
     pub(crate) fn reset(&self) {
         if self.clock.has_waited.swap(false, Ordering::Relaxed) {
-            *self.clock.waits.lock() = Waits::default();
+            *self.clock.waits.lock() = BlockedTime::default();
         }
     }
 
@@ -93,6 +114,7 @@ impl Backpressure {
         self.limit
     }
 
+    /// Has the janitor thread look for killed readers now, since they never empty their queues.
     pub(crate) fn wake_janitor(&self) {
         self.janitor_waker.wake_janitor();
     }
@@ -101,34 +123,36 @@ impl Backpressure {
     pub(crate) fn decide(&self, info: &BackpressureInfo) -> BackpressureAction {
         let reader = info.receiver_port_id;
         // A reader that is just taking costs a few yields and no clock read.
-        let over = info.retries >= YIELDS && self.is_over();
+        let has_timed_out = info.retries >= YIELDING_RETRIES && self.has_timed_out();
         {
             let mut readers = self.slow.readers.lock();
-            self.slow.any.store(true, Ordering::Relaxed);
-            if over || readers.lagging.contains(&reader) {
+            self.slow.has_any.store(true, Ordering::Relaxed);
+            if has_timed_out || readers.lagging.contains(&reader) {
                 readers.missed.push(reader);
                 return BackpressureAction::DiscardDataAndFail;
             }
         }
-        if info.retries % RETRIES_PER_JANITOR_WAKE == YIELDS {
-            // The reader may have been killed. The janitor then frees its slot, which ends the wait.
+
+        if info.retries % RETRIES_PER_JANITOR_WAKE == YIELDING_RETRIES {
+            // The reader may have been killed. The janitor then frees its slot, which ends the
+            // wait.
             self.janitor_waker.wake_janitor();
         }
-        if info.retries > YIELDS {
+        if info.retries > YIELDING_RETRIES {
             std::thread::sleep(RETRY_SLEEP);
         }
         BackpressureAction::Retry
     }
 
-    /// Ends one sample. Returns how many readers missed it, and whether any queue was full.
-    pub(crate) fn settle(&self) -> (usize, bool) {
-        if !self.slow.any.load(Ordering::Relaxed) {
-            return (0, false);
+    /// Ends one sample. The readers that missed it are the lagging ones from now on.
+    pub(crate) fn finish_sample(&self) -> Congestion {
+        if !self.slow.has_any.load(Ordering::Relaxed) {
+            return Congestion { timed_out: 0, was_full: false };
         }
         let mut readers = self.slow.readers.lock();
         readers.lagging = std::mem::take(&mut readers.missed);
-        self.slow.any.store(!readers.lagging.is_empty(), Ordering::Relaxed);
-        (readers.lagging.len(), true)
+        self.slow.has_any.store(!readers.lagging.is_empty(), Ordering::Relaxed);
+        Congestion { timed_out: readers.lagging.len(), was_full: true }
     }
 }
 
@@ -150,39 +174,43 @@ mod tests {
     }
 
     fn waits(backpressure: &Backpressure, reader: u128) -> bool {
-        backpressure.decide(&full(reader, YIELDS)) == BackpressureAction::Retry
+        backpressure.decide(&full(reader, YIELDING_RETRIES)) == BackpressureAction::Retry
     }
 
     #[test]
     fn all_readers_of_all_channels_share_one_limit() {
         let limit = Duration::from_millis(20);
         let backpressure = Backpressure::new(limit, JanitorWaker::detached());
-        let channel = backpressure.apart();
+        let channel = backpressure.for_another_publisher();
         while waits(&backpressure, A) {}
         assert!(!waits(&backpressure, B), "the first has used up the time");
-        assert_eq!(backpressure.settle(), (2, true));
+        assert_eq!(backpressure.finish_sample(), Congestion { timed_out: 2, was_full: true });
         assert!(!waits(&channel, A), "so it has for another channel");
-        assert_eq!(channel.settle(), (1, true));
+        assert_eq!(channel.finish_sample(), Congestion { timed_out: 1, was_full: true });
         backpressure.reset();
         assert!(
             backpressure.decide(&full(A, 0)) == BackpressureAction::DiscardDataAndFail,
             "lagging"
         );
-        assert_eq!(backpressure.settle(), (1, true));
-        assert_eq!(backpressure.settle(), (0, true), "it took this one");
-        assert_eq!(backpressure.settle(), (0, false));
+        assert_eq!(backpressure.finish_sample(), Congestion { timed_out: 1, was_full: true });
+        assert_eq!(
+            backpressure.finish_sample(),
+            Congestion { timed_out: 0, was_full: true },
+            "it took this one"
+        );
+        assert_eq!(backpressure.finish_sample(), Congestion { timed_out: 0, was_full: false });
         assert!(waits(&backpressure, A), "the next write may wait again");
     }
 
     #[test]
     fn filling_a_loan_is_not_waiting() {
         let backpressure = Backpressure::new(Duration::from_millis(200), JanitorWaker::detached());
-        assert!(!backpressure.is_over());
+        assert!(!backpressure.has_timed_out());
         backpressure.pause();
         std::thread::sleep(Duration::from_millis(300));
-        assert!(!backpressure.is_over(), "of this time nothing was waited");
-        while !backpressure.is_over() {}
+        assert!(!backpressure.has_timed_out(), "of this time nothing was waited");
+        while !backpressure.has_timed_out() {}
         backpressure.pause();
-        assert!(backpressure.is_over(), "what was waited before counts");
+        assert!(backpressure.has_timed_out(), "what was waited before counts");
     }
 }

@@ -1,4 +1,8 @@
 //! One participant's membership in a domain's shared memory.
+//!
+//! [`ShmDomain`] creates readers and writers, lists the other participants of this host, and lets
+//! threads wait for samples. *Local* means on this host. Each participant publishes its endpoints
+//! in a *presence file*, and runs a *janitor* thread that cleans up after killed processes.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -14,13 +18,13 @@ use crate::backing::check_space;
 use crate::control::{Control, LeaveGuard};
 use crate::deaths::Deaths;
 use crate::error::ShmError;
-use crate::janitor::{self, Janitor, JanitorWaker};
-use crate::linger::Lingering;
+use crate::janitor::{self, Janitor, JanitorChores, JanitorWaker};
+use crate::linger::LingeringPublishers;
 use crate::liveliness::WriterStrengths;
+use crate::matching::{default_to_both_representations, readers_on, writers_on};
 use crate::options::ShmOptions;
-use crate::presence::{EndpointKind, Names, OwnPresence, Peer, Peers};
+use crate::presence::{EndpointDescription, EndpointKind, OwnPresence, Peers};
 use crate::reader::ShmReader;
-use crate::routes::{endpoints, read_both};
 use crate::service::{self, IpcNode};
 use crate::subscribers::Subscribers;
 use crate::writer::ShmWriter;
@@ -44,18 +48,22 @@ use crate::writer::ShmWriter;
 /// ```
 #[derive(Clone)]
 pub struct ShmDomain {
-    shared: Arc<Shared>,
+    context: Arc<DomainContext>,
 }
 
-/// The state that a domain's endpoints and samples keep alive. Fields drop in this order: the ports are
-/// already gone, then iceoryx2's node closes, the presence file disappears, and the domain is left.
-pub(crate) struct Shared {
+/// The state that a domain's endpoints and samples keep alive. Fields drop in this order: the ports
+/// are already gone, then iceoryx2's node closes, the presence file disappears, and the domain is
+/// left.
+pub(crate) struct DomainContext {
     janitor: Janitor,
-    pub(crate) lingering: Lingering,
+    /// The retired publishers whose samples are not all taken yet.
+    pub(crate) lingering: LingeringPublishers,
+    /// The readers' ports, which the janitor connects to new writers.
     pub(crate) subscribers: Subscribers,
     deaths: Deaths,
     pub(crate) node: IpcNode,
-    pub(crate) own: OwnPresence,
+    pub(crate) presence: OwnPresence,
+    /// The presence files of all local participants, including this one.
     pub(crate) peers: Arc<Peers>,
     pub(crate) control: Arc<Control>,
     pub(crate) options: ShmOptions,
@@ -67,18 +75,18 @@ pub(crate) struct Shared {
 /// A participant on this host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LocalParticipant {
-    /// Its GUID prefix.
+    /// The GUID prefix that identifies the participant.
     pub prefix: Prefix,
-    /// Its process.
+    /// The id of the participant's process.
     pub pid: u32,
-    /// Its name, for example `plant/pump1`.
+    /// The participant's name, for example `plant/pump1`.
     pub name: Arc<str>,
 }
 
 /// A reader or writer of a participant on this host.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LocalEndpoint {
-    /// Its DDS GUID.
+    /// The GUID that the endpoint also has in DDS.
     pub guid: Guid,
     /// Whether it is a writer.
     pub writer: bool,
@@ -86,7 +94,8 @@ pub struct LocalEndpoint {
     pub topic: String,
     /// Type name.
     pub type_name: String,
-    /// The policies that affect matching, its lifespan, and its user, topic and group data. All others have their defaults.
+    /// The policies that affect matching, its lifespan, and its user, topic and group data. All
+    /// others have their defaults.
     pub qos: Qos,
 }
 
@@ -106,119 +115,131 @@ impl ShmDomain {
     ) -> Result<Self, ShmError> {
         check_space(name, 0)?;
         let control = Arc::new(Control::join(&options.root(), domain)?);
-        let own = OwnPresence::create(control.dir(), prefix, name)?;
+        let presence = OwnPresence::create(control.dir(), prefix, name)?;
         let config: Config = service::config(&control)?;
-        let peers = Arc::new(Peers::new(control.dir(), control.clone(), &own));
+        let peers = Arc::new(Peers::new(control.dir(), control.clone(), &presence));
+
+        // What killed participants have left is removed before our own node is created.
         let deaths = Deaths::default();
         deaths.report(control.take_dead());
         if let Some(dead) = peers.reap() {
             janitor::clean_nodes(&config);
             deaths.report(dead);
         }
+
         let node = service::node(&config, control.dir(), name)?;
-        control.bump();
-        let (lingering, subscribers) = (Lingering::default(), Subscribers::default());
-        let period = options.janitor_period;
-        let janitor = Janitor::start(
-            peers.clone(),
-            lingering.clone(),
-            subscribers.clone(),
-            deaths.clone(),
+        control.bump_generation();
+
+        let lingering = LingeringPublishers::default();
+        let subscribers = Subscribers::default();
+        let chores = JanitorChores {
+            peers: peers.clone(),
+            lingering: lingering.clone(),
+            subscribers: subscribers.clone(),
+            deaths: deaths.clone(),
             config,
-            period,
-        )?;
+        };
+        let janitor = Janitor::start(chores, options.janitor_period)?;
+
         let options = options.clone();
         let _leave = LeaveGuard(control.clone());
-        let shared = Shared {
+        let context = DomainContext {
             janitor,
             lingering,
             subscribers,
             deaths,
             node,
-            own,
+            presence,
             peers,
             control,
             options,
             ignores_own_writers: AtomicBool::new(false),
             _leave,
         };
-        Ok(Self { shared: Arc::new(shared) })
+        Ok(Self { context: Arc::new(context) })
     }
 
     /// Whether the participant is on this host, or was before it left, so that its samples use
     /// shared memory. True for this participant.
     pub fn is_local(&self, prefix: &Prefix) -> bool {
-        self.shared.peers.is_known(prefix)
+        self.context.peers.is_known(prefix)
     }
 
     /// Name of a participant that is, or was, on this host.
     pub fn name_of(&self, prefix: &Prefix) -> Option<Arc<str>> {
-        self.shared.peers.name_of(prefix)
+        self.context.peers.name_of(prefix)
     }
 
     /// The participants on this host, including this one, ordered by prefix.
     pub fn locals(&self) -> Vec<LocalParticipant> {
-        let mut locals: Vec<_> = self
-            .shared
-            .peers
-            .present()
-            .iter()
-            .map(|p| LocalParticipant { prefix: p.prefix(), pid: p.pid(), name: p.name().clone() })
-            .collect();
-        locals.sort_by_key(|p| p.prefix);
+        let mut locals = Vec::new();
+        for peer in self.context.peers.present() {
+            locals.push(LocalParticipant {
+                prefix: peer.prefix(),
+                pid: peer.pid(),
+                name: peer.name().clone(),
+            });
+        }
+        locals.sort_by_key(|participant| participant.prefix);
         locals
     }
 
     /// The readers and writers of every participant on this host, including this one.
     pub fn endpoints(&self) -> Vec<LocalEndpoint> {
-        let present = self.shared.peers.present();
-        let of = |peer: &Arc<Peer>| {
-            let prefix = peer.prefix();
-            let endpoints = peer.endpoints().map(move |(kind, names, endpoint_qos)| {
-                let Names { topic, type_name } = names;
-                let (guid, writer) = (endpoint_qos.guid(prefix), kind == EndpointKind::Writer);
-                LocalEndpoint { guid, writer, topic, type_name, qos: endpoint_qos.qos }
-            });
-            endpoints.collect::<Vec<_>>()
-        };
-        present.iter().flat_map(of).collect()
+        let mut endpoints = Vec::new();
+        for peer in self.context.peers.present() {
+            for EndpointDescription { kind, names, endpoint_qos } in peer.endpoints() {
+                endpoints.push(LocalEndpoint {
+                    guid: endpoint_qos.guid(peer.prefix()),
+                    writer: kind == EndpointKind::Writer,
+                    topic: names.topic,
+                    type_name: names.type_name,
+                    qos: endpoint_qos.qos,
+                });
+            }
+        }
+        endpoints
     }
 
-    /// Tells the participants of this host the type of this one's writers of `topic`. Call it before
-    /// such a writer appears in any discovery, so that a reader that sees the writer finds its type.
+    /// Tells the participants of this host the type of this one's writers of `topic`. Call it
+    /// before such a writer appears in any discovery, so that a reader that sees the writer finds
+    /// its type.
     ///
     /// # Errors
     /// [`ShmError::NoMemory`] if `/dev/shm` is full.
     pub fn announce_type(&self, topic: &str, ty: &TypeHandle) -> Result<(), ShmError> {
-        self.shared.own.announce_type(topic, ty)
+        self.context.presence.announce_type(topic, ty)
     }
 
-    /// The type of that name which a participant of this host has [announced](Self::announce_type) for `topic`.
+    /// The type of that name which a participant of this host has [announced](Self::announce_type)
+    /// for `topic`.
     pub fn announced_type(
         &self,
         prefix: &Prefix,
         topic: &str,
         type_name: &str,
     ) -> Option<TypeDescriptor> {
-        let present = self.shared.peers.present();
-        present.iter().find(|peer| peer.prefix() == *prefix)?.announced_type(topic, type_name)
+        let present = self.context.peers.present();
+        let peer = present.iter().find(|peer| peer.prefix() == *prefix)?;
+        peer.announced_type(topic, type_name)
     }
 
     /// Asserts AUTOMATIC liveliness (DDS 1.4, 2.2.3.11). `now` is from
     /// [`monotonic_ns`](crate::monotonic_ns).
     pub fn beat(&self, now: u64) {
-        self.shared.own.peer().assertions().automatic.store(now, Ordering::Relaxed);
+        self.context.presence.peer().assertions().automatic.store(now, Ordering::Relaxed);
     }
 
-    /// Asserts MANUAL_BY_PARTICIPANT liveliness. `now` is from [`monotonic_ns`](crate::monotonic_ns).
+    /// Asserts MANUAL_BY_PARTICIPANT liveliness. `now` is from
+    /// [`monotonic_ns`](crate::monotonic_ns).
     pub fn assert_alive(&self, now: u64) {
-        self.shared.own.peer().assertions().manual.store(now, Ordering::Relaxed);
+        self.context.presence.peer().assertions().manual.store(now, Ordering::Relaxed);
     }
 
     /// Calls `observer` on the janitor thread for each killed participant whose files this one
     /// removes. Other hosts do not know of that death.
     pub fn observe_deaths(&self, observer: impl Fn(&Prefix) + Send + 'static) {
-        self.shared.deaths.observe(Box::new(observer));
+        self.context.deaths.observe(Box::new(observer));
     }
 
     /// Creates the shared-memory side of a writer. `guid` is the writer's DDS GUID.
@@ -226,7 +247,7 @@ impl ShmDomain {
     /// # Errors
     /// [`ShmError::Limit`] if the participant has too many endpoints.
     pub fn writer(&self, spec: &EndpointSpec, guid: Guid) -> Result<ShmWriter, ShmError> {
-        ShmWriter::new(self.shared.clone(), spec, guid)
+        ShmWriter::new(self.context.clone(), spec, guid)
     }
 
     /// Creates the shared-memory side of a reader, which receives the samples sent from now on.
@@ -235,91 +256,84 @@ impl ShmDomain {
     /// [`ShmError::Incompatible`], [`ShmError::Limit`], [`ShmError::Permission`] or
     /// [`ShmError::Backend`] if the topic's service cannot be opened.
     pub fn reader(&self, spec: &EndpointSpec, guid: Guid) -> Result<ShmReader, ShmError> {
-        ShmReader::new(self.shared.clone(), spec, guid)
+        ShmReader::new(self.context.clone(), spec, guid)
     }
 
     /// The ownership strengths of the local writers on the topic of the reader `spec`.
     pub fn strengths(&self, spec: &EndpointSpec) -> WriterStrengths {
-        WriterStrengths::new(self.shared.peers.clone(), service::topic_hash(spec))
+        WriterStrengths::new(self.context.peers.clone(), service::topic_hash(spec))
     }
 
     /// Changes whenever a participant or endpoint of the domain comes or goes on this host.
     pub fn generation(&self) -> u64 {
-        self.shared.control.generation()
+        self.context.control.generation()
     }
 
     /// The local writers on the topic of the reader `spec`, each with its incompatible policies:
     /// none if it matches.
     pub fn writers_of(&self, spec: &EndpointSpec) -> Vec<(Guid, Vec<Mismatch>)> {
         let mut requested = spec.qos.clone();
-        read_both(&mut requested);
-        self.neighbours(spec, true, |offered| tidewire_qos::check(offered, &requested))
+        default_to_both_representations(&mut requested);
+        writers_on(&self.context.peers, service::topic_hash(spec))
+            .map(|writer| (writer.guid(), tidewire_qos::check(writer.qos(), &requested)))
+            .collect()
     }
 
     /// Like [`writers_of`](Self::writers_of), for the local readers on the topic of the writer
     /// `spec`.
     pub fn readers_of(&self, spec: &EndpointSpec) -> Vec<(Guid, Vec<Mismatch>)> {
-        self.neighbours(spec, false, |requested| tidewire_qos::check(&spec.qos, requested))
-    }
-
-    fn neighbours(
-        &self,
-        spec: &EndpointSpec,
-        writers: bool,
-        mismatches: impl Fn(&Qos) -> Vec<Mismatch>,
-    ) -> Vec<(Guid, Vec<Mismatch>)> {
-        endpoints(&self.shared.peers, service::topic_hash(spec), writers)
-            .map(|(peer, _, endpoint_qos)| {
-                (endpoint_qos.guid(peer.prefix()), mismatches(&endpoint_qos.qos))
-            })
+        readers_on(&self.context.peers, service::topic_hash(spec))
+            .map(|reader| (reader.guid(), tidewire_qos::check(&spec.qos, reader.qos())))
             .collect()
     }
 
     pub(crate) fn node(&self) -> &IpcNode {
-        &self.shared.node
+        &self.context.node
     }
 
     pub(crate) fn iceoryx_prefix(&self) -> &str {
-        self.shared.control.iceoryx_prefix()
+        self.context.control.iceoryx_prefix()
     }
 
     /// Counts this participant's wake-ups, and wraps. To miss no sample: read it, take from all
     /// readers, then [`wait`](Self::wait) for it to change.
     pub fn epoch(&self) -> u32 {
-        self.shared.own.wake().epoch()
+        self.context.presence.wake_words().epoch()
     }
 
     /// Waits until the epoch differs from `seen_epoch`, because a sample arrived for any reader or
     /// [`wake_self`](Self::wake_self) was called. Returns false on timeout.
     pub fn wait(&self, seen_epoch: u32, timeout: Duration) -> bool {
-        self.shared.own.wake().wait(seen_epoch, timeout)
+        self.context.presence.wake_words().wait(seen_epoch, timeout)
     }
 
-    /// Keeps the samples of this participant's writers from its own readers. Call it before there are any.
+    /// Keeps the samples of this participant's writers from its own readers. Call it before there
+    /// are any.
     pub fn ignore_own_writers(&self) {
-        self.shared.ignores_own_writers.store(true, Ordering::Relaxed);
+        self.context.ignores_own_writers.store(true, Ordering::Relaxed);
     }
 
     /// Wakes the threads that wait on this participant. Other transports call it when they have
     /// samples.
     pub fn wake_self(&self) {
-        self.shared.own.wake().wake_own();
+        self.context.presence.wake_words().wake_own();
     }
 }
 
 impl std::fmt::Debug for ShmDomain {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("ShmDomain")
-            .field("dir", &self.shared.control.dir())
-            .field("name", self.shared.own.peer().name())
+            .field("dir", &self.context.control.dir())
+            .field("name", self.context.presence.peer().name())
             .finish_non_exhaustive()
     }
 }
 
-impl Shared {
+impl DomainContext {
     /// Whether `participant` is this one, and its readers ignore its writers.
     pub(crate) fn is_ignored(&self, participant: Prefix) -> bool {
-        self.ignores_own_writers.load(Ordering::Relaxed) && participant == self.own.peer().prefix()
+        self.ignores_own_writers.load(Ordering::Relaxed)
+            && participant == self.presence.peer().prefix()
     }
 
     pub(crate) fn janitor_waker(&self) -> JanitorWaker {
@@ -327,11 +341,12 @@ impl Shared {
     }
 }
 
-impl Drop for Shared {
+impl Drop for DomainContext {
     fn drop(&mut self) {
         self.lingering.finish(self.options.linger);
-        // Before the fields drop, so that peers unregister us while our file is still mapped.
-        self.own.unlink();
-        self.control.bump();
+        // This precedes the drop of the fields, so that peers unregister us while our file is still
+        // mapped.
+        self.presence.unlink();
+        self.control.bump_generation();
     }
 }

@@ -58,9 +58,9 @@ pub enum ShmError {
     Version {
         /// The file.
         path: PathBuf,
-        /// Its version.
+        /// The version in the file.
         found: u32,
-        /// Ours.
+        /// The version that this release writes.
         ours: u32,
     },
     /// A name is too long.
@@ -70,7 +70,7 @@ pub enum ShmError {
         what: &'static str,
         /// The name.
         name: String,
-        /// Its length in bytes.
+        /// The name's length in bytes.
         len: usize,
         /// The limit in bytes.
         max: usize,
@@ -161,12 +161,15 @@ pub enum ShmError {
 }
 
 impl ShmError {
+    /// The error for a failed `action` on `path`. A denied permission gets the variant that tells
+    /// the user what to do.
     pub(crate) fn io(
         action: &'static str,
         path: impl Into<PathBuf>,
         source: impl Into<std::io::Error>,
     ) -> Self {
-        let (path, source) = (path.into(), source.into());
+        let path = path.into();
+        let source = source.into();
         match source.kind() {
             std::io::ErrorKind::PermissionDenied => {
                 Self::Permission { path, detail: format!("{action}: {source}") }

@@ -3,6 +3,9 @@
 //! iceoryx2 frees a dead subscriber's slot only on request. Until then, a writer blocks on that
 //! subscriber for nothing. Every participant runs a janitor that scans for released presence locks,
 //! periodically and as soon as one of its writers blocks.
+//!
+//! A participant locks its presence file for as long as its process lives. On each round, the
+//! janitor also connects idle readers to new writers, and drops retired publishers.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,9 +17,10 @@ use iceoryx2::config::Config;
 use iceoryx2::prelude::{CallbackProgression, Node, NodeState, SemanticString};
 
 use crate::deaths::Deaths;
+use crate::directory::DEV_SHM;
 use crate::empty_segments;
 use crate::error::ShmError;
-use crate::linger::Lingering;
+use crate::linger::LingeringPublishers;
 use crate::presence::Peers;
 use crate::service::Ipc;
 use crate::subscribers::Subscribers;
@@ -24,23 +28,23 @@ use crate::subscribers::Subscribers;
 /// How often to check for empty segments, on which iceoryx2's cleanup would block for ever.
 const REPAIR_PERIOD: Duration = Duration::from_millis(2);
 
-enum Command {
+enum JanitorCommand {
     Scan,
     Stop,
 }
 
 /// The thread, stopped and joined on drop.
 pub(crate) struct Janitor {
-    commands: Sender<Command>,
+    commands: Sender<JanitorCommand>,
     thread: Option<JoinHandle<()>>,
 }
 
 /// Triggers an immediate scan.
 #[derive(Clone)]
-pub(crate) struct JanitorWaker(Sender<Command>);
+pub(crate) struct JanitorWaker(Sender<JanitorCommand>);
 
 impl JanitorWaker {
-    /// One without a janitor.
+    /// A waker that no janitor listens to.
     #[cfg(test)]
     pub(crate) fn detached() -> Self {
         Self(crossbeam_channel::bounded(1).0)
@@ -48,24 +52,18 @@ impl JanitorWaker {
 
     pub(crate) fn wake_janitor(&self) {
         // A full channel means that a scan is already pending.
-        let _ = self.0.try_send(Command::Scan);
+        let _ = self.0.try_send(JanitorCommand::Scan);
     }
 }
 
 impl Janitor {
-    pub(crate) fn start(
-        peers: Arc<Peers>,
-        lingering: Lingering,
-        subscribers: Subscribers,
-        deaths: Deaths,
-        config: Config,
-        period: Duration,
-    ) -> Result<Self, ShmError> {
+    /// Starts a thread that does `chores` every `period`, and whenever it is woken.
+    pub(crate) fn start(chores: JanitorChores, period: Duration) -> Result<Self, ShmError> {
         let (commands, inbox) = crossbeam_channel::bounded(1);
         let thread = std::thread::Builder::new()
             .name("tidewire-shm".into())
-            .spawn(move || run(&peers, &lingering, &subscribers, &deaths, &config, period, &inbox))
-            .map_err(|e| ShmError::io("start the janitor thread of", "tidewire-shm", e))?;
+            .spawn(move || chores.run(period, &inbox))
+            .map_err(|error| ShmError::io("start the janitor thread of", "tidewire-shm", error))?;
         Ok(Self { commands, thread: Some(thread) })
     }
 
@@ -77,60 +75,69 @@ impl Janitor {
 impl Drop for Janitor {
     fn drop(&mut self) {
         // Blocks for at most one scan, if one was just requested.
-        let _ = self.commands.send(Command::Stop);
+        let _ = self.commands.send(JanitorCommand::Stop);
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }
     }
 }
 
-fn run(
-    peers: &Peers,
-    lingering: &Lingering,
-    subscribers: &Subscribers,
-    deaths: &Deaths,
-    config: &Config,
-    period: Duration,
-    inbox: &Receiver<Command>,
-) {
-    // iceoryx2 may notice a death later than the lock's release, so scan once more after each.
-    let mut again = false;
-    loop {
-        match inbox.recv_timeout(period) {
-            Ok(Command::Stop) | Err(RecvTimeoutError::Disconnected) => return,
-            Ok(Command::Scan) | Err(RecvTimeoutError::Timeout) => {
-                let died = peers.reap();
-                if died.is_some() || again {
-                    clean_nodes(config);
-                }
-                again = died.is_some();
-                deaths.report(died.unwrap_or_default());
-                subscribers.connect();
-                lingering.sweep();
+/// The parts of a participant that its janitor looks after.
+pub(crate) struct JanitorChores {
+    pub(crate) peers: Arc<Peers>,
+    pub(crate) lingering: LingeringPublishers,
+    pub(crate) subscribers: Subscribers,
+    pub(crate) deaths: Deaths,
+    pub(crate) config: Config,
+}
+
+impl JanitorChores {
+    fn run(&self, period: Duration, inbox: &Receiver<JanitorCommand>) {
+        let mut last_round_found_dead = false;
+        loop {
+            match inbox.recv_timeout(period) {
+                Ok(JanitorCommand::Stop) | Err(RecvTimeoutError::Disconnected) => return,
+                Ok(JanitorCommand::Scan) | Err(RecvTimeoutError::Timeout) => {}
             }
+
+            let dead = self.peers.reap();
+            // iceoryx2 may notice a death later than the lock's release, so the next round cleans
+            // up once more.
+            if dead.is_some() || last_round_found_dead {
+                clean_nodes(&self.config);
+            }
+            last_round_found_dead = dead.is_some();
+            self.deaths.report(dead.unwrap_or_default());
+
+            self.subscribers.connect_to_new_writers();
+            self.lingering.sweep();
         }
     }
 }
 
 /// Frees what dead iceoryx2 nodes hold. Several processes may do so at once.
+///
+/// The cleanup blocks on a segment that a killed process has left empty. So it runs on a thread of
+/// its own, while this one repairs such segments.
 pub(crate) fn clean_nodes(config: &Config) {
-    let place = Path::new("/dev/shm");
+    let segment_dir = Path::new(DEV_SHM);
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().name("tidewire-clean".into());
-        let Ok(cleaning) = thread.spawn_scoped(scope, || clean_dead(config)) else {
-            empty_segments::grow(place, config.global.prefix.as_bytes());
-            clean_dead(config);
+        let Ok(cleaning) = thread.spawn_scoped(scope, || remove_dead_nodes(config)) else {
+            // Without a second thread, one repair beforehand has to do.
+            empty_segments::grow(segment_dir, config.global.prefix.as_bytes());
+            remove_dead_nodes(config);
             return;
         };
-        // Repeatedly, because another process may be killed meanwhile.
+        // The repair is repeated, because another process may be killed meanwhile.
         while !cleaning.is_finished() {
-            empty_segments::grow(place, config.global.prefix.as_bytes());
+            empty_segments::grow(segment_dir, config.global.prefix.as_bytes());
             std::thread::sleep(REPAIR_PERIOD);
         }
     });
 }
 
-fn clean_dead(config: &Config) {
+fn remove_dead_nodes(config: &Config) {
     let listed = Node::<Ipc>::list(config, |state| {
         if let NodeState::Dead(node) = state
             && let Err(error) = node.try_remove_stale_resources()

@@ -6,6 +6,15 @@
 //! file each, wakes them with a futex, and cleans up after killed ones. Start at [`ShmDomain`],
 //! then [`ShmWriter`] and [`ShmReader`].
 //!
+//! | To learn about | read |
+//! |---|---|
+//! | joining and discovery | `domain`, `control`, `presence`, `matching` |
+//! | sending | `writer`, `routes`, `publisher`, `backpressure`, `linger` |
+//! | receiving | `reader`, `sample`, `reorder`, `history_gaps` |
+//! | waiting for samples | `wake`, `spin` |
+//! | killed processes | `janitor`, `deaths`, `empty_segments` |
+//! | memory and its layout | `service`, `wire`, `backing`, `map` |
+//!
 //! ```
 //! use tidewire_idl::Guid;
 //! use tidewire_shm::{ShmDomain, ShmOptions};
@@ -22,11 +31,13 @@
 //! # Ok::<(), tidewire_shm::ShmError>(())
 //! ```
 
+mod aligned;
 mod backing;
 mod backpressure;
 mod control;
 mod deaths;
 mod deprecated;
+mod directory;
 mod domain;
 mod empty_segments;
 mod error;
@@ -37,6 +48,7 @@ mod linger;
 mod liveliness;
 mod loan;
 mod map;
+mod matching;
 mod name;
 mod options;
 mod presence;

@@ -14,33 +14,54 @@ use crate::routes::Routes;
 
 /// Readers that do not poll for this long lose what they have not taken.
 const LINGER_TIMEOUT: Duration = Duration::from_secs(10);
+/// How often a participant that is leaving checks whether the readers are done.
+const FINISH_POLL_PERIOD: Duration = Duration::from_micros(500);
 
+/// The retired publishers of one participant. Writers add them, and the janitor thread sweeps.
 #[derive(Clone, Default)]
-pub(crate) struct Lingering {
-    list: Arc<Mutex<Vec<(PublisherPort, Routes, Instant)>>>,
+pub(crate) struct LingeringPublishers {
+    publishers: Arc<Mutex<Vec<RetiredPublisher>>>,
 }
 
-impl Lingering {
+struct RetiredPublisher {
+    /// Keeps the samples' memory.
+    _port: PublisherPort,
+    /// The readers that the writer had when it retired the publisher.
+    routes: Routes,
+    retired_at: Instant,
+}
+
+impl RetiredPublisher {
+    fn is_needed(&self) -> bool {
+        !self.routes.is_drained() && self.retired_at.elapsed() < LINGER_TIMEOUT
+    }
+}
+
+impl LingeringPublishers {
     /// Keeps `port` until the readers in `routes` have taken everything.
     pub(crate) fn keep(&self, port: PublisherPort, routes: Routes) {
         if !routes.is_drained() {
-            self.list.lock().push((port, routes, Instant::now()));
+            self.publishers.lock().push(RetiredPublisher {
+                _port: port,
+                routes,
+                retired_at: Instant::now(),
+            });
         }
     }
 
     /// Drops the publishers that are no longer needed. Returns true if none is left.
     pub(crate) fn sweep(&self) -> bool {
-        let mut list = self.list.lock();
-        list.retain(|(_, routes, since)| !routes.is_drained() && since.elapsed() < LINGER_TIMEOUT);
-        list.is_empty()
+        let mut publishers = self.publishers.lock();
+        publishers.retain(RetiredPublisher::is_needed);
+        publishers.is_empty()
     }
 
     /// Waits at most `limit` for the readers, then drops everything.
     pub(crate) fn finish(&self, limit: Duration) {
         let start = Instant::now();
         while !self.sweep() && start.elapsed() < limit {
-            std::thread::sleep(Duration::from_micros(500));
+            std::thread::sleep(FINISH_POLL_PERIOD);
         }
-        self.list.lock().clear();
+        self.publishers.lock().clear();
     }
 }

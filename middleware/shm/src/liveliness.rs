@@ -1,7 +1,8 @@
 //! Liveliness on one host (DDS 1.4, 2.2.3.11): writers store timestamps in their presence file, and
 //! readers compare them with the offered lease.
 //!
-//! The file lock detects killed participants. This detects those that are stopped or hang.
+//! A presence file describes one participant, with a slot for each endpoint. The lock on that file
+//! detects killed participants, and liveliness detects those that are stopped or hang.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,10 +12,10 @@ use tidewire_idl::Guid;
 use tidewire_qos::Qos;
 use tidewire_qos::policy::{Liveliness, LivelinessKind};
 
-use crate::control::Control;
-use crate::domain::Shared;
+use crate::control::{Control, NO_GENERATION};
+use crate::domain::DomainContext;
+use crate::matching::{find_writer, matching_writers};
 use crate::presence::{EndpointKind, Peer, Peers};
-use crate::routes::{endpoints, find_writer, fits};
 
 /// The monotonic clock in ns, which is the same in all processes of this host.
 pub fn now() -> u64 {
@@ -22,16 +23,17 @@ pub fn now() -> u64 {
     time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64
 }
 
-/// Whether the writer in slot `index` was asserted within its lease.
-pub(crate) fn is_alive(peer: &Peer, index: usize, liveliness: Liveliness, now: u64) -> bool {
+/// Whether the writer in slot `slot_index` was asserted within its lease.
+pub(crate) fn is_alive(peer: &Peer, slot_index: usize, liveliness: Liveliness, now: u64) -> bool {
     let Some(lease) = liveliness.lease.nanos() else { return true };
-    let Some(slot) = peer.slots().get(index) else { return false };
-    let shared = match liveliness.kind {
+    let Some(slot) = peer.slots().get(slot_index) else { return false };
+    let participant_asserted = match liveliness.kind {
         LivelinessKind::Automatic => peer.assertions().automatic.load(Ordering::Relaxed),
         LivelinessKind::ManualByParticipant => peer.assertions().manual.load(Ordering::Relaxed),
         LivelinessKind::ManualByTopic => 0,
     };
-    now.saturating_sub(shared.max(slot.asserted())) <= lease
+    let last_asserted = participant_asserted.max(slot.last_asserted());
+    now.saturating_sub(last_asserted) <= lease
 }
 
 /// Tracks the liveliness of the local writers that match a reader. A check costs a few loads per
@@ -39,23 +41,30 @@ pub(crate) fn is_alive(peer: &Peer, index: usize, liveliness: Liveliness, now: u
 pub struct WriterWatch {
     peers: Arc<Peers>,
     control: Arc<Control>,
-    topic: u128,
+    topic_hash: u128,
     requested: Qos,
+    /// The value of the domain's change counter at which `writers` was listed.
     generation: u64,
-    writers: Vec<Watched>,
+    writers: Vec<WatchedWriter>,
 }
 
-struct Watched {
+struct WatchedWriter {
     peer: Arc<Peer>,
-    index: usize,
+    slot_index: usize,
     guid: Guid,
     liveliness: Liveliness,
 }
 
 impl WriterWatch {
-    pub(crate) fn new(shared: &Shared, topic: u128, requested: Qos) -> Self {
-        let (peers, control) = (shared.peers.clone(), shared.control.clone());
-        Self { peers, control, topic, requested, generation: u64::MAX, writers: Vec::new() }
+    pub(crate) fn new(context: &DomainContext, topic_hash: u128, requested: Qos) -> Self {
+        Self {
+            peers: context.peers.clone(),
+            control: context.control.clone(),
+            topic_hash,
+            requested,
+            generation: NO_GENERATION,
+            writers: Vec::new(),
+        }
     }
 
     /// Each writer, and whether it is alive at `now`.
@@ -63,35 +72,39 @@ impl WriterWatch {
         let generation = self.control.generation();
         if generation != self.generation {
             self.generation = generation;
-            self.writers = endpoints(&self.peers, self.topic, true)
-                .filter(|(_, _, offered)| fits(offered, &self.requested))
-                .map(|(peer, index, offered)| {
-                    let guid = offered.guid(peer.prefix());
-                    Watched { peer, index, guid, liveliness: offered.qos.liveliness }
+            self.writers = matching_writers(&self.peers, self.topic_hash, &self.requested)
+                .map(|writer| WatchedWriter {
+                    guid: writer.guid(),
+                    liveliness: writer.qos().liveliness,
+                    slot_index: writer.slot_index,
+                    peer: writer.peer,
                 })
                 .collect();
         }
-        self.writers.iter().map(move |w| (w.guid, is_alive(&w.peer, w.index, w.liveliness, now)))
+        self.writers.iter().map(move |writer| {
+            (writer.guid, is_alive(&writer.peer, writer.slot_index, writer.liveliness, now))
+        })
     }
 }
 
-/// The ownership strengths of a topic's local writers.
+/// The ownership strengths of a topic's local writers. Only a writer that is alive has one.
 pub struct WriterStrengths {
     peers: Arc<Peers>,
-    topic: u128,
+    topic_hash: u128,
 }
 
 impl WriterStrengths {
-    pub(crate) fn new(peers: Arc<Peers>, topic: u128) -> Self {
-        Self { peers, topic }
+    pub(crate) fn new(peers: Arc<Peers>, topic_hash: u128) -> Self {
+        Self { peers, topic_hash }
     }
 
     /// The OWNERSHIP_STRENGTH of a writer; `None` if it is unknown, gone or not alive.
     pub fn of(&self, writer: Guid) -> Option<i32> {
-        let (peer, index) = find_writer(&self.peers, self.topic, writer)?;
-        let offered = peer.slots().get(index)?.brief(EndpointKind::Writer, self.topic)?.qos;
-        let mortal = !offered.liveliness.lease.is_infinite();
-        let alive = !mortal || is_alive(&peer, index, offered.liveliness, now());
+        let (peer, slot_index) = find_writer(&self.peers, self.topic_hash, writer)?;
+        let slot = peer.slots().get(slot_index)?;
+        let offered = slot.qos_without_annex(EndpointKind::Writer, self.topic_hash)?.qos;
+        let alive = offered.liveliness.lease.is_infinite()
+            || is_alive(&peer, slot_index, offered.liveliness, now());
         alive.then_some(offered.ownership_strength)
     }
 }

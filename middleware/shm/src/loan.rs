@@ -1,4 +1,7 @@
-//! A sample being filled in place.
+//! A sample that the application fills in place, so that it is sent without a copy.
+//!
+//! The writer owns the memory. A loan only borrows the writer from `reserve` to `commit`, and
+//! cancels the reservation if it is dropped in between.
 
 use std::ops::{Deref, DerefMut};
 
@@ -20,7 +23,7 @@ impl<'writer> ShmLoan<'writer> {
 
     /// Whether the bytes are in shared memory, which they are if a local reader is matched.
     pub fn is_shared(&self) -> bool {
-        self.writer.reserved_shared()
+        self.writer.is_reserved_in_shared_memory()
     }
 
     /// Sends the sample and wakes its readers.
@@ -34,7 +37,7 @@ impl<'writer> ShmLoan<'writer> {
 
 impl Drop for ShmLoan<'_> {
     fn drop(&mut self) {
-        self.writer.take_back();
+        self.writer.cancel_reservation();
     }
 }
 
@@ -49,33 +52,5 @@ impl Deref for ShmLoan<'_> {
 impl DerefMut for ShmLoan<'_> {
     fn deref_mut(&mut self) -> &mut [u8] {
         self.writer.reserved_mut()
-    }
-}
-
-/// Process memory aligned like a chunk, for samples without a local reader. It grows to the largest
-/// sample and is reused.
-#[derive(Default)]
-pub(crate) struct Heap(Vec<Line>);
-
-#[repr(C, align(64))]
-#[derive(Clone, Copy)]
-struct Line([u8; 64]);
-
-impl Heap {
-    pub(crate) fn reserve(&mut self, len: usize) {
-        let lines = len.div_ceil(64);
-        if self.0.len() < lines {
-            self.0.resize(lines, Line([0; 64]));
-        }
-    }
-
-    pub(crate) fn bytes(&self) -> &[u8] {
-        // SAFETY: `Line` is repr(C), 64 bytes of u8 without padding.
-        unsafe { std::slice::from_raw_parts(self.0.as_ptr().cast(), size_of_val(&*self.0)) }
-    }
-
-    pub(crate) fn bytes_mut(&mut self) -> &mut [u8] {
-        // SAFETY: as above, and `&mut self` is the only access.
-        unsafe { std::slice::from_raw_parts_mut(self.0.as_mut_ptr().cast(), size_of_val(&*self.0)) }
     }
 }

@@ -1,4 +1,7 @@
 //! A file mapped for sharing between processes.
+//!
+//! The domain's control file and the participants' presence files are `repr(C)` structures.
+//! [`Mapping::get`] gives a safe reference to one, provided that its type is a [`SharedLayout`].
 
 use std::fs::File;
 use std::path::Path;
@@ -7,6 +10,9 @@ use std::ptr::NonNull;
 use rustix::mm::{MapFlags, ProtFlags};
 
 use crate::error::ShmError;
+
+/// The page size that this crate assumes. Every mapping is aligned to at least this.
+pub(crate) const PAGE_BYTES: usize = 4096;
 
 /// A shared, writable mapping of the first `len` bytes of a file.
 pub(crate) struct Mapping {
@@ -23,18 +29,19 @@ unsafe impl Sync for Mapping {}
 /// Types that may be laid over a mapping that other processes write at the same time.
 ///
 /// # Safety
-/// `repr(C)`, valid for every bit pattern (all zero included), alignment at most 4096, and everything
-/// that changes after publication is an atomic.
-pub(crate) unsafe trait Shared {}
+/// `repr(C)`, valid for every bit pattern (all zero included), alignment at most 4096, and
+/// everything that changes after publication is an atomic.
+pub(crate) unsafe trait SharedLayout {}
 
 impl Mapping {
     /// Maps `file`, which must be at least `len` bytes long.
     pub(crate) fn new(file: &File, path: &Path, len: usize) -> Result<Self, ShmError> {
-        let actual = file.metadata().map_err(|e| ShmError::io("stat", path, e))?.len();
-        if actual < len as u64 {
+        let file_len = file.metadata().map_err(|error| ShmError::io("stat", path, error))?.len();
+        if file_len < len as u64 {
             let short = std::io::Error::from(std::io::ErrorKind::UnexpectedEof);
             return Err(ShmError::io("map", path, short));
         }
+
         // SAFETY: a fresh mapping chosen by the kernel aliases nothing of ours; the file is long
         // enough and our files are never truncated, so accesses stay inside it.
         let start = unsafe {
@@ -47,22 +54,22 @@ impl Mapping {
                 0,
             )
         }
-        .map_err(|e| ShmError::io("map", path, e))?;
+        .map_err(|error| ShmError::io("map", path, error))?;
         let start = NonNull::new(start.cast()).expect("mmap never returns null on success");
         Ok(Self { start, len })
     }
 
     /// The `T` at the start of the mapping.
-    pub(crate) fn get<T: Shared>(&self) -> &T {
-        assert!(size_of::<T>() <= self.len && align_of::<T>() <= 4096);
-        // SAFETY: inside the mapping and aligned (mappings start on a page); `Shared` promises that
-        // any bits are a valid `T` and that what others write concurrently is atomic.
+    pub(crate) fn get<T: SharedLayout>(&self) -> &T {
+        assert!(size_of::<T>() <= self.len && align_of::<T>() <= PAGE_BYTES);
+        // SAFETY: inside the mapping and aligned (mappings start on a page); `SharedLayout`
+        // promises that any bits are a valid `T` and that what others write concurrently is atomic.
         unsafe { self.start.cast::<T>().as_ref() }
     }
 
     /// Writes `value` at the start, before the file is published to others.
-    pub(crate) fn init<T: Shared>(&mut self, value: T) {
-        assert!(size_of::<T>() <= self.len && align_of::<T>() <= 4096);
+    pub(crate) fn init<T: SharedLayout>(&mut self, value: T) {
+        assert!(size_of::<T>() <= self.len && align_of::<T>() <= PAGE_BYTES);
         // SAFETY: inside the mapping and aligned. `&mut self` and the unpublished file rule out any
         // other access.
         unsafe { self.start.cast::<T>().write(value) }

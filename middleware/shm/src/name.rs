@@ -1,16 +1,18 @@
-//! Names in the form that iceoryx2 accepts: short and ASCII. They are only for display; a hash identifies a topic.
+//! Names in the form that iceoryx2 accepts: short and ASCII. They are only for display; a hash
+//! identifies a topic.
 
-/// Truncates a name to `max` bytes and escapes other characters as `\u{fc}`. An empty name becomes `-`.
-pub(crate) fn to_ascii(name: &str, max: usize) -> String {
+/// Escapes NUL and non-ASCII characters in the form `\u{fc}`, and cuts the result to `max_bytes`
+/// bytes without splitting an escape. An empty name becomes `-`.
+pub(crate) fn to_ascii(name: &str, max_bytes: usize) -> String {
     let mut ascii = String::new();
-    for c in name.chars() {
-        let len = ascii.len();
-        match c {
-            '\u{1}'..='\u{7f}' => ascii.push(c),
-            _ => ascii.extend(c.escape_unicode()),
+    for character in name.chars() {
+        let len_before = ascii.len();
+        match character {
+            '\u{1}'..='\u{7f}' => ascii.push(character),
+            _ => ascii.extend(character.escape_unicode()),
         }
-        if ascii.len() > max {
-            ascii.truncate(len);
+        if ascii.len() > max_bytes {
+            ascii.truncate(len_before);
             break;
         }
     }
@@ -22,15 +24,23 @@ pub(crate) fn from_ascii(ascii: &str) -> String {
     let mut parts = ascii.split("\\u{");
     let mut name = parts.next().unwrap_or_default().to_owned();
     for part in parts {
-        let character = part.split_once('}').and_then(|(code, rest)| {
-            Some((char::from_u32(u32::from_str_radix(code, 16).ok()?)?, rest))
-        });
-        match character {
-            Some((c, rest)) => name.extend([c].into_iter().chain(rest.chars())),
+        match split_escape(part) {
+            Some((character, rest)) => {
+                name.push(character);
+                name.push_str(rest);
+            }
+            // The name itself had these characters.
             None => name.extend(["\\u{", part]),
         }
     }
     name
+}
+
+/// Parses the text after `\u{` into the escaped character and what follows the closing brace.
+fn split_escape(text: &str) -> Option<(char, &str)> {
+    let (digits, rest) = text.split_once('}')?;
+    let code = u32::from_str_radix(digits, 16).ok()?;
+    Some((char::from_u32(code)?, rest))
 }
 
 #[cfg(test)]

@@ -1,7 +1,13 @@
-//! Settings of one participant's shared memory.
+//! The settings of one participant's shared memory, and the directory that each user has by
+//! default.
 
 use std::path::PathBuf;
 use std::time::Duration;
+
+use crate::directory::{DEV_SHM, readable_entries};
+
+/// A user's default root in /dev/shm is named with this and the user id.
+const ROOT_NAME_PREFIX: &str = "tidewire-";
 
 /// Options for [`ShmDomain::join`](crate::ShmDomain::join).
 ///
@@ -37,29 +43,34 @@ impl Default for ShmOptions {
 }
 
 impl ShmOptions {
+    /// The directory of all domains, with the defaults applied.
     pub(crate) fn root(&self) -> PathBuf {
-        self.root
-            .clone()
-            .or_else(|| {
-                std::env::var_os("TIDEWIRE_SHM_DIR").filter(|v| !v.is_empty()).map(PathBuf::from)
-            })
-            .unwrap_or_else(|| {
-                let uid = rustix::process::getuid().as_raw();
-                PathBuf::from(format!("/dev/shm/tidewire-{uid}"))
-            })
+        if let Some(root) = &self.root {
+            return root.clone();
+        }
+        if let Some(root) = std::env::var_os("TIDEWIRE_SHM_DIR")
+            && !root.is_empty()
+        {
+            return PathBuf::from(root);
+        }
+        let uid = rustix::process::getuid().as_raw();
+        PathBuf::from(format!("{DEV_SHM}/{ROOT_NAME_PREFIX}{uid}"))
     }
 }
 
 /// Other users who have Tidewire participants on this host, live or killed, judging by their
 /// directories in /dev/shm. Only processes of the same user share memory.
 pub fn other_users() -> Vec<u32> {
-    let own = rustix::process::getuid().as_raw();
-    let entries = std::fs::read_dir("/dev/shm").into_iter().flatten().flatten();
-    let uid = |name: &str| name.strip_prefix("tidewire-")?.parse::<u32>().ok();
-    let mut users: Vec<u32> = entries
-        .filter_map(|entry| uid(entry.file_name().to_str()?))
-        .filter(|u| *u != own)
+    let own_uid = rustix::process::getuid().as_raw();
+    let mut users: Vec<u32> = readable_entries(DEV_SHM)
+        .filter_map(|entry| uid_of_root(entry.file_name().to_str()?))
+        .filter(|uid| *uid != own_uid)
         .collect();
     users.sort_unstable();
     users
+}
+
+/// The user whose default root has this name, if it is one.
+fn uid_of_root(name: &str) -> Option<u32> {
+    name.strip_prefix(ROOT_NAME_PREFIX)?.parse().ok()
 }

@@ -11,35 +11,40 @@ use std::collections::VecDeque;
 use tidewire_idl::Guid;
 use tidewire_transport::SequenceGaps;
 
-use crate::sample::Taken;
-use crate::service::{MAX_BUFFER, MAX_PUBLISHERS};
+use crate::sample::DetachedSample;
+use crate::service::{MAX_PUBLISHERS, MAX_QUEUE_LEN};
 
 /// How many samples may overtake those that wait here. It exceeds what all publishers can hold, so
 /// beyond it the missing samples will never come.
-const MAX_OVERTAKES: usize = MAX_BUFFER * MAX_PUBLISHERS;
+const MAX_OVERTAKES: usize = MAX_QUEUE_LEN * MAX_PUBLISHERS;
 
-pub(crate) struct ReorderBuffer<S = Taken> {
+/// The early samples of one reader. Tests use it with another sample type.
+pub(crate) struct ReorderBuffer<S = DetachedSample> {
+    /// The samples that still wait for earlier ones.
     deferred: Vec<S>,
+    /// The samples whose turn has come, in the order of delivery.
     ready: VecDeque<S>,
-    /// Samples taken since the first of `deferred` came.
-    passed: usize,
+    /// How many samples were delivered since the first of `deferred` came.
+    overtakes: usize,
 }
 
 // The derive would require `S: Default`.
 impl<S> Default for ReorderBuffer<S> {
     fn default() -> Self {
-        Self { deferred: Vec::new(), ready: VecDeque::new(), passed: 0 }
+        Self { deferred: Vec::new(), ready: VecDeque::new(), overtakes: 0 }
     }
 }
 
-pub(crate) trait Numbered {
+/// A sample's place in the order of its writer.
+pub(crate) trait SequencedSample {
     fn writer(&self) -> Guid;
     fn sequence(&self) -> u64;
-    /// As [`WireMeta::since`](crate::wire::WireMeta::since).
-    fn since(&self) -> Option<u64>;
+    /// The first sequence number of the sample's publisher, if that has replaced another whose
+    /// samples may still be queued.
+    fn publisher_start(&self) -> Option<u64>;
 }
 
-impl Numbered for Taken {
+impl SequencedSample for DetachedSample {
     fn writer(&self) -> Guid {
         Guid(self.meta().writer)
     }
@@ -48,23 +53,25 @@ impl Numbered for Taken {
         self.meta().sequence
     }
 
-    fn since(&self) -> Option<u64> {
-        self.meta().since()
+    fn publisher_start(&self) -> Option<u64> {
+        self.meta().publisher_start()
     }
 }
 
-/// Whether earlier samples may still be in another publisher. This sample's publisher started at `since`.
+/// Whether samples are missing between the writer's last delivered one and the start of a sample's
+/// publisher. They may still be queued in another publisher.
 #[inline]
-pub(crate) fn is_early(since: Option<u64>, last: u64) -> bool {
-    since.is_some_and(|first| first > last + 1)
+pub(crate) fn is_early(publisher_start: Option<u64>, last_sequence: u64) -> bool {
+    publisher_start.is_some_and(|first| first > last_sequence + 1)
 }
 
-impl<S: Numbered> ReorderBuffer<S> {
+impl<S: SequencedSample> ReorderBuffer<S> {
     #[inline]
     pub(crate) fn is_empty(&self) -> bool {
         self.deferred.is_empty() && self.ready.is_empty()
     }
 
+    /// Takes the next sample whose turn has come.
     pub(crate) fn pop(&mut self) -> Option<S> {
         self.ready.pop_front()
     }
@@ -74,46 +81,45 @@ impl<S: Numbered> ReorderBuffer<S> {
     }
 
     /// Releases the samples that waited only for the one of `writer` that was just taken.
-    pub(crate) fn follow(&mut self, writer: Guid, gaps: &SequenceGaps) {
-        self.passed += 1;
-        if self.passed > MAX_OVERTAKES {
-            self.release();
+    pub(crate) fn release_following(&mut self, writer: Guid, gaps: &SequenceGaps) {
+        self.overtakes += 1;
+        if self.overtakes > MAX_OVERTAKES {
+            self.release_all();
             return;
         }
+
+        // The samples are visited in order, so each one that is released can release the next.
         self.sort();
-        let mut last = gaps.last(writer);
-        let due = |sample: &mut S| {
-            let due = sample.writer() == writer && !is_early(sample.since(), last);
-            if due {
-                last = sample.sequence();
+        let mut last_sequence = gaps.last(writer);
+        let released = self.deferred.extract_if(.., |sample| {
+            if sample.writer() != writer || is_early(sample.publisher_start(), last_sequence) {
+                return false;
             }
-            due
-        };
-        self.ready.extend(self.deferred.extract_if(.., due));
-        self.rest();
+            last_sequence = sample.sequence();
+            true
+        });
+        self.ready.extend(released);
+
+        if self.deferred.is_empty() {
+            self.overtakes = 0;
+        }
     }
 
     /// Releases everything: the queue is empty, so no earlier sample will come.
-    pub(crate) fn release(&mut self) {
+    pub(crate) fn release_all(&mut self) {
         self.sort();
         self.ready.extend(self.deferred.drain(..));
-        self.rest();
+        self.overtakes = 0;
     }
 
     /// Drains all samples, for a reader that is dropped.
-    pub(crate) fn clear(&mut self) -> impl Iterator<Item = S> + '_ {
+    pub(crate) fn drain(&mut self) -> impl Iterator<Item = S> + '_ {
         self.ready.drain(..).chain(self.deferred.drain(..))
     }
 
     /// Sorts by sequence number within each writer. The order between writers does not matter.
     fn sort(&mut self) {
         self.deferred.sort_by_key(|sample| (sample.writer().0, sample.sequence()));
-    }
-
-    fn rest(&mut self) {
-        if self.deferred.is_empty() {
-            self.passed = 0;
-        }
     }
 }
 
@@ -127,7 +133,7 @@ mod tests {
     /// Writer, number, and the first number of its publisher.
     type Sample = (Guid, u64, Option<u64>);
 
-    impl Numbered for Sample {
+    impl SequencedSample for Sample {
         fn writer(&self) -> Guid {
             self.0
         }
@@ -136,7 +142,7 @@ mod tests {
             self.1
         }
 
-        fn since(&self) -> Option<u64> {
+        fn publisher_start(&self) -> Option<u64> {
             self.2
         }
     }
@@ -152,17 +158,17 @@ mod tests {
                 Some(sample) => sample,
                 None if order.is_empty() => return seen,
                 None => {
-                    order.release();
+                    order.release_all();
                     continue;
                 }
             };
-            if next.is_none() && is_early(sample.since(), gaps.last(sample.writer())) {
+            if next.is_none() && is_early(sample.publisher_start(), gaps.last(sample.writer())) {
                 order.defer(sample);
                 continue;
             }
             gaps.observe(sample.writer(), sample.sequence());
             if !order.is_empty() {
-                order.follow(sample.writer(), &gaps);
+                order.release_following(sample.writer(), &gaps);
             }
             seen.push((sample.writer(), sample.sequence()));
         }

@@ -1,239 +1,194 @@
-//! Which readers a writer sends to.
+//! The readers that a writer sends to, and how far they have come.
+//!
+//! A [`Route`] leads to one participant, since its readers are all woken together. Each reader
+//! subscribes to one *channel*, an iceoryx2 service of the topic, and reports two things in its
+//! slot of the participant's presence file:
+//!
+//! - It is *drained* up to an epoch, the participant's count of wake-ups, if it has taken all that
+//!   was sent before.
+//! - It has *mapped* the publishers up to a generation, the domain's count of changes.
 
 use std::sync::Arc;
 
-use tidewire_idl::Guid;
 use tidewire_qos::Qos;
-use tidewire_qos::policy::DataRepresentation;
 use tidewire_transport::Prefix;
 
-use crate::presence::{Channel, EndpointKind, EndpointQos, Peer, Peers};
+use crate::matching::is_compatible;
+use crate::presence::{Channel, EndpointKind, Peer, Peers};
 
 /// Identifies a reader on this host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReaderId {
     prefix: Prefix,
-    index: usize,
-    taken: u16,
+    slot_index: usize,
+    claim_count: u16,
 }
 
+#[derive(Clone)]
+struct MatchedReader {
+    slot_index: usize,
+    /// How often the slot was claimed, which distinguishes successive readers in it.
+    claim_count: u16,
+    channel: Channel,
+}
+
+/// The matching readers of one participant.
+#[derive(Clone)]
 pub(crate) struct Route {
     peer: Arc<Peer>,
-    topic: u128,
-    slots: Vec<(usize, Channel)>,
-    /// The claim count of each slot, which distinguishes successive readers.
-    taken: Vec<u16>,
-    /// The participant's epoch after our last sample; `None` if we sent none.
+    topic_hash: u128,
+    readers: Vec<MatchedReader>,
+    /// The participant's epoch after our last sample, or `None` if we sent none.
     last_wake: Option<u32>,
 }
 
 impl Route {
+    /// The route to `peer`, if one of its readers matches.
+    fn find(peer: Arc<Peer>, topic_hash: u128, offered: &Qos) -> Option<Self> {
+        let mut readers = Vec::new();
+        for (slot_index, slot) in peer.slots().iter().enumerate() {
+            let Some((kind, slot_topic)) = slot.kind_and_topic() else { continue };
+            let EndpointKind::Reader(channel) = kind else { continue };
+            if slot_topic == topic_hash
+                && let Some(requested) = peer.endpoint_qos(slot_index, kind, topic_hash)
+                && is_compatible(offered, &requested.qos)
+            {
+                readers.push(MatchedReader {
+                    slot_index,
+                    claim_count: slot.claim_count(),
+                    channel,
+                });
+            }
+        }
+
+        if readers.is_empty() {
+            return None;
+        }
+        Some(Self { peer, topic_hash, readers, last_wake: None })
+    }
+
     pub(crate) fn prefix(&self) -> Prefix {
         self.peer.prefix()
     }
 
-    pub(crate) fn wake(&mut self) {
-        self.last_wake = Some(self.peer.wake().wake());
+    fn wake(&mut self) {
+        let epoch = self.peer.wake_words().wake();
+        self.last_wake = Some(epoch);
     }
 
     pub(crate) fn readers(&self) -> impl Iterator<Item = ReaderId> + '_ {
         let prefix = self.prefix();
-        let slots = self.slots.iter().zip(&self.taken);
-        slots.map(move |((index, _), taken)| ReaderId { prefix, index: *index, taken: *taken })
+        self.readers.iter().map(move |reader| ReaderId {
+            prefix,
+            slot_index: reader.slot_index,
+            claim_count: reader.claim_count,
+        })
     }
 
-    /// Whether its readers have taken all we sent, or will never do so.
-    pub(crate) fn is_drained(&self) -> bool {
-        self.is_drained_on(|_| true)
-    }
-
-    /// The same, for its readers on some channels.
-    fn is_drained_on(&self, channels: impl Fn(Channel) -> bool) -> bool {
+    /// Whether the readers on the selected channels have taken all we sent, or will never do so.
+    fn is_drained_on(&self, is_selected: impl Fn(Channel) -> bool) -> bool {
         let Some(epoch) = self.last_wake else { return true };
         let slots = self.peer.slots();
-        let waiting = self.slots.iter().any(|&(index, channel)| {
-            channels(channel)
-                && slots[index].read() == Some((EndpointKind::Reader(channel), self.topic))
-                && !slots[index].has_drained(epoch)
+        let mut selected = self.readers.iter().filter(|reader| is_selected(reader.channel));
+        let is_any_behind = selected.any(|reader| {
+            let slot = &slots[reader.slot_index];
+            let still_exists = slot.holds(EndpointKind::Reader(reader.channel), self.topic_hash);
+            still_exists && !slot.has_drained(epoch)
         });
-        !waiting || !self.peer.is_alive()
+        !is_any_behind || !self.peer.is_alive()
     }
 }
 
-#[derive(Default)]
+/// A channel that has matching readers, and how many.
+#[derive(Clone, Copy)]
+pub(crate) struct ActiveChannel {
+    pub(crate) channel: Channel,
+    pub(crate) readers: usize,
+}
+
+/// All readers on this host that match one writer.
+#[derive(Clone, Default)]
 pub(crate) struct Routes {
     pub(crate) list: Vec<Route>,
-    /// The channels that have readers, RELIABLE ones first, with their reader counts.
-    pub(crate) channels: Vec<(Channel, usize)>,
+    /// The RELIABLE channels come first.
+    pub(crate) channels: Vec<ActiveChannel>,
 }
 
 impl Routes {
     /// Finds the readers that match what a writer offers (DDS 1.4, 2.2.3).
-    pub(crate) fn find(peers: &Peers, topic: u128, offered: &Qos) -> Self {
-        let mut list = Vec::new();
-        for peer in peers.present() {
-            let slots: Vec<_> = peer
-                .slots()
-                .iter()
-                .enumerate()
-                .filter_map(|(index, slot)| match slot.read() {
-                    Some((kind @ EndpointKind::Reader(channel), hash)) if hash == topic => {
-                        let requested = peer.endpoint_qos(index, kind, topic)?.qos;
-                        tidewire_qos::check(offered, &requested)
-                            .is_empty()
-                            .then_some((index, channel))
-                    }
-                    _ => None,
-                })
-                .collect();
-            if !slots.is_empty() {
-                let taken = slots.iter().map(|(index, _)| peer.slots()[*index].taken()).collect();
-                list.push(Route { peer, topic, slots, taken, last_wake: None });
-            }
-        }
-        Self::of(list)
-    }
+    pub(crate) fn find(peers: &Peers, topic_hash: u128, offered: &Qos) -> Self {
+        let peers = peers.present().into_iter();
+        let list: Vec<Route> =
+            peers.filter_map(|peer| Route::find(peer, topic_hash, offered)).collect();
 
-    fn of(list: Vec<Route>) -> Self {
-        let mut channels: Vec<(Channel, usize)> = Vec::new();
-        for (_, channel) in list.iter().flat_map(|route| &route.slots) {
-            match channels.iter_mut().find(|(l, _)| l == channel) {
-                Some((_, readers)) => *readers += 1,
-                None => channels.push((*channel, 1)),
+        let mut channels: Vec<ActiveChannel> = Vec::new();
+        for reader in list.iter().flat_map(|route| &route.readers) {
+            match channels.iter_mut().find(|active| active.channel == reader.channel) {
+                Some(active) => active.readers += 1,
+                None => channels.push(ActiveChannel { channel: reader.channel, readers: 1 }),
             }
         }
-        channels.sort_by_key(|(channel, _)| (!channel.is_reliable(), channel.index()));
+        channels.sort_by_key(|active| (!active.channel.is_reliable(), active.channel.index()));
         Self { list, channels }
     }
 
-    /// Carries over what was sent to participants that are still there.
-    pub(crate) fn inherit(&mut self, old: &Self) {
+    /// Carries over the epochs up to which the participants that are still there have to drain.
+    pub(crate) fn inherit(&mut self, old_routes: &Self) {
         for route in &mut self.list {
-            let before = old.list.iter().find(|o| o.prefix() == route.prefix());
-            route.last_wake = before.and_then(|o| o.last_wake);
+            let old_route = old_routes.list.iter().find(|old| old.prefix() == route.prefix());
+            route.last_wake = old_route.and_then(|old| old.last_wake);
         }
     }
 
-    pub(crate) fn on(&self, channel: Channel) -> usize {
-        self.channels.iter().find(|(l, _)| *l == channel).map_or(0, |(_, readers)| *readers)
+    pub(crate) fn reader_count(&self) -> usize {
+        self.channels.iter().map(|active| active.readers).sum()
     }
 
-    /// Readers on `channel` that have not mapped the publisher of `generation`, and whose queue is
-    /// full after `sent` samples. iceoryx2 would silently drop the next one.
-    pub(crate) fn unattached(&self, channel: Channel, generation: u64, sent: u64) -> usize {
-        let slots = self.list.iter().flat_map(|r| r.slots.iter().map(|s| (&r.peer, *s)));
-        slots
-            .filter(|(peer, (index, on))| {
-                let slot = &peer.slots()[*index];
-                *on == channel && slot.attached() < generation && slot.buffer() <= sent
-            })
-            .count()
+    pub(crate) fn reader_count_on(&self, channel: Channel) -> usize {
+        let active = self.channels.iter().find(|active| active.channel == channel);
+        active.map_or(0, |active| active.readers)
+    }
+
+    /// Counts the readers on `channel` that have not mapped the publisher of `generation`, and
+    /// whose queue is full after `sent` samples. iceoryx2 would silently drop the next one.
+    pub(crate) fn count_full_and_unmapped(
+        &self,
+        channel: Channel,
+        generation: u64,
+        sent: u64,
+    ) -> usize {
+        let mut count = 0;
+        for route in &self.list {
+            for reader in &route.readers {
+                let slot = &route.peer.slots()[reader.slot_index];
+                if reader.channel == channel
+                    && slot.mapped_generation() < generation
+                    && slot.queue_len() <= sent
+                {
+                    count += 1;
+                }
+            }
+        }
+        count
     }
 
     /// Whether every reader on `channel` has mapped the publisher of `generation`.
-    pub(crate) fn all_attached(&self, channel: Channel, generation: u64) -> bool {
-        self.unattached(channel, generation, u64::MAX) == 0
+    pub(crate) fn have_all_mapped(&self, channel: Channel, generation: u64) -> bool {
+        // After that many samples every queue is full, so only the mapping counts.
+        self.count_full_and_unmapped(channel, generation, u64::MAX) == 0
     }
 
-    pub(crate) fn readers(&self) -> usize {
-        self.channels.iter().map(|(_, readers)| readers).sum()
-    }
-
+    /// Wakes each participant. Its readers are not drained until they have seen this wake-up.
     pub(crate) fn wake(&mut self) {
         self.list.iter_mut().for_each(Route::wake);
     }
 
+    /// Whether all readers have taken all we sent, or will never do so.
     pub(crate) fn is_drained(&self) -> bool {
-        self.list.iter().all(Route::is_drained)
+        self.list.iter().all(|route| route.is_drained_on(|_| true))
     }
 
-    /// As [`is_drained`](Self::is_drained), of RELIABLE readers alone.
-    pub(crate) fn is_taken(&self) -> bool {
+    pub(crate) fn are_reliable_readers_drained(&self) -> bool {
         self.list.iter().all(|route| route.is_drained_on(Channel::is_reliable))
     }
-
-    /// The same readers, to watch them after the writer moved on.
-    pub(crate) fn watch(&self) -> Self {
-        let list = self
-            .list
-            .iter()
-            .map(|r| Route {
-                peer: r.peer.clone(),
-                topic: r.topic,
-                slots: r.slots.clone(),
-                taken: r.taken.clone(),
-                last_wake: r.last_wake,
-            })
-            .collect();
-        Self::of(list)
-    }
-}
-
-/// Writers on this host that match what a reader requests.
-pub(crate) fn count_writers(peers: &Peers, topic: u128, requested: &Qos) -> usize {
-    endpoints(peers, topic, true).filter(|(_, _, offered)| fits(offered, requested)).count()
-}
-
-/// Whether all writers on this host that match what a reader requests would rather lose samples than wait.
-pub(crate) fn are_writers_impatient(peers: &Peers, topic: u128, requested: &Qos) -> bool {
-    let mut offers = endpoints(peers, topic, true).map(|(_, _, offered)| offered);
-    offers.all(|offered| offered.is_impatient || !fits(&offered, requested))
-}
-
-/// Whether `writer` matches what a reader requests; `None` if it is gone.
-pub(crate) fn writer_matches(
-    peers: &Peers,
-    topic: u128,
-    writer: Guid,
-    requested: &Qos,
-) -> Option<bool> {
-    let (peer, index) = find_writer(peers, topic, writer)?;
-    let offered = peer.endpoint_qos(index, EndpointKind::Writer, topic)?;
-    Some(fits(&offered, requested))
-}
-
-/// The participant and slot of a local writer; `None` if it is gone.
-pub(crate) fn find_writer(peers: &Peers, topic: u128, writer: Guid) -> Option<(Arc<Peer>, usize)> {
-    let peer = peers.present().into_iter().find(|peer| peer.prefix() == writer.prefix())?;
-    let index = peer.slots().iter().position(|slot| {
-        slot.read() == Some((EndpointKind::Writer, topic))
-            && slot
-                .brief(EndpointKind::Writer, topic)
-                .is_some_and(|offered| offered.entity == writer.0[12..])
-    })?;
-    Some((peer, index))
-}
-
-/// A reader that names no data representation reads both, as over DDS.
-pub(crate) fn read_both(requested: &mut Qos) {
-    if requested.data_representation.is_empty() {
-        requested.data_representation = vec![DataRepresentation::Xcdr1, DataRepresentation::Xcdr2];
-    }
-}
-
-/// Every local writer, or reader, of a topic: its participant, slot and policies.
-pub(crate) fn endpoints(
-    peers: &Peers,
-    topic: u128,
-    writers: bool,
-) -> impl Iterator<Item = (Arc<Peer>, usize, EndpointQos)> {
-    peers.present().into_iter().flat_map(move |peer| {
-        let slots = peer.slots().iter().enumerate();
-        let found: Vec<_> = slots
-            .filter_map(|(index, slot)| {
-                let (kind, hash) = slot.read()?;
-                if hash != topic || writers != (kind == EndpointKind::Writer) {
-                    return None;
-                }
-                let endpoint_qos = peer.endpoint_qos(index, kind, topic)?;
-                // No GUID yet: its DDS side is being created.
-                (endpoint_qos.entity != [0; 4]).then(|| (peer.clone(), index, endpoint_qos))
-            })
-            .collect();
-        found
-    })
-}
-
-pub(crate) fn fits(offered: &EndpointQos, requested: &Qos) -> bool {
-    tidewire_qos::check(&offered.qos, requested).is_empty()
 }

@@ -15,12 +15,16 @@ use iceoryx2::service::attribute::{AttributeKey, AttributeValue, AttributeVerifi
 use iceoryx2::service::builder::publish_subscribe::{
     Builder, PublishSubscribeCreateError as CreateError, PublishSubscribeOpenError as OpenError,
     PublishSubscribeOpenOrCreateError as OpenOrCreateError,
+    PublishSubscribeOpenOrCreateError::{
+        PublishSubscribeCreateError as Create, PublishSubscribeOpenError as Open,
+    },
 };
 use iceoryx2::service::port_factory::publish_subscribe::PortFactory;
 use tidewire_transport::EndpointSpec;
 
 use crate::backing::check_space;
 use crate::control::Control;
+use crate::directory::DEV_SHM;
 use crate::error::ShmError;
 use crate::hash::fnv128;
 use crate::name::to_ascii;
@@ -34,17 +38,24 @@ pub(crate) const MAX_BORROWED: usize = 64;
 /// this many slots, plus [`MAX_PUBLISHERS`].
 pub(crate) const MAX_OUTLIVED: usize = 64;
 /// The longest queue of one reader, per writer.
-pub(crate) const MAX_BUFFER: usize = 1024;
+pub(crate) const MAX_QUEUE_LEN: usize = 1024;
+/// How many publishers one service can have, including the retired ones that still linger.
 pub(crate) const MAX_PUBLISHERS: usize = 64;
 /// How long to retry while another process makes or removes the same service.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(3);
+const OPEN_RETRY_DELAY: Duration = Duration::from_millis(2);
 
-/// The variant without internal locks. Ports move between threads and samples are dropped anywhere,
-/// but each call already has exclusive access: the writer by `&mut`, the reader by its port's
-/// mutex. iceoryx2's thread-safe variant would take four more locks per sample.
+// Names are cut to these lengths, which fit into iceoryx2's strings of fixed size.
+const MAX_NODE_NAME_BYTES: usize = 120;
+const MAX_ATTRIBUTE_BYTES: usize = 240;
+
+/// iceoryx2's kind of service without internal locks. Ports move between threads and samples are
+/// dropped anywhere, but each call already has exclusive access: the writer by `&mut`, the reader
+/// by its port's mutex. iceoryx2's thread-safe variant would take four more locks per sample.
 pub(crate) type Ipc = ipc::Service;
 pub(crate) type IpcNode = Node<Ipc>;
-pub(crate) type Factory = PortFactory<Ipc, [Cell], WireMeta>;
+/// An open service, from which publishers and subscribers are created.
+pub(crate) type ServiceFactory = PortFactory<Ipc, [Cell], WireMeta>;
 pub(crate) type Publisher = iceoryx2::port::publisher::Publisher<Ipc, [Cell], WireMeta>;
 pub(crate) type Subscriber = iceoryx2::port::subscriber::Subscriber<Ipc, [Cell], WireMeta>;
 
@@ -52,14 +63,15 @@ pub(crate) type Subscriber = iceoryx2::port::subscriber::Subscriber<Ipc, [Cell],
 /// domains and from the user's iceoryx2 programs.
 pub(crate) fn config(control: &Control) -> Result<Config, ShmError> {
     let root = control.dir().join("iceoryx2");
-    let place = |detail: String| ShmError::Place { path: root.clone(), detail };
+    let unsuitable = |error| ShmError::Place { path: root.clone(), detail: format!("{error:?}") };
     let mut config = Config::default();
-    let path = iceoryx2::prelude::Path::new(root.as_os_str().as_encoded_bytes())
-        .map_err(|e| place(format!("{e:?}")))?;
+    let path =
+        iceoryx2::prelude::Path::new(root.as_os_str().as_encoded_bytes()).map_err(unsuitable)?;
     config.global.set_root_path(&path);
     config.global.prefix =
-        FileName::new(control.iceoryx_prefix().as_bytes()).map_err(|e| place(format!("{e:?}")))?;
-    // The janitor does this, once per death instead of once per service.
+        FileName::new(control.iceoryx_prefix().as_bytes()).map_err(unsuitable)?;
+
+    // The janitor thread cleans up after dead nodes, once per death instead of once per service.
     config.global.service.cleanup_dead_nodes_on_open = false;
     config.global.node.cleanup_dead_nodes_on_destruction = false;
     config.defaults.publish_subscribe.subscriber_expired_connection_buffer = MAX_OUTLIVED;
@@ -70,10 +82,11 @@ pub(crate) fn config(control: &Control) -> Result<Config, ShmError> {
 pub(crate) fn node(config: &Config, dir: &Path, name: &str) -> Result<IpcNode, ShmError> {
     // iceoryx2 writes to the terminal otherwise; what matters comes back as an error.
     set_log_level(LogLevel::Fatal);
+
     let mut builder =
         NodeBuilder::new().config(config).signal_handling_mode(SignalHandlingMode::Disabled);
     if !name.is_empty()
-        && let Ok(name) = NodeName::new(&to_ascii(name, 120))
+        && let Ok(name) = NodeName::new(&to_ascii(name, MAX_NODE_NAME_BYTES))
     {
         builder = builder.name(&name);
     }
@@ -90,24 +103,26 @@ pub(crate) fn topic_hash(spec: &EndpointSpec) -> u128 {
     fnv128(&[spec.topic.as_bytes(), spec.type_name.as_bytes(), &[u8::from(spec.keyed)]])
 }
 
+/// Opens the service of a topic's channel, and creates it if it is missing.
 pub(crate) fn open(
     node: &IpcNode,
     spec: &EndpointSpec,
     channel: Channel,
-) -> Result<Factory, ShmError> {
+) -> Result<ServiceFactory, ShmError> {
     check_space(&spec.topic, 0)?;
-    let (name, attributes) = identity(spec, channel)?;
+    let (name, attributes) = name_and_attributes(spec, channel)?;
+
     let deadline = Instant::now() + OPEN_TIMEOUT;
     loop {
-        let tried = builder(node, &name, channel).open_or_create_with_attributes(&attributes);
-        let error = match tried {
+        let opened = builder(node, &name, channel).open_or_create_with_attributes(&attributes);
+        let error = match opened {
             Ok(factory) => return Ok(factory),
             Err(error) => error,
         };
         if !is_transient(&error) || Instant::now() > deadline {
-            return Err(explain(spec, error));
+            return Err(open_error(spec, error));
         }
-        std::thread::sleep(Duration::from_millis(2));
+        std::thread::sleep(OPEN_RETRY_DELAY);
     }
 }
 
@@ -116,46 +131,44 @@ pub(crate) fn open_existing(
     node: &IpcNode,
     spec: &EndpointSpec,
     channel: Channel,
-) -> Result<Option<Factory>, ShmError> {
-    let (name, attributes) = identity(spec, channel)?;
+) -> Result<Option<ServiceFactory>, ShmError> {
+    let (name, attributes) = name_and_attributes(spec, channel)?;
     match builder(node, &name, channel).open_with_attributes(&attributes) {
         Ok(factory) => Ok(Some(factory)),
         Err(error) => match OpenOrCreateError::from(error) {
             error if is_transient(&error) => Ok(None),
-            error => Err(explain(spec, error)),
+            error => Err(open_error(spec, error)),
         },
     }
 }
 
 /// A channel's service name, and the attributes that describe its topic.
-fn identity(
+fn name_and_attributes(
     spec: &EndpointSpec,
     channel: Channel,
 ) -> Result<(ServiceName, AttributeVerifier), ShmError> {
     let name = format!("{:032x}/{}", topic_hash(spec), channel.index());
-    let backend = |detail: String| ShmError::Backend {
-        action: format!("opening topic `{}`", spec.topic),
-        detail,
-    };
-    let name = ServiceName::new(&name).map_err(|e| backend(format!("{e:?}")))?;
+    let name = ServiceName::new(&name).map_err(|error| backend_error(spec, error))?;
+
     let mut attributes = AttributeVerifier::new();
     for (key, value) in [("topic", &spec.topic), ("type", &spec.type_name)] {
-        let key = AttributeKey::try_from(key).map_err(|e| backend(format!("{e:?}")))?;
-        let value = AttributeValue::try_from(to_ascii(value, 240).as_str())
-            .map_err(|e| backend(format!("{e:?}")))?;
-        attributes = attributes.require(&key, &value).map_err(|e| backend(format!("{e:?}")))?;
+        let key = AttributeKey::try_from(key).map_err(|error| backend_error(spec, error))?;
+        let value = AttributeValue::try_from(to_ascii(value, MAX_ATTRIBUTE_BYTES).as_str())
+            .map_err(|error| backend_error(spec, error))?;
+        attributes =
+            attributes.require(&key, &value).map_err(|error| backend_error(spec, error))?;
     }
     Ok((name, attributes))
 }
 
-/// The one set of limits of all services.
+/// Describes a service. Every process must ask for the same types and limits to open it.
 fn builder(node: &IpcNode, name: &ServiceName, channel: Channel) -> Builder<[Cell], WireMeta, Ipc> {
     node.service_builder(name)
         .publish_subscribe::<[Cell]>()
         .user_header::<WireMeta>()
         .enable_safe_overflow(!channel.is_reliable())
         .history_size(0)
-        .subscriber_max_buffer_size(MAX_BUFFER)
+        .subscriber_max_buffer_size(MAX_QUEUE_LEN)
         .subscriber_max_borrowed_samples(MAX_BORROWED)
         .max_publishers(MAX_PUBLISHERS)
         .max_subscribers(channel.width())
@@ -165,17 +178,14 @@ fn builder(node: &IpcNode, name: &ServiceName, channel: Channel) -> Builder<[Cel
 /// Processes that can hold a service: each writer and each reader may be in one of its own.
 fn max_nodes() -> usize {
     // Readers open the narrow channels before they try the wide ones.
-    MAX_PUBLISHERS + Channel::all_widths()
+    MAX_PUBLISHERS + Channel::max_readers()
 }
 
 /// Whether trying again soon may help: another process is just making or removing the service.
 fn is_transient(error: &OpenOrCreateError) -> bool {
-    use OpenOrCreateError::{
-        PublishSubscribeCreateError as Create, PublishSubscribeOpenError as Open,
-    };
     match error {
-        Open(e) => matches!(
-            e,
+        Open(error) => matches!(
+            error,
             OpenError::Interrupt
                 | OpenError::DoesNotExist
                 | OpenError::InternalFailure
@@ -184,8 +194,8 @@ fn is_transient(error: &OpenOrCreateError) -> bool {
                 | OpenError::IsMarkedForDestruction
                 | OpenError::UnableToCreateServiceTag
         ),
-        Create(e) => matches!(
-            e,
+        Create(error) => matches!(
+            error,
             CreateError::Interrupt
                 | CreateError::AlreadyExists
                 | CreateError::InternalFailure
@@ -197,25 +207,43 @@ fn is_transient(error: &OpenOrCreateError) -> bool {
     }
 }
 
-fn explain(spec: &EndpointSpec, error: OpenOrCreateError) -> ShmError {
+/// Turns iceoryx2's failure to open a service into an error that the user can act on.
+fn open_error(spec: &EndpointSpec, error: OpenOrCreateError) -> ShmError {
     let detail = format!("{error:?}");
-    let incompatible = ["Incompatible", "DoesNotSupport", "VersionMismatch"];
-    if detail.contains("ExceedsMaxNumberOfNodes") {
-        ShmError::Limit {
+    match error {
+        Open(OpenError::ExceedsMaxNumberOfNodes) => ShmError::Limit {
             what: "the participants",
             of: spec.topic.clone(),
             limit: max_nodes(),
             instead: "topics",
-        }
-    } else if incompatible.iter().any(|word| detail.contains(word)) {
-        ShmError::Incompatible {
+        },
+        Open(
+            OpenError::IncompatibleTypes
+            | OpenError::IncompatibleMessagingPattern
+            | OpenError::IncompatibleAttributes
+            | OpenError::IncompatibleOverflowBehavior
+            | OpenError::DoesNotSupportRequestedMinBufferSize
+            | OpenError::DoesNotSupportRequestedMinHistorySize
+            | OpenError::DoesNotSupportRequestedMinSubscriberBorrowedSamples
+            | OpenError::DoesNotSupportRequestedAmountOfPublishers
+            | OpenError::DoesNotSupportRequestedAmountOfSubscribers
+            | OpenError::DoesNotSupportRequestedAmountOfNodes
+            | OpenError::VersionMismatch,
+        ) => ShmError::Incompatible {
             topic: spec.topic.clone(),
             type_name: spec.type_name.clone(),
             detail,
+        },
+        Open(OpenError::InsufficientPermissions) | Create(CreateError::InsufficientPermissions) => {
+            ShmError::Permission { path: DEV_SHM.into(), detail }
         }
-    } else if detail.contains("InsufficientPermissions") {
-        ShmError::Permission { path: "/dev/shm".into(), detail }
-    } else {
-        ShmError::Backend { action: format!("opening topic `{}`", spec.topic), detail }
+        _ => backend_error(spec, error),
+    }
+}
+
+fn backend_error(spec: &EndpointSpec, error: impl std::fmt::Debug) -> ShmError {
+    ShmError::Backend {
+        action: format!("opening topic `{}`", spec.topic),
+        detail: format!("{error:?}"),
     }
 }

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-/// Less than a futex call.
+/// Even a wait that skips spinning spins this long, which costs less than a futex call.
 const MIN_SPIN_US: u32 = 1;
 
 /// About the cost of a sleep and wake-up, so that a failed spin at most doubles the cost of a wait
@@ -16,6 +16,12 @@ const MAX_SPIN_US: u32 = 16;
 /// Waits that skip spinning after the first failure. The number doubles with each further failure.
 const MIN_BACKOFF_WAITS: u32 = 16;
 const MAX_BACKOFF_WAITS: u32 = 4096;
+
+// A budget is packed into one word: 3 bits of `spin_log2`, 13 of `skips_left` and 16 of `backoff`.
+const SPIN_MASK: u32 = 0x7;
+const SKIPS_SHIFT: u32 = 3;
+const SKIPS_MASK: u32 = 0x1fff;
+const BACKOFF_SHIFT: u32 = 16;
 
 /// The spin state that one participant's waiters share.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -29,11 +35,13 @@ pub(crate) struct SpinBudget {
 }
 
 impl SpinBudget {
+    /// How long the next wait spins.
     pub(crate) fn spin_time(self) -> Duration {
         let micros = if self.skips_left > 0 { MIN_SPIN_US } else { 1 << self.spin_log2 };
         Duration::from_micros(micros.into())
     }
 
+    /// The state after a wait that ended while it was spinning.
     pub(crate) fn after_spin(self) -> Self {
         if self.skips_left > 0 { self } else { Self { backoff: 0, ..self } }
     }
@@ -41,26 +49,30 @@ impl SpinBudget {
     /// The state after a wait that slept, and took `waited` in all.
     pub(crate) fn after_sleep(self, waited: Duration) -> Self {
         // The time of a sleep includes the wake-up.
-        let quick = waited < Duration::from_micros((2 * MAX_SPIN_US).into());
+        let longer_spin_may_help = waited < Duration::from_micros((2 * MAX_SPIN_US).into());
         if self.skips_left > 0 {
             Self { skips_left: self.skips_left - 1, ..self }
         } else if 1 << self.spin_log2 >= MAX_SPIN_US {
+            // Even the longest spin has failed.
             let backoff = (2 * self.backoff).clamp(MIN_BACKOFF_WAITS, MAX_BACKOFF_WAITS);
             Self { spin_log2: 0, skips_left: backoff, backoff }
-        } else if quick {
+        } else if longer_spin_may_help {
             Self { spin_log2: self.spin_log2 + 1, ..self }
         } else {
             Self { spin_log2: 0, ..self }
         }
     }
 
+    /// The state as one word, which waiters share through an atomic.
     pub(crate) fn pack(self) -> u32 {
-        self.spin_log2 | self.skips_left << 3 | self.backoff << 16
+        self.spin_log2 | self.skips_left << SKIPS_SHIFT | self.backoff << BACKOFF_SHIFT
     }
 
     /// Every word decodes to a valid state.
     pub(crate) fn unpack(word: u32) -> Self {
-        let (spin_log2, skips_left, backoff) = (word & 7, (word >> 3) & 0x1fff, word >> 16);
+        let spin_log2 = word & SPIN_MASK;
+        let skips_left = (word >> SKIPS_SHIFT) & SKIPS_MASK;
+        let backoff = word >> BACKOFF_SHIFT;
         Self {
             spin_log2: spin_log2.min(MAX_SPIN_US.ilog2()),
             skips_left: skips_left.min(MAX_BACKOFF_WAITS),

@@ -1,4 +1,12 @@
 //! The variable-length part of an endpoint: names, partition, and user, topic and group data.
+//!
+//! A participant's presence file describes each endpoint in a small slot of fixed size, which peers
+//! scan. What does not fit there is in the slot's *annex*, as a series of parts. Each part follows
+//! its length, a little-endian `u16`:
+//!
+//! ```text
+//! topic | type name | user data | topic data | group data | any number of partition names
+//! ```
 
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
@@ -13,14 +21,17 @@ const NAME_MAX: usize = 255;
 /// bytes for each.
 pub const ANNOUNCED_MAX: usize = 4096;
 
-/// Words of an [`Annex`]: names and policies, each with its length.
-const WORDS: usize = (ANNOUNCED_MAX + 2 * (NAME_MAX + 2)).div_ceil(8);
+/// The size of the length before each part.
+const LENGTH_BYTES: usize = size_of::<u16>();
+const WORD_BYTES: usize = size_of::<u64>();
+/// An [`Annex`] has room for the policies and the two names.
+const WORDS: usize = (ANNOUNCED_MAX + 2 * (NAME_MAX + LENGTH_BYTES)).div_ceil(WORD_BYTES);
 
 /// How many bytes of [`ANNOUNCED_MAX`] these policies use.
 pub fn announced_len(qos: &Qos) -> usize {
     let names = qos.partition.iter().map(String::len);
     let octets = [&qos.user_data, &qos.topic_data, &qos.group_data].map(Vec::len);
-    names.chain(octets).map(|len| len + 2).sum()
+    names.chain(octets).map(|len| len + LENGTH_BYTES).sum()
 }
 
 /// Whether the policies have parts that do not fit into a slot.
@@ -34,58 +45,50 @@ pub(super) fn is_needed(qos: &Qos) -> bool {
 /// The storage for the slot of the same index. It uses no memory until it is touched.
 #[repr(C)]
 pub(crate) struct Annex {
+    /// How many bytes of `words` are used.
     len: AtomicU32,
+    /// The bytes are kept in atomics, because a peer may still read them while the slot is reused.
     words: [AtomicU64; WORDS],
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Names {
+pub(crate) struct TopicNames {
     pub(crate) topic: String,
     pub(crate) type_name: String,
 }
 
 impl Annex {
-    /// Written before the slot is claimed, while no peer reads it.
-    pub(super) fn store(&self, text: &Text) {
-        for (word, bytes) in self.words.iter().zip(text.0.chunks(8)) {
-            let mut value = [0; 8];
+    /// Fills the annex. The owner does so before it claims the slot, while no peer reads it.
+    pub(super) fn store(&self, encoded: &EncodedAnnex) {
+        for (word, bytes) in self.words.iter().zip(encoded.0.chunks(WORD_BYTES)) {
+            let mut value = [0; WORD_BYTES];
             value[..bytes.len()].copy_from_slice(bytes);
             word.store(u64::from_le_bytes(value), Ordering::Relaxed);
         }
-        self.len.store(text.0.len() as u32, Ordering::Relaxed);
+        self.len.store(encoded.0.len() as u32, Ordering::Relaxed);
     }
 
-    /// The caller must check that the slot was not reused during the read.
-    pub(super) fn load(&self) -> Text {
-        let len = (self.len.load(Ordering::Relaxed) as usize).min(WORDS * 8);
-        let words = self.words[..len.div_ceil(8)].iter();
+    /// Copies the contents. The caller must check that the slot was not reused meanwhile.
+    pub(super) fn load(&self) -> EncodedAnnex {
+        let len = (self.len.load(Ordering::Relaxed) as usize).min(WORDS * WORD_BYTES);
+        let words = self.words[..len.div_ceil(WORD_BYTES)].iter();
         let mut bytes: Vec<u8> =
             words.flat_map(|word| word.load(Ordering::Relaxed).to_le_bytes()).collect();
         bytes.truncate(len);
-        Text(bytes)
+        EncodedAnnex(bytes)
     }
 }
 
-/// Names and policies one after the other, each after its length in two bytes; the partition is last.
-pub(super) struct Text(Vec<u8>);
+/// The contents of an annex, in process memory.
+pub(super) struct EncodedAnnex(Vec<u8>);
 
-impl Text {
-    pub(super) fn new(names: &Names, qos: &Qos) -> Result<Self, ShmError> {
-        let announced = announced_len(qos);
-        for (what, name, len, max) in [
-            ("topic name", &*names.topic, names.topic.len(), NAME_MAX),
-            ("type name", &*names.type_name, names.type_name.len(), NAME_MAX),
-            (
-                "partition and user, topic and group data of",
-                &*names.topic,
-                announced,
-                ANNOUNCED_MAX,
-            ),
-        ] {
-            if len > max {
-                return Err(ShmError::TooLong { what, name: name.to_owned(), len, max });
-            }
-        }
+impl EncodedAnnex {
+    pub(super) fn new(names: &TopicNames, qos: &Qos) -> Result<Self, ShmError> {
+        check_length("topic name", &names.topic, names.topic.len(), NAME_MAX)?;
+        check_length("type name", &names.type_name, names.type_name.len(), NAME_MAX)?;
+        let policies = "partition and user, topic and group data of";
+        check_length(policies, &names.topic, announced_len(qos), ANNOUNCED_MAX)?;
+
         let mut bytes = Vec::new();
         let fixed = [
             names.topic.as_bytes(),
@@ -101,28 +104,39 @@ impl Text {
         Ok(Self(bytes))
     }
 
-    /// Returns the names and stores the policies in `qos`. Truncated parts, which Tidewire never writes, are skipped.
-    pub(super) fn read(&self, qos: &mut Qos) -> Names {
-        let mut parts = Parts(&self.0);
-        let mut next = || parts.next().unwrap_or_default().to_vec();
-        let names = Names { topic: text(&next()), type_name: text(&next()) };
-        (qos.user_data, qos.topic_data, qos.group_data) = (next(), next(), next());
-        qos.partition = parts.map(text).collect();
-        names
+    /// Returns the names and stores the policies in `qos`. Truncated parts, which Tidewire never
+    /// writes, are skipped.
+    pub(super) fn decode_into(&self, qos: &mut Qos) -> TopicNames {
+        let mut parts = AnnexParts(&self.0);
+        let topic = lossy_string(parts.next().unwrap_or_default());
+        let type_name = lossy_string(parts.next().unwrap_or_default());
+        qos.user_data = parts.next().unwrap_or_default().to_vec();
+        qos.topic_data = parts.next().unwrap_or_default().to_vec();
+        qos.group_data = parts.next().unwrap_or_default().to_vec();
+        qos.partition = parts.map(lossy_string).collect();
+        TopicNames { topic, type_name }
     }
 }
 
-fn text(bytes: &(impl AsRef<[u8]> + ?Sized)) -> String {
-    String::from_utf8_lossy(bytes.as_ref()).into_owned()
+fn check_length(what: &'static str, name: &str, len: usize, max: usize) -> Result<(), ShmError> {
+    if len > max {
+        return Err(ShmError::TooLong { what, name: name.to_owned(), len, max });
+    }
+    Ok(())
 }
 
-struct Parts<'text>(&'text [u8]);
+fn lossy_string(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).into_owned()
+}
 
-impl<'text> Iterator for Parts<'text> {
-    type Item = &'text [u8];
+/// Iterates over the parts in the bytes that are not read yet.
+struct AnnexParts<'encoded>(&'encoded [u8]);
 
-    fn next(&mut self) -> Option<&'text [u8]> {
-        let (len, rest) = self.0.split_first_chunk::<2>()?;
+impl<'encoded> Iterator for AnnexParts<'encoded> {
+    type Item = &'encoded [u8];
+
+    fn next(&mut self) -> Option<&'encoded [u8]> {
+        let (len, rest) = self.0.split_first_chunk::<LENGTH_BYTES>()?;
         let (part, rest) = rest.split_at_checked(u16::from_le_bytes(*len).into())?;
         self.0 = rest;
         Some(part)
@@ -133,8 +147,8 @@ impl<'text> Iterator for Parts<'text> {
 mod tests {
     use super::*;
 
-    fn names() -> Names {
-        Names { topic: "plant/pump".into(), type_name: "T".into() }
+    fn names() -> TopicNames {
+        TopicNames { topic: "plant/pump".into(), type_name: "T".into() }
     }
 
     #[test]
@@ -146,27 +160,27 @@ mod tests {
             ..Qos::default()
         };
         let annex = Annex { len: 0.into(), words: [const { AtomicU64::new(u64::MAX) }; WORDS] };
-        annex.store(&Text::new(&names(), &qos).unwrap());
+        annex.store(&EncodedAnnex::new(&names(), &qos).unwrap());
         let mut found = Qos::default();
-        assert_eq!(annex.load().read(&mut found), names());
+        assert_eq!(annex.load().decode_into(&mut found), names());
         assert_eq!(found, qos);
         // Whatever another process may have left there.
         annex.len.store(u32::MAX, Ordering::Relaxed);
         annex.words.iter().for_each(|word| word.store(0xffff_ffff_ffff_ff00, Ordering::Relaxed));
-        annex.load().read(&mut found);
+        annex.load().decode_into(&mut found);
     }
 
     #[test]
     fn the_longest_fits_and_one_byte_more_is_refused_with_its_name() {
-        let longest = Names { topic: "t".repeat(NAME_MAX), type_name: "T".repeat(NAME_MAX) };
+        let longest = TopicNames { topic: "t".repeat(NAME_MAX), type_name: "T".repeat(NAME_MAX) };
         let mut qos = Qos { user_data: vec![9; ANNOUNCED_MAX - 6], ..Qos::default() };
         assert_eq!(announced_len(&qos), ANNOUNCED_MAX);
         let annex = Annex { len: 0.into(), words: [const { AtomicU64::new(0) }; WORDS] };
-        annex.store(&Text::new(&longest, &qos).unwrap());
+        annex.store(&EncodedAnnex::new(&longest, &qos).unwrap());
         let mut found = Qos::default();
-        assert_eq!((annex.load().read(&mut found), &found), (longest, &qos));
+        assert_eq!((annex.load().decode_into(&mut found), &found), (longest, &qos));
         qos.group_data.push(1);
-        let error = Text::new(&names(), &qos).err().unwrap().to_string();
+        let error = EncodedAnnex::new(&names(), &qos).err().unwrap().to_string();
         assert!(error.contains("plant/pump") && error.contains("4097"), "{error}");
     }
 }

@@ -1,4 +1,7 @@
-//! Channels and endpoint kinds. A slot holds a writer, or a reader on one channel.
+//! Channels, which group the readers of a topic, and the kinds of endpoint.
+//!
+//! A participant's presence file has a slot for each endpoint. The slot's [`EndpointKind`] tells
+//! writers on which [`Channel`] they reach a reader.
 
 /// One of the iceoryx2 services of a topic.
 ///
@@ -6,15 +9,20 @@
 /// one loses its oldest sample. They also differ in width, because iceoryx2 visits every subscriber
 /// slot on each send. The first readers share a narrow service, and later ones get wider ones at
 /// the price of a copy.
+///
+/// The number is part of the service's name. Even numbers are RELIABLE and odd ones BEST_EFFORT,
+/// and each pair is one step wider than the one before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Channel(u8);
 
 impl Channel {
     /// The reader capacity of each width.
     const WIDTHS: [usize; 3] = [8, 32, 128];
-    pub(crate) const COUNT: usize = 2 * Self::WIDTHS.len();
+    /// Each width has a RELIABLE and a BEST_EFFORT channel.
+    const PER_WIDTH: usize = 2;
+    pub(crate) const COUNT: usize = Self::PER_WIDTH * Self::WIDTHS.len();
 
-    pub(crate) fn of(reliable: bool) -> Self {
+    pub(crate) fn narrowest(reliable: bool) -> Self {
         Self(u8::from(!reliable))
     }
 
@@ -26,16 +34,18 @@ impl Channel {
         (0..Self::COUNT as u8).map(Self)
     }
 
+    /// The next wider channel of the same reliability, if there is one.
     pub(crate) fn wider(self) -> Option<Self> {
-        (self.index() + 2 < Self::COUNT).then_some(Self(self.0 + 2))
+        Self::from_index(self.index() + Self::PER_WIDTH)
     }
 
+    /// How many readers the channel can have.
     pub(crate) fn width(self) -> usize {
-        Self::WIDTHS[self.index() / 2]
+        Self::WIDTHS[self.index() / Self::PER_WIDTH]
     }
 
     /// The maximum readers of a topic on one host, for each reliability.
-    pub(crate) fn all_widths() -> usize {
+    pub(crate) fn max_readers() -> usize {
         Self::WIDTHS.iter().sum()
     }
 
@@ -43,22 +53,26 @@ impl Channel {
         usize::from(self.0)
     }
 
-    fn decode(word: u32) -> Option<Self> {
-        u8::try_from(word).ok().map(Self).filter(|channel| channel.index() < Self::COUNT)
+    fn from_index(index: usize) -> Option<Self> {
+        (index < Self::COUNT).then_some(Self(index as u8))
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum EndpointKind {
     Reader(Channel),
-    /// It sends on every channel that has readers.
+    /// A writer has no channel of its own. It sends on every one that has readers.
     Writer,
 }
 
 impl EndpointKind {
     const WRITER: u32 = 0x100;
     const READER: u32 = 0x200;
+    const TAG_MASK: u32 = 0xff00;
+    const CHANNEL_MASK: u32 = 0xff;
 
+    /// A tag in the second byte, and a reader's channel in the first. The result is never 0, which
+    /// marks a free slot.
     pub(super) fn encode(self) -> u32 {
         match self {
             Self::Reader(channel) => Self::READER | u32::from(channel.0),
@@ -67,8 +81,8 @@ impl EndpointKind {
     }
 
     pub(super) fn decode(word: u32) -> Option<Self> {
-        match (word & 0xff00, word & 0xff) {
-            (Self::READER, channel) => Channel::decode(channel).map(Self::Reader),
+        match (word & Self::TAG_MASK, word & Self::CHANNEL_MASK) {
+            (Self::READER, channel) => Channel::from_index(channel as usize).map(Self::Reader),
             (Self::WRITER, 0) => Some(Self::Writer),
             _ => None,
         }
@@ -83,7 +97,7 @@ mod tests {
     fn every_kind_of_endpoint_is_distinguished() {
         let mut kinds = vec![EndpointKind::Writer];
         for reliable in [true, false] {
-            let mut channel = Some(Channel::of(reliable));
+            let mut channel = Some(Channel::narrowest(reliable));
             while let Some(now) = channel {
                 assert_eq!(now.is_reliable(), reliable);
                 kinds.push(EndpointKind::Reader(now));

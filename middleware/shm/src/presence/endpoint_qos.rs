@@ -1,4 +1,15 @@
 //! The policies that decide matching, and the lifespan, as a presence file stores them.
+//!
+//! Each endpoint has six words in its slot of that file. Other releases read them, so neither their
+//! order nor that of the bit fields may change:
+//!
+//! | word | contents |
+//! |---|---|
+//! | 0 | bit fields, in the order of [`EndpointQos::encode_bit_fields`] |
+//! | 1 to 4 | deadline, latency budget, liveliness lease and `max_blocking_time`, in ns |
+//! | 5 | the identity: entity id in the high half, ownership strength in the low half |
+//!
+//! Policies of variable length are stored apart, in the slot's *annex*.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -14,7 +25,11 @@ use super::annex;
 
 const WORDS: usize = 6;
 
-/// The lifespan is stored in µs, in the bits that release 0.1 leaves 0. That stands for infinite, as does more than a year.
+/// There is room for each data representation: XCDR1, XML and XCDR2.
+const MAX_REPRESENTATIONS: usize = 3;
+
+/// The lifespan is stored in µs, in bits that release 0.1 leaves 0. So 0 stands for infinite. A
+/// lifespan that does not fit, which is more than a year, counts as infinite too.
 const LIFESPAN_BITS: u32 = 45;
 
 /// What an endpoint offers or requests (DDS 1.4, 2.2.3, the policies with RxO = yes), its other
@@ -23,41 +38,35 @@ const LIFESPAN_BITS: u32 = 45;
 pub(crate) struct EndpointQos {
     /// The last four bytes of its GUID.
     pub(crate) entity: [u8; 4],
-    /// With the other policies at their defaults.
+    /// The announced policies. All others have their defaults.
     pub(crate) qos: Qos,
-    /// See [`is_impatient`]. Release 0.1 leaves its bit 0.
+    /// Whether a writer would rather lose samples than wait. Release 0.1 leaves this bit 0.
     pub(crate) is_impatient: bool,
 }
 
 impl EndpointQos {
-    /// For a writer, only the representation that it uses counts.
+    /// Selects the policies of `qos` that are announced.
     pub(crate) fn new(guid: Guid, qos: &Qos) -> Self {
-        let [.., a, b, c, d] = guid.0;
-        let is_impatient = is_impatient(qos);
-        let Qos { reliability, durability, deadline, latency_budget, liveliness, .. } = qos.clone();
-        let Qos { ownership, ownership_strength, destination_order, presentation, .. } =
-            qos.clone();
-        let Qos { partition, user_data, topic_data, group_data, .. } = qos.clone();
-        let data_representation = qos.representations().to_vec();
-        let qos = Qos {
-            partition,
-            user_data,
-            topic_data,
-            group_data,
-            reliability,
-            durability,
-            deadline,
-            latency_budget,
+        let announced = Qos {
+            partition: qos.partition.clone(),
+            user_data: qos.user_data.clone(),
+            topic_data: qos.topic_data.clone(),
+            group_data: qos.group_data.clone(),
+            reliability: qos.reliability,
+            durability: qos.durability,
+            deadline: qos.deadline,
+            latency_budget: qos.latency_budget,
             lifespan: qos.lifespan,
-            liveliness,
-            ownership,
-            ownership_strength,
-            destination_order,
-            presentation,
-            data_representation,
+            liveliness: qos.liveliness,
+            ownership: qos.ownership,
+            ownership_strength: qos.ownership_strength,
+            destination_order: qos.destination_order,
+            presentation: qos.presentation,
+            // For a writer, only the first counts: the one that it uses.
+            data_representation: qos.representations().to_vec(),
             ..Qos::default()
         };
-        Self { entity: [a, b, c, d], qos, is_impatient }
+        Self { entity: entity_id(guid), qos: announced, is_impatient: is_impatient(qos) }
     }
 
     /// The endpoint's GUID, given its participant's `prefix`.
@@ -70,51 +79,52 @@ impl EndpointQos {
 
     fn encode(&self) -> [u64; WORDS] {
         let qos = &self.qos;
-        let mut bits = Bits(0, 0);
-        bits.put(1, u64::from(qos.reliability.is_reliable()));
-        bits.put(2, qos.durability as u64);
-        bits.put(1, u64::from(qos.destination_order == DestinationOrder::BySourceTimestamp));
-        bits.put(2, qos.presentation.access_scope as u64);
-        bits.put(1, u64::from(qos.presentation.coherent_access));
-        bits.put(1, u64::from(qos.presentation.ordered_access));
-        bits.put(1, u64::from(qos.ownership == Ownership::Exclusive));
-        bits.put(2, qos.liveliness.kind as u64);
-        // In order of preference, each stored as its id plus one.
-        for at in 0..3 {
-            let representation = qos.data_representation.get(at);
-            bits.put(2, representation.map_or(0, |representation| *representation as u64 + 1));
-        }
-        bits.put(1, u64::from(annex::is_needed(qos)));
-        let lifespan_us = qos.lifespan.nanos().map(|nanos| nanos.div_ceil(1000).max(1));
-        bits.put(LIFESPAN_BITS, lifespan_us.filter(|us| *us < 1 << LIFESPAN_BITS).unwrap_or(0));
-        bits.put(1, u64::from(self.is_impatient));
-        let nanos = |duration: Duration| duration.nanos().unwrap_or(u64::MAX);
-        let identity = u64::from(u32::from_le_bytes(self.entity)) << 32;
         let blocking = match qos.reliability {
             Reliability::Reliable { max_blocking_time } => max_blocking_time,
             Reliability::BestEffort => Duration::ZERO,
         };
         [
-            bits.0,
-            nanos(qos.deadline),
-            nanos(qos.latency_budget),
-            nanos(qos.liveliness.lease),
-            nanos(blocking),
-            identity | u64::from(qos.ownership_strength as u32),
+            self.encode_bit_fields(),
+            encode_duration(qos.deadline),
+            encode_duration(qos.latency_budget),
+            encode_duration(qos.liveliness.lease),
+            encode_duration(blocking),
+            encode_identity(self.entity, qos.ownership_strength),
         ]
     }
 
-    /// Also returns whether the annex holds further policies.
+    /// Packs the first word. [`decode`](Self::decode) takes the fields in the same order.
+    fn encode_bit_fields(&self) -> u64 {
+        let qos = &self.qos;
+        let mut bits = BitCursor::new(0);
+        bits.put_flag(qos.reliability.is_reliable());
+        bits.put(2, qos.durability as u64);
+        bits.put_flag(qos.destination_order == DestinationOrder::BySourceTimestamp);
+        bits.put(2, qos.presentation.access_scope as u64);
+        bits.put_flag(qos.presentation.coherent_access);
+        bits.put_flag(qos.presentation.ordered_access);
+        bits.put_flag(qos.ownership == Ownership::Exclusive);
+        bits.put(2, qos.liveliness.kind as u64);
+        // Representations come in order of preference. Each is its id plus one, and 0 is none.
+        for index in 0..MAX_REPRESENTATIONS {
+            let representation = qos.data_representation.get(index);
+            bits.put(2, representation.map_or(0, |representation| *representation as u64 + 1));
+        }
+        bits.put_flag(annex::is_needed(qos));
+        bits.put(LIFESPAN_BITS, encode_lifespan(qos.lifespan));
+        bits.put_flag(self.is_impatient);
+        bits.word
+    }
+
+    /// Returns the policies, and whether the annex holds further policies.
     fn decode(words: [u64; WORDS]) -> (Self, bool) {
         let [bits, deadline, latency_budget, lease, blocking, identity] = words;
-        let mut bits = Bits(bits, 0);
-        let span = |nanos| match nanos {
-            u64::MAX => Duration::INFINITE,
-            nanos => Duration::from_nanos(nanos),
-        };
+        let mut bits = BitCursor::new(bits);
         let mut qos = Qos::default();
-        if bits.take(1) == 1 {
-            qos.reliability = Reliability::Reliable { max_blocking_time: span(blocking) };
+
+        if bits.take_flag() {
+            qos.reliability =
+                Reliability::Reliable { max_blocking_time: decode_duration(blocking) };
         }
         qos.durability = match bits.take(2) {
             0 => Durability::Volatile,
@@ -122,7 +132,7 @@ impl EndpointQos {
             2 => Durability::Transient,
             _ => Durability::Persistent,
         };
-        if bits.take(1) == 1 {
+        if bits.take_flag() {
             qos.destination_order = DestinationOrder::BySourceTimestamp;
         }
         qos.presentation.access_scope = match bits.take(2) {
@@ -130,9 +140,9 @@ impl EndpointQos {
             1 => AccessScope::Topic,
             _ => AccessScope::Group,
         };
-        qos.presentation.coherent_access = bits.take(1) == 1;
-        qos.presentation.ordered_access = bits.take(1) == 1;
-        if bits.take(1) == 1 {
+        qos.presentation.coherent_access = bits.take_flag();
+        qos.presentation.ordered_access = bits.take_flag();
+        if bits.take_flag() {
             qos.ownership = Ownership::Exclusive;
         }
         qos.liveliness.kind = match bits.take(2) {
@@ -140,44 +150,104 @@ impl EndpointQos {
             1 => LivelinessKind::ManualByParticipant,
             _ => LivelinessKind::ManualByTopic,
         };
-        qos.data_representation = (0..3)
-            .filter_map(|_| match bits.take(2) {
-                1 => Some(DataRepresentation::Xcdr1),
-                2 => Some(DataRepresentation::Xml),
-                3 => Some(DataRepresentation::Xcdr2),
-                _ => None,
-            })
-            .collect();
-        let annexed = bits.take(1) == 1;
+        qos.data_representation = take_representations(&mut bits);
+        let needs_annex = bits.take_flag();
         qos.lifespan = match bits.take(LIFESPAN_BITS) {
             0 => Duration::INFINITE,
             micros => Duration::from_micros(micros),
         };
-        let is_impatient = bits.take(1) == 1;
-        qos.deadline = span(deadline);
-        qos.latency_budget = span(latency_budget);
-        qos.liveliness.lease = span(lease);
-        qos.ownership_strength = identity as u32 as i32;
-        (Self { entity: ((identity >> 32) as u32).to_le_bytes(), qos, is_impatient }, annexed)
+        let is_impatient = bits.take_flag();
+
+        qos.deadline = decode_duration(deadline);
+        qos.latency_budget = decode_duration(latency_budget);
+        qos.liveliness.lease = decode_duration(lease);
+        let (entity, ownership_strength) = decode_identity(identity);
+        qos.ownership_strength = ownership_strength;
+        (Self { entity, qos, is_impatient }, needs_annex)
     }
 }
 
-/// Bit fields packed into a word, and the number of bits used.
-struct Bits(u64, u32);
+/// The last four bytes of a GUID, which tell the endpoints of a participant apart.
+fn entity_id(guid: Guid) -> [u8; 4] {
+    let [.., a, b, c, d] = guid.0;
+    [a, b, c, d]
+}
 
-impl Bits {
+fn encode_identity(entity: [u8; 4], ownership_strength: i32) -> u64 {
+    (u64::from(u32::from_le_bytes(entity)) << 32) | u64::from(ownership_strength as u32)
+}
+
+fn decode_identity(word: u64) -> ([u8; 4], i32) {
+    let entity = ((word >> 32) as u32).to_le_bytes();
+    let ownership_strength = word as u32 as i32;
+    (entity, ownership_strength)
+}
+
+fn encode_duration(duration: Duration) -> u64 {
+    duration.nanos().unwrap_or(u64::MAX)
+}
+
+fn decode_duration(word: u64) -> Duration {
+    match word {
+        u64::MAX => Duration::INFINITE,
+        nanos => Duration::from_nanos(nanos),
+    }
+}
+
+fn encode_lifespan(lifespan: Duration) -> u64 {
+    let Some(nanos) = lifespan.nanos() else { return 0 };
+    // A short lifespan must not become 0, which means infinite.
+    let micros = nanos.div_ceil(1000).max(1);
+    if micros < 1 << LIFESPAN_BITS { micros } else { 0 }
+}
+
+fn take_representations(bits: &mut BitCursor) -> Vec<DataRepresentation> {
+    let mut representations = Vec::new();
+    for _ in 0..MAX_REPRESENTATIONS {
+        match bits.take(2) {
+            1 => representations.push(DataRepresentation::Xcdr1),
+            2 => representations.push(DataRepresentation::Xml),
+            3 => representations.push(DataRepresentation::Xcdr2),
+            _ => {}
+        }
+    }
+    representations
+}
+
+/// Writes or reads the bit fields of a word, from the lowest bit on.
+struct BitCursor {
+    word: u64,
+    position: u32,
+}
+
+impl BitCursor {
+    fn new(word: u64) -> Self {
+        Self { word, position: 0 }
+    }
+
     fn put(&mut self, width: u32, value: u64) {
-        self.0 |= (value & ((1 << width) - 1)) << self.1;
-        self.1 += width;
+        let mask = (1 << width) - 1;
+        self.word |= (value & mask) << self.position;
+        self.position += width;
+    }
+
+    fn put_flag(&mut self, flag: bool) {
+        self.put(1, flag.into());
     }
 
     fn take(&mut self, width: u32) -> u64 {
-        let value = (self.0 >> self.1) & ((1 << width) - 1);
-        self.1 += width;
+        let mask = (1 << width) - 1;
+        let value = (self.word >> self.position) & mask;
+        self.position += width;
         value
+    }
+
+    fn take_flag(&mut self) -> bool {
+        self.take(1) == 1
     }
 }
 
+/// An encoded [`EndpointQos`] in shared memory.
 #[repr(C)]
 #[derive(Default)]
 pub(super) struct EndpointQosWords([AtomicU64; WORDS]);
@@ -191,11 +261,9 @@ impl EndpointQosWords {
 
     /// Sets the GUID of an endpoint that was created without one.
     pub(super) fn identify(&self, guid: Guid) {
-        let [.., a, b, c, d] = guid.0;
         let [.., identity] = &self.0;
-        let strength = identity.load(Ordering::Relaxed) & u64::from(u32::MAX);
-        let entity = u64::from(u32::from_le_bytes([a, b, c, d])) << 32;
-        identity.store(entity | strength, Ordering::Relaxed);
+        let (_, ownership_strength) = decode_identity(identity.load(Ordering::Relaxed));
+        identity.store(encode_identity(entity_id(guid), ownership_strength), Ordering::Relaxed);
     }
 
     /// Everything but the annex, and whether the annex is needed.
@@ -228,8 +296,8 @@ mod tests {
                 EndpointQos::new(Guid([7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 1, 2, 3, 4]), &qos);
             let words = EndpointQosWords::default();
             words.store(&endpoint_qos);
-            let (found, annexed) = words.load();
-            assert!(!annexed);
+            let (found, needs_annex) = words.load();
+            assert!(!needs_annex);
             assert_eq!((found.entity, found.encode()), ([1, 2, 3, 4], endpoint_qos.encode()));
             assert!(tidewire_qos::check(&found.qos, &endpoint_qos.qos).is_empty());
             assert!(tidewire_qos::check(&endpoint_qos.qos, &found.qos).is_empty());

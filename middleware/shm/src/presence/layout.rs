@@ -1,18 +1,28 @@
-//! The layout of a presence file.
+//! The layout of a presence file, in which a participant describes itself to the others on its
+//! host.
+//!
+//! After a header, the file has a [`Slot`] for each reader or writer, and an [`Annex`] with the
+//! variable-length data of each slot. Only the owner writes them. Peers read them without a lock,
+//! and check afterwards that the slot was not reused meanwhile.
+//!
+//! Readers also report their progress in their slots, by two counters. The participant's *epoch*
+//! rises whenever it is woken for a sample. The domain's *generation* rises with each new
+//! publisher, among other changes.
 
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering, fence};
 
 use tidewire_idl::Guid;
 
-use super::annex::{Annex, Names};
+use super::annex::{Annex, TopicNames};
 use super::channel::EndpointKind;
 use super::endpoint_qos::{EndpointQos, EndpointQosWords};
 use crate::liveliness;
-use crate::map::Shared;
+use crate::map::SharedLayout;
 use crate::wake::WakeWords;
 
 pub(crate) const MAGIC: u64 = u64::from_le_bytes(*b"tidewire");
-/// Raised with every change of the structures below or of what is sent.
+/// Participants of different versions ignore each other. Raise it with every incompatible change of
+/// the structures below or of what is sent.
 pub(crate) const VERSION: u32 = 5;
 /// Longest participant name in bytes.
 pub(crate) const NAME_MAX: usize = 256;
@@ -25,7 +35,7 @@ pub(crate) struct PresenceFile {
     pub(crate) magic: u64,
     pub(crate) version: u32,
     pub(crate) pid: u32,
-    /// ns since the Unix epoch.
+    /// When the participant joined, in ns since the Unix epoch.
     pub(crate) started: i64,
     pub(crate) prefix: [u8; 12],
     pub(crate) name_len: u32,
@@ -33,7 +43,7 @@ pub(crate) struct PresenceFile {
     pub(crate) wake: WakeWords,
     /// All used slots are below this index.
     pub(crate) slots_used: AtomicU32,
-    pub(crate) assertions: Assertions,
+    pub(crate) assertions: LivelinessAssertions,
     pub(crate) slots: [Slot; SLOTS],
     /// The annex of each slot, by index.
     pub(crate) annexes: [Annex; SLOTS],
@@ -43,115 +53,144 @@ pub(crate) struct PresenceFile {
 /// the clock of [`monotonic_ns`](crate::monotonic_ns).
 #[repr(C)]
 #[derive(Debug, Default)]
-pub(crate) struct Assertions {
-    /// The participant's threads run: AUTOMATIC.
+pub(crate) struct LivelinessAssertions {
+    /// When the participant last showed that its threads run, for AUTOMATIC writers.
     pub(crate) automatic: AtomicU64,
-    /// The application has asserted some endpoint: MANUAL_BY_PARTICIPANT.
+    /// When the application last asserted any endpoint, for MANUAL_BY_PARTICIPANT writers.
     pub(crate) manual: AtomicU64,
 }
 
 // SAFETY: repr(C), integers and atomics only, so any bits are valid; after publication only the
 // atomics change.
-unsafe impl Shared for PresenceFile {}
+unsafe impl SharedLayout for PresenceFile {}
 
-/// The half of `Slot::kind` that holds the endpoint kind.
-const KIND_MASK: u32 = 0xffff;
+/// The lower half of `Slot::state` holds the endpoint kind.
+const KIND_BITS: u32 = 16;
+const KIND_MASK: u32 = (1 << KIND_BITS) - 1;
+/// Adding this to `Slot::state` counts one claim.
+const ONE_CLAIM: u32 = 1 << KIND_BITS;
 
-/// One endpoint of the participant; a cache line each, since a reader writes `drained` often.
+/// One endpoint of the participant. Slots share no cache line, since a reader writes
+/// `drained_epoch` often.
 #[repr(C, align(64))]
 pub(crate) struct Slot {
     /// Lower half: the endpoint kind, or 0 if free. Upper half: how often the slot was claimed.
     /// Written last on claiming, and first on freeing.
-    kind: AtomicU32,
+    state: AtomicU32,
     /// The participant's epoch up to which this reader has taken everything.
-    drained: AtomicU32,
-    topic: [AtomicU64; 2],
-    /// Publishers made up to this generation of the domain are mapped by this reader.
-    attached: AtomicU64,
+    drained_epoch: AtomicU32,
+    /// The low and the high half of the hash that identifies the topic.
+    topic_hash: [AtomicU64; 2],
+    /// This reader has mapped the publishers that were created up to this generation.
+    mapped_generation: AtomicU64,
     /// Samples that fit into this reader's queue, per writer.
-    buffer: AtomicU32,
+    queue_len: AtomicU32,
     endpoint_qos: EndpointQosWords,
     /// When this writer was created or last asserted: MANUAL_BY_TOPIC.
-    asserted: AtomicU64,
+    last_asserted: AtomicU64,
 }
 
+/// What a new endpoint writes into its slot and annex.
 #[derive(Clone, Debug)]
-pub(crate) struct Entry {
+pub(crate) struct SlotEntry {
     pub(crate) kind: EndpointKind,
-    pub(crate) topic: u128,
-    pub(crate) attached: u64,
-    pub(crate) buffer: u32,
-    pub(crate) names: Names,
+    pub(crate) topic_hash: u128,
+    /// The generation up to which a reader has mapped the publishers. It is 0 for a writer.
+    pub(crate) mapped_generation: u64,
+    /// The length of a reader's queue. It is 0 for a writer.
+    pub(crate) queue_len: u32,
+    pub(crate) names: TopicNames,
+    pub(crate) endpoint_qos: EndpointQos,
+}
+
+/// What a peer reads from a slot and its annex.
+pub(crate) struct EndpointDescription {
+    pub(crate) kind: EndpointKind,
+    pub(crate) names: TopicNames,
     pub(crate) endpoint_qos: EndpointQos,
 }
 
 impl Slot {
     /// The endpoint's kind and topic hash; `None` if the slot is free.
-    pub(crate) fn read(&self) -> Option<(EndpointKind, u128)> {
-        self.consistent(|kind| {
-            let [low, high] = &self.topic;
-            let topic = u128::from(high.load(Ordering::Relaxed)) << 64
+    pub(crate) fn kind_and_topic(&self) -> Option<(EndpointKind, u128)> {
+        self.read_consistently(|kind| {
+            let [low, high] = &self.topic_hash;
+            let topic_hash = u128::from(high.load(Ordering::Relaxed)) << 64
                 | u128::from(low.load(Ordering::Relaxed));
-            (kind, topic)
+            (kind, topic_hash)
         })
     }
 
-    /// Distinguishes successive owners of this slot.
-    pub(crate) fn taken(&self) -> u16 {
-        (self.kind.load(Ordering::Acquire) >> 16) as u16
+    /// Whether the slot holds a `kind` on `topic_hash`.
+    pub(crate) fn holds(&self, kind: EndpointKind, topic_hash: u128) -> bool {
+        self.kind_and_topic() == Some((kind, topic_hash))
+    }
+
+    /// How often the slot was claimed, which distinguishes its successive owners.
+    pub(crate) fn claim_count(&self) -> u16 {
+        (self.state.load(Ordering::Acquire) >> KIND_BITS) as u16
     }
 
     /// Runs `read` as under a seqlock: `None` if the slot is free or was freed meanwhile, which
     /// could mix two endpoints.
-    fn consistent<R>(&self, read: impl FnOnce(EndpointKind) -> R) -> Option<R> {
-        let before = self.kind.load(Ordering::Acquire);
-        let found = read(EndpointKind::decode(before & KIND_MASK)?);
+    fn read_consistently<R>(&self, read: impl FnOnce(EndpointKind) -> R) -> Option<R> {
+        let before = self.state.load(Ordering::Acquire);
+        let kind = EndpointKind::decode(before & KIND_MASK)?;
+        let found = read(kind);
+        // The fence keeps the loads of `read` before the second look at the state.
         fence(Ordering::Acquire);
-        (self.kind.load(Ordering::Relaxed) == before).then_some(found)
+        (self.state.load(Ordering::Relaxed) == before).then_some(found)
     }
 
-    /// The endpoint's policies without the annex, if it is a `kind` on `topic`.
-    pub(crate) fn brief(&self, kind: EndpointKind, topic: u128) -> Option<EndpointQos> {
-        let endpoint_qos = self.consistent(|_| self.endpoint_qos.load().0)?;
-        (self.read() == Some((kind, topic))).then_some(endpoint_qos)
+    /// The endpoint's policies without the annex, if it is a `kind` on `topic_hash`.
+    pub(crate) fn qos_without_annex(
+        &self,
+        kind: EndpointKind,
+        topic_hash: u128,
+    ) -> Option<EndpointQos> {
+        let (endpoint_qos, _) = self.read_consistently(|_| self.endpoint_qos.load())?;
+        self.holds(kind, topic_hash).then_some(endpoint_qos)
     }
 
-    /// The same, including the annex.
+    /// The endpoint's policies including the annex, if it is a `kind` on `topic_hash`.
     pub(super) fn endpoint_qos(
         &self,
         annex: &Annex,
         kind: EndpointKind,
-        topic: u128,
+        topic_hash: u128,
     ) -> Option<EndpointQos> {
-        let endpoint_qos = self.consistent(|_| {
-            let (mut endpoint_qos, annexed) = self.endpoint_qos.load();
-            if annexed {
-                annex.load().read(&mut endpoint_qos.qos);
+        let endpoint_qos = self.read_consistently(|_| {
+            let (mut endpoint_qos, needs_annex) = self.endpoint_qos.load();
+            if needs_annex {
+                annex.load().decode_into(&mut endpoint_qos.qos);
             }
             endpoint_qos
         })?;
-        (self.read() == Some((kind, topic))).then_some(endpoint_qos)
+        self.holds(kind, topic_hash).then_some(endpoint_qos)
     }
 
-    pub(super) fn describe(&self, annex: &Annex) -> Option<(EndpointKind, Names, EndpointQos)> {
-        self.consistent(|kind| {
-            let mut endpoint_qos = self.endpoint_qos.load().0;
-            let names = annex.load().read(&mut endpoint_qos.qos);
-            (kind, names, endpoint_qos)
+    /// All that the endpoint has announced, or `None` if the slot is free.
+    pub(super) fn describe(&self, annex: &Annex) -> Option<EndpointDescription> {
+        self.read_consistently(|kind| {
+            let (mut endpoint_qos, _) = self.endpoint_qos.load();
+            let names = annex.load().decode_into(&mut endpoint_qos.qos);
+            EndpointDescription { kind, names, endpoint_qos }
         })
     }
 
     /// Fills a free slot; only the owner calls it, under its own lock, once the annex is written.
-    pub(super) fn take(&self, entry: &Entry, epoch: u32) {
-        self.topic[0].store(entry.topic as u64, Ordering::Relaxed);
-        self.topic[1].store((entry.topic >> 64) as u64, Ordering::Relaxed);
-        self.drained.store(epoch, Ordering::Relaxed);
-        self.attached.store(entry.attached, Ordering::Relaxed);
-        self.buffer.store(entry.buffer, Ordering::Relaxed);
+    pub(super) fn claim(&self, entry: &SlotEntry, epoch: u32) {
+        self.topic_hash[0].store(entry.topic_hash as u64, Ordering::Relaxed);
+        self.topic_hash[1].store((entry.topic_hash >> 64) as u64, Ordering::Relaxed);
+        self.drained_epoch.store(epoch, Ordering::Relaxed);
+        self.mapped_generation.store(entry.mapped_generation, Ordering::Relaxed);
+        self.queue_len.store(entry.queue_len, Ordering::Relaxed);
         self.endpoint_qos.store(&entry.endpoint_qos);
-        self.asserted.store(liveliness::now(), Ordering::Relaxed);
-        let taken = (self.kind.load(Ordering::Relaxed) & !KIND_MASK).wrapping_add(KIND_MASK + 1);
-        self.kind.store(taken | entry.kind.encode(), Ordering::Release);
+        self.last_asserted.store(liveliness::now(), Ordering::Relaxed);
+
+        // This store publishes all of the above.
+        let claims = (self.state.load(Ordering::Relaxed) & !KIND_MASK).wrapping_add(ONE_CLAIM);
+        self.state.store(claims | entry.kind.encode(), Ordering::Release);
     }
 
     /// Sets the GUID of an endpoint that was created without one.
@@ -160,46 +199,48 @@ impl Slot {
     }
 
     pub(super) fn free(&self) {
-        self.kind.fetch_and(!KIND_MASK, Ordering::Release);
+        self.state.fetch_and(!KIND_MASK, Ordering::Release);
         // Writes for the next endpoint must not become visible before this.
         fence(Ordering::Release);
     }
 
     pub(super) fn is_free(&self) -> bool {
-        self.kind.load(Ordering::Relaxed) & KIND_MASK == 0
+        self.state.load(Ordering::Relaxed) & KIND_MASK == 0
     }
 
-    pub(crate) fn assert(&self, now: u64) {
-        self.asserted.store(now, Ordering::Relaxed);
+    /// Asserts the liveliness of this writer alone.
+    pub(crate) fn assert_alive(&self, now: u64) {
+        self.last_asserted.store(now, Ordering::Relaxed);
     }
 
-    pub(crate) fn asserted(&self) -> u64 {
-        self.asserted.load(Ordering::Relaxed)
+    pub(crate) fn last_asserted(&self) -> u64 {
+        self.last_asserted.load(Ordering::Relaxed)
     }
 
     /// Publishes that everything sent before the participant's epoch became `epoch` was taken.
     pub(crate) fn set_drained(&self, epoch: u32) {
-        self.drained.store(epoch, Ordering::Release);
+        self.drained_epoch.store(epoch, Ordering::Release);
     }
 
     /// Publishes that the publishers up to `generation` are mapped.
-    pub(crate) fn set_attached(&self, generation: u64) {
-        self.attached.store(generation, Ordering::Release);
+    pub(crate) fn set_mapped_generation(&self, generation: u64) {
+        self.mapped_generation.store(generation, Ordering::Release);
     }
 
     /// The newest generation of publishers the reader has mapped.
-    pub(crate) fn attached(&self) -> u64 {
-        self.attached.load(Ordering::Acquire)
+    pub(crate) fn mapped_generation(&self) -> u64 {
+        self.mapped_generation.load(Ordering::Acquire)
     }
 
     /// Samples of one writer that fit into the reader's queue.
-    pub(crate) fn buffer(&self) -> u64 {
-        u64::from(self.buffer.load(Ordering::Relaxed))
+    pub(crate) fn queue_len(&self) -> u64 {
+        u64::from(self.queue_len.load(Ordering::Relaxed))
     }
 
     /// Whether the reader has taken everything up to `epoch` (which wraps).
     pub(crate) fn has_drained(&self, epoch: u32) -> bool {
-        self.drained.load(Ordering::Acquire).wrapping_sub(epoch) as i32 >= 0
+        let epochs_ahead = self.drained_epoch.load(Ordering::Acquire).wrapping_sub(epoch) as i32;
+        epochs_ahead >= 0
     }
 }
 
@@ -210,50 +251,50 @@ mod tests {
 
     fn slot() -> Slot {
         Slot {
-            kind: 0.into(),
-            drained: 0.into(),
-            topic: [0.into(), 0.into()],
-            attached: 0.into(),
-            buffer: 0.into(),
+            state: 0.into(),
+            drained_epoch: 0.into(),
+            topic_hash: [0.into(), 0.into()],
+            mapped_generation: 0.into(),
+            queue_len: 0.into(),
             endpoint_qos: EndpointQosWords::default(),
-            asserted: 0.into(),
+            last_asserted: 0.into(),
         }
     }
 
     #[test]
     fn a_slot_round_trips() {
         let slot = slot();
-        assert!(slot.read().is_none() && slot.is_free());
-        let (kind, topic) = (EndpointKind::Reader(Channel::of(false)), u128::MAX - 5);
+        assert!(slot.kind_and_topic().is_none() && slot.is_free());
+        let (kind, topic_hash) = (EndpointKind::Reader(Channel::narrowest(false)), u128::MAX - 5);
         let endpoint_qos = EndpointQos::new(Guid([9; 16]), &tidewire_qos::Qos::event());
-        let names = Names::default();
-        let entry = Entry {
+        let names = TopicNames::default();
+        let entry = SlotEntry {
             kind,
-            topic,
-            attached: 7,
-            buffer: 64,
+            topic_hash,
+            mapped_generation: 7,
+            queue_len: 64,
             names,
             endpoint_qos: endpoint_qos.clone(),
         };
-        slot.take(&entry, 9);
-        let found = slot.brief(kind, topic).unwrap();
+        slot.claim(&entry, 9);
+        let found = slot.qos_without_annex(kind, topic_hash).unwrap();
         assert_eq!(
             (found.entity, found.qos.durability),
             (endpoint_qos.entity, endpoint_qos.qos.durability)
         );
-        assert!(slot.brief(kind, topic + 1).is_none());
-        assert_eq!(slot.read(), Some((kind, topic)));
-        assert_eq!((slot.attached(), slot.buffer()), (7, 64));
+        assert!(slot.qos_without_annex(kind, topic_hash + 1).is_none());
+        assert_eq!(slot.kind_and_topic(), Some((kind, topic_hash)));
+        assert_eq!((slot.mapped_generation(), slot.queue_len()), (7, 64));
         assert!(slot.has_drained(9) && !slot.has_drained(10));
-        let freed_while_looking = slot.consistent(|_| slot.free());
-        assert!(freed_while_looking.is_none() && slot.read().is_none() && slot.is_free());
-        slot.take(&entry, 9);
-        let replaced_while_looking = slot.consistent(|_| {
+        let freed_while_looking = slot.read_consistently(|_| slot.free());
+        assert!(freed_while_looking.is_none() && slot.kind_and_topic().is_none() && slot.is_free());
+        slot.claim(&entry, 9);
+        let replaced_while_looking = slot.read_consistently(|_| {
             slot.free();
-            slot.take(&entry, 9);
+            slot.claim(&entry, 9);
         });
         assert!(replaced_while_looking.is_none());
-        assert_eq!(slot.read(), Some((kind, topic)));
+        assert_eq!(slot.kind_and_topic(), Some((kind, topic_hash)));
     }
 
     #[test]

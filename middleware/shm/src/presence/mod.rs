@@ -14,11 +14,11 @@ mod peer;
 mod peers;
 mod types;
 
-pub(crate) use annex::Names;
+pub(crate) use annex::TopicNames;
 pub use annex::{ANNOUNCED_MAX, announced_len};
 pub(crate) use channel::{Channel, EndpointKind};
 pub(crate) use endpoint_qos::EndpointQos;
-pub(crate) use layout::Entry;
+pub(crate) use layout::{EndpointDescription, SlotEntry};
 pub(crate) use own::{OwnPresence, SlotGuard};
 pub(crate) use peer::Peer;
 pub(crate) use peers::Peers;

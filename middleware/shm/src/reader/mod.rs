@@ -1,24 +1,33 @@
 //! The receiving side of a topic.
+//!
+//! A reader is an iceoryx2 subscriber, plus a slot in its participant's presence file. Writers find
+//! the reader by that slot, and see there how far it has come. They look again whenever the
+//! domain's *generation*, a counter of changes, has risen.
+//!
+//! This file creates and closes the reader, and `receive` takes its samples.
 
+mod arrivals;
 mod receive;
 mod subscribe;
 
-use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use tidewire_idl::Guid;
-use tidewire_transport::{EndpointSpec, Prefix, PruneThreshold, SequenceGaps};
+use tidewire_transport::EndpointSpec;
 
-use crate::domain::Shared;
+use crate::control::NO_GENERATION;
+use crate::domain::DomainContext;
 use crate::error::ShmError;
-use crate::history_gaps::HistoryGaps;
 use crate::liveliness::WriterWatch;
-use crate::presence::{EndpointKind, EndpointQos, Entry, Names, SlotGuard};
+use crate::matching::{
+    are_writers_impatient, default_to_both_representations, find_writer, matching_writers,
+};
+use crate::presence::{EndpointKind, EndpointQos, SlotEntry, SlotGuard, TopicNames};
 use crate::reorder::ReorderBuffer;
-use crate::routes::{count_writers, find_writer, read_both};
 use crate::sample::{ShmSample, SubscriberPort};
 use crate::service;
-use subscribe::{queue, subscribe};
+use arrivals::ArrivalTracker;
+use subscribe::{Subscription, queue_policy, subscribe};
 
 /// A reader's shared-memory side; see [`ShmWriter`](crate::ShmWriter) for both sides at work.
 ///
@@ -53,72 +62,65 @@ use subscribe::{queue, subscribe};
 /// ```
 pub struct ShmReader {
     spec: EndpointSpec,
-    topic: u128,
-    gaps: SequenceGaps,
-    order: ReorderBuffer,
-    history_gaps: HistoryGaps,
-    lost: u64,
-    /// The participants whose samples have arrived.
-    sources: HashSet<Prefix>,
-    /// Whether each writer matches. An incompatible writer's samples still arrive if it matches
-    /// another reader on the channel.
-    compatible: HashMap<Guid, bool>,
-    prune: PruneThreshold,
-    /// The generation in which writers can find it.
-    joined: u64,
-    /// The last generation of publishers we mapped.
-    attached: u64,
-    /// The generation in which the reader last published that it was drained.
-    settled: u64,
-    /// Whether a sample was taken since then.
-    took: bool,
-    /// Counts empty polls, and wraps.
-    idle: u32,
-    /// The participant of the last sample, because samples arrive in runs.
-    last_source: Option<Prefix>,
+    topic_hash: u128,
+    /// The writers whose samples have arrived, and what was lost of them.
+    arrivals: ArrivalTracker,
+    /// The samples that overtook earlier ones of their writer.
+    reorder_buffer: ReorderBuffer,
+    /// The generation from which writers can find this reader.
+    joined_generation: u64,
+    /// The generation up to which the reader has reported that it mapped the publishers.
+    mapped_generation: u64,
+    /// The generation in which the reader last reported that its queue was empty.
+    drained_generation: u64,
+    has_taken_since_drained: bool,
+    /// This count wraps.
+    empty_polls: u32,
+    /// The slot is `None` only during the drop.
     slot: Option<SlotGuard>,
     port: Arc<SubscriberPort>,
 }
 
 impl ShmReader {
     pub(crate) fn new(
-        shared: Arc<Shared>,
+        context: Arc<DomainContext>,
         spec: &EndpointSpec,
         guid: Guid,
     ) -> Result<Self, ShmError> {
-        let topic = service::topic_hash(spec);
-        let (reliable, buffer) = queue(spec);
-        // Making the subscriber maps the publishers there are now.
-        let attached = shared.control.generation();
-        let (channel, factory, subscriber) = subscribe(&shared, spec, reliable, buffer)?;
+        let topic_hash = service::topic_hash(spec);
+        let (reliable, queue_len) = queue_policy(spec);
+        // Creating the subscriber maps the publishers that exist by now.
+        let mapped_generation = context.control.generation();
+        let Subscription { channel, factory, subscriber } =
+            subscribe(&context, spec, reliable, queue_len)?;
+
         // The subscriber exists before writers discover it, so their samples arrive from then on.
-        let kind = EndpointKind::Reader(channel);
         let mut spec = spec.clone();
-        read_both(&mut spec.qos);
-        let endpoint_qos = EndpointQos::new(guid, &spec.qos);
-        let names = Names { topic: spec.topic.clone(), type_name: spec.type_name.clone() };
-        let entry = Entry { kind, topic, attached, buffer: buffer as u32, names, endpoint_qos };
-        let slot = shared.own.register(entry)?;
-        let joined = shared.control.bump();
-        let history_gaps = HistoryGaps::new(&spec);
-        let port = SubscriberPort::new(subscriber, factory, shared);
-        port.shared().subscribers.add(&port);
+        default_to_both_representations(&mut spec.qos);
+        let entry = SlotEntry {
+            kind: EndpointKind::Reader(channel),
+            topic_hash,
+            mapped_generation,
+            queue_len: queue_len as u32,
+            names: TopicNames { topic: spec.topic.clone(), type_name: spec.type_name.clone() },
+            endpoint_qos: EndpointQos::new(guid, &spec.qos),
+        };
+        let slot = context.presence.register(entry)?;
+        let joined_generation = context.control.bump_generation();
+
+        let arrivals = ArrivalTracker::new(&spec);
+        let port = SubscriberPort::new(subscriber, factory, context);
+        port.context().subscribers.add(&port);
         Ok(Self {
             spec,
-            topic,
-            gaps: SequenceGaps::default(),
-            order: ReorderBuffer::default(),
-            history_gaps,
-            lost: 0,
-            sources: HashSet::new(),
-            compatible: HashMap::new(),
-            prune: PruneThreshold::default(),
-            joined,
-            attached,
-            settled: u64::MAX,
-            took: false,
-            idle: 0,
-            last_source: None,
+            topic_hash,
+            arrivals,
+            reorder_buffer: ReorderBuffer::default(),
+            joined_generation,
+            mapped_generation,
+            drained_generation: NO_GENERATION,
+            has_taken_since_drained: false,
+            empty_polls: 0,
             slot: Some(slot),
             port,
         })
@@ -129,18 +131,18 @@ impl ShmReader {
     pub fn identify(&self, guid: Guid) {
         if let Some(slot) = &self.slot {
             slot.slot().identify(guid);
-            self.port.shared().control.bump();
+            self.port.context().control.bump_generation();
         }
     }
 
     /// Takes the next sample, in the order of each writer; `None` if there is none now.
     ///
     /// # Errors
-    /// [`ShmError::TooManyBorrowed`] if this reader holds too many samples, [`ShmError::Backend`] if
-    /// a writer's memory cannot be reached.
+    /// [`ShmError::TooManyBorrowed`] if this reader holds too many samples, [`ShmError::Backend`]
+    /// if a writer's memory cannot be reached.
     pub fn take(&mut self) -> Result<Option<ShmSample>, ShmError> {
-        match self.next() {
-            Ok(taken) => Ok(taken.map(|taken| taken.through(self.port.clone()))),
+        match self.poll() {
+            Ok(taken) => Ok(taken.map(|taken| taken.with_port(self.port.clone()))),
             Err(error) => Err(*error),
         }
     }
@@ -164,60 +166,63 @@ impl ShmReader {
         port: &'inlet SubscriberPort,
     ) -> Result<Option<ShmSample<&'inlet SubscriberPort>>, Box<ShmError>> {
         assert!(std::ptr::eq(port, &*self.port), "not this reader's port");
-        Ok(self.next()?.map(|taken| taken.through(port)))
+        Ok(self.poll()?.map(|taken| taken.with_port(port)))
     }
 
     /// Whether a sample is queued, even one that [`take`](Self::take) will skip.
     pub fn waits(&self) -> bool {
-        !self.order.is_empty() || self.port.waits()
+        !self.reorder_buffer.is_empty() || self.port.has_samples()
     }
 
     /// Samples dropped because this reader was too slow, counted by sequence gaps.
     pub fn lost(&self) -> u64 {
-        self.lost
+        self.arrivals.lost()
     }
 
     /// The domain generation from which writers find this reader. iceoryx2 knows it slightly
     /// earlier, so writers may send to it before they check for late joiners.
     pub fn joined(&self) -> u64 {
-        self.joined
+        self.joined_generation
     }
 
     /// Changes whenever a participant or endpoint of the domain comes or goes on this host.
     pub fn generation(&self) -> u64 {
-        self.port.shared().control.generation()
+        self.port.context().control.generation()
     }
 
     /// Whether this writer is on this host.
     pub fn is_there(&self, writer: Guid) -> bool {
-        find_writer(&self.port.shared().peers, self.topic, writer).is_some()
+        find_writer(&self.port.context().peers, self.topic_hash, writer).is_some()
     }
 
     /// Tracks the liveliness of the local writers that this reader matches.
     pub fn watch(&self) -> WriterWatch {
-        WriterWatch::new(self.port.shared(), self.topic, self.spec.qos.clone())
+        WriterWatch::new(self.port.context(), self.topic_hash, self.spec.qos.clone())
     }
 
-    /// Whether all its writers have a KEEP_LAST history and a finite `max_blocking_time`. Those of release 0.1 do not tell.
+    /// Whether all its writers have a KEEP_LAST history and a finite `max_blocking_time`. Writers
+    /// of release 0.1 do not announce that, and count as patient.
     pub fn has_only_impatient_writers(&self) -> bool {
-        crate::routes::are_writers_impatient(&self.port.shared().peers, self.topic, &self.spec.qos)
+        are_writers_impatient(&self.port.context().peers, self.topic_hash, &self.spec.qos)
     }
 
     /// Writers on this host that this reader matches.
     pub fn matched(&self) -> usize {
-        count_writers(&self.port.shared().peers, self.topic, &self.spec.qos)
+        matching_writers(&self.port.context().peers, self.topic_hash, &self.spec.qos).count()
     }
 }
 
 impl Drop for ShmReader {
     fn drop(&mut self) {
-        for sample in self.order.clear() {
-            drop(sample.through(&*self.port));
+        // A sample returns its memory only if it is dropped with its port.
+        for sample in self.reorder_buffer.drain() {
+            drop(sample.with_port(&*self.port));
         }
-        self.port.shared().subscribers.remove(&self.port);
+        self.port.context().subscribers.remove(&self.port);
+
         // Writers unregister us before the subscriber is dropped.
         self.slot = None;
-        self.port.shared().control.bump();
+        self.port.context().control.bump_generation();
         if self.spec.qos.reliability.is_reliable() {
             self.port.outlive_reader();
         }
@@ -229,7 +234,7 @@ impl std::fmt::Debug for ShmReader {
         f.debug_struct("ShmReader")
             .field("topic", &self.spec.topic)
             .field("qos", &self.spec.qos)
-            .field("lost", &self.lost)
+            .field("lost", &self.arrivals.lost())
             .finish_non_exhaustive()
     }
 }

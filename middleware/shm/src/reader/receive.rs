@@ -1,97 +1,100 @@
-//! Takes samples from the queue, and publishes when it is drained.
+//! Takes samples from a reader's queue in order, and reports the reader's progress to its writers.
+//!
+//! The reader reports two things in its slot of the presence file:
+//!
+//! - It has *mapped* the publishers up to a generation, the domain's count of changes. Any poll
+//!   maps them. Until then, a full queue drops samples instead of blocking their writer.
+//! - It is *drained* up to an epoch, the participant's count of wake-ups: it has taken all that was
+//!   sent before. Writers wait for that before they give up a publisher's memory.
 
 use iceoryx2::port::ReceiveError;
 use tidewire_idl::Guid;
 
 use super::ShmReader;
+use super::arrivals::ArrivalVerdict;
 use crate::error::ShmError;
-use crate::reorder::is_early;
-use crate::routes::{find_writer, writer_matches};
-use crate::sample::{Pick, Taken};
+use crate::sample::DetachedSample;
 use crate::service::MAX_BORROWED;
 
-/// After this many empty polls a reader publishes again that it is drained, because the published
-/// epoch wraps.
-const REPUBLISH_POLLS: u32 = 1 << 20;
+/// After this many empty polls a reader reports again that it is drained, because the epoch wraps.
+const POLLS_PER_REPORT: u32 = 1 << 20;
 
 impl ShmReader {
+    /// Takes the next sample, if there is one, and makes the reports that are due.
     #[inline(always)]
-    pub(super) fn next(&mut self) -> Result<Option<Taken>, Box<ShmError>> {
-        let generation = self.port.shared().control.generation();
+    pub(super) fn poll(&mut self) -> Result<Option<DetachedSample>, Box<ShmError>> {
+        let generation = self.port.context().control.generation();
         // The domain may have changed: a new writer may have memory to map, or a writer may be
         // waiting for us to drain.
-        let mut pending_epoch = (generation != self.settled).then(|| self.epoch());
+        let has_domain_changed = generation != self.drained_generation;
+        let mut epoch_to_report = has_domain_changed.then(|| self.epoch());
+
         loop {
             let received = self.receive()?;
-            if pending_epoch.is_some() && generation != self.attached {
-                self.attach(generation);
+            if epoch_to_report.is_some() && generation != self.mapped_generation {
+                self.report_mapped(generation);
             }
             if received.is_some() {
-                self.took = true;
+                self.has_taken_since_drained = true;
                 return Ok(received);
             }
-            if let Some(epoch) = pending_epoch {
-                self.settle(generation, epoch);
+
+            // The queue is empty.
+            if let Some(epoch) = epoch_to_report {
+                self.report_drained(generation, epoch);
                 return Ok(None);
             }
-            self.idle = self.idle.wrapping_add(1);
-            if !self.took && !self.idle.is_multiple_of(REPUBLISH_POLLS) {
+            self.empty_polls = self.empty_polls.wrapping_add(1);
+            let is_report_due =
+                self.has_taken_since_drained || self.empty_polls.is_multiple_of(POLLS_PER_REPORT);
+            if !is_report_due {
                 return Ok(None);
             }
-            // Publishing that the queue is drained needs a second poll.
-            pending_epoch = Some(self.epoch());
+            // The report needs a second poll, after the epoch was read.
+            epoch_to_report = Some(self.epoch());
         }
     }
 
-    /// Read before polling: a sample sent later advances the epoch.
+    /// The participant's epoch. It must be read before the poll that finds the queue empty, so that
+    /// it does not cover a sample that is sent later.
     fn epoch(&self) -> u32 {
-        self.port.shared().own.wake().epoch()
+        self.port.context().presence.wake_words().epoch()
     }
 
-    /// Publishes that the publishers of `generation` are mapped.
+    /// Reports that the publishers of `generation` are mapped.
     #[cold]
-    fn attach(&mut self, generation: u64) {
-        self.attached = generation;
+    fn report_mapped(&mut self, generation: u64) {
+        self.mapped_generation = generation;
         if let Some(slot) = &self.slot {
-            slot.slot().set_attached(generation);
+            slot.slot().set_mapped_generation(generation);
         }
     }
 
-    /// Publishes that the queue was empty in `epoch`.
+    /// Reports that the queue was empty in `epoch`.
     #[cold]
-    fn settle(&mut self, generation: u64, epoch: u32) {
-        self.took = false;
-        self.settled = generation;
+    fn report_drained(&mut self, generation: u64, epoch: u32) {
+        self.has_taken_since_drained = false;
+        self.drained_generation = generation;
         if let Some(slot) = &self.slot {
             slot.slot().set_drained(epoch);
         }
-        if self.prune.is_exceeded(self.compatible.len()) {
-            self.forget();
-        }
+        self.arrivals.prune(&self.port.context().peers, self.topic_hash);
     }
 
-    /// Forgets departed writers. The queue is empty, so no sample of theirs can follow.
-    fn forget(&mut self) {
-        let peers = &self.port.shared().peers;
-        self.compatible.retain(|writer, _| find_writer(peers, self.topic, *writer).is_some());
-        self.gaps.retain(|writer| self.compatible.contains_key(writer));
-        self.history_gaps.retain(|writer| self.compatible.contains_key(writer));
-        self.sources
-            .retain(|source| self.compatible.keys().any(|writer| writer.prefix() == *source));
-        self.prune.reset(self.compatible.len());
-    }
-
+    /// The size of the largest table of writers, for tests that departed ones are forgotten.
     #[doc(hidden)]
     pub fn remembered(&self) -> usize {
-        self.compatible.len().max(self.gaps.writers()).max(self.sources.len())
+        self.arrivals.largest_table_len()
     }
 
+    /// The next sample in its writer's order.
     #[inline(always)]
-    fn receive(&mut self) -> Result<Option<Taken>, Box<ShmError>> {
-        if self.order.is_empty() {
-            let (received, early) = self.receive_any().map_err(|error| self.explain(error))?;
+    fn receive(&mut self) -> Result<Option<DetachedSample>, Box<ShmError>> {
+        if self.reorder_buffer.is_empty() {
+            let (received, is_early) =
+                self.receive_any().map_err(|error| self.receive_error(error))?;
             match received {
-                Some(sample) if early => self.order.defer(sample),
+                Some(sample) if is_early => self.reorder_buffer.defer(sample),
                 received => return Ok(received),
             }
         }
@@ -100,80 +103,49 @@ impl ShmReader {
 
     /// Receives while the reorder buffer holds samples.
     #[cold]
-    fn receive_in_order(&mut self) -> Result<Option<Taken>, Box<ShmError>> {
+    fn receive_in_order(&mut self) -> Result<Option<DetachedSample>, Box<ShmError>> {
         loop {
-            if let Some(sample) = self.order.pop() {
+            if let Some(sample) = self.reorder_buffer.pop() {
                 let meta = sample.meta();
-                self.lost +=
-                    self.history_gaps.live(&mut self.gaps, Guid(meta.writer), meta.sequence);
+                self.arrivals.record_live(Guid(meta.writer), meta.sequence);
                 return Ok(Some(sample));
             }
+
             match self.receive_any() {
-                Ok((Some(sample), true)) => self.order.defer(sample),
-                Ok((Some(sample), false)) => {
-                    self.order.follow(Guid(sample.meta().writer), &self.gaps);
+                Ok((Some(sample), is_early)) if is_early => self.reorder_buffer.defer(sample),
+                Ok((Some(sample), _)) => {
+                    let writer = Guid(sample.meta().writer);
+                    self.reorder_buffer.release_following(writer, self.arrivals.live_gaps());
                     return Ok(Some(sample));
                 }
-                Ok((None, _)) if self.order.is_empty() => return Ok(None),
-                // The queue is empty, or no more samples can be borrowed.
-                Ok((None, _)) => self.order.release(),
-                Err(ReceiveError::ExceedsMaxBorrows) if !self.order.is_empty() => {
-                    self.order.release();
+                Ok((None, _)) if self.reorder_buffer.is_empty() => return Ok(None),
+                // The queue is empty, so what the deferred samples wait for is lost.
+                Ok((None, _)) => self.reorder_buffer.release_all(),
+                // No further sample can be borrowed while the deferred ones are held.
+                Err(ReceiveError::ExceedsMaxBorrows) if !self.reorder_buffer.is_empty() => {
+                    self.reorder_buffer.release_all();
                 }
-                Err(error) => return Err(self.explain(error)),
+                Err(error) => return Err(self.receive_error(error)),
             }
         }
     }
 
-    /// The next sample of any publisher, and whether it is too early, in which case it is not counted yet.
+    /// The next sample of any publisher, and whether it is early. An early sample may have
+    /// overtaken others of its writer. It belongs in the reorder buffer, and is not recorded yet.
     #[inline(always)]
-    fn receive_any(&mut self) -> Result<(Option<Taken>, bool), ReceiveError> {
-        let Self { spec, topic, port: own, gaps, lost, sources, compatible, last_source, .. } =
-            self;
-        let mut early = false;
-        let history_gaps = &mut self.history_gaps;
-        let received = own.receive(|meta| {
-            let Some(meta) = meta else {
-                *lost += 1;
-                return Pick::Drop;
-            };
-            // The usual case first: the next sample of the same writer.
-            if meta.is_live() && gaps.follows(Guid(meta.writer), meta.sequence) {
-                return Pick::Take;
-            }
-            let (meta, since) = (meta.read(), meta.since());
-            let matches = *compatible.entry(meta.writer).or_insert_with(|| {
-                if own.shared().is_ignored(meta.writer.prefix()) {
-                    return false;
-                }
-                // A departed writer's policies are unknown, so accept its samples.
-                writer_matches(&own.shared().peers, *topic, meta.writer, &spec.qos).unwrap_or(true)
-            });
-            if !matches {
-                return Pick::Drop;
-            }
-            let source = meta.writer.prefix();
-            if *last_source != Some(source) {
-                *last_source = Some(source);
-                if sources.insert(source) {
-                    own.shared().peers.remember(&source);
-                }
-            }
-            if meta.is_history() {
-                *lost += history_gaps.history(gaps, &meta);
-            } else {
-                early = is_early(since, gaps.last(meta.writer));
-                if !early {
-                    *lost += history_gaps.live(gaps, meta.writer, meta.sequence);
-                }
-            }
-            Pick::Take
+    fn receive_any(&mut self) -> Result<(Option<DetachedSample>, bool), ReceiveError> {
+        let mut is_early = false;
+        let received = self.port.receive(|header| {
+            let verdict =
+                self.arrivals.judge(header, self.port.context(), self.topic_hash, &self.spec.qos);
+            is_early = verdict == ArrivalVerdict::Defer;
+            verdict != ArrivalVerdict::Discard
         })?;
-        Ok((received, early))
+        Ok((received, is_early))
     }
 
     #[cold]
-    fn explain(&self, error: ReceiveError) -> Box<ShmError> {
+    fn receive_error(&self, error: ReceiveError) -> Box<ShmError> {
         Box::new(match error {
             ReceiveError::ExceedsMaxBorrows => {
                 ShmError::TooManyBorrowed { topic: self.spec.topic.clone(), limit: MAX_BORROWED }

@@ -1,4 +1,11 @@
 //! The sending side of a topic.
+//!
+//! A write has three steps: reserve memory, fill it, and commit it. The memory is a *chunk* of an
+//! iceoryx2 publisher, or heap memory if there is no reader or no free chunk. Readers are grouped
+//! into *channels*, each with a publisher of its own.
+//!
+//! This file has the fast path: no reader has come or gone, and all are on one channel. The other
+//! cases are in `channels`.
 
 mod channels;
 
@@ -9,15 +16,17 @@ use tidewire_idl::Guid;
 use tidewire_qos::Reliability;
 use tidewire_transport::{EndpointSpec, Prefix, SampleMeta};
 
+use crate::aligned::AlignedBuffer;
 use crate::backpressure::Backpressure;
-use crate::domain::Shared;
+use crate::control::NO_GENERATION;
+use crate::domain::DomainContext;
 use crate::error::ShmError;
-use crate::loan::{Heap, ShmLoan};
-use crate::presence::{Channel, EndpointKind, EndpointQos, Entry, Names, SlotGuard};
-use crate::publisher::{PublisherPort, Sent};
-use crate::routes::{ReaderId, Route, Routes};
+use crate::loan::ShmLoan;
+use crate::presence::{Channel, EndpointKind, EndpointQos, SlotEntry, SlotGuard, TopicNames};
+use crate::publisher::{PublisherPort, SendOutcome};
+use crate::routes::{ActiveChannel, ReaderId, Route, Routes};
 use crate::service;
-use crate::wire::PAD;
+use crate::wire::PAD_BYTES;
 
 /// A writer's shared-memory side. Without a local reader a write costs one load: memory and
 /// services are created for the first reader.
@@ -45,24 +54,32 @@ use crate::wire::PAD;
 /// ```
 pub struct ShmWriter {
     spec: EndpointSpec,
-    topic: u128,
-    reliable: bool,
+    topic_hash: u128,
+    is_reliable: bool,
     backpressure: Backpressure,
+    /// The value of the domain's change counter for which `routes` is current.
     generation: u64,
+    /// The matching readers on this host.
     routes: Routes,
+    /// The publishers, by the index of their channel.
     ports: [Option<PublisherPort>; Channel::COUNT],
-    /// Where the sample being filled is, and its length without the pad.
-    place: Storage,
-    len: usize,
-    heap: Heap,
+    /// Where the reserved sample is.
+    storage: SampleStorage,
+    /// The length of the reserved payload. In memory, [`PAD_BYTES`] come before it.
+    reserved_len: usize,
+    heap: AlignedBuffer,
     /// Whether the last [`send`](Self::send) failed and reached no reader.
-    unsent: bool,
+    has_sent_nothing: bool,
+    /// The entry in the presence file by which readers find this writer. It is `None` only during
+    /// the drop.
     slot: Option<SlotGuard>,
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) context: Arc<DomainContext>,
 }
 
+/// Where a sample is between `reserve` and `commit`.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-enum Storage {
+enum SampleStorage {
+    /// No sample is reserved.
     #[default]
     Nowhere,
     PublisherPort(Channel),
@@ -81,39 +98,45 @@ pub struct Delivered {
 
 impl ShmWriter {
     pub(crate) fn new(
-        shared: Arc<Shared>,
+        context: Arc<DomainContext>,
         spec: &EndpointSpec,
         guid: Guid,
     ) -> Result<Self, ShmError> {
-        let (reliable, limit) = match spec.qos.reliability {
+        let blocking_limit = match spec.qos.reliability {
             Reliability::Reliable { max_blocking_time } => {
-                (true, max_blocking_time.to_std().unwrap_or(Duration::MAX))
+                max_blocking_time.to_std().unwrap_or(Duration::MAX)
             }
-            Reliability::BestEffort => (false, Duration::ZERO),
+            Reliability::BestEffort => Duration::ZERO,
         };
-        let topic = service::topic_hash(spec);
-        let kind = EndpointKind::Writer;
-        let endpoint_qos = EndpointQos::new(guid, &spec.qos);
-        let names = Names { topic: spec.topic.clone(), type_name: spec.type_name.clone() };
-        let entry = Entry { kind, topic, attached: 0, buffer: 0, names, endpoint_qos };
-        let slot = shared.own.register(entry)?;
-        shared.control.bump();
+
+        let topic_hash = service::topic_hash(spec);
+        let entry = SlotEntry {
+            kind: EndpointKind::Writer,
+            topic_hash,
+            mapped_generation: 0,
+            queue_len: 0,
+            names: TopicNames { topic: spec.topic.clone(), type_name: spec.type_name.clone() },
+            endpoint_qos: EndpointQos::new(guid, &spec.qos),
+        };
+        let slot = context.presence.register(entry)?;
+        context.control.bump_generation();
+
         let mut writer = Self {
             spec: spec.clone(),
-            topic,
-            reliable,
-            backpressure: Backpressure::new(limit, shared.janitor_waker()),
-            generation: u64::MAX,
+            topic_hash,
+            is_reliable: spec.qos.reliability.is_reliable(),
+            backpressure: Backpressure::new(blocking_limit, context.janitor_waker()),
+            generation: NO_GENERATION,
             routes: Routes::default(),
             ports: Default::default(),
-            place: Storage::Nowhere,
-            len: 0,
-            heap: Heap::default(),
-            unsent: false,
+            storage: SampleStorage::Nowhere,
+            reserved_len: 0,
+            heap: AlignedBuffer::default(),
+            has_sent_nothing: false,
             slot: Some(slot),
-            shared,
+            context,
         };
-        writer.refresh();
+        writer.refresh_routes();
         writer.open_ports()?;
         Ok(writer)
     }
@@ -125,26 +148,28 @@ impl ShmWriter {
     /// `max_blocking_time`; the other readers got the sample. [`ShmError::NoMemory`],
     /// [`ShmError::Limit`] or [`ShmError::Backend`] if it was not sent.
     pub fn send(&mut self, meta: &SampleMeta, payload: &[u8]) -> Result<Delivered, ShmError> {
-        self.unsent = false;
-        self.refresh();
+        self.has_sent_nothing = false;
+        self.refresh_routes();
         if self.routes.list.is_empty() {
             return Ok(Delivered::default());
         }
+
         if let Err(error) = self.reserve(payload.len()) {
-            self.unsent = true;
+            self.has_sent_nothing = true;
             return Err(error);
         }
         self.reserved_mut().copy_from_slice(payload);
         self.commit(meta)
     }
 
-    /// Whether the last [`send`](Self::send) failed and no reader got its sample: the number may be used again.
+    /// Whether the last [`send`](Self::send) failed and no reader got its sample, so that its
+    /// sequence number may be used again.
     pub fn has_sent_nothing(&self) -> bool {
-        self.unsent
+        self.has_sent_nothing
     }
 
-    /// Loans `len` bytes to be filled with a payload, encapsulation header included, and sent without
-    /// a copy. The CDR body, at offset 4, is 16-byte aligned. What the bytes hold before is
+    /// Loans `len` bytes to be filled with a payload, encapsulation header included, and sent
+    /// without a copy. The CDR body, at offset 4, is 16-byte aligned. What the bytes hold before is
     /// unspecified: fill all of them. Without a reader on this host they are ordinary memory.
     ///
     /// # Errors
@@ -154,86 +179,90 @@ impl ShmWriter {
         Ok(ShmLoan::new(self, *meta))
     }
 
-    /// As [`loan`](Self::loan), for callers that keep the writer themselves: fill
-    /// [`reserved_mut`](Self::reserved_mut), then [`commit`](Self::commit). The next `reserve` or
-    /// `send` takes it back.
+    /// Reserves `len` bytes like [`loan`](Self::loan), for callers that keep the writer themselves:
+    /// fill [`reserved_mut`](Self::reserved_mut), then [`commit`](Self::commit). The next `reserve`
+    /// or `send` cancels the reservation.
     ///
     /// # Errors
     /// As for [`send`](Self::send).
     #[inline]
     pub fn reserve(&mut self, len: usize) -> Result<(), ShmError> {
-        self.len = len;
+        self.reserved_len = len;
         // The usual case: nothing has changed, and the chunk was loaned in advance.
-        if self.generation == self.shared.control.generation()
-            && let Some((channel, _)) = self.routes.channels.first().copied()
+        if self.generation == self.context.control.generation()
+            && let Some(&ActiveChannel { channel, .. }) = self.routes.channels.first()
             && let Some(port) = &self.ports[channel.index()]
-            && port.is_ready(len + PAD)
+            && port.has_draft_of(len + PAD_BYTES)
         {
-            self.place = Storage::PublisherPort(channel);
+            self.storage = SampleStorage::PublisherPort(channel);
             return Ok(());
         }
-        self.reserve_anew(len)
+        self.reserve_slow(len)
     }
 
-    fn reserve_anew(&mut self, len: usize) -> Result<(), ShmError> {
-        self.place = Storage::Nowhere;
-        self.refresh();
-        let place = self.find_storage(len);
-        match place {
+    /// Reserves memory when no chunk of the right length was loaned in advance.
+    fn reserve_slow(&mut self, len: usize) -> Result<(), ShmError> {
+        self.storage = SampleStorage::Nowhere;
+        self.refresh_routes();
+        let storage = self.find_storage(len);
+        match storage {
             // The time spent filling it does not count as blocking.
             Ok(_) => self.backpressure.pause(),
             Err(_) => self.backpressure.reset(),
         }
-        self.place = place?;
+        self.storage = storage?;
         Ok(())
     }
 
-    fn find_storage(&mut self, len: usize) -> Result<Storage, ShmError> {
-        Ok(match self.routes.channels.first().copied() {
-            Some((channel, _)) if self.draft(channel)? => Storage::PublisherPort(channel),
-            _ => {
-                self.heap.reserve(len + PAD);
-                Storage::Heap
-            }
-        })
+    /// Loans a chunk on the first channel, and falls back to the heap.
+    fn find_storage(&mut self, len: usize) -> Result<SampleStorage, ShmError> {
+        if let Some(&ActiveChannel { channel, .. }) = self.routes.channels.first()
+            && self.loan_chunk(channel)?
+        {
+            return Ok(SampleStorage::PublisherPort(channel));
+        }
+        self.heap.reserve(len + PAD_BYTES);
+        Ok(SampleStorage::Heap)
     }
 
     /// The bytes last reserved; empty if there are none.
     pub fn reserved(&self) -> &[u8] {
-        self.payload_in(self.place).unwrap_or_default()
+        self.payload_in(self.storage).unwrap_or_default()
     }
 
-    fn payload_in(&self, storage: Storage) -> Option<&[u8]> {
+    fn payload_in(&self, storage: SampleStorage) -> Option<&[u8]> {
         let bytes = match storage {
-            Storage::PublisherPort(channel) => {
+            SampleStorage::PublisherPort(channel) => {
                 self.ports[channel.index()].as_ref().map(PublisherPort::bytes)
             }
-            Storage::Heap => Some(self.heap.bytes()),
-            Storage::Nowhere => None,
+            SampleStorage::Heap => Some(self.heap.bytes()),
+            SampleStorage::Nowhere => None,
         };
-        bytes.and_then(|bytes| bytes.get(PAD..PAD + self.len))
+        bytes.and_then(|bytes| bytes.get(PAD_BYTES..PAD_BYTES + self.reserved_len))
     }
 
     /// The bytes last reserved, to be filled; empty if there are none.
     #[inline]
     pub fn reserved_mut(&mut self) -> &mut [u8] {
-        let bytes = match self.place {
-            Storage::PublisherPort(channel) => {
+        let bytes = match self.storage {
+            SampleStorage::PublisherPort(channel) => {
                 self.ports[channel.index()].as_mut().map(PublisherPort::bytes_mut)
             }
-            Storage::Heap => Some(self.heap.bytes_mut()),
-            Storage::Nowhere => None,
+            SampleStorage::Heap => Some(self.heap.bytes_mut()),
+            SampleStorage::Nowhere => None,
         };
-        bytes.and_then(|bytes| bytes.get_mut(PAD..PAD + self.len)).unwrap_or_default()
+        bytes
+            .and_then(|bytes| bytes.get_mut(PAD_BYTES..PAD_BYTES + self.reserved_len))
+            .unwrap_or_default()
     }
 
-    pub(crate) fn take_back(&mut self) {
-        self.place = Storage::Nowhere;
+    pub(crate) fn cancel_reservation(&mut self) {
+        self.storage = SampleStorage::Nowhere;
         self.backpressure.reset();
     }
 
-    pub(crate) fn reserved_shared(&self) -> bool {
-        matches!(self.place, Storage::PublisherPort(_))
+    pub(crate) fn is_reserved_in_shared_memory(&self) -> bool {
+        matches!(self.storage, SampleStorage::PublisherPort(_))
     }
 
     /// Sends the bytes of the last [`reserve`](Self::reserve), unless they were already sent.
@@ -242,35 +271,34 @@ impl ShmWriter {
     /// As for [`send`](Self::send).
     #[inline]
     pub fn commit(&mut self, meta: &SampleMeta) -> Result<Delivered, ShmError> {
-        let from = std::mem::take(&mut self.place);
+        let source = std::mem::take(&mut self.storage);
         // The usual case: one channel, and its readers have mapped the publisher.
-        if let (&[(channel, expected)], Storage::PublisherPort(filled)) =
-            (&*self.routes.channels, from)
-            && channel == filled
+        if let [ActiveChannel { channel, readers: expected }] = self.routes.channels[..]
+            && source == SampleStorage::PublisherPort(channel)
             && let Some(port) = &mut self.ports[channel.index()]
-            && (port.mapped || !channel.is_reliable())
+            && (port.is_mapped || !channel.is_reliable())
         {
-            let Sent { readers, timed_out, was_full } = port.send(meta)?;
+            let SendOutcome { readers, timed_out, was_full } = port.send(meta)?;
             if was_full {
                 self.backpressure.reset();
             }
             self.routes.wake();
-            port.prepare(self.len + PAD);
-            return match timed_out {
-                0 => Ok(Delivered { readers, missed: expected.saturating_sub(readers) }),
-                _ => {
-                    self.unsent = timed_out >= expected;
-                    Err(self.timeout(timed_out))
-                }
-            };
+            port.loan_in_advance(self.reserved_len + PAD_BYTES);
+
+            if timed_out > 0 {
+                self.has_sent_nothing = timed_out >= expected;
+                return Err(self.timeout_error(timed_out));
+            }
+            return Ok(Delivered { readers, missed: expected.saturating_sub(readers) });
         }
-        self.commit_all(from, meta)
+        self.commit_on_all_channels(source, meta)
     }
 
-    /// Returns to the system the memory of large samples that all readers are done with. Later samples must
-    /// fault it in again. It does nothing between [`reserve`](Self::reserve) and [`commit`](Self::commit).
+    /// Returns to the system the memory of large samples that all readers are done with. Later
+    /// samples must fault it in again. It does nothing between [`reserve`](Self::reserve) and
+    /// [`commit`](Self::commit).
     pub fn trim(&mut self) {
-        if self.place == Storage::Nowhere {
+        if self.storage == SampleStorage::Nowhere {
             self.ports.iter_mut().flatten().for_each(PublisherPort::trim);
         }
     }
@@ -280,35 +308,37 @@ impl ShmWriter {
     #[inline]
     pub fn assert_alive(&self, now: u64) {
         if let Some(slot) = &self.slot {
-            slot.slot().assert(now);
+            slot.slot().assert_alive(now);
         }
     }
 
     /// Changes whenever a participant or endpoint of the domain comes or goes on this host.
     pub fn generation(&self) -> u64 {
-        self.shared.control.generation()
+        self.context.control.generation()
     }
 
     /// Readers on this host that a sample sent now would go to.
     pub fn matched(&self) -> usize {
-        self.with_routes(Routes::readers)
+        self.with_routes(Routes::reader_count)
     }
 
-    /// The ids of those readers.
+    /// The ids of the [matched](Self::matched) readers.
     pub fn readers(&self) -> Vec<ReaderId> {
         self.with_routes(|routes| routes.list.iter().flat_map(Route::readers).collect())
     }
 
-    /// The participants of those readers.
+    /// The participants of the [matched](Self::matched) readers.
     pub fn reader_participants(&self) -> Vec<Prefix> {
-        self.with_routes(|routes| routes.list.iter().map(|r| r.prefix()).collect())
+        self.with_routes(|routes| routes.list.iter().map(Route::prefix).collect())
     }
 
-    fn with_routes<R>(&self, look: impl FnOnce(&Routes) -> R) -> R {
-        if self.generation == self.shared.control.generation() {
-            look(&self.routes)
+    /// Calls `inspect` with the current routes. Without `&mut self`, stale ones cannot be updated,
+    /// so they are looked up for this call alone.
+    fn with_routes<R>(&self, inspect: impl FnOnce(&Routes) -> R) -> R {
+        if self.generation == self.context.control.generation() {
+            inspect(&self.routes)
         } else {
-            look(&Routes::find(&self.shared.peers, self.topic, &self.spec.qos))
+            inspect(&Routes::find(&self.context.peers, self.topic_hash, &self.spec.qos))
         }
     }
 }
@@ -318,11 +348,14 @@ impl Drop for ShmWriter {
         if !self.routes.is_drained() {
             self.prompt_readers();
         }
+        // A publisher's memory goes with it, so each lingers until its samples are taken.
         for port in self.ports.iter_mut().filter_map(Option::take) {
-            self.shared.lingering.keep(port, self.routes.watch());
+            self.context.lingering.keep(port, self.routes.clone());
         }
+
+        // The slot must be free before peers are told to look again.
         self.slot = None;
-        self.shared.control.bump();
+        self.context.control.bump_generation();
     }
 }
 
@@ -330,7 +363,7 @@ impl std::fmt::Debug for ShmWriter {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("ShmWriter")
             .field("topic", &self.spec.topic)
-            .field("readers", &self.routes.readers())
+            .field("readers", &self.routes.reader_count())
             .finish_non_exhaustive()
     }
 }
