@@ -1,7 +1,9 @@
-//! A second endpoint under a topic's escaped name, for nodes of earlier releases on Cyclone DDS (see `name`).
+//! Aliases: second endpoints by which nodes of earlier releases are reached.
 //!
-//! It is opened when discovery finds such a node on the topic, and its matches count as those of the endpoint that it
-//! stands for. Aliases carry an entity name, by which participants of this release ignore each other's.
+//! Earlier releases on Cyclone DDS announce a topic such as `Füllstand` under an escaped name (see
+//! `name`). So each reader or writer of such a topic, the *original*, has an alias under that name.
+//! The alias is opened only when discovery finds such a node on the topic, and its matches count as
+//! those of the original.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, OnceLock};
@@ -15,23 +17,26 @@ use tidewire_transport::EndpointSpec;
 use tidewire_transport::dds::{DdsError, DdsWriteError, Sink};
 
 use crate::endpoint::Endpoint;
+use crate::error::CycloneError;
 use crate::name;
-use crate::participant::Owner;
+use crate::participant::ParticipantEntity;
 use crate::qos::CQos;
 use crate::reader::DdsReader;
 use crate::writer::{DdsWriter, PendingChange};
 
+/// Aliases carry this entity name, by which participants of this release ignore each other's.
 pub(crate) const ENTITY_NAME: &str = "tidewire:alias";
 
 /// Under which of its topic's names an endpoint is announced.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Naming {
+pub(crate) enum TopicNaming {
     Plain,
-    /// The escaped name, for this entity.
+    /// The escaped name, as the alias of this original.
     AliasOf(dds_entity_t),
 }
 
-impl Naming {
+impl TopicNaming {
+    /// The topic's name in discovery.
     pub fn topic(self, topic: &str) -> std::borrow::Cow<'_, str> {
         match self {
             Self::Plain => name::to_wire(topic),
@@ -39,7 +44,8 @@ impl Naming {
         }
     }
 
-    pub fn mark(self, qos: CQos) -> Result<CQos, String> {
+    /// Adds [`ENTITY_NAME`] to the policies of an alias.
+    pub fn mark(self, qos: CQos) -> Result<CQos, CycloneError> {
         match self {
             Self::Plain => Ok(qos),
             Self::AliasOf(_) => qos.entity_name(ENTITY_NAME),
@@ -47,38 +53,49 @@ impl Naming {
     }
 }
 
+/// A reader's or writer's alias that may have to be opened later.
 pub(crate) trait Alias: Send + Sync {
-    /// Creates its entity. Called once, on the event thread.
+    /// Creates the alias's entity. The event thread calls this at most once.
     fn open(&self) -> Result<(), DdsError>;
 }
 
-struct Origin {
-    owner: Arc<Owner>,
+/// What is needed to open an alias.
+struct AliasSpec {
+    owner: Arc<ParticipantEntity>,
     spec: EndpointSpec,
-    naming: Naming,
+    naming: TopicNaming,
 }
 
-impl Origin {
+impl AliasSpec {
     /// `None` for a topic that has one name only.
     fn of(endpoint: &Endpoint, spec: &EndpointSpec) -> Option<Self> {
-        (name::escape(&spec.topic) != name::to_wire(&spec.topic)).then(|| Self {
+        if name::escape(&spec.topic) == name::to_wire(&spec.topic) {
+            return None;
+        }
+        Some(Self {
             owner: endpoint.owner.clone(),
             spec: spec.clone(),
-            naming: Naming::AliasOf(endpoint.entity),
+            naming: TopicNaming::AliasOf(endpoint.entity),
         })
     }
 }
 
+/// Once it is open, this reader delivers to the sink of its original.
 pub(crate) struct AliasReader {
-    origin: Origin,
+    alias_spec: AliasSpec,
     sink: Arc<dyn Sink>,
     reader: OnceLock<DdsReader>,
 }
 
 impl AliasReader {
-    pub fn of(endpoint: &Endpoint, spec: &EndpointSpec, sink: Arc<dyn Sink>) -> Option<Arc<Self>> {
-        let origin = Origin::of(endpoint, spec)?;
-        let alias = Arc::new(Self { origin, sink, reader: OnceLock::new() });
+    /// Prepares the alias of a reader, if its topic has an escaped name.
+    pub fn prepare(
+        endpoint: &Endpoint,
+        spec: &EndpointSpec,
+        sink: Arc<dyn Sink>,
+    ) -> Option<Arc<Self>> {
+        let alias_spec = AliasSpec::of(endpoint, spec)?;
+        let alias = Arc::new(Self { alias_spec, sink, reader: OnceLock::new() });
         endpoint.offer_alias(Arc::<Self>::downgrade(&alias));
         Some(alias)
     }
@@ -86,89 +103,130 @@ impl AliasReader {
 
 impl Alias for AliasReader {
     fn open(&self) -> Result<(), DdsError> {
-        let Origin { owner, spec, naming } = &self.origin;
-        let _ = self.reader.set(DdsReader::named(owner, spec, self.sink.clone(), *naming)?);
+        let AliasSpec { owner, spec, naming } = &self.alias_spec;
+        let reader = DdsReader::named(owner, spec, self.sink.clone(), *naming)?;
+        let _ = self.reader.set(reader);
         Ok(())
     }
 }
 
+/// Repeats the writes of its original. Until it is open, it keeps those that late joiners get.
 pub(crate) struct AliasWriter {
-    origin: Origin,
+    alias_spec: AliasSpec,
     /// How many changes of an instance late joiners get.
     depth: usize,
-    history: Mutex<Kept>,
+    history: Mutex<AliasHistory>,
     writer: OnceLock<DdsWriter>,
 }
 
-/// The changes for late joiners, numbered, until the alias is open.
+/// The changes for late joiners that were written before the alias is open.
 #[derive(Default)]
-struct Kept {
-    instances: HashMap<KeyHash, VecDeque<(u64, PendingChange)>>,
-    count: u64,
+struct AliasHistory {
+    instances: HashMap<KeyHash, VecDeque<NumberedChange>>,
+    last_number: u64,
+}
+
+struct NumberedChange {
+    /// Restores the order of writing across instances.
+    number: u64,
+    change: PendingChange,
+}
+
+impl AliasHistory {
+    /// Keeps the last `depth` changes of each instance that is still registered.
+    fn record(&mut self, change: PendingChange, depth: usize) {
+        if change.status & cyclors::DDSI_STATUSINFO_UNREGISTER != 0 {
+            self.instances.remove(&change.key);
+            return;
+        }
+        if depth == 0 {
+            return;
+        }
+
+        let instance = self.instances.entry(change.key).or_default();
+        if instance.len() == depth {
+            instance.pop_front();
+        }
+        self.last_number += 1;
+        instance.push_back(NumberedChange { number: self.last_number, change });
+    }
+
+    /// Takes all changes, in no particular order.
+    fn take_all(&mut self) -> Vec<NumberedChange> {
+        self.instances.drain().flat_map(|(_, changes)| changes).collect()
+    }
 }
 
 impl AliasWriter {
-    pub fn of(endpoint: &Endpoint, spec: &EndpointSpec) -> Option<Arc<Self>> {
-        let origin = Origin::of(endpoint, spec)?;
-        let depth = match (spec.qos.durability, spec.qos.for_late_joiners().0) {
+    /// Prepares the alias of a writer, if its topic has an escaped name.
+    pub fn prepare(endpoint: &Endpoint, spec: &EndpointSpec) -> Option<Arc<Self>> {
+        let alias_spec = AliasSpec::of(endpoint, spec)?;
+        let (history_policy, _) = spec.qos.for_late_joiners();
+        let depth = match (spec.qos.durability, history_policy) {
             (Durability::Volatile, _) => 0,
             (_, History::KeepLast(depth)) => depth as usize,
             (_, History::KeepAll) => usize::MAX,
         };
-        let (history, writer) = (Mutex::default(), OnceLock::new());
-        let alias = Arc::new(Self { origin, depth, history, writer });
+        let alias = Arc::new(Self {
+            alias_spec,
+            depth,
+            history: Mutex::default(),
+            writer: OnceLock::new(),
+        });
         endpoint.offer_alias(Arc::<Self>::downgrade(&alias));
         Some(alias)
     }
 
+    /// The alias's writer, once it is open.
     pub fn writer(&self) -> Option<&DdsWriter> {
         self.writer.get()
     }
 
-    /// Writes what the original writer has written. That write has succeeded, so a failure here is only logged.
+    /// Writes what the original writer has written. That write has succeeded, so a failure here is
+    /// only logged.
     pub fn send(&self, change: PendingChange) {
+        // `open` sets the writer under this lock, so no change is left behind in the history.
         let mut history = self.history.lock();
-        if let Some(writer) = self.writer.get() {
-            drop(history);
-            return self.warn(writer.send(change).map(drop));
-        }
-        let Kept { instances, count } = &mut *history;
-        if change.status & cyclors::DDSI_STATUSINFO_UNREGISTER != 0 {
-            instances.remove(&change.key);
-        } else if self.depth > 0 {
-            let instance = instances.entry(change.key).or_default();
-            if instance.len() == self.depth {
-                instance.pop_front();
-            }
-            *count += 1;
-            instance.push_back((*count, change));
+        let Some(writer) = self.writer.get() else {
+            history.record(change, self.depth);
+            return;
+        };
+        drop(history);
+
+        if let Err(error) = writer.send(change) {
+            self.log_failure(&error);
         }
     }
 
-    fn warn(&self, written: Result<(), DdsWriteError>) {
-        if let Err(error) = written {
-            let topic = &self.origin.spec.topic;
-            tracing::warn!(topic, %error, "nodes of an earlier release miss samples");
-        }
+    fn log_failure(&self, error: &DdsWriteError) {
+        let topic = &self.alias_spec.spec.topic;
+        tracing::warn!(topic, %error, "nodes of an earlier release miss samples");
     }
 }
 
 impl Alias for AliasWriter {
     fn open(&self) -> Result<(), DdsError> {
-        let Origin { owner, spec, naming } = &self.origin;
+        let AliasSpec { owner, spec, naming } = &self.alias_spec;
         let writer = DdsWriter::named(owner, spec, *naming)?;
         // New changes are appended to the history until it is drained, so that none overtakes it.
         loop {
             let mut history = self.history.lock();
-            let mut changes: Vec<_> = history.instances.drain().flat_map(|(_, it)| it).collect();
+            let mut changes = history.take_all();
             if changes.is_empty() {
                 let _ = self.writer.set(writer);
                 return Ok(());
             }
-            // A write may wait for acknowledgments, and the thread that receives them needs this lock.
+            // A write may wait for acknowledgments, and the thread that receives them needs this
+            // lock.
             drop(history);
-            changes.sort_by_key(|(number, _)| *number);
-            self.warn(changes.into_iter().try_for_each(|(_, it)| writer.send(it).map(drop)));
+
+            changes.sort_by_key(|change| change.number);
+            for NumberedChange { change, .. } in changes {
+                if let Err(error) = writer.send(change) {
+                    self.log_failure(&error);
+                    break;
+                }
+            }
         }
     }
 }

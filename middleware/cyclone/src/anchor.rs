@@ -12,16 +12,22 @@ use cyclors::{dds_entity_t, dds_instance_handle_t};
 
 use crate::sys;
 
+/// Pins the shared instance of one domain, once.
 #[derive(Default)]
-pub(crate) struct Anchor(AtomicBool);
+pub(crate) struct InstanceAnchor {
+    is_pinned: AtomicBool,
+}
 
-impl Anchor {
-    fn is_new(&self) -> bool {
-        !self.0.load(Ordering::Relaxed) && !self.0.swap(true, Ordering::Relaxed)
+impl InstanceAnchor {
+    /// Returns true to the first caller only, who must then pin the instance.
+    fn claim(&self) -> bool {
+        // This runs for each received sample. The load spares all but the first a swap.
+        !self.is_pinned.load(Ordering::Relaxed) && !self.is_pinned.swap(true, Ordering::Relaxed)
     }
 
-    pub fn of_writer(&self, writer: dds_entity_t) {
-        if self.is_new() {
+    /// Pins the instance by registering it with a new writer.
+    pub fn pin_by_writer(&self, writer: dds_entity_t) {
+        if self.claim() {
             let mut handle: dds_instance_handle_t = 0;
             let key = 0u8;
             // SAFETY: `handle` is writable, and our operations never read the key. Registering is
@@ -36,8 +42,8 @@ impl Anchor {
     ///
     /// # Safety
     /// `instance` is a `ddsi_tkmap_instance` that Cyclone holds for the length of the call.
-    pub unsafe fn of_sample(&self, instance: *mut c_void) {
-        if self.is_new() {
+    pub unsafe fn pin_by_sample(&self, instance: *mut c_void) {
+        if self.claim() {
             // SAFETY: the caller guarantees it.
             unsafe { sys::ddsi_tkmap_instance_ref(instance) }
         }

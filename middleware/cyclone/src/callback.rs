@@ -4,11 +4,13 @@
 use std::cell::Cell;
 
 thread_local! {
+    /// Callbacks can nest: a write in one may deliver to a reader of the same participant.
     static DEPTH: Cell<u32> = const { Cell::new(0) };
 }
 
 pub(crate) struct CallbackGuard(());
 
+/// Marks this thread as inside a callback until the guard is dropped.
 pub(crate) fn enter() -> CallbackGuard {
     DEPTH.set(DEPTH.get() + 1);
     CallbackGuard(())
@@ -25,7 +27,7 @@ pub(crate) fn is_inside() -> bool {
 }
 
 /// Runs `delete` now, or on a new thread if this is a callback.
-pub(crate) fn outside(delete: impl FnOnce() + Send + 'static) {
+pub(crate) fn run_outside(delete: impl FnOnce() + Send + 'static) {
     if !is_inside() {
         delete();
     } else {

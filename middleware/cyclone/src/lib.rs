@@ -1,11 +1,21 @@
 //! The Cyclone DDS backend of the bus: endpoints that carry serialised payloads unchanged.
 //!
-//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
+//! Internal to Tidewire: see `docs/resolve/rust-api.md` for the supported crates.
 //!
 //! This crate has the same interface as `tidewire-dds`. `cyclors` builds Cyclone DDS 11, which is
 //! C, with cmake. Payloads are opaque: the caller computes keys. The bus uses it with its cargo
 //! feature `cyclone`. Start at [`DdsParticipant`]; a received sample passes through `serdata`, then
 //! `cache`.
+//!
+//! | To learn about | read |
+//! |---|---|
+//! | joining a domain | `participant`, `domain`, `config`, `security` |
+//! | discovery and matches | `discovery`, `listener`, `event`, `matches`, `types` |
+//! | sending | `writer`, `batch`, `burst`, `packer` |
+//! | receiving | `reader`, `serdata`, `cache`, `lookahead` |
+//! | slowing down remote writers | `throttle`, `proxy_writer` |
+//! | working with Fast DDS | `first_sample`, `request_reader`, `farewell` |
+//! | working with earlier releases | `name`, `alias` |
 //!
 //! ```
 //! use tidewire_cyclone::{DdsOptions, DdsParticipant};
@@ -21,12 +31,16 @@ mod batch;
 mod burst;
 mod cache;
 mod callback;
+mod config;
 mod discovery;
 mod domain;
 mod endpoint;
+mod endpoint_record;
+mod error;
 mod event;
 mod farewell;
 mod first_sample;
+mod listener;
 mod lookahead;
 mod matches;
 mod name;

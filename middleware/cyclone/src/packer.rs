@@ -14,23 +14,24 @@ use parking_lot::Mutex;
 
 use crate::sys::{self, DomainState};
 
+/// Collects samples in a packet. Closing or dropping it sends what is left.
 pub(crate) struct Packer {
     domain: DomainState,
-    /// `struct ddsi_xpack`; null once closed. It is used only under the lock.
+    /// Cyclone's `struct ddsi_xpack`, or null once it is closed. It is used only under the lock.
     pack: Mutex<*mut c_void>,
 }
 
-// SAFETY: the packer is used by one thread at a time, under its lock, and bound to none; the domain is
-// only handed to functions that threads may share it between.
+// SAFETY: the packer is used by one thread at a time, under its lock, and bound to none; the domain
+// is only handed to functions that threads may share it between.
 unsafe impl Send for Packer {}
 // SAFETY: as above.
 unsafe impl Sync for Packer {}
 
 impl Packer {
-    /// For writers in the domain of the type `ty`.
+    /// Creates a packer for the writers of the domain that `ty` belongs to.
     ///
     /// # Safety
-    /// `ty` is of a topic entity; its domain lives until the packer is closed.
+    /// `ty` is the type of a topic entity, whose domain lives until the packer is closed.
     pub unsafe fn new(ty: *const ddsi_sertype) -> Self {
         // SAFETY: a type is bound to its domain when its topic is made.
         let domain = unsafe { DomainState::of(ty) };
@@ -39,7 +40,7 @@ impl Packer {
         Self { domain, pack: Mutex::new(pack) }
     }
 
-    /// As `dds_forwardcdr`, but the sample stays until the packet is full, or flushed.
+    /// Writes like `dds_forwardcdr`, but the sample stays until the packet is full or flushed.
     ///
     /// # Safety
     /// `serdata` is of the writer's type, and Cyclone's from now on, whatever the result.
@@ -48,34 +49,41 @@ impl Packer {
         let mut writer = std::ptr::null_mut();
         // SAFETY: a writer that is gone gives an error, and what is locked stays until unlocked.
         unsafe {
-            let locked = match pack.is_null() {
-                true => DDS_RETCODE_ALREADY_DELETED,
-                false => sys::dds_entity_lock(entity, dds_entity_kind_DDS_KIND_WRITER, &mut writer),
+            let lock_result = if pack.is_null() {
+                DDS_RETCODE_ALREADY_DELETED
+            } else {
+                sys::dds_entity_lock(entity, dds_entity_kind_DDS_KIND_WRITER, &mut writer)
             };
-            if locked < 0 {
+            if lock_result < 0 {
                 ddsi_serdata_unref(serdata);
-                return locked;
+                return lock_result;
             }
-            let result = sys::dds_writecdr_impl(writer, *pack, serdata, false);
+
+            let flush = false;
+            let result = sys::dds_writecdr_impl(writer, *pack, serdata, flush);
             sys::dds_entity_unlock(writer);
             result
         }
     }
 
+    /// Sends the pending samples.
     pub fn flush(&self) {
-        self.send(*self.pack.lock());
+        let pack = self.pack.lock();
+        self.send_locked(*pack);
     }
 
-    /// Flushes without blocking. Returns false if another thread holds the packer, and may be waiting for readers.
+    /// Flushes without blocking. Returns false if another thread holds the packer, and may be
+    /// waiting for readers.
     pub fn try_flush(&self) -> bool {
-        let pack = self.pack.try_lock();
-        pack.map(|pack| self.send(*pack)).is_some()
+        let Some(pack) = self.pack.try_lock() else { return false };
+        self.send_locked(*pack);
+        true
     }
 
-    /// With the lock held.
-    fn send(&self, pack: *mut c_void) {
+    /// Sends the packet. The caller holds its lock.
+    fn send_locked(&self, pack: *mut c_void) {
         if !pack.is_null() {
-            // SAFETY: not closed, so the domain lives.
+            // SAFETY: the packer is not closed, so the domain lives.
             unsafe { self.domain.awake(|| sys::ddsi_xpack_send(pack, true)) };
         }
     }

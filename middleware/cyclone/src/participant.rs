@@ -1,4 +1,7 @@
-//! One participant: its entity, its discovery readers, its event thread.
+//! A DDS participant: how it joins and leaves its domain, and what the bus can ask of it.
+//!
+//! Each participant has a Cyclone domain of its own, readers of the discovery topics, and an event
+//! thread that calls observers. An *entity* is Cyclone's handle of an object.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,40 +12,56 @@ use tidewire_transport::dds::{DdsError, DdsEvent, DdsOptions, Discovered, Discov
 use tidewire_transport::{EndpointSpec, Prefix};
 
 use crate::callback;
-use crate::discovery::Builtin;
-use crate::domain::{Domain, joining};
+use crate::discovery::DiscoveryReaders;
+use crate::domain::{CycloneDomain, join_error};
+use crate::error::check;
 use crate::event::EventThread;
 use crate::farewell;
 use crate::qos::CQos;
 use crate::reader::DdsReader;
 use crate::security;
-use crate::shared::Shared;
-use crate::sys::{self, check};
+use crate::shared::ParticipantState;
+use crate::sys;
 use crate::types;
 use crate::writer::DdsWriter;
 
+/// The ports of a higher domain would not fit below 65536.
+const MAX_DOMAIN_ID: u16 = 232;
+
 /// The participant's entity, kept by all handles of it and by its endpoints.
-pub(crate) struct Owner {
+pub(crate) struct ParticipantEntity {
     pub entity: dds_entity_t,
-    pub shared: Arc<Shared>,
-    /// In drop order, after the entity.
-    rest: Option<(Builtin, EventThread, Domain)>,
+    pub shared: Arc<ParticipantState>,
+    /// This is `None` only while the participant starts and while it is dropped.
+    resources: Option<ParticipantResources>,
 }
 
-impl Drop for Owner {
+/// What must outlive the participant's entity. The fields drop in this order, so that the event
+/// thread has ended before the domain is deleted.
+struct ParticipantResources {
+    _discovery: DiscoveryReaders,
+    _event_thread: EventThread,
+    _domain: CycloneDomain,
+}
+
+impl Drop for ParticipantEntity {
     fn drop(&mut self) {
-        let (entity, rest) = (self.entity, self.rest.take());
-        // Discovery events from here on are not failures.
-        let _ = self.shared.failed.set("it has left the domain".to_owned());
+        let entity = self.entity;
+        let resources = self.resources.take();
+        // Only the first failure is logged. This one keeps discovery from taking the deletion below
+        // for expired credentials.
+        let _ = self.shared.failure.set("it has left the domain".to_owned());
+
         let shared = self.shared.clone();
-        callback::outside(move || {
+        callback::run_outside(move || {
             shared.throttles.leave();
-            let fast_dds: Vec<_> = shared.fast_dds.lock().values().flatten().copied().collect();
-            // SAFETY: ours; with it go its discovery readers. Deleting waits for calls that use their
-            // listener's argument, which goes after.
+            let fast_dds_locators: Vec<_> =
+                shared.fast_dds_locators.lock().values().flatten().copied().collect();
+            // SAFETY: we own the entity, and its discovery readers go with it. Deleting waits for
+            // calls that use their listener's argument, which goes after.
             unsafe { cyclors::dds_delete(entity) };
-            drop(rest);
-            farewell::send(&shared.prefix, &fast_dds);
+            drop(resources);
+            farewell::send(&shared.prefix, &fast_dds_locators);
         });
     }
 }
@@ -50,7 +69,7 @@ impl Drop for Owner {
 /// A DDS participant on Cyclone DDS; cheap to clone, gone with the last clone and endpoint.
 #[derive(Clone)]
 pub struct DdsParticipant {
-    owner: Arc<Owner>,
+    owner: Arc<ParticipantEntity>,
 }
 
 impl DdsParticipant {
@@ -59,34 +78,30 @@ impl DdsParticipant {
         Self::start_in(options, None)
     }
 
-    /// As [`start`](Self::start). With a range, that decides about multicast, and the peers add to it.
+    /// Joins like [`start`](Self::start). A `range` decides whether multicast is used, and the
+    /// peers add to it. Without one, peers replace multicast.
     pub fn start_in(options: DdsOptions, range: Option<DiscoveryRange>) -> Result<Self, DdsError> {
-        if options.domain > 232 {
+        if options.domain > MAX_DOMAIN_ID {
             return Err(DdsError::Domain(options.domain));
         }
-        let fail = |reason: String| joining(&options, reason);
-        let mut qos = CQos::new().entity_name(&options.name).map_err(fail)?;
-        if let Some(security) = &options.security {
-            qos = security::apply(qos, security).map_err(|f| f.in_domain(options.domain))?;
-        }
-        let domain = Domain::new(&options, range)?;
-        let entity = security::capturing(|| {
-            // SAFETY: the policies are valid; there is no listener.
-            check(unsafe {
-                cyclors::dds_create_participant(domain.id, qos.as_ptr(), std::ptr::null())
-            })
-        })
-        .map_err(|refusal| match options.security {
-            Some(_) => security::access_denied(&refusal).in_domain(options.domain),
-            None => fail(refusal.reason()),
-        })?;
+        let qos = participant_qos(&options)?;
+        let domain = CycloneDomain::new(&options, range)?;
+        let entity = create_participant(&options, &domain, &qos)?;
+
         let prefix = sys::guid_of_entity(entity).unwrap_or_default().prefix();
         let (messages, receiver) = crossbeam_channel::unbounded();
-        let shared = Arc::new(Shared::new(prefix, options.security.is_some(), messages));
-        let mut owner = Owner { entity, shared: shared.clone(), rest: None };
-        let thread = EventThread::spawn(shared.clone(), receiver)?;
-        let builtin = Builtin::start(entity, &shared).map_err(fail)?;
-        owner.rest = Some((builtin, thread, domain));
+        let shared = Arc::new(ParticipantState::new(prefix, options.security.is_some(), messages));
+
+        // From here on, an error deletes the entity by dropping `owner`.
+        let mut owner = ParticipantEntity { entity, shared: shared.clone(), resources: None };
+        let event_thread = EventThread::spawn(shared.clone(), receiver)?;
+        let discovery = DiscoveryReaders::start(entity, &shared)
+            .map_err(|error| join_error(&options, error))?;
+        owner.resources = Some(ParticipantResources {
+            _discovery: discovery,
+            _event_thread: event_thread,
+            _domain: domain,
+        });
         Ok(Self { owner: Arc::new(owner) })
     }
 
@@ -105,14 +120,14 @@ impl DdsParticipant {
         self.owner.shared.discovered.lock().clone()
     }
 
-    /// Reads the discovery state without copying it. `f` must be brief.
-    pub fn with_discovered<R>(&self, f: impl FnOnce(&Discovered) -> R) -> R {
-        f(&self.owner.shared.discovered.lock())
+    /// Reads the discovery state without copying it. `inspect` must be brief.
+    pub fn with_discovered<R>(&self, inspect: impl FnOnce(&Discovered) -> R) -> R {
+        inspect(&self.owner.shared.discovered.lock())
     }
 
     /// Fails if the backend has stopped receiving.
     pub fn check(&self) -> Result<(), DdsError> {
-        match self.owner.shared.failed.get() {
+        match self.owner.shared.failure.get() {
             Some(reason) => Err(DdsError::Stopped(reason.clone())),
             None => Ok(()),
         }
@@ -128,7 +143,7 @@ impl DdsParticipant {
     pub fn may_press(&self, writer: &Guid) -> bool {
         crate::proxy_writer::IS_SUPPORTED
             && writer.prefix() != self.prefix()
-            && !self.owner.shared.impatient.lock().contains(writer)
+            && !self.owner.shared.impatient_writers.lock().contains(writer)
     }
 
     /// A writer for `spec`.
@@ -143,20 +158,44 @@ impl DdsParticipant {
         DdsReader::new(&self.owner, spec, sink)
     }
 
-    /// The type that `endpoint`, another participant's, has announced: read from its TypeInformation,
-    /// and asked for over the type lookup service (DDS-XTypes 1.3, 7.6.3.3.4) for up to `timeout`.
+    /// The type that `endpoint`, another participant's, has announced: read from its
+    /// TypeInformation, and asked for over the type lookup service (DDS-XTypes 1.3, 7.6.3.3.4) for
+    /// up to `timeout`.
     ///
     /// # Errors
-    /// [`DdsError::Type`] if it announced none, does not respond, or has a type that Tidewire cannot describe.
+    /// [`DdsError::Type`] if it announced none, does not respond, or has a type that Tidewire
+    /// cannot describe.
     pub fn type_of(&self, endpoint: &Guid, timeout: Duration) -> Result<TypeDescriptor, DdsError> {
         types::of_endpoint(&self.owner, endpoint, timeout)
     }
 
-    /// Whether a reader refuses a writer's type. Either may belong to any participant. `None` if one of them is unknown, or if their
-    /// types do not arrive within `timeout`.
+    /// Whether a reader refuses a writer's type. Either may belong to any participant. `None` if
+    /// one of them is unknown, or if their types do not arrive within `timeout`.
     #[doc(hidden)]
     pub fn refuses_type(&self, writer: &Guid, reader: &Guid, timeout: Duration) -> Option<bool> {
         // SAFETY: the participant keeps its domain alive.
         unsafe { self.owner.shared.type_matching.refuses(writer, reader, timeout) }
     }
+}
+
+/// The participant's name and, under DDS Security, its validated credentials.
+fn participant_qos(options: &DdsOptions) -> Result<CQos, DdsError> {
+    let qos = CQos::new().entity_name(&options.name).map_err(|error| join_error(options, error))?;
+    let Some(security) = &options.security else { return Ok(qos) };
+    security::apply(qos, security).map_err(|fault| fault.in_domain(options.domain))
+}
+
+fn create_participant(
+    options: &DdsOptions,
+    domain: &CycloneDomain,
+    qos: &CQos,
+) -> Result<dds_entity_t, DdsError> {
+    let created = security::capturing(|| {
+        // SAFETY: the policies are valid; there is no listener.
+        check(unsafe { cyclors::dds_create_participant(domain.id, qos.as_ptr(), std::ptr::null()) })
+    });
+    created.map_err(|failed_call| match options.security {
+        Some(_) => security::access_denied(&failed_call).in_domain(options.domain),
+        None => join_error(options, failed_call.reason()),
+    })
 }

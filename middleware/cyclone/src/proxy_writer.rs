@@ -1,9 +1,14 @@
 //! Cyclone's state of a remote writer, as far as flow control has to change it.
 //!
-//! Cyclone DDS has no call that slows down one writer. It lets a full reader block the receive thread, which would stall all other
-//! topics, the acknowledgments for our own writers, and discovery. So this module sets the fields by which Cyclone decides whether to
-//! accept a sample and whether to send an ACKNACK. The structures follow `ddsi_entity.h`, `ddsi_proxy_endpoint.h` and
-//! `ddsi__endpoint_match.h` of Cyclone DDS 11.0.1 with security, which the workspace pins.
+//! Cyclone DDS has no call that slows down one writer. It lets a full reader block the receive
+//! thread, which would stall all other topics, the acknowledgments for our own writers, and
+//! discovery. So this module sets the fields by which Cyclone decides whether to accept a sample
+//! and whether to send an ACKNACK. The structures follow `ddsi_entity.h`, `ddsi_proxy_endpoint.h`
+//! and `ddsi__endpoint_match.h` of Cyclone DDS 11.0.1 with security, which the workspace pins.
+//!
+//! Cyclone calls that state a *proxy writer*. An ACKNACK both acknowledges samples (ACK) and
+//! requests missing ones (NACK). A thread is *awake* while it has told Cyclone's garbage collector
+//! that it uses entities. See `docs/decisions/0033-back-pressure.md` for the levels of pressure.
 
 use std::ffi::{c_int, c_void};
 
@@ -22,16 +27,19 @@ pub(crate) const IS_SUPPORTED: bool =
 /// Later than any monotonic time, and early enough to add delays to it.
 const FAR_FUTURE: i64 = i64::MAX / 2;
 
-/// The bit `deliver_synchronously`.
+/// The writer's bit `deliver_synchronously`: its samples are delivered under its lock.
 const DELIVERS_SYNCHRONOUSLY: u32 = 1 << 0;
 
-/// The bit `local_matching_inprogress`. While it is set, Cyclone ignores the writer's DATA and DATA_FRAG.
+/// The writer's bit `local_matching_inprogress`. While it is set, Cyclone ignores the writer's DATA
+/// and DATA_FRAG.
 const IGNORES_DATA: u32 = 1 << 2;
 
-/// The bits `ack_requested` and `heartbeat_since_ack`. With both, the next ACKNACK event sends an acknowledgment.
+/// A reader's bits `ack_requested` and `heartbeat_since_ack`. With both, the next ACKNACK event
+/// sends an acknowledgment.
 const ACK_IS_DUE: u32 = 1 << 0 | 1 << 1;
 
-/// The bit `nack_sent_on_nackdelay`. It makes even a heartbeat that is addressed to the reader wait for the NACK delay.
+/// A reader's bit `nack_sent_on_nackdelay`. It makes even a heartbeat that is addressed to the
+/// reader wait for the NACK delay.
 const WAITS_FOR_NACK_DELAY: u32 = 1 << 4;
 
 unsafe extern "C" {
@@ -67,7 +75,7 @@ struct ProxyWriter {
     discovery_sequence: u64,
     types: *mut c_void,
     security: [u32; 2],
-    // Its own members.
+    // The members of `struct ddsi_proxy_writer` itself.
     readers: ddsrt_avl_tree,
     reader_counts: [i32; 2],
     /// The highest number that the writer is known to have used.
@@ -100,14 +108,16 @@ struct ReaderMatch {
     flags: u32,
 }
 
-/// Applies a pressure to a remote writer. Returns the last sequence number that it is known to have used, or `None` if it is gone.
+/// Applies a pressure to a remote writer. Returns the last sequence number that it is known to have
+/// used, or `None` if it is gone.
 ///
 /// It must not be called from a callback, which may hold the writer's lock.
 ///
 /// # Safety
 /// The domain is alive.
 pub(crate) unsafe fn apply(domain: DomainState, writer: Guid, pressure: Pressure) -> Option<u64> {
-    // SAFETY: the domain is alive, and Cyclone frees no entity while a thread is awake. The fields are used under their lock.
+    // SAFETY: the domain is alive, and Cyclone frees no entity while a thread is awake. The fields
+    // are used under their lock.
     unsafe {
         domain.awake(|| {
             let proxy = find(domain, writer)?;
@@ -125,7 +135,8 @@ pub(crate) unsafe fn apply(domain: DomainState, writer: Guid, pressure: Pressure
 /// # Safety
 /// This thread is delivering a sample of that writer to a reader of the domain.
 pub(crate) unsafe fn acknowledge_during_delivery(domain: DomainState, writer: Guid) {
-    // SAFETY: a thread that delivers is awake. If it does so synchronously, it holds the writer's lock; that bit never changes.
+    // SAFETY: a thread that delivers is awake. If it does so synchronously, it holds the writer's
+    // lock; that bit never changes.
     unsafe {
         if let Some(proxy) = find(domain, writer)
             && (&raw const (*proxy).flags).read_volatile() & DELIVERS_SYNCHRONOUSLY != 0
@@ -138,6 +149,8 @@ pub(crate) unsafe fn acknowledge_during_delivery(domain: DomainState, writer: Gu
     }
 }
 
+/// Looks up a remote writer. `None` if it is gone, or this platform's layouts are unknown.
+///
 /// # Safety
 /// This thread is awake in the domain, and uses the result only as long as that lasts.
 unsafe fn find(domain: DomainState, writer: Guid) -> Option<*mut ProxyWriter> {
@@ -146,8 +159,10 @@ unsafe fn find(domain: DomainState, writer: Guid) -> Option<*mut ProxyWriter> {
     }
     // SAFETY: the caller guarantees it, and the layouts are those of this platform.
     unsafe {
-        let proxy =
-            ddsi_entidx_lookup_proxy_writer_guid(domain.entity_index(), &sys::inner_guid(writer));
+        let proxy = ddsi_entidx_lookup_proxy_writer_guid(
+            domain.entity_index(),
+            &sys::guid_to_internal(writer),
+        );
         if proxy.is_null() {
             return None;
         }
@@ -156,6 +171,8 @@ unsafe fn find(domain: DomainState, writer: Guid) -> Option<*mut ProxyWriter> {
     }
 }
 
+/// Sets whether the writer's data is ignored, and what each of its readers answers.
+///
 /// # Safety
 /// This thread holds the writer's lock.
 unsafe fn apply_locked(proxy: *mut ProxyWriter, pressure: Pressure) {
@@ -170,7 +187,8 @@ unsafe fn apply_locked(proxy: *mut ProxyWriter, pressure: Pressure) {
     }
 }
 
-/// Updates each RELIABLE reader of a writer. If `update` returns true, the reader sends its ACKNACK now.
+/// Updates each RELIABLE reader of a writer. If `update` returns true, the reader sends its ACKNACK
+/// now.
 ///
 /// # Safety
 /// This thread holds the writer's lock.
@@ -193,34 +211,62 @@ unsafe fn update_readers(proxy: *mut ProxyWriter, update: impl Fn(&mut ReaderMat
 }
 
 impl ReaderMatch {
-    /// Cyclone repeats an ACKNACK only after a delay. So one is suppressed by pretending that it will have been sent in the far
-    /// future. Returns whether the writer should hear from this reader at once.
+    /// Cyclone repeats an ACKNACK only after a delay. So one is suppressed by pretending that it
+    /// will have been sent in the far future. Returns whether the writer should hear from this
+    /// reader at once.
     fn apply(&mut self, pressure: Pressure) -> bool {
-        let was_refusing = self.last_nack_time == FAR_FUTURE;
-        if pressure == Pressure::Refusing {
-            // The writer would otherwise resend at full speed what is ignored.
-            self.last_nack_time = FAR_FUTURE;
-            self.requested_until = u64::MAX;
-            self.flags |= WAITS_FOR_NACK_DELAY;
-        } else if was_refusing {
+        match pressure {
+            Pressure::Refusing => {
+                // The writer would otherwise resend at full speed what is ignored.
+                self.suppress_nacks();
+                self.suppress_acks();
+                false
+            }
+            Pressure::Withholding => {
+                // The samples that were refused can be requested now.
+                let was_refusing = self.are_nacks_suppressed();
+                self.resume_nacks();
+                self.suppress_acks();
+                was_refusing
+            }
+            Pressure::Relaxed => {
+                self.resume_nacks();
+                self.resume_acks();
+                // A blocked writer may not ask again for seconds.
+                self.flags |= ACK_IS_DUE;
+                true
+            }
+        }
+    }
+
+    fn are_nacks_suppressed(&self) -> bool {
+        self.last_nack_time == FAR_FUTURE
+    }
+
+    fn suppress_nacks(&mut self) {
+        self.last_nack_time = FAR_FUTURE;
+        self.requested_until = u64::MAX;
+        self.flags |= WAITS_FOR_NACK_DELAY;
+    }
+
+    fn resume_nacks(&mut self) {
+        if self.are_nacks_suppressed() {
             self.last_nack_time = 0;
             self.requested_until = 0;
             self.flags &= !WAITS_FOR_NACK_DELAY;
         }
+    }
 
-        let was_withholding = self.last_ack_time == FAR_FUTURE;
-        if pressure != Pressure::Relaxed {
-            self.last_ack_time = FAR_FUTURE;
-            self.acknowledged_until = u64::MAX;
-            return was_refusing && pressure != Pressure::Refusing;
-        }
-        if was_withholding {
+    fn suppress_acks(&mut self) {
+        self.last_ack_time = FAR_FUTURE;
+        self.acknowledged_until = u64::MAX;
+    }
+
+    fn resume_acks(&mut self) {
+        if self.last_ack_time == FAR_FUTURE {
             self.last_ack_time = 0;
             self.acknowledged_until = 0;
         }
-        // A blocked writer may not ask again for seconds.
-        self.flags |= ACK_IS_DUE;
-        true
     }
 }
 

@@ -1,7 +1,14 @@
-//! A type of which Cyclone knows the name, whether it has a key, and what is announced of it.
+//! Creates topics with our *sertype*, which is Cyclone's word for the implementation of a data
+//! type.
+//!
+//! Ours never decodes a sample. It gives Cyclone the type's name, whether it has a key, and
+//! optionally its XTypes description, which discovery announces. The `extern "C"` functions are the
+//! operations that Cyclone calls on it.
+//!
+//! Cyclone refuses some topic names that RTPS allows. [`REAL_NAME`] gets them past its check.
 
 use std::cell::Cell;
-use std::ffi::{CString, c_void};
+use std::ffi::{CStr, CString, c_void};
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use cyclors::{
@@ -14,11 +21,10 @@ use tidewire_idl::TypeDescriptor;
 use tidewire_idl::xtypes::{Relation, TypeObjects};
 use tidewire_transport::EndpointSpec;
 
-use crate::endpoint::c_string;
-use crate::sys::check;
+use crate::error::{CycloneError, c_string, check};
 use crate::{name, qos, serdata};
 
-static OPS: Ops = Ops(ddsi_sertype_ops {
+static OPS: SertypeOps = SertypeOps(ddsi_sertype_ops {
     version: Some(ddsi_sertype_v0),
     arg: std::ptr::null_mut(),
     free: Some(free),
@@ -35,45 +41,61 @@ static OPS: Ops = Ops(ddsi_sertype_ops {
     serialize_into: None,
 });
 
-struct Ops(ddsi_sertype_ops);
+/// Lets the table be a static, although it has a raw pointer.
+struct SertypeOps(ddsi_sertype_ops);
 
-// SAFETY: never written; its one data pointer is null.
-unsafe impl Sync for Ops {}
+// SAFETY: the table is never written, and its one data pointer is null.
+unsafe impl Sync for SertypeOps {}
 
-/// Ours, which Cyclone sees as its first member.
+/// Our type. It begins with Cyclone's part, so that a pointer to one is a pointer to the other.
 #[repr(C)]
 struct Sertype {
     base: ddsi_sertype,
     /// `None` announces the name alone.
-    announced: Option<Announced>,
+    announced: Option<AnnouncedType>,
+}
+
+/// A topic name that Cyclone would refuse, and the buffer of the same length that it is given.
+struct NameSubstitution {
+    placeholder: *mut u8,
+    real_name: CString,
 }
 
 thread_local! {
-    /// While `topic` runs: the placeholder that it has passed as the name, and the real name, which is as long.
+    /// This is set while `create_topic` passes a placeholder as the topic's name.
     ///
-    /// `dds_create_topic_sertype` checks the name, then calls `type_info`, and only then uses the name. So `type_info` puts the
-    /// real one in place. The version of Cyclone DDS is pinned, and tests beside RustDDS fail if this order changes.
-    static REAL_NAME: Cell<Option<(*mut u8, CString)>> = const { Cell::new(None) };
+    /// `dds_create_topic_sertype` checks the name, then calls `type_info`, and only then uses the
+    /// name. So `type_info` puts the real one in place. The version of Cyclone DDS is pinned, and
+    /// tests beside RustDDS fail if this order changes.
+    static REAL_NAME: Cell<Option<NameSubstitution>> = const { Cell::new(None) };
 }
 
-/// Serialised, as Cyclone takes them (DDS-XTypes 1.3, 7.6.3.2).
+/// A type's description, serialised as Cyclone takes it (DDS-XTypes 1.3, 7.6.3.2).
 #[derive(PartialEq)]
-struct Announced {
+struct AnnouncedType {
+    /// The TypeInformation, which discovery carries.
     information: Vec<u8>,
+    /// The TypeMapping, with the TypeObjects that peers may ask for.
     mapping: Vec<u8>,
     hash: u32,
 }
 
-impl Announced {
+impl AnnouncedType {
+    /// Describes `ty`, or returns `None` if it is to be matched by name alone.
     fn of(ty: &TypeDescriptor) -> Option<Self> {
-        // ROS 2 matches types by name. Its releases and vendors describe the same message differently, and where both
-        // endpoints announce a description, Cyclone DDS matches by that alone.
+        // ROS 2 matches types by name. Its releases and vendors describe the same message
+        // differently, and where both endpoints announce a description, Cyclone DDS matches by that
+        // alone.
         if ty.name.contains("::dds_::") {
             return None;
         }
-        let objects = TypeObjects::of(ty)
-            .inspect_err(|error| tracing::debug!(ty = ty.name, %error, "not announced"))
-            .ok()?;
+        let objects = match TypeObjects::of(ty) {
+            Ok(objects) => objects,
+            Err(error) => {
+                tracing::debug!(ty = ty.name, %error, "not announced");
+                return None;
+            }
+        };
         let hash = objects.hash(Relation::Complete).0;
         Some(Self {
             information: objects.information(),
@@ -86,106 +108,125 @@ impl Announced {
 /// What is announced of a type.
 ///
 /// # Safety
-/// `ty` is of `topic`.
-unsafe fn announced<'a>(ty: *const ddsi_sertype) -> Option<&'a Announced> {
+/// `ty` was created by `new_sertype`.
+unsafe fn announced<'a>(ty: *const ddsi_sertype) -> Option<&'a AnnouncedType> {
     // SAFETY: the caller guarantees it; `base` is the first member.
     unsafe { (*ty.cast::<Sertype>()).announced.as_ref() }
 }
 
-/// A topic entity on `participant`, called `name` in discovery; what `spec` describes of the type is announced.
-pub(crate) fn topic(
+/// Creates a topic that discovery calls `name`. Returns its entity and its type, which lives as
+/// long as the entity.
+pub(crate) fn create_topic(
     participant: dds_entity_t,
     spec: &EndpointSpec,
     name: &str,
-) -> Result<(dds_entity_t, *const ddsi_sertype), String> {
-    let (real_name, type_name) = (c_string(name)?, c_string(&spec.type_name)?);
-    let mut passed = real_name.as_bytes_with_nul().to_vec();
+) -> Result<(dds_entity_t, *const ddsi_sertype), CycloneError> {
+    let real_name = c_string(name)?;
+    let type_name = c_string(&spec.type_name)?;
+    let mut name_buffer = real_name.as_bytes_with_nul().to_vec();
     let is_refused = name::is_refused(name);
     if is_refused {
-        passed[..name.len()].fill(b'_');
+        name_buffer[..name.len()].fill(b'_');
     }
-    let name = passed.as_mut_ptr();
+    let passed_name = name_buffer.as_mut_ptr();
+    let substitution =
+        is_refused.then_some(NameSubstitution { placeholder: passed_name, real_name });
+
     let policies = qos::topic(&spec.qos);
-    let flags = if spec.keyed { 0 } else { DDSI_SERTYPE_FLAG_TOPICKIND_NO_KEY };
-    // SAFETY: a structure of pointers and numbers, for which zero is a value.
-    let base = unsafe { std::mem::zeroed::<ddsi_sertype>() };
-    let ours = Sertype { base, announced: spec.ty.as_deref().and_then(Announced::of) };
-    let mut sertype: *mut ddsi_sertype = Box::into_raw(Box::new(ours)).cast();
-    let made = sertype;
-    // SAFETY: all pointers are valid; the operations are static; Cyclone owns a reference to `sertype`
-    // from the successful call on and replaces the pointer by that of an equal type, if it has one. The
-    // other reference keeps `made` until the end.
+    let new_type = new_sertype(spec, &type_name);
+    let mut sertype = new_type;
+    // SAFETY: all pointers are valid. Cyclone owns a reference to `sertype` from the successful
+    // call on and replaces the pointer by that of an equal type, if it has one. The other reference
+    // keeps `new_type` until the end.
     unsafe {
-        ddsi_sertype_init_flags(sertype, type_name.as_ptr(), &OPS.0, serdata::ops(), flags);
-        ddsi_sertype_ref(made);
-        REAL_NAME.set(is_refused.then_some((name, real_name)));
+        ddsi_sertype_ref(new_type);
+        REAL_NAME.set(substitution);
         let created = check(cyclors::dds_create_topic_sertype(
             participant,
-            name.cast(),
+            passed_name.cast(),
             &mut sertype,
             policies.as_ptr(),
             std::ptr::null(),
             std::ptr::null(),
         ));
         REAL_NAME.set(None);
-        if created.is_err() && !is_dropped(made) {
-            ddsi_sertype_unref(made);
+
+        // After a failure, the reference that was meant for Cyclone may still be ours to release.
+        if created.is_err() && !was_released_by_cyclone(new_type) {
+            ddsi_sertype_unref(new_type);
         }
-        ddsi_sertype_unref(made);
+        ddsi_sertype_unref(new_type);
         Ok((created?, sertype))
     }
 }
 
-/// Whether Cyclone DDS has dropped its reference to `made` despite failing. It does so if it had
-/// switched to an equal type, which leaves `made` to us alone.
+/// Allocates a sertype for `spec`, with one reference.
+fn new_sertype(spec: &EndpointSpec, type_name: &CStr) -> *mut ddsi_sertype {
+    let flags = if spec.keyed { 0 } else { DDSI_SERTYPE_FLAG_TOPICKIND_NO_KEY };
+    // SAFETY: the structure has only pointers and numbers, for which zero is a value.
+    let base = unsafe { std::mem::zeroed::<ddsi_sertype>() };
+    let announced = spec.ty.as_deref().and_then(AnnouncedType::of);
+    let sertype = Box::into_raw(Box::new(Sertype { base, announced })).cast();
+    // SAFETY: all pointers are valid, the name is copied, and the operations are static.
+    unsafe { ddsi_sertype_init_flags(sertype, type_name.as_ptr(), &OPS.0, serdata::ops(), flags) };
+    sertype
+}
+
+/// Whether Cyclone DDS has dropped its reference to `new_type` despite failing. It does so if it
+/// had switched to an equal type, which leaves `new_type` to us alone.
 ///
 /// # Safety
-/// `made` is a type of ours, and `topic` holds a reference to it.
-unsafe fn is_dropped(made: *mut ddsi_sertype) -> bool {
+/// `new_type` is a type of ours, and `create_topic` holds a reference to it.
+unsafe fn was_released_by_cyclone(new_type: *mut ddsi_sertype) -> bool {
     // SAFETY: the caller guarantees it; Cyclone's threads change the number atomically too.
-    let count = unsafe { AtomicU32::from_ptr(&raw mut (*made).flags_refc.v) };
+    let count = unsafe { AtomicU32::from_ptr(&raw mut (*new_type).flags_refc.v) };
     let count = count.load(Ordering::Acquire);
     count & DDSI_SERTYPE_REGISTERED == 0 && count & DDSI_SERTYPE_REFC_MASK == 1
 }
 
 unsafe extern "C" fn free(sertype: *mut ddsi_sertype) {
-    // SAFETY: the last reference to what `topic` has made.
+    // SAFETY: this is the last reference to what `new_sertype` has made.
     unsafe {
         ddsi_sertype_fini(sertype);
         drop(Box::from_raw(sertype.cast::<Sertype>()));
     }
 }
 
-/// Cyclone has compared name, operations and key.
+/// Whether two types are the same. Cyclone has already compared name, operations and key.
 unsafe extern "C" fn equal(a: *const ddsi_sertype, b: *const ddsi_sertype) -> bool {
     // SAFETY: Cyclone compares types with these operations, which are ours.
     unsafe { announced(a) == announced(b) }
 }
 
 unsafe extern "C" fn hash(ty: *const ddsi_sertype) -> u32 {
-    // SAFETY: ours.
-    unsafe { announced(ty) }.map_or(0, |it| it.hash)
+    // SAFETY: a type with these operations is ours.
+    unsafe { announced(ty) }.map_or(0, |description| description.hash)
 }
 
+/// Returns the type's TypeInformation, or null. It also puts a pending [`REAL_NAME`] in place.
 unsafe extern "C" fn type_info(ty: *const ddsi_sertype) -> *mut ddsi_typeinfo_t {
-    if let Ok(Some((placeholder, name))) = REAL_NAME.try_with(Cell::take) {
-        // SAFETY: `topic` is further up this thread's stack, and keeps the placeholder, which is as long as the name.
-        unsafe { placeholder.copy_from_nonoverlapping(name.as_ptr().cast(), name.count_bytes()) };
+    if let Ok(Some(NameSubstitution { placeholder, real_name })) = REAL_NAME.try_with(Cell::take) {
+        // SAFETY: `create_topic` is further up this thread's stack, and keeps the placeholder,
+        // which is as long as the name.
+        unsafe {
+            placeholder.copy_from_nonoverlapping(real_name.as_ptr().cast(), real_name.count_bytes())
+        };
     }
-    // SAFETY: ours; Cyclone copies what it reads and owns the result.
+    // SAFETY: the type is ours. Cyclone copies what it reads and owns the result.
     unsafe {
-        announced(ty).map_or(std::ptr::null_mut(), |it| {
-            cyclors::ddsi_typeinfo_deser(it.information.as_ptr(), it.information.len() as u32)
-        })
+        let Some(description) = announced(ty) else { return std::ptr::null_mut() };
+        cyclors::ddsi_typeinfo_deser(
+            description.information.as_ptr(),
+            description.information.len() as u32,
+        )
     }
 }
 
 unsafe extern "C" fn type_map(ty: *const ddsi_sertype) -> *mut ddsi_typemap_t {
-    // SAFETY: as above.
+    // SAFETY: the type is ours. Cyclone copies what it reads and owns the result.
     unsafe {
-        announced(ty).map_or(std::ptr::null_mut(), |it| {
-            cyclors::ddsi_typemap_deser(it.mapping.as_ptr(), it.mapping.len() as u32)
-        })
+        let Some(description) = announced(ty) else { return std::ptr::null_mut() };
+        cyclors::ddsi_typemap_deser(description.mapping.as_ptr(), description.mapping.len() as u32)
     }
 }
 
@@ -193,7 +234,7 @@ unsafe extern "C" fn type_id(
     ty: *const ddsi_sertype,
     kind: ddsi_typeid_kind_t,
 ) -> *mut ddsi_typeid_t {
-    // SAFETY: as above; the identifier is a copy.
+    // SAFETY: the type is ours, and the identifier is a copy.
     unsafe {
         let information = type_info(ty);
         if information.is_null() {
@@ -205,7 +246,7 @@ unsafe extern "C" fn type_id(
     }
 }
 
-// Decoded samples do not occur.
+// The remaining operations manage decoded samples, which never occur.
 
 unsafe extern "C" fn zero_samples(_ty: *const ddsi_sertype, _samples: *mut c_void, _count: usize) {}
 

@@ -1,20 +1,22 @@
-//! The state that callbacks from Cyclone DDS may touch: discovery state, and the queue to the event thread.
+//! The state of a participant that its handles, its event thread and Cyclone's callbacks share.
+//!
+//! Callbacks update the tables here, and leave everything else to the event thread by posting a
+//! [`EventMessage`]. Where locks nest, the order is `endpoints`, `discovered`, `fast_dds_locators`.
 
 use std::collections::{HashMap, HashSet};
 use std::net::SocketAddrV4;
-use std::sync::{Arc, OnceLock};
-use std::time::Instant;
+use std::sync::OnceLock;
 
 use crossbeam_channel::Sender;
-use cyclors::dds_entity_t;
+use cyclors::{dds_entity_t, dds_instance_handle_t};
 use parking_lot::{Mutex, RwLock};
 use tidewire_idl::Guid;
 use tidewire_transport::Prefix;
 use tidewire_transport::dds::{DdsEvent, DdsStatus, Discovered};
 
-use crate::anchor::Anchor;
-use crate::batch::Batch;
-use crate::endpoint::Own;
+use crate::anchor::InstanceAnchor;
+use crate::batch::ScheduledFlush;
+use crate::endpoint_record::EndpointRecord;
 use crate::matches::Matches;
 use crate::throttle::Throttles;
 use crate::types::{TypeInfo, TypeMatching};
@@ -22,78 +24,89 @@ use crate::types::{TypeInfo, TypeMatching};
 type Observer = Box<dyn Fn(&DdsEvent) + Send + Sync>;
 
 /// A message to the event thread, which alone calls observers.
-pub(crate) enum Message {
+pub(crate) enum EventMessage {
+    /// Tell the observers of a change that is applied already.
     Event(Box<DdsEvent>),
     /// Recheck this endpoint's matches and incompatibilities.
     Review(dds_entity_t),
-    /// A status of this endpoint, with the instance handle of the writer concerned, if any.
-    Status(dds_entity_t, DdsStatus, u64),
-    /// Flush this batch at that time.
-    Flush(Instant, Arc<Batch>),
-    /// A reader has begun to press a writer.
+    /// Tell the observers of a status of one of our endpoints.
+    Status {
+        entity: dds_entity_t,
+        status: DdsStatus,
+        /// The writer whose liveliness has changed, or 0 for other statuses.
+        writer_handle: dds_instance_handle_t,
+    },
+    /// Flush a writer's batch when it is due.
+    Flush(ScheduledFlush),
+    /// A reader that is behind has begun to slow down a writer.
     Throttle,
     Stop,
 }
 
-/// Holds no entity, so that dropping it never deletes one.
-pub(crate) struct Shared {
+/// This owns no Cyclone entity, so that dropping it never deletes one.
+pub(crate) struct ParticipantState {
     pub prefix: Prefix,
     pub discovered: Mutex<Discovered>,
     pub observers: RwLock<Vec<Observer>>,
-    pub failed: OnceLock<String>,
+    /// Why the participant has stopped working, once it has.
+    pub failure: OnceLock<String>,
     /// Whether DDS Security is on, under which Cyclone DDS may delete the participant.
-    pub secured: bool,
-    pub own: Mutex<HashMap<dds_entity_t, Own>>,
+    pub is_secured: bool,
+    /// Our own readers and writers.
+    pub endpoints: Mutex<HashMap<dds_entity_t, EndpointRecord>>,
+    /// The matches that Cyclone has reported. The event thread copies them into `discovered`.
     pub matches: Matches,
-    /// What others' endpoints have announced of their types.
+    /// What remote endpoints have announced of their types.
     pub types: Mutex<HashMap<Guid, TypeInfo>>,
     pub type_matching: TypeMatching,
     /// Endpoints of earlier releases that have announced an escaped topic name.
-    pub escaped: Mutex<HashSet<Guid>>,
+    pub escaped_endpoints: Mutex<HashSet<Guid>>,
     /// Writers of Tidewire that no reader may slow down.
-    pub impatient: Mutex<HashSet<Guid>>,
+    pub impatient_writers: Mutex<HashSet<Guid>>,
     /// Where participants of Fast DDS receive user traffic.
-    pub fast_dds: Mutex<HashMap<Prefix, Vec<SocketAddrV4>>>,
-    pub messages: Sender<Message>,
-    pub anchor: Anchor,
+    pub fast_dds_locators: Mutex<HashMap<Prefix, Vec<SocketAddrV4>>>,
+    pub messages: Sender<EventMessage>,
+    pub anchor: InstanceAnchor,
     pub throttles: Throttles,
 }
 
-impl Shared {
-    pub fn new(prefix: Prefix, secured: bool, messages: Sender<Message>) -> Self {
+impl ParticipantState {
+    pub fn new(prefix: Prefix, is_secured: bool, messages: Sender<EventMessage>) -> Self {
         Self {
             prefix,
             discovered: Mutex::default(),
             observers: RwLock::default(),
-            failed: OnceLock::new(),
-            secured,
-            own: Mutex::default(),
+            failure: OnceLock::new(),
+            is_secured,
+            endpoints: Mutex::default(),
             matches: Matches::default(),
             types: Mutex::default(),
             type_matching: TypeMatching::default(),
-            escaped: Mutex::default(),
-            impatient: Mutex::default(),
-            fast_dds: Mutex::default(),
+            escaped_endpoints: Mutex::default(),
+            impatient_writers: Mutex::default(),
+            fast_dds_locators: Mutex::default(),
             messages,
-            anchor: Anchor::default(),
+            anchor: InstanceAnchor::default(),
             throttles: Throttles::default(),
         }
     }
 
-    pub fn post(&self, post: Message) {
+    pub fn post(&self, message: EventMessage) {
         // It fails only after the event thread has ended.
-        let _ = self.messages.send(post);
+        let _ = self.messages.send(message);
     }
 
     /// Applies a discovery event now, and queues it for the observers.
     pub fn discover(&self, event: DdsEvent) {
-        if self.discovered.lock().apply(&event) {
-            self.post(Message::Event(Box::new(event)));
+        let has_changed = self.discovered.lock().apply(&event);
+        if has_changed {
+            self.post(EventMessage::Event(Box::new(event)));
         }
     }
 
+    /// Marks the participant as stopped. Only the first reason is kept and logged.
     pub fn fail(&self, reason: &str) {
-        if self.failed.set(reason.to_owned()).is_ok() {
+        if self.failure.set(reason.to_owned()).is_ok() {
             tracing::error!(reason, "the DDS backend has stopped");
         }
     }

@@ -1,4 +1,7 @@
 //! Converts the policies that Cyclone DDS has discovered into ours.
+//!
+//! Each of Cyclone's `dds_qget_*` functions returns whether its policy is present, and writes the
+//! value through pointers. Strings and arrays come as copies that the caller must free.
 
 use std::ffi::{CStr, c_char, c_void};
 use std::ptr;
@@ -10,125 +13,164 @@ use tidewire_qos::policy::{
 };
 use tidewire_qos::{Liveliness, Presentation, Qos};
 
+use crate::endpoint::EndpointRole;
 use crate::sys::from_nanos;
 
 /// The policies that a remote endpoint announced. History and resource limits are not announced.
 ///
 /// # Safety
-/// `from` is valid.
-pub(crate) unsafe fn announced(from: *const c::dds_qos_t, writer: bool) -> Qos {
-    let mut qos = if writer { Qos::default_writer() } else { Qos::default_reader() };
-    let (mut kind, mut time) = (0_u32, 0_i64);
-    // SAFETY: the caller guarantees it; all results are written to places of the right types, and what is
-    // allocated is given back.
+/// `c_qos` is valid.
+pub(crate) unsafe fn announced(c_qos: *const c::dds_qos_t, role: EndpointRole) -> Qos {
+    let mut qos = match role {
+        EndpointRole::Writer => Qos::default_writer(),
+        EndpointRole::Reader => Qos::default_reader(),
+    };
+    // SAFETY: the caller guarantees that `c_qos` is valid.
     unsafe {
-        if c::dds_qget_reliability(from, &mut kind, &mut time) {
-            qos.reliability = if kind == c::dds_reliability_kind_DDS_RELIABILITY_RELIABLE {
-                Reliability::Reliable { max_blocking_time: from_nanos(time) }
-            } else {
-                Reliability::BestEffort
-            };
-        }
-        if c::dds_qget_durability(from, &mut kind) {
-            qos.durability = match kind {
-                c::dds_durability_kind_DDS_DURABILITY_VOLATILE => Durability::Volatile,
-                c::dds_durability_kind_DDS_DURABILITY_TRANSIENT_LOCAL => Durability::TransientLocal,
-                c::dds_durability_kind_DDS_DURABILITY_TRANSIENT => Durability::Transient,
-                _ => Durability::Persistent,
-            };
-        }
-        for (get, to) in [
-            (c::dds_qget_deadline as Get<i64>, &mut qos.deadline),
-            (c::dds_qget_latency_budget, &mut qos.latency_budget),
-            (c::dds_qget_lifespan, &mut qos.lifespan),
-            (c::dds_qget_time_based_filter, &mut qos.time_based_filter),
-        ] {
-            if get(from, &mut time) {
-                *to = from_nanos(time);
-            }
-        }
-        if c::dds_qget_liveliness(from, &mut kind, &mut time) {
-            let kind = match kind {
-                c::dds_liveliness_kind_DDS_LIVELINESS_AUTOMATIC => LivelinessKind::Automatic,
-                c::dds_liveliness_kind_DDS_LIVELINESS_MANUAL_BY_PARTICIPANT => {
-                    LivelinessKind::ManualByParticipant
-                }
-                _ => LivelinessKind::ManualByTopic,
-            };
-            qos.liveliness = Liveliness { kind, lease: from_nanos(time) };
-        }
-        if c::dds_qget_ownership(from, &mut kind)
-            && kind == c::dds_ownership_kind_DDS_OWNERSHIP_EXCLUSIVE
-        {
-            qos.ownership = Ownership::Exclusive;
-        }
-        for (get, to) in [
-            (c::dds_qget_ownership_strength as Get<i32>, &mut qos.ownership_strength),
-            (c::dds_qget_transport_priority, &mut qos.transport_priority),
-        ] {
-            let mut value = 0;
-            if get(from, &mut value) {
-                *to = value;
-            }
-        }
-        if c::dds_qget_destination_order(from, &mut kind)
-            && kind == c::dds_destination_order_kind_DDS_DESTINATIONORDER_BY_SOURCE_TIMESTAMP
-        {
-            qos.destination_order = DestinationOrder::BySourceTimestamp;
-        }
-        let (mut coherent, mut ordered) = (false, false);
-        if c::dds_qget_presentation(from, &mut kind, &mut coherent, &mut ordered) {
-            let access_scope = match kind {
-                c::dds_presentation_access_scope_kind_DDS_PRESENTATION_INSTANCE => {
-                    AccessScope::Instance
-                }
-                c::dds_presentation_access_scope_kind_DDS_PRESENTATION_TOPIC => AccessScope::Topic,
-                _ => AccessScope::Group,
-            };
-            qos.presentation =
-                Presentation { access_scope, coherent_access: coherent, ordered_access: ordered };
-        }
-        if c::dds_qget_writer_data_lifecycle(from, &mut coherent) {
-            qos.writer_data_lifecycle.autodispose_unregistered_instances = coherent;
-        }
-        qos.partition = partitions(from);
-        qos.data_representation = representations(from);
-        qos.user_data = octets(from, c::dds_qget_userdata);
-        qos.topic_data = octets(from, c::dds_qget_topicdata);
-        qos.group_data = octets(from, c::dds_qget_groupdata);
+        read_kinds(c_qos, &mut qos);
+        read_scalars(c_qos, &mut qos);
+        qos.partition = partitions(c_qos);
+        qos.data_representation = representations(c_qos);
+        qos.user_data = octets(c_qos, c::dds_qget_userdata);
+        qos.topic_data = octets(c_qos, c::dds_qget_topicdata);
+        qos.group_data = octets(c_qos, c::dds_qget_groupdata);
     }
     qos
 }
 
-type Get<T> = unsafe extern "C" fn(*const c::dds_qos_t, *mut T) -> bool;
+/// Copies the policies that have a kind into `qos`. Absent ones keep their values.
+///
+/// # Safety
+/// `c_qos` is valid.
+unsafe fn read_kinds(c_qos: *const c::dds_qos_t, qos: &mut Qos) {
+    let mut kind = 0;
+    let mut nanos = 0;
+    // SAFETY: `c_qos` is valid, and all results are written to variables of the right types.
+    unsafe {
+        if c::dds_qget_reliability(c_qos, &mut kind, &mut nanos) {
+            qos.reliability = if kind == c::dds_reliability_kind_DDS_RELIABILITY_RELIABLE {
+                Reliability::Reliable { max_blocking_time: from_nanos(nanos) }
+            } else {
+                Reliability::BestEffort
+            };
+        }
+        if c::dds_qget_durability(c_qos, &mut kind) {
+            qos.durability = durability(kind);
+        }
+        if c::dds_qget_liveliness(c_qos, &mut kind, &mut nanos) {
+            qos.liveliness = Liveliness { kind: liveliness_kind(kind), lease: from_nanos(nanos) };
+        }
+        if c::dds_qget_ownership(c_qos, &mut kind)
+            && kind == c::dds_ownership_kind_DDS_OWNERSHIP_EXCLUSIVE
+        {
+            qos.ownership = Ownership::Exclusive;
+        }
+        if c::dds_qget_destination_order(c_qos, &mut kind)
+            && kind == c::dds_destination_order_kind_DDS_DESTINATIONORDER_BY_SOURCE_TIMESTAMP
+        {
+            qos.destination_order = DestinationOrder::BySourceTimestamp;
+        }
+
+        let mut coherent_access = false;
+        let mut ordered_access = false;
+        if c::dds_qget_presentation(c_qos, &mut kind, &mut coherent_access, &mut ordered_access) {
+            qos.presentation =
+                Presentation { access_scope: access_scope(kind), coherent_access, ordered_access };
+        }
+    }
+}
+
+/// Copies the policies that are one duration, number or flag into `qos`. Absent ones keep their
+/// values.
+///
+/// # Safety
+/// `c_qos` is valid.
+unsafe fn read_scalars(c_qos: *const c::dds_qos_t, qos: &mut Qos) {
+    let mut nanos = 0;
+    let mut number = 0;
+    let mut autodispose = false;
+    // SAFETY: `c_qos` is valid, and all results are written to variables of the right types.
+    unsafe {
+        if c::dds_qget_deadline(c_qos, &mut nanos) {
+            qos.deadline = from_nanos(nanos);
+        }
+        if c::dds_qget_latency_budget(c_qos, &mut nanos) {
+            qos.latency_budget = from_nanos(nanos);
+        }
+        if c::dds_qget_lifespan(c_qos, &mut nanos) {
+            qos.lifespan = from_nanos(nanos);
+        }
+        if c::dds_qget_time_based_filter(c_qos, &mut nanos) {
+            qos.time_based_filter = from_nanos(nanos);
+        }
+        if c::dds_qget_ownership_strength(c_qos, &mut number) {
+            qos.ownership_strength = number;
+        }
+        if c::dds_qget_transport_priority(c_qos, &mut number) {
+            qos.transport_priority = number;
+        }
+        if c::dds_qget_writer_data_lifecycle(c_qos, &mut autodispose) {
+            qos.writer_data_lifecycle.autodispose_unregistered_instances = autodispose;
+        }
+    }
+}
+
+fn durability(kind: c::dds_durability_kind_t) -> Durability {
+    match kind {
+        c::dds_durability_kind_DDS_DURABILITY_VOLATILE => Durability::Volatile,
+        c::dds_durability_kind_DDS_DURABILITY_TRANSIENT_LOCAL => Durability::TransientLocal,
+        c::dds_durability_kind_DDS_DURABILITY_TRANSIENT => Durability::Transient,
+        _ => Durability::Persistent,
+    }
+}
+
+fn liveliness_kind(kind: c::dds_liveliness_kind_t) -> LivelinessKind {
+    match kind {
+        c::dds_liveliness_kind_DDS_LIVELINESS_AUTOMATIC => LivelinessKind::Automatic,
+        c::dds_liveliness_kind_DDS_LIVELINESS_MANUAL_BY_PARTICIPANT => {
+            LivelinessKind::ManualByParticipant
+        }
+        _ => LivelinessKind::ManualByTopic,
+    }
+}
+
+fn access_scope(kind: c::dds_presentation_access_scope_kind_t) -> AccessScope {
+    match kind {
+        c::dds_presentation_access_scope_kind_DDS_PRESENTATION_INSTANCE => AccessScope::Instance,
+        c::dds_presentation_access_scope_kind_DDS_PRESENTATION_TOPIC => AccessScope::Topic,
+        _ => AccessScope::Group,
+    }
+}
 
 /// # Safety
-/// `from` is valid.
-unsafe fn partitions(from: *const c::dds_qos_t) -> Vec<String> {
-    let (mut count, mut names) = (0, ptr::null_mut::<*mut c_char>());
-    // SAFETY: names are `count` C strings, ours to free as is their array.
+/// `c_qos` is valid.
+unsafe fn partitions(c_qos: *const c::dds_qos_t) -> Vec<String> {
+    let mut count = 0;
+    let mut names = ptr::null_mut::<*mut c_char>();
+    // SAFETY: Cyclone returns `count` C strings, which are ours to free as is their array.
     unsafe {
-        if !c::dds_qget_partition(from, &mut count, &mut names) || names.is_null() {
+        if !c::dds_qget_partition(c_qos, &mut count, &mut names) || names.is_null() {
             return Vec::new();
         }
-        let all = std::slice::from_raw_parts(names, count as usize);
-        let texts = all.iter().map(|name| take_text(*name)).collect();
+        let elements = std::slice::from_raw_parts(names, count as usize);
+        let texts = elements.iter().map(|name| take_text(*name)).collect();
         c::dds_free(names.cast());
         texts
     }
 }
 
 /// # Safety
-/// `from` is valid.
-unsafe fn representations(from: *const c::dds_qos_t) -> Vec<DataRepresentation> {
-    let (mut count, mut ids) = (0, ptr::null_mut::<i16>());
-    // SAFETY: ids are `count` numbers, ours to free.
+/// `c_qos` is valid.
+unsafe fn representations(c_qos: *const c::dds_qos_t) -> Vec<DataRepresentation> {
+    let mut count = 0;
+    let mut ids = ptr::null_mut::<i16>();
+    // SAFETY: Cyclone returns `count` ids, which are ours to free.
     unsafe {
-        if !c::dds_qget_data_representation(from, &mut count, &mut ids) || ids.is_null() {
+        if !c::dds_qget_data_representation(c_qos, &mut count, &mut ids) || ids.is_null() {
             return Vec::new();
         }
-        let all = std::slice::from_raw_parts(ids, count as usize);
-        let list = all.iter().filter_map(|id| DataRepresentation::from_id(*id)).collect();
+        let elements = std::slice::from_raw_parts(ids, count as usize);
+        let list = elements.iter().filter_map(|id| DataRepresentation::from_id(*id)).collect();
         c::dds_free(ids.cast());
         list
     }
@@ -136,13 +178,16 @@ unsafe fn representations(from: *const c::dds_qos_t) -> Vec<DataRepresentation> 
 
 type GetOctets = unsafe extern "C" fn(*const c::dds_qos_t, *mut *mut c_void, *mut usize) -> bool;
 
+/// The user, topic or group data that `get` reads. It is empty if it is absent.
+///
 /// # Safety
-/// `from` is valid.
-unsafe fn octets(from: *const c::dds_qos_t, get: GetOctets) -> Vec<u8> {
-    let (mut bytes, mut size) = (ptr::null_mut::<c_void>(), 0);
-    // SAFETY: bytes are `size` of them, ours to free.
+/// `c_qos` is valid.
+unsafe fn octets(c_qos: *const c::dds_qos_t, get: GetOctets) -> Vec<u8> {
+    let mut bytes = ptr::null_mut::<c_void>();
+    let mut size = 0;
+    // SAFETY: Cyclone returns `size` bytes, which are ours to free.
     unsafe {
-        if !get(from, &mut bytes, &mut size) || bytes.is_null() {
+        if !get(c_qos, &mut bytes, &mut size) || bytes.is_null() {
             return Vec::new();
         }
         let copy = std::slice::from_raw_parts(bytes.cast::<u8>(), size).to_vec();
@@ -154,27 +199,37 @@ unsafe fn octets(from: *const c::dds_qos_t, get: GetOctets) -> Vec<u8> {
 /// The name an entity has announced.
 ///
 /// # Safety
-/// `from` is valid.
-pub(crate) unsafe fn entity_name(from: *const c::dds_qos_t) -> Option<String> {
+/// `c_qos` is valid.
+pub(crate) unsafe fn entity_name(c_qos: *const c::dds_qos_t) -> Option<String> {
     let mut name = ptr::null_mut::<c_char>();
     // SAFETY: the caller guarantees it.
-    let found = unsafe { c::dds_qget_entity_name(from, &mut name) } && !name.is_null();
-    // SAFETY: a C string that is ours.
-    found.then(|| unsafe { take_text(name) }).filter(|name| !name.is_empty())
+    let found = unsafe { c::dds_qget_entity_name(c_qos, &mut name) };
+    if !found || name.is_null() {
+        return None;
+    }
+    // SAFETY: Cyclone has allocated this C string for us.
+    let name = unsafe { take_text(name) };
+    if name.is_empty() { None } else { Some(name) }
 }
 
 /// A participant's locators for discovery, as text.
 ///
 /// # Safety
-/// `from` is valid.
-pub(crate) unsafe fn discovery_locators(from: *const c::dds_qos_t) -> Option<String> {
-    let (name, mut value) = (c"__NetworkAddresses", ptr::null_mut::<c_char>());
+/// `c_qos` is valid.
+pub(crate) unsafe fn discovery_locators(c_qos: *const c::dds_qos_t) -> Option<String> {
+    let name = c"__NetworkAddresses";
+    let mut value = ptr::null_mut::<c_char>();
     // SAFETY: the caller guarantees it.
-    let found = unsafe { c::dds_qget_prop(from, name.as_ptr(), &mut value) } && !value.is_null();
-    // SAFETY: a C string that is ours.
-    found.then(|| unsafe { take_text(value) })
+    let found = unsafe { c::dds_qget_prop(c_qos, name.as_ptr(), &mut value) };
+    if !found || value.is_null() {
+        return None;
+    }
+    // SAFETY: Cyclone has allocated this C string for us.
+    Some(unsafe { take_text(value) })
 }
 
+/// Copies a C string, and frees it.
+///
 /// # Safety
 /// `text` is a C string that Cyclone has allocated for us.
 unsafe fn take_text(text: *mut c_char) -> String {

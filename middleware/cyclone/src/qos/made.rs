@@ -11,13 +11,14 @@ use tidewire_qos::{Duration, Qos};
 
 use super::CQos;
 use crate::batch::Batch;
-use crate::endpoint::c_string;
+use crate::error::{CycloneError, c_string};
 use crate::sys::to_nanos;
 
-fn count(limit: Option<u32>) -> i32 {
-    limit.map_or(c::DDS_LENGTH_UNLIMITED, |n| i32::try_from(n).unwrap_or(i32::MAX))
+fn resource_limit(limit: Option<u32>) -> i32 {
+    limit.map_or(c::DDS_LENGTH_UNLIMITED, |limit| i32::try_from(limit).unwrap_or(i32::MAX))
 }
 
+/// The kind and the depth.
 fn history(history: History) -> (c::dds_history_kind_t, i32) {
     match history {
         History::KeepAll => (c::dds_history_kind_DDS_HISTORY_KEEP_ALL, c::DDS_LENGTH_UNLIMITED),
@@ -30,52 +31,58 @@ fn history(history: History) -> (c::dds_history_kind_t, i32) {
 
 /// What a topic is given: `topic_data` alone; everything else is the endpoint's.
 pub(crate) fn topic(qos: &Qos) -> CQos {
-    let to = CQos::new();
+    let c_qos = CQos::new();
     if !qos.topic_data.is_empty() {
         // SAFETY: the bytes are copied.
         unsafe {
-            c::dds_qset_topicdata(to.0, qos.topic_data.as_ptr().cast(), qos.topic_data.len());
+            c::dds_qset_topicdata(c_qos.0, qos.topic_data.as_ptr().cast(), qos.topic_data.len());
         }
     }
-    to
+    c_qos
 }
 
 /// A writer's policies. It uses KEEP_ALL, because Cyclone DDS would drop replaced samples before
 /// every RELIABLE reader has them. The depth applies to late joiners, per instance.
-pub(crate) fn writer(qos: &Qos) -> Result<CQos, String> {
-    let to = common(qos)?;
-    let (kept, limits) = qos.for_late_joiners();
+pub(crate) fn writer(qos: &Qos) -> Result<CQos, CycloneError> {
+    let c_qos = common(qos)?;
+    let (late_joiner_history, limits) = qos.for_late_joiners();
     let ResourceLimits { max_samples, max_instances, max_samples_per_instance } = limits;
-    let (kind, depth) = history(kept);
-    let first = [qos.representations()[0].id()];
+    let (kind, depth) = history(late_joiner_history);
+    // A writer offers only the representation that it writes.
+    let offered = [qos.representations()[0].id()];
     // SAFETY: values and ranges are valid, and copied.
     unsafe {
-        c::dds_qset_history(to.0, c::dds_history_kind_DDS_HISTORY_KEEP_ALL, -1);
+        c::dds_qset_history(
+            c_qos.0,
+            c::dds_history_kind_DDS_HISTORY_KEEP_ALL,
+            c::DDS_LENGTH_UNLIMITED,
+        );
+        // Cyclone takes the history for late joiners from this policy.
         c::dds_qset_durability_service(
-            to.0,
+            c_qos.0,
             to_nanos(qos.durability_service.service_cleanup_delay),
             kind,
             depth,
-            count(max_samples),
-            count(max_instances),
-            count(max_samples_per_instance),
+            resource_limit(max_samples),
+            resource_limit(max_instances),
+            resource_limit(max_samples_per_instance),
         );
-        c::dds_qset_lifespan(to.0, to_nanos(qos.lifespan));
-        c::dds_qset_writer_batching(to.0, Batch::budget(qos).is_some());
-        c::dds_qset_transport_priority(to.0, qos.transport_priority);
-        c::dds_qset_ownership_strength(to.0, qos.ownership_strength);
+        c::dds_qset_lifespan(c_qos.0, to_nanos(qos.lifespan));
+        c::dds_qset_writer_batching(c_qos.0, Batch::budget(qos).is_some());
+        c::dds_qset_transport_priority(c_qos.0, qos.transport_priority);
+        c::dds_qset_ownership_strength(c_qos.0, qos.ownership_strength);
         c::dds_qset_writer_data_lifecycle(
-            to.0,
+            c_qos.0,
             qos.writer_data_lifecycle.autodispose_unregistered_instances,
         );
-        c::dds_qset_data_representation(to.0, 1, first.as_ptr());
+        c::dds_qset_data_representation(c_qos.0, 1, offered.as_ptr());
     }
-    Ok(to)
+    Ok(c_qos)
 }
 
 /// The representations that a reader accepts. Payloads are not decoded here, so the default is
 /// both.
-pub(crate) fn accepted(qos: &Qos) -> Vec<DataRepresentation> {
+pub(crate) fn accepted_representations(qos: &Qos) -> Vec<DataRepresentation> {
     if qos.data_representation.is_empty() {
         return vec![DataRepresentation::Xcdr1, DataRepresentation::Xcdr2];
     }
@@ -83,11 +90,14 @@ pub(crate) fn accepted(qos: &Qos) -> Vec<DataRepresentation> {
 }
 
 /// A reader's policies, without a history limit: the bus implements that.
-pub(crate) fn reader(qos: &Qos) -> Result<CQos, String> {
-    let to = common(qos)?;
-    let accepted: Vec<i16> =
-        accepted(qos).into_iter().map(|representation| representation.id()).collect();
-    let (consistency, lifecycle) = (&qos.type_consistency, &qos.reader_data_lifecycle);
+pub(crate) fn reader(qos: &Qos) -> Result<CQos, CycloneError> {
+    let c_qos = common(qos)?;
+    let accepted: Vec<i16> = accepted_representations(qos)
+        .into_iter()
+        .map(|representation| representation.id())
+        .collect();
+    let consistency = &qos.type_consistency;
+    let lifecycle = &qos.reader_data_lifecycle;
     let kind = match consistency.kind {
         TypeConsistencyKind::AllowTypeCoercion => {
             c::dds_type_consistency_kind_DDS_TYPE_CONSISTENCY_ALLOW_TYPE_COERCION
@@ -98,15 +108,19 @@ pub(crate) fn reader(qos: &Qos) -> Result<CQos, String> {
     };
     // SAFETY: values and ranges are valid, and copied.
     unsafe {
-        c::dds_qset_history(to.0, c::dds_history_kind_DDS_HISTORY_KEEP_ALL, -1);
-        c::dds_qset_time_based_filter(to.0, to_nanos(qos.time_based_filter));
+        c::dds_qset_history(
+            c_qos.0,
+            c::dds_history_kind_DDS_HISTORY_KEEP_ALL,
+            c::DDS_LENGTH_UNLIMITED,
+        );
+        c::dds_qset_time_based_filter(c_qos.0, to_nanos(qos.time_based_filter));
         c::dds_qset_reader_data_lifecycle(
-            to.0,
+            c_qos.0,
             to_nanos(lifecycle.autopurge_nowriter_samples_delay),
             to_nanos(lifecycle.autopurge_disposed_samples_delay),
         );
         c::dds_qset_type_consistency(
-            to.0,
+            c_qos.0,
             kind,
             consistency.ignore_sequence_bounds,
             consistency.ignore_string_bounds,
@@ -114,80 +128,93 @@ pub(crate) fn reader(qos: &Qos) -> Result<CQos, String> {
             consistency.prevent_type_widening,
             consistency.force_type_validation,
         );
-        c::dds_qset_data_representation(to.0, accepted.len() as u32, accepted.as_ptr());
+        c::dds_qset_data_representation(c_qos.0, accepted.len() as u32, accepted.as_ptr());
     }
-    Ok(to)
+    Ok(c_qos)
 }
 
-fn common(qos: &Qos) -> Result<CQos, String> {
-    let to = CQos::new();
+/// The policies that readers and writers both have.
+fn common(qos: &Qos) -> Result<CQos, CycloneError> {
+    let c_qos = CQos::new();
+    // `names` owns the strings that `partitions` points to.
     let names: Vec<CString> =
         qos.partition.iter().map(|name| c_string(name)).collect::<Result<_, _>>()?;
     let mut partitions: Vec<*const c_char> = names.iter().map(|name| name.as_ptr()).collect();
-    let (reliability, blocking) = match qos.reliability {
+    let (reliability_kind, blocking_time) = reliability(qos.reliability);
+
+    // SAFETY: values and ranges are valid, and copied.
+    unsafe {
+        c::dds_qset_reliability(c_qos.0, reliability_kind, to_nanos(blocking_time));
+        c::dds_qset_durability(c_qos.0, durability(qos.durability));
+        c::dds_qset_deadline(c_qos.0, to_nanos(qos.deadline));
+        c::dds_qset_latency_budget(c_qos.0, to_nanos(qos.latency_budget));
+        c::dds_qset_liveliness(
+            c_qos.0,
+            liveliness(qos.liveliness.kind),
+            to_nanos(qos.liveliness.lease),
+        );
+        c::dds_qset_ownership(c_qos.0, ownership(qos.ownership));
+        c::dds_qset_destination_order(c_qos.0, destination_order(qos.destination_order));
+        c::dds_qset_presentation(
+            c_qos.0,
+            access_scope(qos.presentation.access_scope),
+            qos.presentation.coherent_access,
+            qos.presentation.ordered_access,
+        );
+        if !partitions.is_empty() {
+            c::dds_qset_partition(c_qos.0, partitions.len() as u32, partitions.as_mut_ptr());
+        }
+        c::dds_qset_userdata(c_qos.0, qos.user_data.as_ptr().cast(), qos.user_data.len());
+        c::dds_qset_groupdata(c_qos.0, qos.group_data.as_ptr().cast(), qos.group_data.len());
+    }
+    Ok(c_qos)
+}
+
+/// The kind and the `max_blocking_time`.
+fn reliability(reliability: Reliability) -> (c::dds_reliability_kind_t, Duration) {
+    match reliability {
         Reliability::BestEffort => {
             (c::dds_reliability_kind_DDS_RELIABILITY_BEST_EFFORT, Duration::ZERO)
         }
         Reliability::Reliable { max_blocking_time } => {
             (c::dds_reliability_kind_DDS_RELIABILITY_RELIABLE, max_blocking_time)
         }
-    };
-    // SAFETY: values and ranges are valid, and copied.
-    unsafe {
-        c::dds_qset_reliability(to.0, reliability, to_nanos(blocking));
-        c::dds_qset_durability(
-            to.0,
-            match qos.durability {
-                Durability::Volatile => c::dds_durability_kind_DDS_DURABILITY_VOLATILE,
-                Durability::TransientLocal => c::dds_durability_kind_DDS_DURABILITY_TRANSIENT_LOCAL,
-                Durability::Transient => c::dds_durability_kind_DDS_DURABILITY_TRANSIENT,
-                Durability::Persistent => c::dds_durability_kind_DDS_DURABILITY_PERSISTENT,
-            },
-        );
-        c::dds_qset_deadline(to.0, to_nanos(qos.deadline));
-        c::dds_qset_latency_budget(to.0, to_nanos(qos.latency_budget));
-        c::dds_qset_liveliness(
-            to.0,
-            liveliness(qos.liveliness.kind),
-            to_nanos(qos.liveliness.lease),
-        );
-        c::dds_qset_ownership(
-            to.0,
-            match qos.ownership {
-                Ownership::Shared => c::dds_ownership_kind_DDS_OWNERSHIP_SHARED,
-                Ownership::Exclusive => c::dds_ownership_kind_DDS_OWNERSHIP_EXCLUSIVE,
-            },
-        );
-        c::dds_qset_destination_order(
-            to.0,
-            match qos.destination_order {
-                DestinationOrder::ByReceptionTimestamp => {
-                    c::dds_destination_order_kind_DDS_DESTINATIONORDER_BY_RECEPTION_TIMESTAMP
-                }
-                DestinationOrder::BySourceTimestamp => {
-                    c::dds_destination_order_kind_DDS_DESTINATIONORDER_BY_SOURCE_TIMESTAMP
-                }
-            },
-        );
-        c::dds_qset_presentation(
-            to.0,
-            match qos.presentation.access_scope {
-                AccessScope::Instance => {
-                    c::dds_presentation_access_scope_kind_DDS_PRESENTATION_INSTANCE
-                }
-                AccessScope::Topic => c::dds_presentation_access_scope_kind_DDS_PRESENTATION_TOPIC,
-                AccessScope::Group => c::dds_presentation_access_scope_kind_DDS_PRESENTATION_GROUP,
-            },
-            qos.presentation.coherent_access,
-            qos.presentation.ordered_access,
-        );
-        if !partitions.is_empty() {
-            c::dds_qset_partition(to.0, partitions.len() as u32, partitions.as_mut_ptr());
-        }
-        c::dds_qset_userdata(to.0, qos.user_data.as_ptr().cast(), qos.user_data.len());
-        c::dds_qset_groupdata(to.0, qos.group_data.as_ptr().cast(), qos.group_data.len());
     }
-    Ok(to)
+}
+
+fn durability(kind: Durability) -> c::dds_durability_kind_t {
+    match kind {
+        Durability::Volatile => c::dds_durability_kind_DDS_DURABILITY_VOLATILE,
+        Durability::TransientLocal => c::dds_durability_kind_DDS_DURABILITY_TRANSIENT_LOCAL,
+        Durability::Transient => c::dds_durability_kind_DDS_DURABILITY_TRANSIENT,
+        Durability::Persistent => c::dds_durability_kind_DDS_DURABILITY_PERSISTENT,
+    }
+}
+
+fn ownership(kind: Ownership) -> c::dds_ownership_kind_t {
+    match kind {
+        Ownership::Shared => c::dds_ownership_kind_DDS_OWNERSHIP_SHARED,
+        Ownership::Exclusive => c::dds_ownership_kind_DDS_OWNERSHIP_EXCLUSIVE,
+    }
+}
+
+fn destination_order(kind: DestinationOrder) -> c::dds_destination_order_kind_t {
+    match kind {
+        DestinationOrder::ByReceptionTimestamp => {
+            c::dds_destination_order_kind_DDS_DESTINATIONORDER_BY_RECEPTION_TIMESTAMP
+        }
+        DestinationOrder::BySourceTimestamp => {
+            c::dds_destination_order_kind_DDS_DESTINATIONORDER_BY_SOURCE_TIMESTAMP
+        }
+    }
+}
+
+fn access_scope(kind: AccessScope) -> c::dds_presentation_access_scope_kind_t {
+    match kind {
+        AccessScope::Instance => c::dds_presentation_access_scope_kind_DDS_PRESENTATION_INSTANCE,
+        AccessScope::Topic => c::dds_presentation_access_scope_kind_DDS_PRESENTATION_TOPIC,
+        AccessScope::Group => c::dds_presentation_access_scope_kind_DDS_PRESENTATION_GROUP,
+    }
 }
 
 fn liveliness(kind: LivelinessKind) -> c::dds_liveliness_kind_t {

@@ -1,4 +1,5 @@
-//! Between our policies and Cyclone's.
+//! Converts QoS policies between Tidewire and Cyclone DDS: `made` for the entities that we create,
+//! and `announced` for those that discovery finds.
 
 mod announced;
 mod made;
@@ -6,15 +7,16 @@ mod made;
 use cyclors as c;
 
 pub(crate) use announced::{announced, discovery_locators, entity_name};
-pub(crate) use made::{accepted, reader, topic, writer};
+pub(crate) use made::{accepted_representations, reader, topic, writer};
 
-use crate::endpoint::c_string;
+use crate::error::{CycloneError, c_string};
 
+/// An owned `dds_qos_t`, Cyclone's set of policies. A new one is empty.
 pub(crate) struct CQos(*mut c::dds_qos_t);
 
 impl CQos {
     pub fn new() -> Self {
-        // SAFETY: no arguments.
+        // SAFETY: the function has no preconditions.
         Self(unsafe { c::dds_create_qos() })
     }
 
@@ -22,7 +24,8 @@ impl CQos {
         self.0
     }
 
-    pub fn entity_name(self, name: &str) -> Result<Self, String> {
+    /// Sets the name that discovery announces for the entity.
+    pub fn entity_name(self, name: &str) -> Result<Self, CycloneError> {
         let name = c_string(name)?;
         // SAFETY: both are valid; the name is copied.
         unsafe { c::dds_qset_entity_name(self.0, name.as_ptr()) };
@@ -30,8 +33,9 @@ impl CQos {
     }
 
     /// Sets a property that discovery does not announce.
-    pub fn property(self, name: &str, value: &str) -> Result<Self, String> {
-        let (name, value) = (c_string(name)?, c_string(value)?);
+    pub fn property(self, name: &str, value: &str) -> Result<Self, CycloneError> {
+        let name = c_string(name)?;
+        let value = c_string(value)?;
         // SAFETY: all are valid; both texts are copied.
         unsafe { c::dds_qset_prop(self.0, name.as_ptr(), value.as_ptr()) };
         Ok(self)
@@ -40,13 +44,15 @@ impl CQos {
 
 impl Drop for CQos {
     fn drop(&mut self) {
-        // SAFETY: ours, and not used again.
+        // SAFETY: we own the policies, and do not use them again.
         unsafe { c::dds_delete_qos(self.0) }
     }
 }
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::endpoint::EndpointRole;
     use tidewire_qos::policy::{
         AccessScope, DataRepresentation, DestinationOrder, LivelinessKind, Ownership,
     };
@@ -79,12 +85,12 @@ mod tests {
         };
         let made = writer(&qos).unwrap();
         // SAFETY: `made` is valid.
-        let back = unsafe { announced(made.as_ptr(), true) };
+        let back = unsafe { announced(made.as_ptr(), EndpointRole::Writer) };
         assert_eq!(back, Qos { history: back.history, ..qos.clone() });
         let filtered = Qos { time_based_filter: Duration::from_millis(5), ..Qos::reliable() };
         let made = reader(&filtered).unwrap();
         // SAFETY: `made` is valid.
-        let back = unsafe { announced(made.as_ptr(), false) };
+        let back = unsafe { announced(made.as_ptr(), EndpointRole::Reader) };
         assert_eq!(back.time_based_filter, filtered.time_based_filter);
         assert_eq!(back.reliability, filtered.reliability);
         assert_eq!(

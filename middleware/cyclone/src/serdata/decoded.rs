@@ -1,5 +1,8 @@
-//! Decoded samples and loans, which do not occur: everything is written by `dds_forwardcdr` and read by a
-//! reader cache of ours.
+//! The serdata operations for decoded samples and loans, which Cyclone DDS requires of every type.
+//!
+//! A serdata is a sample in serialised form, and Tidewire never has Cyclone convert one: writers
+//! pass bytes, and readers get bytes through their own cache. So these operations report failure,
+//! with one exception in [`from_sample`].
 
 use std::ffi::{c_char, c_void};
 
@@ -8,9 +11,9 @@ use cyclors::{
 };
 
 use super::Serdata;
-use super::body::Body;
+use super::body::SampleBody;
 
-/// Called only by [`anchor`](crate::anchor), for the key of the shared instance.
+/// Makes the empty key that `anchor` registers, to pin the instance which most samples share.
 pub(super) unsafe extern "C" fn from_sample(
     ty: *const ddsi_sertype,
     kind: ddsi_serdata_kind,
@@ -20,7 +23,7 @@ pub(super) unsafe extern "C" fn from_sample(
         return std::ptr::null_mut();
     }
     // SAFETY: called through the operations of `ty`, which Cyclone keeps as long as its samples.
-    Box::into_raw(unsafe { Serdata::new(ty, kind, Body::default()) }).cast()
+    Box::into_raw(unsafe { Serdata::new(ty, kind, SampleBody::default()) }).cast()
 }
 
 pub(super) unsafe extern "C" fn to_sample(

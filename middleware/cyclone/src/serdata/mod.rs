@@ -1,53 +1,61 @@
-//! A sample as Cyclone holds it: the payload's bytes and what we know of them, no type.
+//! Our *serdata*, which is Cyclone's word for a sample in serialised form.
+//!
+//! Cyclone DDS leaves the representation of samples to their type, and handles them through a table
+//! of operations (`ops`). Ours holds the payload's bytes and never decodes them. Writers create one
+//! with [`Serdata::for_writing`], and Cyclone has `ops` create one for each sample that it
+//! receives.
 
 mod body;
 mod decoded;
 mod gather;
 mod ops;
+mod received;
 mod reply;
 
 use bytes::Bytes;
 use cyclors::{
-    ddsi_serdata, ddsi_serdata_init, ddsi_serdata_kind, ddsi_serdata_kind_SDK_DATA,
-    ddsi_serdata_kind_SDK_KEY, ddsi_sertype,
+    DDSI_STATUSINFO_DISPOSE, DDSI_STATUSINFO_UNREGISTER, ddsi_serdata, ddsi_serdata_init,
+    ddsi_serdata_kind, ddsi_serdata_kind_SDK_DATA, ddsi_serdata_kind_SDK_KEY, ddsi_sertype,
 };
-use tidewire_idl::KeyHash;
+use tidewire_idl::{InstanceState, KeyHash};
 use tidewire_transport::dds::RequestId;
 
-pub(crate) use gather::{Parts, Scattered};
 pub(crate) use ops::ops;
 pub(crate) use reply::MAX_REPLY_BYTES;
 
-use crate::writer::Share;
-use body::Body;
+use crate::writer::{PendingChange, WindowShare};
+use body::SampleBody;
 
-/// Begins with Cyclone's part, so that a pointer to one is a pointer to the other.
+/// One sample. It begins with Cyclone's part, so that a pointer to one is a pointer to the other.
 #[repr(C)]
 pub(crate) struct Serdata {
     common: ddsi_serdata,
-    body: Body,
-    /// The instance, of samples that we write; zero of those received, whose key the reader's sink
-    /// knows.
+    body: SampleBody,
+    /// The key hash of a sample that we write. A received sample has one only if `hash_only` is
+    /// set; otherwise the reader computes it from the payload.
     key: KeyHash,
     /// The instance as Cyclone DDS sees it; zero if it need not distinguish instances.
     instance: KeyHash,
     /// Whether `key` is all there is: a dispose that carries the key's hash alone.
     pub hash_only: bool,
-    /// The writer's count; 0 if unknown.
+    /// The RTPS sequence number, or 0 if it is unknown.
     pub sequence: u64,
     /// Whether the next sample of its writer came in the same datagram.
     pub is_followed: bool,
-    /// Its share of the writer's send window.
-    share: Option<Share>,
-    /// Present if it is a reply. It is boxed since few samples are.
+    /// Counts the sample against its writer's send window until Cyclone frees it.
+    share: Option<WindowShare>,
+    /// The request that this sample answers, if it is a reply. It is boxed since few samples are.
     request: Option<Box<RequestId>>,
 }
 
-/// Instances by hash: Cyclone mixes the bits itself.
-fn hash_of(key: &KeyHash) -> u32 {
-    key.0.chunks_exact(4).fold(0x811c_9dc5, |hash: u32, word| {
-        let word = u32::from_ne_bytes([word[0], word[1], word[2], word[3]]);
-        (hash ^ word).wrapping_mul(0x0100_0193).rotate_left(13)
+/// The hash by which Cyclone looks up an instance. It can be simple, since Cyclone mixes the bits
+/// itself.
+fn instance_hash(key: &KeyHash) -> u32 {
+    const FNV_OFFSET_BASIS: u32 = 0x811c_9dc5;
+    const FNV_PRIME: u32 = 0x0100_0193;
+    let (words, _) = key.0.as_chunks();
+    words.iter().fold(FNV_OFFSET_BASIS, |hash, word| {
+        (hash ^ u32::from_ne_bytes(*word)).wrapping_mul(FNV_PRIME).rotate_left(13)
     })
 }
 
@@ -57,18 +65,19 @@ impl Serdata {
     ///
     /// # Safety
     /// `ty` is a sertype of ours and lives longer than the result.
-    pub unsafe fn write(
+    pub unsafe fn for_writing(
         ty: *const ddsi_sertype,
-        payload: Bytes,
-        (key, tracks_instances): (KeyHash, bool),
-        status: u32,
-        time: i64,
+        change: PendingChange,
+        tracks_instances: bool,
         sequence: u64,
-        share: Option<Share>,
+        share: Option<WindowShare>,
     ) -> *mut ddsi_serdata {
+        let PendingChange { payload, key, status, time, request } = change;
+        // A dispose or unregister has status bits, and its payload is a serialised key.
         let kind = if status == 0 { ddsi_serdata_kind_SDK_DATA } else { ddsi_serdata_kind_SDK_KEY };
         // SAFETY: the caller guarantees it.
-        let mut serdata = unsafe { Self::new(ty, kind, Body::padded(payload)) };
+        let mut serdata = unsafe { Self::new(ty, kind, SampleBody::padded(payload)) };
+
         serdata.key = key;
         if tracks_instances {
             serdata.set_instance(key);
@@ -77,23 +86,15 @@ impl Serdata {
         serdata.share = share;
         serdata.common.statusinfo = status;
         serdata.common.timestamp.v = time;
+        serdata.request = request.map(Box::new);
         Box::into_raw(serdata).cast()
     }
 
-    /// Makes a sample the [`reply`] to a request.
-    ///
     /// # Safety
-    /// `serdata` is from [`write`](Self::write), and Cyclone does not have it yet.
-    pub unsafe fn make_reply(serdata: *mut ddsi_serdata, request: RequestId) {
-        // SAFETY: the caller guarantees it.
-        unsafe { (*serdata.cast::<Self>()).request = Some(Box::new(request)) };
-    }
-
-    /// # Safety
-    /// As [`write`](Self::write).
-    unsafe fn new(ty: *const ddsi_sertype, kind: ddsi_serdata_kind, body: Body) -> Box<Self> {
-        // SAFETY: a structure of pointers and numbers, for which zero is a value; `ddsi_serdata_init`
-        // sets them.
+    /// `ty` is a sertype of ours and lives longer than the result.
+    unsafe fn new(ty: *const ddsi_sertype, kind: ddsi_serdata_kind, body: SampleBody) -> Box<Self> {
+        // SAFETY: the structure has only pointers and numbers, for which zero is a value;
+        // `ddsi_serdata_init` sets them.
         let common = unsafe { std::mem::zeroed() };
         let mut serdata = Box::new(Self {
             common,
@@ -106,25 +107,33 @@ impl Serdata {
             share: None,
             request: None,
         });
-        // SAFETY: `serdata` is writable, `ty` valid. The hash of an instance that is none is zero.
+        // SAFETY: `serdata` is writable, `ty` valid. This leaves the instance's hash at zero.
         unsafe { ddsi_serdata_init(&mut serdata.common, ty, kind) };
         serdata
     }
 
     fn set_instance(&mut self, instance: KeyHash) {
         self.instance = instance;
-        self.common.hash = hash_of(&instance);
+        self.common.hash = instance_hash(&instance);
     }
 
     /// # Safety
     /// `serdata` has our operations.
-    pub unsafe fn of<'a>(serdata: *const ddsi_serdata) -> &'a Self {
+    pub unsafe fn from_ptr<'a>(serdata: *const ddsi_serdata) -> &'a Self {
         // SAFETY: whatever has our operations was made by `new`.
         unsafe { &*serdata.cast() }
     }
 
-    pub fn status(&self) -> u32 {
-        self.common.statusinfo
+    /// Whether the sample is data or the end of its instance. A dispose wins over an unregister.
+    pub fn instance_state(&self) -> InstanceState {
+        let status = self.common.statusinfo;
+        if status & DDSI_STATUSINFO_DISPOSE != 0 {
+            InstanceState::Disposed
+        } else if status & DDSI_STATUSINFO_UNREGISTER != 0 {
+            InstanceState::Unregistered
+        } else {
+            InstanceState::Alive
+        }
     }
 
     /// Whether the payload is a whole sample, and no serialised key.
@@ -132,12 +141,12 @@ impl Serdata {
         self.common.kind == ddsi_serdata_kind_SDK_DATA
     }
 
-    /// ns since the Unix epoch.
+    /// When the sample was written, in ns since the Unix epoch.
     pub fn source_time(&self) -> i64 {
         self.common.timestamp.v
     }
 
-    /// With header.
+    /// The payload, including its encapsulation header.
     pub fn payload(&self) -> Bytes {
         self.body.to_bytes()
     }

@@ -1,131 +1,136 @@
-//! TypeIdentifiers (DDS-XTypes 1.3, 7.3.4.2): primitives, strings and plain collections in themselves,
-//! everything else by the hash of its TypeObject.
+//! Converts TypeIdentifiers (DDS-XTypes 1.3, 7.3.4.2) into our type references.
+//!
+//! An identifier describes a primitive, a string or a plain collection by itself. For any other
+//! type it has the hash of a TypeObject, which must be fetched. In C it is a tagged union: `_d` is
+//! the discriminator and `_u` the value. The SMALL kinds have bounds of 8 bits, the LARGE ones of
+//! 32.
 
 use cyclors as c;
 use cyclors::DDS_XTypes_TypeIdentifier;
 use tidewire_idl::{Primitive, TypeRef};
 
-use super::Fetch;
+use super::error::TypeError;
+use super::resolver::TypeResolver;
 
-/// The nesting limit, since types are untrusted input.
-const MAX_DEPTH: usize = 64;
+/// Types are untrusted input and are read recursively, so deeper nesting could overflow the stack.
+const MAX_NESTING_DEPTH: usize = 64;
 
-/// 0 is unbounded.
-fn bound(bound: u32) -> Option<u32> {
+/// XTypes gives an unbounded string or sequence the bound 0.
+fn optional_bound(bound: u32) -> Option<u32> {
     (bound != 0).then_some(bound)
 }
 
-impl Fetch {
-    pub(super) fn reference(&mut self, id: &DDS_XTypes_TypeIdentifier) -> Result<TypeRef, String> {
+impl TypeResolver {
+    /// The type that `id` stands for. The definitions that it needs are collected in `self`.
+    pub(super) fn resolve(&mut self, id: &DDS_XTypes_TypeIdentifier) -> Result<TypeRef, TypeError> {
+        if self.depth >= MAX_NESTING_DEPTH {
+            return Err(TypeError::TooDeep { limit: MAX_NESTING_DEPTH });
+        }
         self.depth += 1;
-        let found = if self.depth > MAX_DEPTH {
-            Err(format!("it is nested more than {MAX_DEPTH} deep"))
-        } else {
-            self.one(id)
-        };
+        let resolved = self.resolve_by_kind(id);
         self.depth -= 1;
-        found
+        resolved
     }
 
-    fn one(&mut self, id: &DDS_XTypes_TypeIdentifier) -> Result<TypeRef, String> {
+    fn resolve_by_kind(&mut self, id: &DDS_XTypes_TypeIdentifier) -> Result<TypeRef, TypeError> {
         if let Some(primitive) = primitive(id._d) {
             return Ok(TypeRef::Primitive(primitive));
         }
-        // SAFETY: the discriminator says which member of the union is there; Cyclone has checked what
-        // it took off the wire, so that pointers and lengths are right.
+        // SAFETY: the discriminator says which member of the union is there; Cyclone has checked
+        // what it took off the wire, so that pointers and lengths are right.
         unsafe {
             match u32::from(id._d) {
                 c::DDS_XTypes_TK_STRING8 => Ok(TypeRef::String { bound: None }),
                 c::DDS_XTypes_TK_STRING16 => Ok(TypeRef::WString { bound: None }),
                 c::DDS_XTypes_TI_STRING8_SMALL => {
-                    Ok(TypeRef::String { bound: bound(id._u.string_sdefn.bound.into()) })
+                    Ok(TypeRef::String { bound: optional_bound(id._u.string_sdefn.bound.into()) })
                 }
                 c::DDS_XTypes_TI_STRING8_LARGE => {
-                    Ok(TypeRef::String { bound: bound(id._u.string_ldefn.bound) })
+                    Ok(TypeRef::String { bound: optional_bound(id._u.string_ldefn.bound) })
                 }
                 c::DDS_XTypes_TI_STRING16_SMALL => {
-                    Ok(TypeRef::WString { bound: bound(id._u.string_sdefn.bound.into()) })
+                    Ok(TypeRef::WString { bound: optional_bound(id._u.string_sdefn.bound.into()) })
                 }
                 c::DDS_XTypes_TI_STRING16_LARGE => {
-                    Ok(TypeRef::WString { bound: bound(id._u.string_ldefn.bound) })
+                    Ok(TypeRef::WString { bound: optional_bound(id._u.string_ldefn.bound) })
                 }
                 c::DDS_XTypes_TI_PLAIN_SEQUENCE_SMALL => {
                     let plain = &id._u.seq_sdefn;
-                    self.sequence(plain.element_identifier, plain.bound.into())
+                    self.resolve_sequence(plain.element_identifier, plain.bound.into())
                 }
                 c::DDS_XTypes_TI_PLAIN_SEQUENCE_LARGE => {
                     let plain = &id._u.seq_ldefn;
-                    self.sequence(plain.element_identifier, plain.bound)
+                    self.resolve_sequence(plain.element_identifier, plain.bound)
                 }
                 c::DDS_XTypes_TI_PLAIN_ARRAY_SMALL => {
                     let plain = &id._u.array_sdefn;
                     let bounds = &plain.array_bound_seq;
-                    let dims = list(bounds._buffer, bounds._length);
-                    let dims = dims.iter().map(|n| u32::from(*n)).collect();
-                    self.array(plain.element_identifier, dims)
+                    let dims = c_slice(bounds._buffer, bounds._length);
+                    let dims = dims.iter().map(|length| u32::from(*length)).collect();
+                    self.resolve_array(plain.element_identifier, dims)
                 }
                 c::DDS_XTypes_TI_PLAIN_ARRAY_LARGE => {
                     let plain = &id._u.array_ldefn;
                     let bounds = &plain.array_bound_seq;
-                    self.array(
+                    self.resolve_array(
                         plain.element_identifier,
-                        list(bounds._buffer, bounds._length).to_vec(),
+                        c_slice(bounds._buffer, bounds._length).to_vec(),
                     )
                 }
                 c::DDS_XTypes_EK_COMPLETE | c::DDS_XTypes_EK_MINIMAL => {
-                    self.hashed(id, id._u.equivalence_hash)
+                    self.resolve_hashed(id, id._u.equivalence_hash)
                 }
                 c::DDS_XTypes_TI_PLAIN_MAP_SMALL | c::DDS_XTypes_TI_PLAIN_MAP_LARGE => {
-                    Err("it has a map, which Tidewire cannot describe".to_owned())
+                    Err(TypeError::Map)
                 }
-                c::DDS_XTypes_TI_STRONGLY_CONNECTED_COMPONENT => {
-                    Err("it refers to itself, which Tidewire cannot describe".to_owned())
-                }
-                other => Err(format!("it has a member of the unknown kind {other:#x}")),
+                c::DDS_XTypes_TI_STRONGLY_CONNECTED_COMPONENT => Err(TypeError::Recursive),
+                other => Err(TypeError::UnknownIdentifierKind(other)),
             }
         }
     }
 
     /// # Safety
     /// `element` is null or valid.
-    pub(super) unsafe fn sequence(
+    pub(super) unsafe fn resolve_sequence(
         &mut self,
         element: *const DDS_XTypes_TypeIdentifier,
-        size: u32,
-    ) -> Result<TypeRef, String> {
+        bound: u32,
+    ) -> Result<TypeRef, TypeError> {
         // SAFETY: the caller guarantees it.
-        let element = unsafe { self.element(element) }?;
-        Ok(TypeRef::Sequence { element, bound: bound(size) })
+        let element = unsafe { self.resolve_element(element) }?;
+        Ok(TypeRef::Sequence { element, bound: optional_bound(bound) })
     }
 
     /// # Safety
     /// `element` is null or valid.
-    pub(super) unsafe fn array(
+    pub(super) unsafe fn resolve_array(
         &mut self,
         element: *const DDS_XTypes_TypeIdentifier,
         dims: Vec<u32>,
-    ) -> Result<TypeRef, String> {
+    ) -> Result<TypeRef, TypeError> {
         // SAFETY: the caller guarantees it.
-        let element = unsafe { self.element(element) }?;
+        let element = unsafe { self.resolve_element(element) }?;
         Ok(TypeRef::Array { element, dims })
     }
 
-    unsafe fn element(
+    /// # Safety
+    /// `element` is null or valid.
+    unsafe fn resolve_element(
         &mut self,
         element: *const DDS_XTypes_TypeIdentifier,
-    ) -> Result<Box<TypeRef>, String> {
+    ) -> Result<Box<TypeRef>, TypeError> {
         // SAFETY: the caller guarantees it.
         let element = unsafe { element.as_ref() };
-        let element = element.ok_or_else(|| "it has a collection of nothing".to_owned())?;
-        Ok(Box::new(self.reference(element)?))
+        let element = element.ok_or(TypeError::MissingElementType)?;
+        Ok(Box::new(self.resolve(element)?))
     }
 }
 
-/// A C sequence.
+/// The elements of a C sequence.
 ///
 /// # Safety
 /// `buffer` holds `length` values, or `length` is 0.
-pub(super) unsafe fn list<'a, T>(buffer: *const T, length: u32) -> &'a [T] {
+pub(super) unsafe fn c_slice<'a, T>(buffer: *const T, length: u32) -> &'a [T] {
     if length == 0 || buffer.is_null() {
         return &[];
     }

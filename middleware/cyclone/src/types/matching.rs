@@ -1,7 +1,8 @@
 //! Whether DDS refuses a writer and a reader for their types (DDS-XTypes 1.3, 7.6.3.4).
 //!
-//! Cyclone DDS tells a writer only that it has refused some reader, and tells a third participant nothing. So this module follows the
-//! steps of its `ddsi_qos_match_mask_p`, and calls the same test of assignability.
+//! Cyclone DDS tells a writer only that it has refused some reader, and tells a third participant
+//! nothing. So this module follows the steps of its `ddsi_qos_match_mask_p`, and calls the same
+//! test of assignability.
 
 use std::collections::HashMap;
 use std::sync::OnceLock;
@@ -17,7 +18,8 @@ use tidewire_idl::xtypes::TypeHash;
 use tidewire_text::duration::saturating_nanos;
 
 use super::TypeInfo;
-use crate::sys::{DomainState, check};
+use crate::error::check;
+use crate::sys::DomainState;
 
 const ALLOW_COERCION: u32 =
     cyclors::dds_type_consistency_kind_DDS_TYPE_CONSISTENCY_ALLOW_TYPE_COERCION;
@@ -54,7 +56,9 @@ unsafe extern "C" {
 /// What an endpoint has announced about its type.
 #[derive(Clone, Copy)]
 struct EndpointType {
+    /// Whether the endpoint has announced TypeInformation, beyond its type's name.
     is_announced: bool,
+    /// The hash of the minimal TypeObject, which has only what matters for matching.
     minimal: Option<TypeHash>,
     consistency: Consistency,
 }
@@ -70,7 +74,8 @@ impl TypeMatching {
     /// Finds the domain through a reader of a discovery topic.
     pub fn bind(&self, reader: dds_entity_t) {
         let mut ty = std::ptr::null();
-        // SAFETY: the result lives as long as the reader, and the types of the discovery topics are bound to their domain.
+        // SAFETY: the result lives as long as the reader, and the types of the discovery topics are
+        // bound to their domain.
         unsafe {
             if check(cyclors::dds_get_entity_sertype(reader, &mut ty)).is_ok() {
                 self.domain.get_or_init(|| DomainState::of(ty));
@@ -78,6 +83,8 @@ impl TypeMatching {
         }
     }
 
+    /// Records the type of an endpoint that discovery has found.
+    ///
     /// # Safety
     /// `endpoint` is a sample with data.
     pub unsafe fn found(
@@ -99,7 +106,7 @@ impl TypeMatching {
                 &mut consistency.force_type_validation,
             );
         }
-        let minimal = info.and_then(TypeInfo::minimal);
+        let minimal = info.and_then(TypeInfo::minimal_hash);
         let ty = EndpointType { is_announced: info.is_some(), minimal, consistency };
         self.endpoints.lock().insert(guid, ty);
     }
@@ -108,34 +115,43 @@ impl TypeMatching {
         self.endpoints.lock().remove(guid);
     }
 
-    /// Whether the reader refuses the writer's type. `None` if an endpoint is unknown, or a type does not arrive within `timeout`.
+    /// Whether the reader refuses the writer's type. `None` if an endpoint is unknown, or a type
+    /// does not arrive within `timeout`.
     ///
     /// # Safety
     /// The domain is alive.
     pub unsafe fn refuses(&self, writer: &Guid, reader: &Guid, timeout: Duration) -> Option<bool> {
         let writer = *self.endpoints.lock().get(writer)?;
         let reader = *self.endpoints.lock().get(reader)?;
+
+        // Without both descriptions only names are compared, unless the reader insists on more.
         if !writer.is_announced || !reader.is_announced {
             return Some(reader.consistency.force_type_validation);
         }
-        if writer.minimal? == reader.minimal? {
+
+        let writer_hash = writer.minimal?;
+        let reader_hash = reader.minimal?;
+        if writer_hash == reader_hash {
             return Some(false);
         }
         if reader.consistency.kind != ALLOW_COERCION {
             return Some(true);
         }
+
+        // The types differ, but the reader accepts one that is assignable to its own.
         let domain: *mut ddsi_domaingv = self.domain.get()?.as_ptr().cast();
         let deadline = Instant::now() + timeout;
-        // SAFETY: the caller guarantees the domain, and both types are resolved and referenced during the call.
+        // SAFETY: the caller guarantees the domain, and both types are resolved and referenced
+        // during the call.
         unsafe {
-            let written = ResolvedType::await_minimal(domain, writer.minimal?, deadline)?;
-            let read = ResolvedType::await_minimal(domain, reader.minimal?, deadline)?;
+            let writer_type = ResolvedType::await_minimal(domain, writer_hash, deadline)?;
+            let reader_type = ResolvedType::await_minimal(domain, reader_hash, deadline)?;
             let minimal = cyclors::DDS_XTypes_EK_MINIMAL;
             let is_assignable = ddsi_is_assignable_from(
                 domain,
-                &read.pair,
+                &reader_type.pair,
                 minimal,
-                &written.pair,
+                &writer_type.pair,
                 minimal,
                 &reader.consistency,
             );
@@ -151,6 +167,9 @@ struct ResolvedType {
 }
 
 impl ResolvedType {
+    /// Requests the minimal type of this hash with all its parts, and waits for it until
+    /// `deadline`.
+    ///
     /// # Safety
     /// The domain outlives the result.
     unsafe fn await_minimal(
@@ -158,10 +177,10 @@ impl ResolvedType {
         hash: TypeHash,
         deadline: Instant,
     ) -> Option<Self> {
-        let left = saturating_nanos(deadline.saturating_duration_since(Instant::now()));
+        let nanos_left = saturating_nanos(deadline.saturating_duration_since(Instant::now()));
         let mut minimal = std::ptr::null_mut();
-        // SAFETY: zero is a value of an identifier, and `ddsi_typeid` is an identifier and nothing else. Only a call that succeeds
-        // takes a reference.
+        // SAFETY: zero is a value of an identifier, and `ddsi_typeid` is an identifier and nothing
+        // else. Only a call that succeeds takes a reference.
         unsafe {
             let mut id: DDS_XTypes_TypeIdentifier = std::mem::zeroed();
             id._d = cyclors::DDS_XTypes_EK_MINIMAL as u8;
@@ -169,7 +188,7 @@ impl ResolvedType {
             let status = cyclors::ddsi_wait_for_type_resolved(
                 domain,
                 (&raw const id).cast(),
-                left,
+                nanos_left,
                 &mut minimal,
                 cyclors::ddsi_type_include_deps_DDSI_TYPE_INCLUDE_DEPS,
                 cyclors::ddsi_type_request_DDSI_TYPE_SEND_REQUEST,

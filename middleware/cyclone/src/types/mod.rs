@@ -1,48 +1,68 @@
-//! Types read from discovery: TypeInformation, and the TypeObjects it names (DDS-XTypes 1.3, 7.6.3.2).
+//! Reads the type that a remote endpoint announces in discovery (DDS-XTypes 1.3, 7.6.3.2).
+//!
+//! Discovery carries only *TypeInformation*: the identifiers of two descriptions, called
+//! *TypeObjects*. The *complete* one has names and annotations. The *minimal* one has just what
+//! matching needs. `resolver` fetches and converts them, and `matching` compares two endpoints'
+//! types.
 
+mod error;
 mod identifier;
 mod matching;
 mod object;
+mod resolver;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use cyclors::{
-    DDS_XTypes_TypeIdentifier, DDS_XTypes_TypeObject, dds_builtintopic_endpoint_t, dds_entity_t,
-    dds_typeinfo_t, dds_typeobj_t,
+    DDS_XTypes_TypeIdentifier, dds_builtintopic_endpoint_t, dds_entity_t, dds_typeinfo_t,
 };
 use tidewire_idl::xtypes::TypeHash;
-use tidewire_idl::{Definition, Guid, TypeDescriptor, TypeRef};
-use tidewire_text::duration::saturating_nanos;
+use tidewire_idl::{Guid, TypeDescriptor};
 use tidewire_transport::dds::DdsError;
 
-use crate::participant::Owner;
-use crate::sys::check;
+use crate::error::check;
+use crate::participant::ParticipantEntity;
+use error::TypeError;
+use resolver::TypeResolver;
 
 pub(crate) use matching::TypeMatching;
 
-/// The limit on types that one type refers to, since they are untrusted input.
-const MAX_TYPES: usize = 1024;
-
+/// An owned copy of an endpoint's TypeInformation.
 pub(crate) struct TypeInfo(*mut dds_typeinfo_t);
 
-// SAFETY: ours alone, and only read.
+// SAFETY: we own the information alone, and only read it.
 unsafe impl Send for TypeInfo {}
 
 impl TypeInfo {
-    pub fn minimal(&self) -> Option<TypeHash> {
-        // SAFETY: `ddsi_typeid` is an identifier and nothing else; null or part of `self`. The hash is
-        // plain bytes of the union, whichever member is there.
+    /// The hash of the minimal TypeObject, if there is one.
+    pub fn minimal_hash(&self) -> Option<TypeHash> {
+        let id = self.minimal_id()?;
+        if u32::from(id._d) != cyclors::DDS_XTypes_EK_MINIMAL {
+            return None;
+        }
+        // SAFETY: the discriminator `_d` says that the union holds a hash.
+        Some(TypeHash(unsafe { id._u.equivalence_hash }))
+    }
+
+    fn minimal_id(&self) -> Option<&DDS_XTypes_TypeIdentifier> {
+        // SAFETY: the result is null or part of `self`, and a `ddsi_typeid` is an identifier and
+        // nothing else.
         unsafe {
             let id = cyclors::ddsi_typeinfo_minimal_typeid(self.0);
-            let id = id.cast::<DDS_XTypes_TypeIdentifier>().as_ref()?;
-            let is_hash = u32::from(id._d) == cyclors::DDS_XTypes_EK_MINIMAL;
-            is_hash.then_some(TypeHash(id._u.equivalence_hash))
+            id.cast::<DDS_XTypes_TypeIdentifier>().as_ref()
+        }
+    }
+
+    fn complete_id(&self) -> Option<&DDS_XTypes_TypeIdentifier> {
+        // SAFETY: as in `minimal_id`.
+        unsafe {
+            let id = cyclors::ddsi_typeinfo_complete_typeid(self.0);
+            id.cast::<DDS_XTypes_TypeIdentifier>().as_ref()
         }
     }
 
     fn copy(&self) -> Self {
-        // SAFETY: ours and valid.
+        // SAFETY: the pointer is valid while `self` lives.
         Self(unsafe { cyclors::ddsi_typeinfo_dup(self.0) })
     }
 }
@@ -54,6 +74,7 @@ impl Drop for TypeInfo {
     }
 }
 
+/// Copies the TypeInformation out of a discovery sample, if it has any.
 pub(crate) fn announced(endpoint: &dds_builtintopic_endpoint_t) -> Option<TypeInfo> {
     let mut info = std::ptr::null();
     // SAFETY: the result is part of the sample, and copied.
@@ -69,162 +90,37 @@ pub(crate) fn announced(endpoint: &dds_builtintopic_endpoint_t) -> Option<TypeIn
 
 /// The type `endpoint` has announced, asked for as long as `timeout` allows.
 pub(crate) fn of_endpoint(
-    owner: &Owner,
+    owner: &ParticipantEntity,
     endpoint: &Guid,
     timeout: Duration,
 ) -> Result<TypeDescriptor, DdsError> {
-    let fail = |reason: String| DdsError::Type { endpoint: *endpoint, reason };
-    let info = owner.shared.types.lock().get(endpoint).map(TypeInfo::copy).ok_or_else(|| {
-        fail("it has announced no TypeInformation; give the type as IDL".to_owned())
-    })?;
-    // SAFETY: `info` is valid; the identifiers are parts of it.
-    let choices = unsafe {
-        [
-            cyclors::ddsi_typeinfo_complete_typeid(info.0),
-            cyclors::ddsi_typeinfo_minimal_typeid(info.0),
-        ]
+    // The information is copied, so that discovery is not locked while we wait for the network.
+    let info = owner.shared.types.lock().get(endpoint).map(TypeInfo::copy);
+    let described = match info {
+        Some(info) => describe(owner.entity, &info, timeout),
+        None => Err(TypeError::NotAnnounced),
     };
-    let mut fetch = Fetch {
-        participant: owner.entity,
-        deadline: Instant::now() + timeout,
-        types: Types::default(),
-        depth: 0,
-        aliased: false,
-    };
-    let mut why = "its TypeInformation names no type".to_owned();
-    for id in choices {
-        // SAFETY: `ddsi_typeid` is an identifier and nothing else; null or part of `info`.
-        let Some(id) = (unsafe { id.cast::<DDS_XTypes_TypeIdentifier>().as_ref() }) else {
-            continue;
-        };
-        match fetch.named(id) {
-            Ok(Some(name)) => {
-                // `info` owns the identifiers read above.
-                drop(info);
-                let Types { definitions, inexact, .. } = fetch.types;
-                return Ok(TypeDescriptor { name, types: definitions, inexact });
-            }
-            Ok(None) => {}
-            Err(reason) => why = reason,
-        }
-        fetch.types = Types::default();
-    }
-    Err(fail(format!("{why}; give the type as IDL")))
+    described.map_err(|error| DdsError::Type {
+        endpoint: *endpoint,
+        reason: format!("{error}; give the type as IDL"),
+    })
 }
 
-/// What has been read so far.
-#[derive(Default)]
-struct Types {
-    definitions: BTreeMap<String, Definition>,
-    inexact: BTreeSet<String>,
-    /// The type of each hash, and whether it is a typedef.
-    known: BTreeMap<(u8, [u8; 14]), (TypeRef, bool)>,
-}
-
-/// Reads TypeObjects with all they refer to.
-struct Fetch {
+/// Reads the complete description of a type, or else the minimal one.
+fn describe(
     participant: dds_entity_t,
-    deadline: Instant,
-    types: Types,
-    depth: usize,
-    /// Whether the type being read has a typedef in it.
-    aliased: bool,
-}
-
-impl Fetch {
-    /// The name of the struct or union behind `id`; `None` if it is something else.
-    fn named(&mut self, id: &DDS_XTypes_TypeIdentifier) -> Result<Option<String>, String> {
-        let name = match self.reference(id)? {
-            TypeRef::Named(name) => name,
-            _ => return Ok(None),
-        };
-        let topic_type = matches!(
-            self.types.definitions.get(&name),
-            Some(Definition::Struct { .. } | Definition::Union { .. })
-        );
-        Ok(topic_type.then_some(name))
-    }
-
-    /// What the TypeObject of `hash` describes, asked for if we do not know it yet.
-    fn hashed(
-        &mut self,
-        id: &DDS_XTypes_TypeIdentifier,
-        hash: [u8; 14],
-    ) -> Result<TypeRef, String> {
-        let key = (id._d, hash);
-        if let Some((known, aliased)) = self.types.known.get(&key) {
-            self.aliased |= aliased;
-            return Ok(known.clone());
+    info: &TypeInfo,
+    timeout: Duration,
+) -> Result<TypeDescriptor, TypeError> {
+    let mut resolver = TypeResolver::new(participant, Instant::now() + timeout);
+    let mut last_error = TypeError::NoTopicType;
+    for id in [info.complete_id(), info.minimal_id()].into_iter().flatten() {
+        match resolver.resolve_topic_type(id) {
+            Ok(Some(name)) => return Ok(resolver.into_descriptor(name)),
+            Ok(None) => {}
+            Err(error) => last_error = error,
         }
-        let outer = std::mem::take(&mut self.aliased);
-        if self.types.known.len() >= MAX_TYPES {
-            return Err(format!("it refers to more than {MAX_TYPES} types"));
-        }
-        let object = self.object(id)?;
-        // SAFETY: `ddsi_typeobj` is a TypeObject and nothing else.
-        let object_ref = unsafe { &*object.0.cast::<DDS_XTypes_TypeObject>() };
-        // SAFETY: the discriminator says which member of the union is there.
-        let found = unsafe {
-            match u32::from(object_ref._d) {
-                cyclors::DDS_XTypes_EK_COMPLETE => {
-                    object::complete::read(self, &object_ref._u.complete, hash)
-                }
-                cyclors::DDS_XTypes_EK_MINIMAL => {
-                    object::minimal::read(self, &object_ref._u.minimal, hash)
-                }
-                other => Err(format!("its TypeObject is of the unknown kind {other:#x}")),
-            }
-        }?;
-        self.types.known.insert(key, (found.clone(), self.aliased));
-        self.aliased |= outer;
-        Ok(found)
+        resolver.forget_types();
     }
-
-    /// Records whether our descriptor of `name` is exact. `outer` is `aliased` of the enclosing type.
-    fn note(&mut self, name: &str, flags: u16, outer: bool) {
-        const UNKEPT: u32 = cyclors::DDS_XTypes_IS_NESTED | cyclors::DDS_XTypes_IS_AUTOID_HASH;
-        if self.aliased || u32::from(flags) & UNKEPT != 0 {
-            self.types.inexact.insert(name.to_owned());
-        }
-        self.aliased = outer;
-    }
-
-    /// The same for an enumeration or bitmask, whose extensibility our descriptors omit.
-    fn note_kind(&mut self, name: &str, flags: u16) {
-        const UNKEPT: u32 = cyclors::DDS_XTypes_IS_APPENDABLE | cyclors::DDS_XTypes_IS_MUTABLE;
-        if u32::from(flags) & UNKEPT != 0 {
-            self.types.inexact.insert(name.to_owned());
-        }
-    }
-
-    fn object(&self, id: &DDS_XTypes_TypeIdentifier) -> Result<Object, String> {
-        let left = self.deadline.saturating_duration_since(Instant::now());
-        let left = saturating_nanos(left);
-        let mut object = std::ptr::null_mut();
-        // SAFETY: `ddsi_typeid` is an identifier and nothing else; the result is ours to free.
-        check(unsafe {
-            let id = std::ptr::from_ref(id).cast();
-            cyclors::dds_get_typeobj(self.participant, id, left, &mut object)
-        })
-        .map_err(|reason| format!("its TypeObject did not arrive: {reason}"))?;
-        if object.is_null() {
-            return Err("its TypeObject did not arrive".to_owned());
-        }
-        Ok(Object(object))
-    }
-
-    /// Adds `definition`, whose members may refer to types of the same hash only through `known`.
-    fn define(&mut self, name: String, definition: Definition) -> TypeRef {
-        self.types.definitions.insert(name.clone(), definition);
-        TypeRef::Named(name)
-    }
-}
-
-struct Object(*mut dds_typeobj_t);
-
-impl Drop for Object {
-    fn drop(&mut self) {
-        // SAFETY: made by `dds_get_typeobj`, and not used again.
-        unsafe { cyclors::dds_free_typeobj(self.0) };
-    }
+    Err(last_error)
 }

@@ -1,5 +1,8 @@
 //! Converts TypeObjects (DDS-XTypes 1.3, 7.3.4.3) into our descriptors: complete ones, and minimal
 //! ones, which lack names.
+//!
+//! In C a TypeObject is a tagged union: `_d` is the discriminator and `_u` the value. Where our
+//! descriptors omit a detail, such as a typedef, the resolver is told so.
 
 use std::ffi::{CStr, c_char};
 
@@ -7,24 +10,28 @@ use cyclors as c;
 use tidewire_idl::{Case, Definition, Extensibility, Member, TypeRef};
 use tidewire_text::hex;
 
-use super::Fetch;
-use super::identifier::list;
+use super::error::TypeError;
+use super::identifier::c_slice;
+use super::resolver::TypeResolver;
 
-fn flag(flags: u16, bit: u32) -> bool {
+/// A member id has 28 bits.
+const MEMBER_ID_MASK: u32 = 0x0fff_ffff;
+
+fn has_flag(flags: u16, bit: u32) -> bool {
     u32::from(flags) & bit != 0
 }
 
 /// Whether a member has flags that our descriptors omit: `@external`, `@try_construct`.
-fn has_more(flags: u16) -> bool {
+fn has_omitted_flags(flags: u16) -> bool {
     let construct = c::DDS_XTypes_TRY_CONSTRUCT1 | c::DDS_XTypes_TRY_CONSTRUCT2;
-    flag(flags, c::DDS_XTypes_IS_EXTERNAL)
+    has_flag(flags, c::DDS_XTypes_IS_EXTERNAL)
         || u32::from(flags) & construct != c::DDS_XTypes_TRY_CONSTRUCT_DISCARD
 }
 
 fn extensibility(flags: u16) -> Extensibility {
-    if flag(flags, c::DDS_XTypes_IS_MUTABLE) {
+    if has_flag(flags, c::DDS_XTypes_IS_MUTABLE) {
         Extensibility::Mutable
-    } else if flag(flags, c::DDS_XTypes_IS_APPENDABLE) {
+    } else if has_flag(flags, c::DDS_XTypes_IS_APPENDABLE) {
         Extensibility::Appendable
     } else {
         Extensibility::Final
@@ -32,8 +39,9 @@ fn extensibility(flags: u16) -> Extensibility {
 }
 
 /// A fixed-length name. Invalid UTF-8 is replaced.
-fn text(name: &[c_char]) -> String {
-    let bytes: Vec<u8> = name.iter().map(|c| *c as u8).take_while(|c| *c != 0).collect();
+fn name_from_array(name: &[c_char]) -> String {
+    let bytes: Vec<u8> =
+        name.iter().map(|byte| *byte as u8).take_while(|byte| *byte != 0).collect();
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
@@ -42,158 +50,219 @@ fn member(name: String, id: u32, flags: u16, ty: TypeRef, unit: Option<String>) 
         name,
         id,
         ty,
-        key: flag(flags, c::DDS_XTypes_IS_KEY),
-        optional: flag(flags, c::DDS_XTypes_IS_OPTIONAL),
-        must_understand: flag(flags, c::DDS_XTypes_IS_MUST_UNDERSTAND),
+        key: has_flag(flags, c::DDS_XTypes_IS_KEY),
+        optional: has_flag(flags, c::DDS_XTypes_IS_OPTIONAL),
+        must_understand: has_flag(flags, c::DDS_XTypes_IS_MUST_UNDERSTAND),
         default: None,
         unit,
     }
 }
 
-/// Both kinds of TypeObject have the same members but for the names.
-macro_rules! read {
-    ($object:ty, $named:expr, $unit:expr) => {
-        /// What `object`, of this hash, describes.
+/// The announced name of a type, or one made from its hash.
+fn name_or_hash(name: Option<String>, hash: [u8; 14]) -> String {
+    match name {
+        Some(name) if !name.is_empty() => name,
+        _ => format!("T_{}", hex(&hash)),
+    }
+}
+
+/// The name of the struct that another extends, or `None` if it extends nothing.
+fn base_name(
+    resolver: &mut TypeResolver,
+    base: &c::DDS_XTypes_TypeIdentifier,
+) -> Result<Option<String>, TypeError> {
+    if u32::from(base._d) == c::DDS_XTypes_TK_NONE {
+        return Ok(None);
+    }
+    match resolver.resolve(base)? {
+        TypeRef::Named(name) => Ok(Some(name)),
+        _ => Err(TypeError::BaseIsNotStruct),
+    }
+}
+
+/// Defines `read` for one kind of TypeObject. The two kinds are unrelated C types with the same
+/// members, except for names and annotations. The calling module supplies those by `type_name`,
+/// `member_name` and `unit`, and imports its C types under the names that are used here.
+macro_rules! define_read {
+    () => {
+        /// Converts a TypeObject that Cyclone has checked, and adds its definition to `resolver`.
         pub fn read(
-            fetch: &mut Fetch,
-            object: &$object,
+            resolver: &mut TypeResolver,
+            object: &TypeObject,
             hash: [u8; 14],
-        ) -> Result<TypeRef, String> {
-            let name = |named: Option<String>| {
-                named.filter(|name| !name.is_empty()).unwrap_or_else(|| format!("T_{}", hex(&hash)))
-            };
-            // SAFETY: the discriminator says which member of the union is there; Cyclone has checked
-            // what it took off the wire, so that pointers and lengths are right.
+        ) -> Result<TypeRef, TypeError> {
+            // SAFETY: the discriminator says which member of the union is there; Cyclone has
+            // checked what it took off the wire, so that pointers and lengths are right.
             unsafe {
+                let name = || name_or_hash(type_name(object), hash);
                 match u32::from(object._d) {
                     c::DDS_XTypes_TK_ALIAS => {
-                        fetch.aliased = true;
-                        fetch.reference(&object._u.alias_type.body.common.related_type)
+                        resolver.has_lost_detail = true;
+                        resolver.resolve(&object._u.alias_type.body.common.related_type)
                     }
                     c::DDS_XTypes_TK_SEQUENCE => {
-                        let it = &object._u.sequence_type;
-                        fetch.sequence(&it.element.common.type_, it.header.common.bound)
+                        let sequence = &object._u.sequence_type;
+                        let bound = sequence.header.common.bound;
+                        resolver.resolve_sequence(&sequence.element.common.type_, bound)
                     }
                     c::DDS_XTypes_TK_ARRAY => {
-                        let it = &object._u.array_type;
-                        let bounds = &it.header.common.bound_seq;
-                        let dims = list(bounds._buffer, bounds._length).to_vec();
-                        fetch.array(&it.element.common.type_, dims)
+                        let array = &object._u.array_type;
+                        let bounds = &array.header.common.bound_seq;
+                        let dims = c_slice(bounds._buffer, bounds._length).to_vec();
+                        resolver.resolve_array(&array.element.common.type_, dims)
                     }
                     c::DDS_XTypes_TK_STRUCTURE => {
-                        let it = &object._u.struct_type;
-                        let base = match u32::from(it.header.base_type._d) {
-                            c::DDS_XTypes_TK_NONE => None,
-                            _ => match fetch.reference(&it.header.base_type)? {
-                                TypeRef::Named(name) => Some(name),
-                                _ => {
-                                    return Err("it extends a type that is not a struct".to_owned());
-                                }
-                            },
-                        };
-                        let outer = std::mem::replace(&mut fetch.aliased, false);
-                        let mut members = Vec::new();
-                        for m in list(it.member_seq._buffer, it.member_seq._length) {
-                            let ty = fetch.reference(&m.common.member_type_id)?;
-                            let id = m.common.member_id & 0x0fff_ffff;
-                            let (name, flags) = (member_name(&m.detail, id), m.common.member_flags);
-                            fetch.aliased |= has_more(flags);
-                            members.push(member(name, id, flags, ty, $unit(&m.detail)));
-                        }
-                        let extensibility = extensibility(it.struct_flags);
-                        let name = name($named(object));
-                        fetch.note(&name, it.struct_flags, outer);
-                        Ok(fetch.define(name, Definition::Struct { extensibility, base, members }))
+                        read_struct(resolver, &object._u.struct_type, name())
                     }
-                    c::DDS_XTypes_TK_UNION => {
-                        let it = &object._u.union_type;
-                        let outer = std::mem::replace(&mut fetch.aliased, false);
-                        let selector = &it.discriminator.common;
-                        let discriminator = fetch.reference(&selector.type_id)?;
-                        let mut cases = Vec::new();
-                        for m in list(it.member_seq._buffer, it.member_seq._length) {
-                            let ty = fetch.reference(&m.common.type_id)?;
-                            let id = m.common.member_id & 0x0fff_ffff;
-                            let (name, flags) = (member_name(&m.detail, id), m.common.member_flags);
-                            fetch.aliased |= has_more(flags);
-                            let labels = &m.common.label_seq;
-                            let labels = list(labels._buffer, labels._length);
-                            cases.push(Case {
-                                labels: labels.iter().map(|label| i64::from(*label)).collect(),
-                                is_default: flag(flags, c::DDS_XTypes_IS_DEFAULT),
-                                member: member(name, id, flags, ty, $unit(&m.detail)),
-                            });
-                        }
-                        let definition = Definition::Union {
-                            extensibility: extensibility(it.union_flags),
-                            discriminator,
-                            discriminator_is_key: flag(selector.member_flags, c::DDS_XTypes_IS_KEY),
-                            cases,
-                        };
-                        let name = name($named(object));
-                        fetch.note(&name, it.union_flags, outer);
-                        Ok(fetch.define(name, definition))
-                    }
+                    c::DDS_XTypes_TK_UNION => read_union(resolver, &object._u.union_type, name()),
                     c::DDS_XTypes_TK_ENUM => {
-                        let it = &object._u.enumerated_type;
-                        let all = list(it.literal_seq._buffer, it.literal_seq._length);
-                        let literals = all.iter().map(|literal| {
-                            let value = literal.common.value;
-                            (member_name(&literal.detail, value as u32), value)
-                        });
-                        let literals: Vec<_> = literals.collect();
-                        let is_default =
-                            |at: &usize| flag(all[*at].common.flags, c::DDS_XTypes_IS_DEFAULT);
-                        let default = (0..all.len()).find(is_default);
-                        let definition = Definition::Enum {
-                            bit_bound: it.header.common.bit_bound,
-                            default: default.map(|at| literals[at].0.clone()),
-                            literals,
-                        };
-                        let name = name($named(object));
-                        fetch.note_kind(&name, it.enum_flags);
-                        Ok(fetch.define(name, definition))
+                        Ok(read_enum(resolver, &object._u.enumerated_type, name()))
                     }
                     c::DDS_XTypes_TK_BITMASK => {
-                        let it = &object._u.bitmask_type;
-                        let flags = list(it.flag_seq._buffer, it.flag_seq._length);
-                        let flags = flags.iter().map(|bit| {
-                            let position = bit.common.position;
-                            (member_name(&bit.detail, position.into()), position)
-                        });
-                        let definition = Definition::Bitmask {
-                            bit_bound: it.header.common.bit_bound,
-                            flags: flags.collect(),
-                        };
-                        let name = name($named(object));
-                        fetch.note_kind(&name, it.bitmask_flags);
-                        Ok(fetch.define(name, definition))
+                        Ok(read_bitmask(resolver, &object._u.bitmask_type, name()))
                     }
-                    c::DDS_XTypes_TK_MAP => {
-                        Err("it has a map, which Tidewire cannot describe".to_owned())
-                    }
-                    c::DDS_XTypes_TK_BITSET => {
-                        Err("it has a bitset, which Tidewire cannot describe".to_owned())
-                    }
-                    other => Err(format!("it has a type of the unknown kind {other:#x}")),
+                    c::DDS_XTypes_TK_MAP => Err(TypeError::Map),
+                    c::DDS_XTypes_TK_BITSET => Err(TypeError::Bitset),
+                    other => Err(TypeError::UnknownTypeKind(other)),
                 }
             }
+        }
+
+        /// # Safety
+        /// The pointers and lengths in `source` are valid.
+        unsafe fn read_struct(
+            resolver: &mut TypeResolver,
+            source: &StructType,
+            name: String,
+        ) -> Result<TypeRef, TypeError> {
+            let base = base_name(resolver, &source.header.base_type)?;
+            let outer_lost_detail = resolver.begin_aggregate();
+
+            // SAFETY: the caller guarantees it.
+            let fields = unsafe { c_slice(source.member_seq._buffer, source.member_seq._length) };
+            let mut members = Vec::new();
+            for field in fields {
+                let ty = resolver.resolve(&field.common.member_type_id)?;
+                let id = field.common.member_id & MEMBER_ID_MASK;
+                let flags = field.common.member_flags;
+                resolver.has_lost_detail |= has_omitted_flags(flags);
+                // SAFETY: the caller guarantees it.
+                let unit = unsafe { unit(&field.detail) };
+                members.push(member(member_name(&field.detail, id), id, flags, ty, unit));
+            }
+
+            let extensibility = extensibility(source.struct_flags);
+            resolver.end_aggregate(&name, source.struct_flags, outer_lost_detail);
+            Ok(resolver.define(name, Definition::Struct { extensibility, base, members }))
+        }
+
+        /// # Safety
+        /// The pointers and lengths in `source` are valid.
+        unsafe fn read_union(
+            resolver: &mut TypeResolver,
+            source: &UnionType,
+            name: String,
+        ) -> Result<TypeRef, TypeError> {
+            let outer_lost_detail = resolver.begin_aggregate();
+            let selector = &source.discriminator.common;
+            let discriminator = resolver.resolve(&selector.type_id)?;
+
+            // SAFETY: the caller guarantees it.
+            let branches = unsafe { c_slice(source.member_seq._buffer, source.member_seq._length) };
+            let mut cases = Vec::new();
+            for branch in branches {
+                let ty = resolver.resolve(&branch.common.type_id)?;
+                let id = branch.common.member_id & MEMBER_ID_MASK;
+                let flags = branch.common.member_flags;
+                resolver.has_lost_detail |= has_omitted_flags(flags);
+                let labels = &branch.common.label_seq;
+                // SAFETY: the caller guarantees it.
+                let labels = unsafe { c_slice(labels._buffer, labels._length) };
+                // SAFETY: the caller guarantees it.
+                let unit = unsafe { unit(&branch.detail) };
+                cases.push(Case {
+                    labels: labels.iter().map(|label| i64::from(*label)).collect(),
+                    is_default: has_flag(flags, c::DDS_XTypes_IS_DEFAULT),
+                    member: member(member_name(&branch.detail, id), id, flags, ty, unit),
+                });
+            }
+
+            let definition = Definition::Union {
+                extensibility: extensibility(source.union_flags),
+                discriminator,
+                discriminator_is_key: has_flag(selector.member_flags, c::DDS_XTypes_IS_KEY),
+                cases,
+            };
+            resolver.end_aggregate(&name, source.union_flags, outer_lost_detail);
+            Ok(resolver.define(name, definition))
+        }
+
+        /// # Safety
+        /// The pointers and lengths in `source` are valid.
+        unsafe fn read_enum(
+            resolver: &mut TypeResolver,
+            source: &EnumType,
+            name: String,
+        ) -> TypeRef {
+            let entries = &source.literal_seq;
+            // SAFETY: the caller guarantees it.
+            let entries = unsafe { c_slice(entries._buffer, entries._length) };
+            let mut literals = Vec::new();
+            let mut default = None;
+            for entry in entries {
+                let value = entry.common.value;
+                let literal = member_name(&entry.detail, value as u32);
+                if default.is_none() && has_flag(entry.common.flags, c::DDS_XTypes_IS_DEFAULT) {
+                    default = Some(literal.clone());
+                }
+                literals.push((literal, value));
+            }
+
+            let bit_bound = source.header.common.bit_bound;
+            resolver.check_enumerated_flags(&name, source.enum_flags);
+            resolver.define(name, Definition::Enum { bit_bound, default, literals })
+        }
+
+        /// # Safety
+        /// The pointers and lengths in `source` are valid.
+        unsafe fn read_bitmask(
+            resolver: &mut TypeResolver,
+            source: &BitmaskType,
+            name: String,
+        ) -> TypeRef {
+            // SAFETY: the caller guarantees it.
+            let bits = unsafe { c_slice(source.flag_seq._buffer, source.flag_seq._length) };
+            let mut flags = Vec::new();
+            for bit in bits {
+                let position = bit.common.position;
+                flags.push((member_name(&bit.detail, position.into()), position));
+            }
+
+            let bit_bound = source.header.common.bit_bound;
+            resolver.check_enumerated_flags(&name, source.bitmask_flags);
+            resolver.define(name, Definition::Bitmask { bit_bound, flags })
         }
     };
 }
 
 pub(super) mod complete {
+    use cyclors::{
+        DDS_XTypes_CompleteBitmaskType as BitmaskType,
+        DDS_XTypes_CompleteEnumeratedType as EnumType, DDS_XTypes_CompleteStructType as StructType,
+        DDS_XTypes_CompleteTypeObject as TypeObject, DDS_XTypes_CompleteUnionType as UnionType,
+    };
+
     use super::*;
 
     fn member_name(detail: &c::DDS_XTypes_CompleteMemberDetail, _id: u32) -> String {
-        text(&detail.name)
+        name_from_array(&detail.name)
     }
 
     /// The scoped name, of types that have one.
     ///
     /// # Safety
     /// `object` is valid.
-    unsafe fn named(object: &c::DDS_XTypes_CompleteTypeObject) -> Option<String> {
+    unsafe fn type_name(object: &TypeObject) -> Option<String> {
         // SAFETY: the discriminator says which member of the union is there.
         let detail = unsafe {
             match u32::from(object._d) {
@@ -204,7 +273,7 @@ pub(super) mod complete {
                 _ => return None,
             }
         };
-        Some(text(&detail.type_name))
+        Some(name_from_array(&detail.type_name))
     }
 
     /// `@unit`, where it is announced.
@@ -221,10 +290,16 @@ pub(super) mod complete {
         Some(unsafe { CStr::from_ptr(unit) }.to_string_lossy().into_owned())
     }
 
-    read!(c::DDS_XTypes_CompleteTypeObject, named, unit);
+    define_read!();
 }
 
 pub(super) mod minimal {
+    use cyclors::{
+        DDS_XTypes_MinimalBitmaskType as BitmaskType, DDS_XTypes_MinimalEnumeratedType as EnumType,
+        DDS_XTypes_MinimalStructType as StructType, DDS_XTypes_MinimalTypeObject as TypeObject,
+        DDS_XTypes_MinimalUnionType as UnionType,
+    };
+
     use super::*;
 
     /// Only a hash of the name is announced, so the id is more useful.
@@ -232,7 +307,8 @@ pub(super) mod minimal {
         format!("m{id}")
     }
 
-    unsafe fn named(_object: &c::DDS_XTypes_MinimalTypeObject) -> Option<String> {
+    /// A minimal type has no name. This and `unit` are unsafe only to mirror those of `complete`.
+    unsafe fn type_name(_object: &TypeObject) -> Option<String> {
         None
     }
 
@@ -240,5 +316,5 @@ pub(super) mod minimal {
         None
     }
 
-    read!(c::DDS_XTypes_MinimalTypeObject, named, unit);
+    define_read!();
 }

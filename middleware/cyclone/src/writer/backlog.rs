@@ -1,10 +1,10 @@
 //! Queues what listeners write while the send window is full.
 //!
-//! A listener runs on the thread that receives acknowledgments, so blocking it would keep the
-//! window full. Its samples are queued instead, and a separate thread writes them in order.
+//! A *listener* is application code that is called with each received sample. It runs on the thread
+//! that receives acknowledgments, so blocking it would keep the window full. Its samples are queued
+//! instead, and a separate thread writes them in order.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
@@ -12,93 +12,73 @@ use parking_lot::Mutex;
 use tidewire_idl::KeyHash;
 use tidewire_transport::dds::RequestId;
 
-/// Bytes in flight that certainly do not block. Less than
-/// [`WINDOW_BYTES`](crate::domain::WINDOW_BYTES), because Cyclone DDS counts differently.
-const SAFE_WINDOW_BYTES: usize = crate::domain::WINDOW_BYTES * 3 / 4;
-
-/// What Cyclone counts for a sample beside its payload, or a little more.
-const OVERHEAD: usize = 128;
-
 /// Beyond this backlog, a listener's write times out like any other.
 const MAX_BACKLOG_BYTES: usize = 16 << 20;
 
-/// Bytes of a RELIABLE writer that Cyclone keeps: not acknowledged, or history.
-#[derive(Default)]
-pub(crate) struct Window(AtomicUsize);
-
-/// A sample's part of the window, for as long as Cyclone keeps it.
-pub(crate) struct Share {
-    window: Arc<Window>,
-    bytes: usize,
-}
-
-impl Share {
-    pub fn new(window: &Arc<Window>, payload: usize) -> Self {
-        let bytes = payload + OVERHEAD;
-        window.0.fetch_add(bytes, Ordering::Relaxed);
-        Self { window: window.clone(), bytes }
-    }
-}
-
-impl Drop for Share {
-    fn drop(&mut self) {
-        self.window.0.fetch_sub(self.bytes, Ordering::Relaxed);
-    }
-}
-
-impl Window {
-    /// Whether one more sample certainly fits. The first always does.
-    pub fn fits(&self, payload: usize) -> bool {
-        let kept = self.0.load(Ordering::Relaxed);
-        kept == 0 || kept + payload + OVERHEAD <= SAFE_WINDOW_BYTES
-    }
-}
-
-/// A change that waits to be written.
+/// A sample, dispose or unregister that is not written yet.
 #[derive(Clone)]
 pub(crate) struct PendingChange {
     pub payload: Bytes,
     pub key: KeyHash,
+    /// Cyclone's `DDSI_STATUSINFO_*` bits for a dispose or unregister, or 0 for data.
     pub status: u32,
+    /// The source time, in ns since the Unix epoch.
     pub time: i64,
     /// Present if the sample is a reply.
     pub request: Option<RequestId>,
 }
 
-/// Pending changes, oldest first. The holder of the writer's sequence lock removes each after writing it.
+/// Pending changes, oldest first. The holder of the writer's sequence lock removes each after
+/// writing it.
 #[derive(Default)]
 pub(super) struct Backlog {
-    queue: Mutex<Queue>,
-    /// The queue's length, which is almost always 0.
-    waiting: AtomicUsize,
+    queue: Mutex<BacklogQueue>,
+    /// The queue's length. It is almost always 0, which a write can see without the lock.
+    len: AtomicUsize,
 }
 
 #[derive(Default)]
-struct Queue {
+struct BacklogQueue {
     pending: VecDeque<PendingChange>,
     bytes: usize,
     /// Whether a thread is draining the queue.
-    drained: bool,
+    has_thread: bool,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum PushOutcome {
+    /// The change is queued, and a thread is draining the queue already.
+    Queued,
+    /// The change is queued, and the caller must start a thread that drains the queue.
+    NeedsThread,
+    /// The change was dropped.
+    Full,
 }
 
 impl Backlog {
     pub fn is_empty(&self) -> bool {
-        self.waiting.load(Ordering::Acquire) == 0
+        self.len.load(Ordering::Acquire) == 0
     }
 
-    /// Appends a change. Returns `None` if the backlog is full, otherwise whether a thread must be started.
-    pub fn push(&self, pending: PendingChange) -> Option<bool> {
+    /// Appends a change. An empty backlog takes one of any size.
+    pub fn push(&self, pending: PendingChange) -> PushOutcome {
         let mut queue = self.queue.lock();
         if queue.bytes > 0 && queue.bytes + pending.payload.len() > MAX_BACKLOG_BYTES {
-            return None;
+            return PushOutcome::Full;
         }
         queue.bytes += pending.payload.len();
         queue.pending.push_back(pending);
-        self.waiting.store(queue.pending.len(), Ordering::Release);
-        Some(!std::mem::replace(&mut queue.drained, true))
+        self.len.store(queue.pending.len(), Ordering::Release);
+
+        if queue.has_thread {
+            return PushOutcome::Queued;
+        }
+        queue.has_thread = true;
+        PushOutcome::NeedsThread
     }
 
-    /// The oldest, which stays until [`written`](Self::written).
+    /// The oldest change. It stays queued until [`remove_oldest`](Self::remove_oldest), so that a
+    /// failed write can be retried.
     pub fn oldest(&self) -> Option<PendingChange> {
         if self.is_empty() {
             return None;
@@ -106,20 +86,22 @@ impl Backlog {
         self.queue.lock().pending.front().cloned()
     }
 
-    /// The oldest has been written, or never will be.
-    pub fn written(&self) {
+    /// Removes the oldest change, which has been written or never will be.
+    pub fn remove_oldest(&self) {
         let mut queue = self.queue.lock();
         if let Some(pending) = queue.pending.pop_front() {
             queue.bytes -= pending.payload.len();
-            self.waiting.store(queue.pending.len(), Ordering::Release);
+            self.len.store(queue.pending.len(), Ordering::Release);
         }
     }
 
-    /// Whether the thread may end: nothing waits. What is added later starts another.
-    pub fn is_done(&self) -> bool {
+    /// Returns true if nothing waits. The draining thread must then end, since the next push asks
+    /// for a new one.
+    pub fn try_finish_draining(&self) -> bool {
         let mut queue = self.queue.lock();
-        queue.drained = !queue.pending.is_empty();
-        !queue.drained
+        let is_empty = queue.pending.is_empty();
+        queue.has_thread = !is_empty;
+        is_empty
     }
 }
 
@@ -138,27 +120,21 @@ mod tests {
     }
 
     #[test]
-    fn a_window_counts_what_is_kept() {
-        let window = Arc::new(Window::default());
-        assert!(window.fits(10 << 20), "the first always fits");
-        let first = Share::new(&window, SAFE_WINDOW_BYTES - 2 * OVERHEAD);
-        assert!(window.fits(0) && !window.fits(1));
-        drop(first);
-        assert!(window.fits(1));
-    }
-
-    #[test]
     fn one_thread_at_a_time_is_asked_for_and_none_is_missed() {
         let backlog = Backlog::default();
-        assert_eq!(backlog.push(pending(1)), Some(true));
-        assert_eq!(backlog.push(pending(2)), Some(false));
-        assert!(!backlog.is_done());
+        assert_eq!(backlog.push(pending(1)), PushOutcome::NeedsThread);
+        assert_eq!(backlog.push(pending(2)), PushOutcome::Queued);
+        assert!(!backlog.try_finish_draining());
         for length in [1, 2] {
             assert_eq!(backlog.oldest().unwrap().payload.len(), length);
-            backlog.written();
+            backlog.remove_oldest();
         }
-        assert!(backlog.is_done() && backlog.is_empty());
-        assert_eq!(backlog.push(pending(MAX_BACKLOG_BYTES + 1)), Some(true), "one always fits");
-        assert_eq!(backlog.push(pending(1)), None);
+        assert!(backlog.try_finish_draining() && backlog.is_empty());
+        assert_eq!(
+            backlog.push(pending(MAX_BACKLOG_BYTES + 1)),
+            PushOutcome::NeedsThread,
+            "one always fits"
+        );
+        assert_eq!(backlog.push(pending(1)), PushOutcome::Full);
     }
 }
