@@ -1,6 +1,6 @@
 //! The Cyclone DDS backend of the bus: endpoints that carry serialised payloads unchanged.
 //!
-//! Internal to Tidewire: see `docs/resolve/rust-api.md` for the supported crates.
+//! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
 //! This crate has the same interface as `tidewire-dds`. `cyclors` builds Cyclone DDS 11, which is
 //! C, with cmake. Payloads are opaque: the caller computes keys. The bus uses it with its cargo

@@ -1,6 +1,6 @@
 //! The state of a participant that its handles, its event thread and Cyclone's callbacks share.
 //!
-//! Callbacks update the tables here, and leave everything else to the event thread by posting a
+//! Callbacks update the tables here, and leave everything else to the event thread by posting an
 //! [`EventMessage`]. Where locks nest, the order is `endpoints`, `discovered`, `fast_dds_locators`.
 
 use std::collections::{HashMap, HashSet};

@@ -3,7 +3,7 @@
 //! An iceoryx2 sample is not thread-safe, and costly to move through the layers of a take. So it
 //! stays in a table of its [`SubscriberPort`], and an [`ShmSample`] holds only pointers into it and
 //! its index. Dropping the `ShmSample` *releases* the entry, which returns the memory to the
-//! writer. See `docs/decisions/0006-context-memory-layout.md`.
+//! writer. See `docs/decisions/0006-shared-memory-layout.md`.
 
 use std::collections::HashSet;
 use std::ops::Deref;

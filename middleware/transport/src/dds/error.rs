@@ -19,10 +19,10 @@ pub enum DdsError {
     /// The domain's ports would not fit below 65536.
     #[error("DDS domain {0} does not exist: use 0 to 232")]
     Domain(u16),
-    /// The backend's name: `RustDDS` or `Cyclone`.
+    /// The backend does not support an option or policy.
     #[error("{what} is not supported by the {backend} backend: {remedy}")]
     Unsupported {
-        /// Its name: `RustDDS`, `Cyclone`.
+        /// The backend's name: `RustDDS` or `Cyclone`.
         backend: &'static str,
         /// The option or policy.
         what: String,
@@ -85,12 +85,11 @@ pub enum DdsError {
 /// A sample could not be written.
 #[derive(Debug, thiserror::Error)]
 pub enum DdsWriteError {
-    /// RELIABLE, and the send window stayed full for `max_blocking_time`.
+    /// The send window of a RELIABLE writer stayed full for `max_blocking_time`.
     #[error(
         "the send window stayed full for max_blocking_time: a matched reliable reader does not keep up; \
          write slower or raise max_blocking_time"
     )]
-    /// The send window of a RELIABLE writer stayed full for `max_blocking_time`.
     Timeout,
     /// The payload, of this length, is shorter than the 4-byte encapsulation header.
     #[error("payload of {0} bytes has no encapsulation header (RTPS 2.5, 10.2)")]
