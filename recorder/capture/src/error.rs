@@ -1,4 +1,7 @@
-//! Errors of the recorder.
+//! The errors that keep a recorder from starting, or that end it.
+//!
+//! An error that concerns only one topic does not end the recording. It is listed in
+//! [`CaptureStats::problems`](crate::CaptureStats::problems).
 
 use tidewire_bus::{BusError, FilterError};
 use tidewire_store::StoreError;

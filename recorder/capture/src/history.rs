@@ -1,7 +1,7 @@
 //! Deduplicates the history of durable topics after a restart.
 //!
-//! A restarted recorder is a late joiner: TRANSIENT_LOCAL writers send their history again. Those samples are on disk
-//! already, under the same writer and sequence number.
+//! A restarted recorder is a late joiner: TRANSIENT_LOCAL writers send their history again. Those
+//! samples are on disk already, under the same writer and sequence number.
 
 use std::collections::HashSet;
 
@@ -12,42 +12,55 @@ use tidewire_store::{Scan, Store, StoreReader};
 
 use crate::error::CaptureError;
 
-/// Writer and sequence number of each recorded sample.
+/// The samples of one topic that were on disk before the recorder began to read it.
 #[derive(Default)]
-pub(crate) struct RecordedIds(HashSet<(Guid, u64)>);
+pub(crate) struct RecordedIds(HashSet<SampleId>);
 
 impl RecordedIds {
-    /// Reads the recorded samples of `topic`, if one of its writers offers history. Durable topics carry states and
-    /// events, so all of them fit in memory.
-    pub(crate) fn of(topic: &TopicInfo, store: &Store) -> Result<Self, CaptureError> {
-        let durable = topic.writers.iter().any(|w| w.qos.durability > Durability::Volatile);
+    /// Reads the recorded samples of `topic`, if one of its writers offers history. Durable topics
+    /// carry states and events, so all of them fit in memory.
+    pub(crate) fn read(topic: &TopicInfo, store: &Store) -> Result<Self, CaptureError> {
+        let is_durable =
+            topic.writers.iter().any(|writer| writer.qos.durability > Durability::Volatile);
         // A cluster deduplicates by itself.
-        if !durable || store.replicator().is_some() {
+        if !is_durable || store.replicator().is_some() {
             return Ok(Self::default());
         }
+
         let reader = StoreReader::open(store.dir())?;
-        if !reader.topics().iter().any(|known| known.meta.name == topic.name) {
+        if !reader.topics().iter().any(|recorded| recorded.meta.name == topic.name) {
             return Ok(Self::default());
         }
-        let mut names = HashSet::new();
-        for chunk in reader.scan(&Scan::topic(&topic.name))? {
-            let samples = chunk?.samples()?;
-            names.extend(samples.iter().filter_map(name));
+
+        let mut ids = HashSet::new();
+        for block in reader.scan(&Scan::topic(&topic.name))? {
+            let samples = block?.samples()?;
+            ids.extend(samples.iter().filter_map(SampleId::of));
         }
-        Ok(Self(names))
+        Ok(Self(ids))
     }
 
     /// Whether the recording already had `sample` when the recorder discovered the topic.
     pub(crate) fn contains(&self, sample: &Sample) -> bool {
-        !self.0.is_empty() && name(sample).is_some_and(|name| self.0.contains(&name))
+        !self.0.is_empty() && SampleId::of(sample).is_some_and(|id| self.0.contains(&id))
     }
 }
 
-/// A sample's writer and sequence number. A dispose that came in one message with a value (`dds_writedispose`) has no
-/// number, and so no identity: all such disposes of a writer would be equal.
-fn name(sample: &Sample) -> Option<(Guid, u64)> {
-    let info = &sample.info;
-    (info.sequence != 0).then_some((info.writer, info.sequence))
+#[derive(PartialEq, Eq, Hash)]
+struct SampleId {
+    writer: Guid,
+    sequence: u64,
+}
+
+impl SampleId {
+    /// A dispose that came in one message with a value (`dds_writedispose`) has no sequence number,
+    /// and so no identity: all such disposes of a writer would be equal.
+    fn of(sample: &Sample) -> Option<Self> {
+        match sample.info.sequence {
+            0 => None,
+            sequence => Some(Self { writer: sample.info.writer, sequence }),
+        }
+    }
 }
 
 #[cfg(test)]
@@ -101,7 +114,7 @@ mod tests {
         store.append(id, &sample(1, 10, InstanceState::Alive)).unwrap();
         store.append(id, &sample(0, 10, InstanceState::Disposed)).unwrap();
         store.sync().unwrap();
-        let recorded = RecordedIds::of(&topic(), &store).unwrap();
+        let recorded = RecordedIds::read(&topic(), &store).unwrap();
         assert!(recorded.contains(&sample(1, 10, InstanceState::Alive)));
         assert!(!recorded.contains(&sample(2, 20, InstanceState::Alive)));
         assert!(!recorded.contains(&sample(0, 20, InstanceState::Disposed)));

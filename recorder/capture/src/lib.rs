@@ -1,9 +1,19 @@
 //! Records the bus into a store: any topic from any DDS vendor, with or without a known type.
 //!
-//! One thread drains a raw reader for each topic and QoS class, and appends to the store, which can apply backpressure.
-//! Samples of line protocol become `rows` of tables; all others are stored byte for byte. Start at [`Recorder`].
-//! `topic` records one topic, `qos_class` chooses the readers' QoS, `durable` is the durability service for late joiners,
-//! `snapshots` buffers and lists snapshots, `upload` carries them to another site, and `cluster_feed` replicates samples in a cluster.
+//! Start at [`Recorder`]. One thread drains the readers of all topics and appends to the store,
+//! which can apply backpressure. Samples of line protocol become rows of tables; all others are
+//! stored byte for byte.
+//!
+//! | modules | what they do |
+//! |---|---|
+//! | `recorder`, `topic` | the thread, and its work for one topic |
+//! | `selection`, `pause`, `rate`, `history` | decide which topics and samples are left out |
+//! | `types`, `instances`, `ros` | find a sample's type, instance and collection point |
+//! | `source_clocks` | warns of writers with wrong clocks |
+//! | `rows`, `receipts` | convert line protocol, and tell its writers what is on disk |
+//! | `cluster_feed` | replicates samples in a cluster |
+//! | `durable` | serves TRANSIENT and PERSISTENT topics to late joiners |
+//! | `snapshots`, `upload` | record only around a trigger, and carry that to another site |
 //!
 //! ```
 //! use std::time::Duration;

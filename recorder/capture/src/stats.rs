@@ -1,4 +1,7 @@
-//! The recorder's counters.
+//! The counters that a running recorder publishes.
+//!
+//! A sample is first *received* from the bus, then *recorded* when the store takes it, and at last
+//! *acknowledged* when it is on disk. The names of the fields are also those of the JSON output.
 
 use serde::Serialize;
 
@@ -8,7 +11,7 @@ use crate::latency::Latency;
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct TopicStats {
     pub topic: String,
-    /// Its DDS type name.
+    /// The topic's DDS type name.
     pub type_name: String,
     /// Whether the type is known. Otherwise samples are recorded as opaque bytes.
     pub known_type: bool,
@@ -16,7 +19,8 @@ pub struct TopicStats {
     pub writers: usize,
     /// Samples taken from the bus, disposes included.
     pub received: u64,
-    /// History that writers sent again to a restarted recorder: on disk already, and counted nowhere else.
+    /// History that writers sent again to a restarted recorder: on disk already, and counted
+    /// nowhere else.
     pub repeated: u64,
     /// Samples handed to the store.
     pub recorded: u64,
@@ -24,11 +28,13 @@ pub struct TopicStats {
     pub disposes: u64,
     /// Samples that are on disk.
     pub acknowledged: u64,
-    /// Samples that a filter dropped, not counted as received. With writers of different QoS, one may count twice.
+    /// Samples that a filter dropped, not counted as received. With writers of different QoS, one
+    /// may count twice.
     pub filtered: u64,
     /// Samples that were written but never arrived, from the gaps in the writers' sequence numbers.
     pub lost: u64,
-    /// Samples rejected permanently, such as one beyond the size limit, or one that cannot be converted to a row.
+    /// Samples rejected permanently, such as one beyond the size limit, or one that cannot be
+    /// converted to a row.
     pub rejected: u64,
     /// Samples whose key could not be read; they are recorded under their writer's name.
     pub malformed: u64,
@@ -36,7 +42,7 @@ pub struct TopicStats {
     pub bytes: u64,
     /// Age of the newest sample when the store took it, reception to append, in ns.
     pub lag_ns: i64,
-    /// Source time to reception.
+    /// The time from the source timestamp of a sample to its reception.
     pub latency: Latency,
 }
 
@@ -62,15 +68,15 @@ pub struct CaptureStats {
 pub struct SnapshotStats {
     /// Snapshots that take no more samples.
     pub snapshots: u64,
-    /// Samples of the last one.
+    /// The samples of the last such snapshot.
     pub samples: u64,
-    /// Those of it that are still to be written.
+    /// The samples of the current snapshot that are still to be written.
     pub writing: u64,
-    /// The time span of the last one, in seconds.
+    /// The time span of the last closed snapshot, in seconds.
     pub seconds: f64,
     /// Samples in memory, without the state of durable topics.
     pub held: u64,
-    /// Their memory.
+    /// The memory that the held samples take.
     pub bytes: u64,
 }
 
@@ -81,22 +87,22 @@ pub struct DurableStats {
     pub kept: u64,
     /// Late joiners that were served.
     pub answered: u64,
-    /// Samples sent to them.
+    /// Samples that were sent to late joiners.
     pub served: u64,
 }
 
 impl CaptureStats {
     pub fn topic(&self, name: &str) -> Option<&TopicStats> {
-        self.topics.iter().find(|t| t.topic == name)
+        self.topics.iter().find(|stats| stats.topic == name)
     }
 
     /// Samples handed to the store, of all topics.
     pub fn recorded(&self) -> u64 {
-        self.topics.iter().map(|t| t.recorded).sum()
+        self.topics.iter().map(|stats| stats.recorded).sum()
     }
 
     /// Samples on disk, of all topics.
     pub fn acknowledged(&self) -> u64 {
-        self.topics.iter().map(|t| t.acknowledged).sum()
+        self.topics.iter().map(|stats| stats.acknowledged).sum()
     }
 }

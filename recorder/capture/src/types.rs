@@ -1,4 +1,8 @@
-//! Resolves the types of topics, from the registry or as their writers announce them.
+//! Resolves the types of topics, so that their samples are recorded with columns.
+//!
+//! A type in the recorder's registry is *known*, and wins. Any other is looked up from the writers,
+//! if the DDS backend can read types from discovery. That can take seconds, so the lookup for a new
+//! topic runs on a thread of its own, and the recorder polls for the result.
 
 use std::collections::HashMap;
 use std::mem::discriminant;
@@ -7,46 +11,48 @@ use std::time::Duration;
 
 use tidewire_bus::{EndpointInfo, Participant, TopicInfo};
 use tidewire_idl::{
-    Definition, Extensibility, Member, TypeDescriptor, TypeHandle, TypeRef, TypeRegistry,
+    Definition, Extensibility, FixedType, Member, TypeDescriptor, TypeHandle, TypeRef, TypeRegistry,
 };
-use tidewire_store::TopicMeta;
 
 use crate::ros::Descriptions;
 
-/// How long a topic waits for the description of the type that a writer has announced. Its samples are not recorded
-/// meanwhile: a topic's type is fixed with its first sample.
+/// How long a topic waits for the description of the type that a writer has announced. Its samples
+/// are not recorded meanwhile: a topic's type is fixed with its first sample.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The same for a further writer of a topic. All topics wait meanwhile, but only for a type that is new to this process.
+/// How long the type of a further writer of a topic is waited for. All topics wait meanwhile, but
+/// only for a type that is new to this process.
 const WRITER_LOOKUP_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// The known types, and lookups of others where the DDS backend reads types from discovery.
-pub(crate) struct Types {
-    known: TypeRegistry,
-    lookups: HashMap<String, Lookup>,
-}
-
-enum Lookup {
-    Pending(Receiver<Option<TypeHandle>>),
+/// How far the search for a topic's type has come.
+#[derive(Debug, PartialEq)]
+pub(crate) enum TypeLookup {
+    Pending,
+    /// The search has ended, with or without a type.
     Done(Option<TypeHandle>),
 }
 
-impl Types {
+pub(crate) struct TypeResolver {
+    known: TypeRegistry,
+    /// The lookups by the name of their topic. Even one that has failed is not repeated.
+    lookups: HashMap<String, LookupThread>,
+}
+
+impl TypeResolver {
     pub fn new(known: TypeRegistry) -> Self {
         Self { known, lookups: HashMap::new() }
     }
 
-    /// The type of a topic, if it can be resolved; `None` while the lookup is pending.
-    pub fn of(
-        &mut self,
-        topic: &TopicInfo,
-        participant: &Participant,
-    ) -> Option<Option<TypeHandle>> {
-        // That of a ROS 2 node is requested from the node instead, while the topic is recorded.
+    /// Starts or polls the search for a topic's type, without blocking.
+    pub fn topic_type(&mut self, topic: &TopicInfo, participant: &Participant) -> TypeLookup {
+        // The type of a ROS 2 topic is requested from its node instead, while the topic is
+        // recorded.
         if !participant.reads_types() || Descriptions::hash_of(topic).is_some() {
-            return Some(participant.topic_type(topic, &self.known, Duration::ZERO));
+            return TypeLookup::Done(participant.topic_type(topic, &self.known, Duration::ZERO));
         }
-        let (name, participant) = (topic.name.clone(), participant.clone());
+
+        let name = topic.name.clone();
+        let participant = participant.clone();
         self.look_up(topic, move || {
             participant
                 .discovered_type(&name, LOOKUP_TIMEOUT)
@@ -56,7 +62,7 @@ impl Types {
     }
 
     /// The type that one writer announces, unless a known type has that name.
-    pub fn of_writer(
+    pub fn writer_type(
         &self,
         topic: &str,
         writer: &EndpointInfo,
@@ -69,73 +75,83 @@ impl Types {
         ty.filter(|ty| ty.name == writer.type_name)
     }
 
-    /// As [`Types::of`], with a lookup function `fetch` that may block.
+    /// Returns the known type of a topic, or else polls its lookup. The first such call starts
+    /// `fetch`, which may block, on a thread.
     fn look_up(
         &mut self,
         topic: &TopicInfo,
         fetch: impl FnOnce() -> Option<TypeHandle> + Send + 'static,
-    ) -> Option<Option<TypeHandle>> {
+    ) -> TypeLookup {
         if let Some(known) = self.known.get(&topic.type_name) {
-            return Some(Some(known));
+            return TypeLookup::Done(Some(known));
         }
-        let lookups = self.lookups.entry(topic.name.clone()).or_insert_with(|| {
-            let (sender, receiver) = sync_channel(1);
-            let thread = std::thread::Builder::new().name("tidewire-type".into());
-            match thread.spawn(move || sender.send(fetch())) {
-                Ok(_) => Lookup::Pending(receiver),
-                Err(error) => {
-                    tracing::warn!(topic = topic.name, %error, "cannot start the type lookup");
-                    Lookup::Done(None)
-                }
+        self.lookups
+            .entry(topic.name.clone())
+            .or_insert_with(|| LookupThread::spawn(&topic.name, fetch))
+            .poll()
+    }
+}
+
+enum LookupThread {
+    Running(Receiver<Option<TypeHandle>>),
+    Ended(Option<TypeHandle>),
+}
+
+impl LookupThread {
+    fn spawn(topic: &str, fetch: impl FnOnce() -> Option<TypeHandle> + Send + 'static) -> Self {
+        let (sender, receiver) = sync_channel(1);
+        let thread = std::thread::Builder::new().name("tidewire-type".into());
+        match thread.spawn(move || sender.send(fetch())) {
+            Ok(_) => Self::Running(receiver),
+            Err(error) => {
+                tracing::warn!(topic, %error, "cannot start the type lookup");
+                Self::Ended(None)
             }
-        });
-        if let Lookup::Pending(receiver) = lookups {
+        }
+    }
+
+    fn poll(&mut self) -> TypeLookup {
+        if let Self::Running(receiver) = self {
             match receiver.try_recv() {
-                Ok(ty) => *lookups = Lookup::Done(ty),
-                Err(TryRecvError::Empty) => return None,
-                Err(TryRecvError::Disconnected) => *lookups = Lookup::Done(None),
+                Ok(ty) => *self = Self::Ended(ty),
+                Err(TryRecvError::Disconnected) => *self = Self::Ended(None),
+                Err(TryRecvError::Empty) => {}
             }
         }
-        match lookups {
-            Lookup::Done(ty) => Some(ty.clone()),
-            Lookup::Pending(_) => None,
+        match self {
+            Self::Running(_) => TypeLookup::Pending,
+            Self::Ended(ty) => TypeLookup::Done(ty.clone()),
         }
     }
 }
 
-/// Records whether a writer announces the type of its topic, since only then a replay may. Returns whether that changes `meta`.
-pub(crate) fn note_announced_type(
-    meta: &mut TopicMeta,
-    writer: &EndpointInfo,
-    participant: &Participant,
-) -> bool {
-    let Some(ty) = &meta.descriptor else { return false };
-    // A type that was read from the writer is at hand. For one from `--types` the hashes decide, and no topic waits.
-    let is_announced = participant.announces_type(&meta.name, writer, ty, Duration::ZERO);
-    is_announced.is_some_and(|is_announced| meta.note_announced_type(is_announced))
-}
-
-/// Whether samples of `other` would get wrong columns as `recorded`. Only a final struct cannot evolve.
+/// Whether samples of the type `other` would get wrong columns if they were read as `recorded`.
+/// That is only so for a final struct, since all others can evolve.
 pub(crate) fn has_other_members(recorded: &TypeDescriptor, other: &TypeDescriptor) -> bool {
     match (recorded.root(), other.root()) {
         (
             Definition::Struct { extensibility: Extensibility::Final, members: ours, .. },
             Definition::Struct { members: theirs, .. },
         ) => {
-            let is_same = |one: &Member, two: &Member| {
-                one.name == two.name
-                    && match (&one.ty, &two.ty) {
-                        (TypeRef::Primitive(one), TypeRef::Primitive(two)) => one == two,
-                        (TypeRef::Named(one), TypeRef::Named(two)) => {
-                            tidewire_idl::FixedType::named(one)
-                                == tidewire_idl::FixedType::named(two)
-                        }
-                        (one, two) => discriminant(one) == discriminant(two),
-                    }
-            };
-            ours.len() != theirs.len() || !ours.iter().zip(theirs).all(|(a, b)| is_same(a, b))
+            ours.len() != theirs.len()
+                || !ours.iter().zip(theirs).all(|(left, right)| are_alike(left, right))
         }
         _ => false,
+    }
+}
+
+/// Compares two members by name and by the kind of their type. It does not look into nested types.
+fn are_alike(left: &Member, right: &Member) -> bool {
+    if left.name != right.name {
+        return false;
+    }
+    match (&left.ty, &right.ty) {
+        (TypeRef::Primitive(left), TypeRef::Primitive(right)) => left == right,
+        // Among named types, only fixed-point decimals are told apart.
+        (TypeRef::Named(left), TypeRef::Named(right)) => {
+            FixedType::named(left) == FixedType::named(right)
+        }
+        (left, right) => discriminant(left) == discriminant(right),
     }
 }
 
@@ -159,19 +175,21 @@ mod tests {
     fn unknown_types_are_looked_up_once_without_blocking() {
         let mut known = TypeRegistry::new();
         known.insert(Temperature::descriptor());
-        let mut types = Types::new(known);
+        let mut types = TypeResolver::new(known);
         let known = topic("t", Temperature::TYPE_NAME);
-        assert!(types.look_up(&known, || unreachable!("it is known")).flatten().is_some());
+        let lookup = types.look_up(&known, || unreachable!("it is known"));
+        assert!(matches!(lookup, TypeLookup::Done(Some(_))));
 
         let (sender, receiver) = sync_channel(1);
         let unknown = topic("v", Vibration::TYPE_NAME);
         assert!(
-            types.look_up(&unknown, move || receiver.recv().ok()).is_none(),
+            types.look_up(&unknown, move || receiver.recv().ok()) == TypeLookup::Pending,
             "it is being asked"
         );
         sender.send(Vibration::descriptor()).unwrap();
         let found = loop {
-            if let Some(found) = types.look_up(&unknown, || unreachable!("asked twice")) {
+            if let TypeLookup::Done(found) = types.look_up(&unknown, || unreachable!("asked twice"))
+            {
                 break found;
             }
             std::thread::yield_now();
@@ -179,9 +197,12 @@ mod tests {
         assert_eq!(found, Some(Vibration::descriptor()));
 
         let unresolved = topic("n", "vendor::Blob");
-        while types.look_up(&unresolved, || None).is_none() {
+        while types.look_up(&unresolved, || None) == TypeLookup::Pending {
             std::thread::yield_now();
         }
-        assert_eq!(types.look_up(&unresolved, || unreachable!("asked twice")), Some(None));
+        assert_eq!(
+            types.look_up(&unresolved, || unreachable!("asked twice")),
+            TypeLookup::Done(None)
+        );
     }
 }

@@ -1,8 +1,10 @@
-//! The recorder as durability service (DDS 1.4, 2.2.3.4 and 2.2.3.5): late joiners get the samples that writers of
-//! TRANSIENT and PERSISTENT topics have left, the latter even after a restart of the service.
+//! The recorder as durability service (DDS 1.4, 2.2.3.4 and 2.2.3.5): late joiners get the samples
+//! that writers of TRANSIENT and PERSISTENT topics have left, the latter even after a restart of
+//! the service.
 //!
-//! `cache` holds the samples of one topic, `restore` reads PERSISTENT topics from the recording, and `serve` is the
-//! thread that serves readers.
+//! `cache` holds the samples of one topic, `restore` reads PERSISTENT topics from the recording,
+//! and `serve` is the thread that serves readers. This file has the recorder's handle to that
+//! thread.
 
 mod cache;
 mod restore;
@@ -23,11 +25,11 @@ use crate::options::DurableOptions;
 use crate::stats::DurableStats;
 
 /// A sample of a durable topic, passed from the recorder to the service.
-pub(crate) struct DurableSample {
-    pub topic: Arc<DurableTopic>,
-    pub sample: Sample,
+struct DurableSample {
+    topic: Arc<DurableTopic>,
+    sample: Sample,
     /// Whether a writer has sent it again, and it was in the recording already.
-    pub again: bool,
+    is_repeated: bool,
 }
 
 /// A topic with a writer that offers TRANSIENT or PERSISTENT.
@@ -35,45 +37,50 @@ pub(crate) struct DurableTopic {
     pub name: String,
     pub type_name: String,
     /// Whether the instance of every sample is known.
-    pub has_instances: bool,
-    /// What the first such writer offered: stands in for writers that are gone before the service has
-    /// discovered them.
+    pub knows_instances: bool,
+    /// The QoS of the first such writer. It stands in for that of writers that are gone before the
+    /// service has discovered them.
     pub offered: Arc<Qos>,
 }
 
 /// The running service; it stops when this is dropped.
-pub(crate) struct Durable {
-    feed: Option<Sender<DurableSample>>,
+pub(crate) struct DurabilityThread {
+    sender: Option<Sender<DurableSample>>,
     thread: Option<JoinHandle<()>>,
     stats: Arc<Mutex<DurableStats>>,
 }
 
-impl Durable {
-    /// Starts serving what the recording `past` holds and what is fed from now on.
+impl DurabilityThread {
+    /// Starts serving what `recording` holds and what is fed from now on.
     pub fn start(
         participant: &Participant,
-        past: StoreReader,
+        recording: StoreReader,
         options: DurableOptions,
         profile: Option<Profile>,
     ) -> Result<Self, CaptureError> {
-        // Readers that join while the recording is read wait for it.
+        // The service is announced first, so that readers that join while the recording is read
+        // wait for it.
         let service = DurabilityService::new(participant).map_err(CaptureError::Durable)?;
-        let (feed, fed) = channel();
-        let stats = Arc::new(Mutex::default());
-        let worker =
-            serve::DurabilityWorker::new(participant.clone(), service, options, profile, &stats);
+
+        let (sender, receiver) = channel();
+        let stats = Arc::new(Mutex::new(DurableStats::default()));
+        let worker = serve::DurabilityWorker::new(
+            participant.clone(),
+            service,
+            options,
+            profile,
+            stats.clone(),
+        );
         let thread = std::thread::Builder::new()
             .name("tidewire-durable".into())
-            .spawn(move || worker.run(&past, &fed))
+            .spawn(move || worker.run(&recording, &receiver))
             .map_err(CaptureError::Thread)?;
-        Ok(Self { feed: Some(feed), thread: Some(thread), stats })
+        Ok(Self { sender: Some(sender), thread: Some(thread), stats })
     }
 
-    pub fn feed(&self, fed: DurableSample) {
-        // The thread ends only after the sender.
-        if let Some(feed) = &self.feed {
-            let _ = feed.send(fed);
-        }
+    /// Returns the handle through which the recorder passes on the samples of a topic.
+    pub fn feed_for(&self, topic: Arc<DurableTopic>) -> TopicFeed<'_> {
+        TopicFeed { service: self, topic }
     }
 
     pub fn stats(&self) -> DurableStats {
@@ -81,13 +88,40 @@ impl Durable {
     }
 }
 
-impl Drop for Durable {
+impl Drop for DurabilityThread {
     fn drop(&mut self) {
-        self.feed = None;
+        // The thread ends when its channel closes.
+        self.sender = None;
         if let Some(thread) = self.thread.take()
             && thread.join().is_err()
         {
             tracing::error!("the durability service panicked");
+        }
+    }
+}
+
+/// Passes the samples of one topic to the service.
+pub(crate) struct TopicFeed<'a> {
+    service: &'a DurabilityThread,
+    topic: Arc<DurableTopic>,
+}
+
+impl TopicFeed<'_> {
+    /// Passes on a sample that has just been recorded.
+    pub fn send_new(&self, sample: Sample) {
+        self.send(DurableSample { topic: self.topic.clone(), sample, is_repeated: false });
+    }
+
+    /// Passes on a sample that the recording had already, and that its writer has sent again.
+    pub fn send_repeated(&self, sample: Sample) {
+        self.send(DurableSample { topic: self.topic.clone(), sample, is_repeated: true });
+    }
+
+    fn send(&self, sample: DurableSample) {
+        if let Some(sender) = &self.service.sender {
+            // The thread outlives the sender, unless it has panicked. That is logged when it is
+            // joined.
+            let _ = sender.send(sample);
         }
     }
 }

@@ -1,4 +1,8 @@
-//! The service's thread: caches samples and serves late joiners.
+//! The durability service's thread: caches the samples that the recorder feeds it, and sends them
+//! to readers that join late.
+//!
+//! A late reader gets only the samples of writers that it would have matched. So each sample is
+//! cached with its writer's *offer*, the QoS that the writer has announced in discovery.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -6,9 +10,9 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use tidewire_bus::{DurabilityService as Service, HistoryRequest, Participant, now_ns};
-use tidewire_idl::{Guid, Sample};
-use tidewire_qos::policy::{Durability, DurabilityService, History};
+use tidewire_bus::{DurabilityService, HistoryRequest, Participant, now_ns};
+use tidewire_idl::Guid;
+use tidewire_qos::policy::{Durability, DurabilityService as ServicePolicy, History};
 use tidewire_qos::{Profile, Qos};
 use tidewire_store::StoreReader;
 
@@ -24,23 +28,34 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How often expired samples are evicted.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(500);
 
+/// After this many samples in a row the thread sweeps, if that is due, and updates its counters.
 const MAX_SAMPLES_PER_POLL: usize = 1024;
 
-struct Topic {
+struct ServedTopic {
     type_name: String,
-    kept: DurableCache,
-    offered: Arc<Qos>,
-    /// Whether it was restored from the recording, with all that writers may send again.
-    restored: bool,
+    cache: DurableCache,
+    /// The offer of the topic's first durable writer. It stands in for those of unknown writers.
+    default_offer: Arc<Qos>,
+    /// Whether the cache was filled from the recording, and so has seen all that writers may send
+    /// again.
+    is_restored: bool,
+}
+
+/// The state of the channel from the recorder after a poll.
+#[derive(PartialEq, Eq)]
+enum FeedState {
+    Drained,
+    Backlogged,
+    Closed,
 }
 
 pub(super) struct DurabilityWorker {
     participant: Participant,
-    service: Service,
+    service: DurabilityService,
     options: DurableOptions,
     profile: Option<Profile>,
-    topics: HashMap<String, Topic>,
-    offers: HashMap<Guid, Arc<Qos>>,
+    topics: HashMap<String, ServedTopic>,
+    writer_offers: HashMap<Guid, Arc<Qos>>,
     last_discovery: Option<Instant>,
     stats: Arc<Mutex<DurableStats>>,
 }
@@ -48,59 +63,82 @@ pub(super) struct DurabilityWorker {
 impl DurabilityWorker {
     pub fn new(
         participant: Participant,
-        service: Service,
+        service: DurabilityService,
         options: DurableOptions,
         profile: Option<Profile>,
-        stats: &Arc<Mutex<DurableStats>>,
+        stats: Arc<Mutex<DurableStats>>,
     ) -> Self {
-        let (topics, offers) = (HashMap::new(), HashMap::new());
-        let (last_discovery, stats) = (None, stats.clone());
-        Self { participant, service, options, profile, topics, offers, last_discovery, stats }
-    }
-
-    /// Runs until the recorder drops the sender.
-    pub fn run(mut self, past: &StoreReader, fed: &Receiver<DurableSample>) {
-        self.restore(past);
-        let mut sweep = Instant::now();
-        loop {
-            let mut round = 0;
-            loop {
-                match fed.recv_timeout(if round == 0 { POLL_INTERVAL } else { Duration::ZERO }) {
-                    Ok(fed) => self.take(fed),
-                    Err(RecvTimeoutError::Timeout) => break,
-                    Err(RecvTimeoutError::Disconnected) => return,
-                }
-                round += 1;
-                if round == MAX_SAMPLES_PER_POLL {
-                    break;
-                }
-            }
-            if sweep.elapsed() >= SWEEP_INTERVAL {
-                self.sweep();
-                sweep = Instant::now();
-            }
-            // A reader receives everything that was recorded before it was discovered.
-            if round < MAX_SAMPLES_PER_POLL {
-                self.service.requests().iter().for_each(|request| self.serve_readers(request));
-            }
-            self.stats.lock().kept = self.topics.values().map(|t| t.kept.len() as u64).sum();
+        Self {
+            participant,
+            service,
+            options,
+            profile,
+            topics: HashMap::new(),
+            writer_offers: HashMap::new(),
+            last_discovery: None,
+            stats,
         }
     }
 
-    fn restore(&mut self, past: &StoreReader) {
-        let restored = restore(past, |meta, qos, sample| {
-            let has_instances = !meta.keyed || meta.descriptor.is_some();
-            let topic = self.topics.entry(meta.name.clone()).or_insert_with(|| Topic {
-                type_name: meta.type_name.clone(),
-                kept: DurableCache::new(
-                    has_instances,
-                    service_qos(&self.options, &self.profile, &meta.name, qos),
-                ),
-                offered: Arc::new(qos.clone()),
-                restored: true,
+    /// Runs until the recorder drops the sender of `feed`.
+    pub fn run(mut self, recording: &StoreReader, feed: &Receiver<DurableSample>) {
+        self.restore(recording);
+
+        let mut swept_at = Instant::now();
+        loop {
+            let feed_state = self.poll_feed(feed);
+            if feed_state == FeedState::Closed {
+                return;
+            }
+
+            if swept_at.elapsed() >= SWEEP_INTERVAL {
+                self.sweep();
+                swept_at = Instant::now();
+            }
+
+            // Requests wait for the backlog, so that a reader receives everything that was recorded
+            // before it was discovered.
+            if feed_state == FeedState::Drained {
+                for request in &self.service.requests() {
+                    self.answer(request);
+                }
+            }
+
+            self.stats.lock().kept =
+                self.topics.values().map(|topic| topic.cache.len() as u64).sum();
+        }
+    }
+
+    /// Caches the samples that have arrived. It waits only for the first one.
+    fn poll_feed(&mut self, feed: &Receiver<DurableSample>) -> FeedState {
+        let mut timeout = POLL_INTERVAL;
+        for _ in 0..MAX_SAMPLES_PER_POLL {
+            match feed.recv_timeout(timeout) {
+                Ok(sample) => self.keep(sample),
+                Err(RecvTimeoutError::Timeout) => return FeedState::Drained,
+                Err(RecvTimeoutError::Disconnected) => return FeedState::Closed,
+            }
+            timeout = Duration::ZERO;
+        }
+        FeedState::Backlogged
+    }
+
+    /// Fills the caches of the PERSISTENT topics from the recording.
+    fn restore(&mut self, recording: &StoreReader) {
+        let restored = restore(recording, |meta, qos, sample| {
+            let served = self.topics.entry(meta.name.clone()).or_insert_with(|| {
+                let knows_instances = !meta.keyed || meta.descriptor.is_some();
+                let policy = service_policy(&self.options, self.profile.as_ref(), &meta.name, qos);
+                ServedTopic {
+                    type_name: meta.type_name.clone(),
+                    cache: DurableCache::new(knows_instances, policy),
+                    default_offer: Arc::new(qos.clone()),
+                    is_restored: true,
+                }
             });
-            topic.kept.keep(sample, &topic.offered);
+            served.cache.keep(sample, &served.default_offer);
         });
+
         match restored {
             Ok(0) => {}
             Ok(samples) => tracing::info!(samples, "PERSISTENT topics read from the recording"),
@@ -111,33 +149,41 @@ impl DurabilityWorker {
         }
     }
 
-    fn take(&mut self, fed: DurableSample) {
-        let DurableSample { topic: of, sample, again } = fed;
-        // There may be many samples of writers that have already left.
-        if !self.offers.contains_key(&sample.info.writer)
-            && self
-                .last_discovery
-                .is_none_or(|last_discovery| last_discovery.elapsed() >= POLL_INTERVAL)
-        {
-            self.discover();
-        }
-        let (options, profile) = (&self.options, &self.profile);
-        let topic = self.topics.entry(of.name.clone()).or_insert_with(|| Topic {
-            type_name: of.type_name.clone(),
-            kept: DurableCache::new(
-                of.has_instances,
-                service_qos(options, profile, &of.name, &of.offered),
-            ),
-            offered: of.offered.clone(),
-            restored: false,
+    /// Caches a sample if its writer offers TRANSIENT or PERSISTENT.
+    fn keep(&mut self, DurableSample { topic, sample, is_repeated }: DurableSample) {
+        self.discover_if_unknown(&sample.info.writer);
+
+        let served = self.topics.entry(topic.name.clone()).or_insert_with(|| {
+            let policy =
+                service_policy(&self.options, self.profile.as_ref(), &topic.name, &topic.offered);
+            ServedTopic {
+                type_name: topic.type_name.clone(),
+                cache: DurableCache::new(topic.knows_instances, policy),
+                default_offer: topic.offered.clone(),
+                is_restored: false,
+            }
         });
-        let offered = match self.offers.get(&sample.info.writer) {
-            // Equal offers share one `Arc`, so that a reader is matched against it once.
-            Some(offered) if **offered != *topic.offered => offered.clone(),
-            _ => topic.offered.clone(),
+        // An offer that equals the default shares its `Arc`, so that a reader is matched against it
+        // once.
+        let offer = match self.writer_offers.get(&sample.info.writer) {
+            Some(offer) if **offer != *served.default_offer => offer,
+            _ => &served.default_offer,
         };
-        if offered.durability > Durability::TransientLocal && !(again && topic.restored) {
-            topic.kept.keep(sample, &offered);
+
+        let was_restored = is_repeated && served.is_restored;
+        if offer.durability > Durability::TransientLocal && !was_restored {
+            served.cache.keep(sample, offer);
+        }
+    }
+
+    fn discover_if_unknown(&mut self, writer: &Guid) {
+        if self.writer_offers.contains_key(writer) {
+            return;
+        }
+        // A writer that has left stays unknown, and may have many samples. So not each of them
+        // causes a search.
+        if self.last_discovery.is_none_or(|last| last.elapsed() >= POLL_INTERVAL) {
+            self.discover();
         }
     }
 
@@ -148,28 +194,36 @@ impl DurabilityWorker {
         let mut present = HashSet::new();
         for writer in writers {
             present.insert(writer.guid);
-            self.offers.entry(writer.guid).or_insert_with(|| Arc::new(writer.qos));
+            self.writer_offers.entry(writer.guid).or_insert_with(|| Arc::new(writer.qos));
         }
         present
     }
 
+    /// Evicts expired samples and ended instances from all caches.
     fn sweep(&mut self) {
         let present = self.discover();
+        // Discovery lists a dead writer until its lease expires. If it ran on this host, the
+        // participant knows sooner.
         let is_there =
             |writer: &Guid| present.contains(writer) && self.participant.is_there(writer);
         let now = now_ns();
         for topic in self.topics.values_mut() {
-            topic.kept.sweep(now, is_there);
+            topic.cache.sweep(now, is_there);
         }
+
         // Entries hold their writers' QoS, so departed writers can be forgotten.
-        self.offers.retain(|writer, _| present.contains(writer));
+        self.writer_offers.retain(|writer, _| present.contains(writer));
     }
 
-    fn serve_readers(&self, request: &HistoryRequest) {
-        let topic = self.topics.get(request.topic.as_str());
-        let topic = topic.filter(|topic| topic.type_name == request.type_name);
-        let history = topic.map(|topic| topic.kept.history(&request.qos, now_ns()));
-        let history: Vec<(Sample, i64)> = history.unwrap_or_default();
+    /// Sends a late reader its history, which is empty if the service has no such topic and type.
+    fn answer(&self, request: &HistoryRequest) {
+        let history = match self.topics.get(request.topic.as_str()) {
+            Some(topic) if topic.type_name == request.type_name => {
+                topic.cache.history(&request.qos, now_ns())
+            }
+            _ => Vec::new(),
+        };
+
         let samples = history.len() as u64;
         match self.service.answer(request, history) {
             Ok(()) => {
@@ -185,13 +239,16 @@ impl DurabilityWorker {
     }
 }
 
-/// The DURABILITY_SERVICE of a topic. RustDDS announces none: a profile's applies, and then the configured depth.
-fn service_qos(
+/// The DURABILITY_SERVICE policy of a topic.
+///
+/// RustDDS announces none, so it can be configured. The first of these that differs from the
+/// default applies: the profile's policy, the writer's, and the depth in the options.
+fn service_policy(
     options: &DurableOptions,
-    profile: &Option<Profile>,
+    profile: Option<&Profile>,
     topic: &str,
     offered: &Qos,
-) -> DurabilityService {
+) -> ServicePolicy {
     let default = Qos::default_writer().durability_service;
     if let Some(profile) = profile {
         let configured = profile.writer_qos(topic).durability_service;
@@ -199,9 +256,10 @@ fn service_qos(
             return configured;
         }
     }
+
     match options.depth {
         Some(depth) if offered.durability_service == default => {
-            DurabilityService { history: History::KeepLast(depth.max(1)), ..default }
+            ServicePolicy { history: History::KeepLast(depth.max(1)), ..default }
         }
         _ => offered.durability_service,
     }

@@ -1,4 +1,14 @@
 //! The snapshot buffer: the latest samples, in memory until a snapshot writes them to disk.
+//!
+//! 1. Between snapshots, samples enter a *window* that is limited by age and size. The last sample
+//!    of a durable instance outlives the window as *latched* state, since it still holds.
+//! 2. A *trigger*, which is a request or a sample of a trigger topic, starts a snapshot. The
+//!    latched state and the window move to the queue of *unwritten* samples, which the recorder
+//!    empties into the store.
+//! 3. The snapshot stays *open* for a set time after its last trigger. Meanwhile new samples go
+//!    straight to that queue.
+//!
+//! Topics are identified by their index in the recorder's list.
 
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 use std::time::{Duration, Instant};
@@ -18,83 +28,128 @@ use crate::stats::SnapshotStats;
 /// The approximate memory of a sample without its payload.
 const SAMPLE_OVERHEAD_BYTES: usize = 256;
 
-/// A sample with the index of its topic and the topic's ID in the store. Without an ID it becomes a row.
+/// A sample, with what the recorder needs to write it later.
 pub(crate) struct BufferedSample {
     pub topic: usize,
-    pub id: Option<TopicId>,
+    /// The topic's ID in the store, or `None` if the sample becomes a row of a table.
+    pub store_id: Option<TopicId>,
     pub sample: Sample,
-    /// Late joiners would receive it.
-    pub durable: bool,
+    /// Whether the topic's writers keep samples for late joiners.
+    pub is_durable: bool,
 }
 
 impl BufferedSample {
+    fn reception_time(&self) -> i64 {
+        self.sample.info.reception_time
+    }
+
     fn memory(&self) -> usize {
         self.sample.payload.len() + SAMPLE_OVERHEAD_BYTES
     }
 }
 
-/// The last sample of each writer of an instance, by topic.
-type State = HashMap<(usize, KeyHash), HashMap<Guid, BufferedSample>>;
+/// Samples that have left the window, but that a late joiner would still receive.
+#[derive(Default)]
+struct LatchedState {
+    /// The last sample of each writer, by topic and instance.
+    instances: HashMap<(usize, KeyHash), HashMap<Guid, BufferedSample>>,
+}
+
+impl LatchedState {
+    fn update(&mut self, evicted: BufferedSample, has_earlier_snapshot: bool) {
+        let info = &evicted.sample.info;
+        let instance = (evicted.topic, info.key);
+        match info.state {
+            InstanceState::Alive => {
+                self.instances.entry(instance).or_default().insert(info.writer, evicted);
+            }
+            // An earlier snapshot may have the instance alive, so the next one needs the dispose.
+            InstanceState::Disposed if has_earlier_snapshot => {
+                self.instances.insert(instance, HashMap::from([(info.writer, evicted)]));
+            }
+            InstanceState::Disposed => {
+                self.instances.remove(&instance);
+            }
+            // A reader that had the sample when its writer left still has it.
+            InstanceState::Unregistered => {}
+        }
+    }
+
+    /// Removes all samples, and returns them oldest first.
+    fn take(&mut self) -> Vec<BufferedSample> {
+        let mut samples: Vec<BufferedSample> =
+            self.instances.drain().flat_map(|(_, writers)| writers.into_values()).collect();
+        samples.sort_by_key(BufferedSample::reception_time);
+        samples
+    }
+}
 
 /// The snapshot that is being written.
 struct CurrentSnapshot {
-    /// It takes new samples as long as it is open. Its counts are those of the samples that were written.
+    /// The description for the list. It counts only the samples that were written.
     entry: Snapshot,
     last_trigger: Instant,
     /// The samples that belong to it, written or not.
     samples: u64,
+    /// The writers of written samples that stand for writers of other sites.
     bridged_writers: HashSet<Guid>,
+}
+
+impl CurrentSnapshot {
+    fn is_open(&self) -> bool {
+        self.entry.state == SnapshotState::Open
+    }
 }
 
 pub(crate) struct SnapshotBuffer {
     options: SnapshotOptions,
     /// How long a snapshot stays open after its last trigger.
-    after: Duration,
+    open_time: Duration,
+    /// When the recorder started, in ns since the Unix epoch.
     started_ns: i64,
-    /// In order of arrival.
-    buffered: VecDeque<BufferedSample>,
-    bytes: usize,
-    /// Samples evicted from `buffered` that are still the state of a durable topic.
-    state: State,
+    /// The latest samples, in the order of their arrival.
+    window: VecDeque<BufferedSample>,
+    window_bytes: usize,
+    latched: LatchedState,
     topic_names: HashMap<usize, String>,
     triggers: HashMap<usize, TriggerTopic>,
-    /// The writers that have been on the bus.
-    writers: HashMap<Guid, SourceClock>,
+    /// Every writer that has been on the bus, and whether it stands for one of another site.
+    writer_clocks: HashMap<Guid, SourceClock>,
     other_sites: BTreeSet<String>,
     /// The first trigger that has not started or extended a snapshot yet.
-    pending: Option<Trigger>,
+    pending_trigger: Option<Trigger>,
     current: Option<CurrentSnapshot>,
     /// Samples of the current snapshot that are not written yet.
-    writing: VecDeque<BufferedSample>,
-    writing_bytes: usize,
+    unwritten: VecDeque<BufferedSample>,
+    unwritten_bytes: usize,
     /// The recorder is ending, so no snapshot stays open.
     is_ending: bool,
     stats: SnapshotStats,
 }
 
 impl SnapshotBuffer {
-    pub fn new(options: SnapshotOptions, after: Duration) -> Self {
+    pub fn new(options: SnapshotOptions, open_time: Duration) -> Self {
         Self {
             options,
-            after,
+            open_time,
             started_ns: now_ns(),
-            buffered: VecDeque::new(),
-            bytes: 0,
-            state: HashMap::new(),
+            window: VecDeque::new(),
+            window_bytes: 0,
+            latched: LatchedState::default(),
             topic_names: HashMap::new(),
             triggers: HashMap::new(),
-            writers: HashMap::new(),
+            writer_clocks: HashMap::new(),
             other_sites: BTreeSet::new(),
-            pending: None,
+            pending_trigger: None,
             current: None,
-            writing: VecDeque::new(),
-            writing_bytes: 0,
+            unwritten: VecDeque::new(),
+            unwritten_bytes: 0,
             is_ending: false,
             stats: SnapshotStats::default(),
         }
     }
 
-    pub fn begin(&mut self, topic: usize, name: &str, type_name: &str) {
+    pub fn add_topic(&mut self, topic: usize, name: &str, type_name: &str) {
         self.topic_names.insert(topic, name.to_owned());
         if self.options.is_trigger(name) {
             self.triggers.insert(topic, TriggerTopic::new(type_name, self.started_ns));
@@ -104,51 +159,58 @@ impl SnapshotBuffer {
     /// Learns which writers stand for writers of other sites.
     pub fn note_writers(&mut self, writers: &[EndpointInfo]) {
         for writer in writers {
-            self.writers.entry(writer.guid).or_insert_with(|| match Origin::of(&writer.qos) {
-                Some(origin) => {
-                    // A replay that is kept local has an origin without a site.
-                    if !origin.site.is_empty() {
-                        self.other_sites.insert(origin.site);
-                    }
-                    SourceClock::OtherSite
-                }
-                None => SourceClock::ThisSite,
-            });
+            if self.writer_clocks.contains_key(&writer.guid) {
+                continue;
+            }
+            let Some(origin) = Origin::of(&writer.qos) else {
+                self.writer_clocks.insert(writer.guid, SourceClock::ThisSite);
+                continue;
+            };
+
+            self.writer_clocks.insert(writer.guid, SourceClock::OtherSite);
+            // A replay that is kept local has an origin without a site.
+            if !origin.site.is_empty() {
+                self.other_sites.insert(origin.site);
+            }
         }
     }
 
-    pub fn add(&mut self, buffered: BufferedSample) {
+    /// Adds a sample to the open snapshot, or else to the window.
+    pub fn add(&mut self, mut buffered: BufferedSample) {
         self.check_trigger(&buffered);
         // The payload may be in shared memory that its writer needs back.
-        let payload = Bytes::copy_from_slice(&buffered.sample.payload);
-        let sample = Sample { payload, info: buffered.sample.info.clone() };
-        let buffered = BufferedSample { sample, ..buffered };
+        buffered.sample.payload = Bytes::copy_from_slice(&buffered.sample.payload);
+
         if let Some(current) = &mut self.current
-            && current.entry.state == SnapshotState::Open
+            && current.is_open()
         {
             current.samples += 1;
-            self.writing_bytes += buffered.memory();
-            self.writing.push_back(buffered);
-            return;
+            self.unwritten_bytes += buffered.memory();
+            self.unwritten.push_back(buffered);
+        } else {
+            self.window_bytes += buffered.memory();
+            self.window.push_back(buffered);
+            self.trim(now_ns());
         }
-        self.bytes += buffered.memory();
-        self.buffered.push_back(buffered);
-        self.trim(now_ns());
     }
 
-    fn check_trigger(&mut self, BufferedSample { topic, sample, durable, .. }: &BufferedSample) {
-        let Some(trigger) = self.triggers.get_mut(topic) else { return };
-        // A sample can arrive before its writer is discovered. Missing a trigger is worse than a needless snapshot.
-        let clock = self.writers.get(&sample.info.writer).copied();
-        if trigger.fires(sample, *durable, clock.unwrap_or(SourceClock::OtherSite)) {
-            let topic = self.topic_names.get(topic).cloned();
-            self.pending.get_or_insert(Trigger { topic, time_ns: sample.info.reception_time });
+    fn check_trigger(&mut self, buffered: &BufferedSample) {
+        let Some(trigger) = self.triggers.get_mut(&buffered.topic) else { return };
+        // A sample can arrive before its writer is discovered. Its source time is then not trusted
+        // to show it as old, since missing a trigger is worse than a needless snapshot.
+        let known_clock = self.writer_clocks.get(&buffered.sample.info.writer).copied();
+        let clock = known_clock.unwrap_or(SourceClock::OtherSite);
+
+        if trigger.fires(&buffered.sample, buffered.is_durable, clock) {
+            let topic = self.topic_names.get(&buffered.topic).cloned();
+            self.pending_trigger
+                .get_or_insert(Trigger { topic, time_ns: buffered.reception_time() });
         }
     }
 
     /// Triggers a snapshot without a sample.
     pub fn request(&mut self) {
-        self.pending.get_or_insert(Trigger { topic: None, time_ns: now_ns() });
+        self.pending_trigger.get_or_insert(Trigger { topic: None, time_ns: now_ns() });
     }
 
     /// From now on, snapshots do not wait for further samples.
@@ -156,19 +218,18 @@ impl SnapshotBuffer {
         self.is_ending = true;
     }
 
-    /// Evicts samples beyond the limits of age and size.
+    /// Evicts the samples of the window that are beyond its limits of age and size.
     pub fn trim(&mut self, now: i64) {
-        let age = self.options.duration.map_or(i64::MAX, saturating_nanos);
-        let most = self.max_bytes();
-        let is_old = |buffered: &mut BufferedSample| {
-            now.saturating_sub(buffered.sample.info.reception_time) > age
-        };
-        while let Some(oldest) =
-            self.buffered.pop_front_if(|buffered| self.bytes > most || is_old(buffered))
-        {
-            self.bytes -= oldest.memory();
-            if oldest.durable {
-                remember(&mut self.state, oldest, self.stats.snapshots > 0);
+        let max_age = self.options.duration.map_or(i64::MAX, saturating_nanos);
+        let max_bytes = self.max_bytes();
+        let has_earlier_snapshot = self.stats.snapshots > 0;
+
+        while let Some(evicted) = self.window.pop_front_if(|oldest| {
+            self.window_bytes > max_bytes || now.saturating_sub(oldest.reception_time()) > max_age
+        }) {
+            self.window_bytes -= evicted.memory();
+            if evicted.is_durable {
+                self.latched.update(evicted, has_earlier_snapshot);
             }
         }
     }
@@ -177,47 +238,59 @@ impl SnapshotBuffer {
         usize::try_from(self.options.max_bytes).unwrap_or(usize::MAX)
     }
 
-    /// Starts, extends or closes a snapshot, as triggers and the time demand. Returns a snapshot that has just started.
+    /// Starts, extends or closes a snapshot, as triggers and the time demand. Returns a snapshot
+    /// that has just started.
     pub fn advance(&mut self, now: Instant) -> Option<Snapshot> {
-        // One snapshot at a time: its samples take memory, too.
+        // A trigger waits until the previous snapshot is written, whose samples take memory, too.
         let started = if self.current.is_none() { self.start(now) } else { None };
-        let current = self.current.as_mut().filter(|it| it.entry.state == SnapshotState::Open)?;
-        if self.pending.take().is_some() {
+        self.extend_or_close(now);
+        started
+    }
+
+    fn extend_or_close(&mut self, now: Instant) {
+        let Some(current) = self.current.as_mut().filter(|current| current.is_open()) else {
+            return;
+        };
+        if self.pending_trigger.take().is_some() {
             current.last_trigger = now;
         }
-        let entry = &mut current.entry;
-        if now.saturating_duration_since(current.last_trigger) >= self.after {
-            entry.state = SnapshotState::Finished;
-        } else if self.is_ending {
-            entry.state = SnapshotState::Interrupted;
-        } else {
-            return started;
+
+        let is_complete = now.saturating_duration_since(current.last_trigger) >= self.open_time;
+        if !is_complete && !self.is_ending {
+            return;
         }
+
+        let entry = &mut current.entry;
+        entry.state =
+            if is_complete { SnapshotState::Finished } else { SnapshotState::Interrupted };
         entry.end_ns = entry.end_ns.max(now_ns());
         self.stats.snapshots += 1;
         self.stats.samples = current.samples;
         self.stats.seconds = entry.end_ns.saturating_sub(entry.start_ns) as f64 / 1e9;
-        started
     }
 
-    /// Moves the buffer into a new snapshot, if one is triggered. Returns the description from which it is finished after a crash.
+    /// Starts a snapshot, if one is triggered. Returns the description from which it is finished
+    /// after a crash.
     fn start(&mut self, now: Instant) -> Option<Snapshot> {
-        let trigger = self.pending.take()?;
+        let trigger = self.pending_trigger.take()?;
         self.trim(now_ns());
-        let mut state: Vec<BufferedSample> =
-            self.state.drain().flat_map(|(_, writers)| writers.into_values()).collect();
-        state.sort_by_key(|buffered| buffered.sample.info.reception_time);
-        // Topics are polled in turn, so the first sample in the buffer need not be the oldest.
-        let first = self.buffered.iter().map(|it| it.sample.info.reception_time).min();
-        let start_ns = first.unwrap_or(trigger.time_ns);
-        let oldest_ns = state.first().map_or(start_ns, |it| it.sample.info.reception_time);
-        let state_bytes: usize = state.iter().map(BufferedSample::memory).sum();
-        self.writing_bytes = state_bytes + std::mem::take(&mut self.bytes);
-        self.writing.extend(state);
-        self.writing.append(&mut self.buffered);
+        let latched = self.latched.take();
 
+        // Topics are polled in turn, so the first sample in the window need not be the oldest.
+        let window_start = self.window.iter().map(BufferedSample::reception_time).min();
+        let start_ns = window_start.unwrap_or(trigger.time_ns);
+        let oldest_ns = latched.first().map_or(start_ns, BufferedSample::reception_time);
+
+        let latched_bytes: usize = latched.iter().map(BufferedSample::memory).sum();
+        self.unwritten_bytes = latched_bytes + self.window_bytes;
+        self.unwritten.extend(latched);
+        self.unwritten.append(&mut self.window);
+        self.window_bytes = 0;
+
+        // It is not known yet which bridged writers have samples in the snapshot, so all are named.
+        let bridged =
+            self.writer_clocks.iter().filter(|(_, clock)| **clock == SourceClock::OtherSite);
         let entry = Snapshot::new(start_ns, trigger);
-        let bridged = self.writers.iter().filter(|(_, clock)| **clock == SourceClock::OtherSite);
         let started = Snapshot {
             oldest_ns: Some(oldest_ns.min(start_ns)),
             bridged_writers: bridged.map(|(writer, _)| hex(&writer.0)).collect(),
@@ -227,68 +300,55 @@ impl SnapshotBuffer {
         self.current = Some(CurrentSnapshot {
             entry,
             last_trigger: now,
-            samples: self.writing.len() as u64,
+            samples: self.unwritten.len() as u64,
             bridged_writers: HashSet::new(),
         });
         Some(started)
     }
 
-    /// The next sample to write.
-    pub fn next(&mut self) -> Option<BufferedSample> {
-        let buffered = self.writing.pop_front()?;
-        self.writing_bytes -= buffered.memory();
+    /// Takes the next sample to write, and counts it in the current snapshot.
+    pub fn pop_unwritten(&mut self) -> Option<BufferedSample> {
+        let buffered = self.unwritten.pop_front()?;
+        self.unwritten_bytes -= buffered.memory();
         if let Some(current) = &mut self.current
             && let Some(topic) = self.topic_names.get(&buffered.topic)
         {
             current.entry.count(topic, &buffered.sample);
             let writer = buffered.sample.info.writer;
-            if self.writers.get(&writer) == Some(&SourceClock::OtherSite) {
+            if self.writer_clocks.get(&writer) == Some(&SourceClock::OtherSite) {
                 current.bridged_writers.insert(writer);
             }
         }
         Some(buffered)
     }
 
-    /// Whether the unwritten samples of an open snapshot exceed the memory limit. None is evicted, so the bus has to wait.
+    /// Whether the unwritten samples of an open snapshot exceed the memory limit. None is evicted,
+    /// so the bus has to wait.
     pub fn is_backlogged(&self) -> bool {
-        let is_open = self.current.as_ref().is_some_and(|it| it.entry.state == SnapshotState::Open);
-        is_open && self.writing_bytes > self.max_bytes()
+        let is_open = self.current.as_ref().is_some_and(CurrentSnapshot::is_open);
+        is_open && self.unwritten_bytes > self.max_bytes()
     }
 
     /// The current snapshot, once it is closed and all its samples are written.
     pub fn take_written(&mut self) -> Option<Snapshot> {
-        if !self.writing.is_empty() {
+        if !self.unwritten.is_empty() {
             return None;
         }
-        let current = self.current.take_if(|it| it.entry.state != SnapshotState::Open)?;
+        let current = self.current.take_if(|current| !current.is_open())?;
         Some(Snapshot {
-            bridged_writers: current.bridged_writers.iter().map(|it| hex(&it.0)).collect(),
+            bridged_writers: current.bridged_writers.iter().map(|writer| hex(&writer.0)).collect(),
             other_sites: self.other_sites.clone(),
             ..current.entry
         })
     }
 
     pub fn stats(&self) -> SnapshotStats {
-        let (held, bytes) = (self.buffered.len() as u64, self.bytes as u64);
-        SnapshotStats { held, bytes, writing: self.writing.len() as u64, ..self.stats }
-    }
-}
-
-/// Keeps what a late joiner would receive (see [`SnapshotBuffer::state`]).
-fn remember(state: &mut State, buffered: BufferedSample, is_on_disk: bool) {
-    let info = &buffered.sample.info;
-    let instance = (buffered.topic, info.key);
-    match info.state {
-        InstanceState::Alive => {
-            state.entry(instance).or_default().insert(info.writer, buffered);
+        SnapshotStats {
+            held: self.window.len() as u64,
+            bytes: self.window_bytes as u64,
+            writing: self.unwritten.len() as u64,
+            ..self.stats
         }
-        // An earlier snapshot may have it alive.
-        InstanceState::Disposed if is_on_disk => {
-            state.insert(instance, HashMap::from([(info.writer, buffered)]));
-        }
-        InstanceState::Disposed => _ = state.remove(&instance),
-        // A reader that had the sample when its writer left still has it.
-        InstanceState::Unregistered => {}
     }
 }
 
@@ -308,13 +368,13 @@ mod tests {
             point: "p".into(),
         };
         let sample = Sample { info, payload: vec![0; 44].into() };
-        BufferedSample { topic, id: None, sample, durable: topic == 0 }
+        BufferedSample { topic, store_id: None, sample, is_durable: topic == 0 }
     }
 
     /// Advances the buffer to an instant, and writes what is due.
     fn written_at(snapshot_buffer: &mut SnapshotBuffer, now: Instant) -> Vec<(usize, i64)> {
         snapshot_buffer.advance(now);
-        let samples = std::iter::from_fn(|| snapshot_buffer.next());
+        let samples = std::iter::from_fn(|| snapshot_buffer.pop_unwritten());
         samples.map(|buffered| (buffered.topic, buffered.sample.info.source_time)).collect()
     }
 
@@ -358,13 +418,13 @@ mod tests {
             ..Default::default()
         };
         let mut snapshot_buffer = SnapshotBuffer::new(options, Duration::ZERO);
-        snapshot_buffer.begin(1, "alerts", "Alert");
-        snapshot_buffer.begin(2, "speed", "Speed");
+        snapshot_buffer.add_topic(1, "alerts", "Alert");
+        snapshot_buffer.add_topic(2, "speed", "Speed");
         let now = now_ns();
         snapshot_buffer.add(buffered(2, now - 2_000_000_000, 0, InstanceState::Alive));
         snapshot_buffer.add(buffered(2, now, 0, InstanceState::Alive));
         let history = buffered(1, now - 500_000_000, 0, InstanceState::Alive);
-        snapshot_buffer.add(BufferedSample { durable: true, ..history });
+        snapshot_buffer.add(BufferedSample { is_durable: true, ..history });
         assert_eq!(written(&mut snapshot_buffer), [], "the alert is from before");
         snapshot_buffer.add(buffered(1, now + 1, 0, InstanceState::Alive));
         assert_eq!(written(&mut snapshot_buffer), [(2, now), (1, now - 500_000_000), (1, now + 1)]);
@@ -374,8 +434,8 @@ mod tests {
     fn a_snapshot_goes_on_after_its_last_trigger() {
         let options = SnapshotOptions { max_bytes: 600, on: vec!["alert".into()], duration: None };
         let mut snapshot_buffer = SnapshotBuffer::new(options, Duration::from_secs(10));
-        snapshot_buffer.begin(1, "alert", "Alert");
-        snapshot_buffer.begin(2, "speed", "Speed");
+        snapshot_buffer.add_topic(1, "alert", "Alert");
+        snapshot_buffer.add_topic(2, "speed", "Speed");
         let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         snapshot_buffer.add(buffered(2, 1, 0, InstanceState::Alive));

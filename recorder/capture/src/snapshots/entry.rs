@@ -1,4 +1,10 @@
-//! The description of one snapshot.
+//! The description of one snapshot, as it is stored in a recording's `snapshots.jsonl`.
+//!
+//! A *snapshot* is the samples that a recorder has kept around a trigger. They are in the store
+//! like any others, so the description says only where to find them. A *site* is a bus that bridges
+//! link to others; it can *upload* its snapshots to another site in numbered *chunks*.
+//!
+//! The names of fields and variants are part of the file format.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
@@ -7,8 +13,11 @@ use std::ops::RangeInclusive;
 use serde::{Deserialize, Serialize};
 use tidewire_idl::Sample;
 
-/// A snapshot that this recording's recorder took, or that another site uploaded. Times are ns since the Unix epoch, by the clock of
-/// the recorder that took it.
+/// The length of a snapshot's id, in hexadecimal digits.
+const ID_DIGITS: usize = 10;
+
+/// A snapshot that this recording's recorder took, or that another site uploaded. Times are ns
+/// since the Unix epoch, by the clock of the recorder that took it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Snapshot {
     pub id: String,
@@ -18,14 +27,16 @@ pub struct Snapshot {
     /// The first trigger. Later ones only extend the snapshot.
     pub trigger: Trigger,
     pub state: SnapshotState,
-    /// For an upload, these count what has arrived.
+    /// The samples of each topic. For an upload, these count what has arrived.
     pub topics: BTreeMap<String, TopicExtent>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upload: Option<Upload>,
-    /// While it is open: the earliest reception time of all its samples, from which they are found again after a crash.
+    /// The earliest reception time of all its samples, from which they are found again after a
+    /// crash. Only an open snapshot has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oldest_ns: Option<i64>,
-    /// The GUIDs, in hexadecimal, of writers that stand for writers of other sites. Their samples are not uploaded.
+    /// The GUIDs, in hexadecimal, of writers that stand for writers of other sites. Their samples
+    /// are not uploaded.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub bridged_writers: BTreeSet<String>,
     /// The sites whose writers the recorder has seen on its bus.
@@ -36,7 +47,7 @@ pub struct Snapshot {
 /// What started a snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trigger {
-    /// `None` for a request, such as SIGUSR1.
+    /// The topic of the triggering sample, or `None` for a request, such as SIGUSR1.
     pub topic: Option<String>,
     pub time_ns: i64,
 }
@@ -58,7 +69,9 @@ pub struct TopicExtent {
     pub samples: u64,
     /// Payload bytes.
     pub bytes: u64,
+    /// The range of their source times.
     pub source: TimeSpan,
+    /// The range of their reception times.
     pub reception: TimeSpan,
 }
 
@@ -95,20 +108,27 @@ pub struct Upload {
     /// Chunks that were imported after a gap.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub later_chunks: BTreeSet<u64>,
-    /// Known once the last chunk has arrived.
+    /// The index of the chunk that ends the snapshot, once that has arrived.
     pub last_chunk: Option<u64>,
 }
 
 impl Upload {
     /// Notes that a chunk was imported. Returns whether that is the first time.
     pub(crate) fn receive(&mut self, index: u64) -> bool {
-        if index < self.next_chunk || !self.later_chunks.insert(index) {
+        if index < self.next_chunk || self.later_chunks.contains(&index) {
             return false;
         }
+
+        // The chunk may close a gap, and so carry `next_chunk` past later ones.
+        self.later_chunks.insert(index);
         while self.later_chunks.remove(&self.next_chunk) {
             self.next_chunk = self.next_chunk.saturating_add(1);
         }
         true
+    }
+
+    fn has_all_chunks(&self) -> bool {
+        self.last_chunk.is_some_and(|last| last < self.next_chunk)
     }
 
     fn has_point(&self, point: &str) -> bool {
@@ -117,11 +137,13 @@ impl Upload {
 }
 
 impl Snapshot {
-    /// An open snapshot without samples. Its id is random, since the clock of a robot may repeat itself.
+    /// An open snapshot without samples. Its id is random, since the clock of a robot may repeat
+    /// itself.
     pub(crate) fn new(start_ns: i64, trigger: Trigger) -> Self {
         let random = RandomState::new().hash_one(trigger.time_ns);
+        let id_bits = random >> (64 - 4 * ID_DIGITS);
         Self {
-            id: format!("{:010x}", random >> 24),
+            id: format!("{id_bits:0ID_DIGITS$x}"),
             start_ns,
             end_ns: trigger.time_ns.max(start_ns),
             trigger,
@@ -140,6 +162,7 @@ impl Snapshot {
             extent.reception.include(info.reception_time);
             return;
         }
+
         let source = TimeSpan::at(info.source_time);
         let reception = TimeSpan::at(info.reception_time);
         self.topics.insert(topic.to_owned(), TopicExtent { samples: 1, bytes, source, reception });
@@ -149,7 +172,7 @@ impl Snapshot {
         self.topics.values().map(|extent| extent.samples).sum()
     }
 
-    /// Payload bytes.
+    /// The payload bytes of all topics.
     pub fn bytes(&self) -> u64 {
         self.topics.values().map(|extent| extent.bytes).sum()
     }
@@ -159,11 +182,21 @@ impl Snapshot {
         self.upload.as_ref().map(|upload| upload.site.as_str())
     }
 
-    /// False while chunks of an upload are missing.
+    /// Whether all chunks of an upload have arrived. A snapshot of this site is always complete.
     pub fn is_complete(&self) -> bool {
-        let has_all =
-            |upload: &Upload| upload.last_chunk.is_some_and(|last| last < upload.next_chunk);
-        self.upload.as_ref().is_none_or(has_all)
+        self.upload.as_ref().is_none_or(Upload::has_all_chunks)
+    }
+
+    fn overlaps(&self, times: &RangeInclusive<i64>) -> bool {
+        self.start_ns <= *times.end() && self.end_ns >= *times.start()
+    }
+
+    /// Whether the snapshot shows that a collection point belongs to another site.
+    fn knows_as_remote(&self, point: &str) -> bool {
+        match &self.upload {
+            Some(upload) => upload.has_point(point),
+            None => self.other_sites.iter().any(|site| is_at_site(point, site)),
+        }
     }
 }
 
@@ -173,13 +206,11 @@ pub fn around<'a>(
     point: &str,
     times: &RangeInclusive<i64>,
 ) -> Vec<&'a Snapshot> {
-    let is_remote = snapshots.iter().any(|snapshot| match &snapshot.upload {
-        Some(upload) => upload.has_point(point),
-        None => snapshot.other_sites.iter().any(|site| is_at_site(point, site)),
-    });
+    // A point counts as one of this site unless a snapshot, of whatever time, shows otherwise.
+    let is_remote = snapshots.iter().any(|snapshot| snapshot.knows_as_remote(point));
     snapshots
         .iter()
-        .filter(|snapshot| snapshot.start_ns <= *times.end() && snapshot.end_ns >= *times.start())
+        .filter(|snapshot| snapshot.overlaps(times))
         .filter(|snapshot| match &snapshot.upload {
             Some(upload) => upload.has_point(point),
             None => !is_remote,
@@ -187,6 +218,7 @@ pub fn around<'a>(
         .collect()
 }
 
+/// Whether a collection point is called `site` or `site/…`.
 fn is_at_site(point: &str, site: &str) -> bool {
     point.strip_prefix(site).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
@@ -220,7 +252,8 @@ mod tests {
             ("plant/pump1", 5..=6, vec!["local"]),
             ("/base", 5..=6, vec!["local"]),
         ] {
-            let found: Vec<&str> = around(&all, point, &times).iter().map(|it| &*it.id).collect();
+            let found: Vec<&str> =
+                around(&all, point, &times).iter().map(|snapshot| &*snapshot.id).collect();
             assert_eq!(found, expected, "{point} in {times:?}");
         }
     }

@@ -1,8 +1,12 @@
-//! `snapshots.jsonl`: a line for each change of a snapshot, of which the last one counts.
+//! Reads and writes `snapshots.jsonl`, the list of a recording's snapshots.
+//!
+//! Each change of a snapshot appends a line with its whole description, and the last intact line
+//! counts. So a crash in the middle of a write loses only that change.
 //!
 //! Only the process that has the store open writes the file. Any process may read it.
 
 use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::unix::fs::FileExt;
@@ -20,14 +24,16 @@ const FILE: &str = "snapshots.jsonl";
 /// Fewer outdated lines are not worth rewriting the file.
 const MIN_OUTDATED_LINES: usize = 64;
 
-/// The recorder's thread and the importer both append, and a compaction must not lose the other's line.
-static WRITING: Mutex<()> = Mutex::new(());
+/// The recorder's thread and the importer both append, and a compaction must not lose the other's
+/// line.
+static WRITE_LOCK: Mutex<()> = Mutex::new(());
 
 pub(crate) fn path(dir: &Path) -> PathBuf {
     dir.join(FILE)
 }
 
-/// The finished snapshots of a recording, in the order in which they began or first arrived. Damaged lines are skipped.
+/// The finished snapshots of a recording, in the order in which they began or first arrived.
+/// Damaged lines are skipped.
 ///
 /// # Errors
 /// The list exists, but cannot be read.
@@ -37,29 +43,34 @@ pub fn finished(dir: &Path) -> Result<Vec<Snapshot>, StoreError> {
     Ok(snapshots)
 }
 
-/// As [`finished`], with the open ones.
+/// All snapshots of a recording: the [`finished`] ones and those that are open.
 pub(crate) fn all(dir: &Path) -> Result<Vec<Snapshot>, StoreError> {
     Ok(parse(&read(dir)?))
 }
 
 /// Adds or updates a snapshot, and returns once that is on disk.
 pub(crate) fn put(dir: &Path, snapshot: &Snapshot) -> Result<(), StoreError> {
-    let _writing = WRITING.lock();
+    let _guard = WRITE_LOCK.lock();
     let path = path(dir);
-    append(&path, line(snapshot)).map_err(|source| StoreError::Io { path, doing: "write", source })
+    append(&path, encode_line(snapshot)).map_err(|source| StoreError::Io {
+        path,
+        doing: "write",
+        source,
+    })
 }
 
 /// Removes the outdated lines if they are the majority.
 pub(crate) fn compact(dir: &Path) -> Result<(), StoreError> {
-    let _writing = WRITING.lock();
+    let _guard = WRITE_LOCK.lock();
     let text = read(dir)?;
     let snapshots = parse(&text);
     let outdated = lines(&text).count() - snapshots.len();
     if outdated <= snapshots.len().max(MIN_OUTDATED_LINES) {
         return Ok(());
     }
+
     let path = path(dir);
-    let text: Vec<u8> = snapshots.iter().flat_map(line).collect();
+    let text: Vec<u8> = snapshots.iter().flat_map(encode_line).collect();
     replace(&OsFiles, &path, &text).map_err(|source| StoreError::Io {
         path,
         doing: "write",
@@ -67,6 +78,7 @@ pub(crate) fn compact(dir: &Path) -> Result<(), StoreError> {
     })
 }
 
+/// The contents of the file. A missing file is an empty list.
 fn read(dir: &Path) -> Result<Vec<u8>, StoreError> {
     let path = path(dir);
     match if_exists(fs::read(&path)) {
@@ -79,22 +91,25 @@ fn lines(text: &[u8]) -> impl Iterator<Item = &[u8]> {
     text.split(|byte| *byte == b'\n').filter(|line| !line.is_empty())
 }
 
+/// The latest description of each snapshot, in the order of their first lines.
 fn parse(text: &[u8]) -> Vec<Snapshot> {
     let mut snapshots = Vec::new();
     let mut positions = HashMap::new();
     for snapshot in lines(text).filter_map(|line| json::decode::<Snapshot>(line).ok()) {
+        // Each site chooses its ids by itself.
         let key = (snapshot.site().map(str::to_owned), snapshot.id.clone());
-        let position = *positions.entry(key).or_insert(snapshots.len());
-        if position == snapshots.len() {
-            snapshots.push(snapshot);
-        } else {
-            snapshots[position] = snapshot;
+        match positions.entry(key) {
+            Entry::Occupied(known) => snapshots[*known.get()] = snapshot,
+            Entry::Vacant(unknown) => {
+                unknown.insert(snapshots.len());
+                snapshots.push(snapshot);
+            }
         }
     }
     snapshots
 }
 
-fn line(snapshot: &Snapshot) -> Vec<u8> {
+fn encode_line(snapshot: &Snapshot) -> Vec<u8> {
     let mut line = json::encode(snapshot);
     line.push(b'\n');
     line
@@ -103,16 +118,21 @@ fn line(snapshot: &Snapshot) -> Vec<u8> {
 fn append(path: &Path, mut line: Vec<u8>) -> io::Result<()> {
     let mut file = File::options().read(true).append(true).create(true).open(path)?;
     // A crash may have torn the last line, which must not swallow this one.
-    let mut last_byte = [b'\n'];
-    if let Some(offset) = file.metadata()?.len().checked_sub(1) {
-        file.read_exact_at(&mut last_byte, offset)?;
-    }
-    if last_byte != [b'\n'] {
+    if ends_mid_line(&file)? {
         line.insert(0, b'\n');
     }
+
     file.write_all(&line)?;
     file.sync_data()?;
+    // The file may be new, so its entry in the folder is synced, too.
     sync_parent(&OsFiles, path)
+}
+
+fn ends_mid_line(file: &File) -> io::Result<bool> {
+    let Some(last_offset) = file.metadata()?.len().checked_sub(1) else { return Ok(false) };
+    let mut last_byte = [0];
+    file.read_exact_at(&mut last_byte, last_offset)?;
+    Ok(last_byte != [b'\n'])
 }
 
 #[cfg(test)]
@@ -142,7 +162,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let dir = folder.path();
         let changes = (0..100).flat_map(|end| [snapshot("b", end), snapshot("a", end)]);
-        fs::write(path(dir), changes.flat_map(|it| line(&it)).collect::<Vec<u8>>()).unwrap();
+        fs::write(path(dir), changes.flat_map(|change| encode_line(&change)).collect::<Vec<u8>>())
+            .unwrap();
         compact(dir).unwrap();
         assert_eq!(lines(&read(dir).unwrap()).count(), 2);
         assert_eq!(finished(dir).unwrap(), [snapshot("b", 99), snapshot("a", 99)]);

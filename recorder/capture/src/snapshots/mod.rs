@@ -1,7 +1,12 @@
 //! Snapshots: the samples around a trigger, and the list of them that a recording keeps.
 //!
-//! `buffer` holds the latest samples, `trigger` decides which sample starts a snapshot, `entry` describes one, `list` is the file of
-//! those descriptions, and `lister` keeps that file in step with the store.
+//! A recorder in snapshot mode works like a dashcam. It holds the latest samples in memory, and
+//! writes them to the store only on request, or when a trigger topic such as an alarm fires.
+//!
+//! - `buffer` holds the latest samples;
+//! - `trigger` decides which sample starts a snapshot;
+//! - `entry` describes one snapshot, and `list` is the file of those descriptions;
+//! - `lister` keeps that file in step with the store.
 //!
 //! ```
 //! let dir = tempfile::tempdir()?;

@@ -1,4 +1,8 @@
-//! Decides which samples of a trigger topic start a snapshot.
+//! Decides which samples of a trigger topic *fire*: start a snapshot, or extend the open one.
+//!
+//! Every sample with data fires, with two exceptions. *History*, which a durable writer has kept
+//! for late joiners, is about the past. And ROS 2 publishes diagnostics all the time, so those fire
+//! only when the level of a status rises. Times are ns since the Unix epoch.
 
 use std::collections::{HashMap, HashSet};
 
@@ -12,7 +16,8 @@ const LEVEL_OK: i64 = 0;
 /// A bridge on the recorder's bus has sent its history within this time of the recorder's start.
 const HISTORY_NS: i64 = 2_000_000_000;
 
-/// Statuses or samples that are remembered per topic. Forgetting them costs at most a needless snapshot.
+/// Statuses or samples that are remembered per topic. Forgetting them costs at most a needless
+/// snapshot.
 const MAX_REMEMBERED: usize = 4096;
 
 /// Whose clock gave a sample its source time.
@@ -27,8 +32,10 @@ pub(super) enum SourceClock {
 pub(super) struct TriggerTopic {
     /// When the recorder started.
     started_ns: i64,
-    /// Durable samples of other sites that have arrived. A bridge that restarts publishes them again.
+    /// The instance and source time of durable samples from other sites. A bridge that restarts
+    /// publishes them again.
     seen: HashSet<(KeyHash, i64)>,
+    /// Only a topic of `DiagnosticArray` has these.
     diagnostics: Option<DiagnosticLevels>,
 }
 
@@ -44,31 +51,49 @@ impl TriggerTopic {
         if sample.info.state != InstanceState::Alive {
             return false;
         }
+
         // History updates the levels, too: a warning that is only repeated afterwards is not new.
-        let is_alarming = self.diagnostics.as_mut().is_none_or(|it| it.update(&sample.payload));
-        is_alarming && !(is_durable && self.is_history(sample, clock))
+        let is_alarming = match &mut self.diagnostics {
+            Some(levels) => levels.update(&sample.payload),
+            None => true,
+        };
+        if !is_alarming {
+            return false;
+        }
+
+        let is_history = is_durable && self.check_history(sample, clock);
+        !is_history
     }
 
-    /// Whether a durable sample was kept for late joiners, rather than written just now.
-    fn is_history(&mut self, sample: &Sample, clock: SourceClock) -> bool {
+    /// Returns whether a durable sample is history, rather than written just now. A sample of
+    /// another site is remembered, to recognise it when it comes again.
+    fn check_history(&mut self, sample: &Sample, clock: SourceClock) -> bool {
         let info = &sample.info;
         let looks_old = info.source_time < self.started_ns;
         if clock == SourceClock::ThisSite {
             return looks_old;
         }
+
+        // Another site's clock may just be behind, so an old source time alone proves nothing.
         if self.seen.len() >= MAX_REMEMBERED {
             self.seen.clear();
         }
         let is_repeated = !self.seen.insert((info.key, info.source_time));
         let came_at_start = info.reception_time.saturating_sub(self.started_ns) < HISTORY_NS;
-        is_repeated || looks_old && came_at_start
+        is_repeated || (looks_old && came_at_start)
     }
 }
 
-/// The levels of the statuses that are not OK, by name and hardware id.
+#[derive(PartialEq, Eq, Hash)]
+struct StatusId {
+    name: String,
+    hardware_id: String,
+}
+
+/// The levels of the diagnostic statuses that are not OK.
 struct DiagnosticLevels {
     codec: Codec,
-    levels: HashMap<(String, String), i64>,
+    levels: HashMap<StatusId, i64>,
 }
 
 impl DiagnosticLevels {
@@ -81,11 +106,17 @@ impl DiagnosticLevels {
     fn update(&mut self, payload: &[u8]) -> bool {
         let Ok(array) = self.codec.decode(payload) else { return false };
         let Some(Value::Sequence(statuses)) = array.get("status") else { return false };
+
         let mut has_risen = false;
         for status in statuses {
-            let key = (text(status, "name"), text(status, "hardware_id"));
+            let key = StatusId {
+                name: text_member(status, "name"),
+                hardware_id: text_member(status, "hardware_id"),
+            };
             let level = status.get("level").and_then(Value::as_i64).unwrap_or(LEVEL_OK);
-            has_risen |= level > self.levels.remove(&key).unwrap_or(LEVEL_OK);
+            let previous_level = self.levels.remove(&key).unwrap_or(LEVEL_OK);
+            has_risen |= level > previous_level;
+
             if level == LEVEL_OK {
                 continue;
             }
@@ -98,7 +129,7 @@ impl DiagnosticLevels {
     }
 }
 
-fn text(status: &Value, member: &str) -> String {
+fn text_member(status: &Value, member: &str) -> String {
     status.get(member).and_then(Value::as_str).unwrap_or_default().to_owned()
 }
 

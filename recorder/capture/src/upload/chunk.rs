@@ -1,4 +1,12 @@
-//! The format of a chunk: see "Snapshot uploads" in `docs/reference/file-formats.md`.
+//! Encodes and decodes *chunks*, the pieces in which a snapshot is uploaded to another site.
+//!
+//! ```text
+//! magic │ frame: header as JSON │ frame: samples, one after another
+//! ```
+//!
+//! A *frame* is a length, a checksum and a body. Numbers are little-endian. A chunk comes from
+//! another site, so decoding checks every length and name. "Snapshot uploads" in
+//! `docs/reference/file-formats.md` specifies the format.
 
 use std::sync::Arc;
 
@@ -19,7 +27,8 @@ const HEADER_FRAME: Layout = Layout { lengths: 0..=4 << 20, uncounted: 0 };
 /// A single sample has up to 256 MiB.
 const SAMPLES_FRAME: Layout = Layout { lengths: 0..=257 << 20, uncounted: 0 };
 
-/// The bytes of a sample without its collection point and payload.
+/// The bytes of a sample without its collection point and payload: two times and the sequence
+/// number (8 each), writer and key (16 each), the state (1), and two lengths (4 each).
 const SAMPLE_FIXED_BYTES: usize = 65;
 
 /// Names of topics, types and collection points stay in the receiver's catalog for good.
@@ -34,6 +43,7 @@ pub(super) struct Chunk {
     pub samples: Vec<Sample>,
 }
 
+/// Every chunk repeats the description of its snapshot, so that it can be imported by itself.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct ChunkHeader {
     /// The snapshot's id.
@@ -44,9 +54,10 @@ pub(super) struct ChunkHeader {
     pub state: SnapshotState,
     /// Numbers the chunks of the snapshot from 0.
     pub index: u64,
-    /// `None` in the last chunk, which has no samples.
+    /// The topic of the samples. It is `None` in the last chunk, which has no samples.
     pub topic: Option<TopicMeta>,
-    /// The receiver fills it in, since it knows who sent the chunk.
+    /// The site that took the snapshot. The receiver fills it in, since it knows who sent the
+    /// chunk.
     #[serde(default)]
     pub site: String,
 }
@@ -79,16 +90,15 @@ impl ChunkHeader {
     }
 
     fn check(&self) -> Result<(), ChunkError> {
-        let is_id = (1..=MAX_ID_BYTES).contains(&self.id.len())
-            && self.id.bytes().all(|byte| byte.is_ascii_alphanumeric());
-        if !is_id || self.state == SnapshotState::Open {
+        if !is_valid_id(&self.id) || self.state == SnapshotState::Open {
             return Err(ChunkError::Invalid("snapshot"));
         }
-        if !self.trigger.topic.as_deref().is_none_or(is_name) {
+        if self.trigger.topic.as_deref().is_some_and(|topic| !is_valid_name(topic)) {
             return Err(ChunkError::Invalid("trigger"));
         }
+
         let Some(topic) = &self.topic else { return Ok(()) };
-        if !is_name(&topic.name) || topic.type_name.len() > MAX_NAME_BYTES {
+        if !is_valid_name(&topic.name) || topic.type_name.len() > MAX_NAME_BYTES {
             return Err(ChunkError::Invalid("topic"));
         }
         if topic.descriptor.as_ref().is_some_and(|ty| Codec::new(ty).is_err()) {
@@ -98,7 +108,11 @@ impl ChunkHeader {
     }
 }
 
-fn is_name(name: &str) -> bool {
+fn is_valid_id(id: &str) -> bool {
+    (1..=MAX_ID_BYTES).contains(&id.len()) && id.bytes().all(|byte| byte.is_ascii_alphanumeric())
+}
+
+fn is_valid_name(name: &str) -> bool {
     (1..=MAX_NAME_BYTES).contains(&name.len()) && !name.contains(char::is_control)
 }
 
@@ -108,17 +122,18 @@ impl Chunk {
         let mut out = MAGIC.to_vec();
         HEADER_FRAME.put(&mut out, |body| body.extend(header));
         SAMPLES_FRAME.put(&mut out, |body| {
-            self.samples.iter().for_each(|sample| put_sample(body, sample));
+            for sample in &self.samples {
+                put_sample(body, sample);
+            }
         });
         out
     }
 
     pub fn decode(bytes: &[u8]) -> Result<Self, ChunkError> {
         let rest = bytes.strip_prefix(MAGIC).ok_or(ChunkError::Magic)?;
-        let header = HEADER_FRAME.body(rest).ok_or(ChunkError::Frame)?;
-        let rest = &rest[PREFIX_BYTES + header.len()..];
-        let samples = SAMPLES_FRAME.body(rest).ok_or(ChunkError::Frame)?;
-        if rest.len() != PREFIX_BYTES + samples.len() {
+        let (header, rest) = split_frame(&HEADER_FRAME, rest)?;
+        let (samples, rest) = split_frame(&SAMPLES_FRAME, rest)?;
+        if !rest.is_empty() {
             return Err(ChunkError::Frame);
         }
         Self::from_bodies(header, samples)
@@ -131,12 +146,19 @@ impl Chunk {
         if header.topic.is_none() && !body.is_empty() {
             return Err(ChunkError::Invalid("end"));
         }
+
         let mut samples = Vec::new();
         while !body.is_empty() {
             samples.push(take_sample(&mut body).ok_or(ChunkError::Invalid("list of samples"))?);
         }
         Ok(Self { header, samples })
     }
+}
+
+/// Returns the body of the frame that `bytes` begin with, and what follows it.
+fn split_frame<'a>(layout: &Layout, bytes: &'a [u8]) -> Result<(&'a [u8], &'a [u8]), ChunkError> {
+    let body = layout.body(bytes).ok_or(ChunkError::Frame)?;
+    Ok((body, &bytes[PREFIX_BYTES + body.len()..]))
 }
 
 /// The bytes that a sample takes in a chunk.
@@ -151,13 +173,20 @@ fn put_sample(out: &mut Vec<u8>, Sample { info, payload }: &Sample) {
     out.extend(info.writer.0);
     out.extend(info.key.0);
     out.push(info.state as u8);
-    for bytes in [info.point.as_bytes(), &payload[..]] {
-        out.extend((bytes.len() as u32).to_le_bytes());
-        out.extend_from_slice(bytes);
-    }
+    put_bytes(out, info.point.as_bytes());
+    put_bytes(out, payload);
 }
 
+/// Appends bytes after their length.
+fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
+    out.extend((bytes.len() as u32).to_le_bytes());
+    out.extend_from_slice(bytes);
+}
+
+/// Reads a sample from the front of `body`, and moves past it. Like the other `take_` functions, it
+/// returns `None` if the bytes are cut short or invalid.
 fn take_sample(body: &mut &[u8]) -> Option<Sample> {
+    // The fields are read in the order in which they stand here.
     let info = SampleInfo {
         source_time: i64::from_le_bytes(take_array(body)?),
         reception_time: i64::from_le_bytes(take_array(body)?),

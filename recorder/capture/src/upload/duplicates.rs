@@ -1,4 +1,8 @@
-//! Finds the samples of a chunk that a recording has already.
+//! Finds the samples of an uploaded chunk that the receiving recording has already.
+//!
+//! A sample can be there for two reasons. An earlier import of the same chunk has stored it with
+//! its original writer and sequence number. Or it has crossed a bridge *live*: then it has the
+//! bridge's writer, and only its collection point, source time and content give it away.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -38,67 +42,96 @@ impl SampleIdentity {
     }
 }
 
-/// The recorded samples that have the source time and collection point of one in a chunk.
+/// What a sample keeps of its identity when it crosses a bridge live.
+#[derive(PartialEq, Eq, Hash)]
+struct PointAndTime {
+    point: Arc<str>,
+    source_time: i64,
+}
+
+impl PointAndTime {
+    fn of(info: &SampleInfo) -> Self {
+        Self { point: info.point.clone(), source_time: info.source_time }
+    }
+}
+
+/// The recorded samples that could be duplicates of those in a chunk.
 #[derive(Default)]
 pub(super) struct StoredSamples {
-    /// Those of the chunk's own writers: an earlier import has stored them.
+    /// The samples of the chunk's own writers, which an earlier import has stored.
     imported: HashSet<SampleIdentity>,
-    /// Those of other writers, by collection point and source time. A sample that crossed live has the bridge's writer.
-    live: HashMap<(Arc<str>, i64), Vec<Sample>>,
+    /// The samples of all other writers, which may have crossed live.
+    live: HashMap<PointAndTime, Vec<Sample>>,
 }
 
 impl StoredSamples {
+    /// Reads what the recording has of a topic at the source times and collection points of
+    /// `samples`.
     pub fn read(reader: &StoreReader, topic: &str, samples: &[Sample]) -> Result<Self, StoreError> {
-        let times: BTreeSet<i64> = samples.iter().map(|it| it.info.source_time).collect();
-        let points: BTreeSet<&str> = samples.iter().map(|it| &*it.info.point).collect();
-        let writers: HashSet<Guid> = samples.iter().map(|it| it.info.writer).collect();
+        let times: BTreeSet<i64> = samples.iter().map(|sample| sample.info.source_time).collect();
+        let points: BTreeSet<&str> = samples.iter().map(|sample| &*sample.info.point).collect();
+        let writers: HashSet<Guid> = samples.iter().map(|sample| sample.info.writer).collect();
         let scan = Scan {
             start: times.first().copied(),
             end: times.last().and_then(|last| last.checked_add(1)),
             points: Some(points.into_iter().map(str::to_owned).collect()),
             ..Scan::topic(topic)
         };
+
         let mut stored = Self::default();
         for block in reader.scan(&scan)? {
-            let found = match block.and_then(|block| block.samples()) {
+            let recorded = match block.and_then(|block| block.samples()) {
+                Ok(recorded) => recorded,
                 // What cannot be read counts as missing, and is stored again.
                 Err(error) if is_permanent(&error) => continue,
-                found => found?,
+                Err(error) => return Err(error),
             };
-            for sample in found.into_iter().filter(|it| times.contains(&it.info.source_time)) {
+            for sample in recorded {
+                if !times.contains(&sample.info.source_time) {
+                    continue;
+                }
                 if writers.contains(&sample.info.writer) {
                     stored.imported.insert(SampleIdentity::of(&sample.info));
                 } else {
-                    let place = (sample.info.point.clone(), sample.info.source_time);
-                    stored.live.entry(place).or_default().push(sample);
+                    stored.live.entry(PointAndTime::of(&sample.info)).or_default().push(sample);
                 }
             }
         }
         Ok(stored)
     }
 
-    /// Whether the recording has a sample. One that crossed live stands for one sample of the chunk only.
+    /// Returns whether the recording has a sample of the chunk. A copy that crossed live is used up
+    /// by that, since it stands for one sample only.
     pub fn claim(&mut self, sample: &Sample) -> bool {
         if self.imported.contains(&SampleIdentity::of(&sample.info)) {
             return true;
         }
-        let place = (sample.info.point.clone(), sample.info.source_time);
-        let Some(live) = self.live.get_mut(&place) else { return false };
-        let twin = live.iter().position(|other| has_same_content(sample, other));
-        twin.map(|twin| live.swap_remove(twin)).is_some()
+
+        let Some(candidates) = self.live.get_mut(&PointAndTime::of(&sample.info)) else {
+            return false;
+        };
+        let Some(copy) = candidates.iter().position(|live| has_same_content(sample, live)) else {
+            return false;
+        };
+        candidates.swap_remove(copy);
+        true
     }
 }
 
-/// Compares the data rather than the key hash: the data includes the key, and a site that lacks the type has no hash.
+/// Compares the data rather than the key hash: the data includes the key, and a site that lacks the
+/// type has no hash.
 fn has_same_content(one: &Sample, other: &Sample) -> bool {
     if one.info.state != other.info.state {
         return false;
     }
+    // A dispose or unregister has no data to compare.
     if one.info.state != InstanceState::Alive {
         return one.info.key == other.info.key;
     }
-    let common = one.payload.len().min(other.payload.len());
-    let data = CDR_HEADER_BYTES.min(common)..common;
+
+    // The header and the padding depend on the transport, so neither is compared.
+    let shorter_len = one.payload.len().min(other.payload.len());
+    let data = CDR_HEADER_BYTES.min(shorter_len)..shorter_len;
     one.payload.len().abs_diff(other.payload.len()) <= MAX_PADDING_BYTES
         && one.payload[data.clone()] == other.payload[data]
 }

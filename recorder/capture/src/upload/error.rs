@@ -1,4 +1,4 @@
-//! Errors of uploads.
+//! The errors of sending a snapshot to another site, and of importing it there.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -24,13 +24,15 @@ pub enum UploadError {
 }
 
 impl UploadError {
+    /// Returns a function for `map_err`. `doing` is the verb of the message, such as "read".
     pub(super) fn io(path: &Path, doing: &'static str) -> impl FnOnce(io::Error) -> Self + use<> {
         let path = path.to_owned();
         move |source| Self::Io { path, doing, source }
     }
 }
 
-/// Whether reading the same samples again would fail again, so that waiting for them would block an upload for good.
+/// Whether reading the same samples again would fail again, so that waiting for them would block an
+/// upload for good.
 pub(super) fn is_permanent(error: &StoreError) -> bool {
     matches!(error, StoreError::Damaged { .. } | StoreError::Away { .. })
 }

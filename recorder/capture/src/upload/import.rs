@@ -1,4 +1,9 @@
-//! The receiving side: moves delivered chunks into the store.
+//! The last step of an upload: moves delivered chunks from the folder `uploads` into the store.
+//!
+//! A *chunk* has samples of one topic of a snapshot that another site took. They are stored as if
+//! they had crossed the bridge *live*, when they were written: their collection points get the
+//! site's name before them, and their writers are marked with that origin. The recording's list of
+//! snapshots tracks which chunks have arrived.
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
@@ -16,16 +21,20 @@ use super::error::UploadError;
 use super::inbox;
 use crate::snapshots::{Snapshot, Upload, list};
 
-/// Collection points that the list names for one upload. They are needed only for points without their site's name.
+/// Collection points that the list names for one upload. They are needed only for points without
+/// their site's name.
 const MAX_LISTED_POINTS: usize = 256;
 
-/// Stores the samples of the chunks that were [delivered](super::deliver) to a recording, lists their snapshots and removes the
-/// files. Returns the number of chunks. If there is none, the call costs one listing of a folder.
+/// Stores the samples of the chunks that were [delivered](super::deliver) to a recording, lists
+/// their snapshots and removes the files. Returns the number of chunks. If there is none, the call
+/// costs one listing of a folder.
 ///
-/// A sample that the recording has already is skipped, whether an earlier import stored it or it crossed a bridge live.
+/// A sample that the recording has already is skipped, whether an earlier import stored it or it
+/// crossed a bridge live.
 ///
 /// # Errors
-/// The store refuses writes now, or belongs to a cluster. The remaining chunks stay for the next call.
+/// The store refuses writes now, or belongs to a cluster. The remaining chunks stay for the next
+/// call.
 pub fn import(store: &Store) -> Result<usize, UploadError> {
     import_files(store, &inbox::delivered(store.dir())?, &|| false)
 }
@@ -42,38 +51,55 @@ pub(super) fn import_files(
     if store.is_replicated() {
         return Err(UploadError::Replicated { dir: inbox::folder(store.dir()) });
     }
+
     let mut reader = StoreReader::open(store.dir())?;
     let mut snapshots = list::all(store.dir())?;
     let mut imported = 0;
-    for path in files.iter().take_while(|_| !should_stop()) {
+    for path in files {
+        if should_stop() {
+            break;
+        }
         let Some(mut chunk) = inbox::read(path)? else { continue };
-        // IMPORTANT: first the samples, then the list, then the file. After a crash between two steps the chunk is imported again,
-        // and each step skips what it has done. In another order the list could count samples that are lost.
+
+        // IMPORTANT: first the samples, then the list, then the file. After a crash between two
+        // steps the chunk is imported again, and each step skips what it has done. In another order
+        // the list could count samples that are lost.
         store_samples(store, &mut reader, &mut chunk)?;
         update_list(store.dir(), &mut snapshots, &chunk)?;
         if_exists(std::fs::remove_file(path)).map_err(UploadError::io(path, "remove"))?;
         imported += 1;
     }
+
     list::compact(store.dir())?;
     Ok(imported)
 }
 
-/// Gives the samples their collection points at this site, and returns once the new ones are on disk.
+/// Gives the samples their collection points at this site, and returns once the new ones are on
+/// disk.
 fn store_samples(
     store: &Store,
     reader: &mut StoreReader,
     Chunk { header, samples }: &mut Chunk,
 ) -> Result<(), StoreError> {
-    let Some(remote) = header.topic.as_ref().filter(|_| !samples.is_empty()) else { return Ok(()) };
+    let Some(remote) = &header.topic else { return Ok(()) };
+    if samples.is_empty() {
+        return Ok(());
+    }
+
     let meta = local_topic(store, remote, &header.site, samples);
     let topic = store.register_topic(&meta)?;
-    // A reader sees only what is on disk.
+
+    // The search for duplicates needs a sync, since a reader sees only what is on disk.
     store.sync()?;
     reader.refresh()?;
     rename_points(reader, &meta, &header.site, samples);
     let mut stored = StoredSamples::read(reader, &meta.name, samples)?;
+
     let mut appended = 0;
-    for sample in samples.iter().filter(|sample| !stored.claim(sample)) {
+    for sample in samples.iter() {
+        if stored.claim(sample) {
+            continue;
+        }
         match store.append(topic, sample) {
             Ok(_) => appended += 1,
             Err(error @ StoreError::TooLarge { .. }) => {
@@ -83,6 +109,7 @@ fn store_samples(
         }
     }
     store.sync()?;
+
     tracing::debug!(
         site = header.site,
         id = header.id,
@@ -95,7 +122,8 @@ fn store_samples(
     Ok(())
 }
 
-/// The description of an uploaded topic in this recording. It extends what the recording knows of the topic.
+/// The description of an uploaded topic in this recording. It extends what the recording knows of
+/// the topic.
 fn local_topic(store: &Store, remote: &TopicMeta, site: &str, samples: &[Sample]) -> TopicMeta {
     let mut meta = store.with_known_offers(TopicMeta {
         keyed: remote.keyed,
@@ -103,9 +131,15 @@ fn local_topic(store: &Store, remote: &TopicMeta, site: &str, samples: &[Sample]
         descriptor: remote.descriptor.clone().or_else(|| known_type(store, remote)),
         ..TopicMeta::raw(&*remote.name, &*remote.type_name)
     });
+
     let offers = remote.offers();
     let mut writers = HashSet::new();
-    for info in samples.iter().map(|sample| &sample.info).filter(|it| writers.insert(it.writer)) {
+    for Sample { info, .. } in samples {
+        let is_new_writer = writers.insert(info.writer);
+        if !is_new_writer {
+            continue;
+        }
+
         let origin = Origin { site: site.into(), point: point_at(site, &info.point) };
         let offered = offers.all().get(offers.index_of(&info.writer));
         let mut qos = offered.cloned().unwrap_or_else(Qos::reliable);
@@ -115,44 +149,57 @@ fn local_topic(store: &Store, remote: &TopicMeta, site: &str, samples: &[Sample]
     meta
 }
 
+/// The latest definition that this recording has for the type of an uploaded topic.
 fn known_type(store: &Store, remote: &TopicMeta) -> Option<TypeDescriptor> {
     let topics = store.topics_from(0);
-    let mut same = topics
+    topics
         .iter()
         .rev()
-        .filter(|known| known.name == remote.name && known.type_name == remote.type_name);
-    same.find_map(|known| known.descriptor.clone())
+        .filter(|known| known.name == remote.name && known.type_name == remote.type_name)
+        .find_map(|known| known.descriptor.clone())
 }
 
 /// Gives the samples the collection points that they would have here if they had crossed live.
 fn rename_points(reader: &StoreReader, meta: &TopicMeta, site: &str, samples: &mut [Sample]) {
-    let key = if meta.keyed { meta.descriptor.as_ref().and_then(KeyReader::new) } else { None };
-    let mut recorded_points = Vec::new();
-    if key.is_some() {
-        let topic = reader.topics().into_iter().find(|topic| topic.meta.name == meta.name);
-        recorded_points = topic.map(|topic| topic.points).unwrap_or_default();
-    }
+    let key_reader =
+        if meta.keyed { meta.descriptor.as_ref().and_then(KeyReader::new) } else { None };
+    let recorded_points =
+        if key_reader.is_some() { recorded_points(reader, &meta.name) } else { Vec::new() };
+
     for sample in samples {
-        let Some(point) = key.as_ref().and_then(|key| key_point(key, sample)) else {
-            sample.info.point = point_at(site, &sample.info.point).into();
-            continue;
+        let from_key = key_reader.as_ref().and_then(|key_reader| key_point(key_reader, sample));
+        sample.info.point = match from_key {
+            Some(point) => local_key_point(point, site, &recorded_points),
+            None => point_at(site, &sample.info.point).into(),
         };
-        // Some bridges leave a key's point as it is while only one site uses it.
-        let at_site = point_at(site, &point);
-        let is_recorded =
-            |name: &str| recorded_points.binary_search_by(|it| (**it).cmp(name)).is_ok();
-        let stays_bare = is_recorded(&point) && !is_recorded(&at_site);
-        sample.info.point = if stays_bare { point } else { at_site.into() };
     }
 }
 
+/// The collection points that a topic has in this recording, in ascending order.
+fn recorded_points(reader: &StoreReader, topic: &str) -> Vec<String> {
+    let summary = reader.topics().into_iter().find(|summary| summary.meta.name == topic);
+    summary.map(|summary| summary.points).unwrap_or_default()
+}
+
+/// The name at this site of a point that a key names. Some bridges leave such a point as it is
+/// while only one site uses it, which the recorded points reveal.
+fn local_key_point(point: Arc<str>, site: &str, recorded_points: &[String]) -> Arc<str> {
+    let is_recorded = |name: &str| {
+        recorded_points.binary_search_by(|recorded| recorded.as_str().cmp(name)).is_ok()
+    };
+    let with_site = point_at(site, &point);
+    if is_recorded(&point) && !is_recorded(&with_site) { point } else { with_site.into() }
+}
+
 /// The value of the sample's key member `point`, if its type has one.
-fn key_point(key: &KeyReader, Sample { info, payload }: &Sample) -> Option<Arc<str>> {
-    let point = key.point(payload);
+fn key_point(key_reader: &KeyReader, Sample { info, payload }: &Sample) -> Option<Arc<str>> {
+    let point = key_reader.point(payload);
     if info.state == InstanceState::Alive {
         return point.ok()?.map(Arc::from);
     }
-    // A dispose may lack its key, but the recorder has given it the point of its instance.
+
+    // A dispose may lack its key, but the recorder has given it the point of its instance. So all
+    // that matters is whether the type has such a member; `Ok(None)` says that it has none.
     let has_member = !matches!(point, Ok(None));
     has_member.then(|| info.point.clone())
 }
@@ -160,26 +207,27 @@ fn key_point(key: &KeyReader, Sample { info, payload }: &Sample) -> Option<Arc<s
 /// Adds a chunk to its snapshot's line, unless it is counted there already.
 fn update_list(dir: &Path, snapshots: &mut Vec<Snapshot>, chunk: &Chunk) -> Result<(), StoreError> {
     let header = &chunk.header;
-    let known =
-        snapshots.iter().rposition(|it| it.id == header.id && it.site() == Some(&*header.site));
-    let position = known.unwrap_or_else(|| {
-        snapshots.push(describe(header));
-        snapshots.len() - 1
-    });
-    let snapshot = &mut snapshots[position];
+    let snapshot = find_or_add_snapshot(snapshots, header);
     let upload = snapshot.upload.get_or_insert_default();
-    if !upload.receive(header.index) {
+    let is_new_chunk = upload.receive(header.index);
+    if !is_new_chunk {
         return Ok(());
     }
+
     for sample in &chunk.samples {
         if upload.points.len() < MAX_LISTED_POINTS && !upload.points.contains(&*sample.info.point) {
             upload.points.insert(sample.info.point.to_string());
         }
     }
     match &header.topic {
-        Some(topic) => chunk.samples.iter().for_each(|sample| snapshot.count(&topic.name, sample)),
+        Some(topic) => {
+            for sample in &chunk.samples {
+                snapshot.count(&topic.name, sample);
+            }
+        }
         None => upload.last_chunk = Some(header.index),
     }
+
     list::put(dir, snapshot)?;
     if snapshot.is_complete() {
         let samples = snapshot.samples();
@@ -188,8 +236,22 @@ fn update_list(dir: &Path, snapshots: &mut Vec<Snapshot>, chunk: &Chunk) -> Resu
     Ok(())
 }
 
+fn find_or_add_snapshot<'a>(
+    snapshots: &'a mut Vec<Snapshot>,
+    header: &ChunkHeader,
+) -> &'a mut Snapshot {
+    let listed = snapshots
+        .iter()
+        .rposition(|snapshot| snapshot.id == header.id && snapshot.site() == Some(&*header.site));
+    let position = listed.unwrap_or(snapshots.len());
+    if listed.is_none() {
+        snapshots.push(empty_snapshot(header));
+    }
+    &mut snapshots[position]
+}
+
 /// An uploaded snapshot of which nothing has arrived.
-fn describe(header: &ChunkHeader) -> Snapshot {
+fn empty_snapshot(header: &ChunkHeader) -> Snapshot {
     Snapshot {
         id: header.id.clone(),
         start_ns: header.start_ns,

@@ -1,4 +1,8 @@
-//! The thread with which a running recorder imports uploads.
+//! The thread with which a running recorder imports the snapshots that other sites upload.
+//!
+//! A bridge leaves their chunks as files in the recording's folder, since only the recorder may
+//! write to the store. An import waits for the disk, so it does not run on the thread that reads
+//! the bus.
 
 use std::io;
 use std::sync::Arc;
@@ -8,59 +12,68 @@ use std::time::Duration;
 
 use tidewire_store::Store;
 
+use super::error::UploadError;
 use super::import::import_files;
 use super::inbox;
 
+/// How often the folder is searched for chunks.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Dropping it waits for the current chunk, and releases the store.
-pub(crate) struct Importer {
-    /// The thread ends when this is dropped.
+/// The handle of the thread. Dropping it waits for the current chunk, and releases the store.
+pub(crate) struct UploadImporter {
+    /// Nothing is ever sent. The thread ends when the channel closes.
     stop: Option<Sender<()>>,
-    problems: Receiver<String>,
+    errors: Receiver<UploadError>,
     thread: Option<JoinHandle<()>>,
 }
 
-impl Importer {
+impl UploadImporter {
     pub fn start(store: Arc<Store>) -> io::Result<Self> {
         let (stop, stopped) = channel();
-        let (report, problems) = channel();
+        let (error_sender, errors) = channel();
         let thread = std::thread::Builder::new()
             .name("tidewire-upload".into())
-            .spawn(move || run(&store, &stopped, &report))?;
-        Ok(Self { stop: Some(stop), problems, thread: Some(thread) })
+            .spawn(move || run(&store, &stopped, &error_sender))?;
+        Ok(Self { stop: Some(stop), errors, thread: Some(thread) })
     }
 
     /// Why an import has failed, if one has since the last call.
-    pub fn take_problem(&self) -> Option<String> {
-        self.problems.try_recv().ok()
+    pub fn take_error(&self) -> Option<UploadError> {
+        self.errors.try_recv().ok()
     }
 }
 
-impl Drop for Importer {
+impl Drop for UploadImporter {
     fn drop(&mut self) {
         self.stop = None;
-        if self.thread.take().is_some_and(|thread| thread.join().is_err()) {
+        if let Some(thread) = self.thread.take()
+            && thread.join().is_err()
+        {
             tracing::error!("the import of uploaded snapshots has panicked");
         }
     }
 }
 
-fn run(store: &Store, stopped: &Receiver<()>, report: &Sender<String>) {
+fn run(store: &Store, stopped: &Receiver<()>, error_sender: &Sender<UploadError>) {
     let should_stop = || stopped.try_recv() == Err(TryRecvError::Disconnected);
     let mut is_failing = false;
     loop {
-        // A chunk waits for one interval: samples that crossed live before it must be in the store to be recognised.
+        // The files are listed before the sleep, so each chunk waits for one interval. Samples that
+        // crossed the bridge live before it must be in the store to be recognised as duplicates.
         let files = inbox::delivered(store.dir());
         if stopped.recv_timeout(POLL_INTERVAL) != Err(RecvTimeoutError::Timeout) {
             return;
         }
         let imported = files.and_then(|files| import_files(store, &files, &should_stop));
-        if let Err(error) = &imported
-            && !is_failing
-        {
-            let _ = report.send(format!("cannot import uploaded snapshots: {error}"));
+
+        match imported {
+            Ok(_) => is_failing = false,
+            // Only the first of a series of failures is reported.
+            Err(_) if is_failing => {}
+            Err(error) => {
+                is_failing = true;
+                let _ = error_sender.send(error);
+            }
         }
-        is_failing = imported.is_err();
     }
 }

@@ -1,10 +1,12 @@
-//! Uploads of snapshots from one site's recording into another's. A bridge carries the chunks.
+//! Uploads of snapshots from one site's recording into another's. A snapshot is cut into *chunks*
+//! of about 1 MiB, which a bridge carries.
 //!
 //! ```text
 //! recording ─► Outbox ─► bridge ─► deliver ─► uploads/ ─► import ─► recording
 //! ```
 //!
-//! Each step hands a chunk on before it forgets it, so a crash repeats chunks and loses none. [`import()`] stores each sample once.
+//! Each step hands a chunk on before it forgets it, so a crash repeats chunks and loses none.
+//! [`import()`] stores each sample once.
 //!
 //! ```
 //! use tidewire_capture::upload::{Outbox, deliver, import};

@@ -1,6 +1,11 @@
-//! The sending side: cuts the finished snapshots of a recording into chunks.
+//! The sending side of an upload: cuts the finished snapshots of a recording into chunks.
+//!
+//! A *chunk* has samples of one topic, and an empty chunk ends a snapshot. The bridge takes a
+//! chunk, queues it durably and then *confirms* it. Only then does the *cursor* move on, which a
+//! file keeps across restarts. So a crash can repeat a chunk, but cannot skip one.
 
 use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -18,11 +23,13 @@ use crate::snapshots::{Snapshot, list};
 struct Cursor {
     /// The id of the snapshot that is being uploaded, or that was uploaded last.
     snapshot: String,
+    /// Whether that snapshot has no more chunks.
     is_done: bool,
     /// The index of the next chunk.
     chunk: u64,
     /// The number of the snapshot's topics that are done, with the smallest topic first.
     topic: usize,
+    /// Where the current topic continues, or `None` at its start.
     position: Option<StreamPosition>,
 }
 
@@ -32,19 +39,35 @@ struct UnconfirmedChunk {
     cursor: Cursor,
 }
 
-/// The snapshots of a recording that are not uploaded yet. Another process may write the recording, or create it later.
+/// Tells whether a file has changed, without reading it.
+#[derive(PartialEq, Eq)]
+struct FileVersion {
+    len: u64,
+    modified: SystemTime,
+}
+
+impl FileVersion {
+    fn read(path: &Path) -> io::Result<Self> {
+        let metadata = fs::metadata(path)?;
+        Ok(Self { len: metadata.len(), modified: metadata.modified()? })
+    }
+}
+
+/// The snapshots of a recording that are not uploaded yet. Another process may write the recording,
+/// or create it later.
 pub struct Outbox {
     recording: PathBuf,
     cursor_file: PathBuf,
     wanted: Box<dyn Fn(&str) -> bool + Send>,
     /// The finished snapshots that were taken at this site.
     snapshots: Vec<Snapshot>,
-    /// The length and modification time of the list from which they were read.
-    list_version: Option<(u64, SystemTime)>,
-    /// `None` until the file has been read.
+    /// The version of the list from which `snapshots` were read.
+    list_version: Option<FileVersion>,
+    /// The cursor after the last confirmed chunk. It is `None` until its file has been read.
     cursor: Option<Cursor>,
     /// A view of the recording that has all of the cursor's snapshot.
     reader: Option<StoreReader>,
+    /// The remaining samples of the cursor's topic.
     stream: Option<TopicStream>,
     unconfirmed: Option<UnconfirmedChunk>,
 }
@@ -69,19 +92,21 @@ impl Outbox {
         }
     }
 
-    /// The next chunk, of about 1 MiB or one sample, and the same one until [`Self::confirm`]. If there is none, the call costs
-    /// one `stat`.
+    /// The next chunk, of about 1 MiB or one sample, and the same one until [`Self::confirm`]. If
+    /// there is none, the call costs one `stat`.
     ///
     /// # Errors
     /// The recording or the cursor cannot be read now.
     pub fn next_chunk(&mut self) -> Result<Option<Vec<u8>>, UploadError> {
         if self.unconfirmed.is_none() {
-            let prepared = self.prepare();
-            if prepared.is_err() {
-                // The stream may be ahead of the cursor.
-                self.close_recording();
+            match self.prepare() {
+                Ok(chunk) => self.unconfirmed = chunk,
+                Err(error) => {
+                    // The stream may be ahead of the cursor, so the next call opens it anew.
+                    self.close_recording();
+                    return Err(error);
+                }
             }
-            self.unconfirmed = prepared?;
         }
         Ok(self.unconfirmed.as_ref().map(|chunk| chunk.bytes.clone()))
     }
@@ -101,12 +126,15 @@ impl Outbox {
         Ok(())
     }
 
+    /// Cuts the chunk after the cursor. It advances a copy of the cursor, which takes effect when
+    /// the chunk is confirmed.
     fn prepare(&mut self) -> Result<Option<UnconfirmedChunk>, UploadError> {
         self.refresh_list()?;
         let mut cursor = match self.cursor.clone() {
             Some(cursor) => cursor,
             None => load_cursor(&self.cursor_file)?,
         };
+
         while let Some(snapshot) = self.select_snapshot(&mut cursor) {
             if let Some(chunk) = self.cut_chunk(&snapshot, &mut cursor)? {
                 cursor.chunk += 1;
@@ -117,10 +145,11 @@ impl Outbox {
         Ok(None)
     }
 
+    /// Reads the recording's list of snapshots again if it has changed.
     fn refresh_list(&mut self) -> Result<(), UploadError> {
         let path = list::path(&self.recording);
-        let version = fs::metadata(&path).and_then(|file| Ok((file.len(), file.modified()?)));
-        let version = if_exists(version).map_err(UploadError::io(&path, "read"))?;
+        let version =
+            if_exists(FileVersion::read(&path)).map_err(UploadError::io(&path, "read"))?;
         if version != self.list_version {
             self.snapshots = list::finished(&self.recording)?;
             self.snapshots.retain(|snapshot| snapshot.upload.is_none());
@@ -131,19 +160,23 @@ impl Outbox {
 
     /// The snapshot to continue with. Moves the cursor to its start if it is another one.
     fn select_snapshot(&mut self, cursor: &mut Cursor) -> Option<Snapshot> {
-        let next = match self.snapshots.iter().rposition(|it| it.id == cursor.snapshot) {
+        let current = self.snapshots.iter().rposition(|snapshot| snapshot.id == cursor.snapshot);
+        let next = match current {
             Some(current) if !cursor.is_done => return Some(self.snapshots[current].clone()),
             Some(current) => current + 1,
             // The cursor is new, or the recording was replaced.
             None => 0,
         };
+
+        // A reader that was opened for the previous snapshot may not see the next one's samples.
         self.close_recording();
         let snapshot = self.snapshots.get(next)?;
         *cursor = Cursor { snapshot: snapshot.id.clone(), ..Cursor::default() };
         Some(snapshot.clone())
     }
 
-    /// The snapshot's next chunk. `None` if it has nothing that is wanted: then the far site does not hear of it.
+    /// The snapshot's next chunk. `None` if it has nothing that is wanted: then the far site does
+    /// not hear of it.
     fn cut_chunk(
         &mut self,
         snapshot: &Snapshot,
@@ -152,12 +185,10 @@ impl Outbox {
         // Small topics go first, so that they do not wait for a camera on a slow link.
         let mut topics: Vec<_> = snapshot.topics.iter().collect();
         topics.sort_by_key(|(_, extent)| extent.bytes);
+
         while let Some(&(topic, extent)) = topics.get(cursor.topic) {
             if self.stream.is_none() && (self.wanted)(topic) {
-                let reader = match &mut self.reader {
-                    Some(reader) => reader,
-                    none => none.insert(StoreReader::open(&self.recording)?),
-                };
+                let reader = self.open_recording()?;
                 self.stream = TopicStream::open(reader, snapshot, topic, extent, cursor.position)?;
             }
             if let Some(stream) = &mut self.stream
@@ -167,16 +198,27 @@ impl Outbox {
                 let header = ChunkHeader::new(snapshot, cursor.chunk, Some(meta));
                 return Ok(Some(Chunk { header, samples }));
             }
+
+            // The topic is exhausted, or not wanted.
             self.stream = None;
             cursor.topic += 1;
             cursor.position = None;
         }
+
         cursor.is_done = true;
         if cursor.chunk == 0 {
             return Ok(None);
         }
         let header = ChunkHeader::new(snapshot, cursor.chunk, None);
         Ok(Some(Chunk { header, samples: Vec::new() }))
+    }
+
+    fn open_recording(&mut self) -> Result<&StoreReader, UploadError> {
+        let reader = match self.reader.take() {
+            Some(reader) => reader,
+            None => StoreReader::open(&self.recording)?,
+        };
+        Ok(self.reader.insert(reader))
     }
 
     fn close_recording(&mut self) {
@@ -196,9 +238,13 @@ fn load_cursor(path: &Path) -> Result<Cursor, UploadError> {
 }
 
 fn save_cursor(path: &Path, cursor: &Cursor) -> Result<(), UploadError> {
-    if let Some(folder) = path.parent().filter(|it| !it.as_os_str().is_empty() && !it.exists()) {
+    if let Some(folder) = path.parent()
+        && !folder.as_os_str().is_empty()
+        && !folder.exists()
+    {
         make_root(&OsFiles, folder).map_err(UploadError::io(folder, "create"))?;
     }
+
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(".tmp");
     replace_via(&OsFiles, path, Path::new(&temporary), &json::encode(cursor))

@@ -1,4 +1,8 @@
-//! Reads the samples that one topic has in a snapshot, in an order that is the same after a restart.
+//! Reads the samples that one topic has in a snapshot, a chunk's worth at a time, for an upload.
+//!
+//! The store does not mark which samples belong to a snapshot. They are found by the ranges of
+//! source and reception times in the snapshot's description. Their order is the same after a
+//! restart, so an upload can resume at a [`StreamPosition`].
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -15,7 +19,8 @@ use crate::snapshots::{Snapshot, TimeSpan, TopicExtent};
 /// A chunk takes no further sample that would make it larger.
 const CHUNK_BYTES: usize = 1 << 20;
 
-/// The place after a sample. Samples are in the order of their source times, writers and sequence numbers.
+/// The place after a sample. Samples are in the order of their source times, writers and sequence
+/// numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct StreamPosition {
     source_time: i64,
@@ -23,18 +28,37 @@ pub(super) struct StreamPosition {
     ties: u64,
 }
 
+impl StreamPosition {
+    fn move_past(&mut self, source_time: i64) {
+        if source_time != self.source_time {
+            *self = Self { source_time, ties: 0 };
+        }
+        self.ties += 1;
+    }
+}
+
+/// A sample with the description that its topic had when it was recorded. A topic's type can
+/// change.
+struct TypedSample {
+    meta: Arc<TopicMeta>,
+    sample: Sample,
+}
+
 pub(super) struct TopicStream {
     samples: Merged,
-    /// Source times alone do not tell snapshots apart, since writers choose them freely.
+    /// The reception times of the snapshot's samples. Source times alone do not tell snapshots
+    /// apart, since writers choose them freely.
     reception: TimeSpan,
+    /// Writers that stand for those of other sites. Their samples are not uploaded.
     bridged_writers: HashSet<Guid>,
-    /// A sample that did not fit into the last chunk, with its topic's description.
-    held: Option<(Arc<TopicMeta>, Sample)>,
+    /// A sample that was read and put back, for example since it did not fit into the last chunk.
+    lookahead: Option<TypedSample>,
     position: StreamPosition,
 }
 
 impl TopicStream {
-    /// Opens the stream at `position`, or at its start. `None` if the topic has no samples, because they became rows of a table.
+    /// Opens the stream at `position`, or at its start. `None` if the topic has no samples, because
+    /// they became rows of a table.
     pub fn open(
         reader: &StoreReader,
         snapshot: &Snapshot,
@@ -49,15 +73,31 @@ impl TopicStream {
             Err(StoreError::UnknownTopic { .. }) => return Ok(None),
             samples => samples?,
         };
-        let bridged_writers = snapshot.bridged_writers.iter().filter_map(|it| guid(it)).collect();
-        let mut stream =
-            Self { samples, reception: extent.reception, bridged_writers, held: None, position };
-        for _ in 0..position.ties {
-            // Retention may have removed the samples that were sent.
-            stream.held = stream.next_sample()?;
-            stream.held.take_if(|(_, sample)| sample.info.source_time == position.source_time);
-        }
+        let bridged_writers =
+            snapshot.bridged_writers.iter().filter_map(|hex| parse_guid(hex)).collect();
+
+        let mut stream = Self {
+            samples,
+            reception: extent.reception,
+            bridged_writers,
+            lookahead: None,
+            position,
+        };
+        stream.skip_sent_ties()?;
         Ok(Some(stream))
+    }
+
+    /// The store seeks only by time. This skips the samples of that time that were sent already.
+    fn skip_sent_ties(&mut self) -> Result<(), StoreError> {
+        for _ in 0..self.position.ties {
+            // Retention may have removed the samples that were sent, so a later one is put back.
+            if let Some(next) = self.next_sample()?
+                && next.sample.info.source_time != self.position.source_time
+            {
+                self.lookahead = Some(next);
+            }
+        }
+        Ok(())
     }
 
     /// The place after the samples that were taken.
@@ -67,30 +107,33 @@ impl TopicStream {
 
     /// The samples of the next chunk, which all have one type; `None` at the end.
     pub fn take_chunk(&mut self) -> Result<Option<(TopicMeta, Vec<Sample>)>, StoreError> {
-        let Some((meta, first)) = self.next_sample()? else { return Ok(None) };
+        let Some(TypedSample { meta, sample: first }) = self.next_sample()? else {
+            return Ok(None);
+        };
         let mut bytes = encoded_len(&first);
         let mut samples = vec![first];
-        while let Some((next_meta, sample)) = self.next_sample()? {
-            bytes += encoded_len(&sample);
-            if bytes > CHUNK_BYTES || !Arc::ptr_eq(&meta, &next_meta) {
-                self.held = Some((next_meta, sample));
+        while let Some(next) = self.next_sample()? {
+            bytes += encoded_len(&next.sample);
+            if bytes > CHUNK_BYTES || !Arc::ptr_eq(&meta, &next.meta) {
+                self.lookahead = Some(next);
                 break;
             }
-            samples.push(sample);
+            samples.push(next.sample);
         }
-        for source_time in samples.iter().map(|sample| sample.info.source_time) {
-            if source_time != self.position.source_time {
-                self.position = StreamPosition { source_time, ties: 0 };
-            }
-            self.position.ties += 1;
+
+        for sample in &samples {
+            self.position.move_past(sample.info.source_time);
         }
         Ok(Some((TopicMeta::clone(&meta), samples)))
     }
 
-    fn next_sample(&mut self) -> Result<Option<(Arc<TopicMeta>, Sample)>, StoreError> {
-        if self.held.is_some() {
-            return Ok(self.held.take());
+    /// The next sample to upload. What can never be read is skipped, so that it does not block the
+    /// upload.
+    fn next_sample(&mut self) -> Result<Option<TypedSample>, StoreError> {
+        if self.lookahead.is_some() {
+            return Ok(self.lookahead.take());
         }
+
         while let Some(read) = self.samples.next() {
             let sample = match read {
                 Ok((_, sample)) => sample,
@@ -104,13 +147,13 @@ impl TopicStream {
                 && !self.bridged_writers.contains(&sample.info.writer)
                 && let Some(meta) = self.samples.last_type()
             {
-                return Ok(Some((meta.clone(), sample)));
+                return Ok(Some(TypedSample { meta: meta.clone(), sample }));
             }
         }
         Ok(None)
     }
 }
 
-fn guid(hex: &str) -> Option<Guid> {
+fn parse_guid(hex: &str) -> Option<Guid> {
     Some(Guid(unhex(hex)?.try_into().ok()?))
 }

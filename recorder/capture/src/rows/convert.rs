@@ -1,56 +1,32 @@
-//! Batches samples of line protocol into rows of tables.
+//! Converts samples of line protocol into a batch of rows for the store.
+//!
+//! A sample's tags and its collection point select the row's *series*, its fields fill the columns,
+//! and its source time is the row's time. A sample that cannot be converted is left out, and does
+//! not affect the others.
+//!
+//! Rows of one series and time merge, except in an *event table*. There each row has an *arrival
+//! number*, which keeps it apart from the others. A writer may send that number as the last field,
+//! so that a row that it sends twice is stored once.
 
 use std::borrow::Cow;
 use std::collections::HashSet;
-use std::time::{Duration, Instant};
 
-use tidewire_bus::TopicInfo;
 use tidewire_bus::origin::point_of_key;
 use tidewire_bus::receipts::ARRIVAL_FIELD;
-use tidewire_idl::{CdrError, InstanceState, Sample, TypeSupport};
-use tidewire_store::{Batch, Kind, Store, StoreError, TableName, Value};
+use tidewire_idl::{CdrError, InstanceState, Sample};
+use tidewire_store::{Batch, Kind, Store, TableName, Value};
 use tidewire_table::{MAX_TAGS, TIME};
-use tidewire_types::line::{Field, Row, RowRef, ScalarRef, TagsError, read_tags};
+use tidewire_types::line::{RowRef, ScalarRef, TagsError, read_tags};
 
-const MAX_BATCH_DELAY: Duration = Duration::from_millis(50);
-
-/// A batch is written at once when it reaches either size.
-const MAX_BATCH_SAMPLES: usize = 8192;
-const MAX_BATCH_BYTES: usize = 4 << 20;
-
-/// Per table. Each column has a cell for each row, so a few lines with a thousand fields each would take much memory
-/// among thousands of others.
+/// A batch ends when one of its tables has this many cells. Each column has a cell for each row, so
+/// a few lines with a thousand fields each would take much memory among thousands of others.
 const MAX_BATCH_CELLS: usize = 1 << 20;
 
 /// The tag of a series' collection point.
 const POINT_TAG: &str = "point";
 
-/// Samples waiting to be written as one batch, each with the index of its topic.
-#[derive(Default)]
-pub(crate) struct RowBuffer {
-    samples: Vec<(usize, Sample)>,
-    bytes: usize,
-    since: Option<Instant>,
-}
-
-impl RowBuffer {
-    pub fn add(&mut self, topic: usize, sample: &Sample) {
-        self.since.get_or_insert_with(Instant::now);
-        self.bytes += sample.payload.len();
-        self.samples.push((topic, sample.clone()));
-    }
-
-    /// The time until the batch is due; `None` if it is empty.
-    pub fn time_left(&self) -> Option<Duration> {
-        let full = self.samples.len() >= MAX_BATCH_SAMPLES || self.bytes >= MAX_BATCH_BYTES;
-        let left = |since: Instant| MAX_BATCH_DELAY.saturating_sub(since.elapsed());
-        self.since.map(|since| if full { Duration::ZERO } else { left(since) })
-    }
-
-    pub fn take(&mut self) -> Vec<(usize, Sample)> {
-        std::mem::take(self).samples
-    }
-}
+/// The index of a topic, and a sample that is to become a row of that topic's table.
+pub(crate) type RowSample = (usize, Sample);
 
 /// Why a sample cannot be converted to a row.
 #[derive(Debug, thiserror::Error)]
@@ -73,194 +49,211 @@ pub(crate) enum NameError {
     #[error("a field has no name")]
     Empty,
     #[error("two fields have the same name")]
-    Twice,
+    Duplicate,
     #[error("its table would have more than {MAX_TAGS} different tags")]
-    Tags,
+    TooManyTags,
 }
 
-/// Writes rows that have not come over the bus, each with the index of its table, and returns once they are durable. The result
-/// has the reason for each row that can never be stored.
+/// Fills an empty batch with the first samples, and returns how many it has consumed.
 ///
-/// # Errors
-/// The store takes no rows now. It may have taken some of them.
-#[doc(hidden)]
-pub fn store_rows(
-    store: &Store,
-    tables: &[TableName],
-    mut samples: &[(usize, Sample)],
-) -> Result<Vec<String>, StoreError> {
-    let mut problems = Vec::new();
-    while !samples.is_empty() {
-        let mut batch = store.batch();
-        let taken = fill(&mut batch, store, samples, |table| &tables[table], &mut |at, error| {
-            problems
-                .push(format!("a row of `{}` is not stored: {error}", tables[samples[at].0].name));
-        });
-        let count = batch.len();
-        match store.write(batch) {
-            Err(error @ StoreError::TooLarge { .. }) => {
-                problems.extend(vec![error.to_string(); count])
-            }
-            written => store.wait(written?)?,
-        }
-        samples = &samples[taken..];
-    }
-    Ok(problems)
-}
-
-/// Converts a prefix of the samples into an empty batch, and returns its length. `on_error` receives the index of each
-/// that cannot be converted. `table` maps a topic to its table.
-pub(crate) fn fill<'a>(
+/// `table_of` maps the index of a topic to its table. `on_error` receives the position of each
+/// sample that cannot be converted.
+pub(crate) fn fill_batch<'a>(
     batch: &mut Batch,
     store: &Store,
-    samples: &[(usize, Sample)],
-    table: impl Fn(usize) -> &'a TableName,
+    samples: &[RowSample],
+    table_of: impl Fn(usize) -> &'a TableName,
     on_error: &mut dyn FnMut(usize, RowError),
 ) -> usize {
-    let mut last = None;
-    // By the table's index in the batch: the arrival number that each row has brought.
-    let mut rows: Vec<Vec<Option<i64>>> = Vec::new();
-    let mut taken = samples.len();
+    // For each table of the batch and each of its rows, this has the arrival number that the writer
+    // sent.
+    let mut arrivals: Vec<Vec<Option<i64>>> = Vec::new();
+    let mut current_topic = None;
+    let mut table_index = 0;
     let mut columns = ColumnCache::default();
-    for (at, (topic, sample)) in samples.iter().enumerate() {
-        if last.is_none_or(|(last, _)| last != *topic) {
-            last = Some((*topic, batch.place(table(*topic))));
+    let mut taken = samples.len();
+
+    for (position, (topic, sample)) in samples.iter().enumerate() {
+        if current_topic != Some(*topic) {
+            current_topic = Some(*topic);
+            table_index = batch.place(table_of(*topic));
             columns = ColumnCache::default();
+            if arrivals.len() <= table_index {
+                arrivals.resize(table_index + 1, Vec::new());
+            }
         }
-        let index = last.map_or(0, |(_, index)| index);
-        rows.resize(rows.len().max(index + 1), Vec::new());
+
         // A dispose or unregister does not become a row.
         if sample.info.state != InstanceState::Alive {
             continue;
         }
-        match put(batch, index, &mut columns, sample) {
-            Ok(arrival) => rows[index].push(arrival),
-            Err(error) => on_error(at, error),
+        match add_row(batch, table_index, &mut columns, sample) {
+            Ok(arrival) => arrivals[table_index].push(arrival),
+            Err(error) => on_error(position, error),
         }
-        if rows[index].len() * batch.at(index).columns().len() >= MAX_BATCH_CELLS {
-            taken = at + 1;
+
+        let cells = arrivals[table_index].len() * batch.at(table_index).columns().len();
+        if cells >= MAX_BATCH_CELLS {
+            taken = position + 1;
             break;
         }
     }
-    for (index, arrivals) in rows.into_iter().enumerate() {
-        if arrivals.iter().any(Option::is_some) {
-            let number = |own: Option<i64>| own.unwrap_or_else(|| store.reserve_arrivals(1));
-            batch.at(index).set_arrivals(arrivals.into_iter().map(number).collect());
-        }
-    }
+
+    set_arrivals(batch, store, arrivals);
     taken
 }
 
-/// Returns the row's own arrival number, which makes its table an event table.
-fn put(
+/// Numbers all rows of the tables in which any row has brought an arrival number. That makes them
+/// event tables.
+fn set_arrivals(batch: &mut Batch, store: &Store, arrivals_by_table: Vec<Vec<Option<i64>>>) {
+    for (table_index, arrivals) in arrivals_by_table.into_iter().enumerate() {
+        if arrivals.iter().any(Option::is_some) {
+            let numbers = arrivals
+                .into_iter()
+                .map(|arrival| arrival.unwrap_or_else(|| store.reserve_arrivals(1)))
+                .collect();
+            batch.at(table_index).set_arrivals(numbers);
+        }
+    }
+}
+
+/// Adds a sample to a table of the batch. Returns the arrival number that it has brought, if any.
+fn add_row(
     batch: &mut Batch,
-    index: usize,
+    table_index: usize,
     columns: &mut ColumnCache,
     sample: &Sample,
 ) -> Result<Option<i64>, RowError> {
     let mut row = RowRef::decode(&sample.payload)?;
-    let arrival = match row.fields.last() {
-        Some((name, ScalarRef::Integer(number))) if name == ARRIVAL_FIELD => Some(*number),
-        _ => None,
-    };
-    row.fields.pop_if(|_| arrival.is_some());
-    let mut tags = read_tags(&row.tags)?;
-    // A line may have a tag of this name that is not its collection point.
-    if let Some(taken) = tags.iter().position(|(name, _)| name == POINT_TAG) {
-        let mut free = format!("{POINT_TAG}_");
-        while tags.iter().any(|(name, _)| *name == free) {
-            free.push('_');
-        }
-        tags[taken].0 = free.into();
-    }
+    let arrival = take_arrival(&mut row);
+
+    let mut line_tags = read_tags(&row.tags)?;
+    rename_point_tag(&mut line_tags);
     let point = point_of_key(&sample.info.point, &row.point);
     let tags: Vec<(&str, &str)> = std::iter::once((POINT_TAG, &*point))
-        .chain(tags.iter().map(|(name, value)| (&**name, &**value)))
+        .chain(line_tags.iter().map(|(name, value)| (&**name, &**value)))
         .collect();
+
+    // All checks precede the first change, so that an invalid row leaves nothing in the batch.
     if tags.iter().any(|(name, _)| *name == TIME) {
         return Err(RowError::Name(NameError::TimeTag));
     }
-    columns.check(&row.fields).map_err(RowError::Name)?;
-    let rows = batch.at(index);
+    columns.check_names(&row.fields).map_err(RowError::Name)?;
+    let rows = batch.at(table_index);
     if !rows.table().takes(tags.iter().map(|(name, _)| *name)) {
-        return Err(RowError::Name(NameError::Tags));
+        return Err(RowError::Name(NameError::TooManyTags));
     }
+
     let series = rows.series(tags.iter().copied());
-    for (at, (name, value)) in row.fields.iter().enumerate() {
-        let value = match value {
-            ScalarRef::Number(v) => Value::Float(*v),
-            ScalarRef::Integer(v) => Value::Integer(*v),
-            ScalarRef::UnsignedInteger(v) => Value::Unsigned(*v),
-            ScalarRef::Flag(v) => Value::Boolean(*v),
-            ScalarRef::Text(v) => Value::Text(v),
-        };
-        let column = columns.find(at, name, value.kind(), |name, kind| rows.column(name, kind));
+    for (position, (name, scalar)) in row.fields.iter().enumerate() {
+        let value = cell_value(scalar);
+        let column =
+            columns.find(position, name, value.kind(), |name, kind| rows.column(name, kind));
         rows.set(column, value);
     }
     rows.end(series, sample.info.source_time);
     Ok(arrival)
 }
 
-/// The columns of the previous row. Most rows have the same fields in the same order.
-#[derive(Default)]
-struct ColumnCache(Vec<(String, Kind, usize)>);
+/// Removes the row's last field if that is its arrival number.
+#[inline]
+fn take_arrival(row: &mut RowRef<'_>) -> Option<i64> {
+    let arrival = match row.fields.last() {
+        Some((name, ScalarRef::Integer(number))) if name == ARRIVAL_FIELD => *number,
+        _ => return None,
+    };
+    row.fields.pop();
+    Some(arrival)
+}
 
-impl ColumnCache {
-    /// Validates a row's field names, unless the previous row had the same.
-    fn check(&mut self, fields: &[(Cow<'_, str>, ScalarRef<'_>)]) -> Result<(), NameError> {
-        let is_known = fields.len() <= self.0.len()
-            && fields.iter().zip(&self.0).all(|((name, _), (known, ..))| name == known);
-        if is_known {
-            return Ok(());
-        }
-        let mut names = HashSet::new();
-        for (name, _) in fields {
-            match &**name {
-                "" => return Err(NameError::Empty),
-                TIME => return Err(NameError::TimeField),
-                name if !names.insert(name) => return Err(NameError::Twice),
-                _ => {}
-            }
-        }
-        // The remaining entries of a longer row could duplicate a name of this one.
-        self.0.truncate(fields.len());
-        Ok(())
+/// A line may have a tag `point` that is not its collection point. That tag gets as many
+/// underscores as it takes to find a free name.
+#[inline]
+fn rename_point_tag(tags: &mut [(Cow<'_, str>, Cow<'_, str>)]) {
+    let Some(position) = tags.iter().position(|(name, _)| name == POINT_TAG) else { return };
+    let mut free_name = format!("{POINT_TAG}_");
+    while tags.iter().any(|(name, _)| *name == free_name) {
+        free_name.push('_');
     }
 
-    fn find(
-        &mut self,
-        at: usize,
-        name: &str,
-        kind: Kind,
-        look: impl FnOnce(&str, Kind) -> usize,
-    ) -> usize {
-        match self.0.get(at) {
-            Some((known, of, column)) if known == name && *of == kind => return *column,
-            _ => {}
-        }
-        let found = (name.to_owned(), kind, look(name, kind));
-        let column = found.2;
-        match self.0.get_mut(at) {
-            Some(known) => *known = found,
-            None => self.0.push(found),
-        }
-        column
+    let (name, _) = &mut tags[position];
+    *name = free_name.into();
+}
+
+#[inline]
+fn cell_value<'a>(scalar: &'a ScalarRef<'_>) -> Value<'a> {
+    match scalar {
+        ScalarRef::Number(number) => Value::Float(*number),
+        ScalarRef::Integer(number) => Value::Integer(*number),
+        ScalarRef::UnsignedInteger(number) => Value::Unsigned(*number),
+        ScalarRef::Flag(flag) => Value::Boolean(*flag),
+        ScalarRef::Text(text) => Value::Text(text),
     }
 }
 
-/// Removes writers that publish the same rows again as single fields, for other readers.
-pub(crate) fn remove_duplicate_writers(topic: &mut TopicInfo) {
-    let of_rows = topic.writers.iter().filter(|writer| writer.type_name == Row::TYPE_NAME);
-    let copied: HashSet<[u8; 12]> = of_rows.map(|writer| writer.guid.prefix()).collect();
-    if copied.is_empty() {
-        return;
+/// The columns of the previous row, by the positions of its fields. Most rows have the same fields
+/// in the same order. The cached names are always valid and distinct.
+#[derive(Default)]
+struct ColumnCache {
+    fields: Vec<CachedField>,
+}
+
+struct CachedField {
+    name: String,
+    kind: Kind,
+    column: usize,
+}
+
+impl ColumnCache {
+    /// Validates a row's field names, unless the cache begins with the same.
+    fn check_names(&mut self, fields: &[(Cow<'_, str>, ScalarRef<'_>)]) -> Result<(), NameError> {
+        let are_cached = fields.len() <= self.fields.len()
+            && fields.iter().zip(&self.fields).all(|((name, _), cached)| *name == cached.name);
+        if are_cached {
+            return Ok(());
+        }
+
+        let mut names = HashSet::new();
+        for (name, _) in fields {
+            if name.is_empty() {
+                return Err(NameError::Empty);
+            }
+            if name == TIME {
+                return Err(NameError::TimeField);
+            }
+            if !names.insert(&**name) {
+                return Err(NameError::Duplicate);
+            }
+        }
+
+        // The remaining entries of a longer row could duplicate a name of this one.
+        self.fields.truncate(fields.len());
+        Ok(())
     }
-    let is_copy =
-        |type_name: &str, prefix| type_name == Field::TYPE_NAME && copied.contains(&prefix);
-    topic.writers.retain(|writer| !is_copy(&writer.type_name, writer.guid.prefix()));
-    if let Some(first) = topic.writers.first() {
-        topic.type_name.clone_from(&first.type_name);
-        topic.keyed = first.guid.is_keyed();
+
+    /// The column of a row's field, from the cache or else from `look_up`. The fields of a row must
+    /// come in order.
+    fn find(
+        &mut self,
+        position: usize,
+        name: &str,
+        kind: Kind,
+        look_up: impl FnOnce(&str, Kind) -> usize,
+    ) -> usize {
+        if let Some(cached) = self.fields.get(position)
+            && cached.name == name
+            && cached.kind == kind
+        {
+            return cached.column;
+        }
+
+        let column = look_up(name, kind);
+        let field = CachedField { name: name.to_owned(), kind, column };
+        match self.fields.get_mut(position) {
+            Some(cached) => *cached = field,
+            None => self.fields.push(field),
+        }
+        column
     }
 }
 
@@ -299,8 +292,8 @@ mod tests {
     fn found(store: &Store, name: &TableName) -> Vec<String> {
         let view = store.tables().view(name, &(i64::MIN..=i64::MAX)).unwrap().unwrap();
         let all = view.all_series();
-        let (series, fields) =
-            (view.series_in(&(i64::MIN..=i64::MAX)), (0..view.fields().len()).collect::<Vec<_>>());
+        let series = view.series_in(&(i64::MIN..=i64::MAX));
+        let fields: Vec<usize> = (0..view.fields().len()).collect();
         let mut found = Vec::new();
         let mut take = |series: u32, piece: &tidewire_store::Piece<'_>| {
             let mut tags: Vec<_> = (all.tags().enumerate())
@@ -334,7 +327,7 @@ mod tests {
         ];
         let mut batch = store.batch();
         let taken =
-            fill(&mut batch, &store, &samples, |_| &name, &mut |_, error| panic!("{error}"));
+            fill_batch(&mut batch, &store, &samples, |_| &name, &mut |_, error| panic!("{error}"));
         assert_eq!((taken, batch.len()), (3, 3));
         store.write(batch).unwrap();
         assert_eq!(
@@ -348,7 +341,8 @@ mod tests {
 
     #[test]
     fn an_invalid_row_does_not_affect_the_others() {
-        let (dir, name) = (tempfile::tempdir().unwrap(), TableName::new("cpu"));
+        let dir = tempfile::tempdir().unwrap();
+        let name = TableName::new("cpu");
         let store = Store::open(dir.path(), Default::default()).unwrap();
         let good = || sample(&row(&[], vec![("v", ScalarRef::Integer(1))]), 1);
         let mut cut = good();
@@ -356,10 +350,11 @@ mod tests {
         let tags = sample(&RowRef { tags: "host".into(), ..RowRef::default() }, 1);
         let mut gone = good();
         gone.1.info.state = InstanceState::Disposed;
-        let (mut batch, mut errors) = (store.batch(), Vec::new());
+        let mut batch = store.batch();
+        let mut errors = Vec::new();
         let samples = [cut, good(), tags, gone];
         let mut note = |_, error: RowError| errors.push(error.to_string());
-        assert_eq!(fill(&mut batch, &store, &samples, |_| &name, &mut note), 4);
+        assert_eq!(fill_batch(&mut batch, &store, &samples, |_| &name, &mut note), 4);
         assert_eq!(batch.len(), 1);
         assert!(errors[0].contains("not a `tidewire::line::Row`"), "{errors:?}");
         assert!(errors[1].contains("`host` is not a valid tag"), "{errors:?}");
@@ -367,7 +362,8 @@ mod tests {
 
     #[test]
     fn invalid_names_are_reported() {
-        let (dir, name) = (tempfile::tempdir().unwrap(), TableName::new("cpu"));
+        let dir = tempfile::tempdir().unwrap();
+        let name = TableName::new("cpu");
         let store = Store::open(dir.path(), Default::default()).unwrap();
         let one = |name: &'static str| (name, ScalarRef::Integer(1));
         let samples = [
@@ -379,9 +375,10 @@ mod tests {
             sample(&row(&[], vec![one("b"), one("b")]), 6),
             sample(&row(&[], vec![one("a")]), 7),
         ];
-        let (mut batch, mut errors) = (store.batch(), Vec::new());
+        let mut batch = store.batch();
+        let mut errors = Vec::new();
         let mut note = |at, error: RowError| errors.push((at, error.to_string()));
-        assert_eq!(fill(&mut batch, &store, &samples, |_| &name, &mut note), 7);
+        assert_eq!(fill_batch(&mut batch, &store, &samples, |_| &name, &mut note), 7);
         store.write(batch).unwrap();
         let rows = ["1 a=Integer(1) b=Integer(1)", "5 b=Integer(1)", "7 a=Integer(1)"];
         assert_eq!(found(&store, &name), rows.map(|row| format!(r#"["point=gw"] {row}"#)));
@@ -399,7 +396,8 @@ mod tests {
 
     #[test]
     fn lines_with_ever_new_fields_take_little_memory() {
-        let (dir, name) = (tempfile::tempdir().unwrap(), TableName::new("cpu"));
+        let dir = tempfile::tempdir().unwrap();
+        let name = TableName::new("cpu");
         let store = Store::open(dir.path(), Default::default()).unwrap();
         let names: Vec<String> = (0..400 * 100).map(|i| format!("f{i}")).collect();
         let fields = |names: &[String]| -> Vec<(String, ScalarRef<'static>)> {
@@ -414,7 +412,7 @@ mod tests {
             .collect();
         let mut batch = store.batch();
         let taken =
-            fill(&mut batch, &store, &samples, |_| &name, &mut |_, error| panic!("{error}"));
+            fill_batch(&mut batch, &store, &samples, |_| &name, &mut |_, error| panic!("{error}"));
         assert!((1..400).contains(&taken), "{taken}");
         assert!(taken * taken * 100 < 2 * MAX_BATCH_CELLS);
     }

@@ -1,0 +1,93 @@
+//! How the recorder's thread writes snapshots.
+//!
+//! In snapshot mode, samples stay in a buffer in memory until a trigger. The thread then moves them
+//! to the store piece by piece, and polls the bus in between. It also *lists* each snapshot, with a
+//! line in `snapshots.jsonl`: once when it starts, and again when it is on disk.
+
+use std::sync::atomic::Ordering;
+use std::time::Instant;
+
+use tidewire_bus::now_ns;
+
+use super::RecorderWorker;
+use super::persist::persist;
+use crate::error::CaptureError;
+use crate::snapshots::buffer::BufferedSample;
+use crate::topic::{Appended, NO_SYNC_NEEDED};
+
+/// How much of a snapshot is written before the bus is polled again.
+const SAMPLES_PER_PIECE: usize = 4096;
+const BYTES_PER_PIECE: usize = 4 << 20;
+
+impl RecorderWorker {
+    /// Starts a snapshot if one is triggered, and writes its next piece. Returns whether there was
+    /// something to write.
+    pub(super) fn advance_snapshot(&mut self) -> Result<bool, CaptureError> {
+        let Some(buffer) = &mut self.snapshot_buffer else { return Ok(false) };
+        if self.shared.is_snapshot_requested.swap(false, Ordering::AcqRel) {
+            buffer.request();
+        }
+        if let Some(started) = buffer.advance(Instant::now()) {
+            self.snapshot_lister.add(started, NO_SYNC_NEEDED);
+        }
+
+        // The line of an open snapshot precedes its samples, so that they are found after a crash.
+        self.list_snapshots();
+        let has_written = self.write_snapshot_piece()?;
+
+        if let Some(buffer) = &mut self.snapshot_buffer
+            && let Some(snapshot) = buffer.take_written()
+        {
+            // The snapshot's last rows may still be buffered, and `last_seq` must cover them.
+            self.write_rows()?;
+            tracing::debug!(id = snapshot.id, samples = snapshot.samples(), "wrote a snapshot");
+            self.snapshot_lister.add(snapshot, self.store.last_seq());
+        }
+        Ok(has_written)
+    }
+
+    /// Closes the current snapshot because the recording ends, and writes the rest of it.
+    pub(super) fn finish_snapshot(&mut self) -> Result<(), CaptureError> {
+        if let Some(buffer) = &mut self.snapshot_buffer {
+            buffer.begin_shutdown();
+        }
+        while self.advance_snapshot()? {}
+        Ok(())
+    }
+
+    /// Writes the lines of the list that no longer wait for a sync of the store.
+    pub(super) fn list_snapshots(&mut self) {
+        if let Err(error) = self.snapshot_lister.write(&self.store) {
+            self.report(format!("a snapshot is not listed yet: {error}"));
+        }
+    }
+
+    /// Returns whether there was something to write.
+    fn write_snapshot_piece(&mut self) -> Result<bool, CaptureError> {
+        let Some(buffer) = &mut self.snapshot_buffer else { return Ok(false) };
+        let mut samples = 0;
+        let mut bytes = 0;
+
+        // While the snapshot exceeds its memory limit, the piece goes on and the bus has to wait.
+        while (samples < SAMPLES_PER_PIECE && bytes < BYTES_PER_PIECE) || buffer.is_backlogged() {
+            let Some(BufferedSample { topic, store_id, sample, .. }) = buffer.pop_unwritten()
+            else {
+                break;
+            };
+            samples += 1;
+            bytes += sample.payload.len();
+
+            let Some(store_id) = store_id else {
+                self.row_buffer.add(topic, &sample);
+                continue;
+            };
+            let appended = persist(&self.shared, &mut || self.store.append(store_id, &sample))?;
+            self.topics[topic].count(&sample, appended);
+            if let Appended::At(seq) = appended {
+                // Time in the snapshot buffer does not count as lag.
+                self.topics[topic].end_batch(seq, now_ns());
+            }
+        }
+        Ok(samples > 0)
+    }
+}

@@ -1,0 +1,121 @@
+//! Creates the readers of a recorded topic.
+//!
+//! No single reader gets the most from every writer: a RELIABLE one does not match a BEST_EFFORT
+//! writer, and a BEST_EFFORT one loses samples that a RELIABLE writer would repeat. So writers are
+//! grouped into *classes* by the policies that decide a match, and each class gets a reader.
+
+use std::sync::Arc;
+
+use tidewire_bus::qos_class::QosClass;
+use tidewire_bus::{BusError, EndpointInfo, Participant, RawReader, Spared};
+use tidewire_idl::Guid;
+use tidewire_qos::{Durability, Profile, Qos};
+
+use super::TopicRecorder;
+use super::filter::ContentFilter;
+use crate::durable::DurableTopic;
+use crate::error::CaptureError;
+
+/// The reader for one class of writers.
+pub(super) struct ClassReader {
+    class: QosClass,
+    pub reader: RawReader,
+}
+
+impl TopicRecorder {
+    /// Creates a reader for every class of writers that has none yet. With a `profile`, all writers
+    /// share one reader with that profile's QoS.
+    pub(crate) fn create_readers(
+        &mut self,
+        writers: &[EndpointInfo],
+        participant: &Participant,
+        profile: Option<&Profile>,
+    ) -> Result<(), CaptureError> {
+        let profile_qos = profile.map(|profile| profile.reader_qos(&self.bus_topic.name));
+        self.stats.writers = writers.len();
+
+        for writer in writers {
+            if !self.has_type_name_of(writer) {
+                continue;
+            }
+            self.note_durability(&writer.qos);
+
+            let class = QosClass::of(profile_qos.as_ref().unwrap_or(&writer.qos));
+            if !self.readers.iter().any(|reader| reader.class == class) {
+                let qos = profile_qos.clone().unwrap_or_else(|| class.request());
+                let reader = self.create_reader(participant, &qos).map_err(|source| {
+                    CaptureError::Reader { topic: self.bus_topic.name.clone(), source }
+                })?;
+                self.readers.push(ClassReader { class: class.clone(), reader });
+            }
+
+            let is_new = self.writer_classes.insert(writer.guid, class).is_none();
+            if is_new && is_proxy(&writer.guid, participant) {
+                self.proxy_writers.insert(writer.guid);
+            }
+        }
+        Ok(())
+    }
+
+    /// Notes whether a writer keeps samples for late joiners, or expects a durability service to.
+    fn note_durability(&mut self, offered: &Qos) {
+        self.is_durable |= offered.durability > Durability::Volatile;
+        if self.service_topic.is_none() && offered.durability > Durability::TransientLocal {
+            self.service_topic = Some(Arc::new(DurableTopic {
+                name: self.bus_topic.name.clone(),
+                type_name: self.bus_topic.type_name.clone(),
+                knows_instances: !self.bus_topic.keyed || self.key_reader.is_some(),
+                offered: Arc::new(offered.clone()),
+            }));
+        }
+    }
+
+    fn create_reader(&self, participant: &Participant, qos: &Qos) -> Result<RawReader, BusError> {
+        let topic = &self.bus_topic;
+        let reader = match (&self.ty, &self.filter) {
+            (Some(ty), ContentFilter::InReaders { expression }) => {
+                participant.raw_reader_filtered(topic, ty, qos, expression, &[])?
+            }
+            (Some(ty), _) => participant.raw_reader_of(topic, ty, qos)?,
+            (None, _) => participant.raw_reader(topic, qos)?,
+        };
+
+        // A slow disk must not stall a robot, so a reader that is behind drops the samples of
+        // "spared" writers instead of blocking them. Writers that get receipts are never spared: a
+        // receipt would cover the samples that were dropped before it.
+        if self.never_blocks {
+            reader.spare(Spared::All)?;
+        } else if self.receipts.is_none() {
+            reader.spare(Spared::KeepLast)?;
+        }
+        Ok(reader)
+    }
+
+    /// Whether a writer's samples are recorded from this reader.
+    ///
+    /// A reader that requests less also matches the writers of stronger classes. To record each
+    /// sample once, only the reader of the writer's own class counts.
+    pub(super) fn is_reader_for(&self, reader_index: usize, writer: &Guid) -> bool {
+        if self.readers.len() == 1 {
+            return true;
+        }
+        match self.writer_classes.get(writer) {
+            Some(class) => self.readers[reader_index].class == *class,
+            // The writer is not discovered yet, so any reader that it matches may have the sample.
+            // The weakest one is certain to have it.
+            None => reader_index == self.weakest_reader().unwrap_or(0),
+        }
+    }
+
+    /// The index of the first reader that the writers of all classes match.
+    fn weakest_reader(&self) -> Option<usize> {
+        self.readers.iter().position(|candidate| {
+            self.readers.iter().all(|other| other.class.serves(&candidate.class))
+        })
+    }
+}
+
+/// Whether a writer stands for another one, and announces the collection point of that original.
+fn is_proxy(writer: &Guid, participant: &Participant) -> bool {
+    participant.origin_of(writer).is_some_and(|origin| !origin.point.is_empty())
+}
