@@ -1,7 +1,9 @@
 //! Keeps replayed samples from the bridges to other sites, or says which ones they will cross.
 //!
-//! No bridge forwards a writer that announces an [`Origin`]. The origin of a replay's writer has no site: a detector would send its
-//! findings to that site, although they are about the past.
+//! A *bridge* forwards topics from this bus, one *site*, to others. It never forwards a writer that
+//! announces an [`Origin`], so the replay gives one to the writers that must stay *local*. That
+//! origin has no site: a detector would send its findings to that site, although they are about the
+//! past.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,20 +14,34 @@ use tidewire_idl::TypeHandle;
 use tidewire_qos::Qos;
 use tidewire_qos::names::ros_topic;
 
+use crate::changes::DiscoveryChanges;
 use crate::error::ReplayError;
 
 /// Which of the replayed topics a bridge may forward to other sites.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Reach {
-    /// Those that the recording did not get through a bridge. A warning names them before the first sample.
+    /// The topics that the recording did not get through a bridge. A warning names them before the
+    /// first sample.
     #[default]
     Bridged,
-    /// None.
+    /// No topic: the replay stays at this site.
     Local,
 }
 
-/// Creates a writer. With a `local_point` no bridge forwards it, and its readers report that collection point unless it is empty.
+impl Reach {
+    /// The `local_point` of [`create_writer`] for the replay's own clock and status, which stand
+    /// for no collection point.
+    pub(crate) fn local_point(self) -> Option<&'static str> {
+        match self {
+            Self::Bridged => None,
+            Self::Local => Some(""),
+        }
+    }
+}
+
+/// Creates a writer. With a `local_point` no bridge forwards it, and its readers report that
+/// collection point unless it is empty.
 pub(crate) fn create_writer(
     participant: &Participant,
     topic: &RawTopic,
@@ -61,15 +77,19 @@ struct BridgedTopics {
 pub(crate) struct BridgeWatch<'a> {
     participant: &'a Participant,
     topics: Vec<WrittenTopic>,
-    /// The participant's count of discovery changes at the last check.
-    checked_at: Option<u64>,
+    discovery: DiscoveryChanges,
     /// What was reported last, by the name of each bridge's participant.
     reported: BTreeMap<Arc<str>, BridgedTopics>,
 }
 
 impl<'a> BridgeWatch<'a> {
     pub(crate) fn new(participant: &'a Participant, topics: Vec<WrittenTopic>) -> Self {
-        Self { participant, topics, checked_at: None, reported: BTreeMap::new() }
+        Self {
+            participant,
+            topics,
+            discovery: DiscoveryChanges::default(),
+            reported: BTreeMap::new(),
+        }
     }
 
     /// Logs the bridges that are new. It costs two atomic loads while discovery has no news.
@@ -77,11 +97,10 @@ impl<'a> BridgeWatch<'a> {
     /// # Errors
     /// [`ReplayError::CannotStayLocal`] if a bridge would forward a topic that has to stay local.
     pub(crate) fn check(&mut self) -> Result<(), ReplayError> {
-        let changes = Some(self.participant.changes());
-        if self.checked_at == changes {
+        if !self.discovery.take_change(self.participant) {
             return Ok(());
         }
-        self.checked_at = changes;
+
         for (bridge, topics) in self.find_bridges()? {
             if self.reported.get(&bridge) != Some(&topics) {
                 report(short_name(&bridge), &topics);
@@ -96,11 +115,14 @@ impl<'a> BridgeWatch<'a> {
         for topic in &self.topics {
             for relay in self.participant.relays_of(&topic.name) {
                 let name = ros_topic(&topic.name).unwrap_or(&topic.name).to_owned();
+                // An origin reaches a bridge through shared memory, or in the data of DDS
+                // discovery, which RustDDS does not announce.
                 let sees_origin = relay.is_local || self.participant.announces_data();
                 if topic.is_local && !sees_origin {
                     let bridge = short_name(&relay.name).to_owned();
                     return Err(ReplayError::CannotStayLocal { topic: name, bridge });
                 }
+
                 let topics = bridges.entry(relay.name).or_default();
                 if topic.is_local {
                     topics.withheld.push(name);
@@ -129,6 +151,7 @@ fn report(bridge: &str, topics: &BridgedTopics) {
     }
 }
 
+/// The name of a bridge as the user knows it, from the name of its participant.
 fn short_name(participant: &str) -> &str {
     participant.strip_prefix(BRIDGE_PREFIX).unwrap_or(participant)
 }

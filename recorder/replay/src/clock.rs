@@ -1,28 +1,36 @@
 //! Publishes the recorded time for ROS 2 nodes that run with `use_sim_time`.
+//!
+//! Each message is a *tick*. Ticks normally follow the wall clock. In *lockstep*, where the replay
+//! waits for its readers after every sample, they follow the recorded time of the samples instead.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tidewire_bus::{Participant, RawTopic, RawWriter, now_ns};
-use tidewire_qos::policy::{History, Reliability};
-use tidewire_qos::{Duration as Span, Qos};
+use tidewire_qos::Qos;
 use tidewire_text::duration::saturating_nanos;
 use tidewire_types::ros::{CLOCK_TYPE, type_hash};
 
 use crate::bridges::{Reach, create_writer};
 use crate::error::ReplayError;
+use crate::offers::latest_without_blocking;
 use crate::options::ReplayOptions;
 
+const NANOS_PER_SECOND: i64 = 1_000_000_000;
+
+/// The encapsulation header of little-endian CDR.
+const CDR_LE_HEADER: [u8; 4] = [0, 1, 0, 0];
+
 /// Publishes the replay position as `rosgraph_msgs/msg/Clock`.
-pub(crate) struct Clock {
+pub(crate) struct ClockPublisher {
     writer: Arc<RawWriter>,
-    every: Duration,
-    /// `None` in lockstep, where samples drive the clock.
-    due: Option<Instant>,
-    last: Option<i64>,
+    period: Duration,
+    next_tick: Option<Instant>,
+    /// The recorded time in the last tick.
+    last_position: Option<i64>,
 }
 
-impl Clock {
+impl ClockPublisher {
     pub(crate) fn new(
         participant: &Participant,
         options: &ReplayOptions,
@@ -30,44 +38,53 @@ impl Clock {
         reach: Reach,
     ) -> Result<Self, ReplayError> {
         // A late tick is useless, so the writer never blocks.
-        let reliability = Reliability::Reliable { max_blocking_time: Span::ZERO };
-        let mut qos = Qos { reliability, history: History::KeepLast(1), ..Qos::reliable() };
-        let topic = &options.clock_topic;
-        let raw = RawTopic::new(topic, CLOCK_TYPE, false);
+        let mut qos = latest_without_blocking(Qos::reliable());
         let ty = tidewire_types::registry().get(CLOCK_TYPE);
-        if let Some(hash) =
-            ty.as_deref().and_then(type_hash).filter(|_| participant.announces_data())
+        if let Some(hash) = ty.as_deref().and_then(type_hash)
+            && participant.announces_data()
         {
             qos.set_ros_type_hash(&hash);
         }
-        let local_point = (reach == Reach::Local).then_some("");
-        let writer = create_writer(participant, &raw, ty.as_ref(), &qos, local_point);
-        let writer =
-            writer.map_err(|source| ReplayError::Writer { topic: topic.clone(), source })?;
-        let every = Duration::try_from_secs_f64(1.0 / hz).unwrap_or(Duration::MAX);
-        let due = (!options.lockstep).then(Instant::now);
-        Ok(Self { writer: Arc::new(writer), every, due, last: None })
+
+        let topic = RawTopic::new(&options.clock_topic, CLOCK_TYPE, false);
+        let writer = create_writer(participant, &topic, ty.as_ref(), &qos, reach.local_point())
+            .map_err(|source| ReplayError::Writer { topic: options.clock_topic.clone(), source })?;
+
+        Ok(Self {
+            writer: Arc::new(writer),
+            period: Duration::try_from_secs_f64(1.0 / hz).unwrap_or(Duration::MAX),
+            next_tick: if options.lockstep { None } else { Some(Instant::now()) },
+            last_position: None,
+        })
     }
 
-    /// When the next tick is due.
-    pub(crate) fn due(&self) -> Option<Instant> {
-        self.due
+    /// When the next tick is due, or `None` in lockstep.
+    pub(crate) fn next_tick(&self) -> Option<Instant> {
+        self.next_tick
     }
 
-    /// Whether a tick must precede a sample of `time`, in lockstep.
-    pub(crate) fn wants(&self, time: i64) -> bool {
-        let every = saturating_nanos(self.every);
-        self.last.is_none_or(|last| time < last || time.saturating_sub(last) >= every)
+    pub(crate) fn is_lockstep(&self) -> bool {
+        self.next_tick.is_none()
+    }
+
+    /// Whether a tick must precede a sample of `time` in lockstep: a period of recorded time has
+    /// passed, or the replay has jumped back.
+    pub(crate) fn needs_tick_before(&self, time: i64) -> bool {
+        let Some(last) = self.last_position else { return true };
+        time < last || time.saturating_sub(last) >= saturating_nanos(self.period)
     }
 
     /// Publishes a recorded time, in ns since the Unix epoch.
     pub(crate) fn publish(&mut self, position: i64, now: Instant) {
-        self.last = Some(position);
-        if let Some(due) = &mut self.due {
-            // Missed ticks are skipped.
-            let next = due.checked_add(self.every).filter(|due| *due > now);
-            *due = next.or_else(|| now.checked_add(self.every)).unwrap_or(now);
+        self.last_position = Some(position);
+        if let Some(next_tick) = &mut self.next_tick {
+            *next_tick = match next_tick.checked_add(self.period) {
+                Some(on_schedule) if on_schedule > now => on_schedule,
+                // Missed ticks are skipped.
+                _ => now.checked_add(self.period).unwrap_or(now),
+            };
         }
+
         // A reader with a full queue gets the next tick.
         let _ = self.writer.write(&encoded(position), now_ns(), None);
     }
@@ -77,11 +94,14 @@ impl Clock {
     }
 }
 
-/// Seconds and nanoseconds, little-endian, as `builtin_interfaces/msg/Time` has them.
+/// The payload of a tick: seconds and nanoseconds, as `builtin_interfaces/msg/Time` has them.
 fn encoded(position: i64) -> [u8; 12] {
-    let seconds = position.div_euclid(1_000_000_000).clamp(i32::MIN.into(), i32::MAX.into()) as i32;
-    let nanos = position.rem_euclid(1_000_000_000) as u32;
-    let mut payload = [0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
+    let seconds = position.div_euclid(NANOS_PER_SECOND);
+    let seconds = seconds.clamp(i32::MIN.into(), i32::MAX.into()) as i32;
+    let nanos = position.rem_euclid(NANOS_PER_SECOND) as u32;
+
+    let mut payload = [0; 12];
+    payload[..4].copy_from_slice(&CDR_LE_HEADER);
     payload[4..8].copy_from_slice(&seconds.to_le_bytes());
     payload[8..].copy_from_slice(&nanos.to_le_bytes());
     payload

@@ -1,4 +1,12 @@
-//! Executes commands and publishes status while a replay runs.
+//! Executes commands and publishes the status while a replay runs.
+//!
+//! The controller has no thread: the player polls it before each sample and while it waits.
+//! Commands come from the caller's [`Controls`] and flags, from a control topic, and from the
+//! services of rosbag2's player. Most of them change the [`Pace`], which maps recorded time to the
+//! wall clock.
+//!
+//! A *step* writes one sample during a pause, and a *burst* is a service call for several steps.
+//! Recorded times are ns since the Unix epoch.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -9,44 +17,57 @@ use tidewire_ros::rosbag2::{Call, Reply, Request};
 use tidewire_types::replay::{State, Status};
 
 use crate::bridges::Reach;
-use crate::clock::Clock;
+use crate::clock::ClockPublisher;
 use crate::controls::{Command, Controls};
 use crate::error::ReplayError;
 use crate::options::ReplayOptions;
 use crate::pace::Pace;
-use crate::plan::Plan;
-use crate::remote::Remote;
-use crate::report::{Progress, Report};
+use crate::plan::{Plan, TimeRange};
+use crate::remote::RemoteControl;
+use crate::report::{Progress, ProgressReporter};
 use crate::services::PlayerServices;
 
 /// The longest sleep between two polls for commands.
 const MAX_SLEEP: Duration = Duration::from_millis(20);
 
-/// The bound of the string in a status message.
+/// The status message names the replay's participant in a string with this bound.
 const MAX_POINT_BYTES: usize = 63;
 
+/// The caller's pause flag. Only its changes count, so that it does not undo other commands.
+struct PauseFlag<'a> {
+    flag: &'a AtomicBool,
+    last_value: bool,
+}
+
+impl PauseFlag<'_> {
+    /// The flag's value, if that has changed since the last call.
+    fn take_change(&mut self) -> Option<bool> {
+        let value = self.flag.load(Ordering::Relaxed);
+        if value == self.last_value {
+            return None;
+        }
+        self.last_value = value;
+        Some(value)
+    }
+}
+
 pub(crate) struct Controller<'a> {
-    pub(crate) report: Report<'a>,
-    stop: &'a AtomicBool,
-    /// A stop command has arrived.
-    ended: bool,
+    pub(crate) reporter: ProgressReporter<'a>,
+    stop_flag: &'a AtomicBool,
+    has_stop_command: bool,
     controls: &'a Controls,
-    /// The caller's pause flag, and its last value.
-    paused: Option<(&'a AtomicBool, bool)>,
-    remote: Option<Remote>,
+    pause_flag: Option<PauseFlag<'a>>,
+    remote: Option<RemoteControl>,
     services: Option<PlayerServices>,
-    pub(crate) clock: Option<Clock>,
-    /// A pending seek target.
-    pub(crate) place: Option<i64>,
+    pub(crate) clock: Option<ClockPublisher>,
+    /// The recorded time of a seek that the player has yet to follow.
+    pub(crate) seek_target: Option<i64>,
     /// Samples still to be written during the pause.
-    steps: u64,
-    /// Samples that were written as steps so far.
+    steps_left: u64,
+    /// Samples that were written as steps so far. This numbers the steps.
     steps_taken: u64,
-    name: &'a str,
-    /// Recorded times: the recording's first sample, and the range that is played.
-    first: i64,
-    start: i64,
-    end: i64,
+    participant_name: &'a str,
+    times: TimeRange,
 }
 
 impl<'a> Controller<'a> {
@@ -58,27 +79,23 @@ impl<'a> Controller<'a> {
         stop: &'a AtomicBool,
         progress: &'a mut dyn FnMut(Progress),
     ) -> Result<Self, ReplayError> {
-        let remote = options.control.as_deref().map(|topic| Remote::new(participant, topic, reach));
-        let clock = options
-            .clock
-            .filter(|_| !plan.plays_clock)
-            .map(|hz| Clock::new(participant, options, hz, reach));
+        let remote =
+            options.control.as_deref().map(|topic| RemoteControl::new(participant, topic, reach));
+        let clock = plan.clock_hz.map(|hz| ClockPublisher::new(participant, options, hz, reach));
         Ok(Self {
-            report: Report::new(progress, plan.end.saturating_sub(plan.start).max(0)),
-            stop,
-            ended: false,
+            reporter: ProgressReporter::new(progress, plan.times.duration_ns()),
+            stop_flag: stop,
+            has_stop_command: false,
             controls: &options.controls,
-            paused: options.paused.as_deref().map(|paused| (paused, false)),
+            pause_flag: options.paused.as_deref().map(|flag| PauseFlag { flag, last_value: false }),
             remote: remote.transpose()?,
             services: None,
             clock: clock.transpose()?,
-            place: None,
-            steps: 0,
+            seek_target: None,
+            steps_left: 0,
             steps_taken: 0,
-            name: participant.name(),
-            first: plan.first,
-            start: plan.start,
-            end: plan.end,
+            participant_name: participant.name(),
+            times: plan.times,
         })
     }
 
@@ -90,79 +107,94 @@ impl<'a> Controller<'a> {
         self.services.as_ref().map(PlayerServices::node)
     }
 
-    pub(crate) fn stopped(&self) -> bool {
-        self.ended || self.stop.load(Ordering::Relaxed)
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.has_stop_command || self.stop_flag.load(Ordering::Relaxed)
     }
 
-    /// Publishes what is due, and executes commands. Returns true for a stop or a [seek](Self::place).
+    /// Publishes what is due, and executes commands. Returns true for a stop or a
+    /// [seek](Self::seek_target).
     pub(crate) fn poll(&mut self, pace: &mut Pace) -> bool {
         self.poll_io(pace);
-        if let Some((paused, before)) = &mut self.paused {
-            let paused = paused.load(Ordering::Relaxed);
-            if std::mem::replace(before, paused) != paused {
-                pace.set_paused(paused);
-            }
+        if let Some(is_paused) = self.pause_flag.as_mut().and_then(PauseFlag::take_change) {
+            pace.set_paused(is_paused);
         }
-        let mut any = false;
+
+        let mut has_executed = false;
         while let Some(command) = self.controls.next() {
             self.execute(command, pace);
-            any = true;
+            has_executed = true;
         }
-        any |= self.answer_calls(pace);
-        if any {
+        has_executed |= self.answer_calls(pace);
+        if has_executed {
             self.publish_status(pace);
         }
-        self.stopped() || self.place.is_some()
+
+        self.is_stopped() || self.seek_target.is_some()
     }
 
     fn execute(&mut self, command: Command, pace: &mut Pace) {
+        // Pausing or resuming cancels the steps that are left.
         if matches!(command, Command::Pause | Command::Resume | Command::Toggle) {
-            self.steps = 0;
+            self.steps_left = 0;
         }
+
         match command {
             Command::Pause => pace.set_paused(true),
             Command::Resume => pace.set_paused(false),
             Command::Toggle => pace.set_paused(!pace.is_paused()),
             Command::Step(samples) => {
                 pace.set_paused(true);
-                self.steps = self.steps.saturating_add(samples.into());
+                self.steps_left = self.steps_left.saturating_add(samples.into());
             }
-            Command::Seek(to) if to.is_finite() => self.seek(self.first, to, pace),
-            Command::SeekBy(by) if by.is_finite() => self.seek(pace.place(), by, pace),
+            Command::Seek(seconds) if seconds.is_finite() => {
+                self.seek_by(self.times.recording_start, seconds, pace)
+            }
+            Command::SeekBy(seconds) if seconds.is_finite() => {
+                self.seek_by(pace.position(), seconds, pace)
+            }
             Command::Rate(rate) if rate > 0.0 => pace.set_rate(rate),
-            Command::RateBy(by) if by > 0.0 => pace.set_rate(pace.rate() * by),
-            Command::Stop => self.ended = true,
+            Command::RateBy(factor) if factor > 0.0 => pace.set_rate(pace.rate() * factor),
+            Command::Stop => self.has_stop_command = true,
             other => tracing::warn!("{other:?} is invalid, and is ignored"),
         }
     }
 
     /// Executes the calls of services. Returns whether there were any.
     fn answer_calls(&mut self, pace: &mut Pace) -> bool {
+        // The services leave `self` for the moment, since a call needs all of the controller.
         let Some(mut services) = self.services.take() else { return false };
-        services.answer_steps(self.steps_taken, self.steps);
+        services.answer_steps(self.steps_taken, self.steps_left);
         let calls = services.take(Instant::now());
         let has_calls = !calls.is_empty();
         for call in calls {
             self.answer(call, &mut services, pace);
             // The call may have cancelled the steps of earlier ones, or got none itself.
-            services.answer_steps(self.steps_taken, self.steps);
+            services.answer_steps(self.steps_taken, self.steps_left);
         }
         self.services = Some(services);
         has_calls
     }
 
+    /// Replies to a call at once, unless it asks for steps: then the reply waits until they are
+    /// taken.
     fn answer(&mut self, call: Call, services: &mut PlayerServices, pace: &mut Pace) {
         let wanted_steps = match call.request {
             Request::PlayNext => 1,
+            // A burst without a count goes on to the end of the recording.
             Request::Burst(0) => u64::MAX,
             Request::Burst(samples) => samples,
-            other => return services.reply(call, self.execute_request(other, pace)),
+            other => {
+                let reply = self.execute_request(other, pace);
+                services.reply(call, reply);
+                return;
+            }
         };
+
         // As in rosbag2, steps are refused outside a pause.
         let granted = if pace.is_paused() { wanted_steps } else { 0 };
-        let first = self.steps_taken.saturating_add(self.steps);
-        self.steps = self.steps.saturating_add(granted);
-        services.await_steps(call, first..first.saturating_add(granted));
+        let first_step = self.steps_taken.saturating_add(self.steps_left);
+        self.steps_left = self.steps_left.saturating_add(granted);
+        services.await_steps(call, first_step..first_step.saturating_add(granted));
     }
 
     fn execute_request(&mut self, request: Request, pace: &mut Pace) -> Reply {
@@ -187,36 +219,43 @@ impl<'a> Controller<'a> {
         Reply::Empty
     }
 
-    /// Answers the calls that still wait for steps at the end of the recording. A burst does not go on in the next round of a loop.
+    /// Answers the calls that still wait for steps at the end of the recording. A burst does not go
+    /// on in the next round of a loop.
     pub(crate) fn end_bursts(&mut self) {
-        if let Some(services) = self.services.as_mut().filter(|services| services.awaits_steps()) {
-            self.steps = 0;
+        if let Some(services) = &mut self.services
+            && services.awaits_steps()
+        {
+            self.steps_left = 0;
             services.answer_steps(self.steps_taken, 0);
         }
     }
 
-    fn seek(&mut self, from: i64, seconds: f64, pace: &mut Pace) {
+    fn seek_by(&mut self, from: i64, seconds: f64, pace: &mut Pace) {
         self.seek_to(from.saturating_add((seconds * 1e9) as i64), pace);
     }
 
     fn seek_to(&mut self, time: i64, pace: &mut Pace) {
         // The range between the offsets may be empty.
-        let end = self.end.max(self.start);
-        let place = time.clamp(self.start, end);
-        pace.seek(place);
-        self.place = Some(place);
+        let end = self.times.end.max(self.times.start);
+        let position = time.clamp(self.times.start, end);
+        pace.seek(position);
+        self.seek_target = Some(position);
     }
 
-    /// Whether a sample of `time` is written as a single step during the pause. If so, the position advances to it.
-    pub(crate) fn step(&mut self, pace: &mut Pace, time: i64) -> bool {
-        if self.steps == 0 {
+    /// Whether a sample of `time` is written as a single step during the pause. If so, the position
+    /// advances to it.
+    pub(crate) fn take_step(&mut self, pace: &mut Pace, time: i64) -> bool {
+        if self.steps_left == 0 {
             return false;
         }
-        self.steps -= 1;
+        self.steps_left -= 1;
         self.steps_taken += 1;
         pace.seek(time);
-        // In lockstep the tick precedes the sample, and its readers are waited for.
-        if let Some(clock) = self.clock.as_mut().filter(|clock| clock.due().is_some()) {
+
+        // In lockstep the player publishes the tick itself, and waits for its readers.
+        if let Some(clock) = &mut self.clock
+            && !clock.is_lockstep()
+        {
             clock.publish(time, Instant::now());
         }
         true
@@ -224,9 +263,10 @@ impl<'a> Controller<'a> {
 
     /// Sleeps, but no longer than until the next poll is due.
     pub(crate) fn sleep(&self, timeout: Duration) {
-        let tick = self.clock.as_ref().and_then(Clock::due);
-        let tick = tick.map_or(MAX_SLEEP, |due| due.saturating_duration_since(Instant::now()));
-        std::thread::sleep(timeout.min(MAX_SLEEP).min(tick));
+        let tick = self.clock.as_ref().and_then(ClockPublisher::next_tick);
+        let until_tick =
+            tick.map_or(MAX_SLEEP, |due| due.saturating_duration_since(Instant::now()));
+        std::thread::sleep(timeout.min(MAX_SLEEP).min(until_tick));
     }
 
     /// Receives remote commands, and publishes clock and status when due.
@@ -235,48 +275,52 @@ impl<'a> Controller<'a> {
         if let Some(remote) = &mut self.remote {
             remote.listen(now, self.controls);
         }
-        if let Some(clock) =
-            self.clock.as_mut().filter(|clock| clock.due().is_some_and(|due| now >= due))
+        if let Some(clock) = &mut self.clock
+            && clock.next_tick().is_some_and(|due| now >= due)
         {
-            clock.publish(pace.place(), now);
+            clock.publish(pace.position(), now);
         }
-        if self.report.is_due(now) {
+        if self.reporter.is_due(now) {
             self.publish_status(pace);
         }
     }
 
     fn publish_status(&mut self, pace: &Pace) {
-        let place = pace.place();
-        let now = &mut self.report.now;
-        now.position_ns = place.saturating_sub(self.start).max(0);
-        now.time_ns = place;
-        (now.rate, now.paused) = (pace.rate(), pace.is_paused());
-        self.report.send();
+        let position = pace.position();
+        let progress = &mut self.reporter.progress;
+        progress.position_ns = position.saturating_sub(self.times.start).max(0);
+        progress.time_ns = position;
+        progress.rate = pace.rate();
+        progress.paused = pace.is_paused();
+        self.reporter.send();
+
         let status = self.status();
         if let Some(remote) = &mut self.remote {
             remote.publish_status(status);
         }
     }
 
-    pub(crate) fn end(&mut self, pace: &Pace) {
+    /// Publishes the final status.
+    pub(crate) fn finish(&mut self, pace: &Pace) {
         self.publish_status(pace);
         let status = self.status();
         if let Some(remote) = &mut self.remote {
-            remote.end(status);
+            remote.finish(status);
         }
     }
 
     fn status(&self) -> Status {
-        let now = &self.report.now;
-        let seconds = |time: i64| time.saturating_sub(self.first) as f64 / 1e9;
+        let progress = &self.reporter.progress;
+        let name = self.participant_name;
+        let seconds = |time: i64| time.saturating_sub(self.times.recording_start) as f64 / 1e9;
         Status {
-            point: self.name[..self.name.floor_char_boundary(MAX_POINT_BYTES)].to_owned(),
-            state: if now.paused { State::Paused } else { State::Playing },
-            rate: now.rate,
-            time_ns: now.time_ns,
-            seconds: seconds(now.time_ns),
-            end_seconds: seconds(self.end),
-            samples: now.samples,
+            point: name[..name.floor_char_boundary(MAX_POINT_BYTES)].to_owned(),
+            state: if progress.paused { State::Paused } else { State::Playing },
+            rate: progress.rate,
+            time_ns: progress.time_ns,
+            seconds: seconds(progress.time_ns),
+            end_seconds: seconds(self.times.end),
+            samples: progress.samples,
         }
     }
 }

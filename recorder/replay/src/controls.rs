@@ -1,4 +1,7 @@
 //! Commands to a running replay, from any thread.
+//!
+//! A sender only queues a command. The replay's own thread executes it between two samples, or
+//! while it waits for the next one.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,6 +15,7 @@ pub enum Command {
     Pause,
     /// Continues after a pause.
     Resume,
+    /// Pauses a replay that plays, and resumes one that is paused.
     Toggle,
     /// Pauses, and writes this many samples at once.
     Step(u32),
@@ -23,6 +27,7 @@ pub enum Command {
     Rate(f64),
     /// Multiplies the current speed.
     RateBy(f64),
+    /// Ends the replay, even one that loops.
     Stop,
 }
 

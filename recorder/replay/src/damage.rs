@@ -1,4 +1,7 @@
 //! Reports the parts of a recording that could not be read.
+//!
+//! A replay skips such a part and goes on. It may meet the same part again, after a seek or in the
+//! next round of a loop.
 
 use std::collections::HashSet;
 
@@ -18,6 +21,7 @@ use tidewire_store::StoreError;
 /// ```
 #[derive(Clone, Debug, Default)]
 pub struct Damage {
+    /// The messages that were logged.
     reported: HashSet<String>,
 }
 
@@ -31,6 +35,7 @@ impl Damage {
         }
     }
 
+    /// How many different parts were reported.
     pub fn count(&self) -> u64 {
         self.reported.len() as u64
     }

@@ -1,4 +1,7 @@
-//! Errors of a replay.
+//! The errors that keep a replay from starting, or that end it.
+//!
+//! A damaged part of a recording is not among them: it is skipped, and counted in
+//! [`Summary::damaged`](crate::Summary::damaged).
 
 use std::path::PathBuf;
 
@@ -29,11 +32,11 @@ pub enum ReplayError {
     Types {
         /// The recorded name.
         topic: String,
-        /// Its type in the first recording that has it.
+        /// The topic's type in the first recording that has it.
         one: String,
-        /// That recording.
+        /// The recording in which it has the type `one`.
         dir: PathBuf,
-        /// Its type in another one.
+        /// The topic's type in another recording.
         other: String,
         /// The other recording.
         other_dir: PathBuf,
@@ -50,7 +53,7 @@ pub enum ReplayError {
     /// The QoS profile cannot be loaded.
     #[error("cannot use QoS `{spec}`: {source}")]
     Qos {
-        /// As given.
+        /// The option `qos` as the user gave it.
         spec: String,
         source: tidewire_qos::QosError,
     },

@@ -2,10 +2,16 @@
 //!
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
-//! Payloads are passed through without decoding; only the `rows` of tables are encoded as samples again. Start at
-//! [`run`]: `plan` decides what is played, `pace` when, and `play` writes it through a `publisher` for each topic. `controller`
-//! executes the commands of [`Controls`] and of remote programs, and `bridges` keeps samples from other sites. [`Timeline`] offers
-//! the recording in time order to other uses.
+//! Start at [`run`]. A replay has these parts:
+//!
+//! - `plan` decides what is played: a `track` for each topic or table, and a range of time.
+//! - `prefetch` reads the samples in time order. Payloads are passed through without decoding; only
+//!   the `rows` of tables are encoded as samples again.
+//! - `play` writes each sample when `pace` says that it is due, through its track's `publisher`.
+//! - `controller` executes the commands of [`Controls`] and of remote programs.
+//! - `bridges` keeps replayed samples from reaching other sites.
+//!
+//! [`Timeline`] offers the recording in time order to other uses.
 //!
 //! ```
 //! use std::sync::atomic::AtomicBool;
@@ -41,6 +47,7 @@
 
 mod bridges;
 mod catalog;
+mod changes;
 mod clock;
 mod controller;
 mod controls;
@@ -67,6 +74,7 @@ mod rows;
 mod selection;
 mod services;
 mod timeline;
+mod track;
 
 pub use bridges::Reach;
 pub use controls::{Command, Controls};

@@ -1,18 +1,22 @@
-//! What to play, how fast, and under which names.
+//! The settings of a replay: what to play, how fast, and under which names.
+//!
+//! [`ReplayOptions`] is also read from launch files. [`RunOptions`] has the settings that are given
+//! only in code.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use serde::Deserialize;
-use tidewire_qos::names::ROS_CLOCK;
+use tidewire_qos::names::{ROS_CLOCK, matches};
 use tidewire_store::Order;
 
 use crate::bridges::Reach;
 use crate::controls::Controls;
 use crate::error::ReplayError;
 
-/// Options of a replay, named as `ros2 bag play` names them. The parameters of a `replay` node in a launch file.
+/// Options of a replay, named as `ros2 bag play` names them. The parameters of a `replay` node in a
+/// launch file.
 ///
 /// ```
 /// use tidewire_replay::ReplayOptions;
@@ -29,6 +33,7 @@ use crate::error::ReplayError;
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ReplayOptions {
+    /// The folder of the recording.
     pub dir: PathBuf,
     /// Recordings that are played at the same time: the samples of all in order of their times.
     pub with: Vec<PathBuf>,
@@ -37,8 +42,8 @@ pub struct ReplayOptions {
     /// Begin again at the end, until stopped.
     #[serde(rename = "loop")]
     pub loop_: bool,
-    /// Skip this many seconds from the recording's first sample. What durable topics then held for late joiners, the
-    /// last sample of each instance and writer, comes first.
+    /// Skip this many seconds from the recording's first sample. What durable topics then held for
+    /// late joiners, the last sample of each instance and writer, comes first.
     pub start_offset: f64,
     /// Stop this many seconds after the recording's first sample.
     pub end_offset: Option<f64>,
@@ -48,7 +53,8 @@ pub struct ReplayOptions {
     /// Stop before this time.
     #[serde(skip)]
     pub to: Option<i64>,
-    /// The time by which samples are played. By default it is that of reception if a topic of ROS 2 is played, and else the source time.
+    /// The time by which samples are played. By default it is that of reception if a topic of ROS 2
+    /// is played, and else the source time.
     pub order: Option<Order>,
     /// Play only these: names or shell patterns (`*`, `?`, `[ab]`). Empty plays all.
     pub topics: Vec<String>,
@@ -69,15 +75,18 @@ pub struct ReplayOptions {
     pub wait: f64,
     /// A rosbag2 file of policies by topic, which override the recorded ones and `qos`.
     pub qos_profile_overrides_path: Option<PathBuf>,
-    /// Write a sample when all RELIABLE readers are done with the previous one: those on this host have taken it and
-    /// polled again, those elsewhere have acknowledged it.
+    /// Write a sample when all RELIABLE readers are done with the previous one: those on this host
+    /// have taken it and polled again, those elsewhere have acknowledged it.
     pub lockstep: bool,
-    /// Publish the recorded time at this frequency in Hz, as `rosgraph_msgs/msg/Clock`. In lockstep a tick precedes
-    /// samples, at most this often per second of recorded time.
+    /// Publish the recorded time at this frequency in Hz, as `rosgraph_msgs/msg/Clock`. In lockstep
+    /// a tick precedes samples, at most this often per second of recorded time.
     pub clock: Option<f64>,
+    /// The topic on which `clock` publishes.
     pub clock_topic: String,
-    /// Accept `tidewire::replay::Control` on this topic, and publish `tidewire::replay::Status` on `TOPIC/status`.
+    /// Accept `tidewire::replay::Control` on this topic, and publish `tidewire::replay::Status` on
+    /// `TOPIC/status`.
     pub control: Option<String>,
+    /// Begin in a pause, until a command resumes the replay.
     pub start_paused: bool,
     /// While it is true, nothing is written and the clock is frozen.
     #[serde(skip)]
@@ -121,24 +130,23 @@ impl Default for ReplayOptions {
 impl ReplayOptions {
     /// Checks the ranges of the numbers, without opening the recording.
     pub fn check(&self) -> Result<(), ReplayError> {
-        let bad = |option, what: String| Err(ReplayError::Option { option, what });
         if self.rate.is_nan() || self.rate <= 0.0 {
-            return bad(
-                "rate",
-                format!("{} is not above 0; 1 is as recorded, inf as fast as possible", self.rate),
-            );
+            let what =
+                format!("{} is not above 0; 1 is as recorded, inf as fast as possible", self.rate);
+            return Err(ReplayError::Option { option: "rate", what });
         }
-        for (option, value) in [
-            ("start_offset", Some(self.start_offset)),
-            ("end_offset", self.end_offset),
-            ("wait", Some(self.wait)),
-        ] {
-            if let Some(value) = value.filter(|v| !v.is_finite() || *v < 0.0) {
-                return bad(option, format!("{value} is not a non-negative number of seconds"));
-            }
+
+        check_seconds("start_offset", self.start_offset)?;
+        if let Some(end_offset) = self.end_offset {
+            check_seconds("end_offset", end_offset)?;
         }
-        if let Some(hz) = self.clock.filter(|hz| !hz.is_finite() || *hz <= 0.0) {
-            return bad("clock", format!("{hz} is not a frequency in Hz: write 100, for example"));
+        check_seconds("wait", self.wait)?;
+
+        if let Some(hz) = self.clock
+            && (!hz.is_finite() || hz <= 0.0)
+        {
+            let what = format!("{hz} is not a frequency in Hz: write 100, for example");
+            return Err(ReplayError::Option { option: "clock", what });
         }
         Ok(())
     }
@@ -149,18 +157,32 @@ impl ReplayOptions {
     }
 }
 
+fn check_seconds(option: &'static str, seconds: f64) -> Result<(), ReplayError> {
+    if seconds.is_finite() && seconds >= 0.0 {
+        return Ok(());
+    }
+    let what = format!("{seconds} is not a non-negative number of seconds");
+    Err(ReplayError::Option { option, what })
+}
+
+/// Whether one of the names or shell patterns matches a topic.
+pub(crate) fn matches_any(patterns: &[String], topic: &str) -> bool {
+    patterns.iter().any(|pattern| matches(pattern, topic))
+}
+
 /// Further settings of a replay, for [`run_with_options`](crate::run_with_options).
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct RunOptions {
     /// What bridges may forward.
     pub reach: Reach,
-    /// Names or patterns of types, also in the form of ROS 2. Their topics are played beside those that `topics` and `regex` select, or
-    /// alone if there are neither.
+    /// Names or patterns of types, also in the form of ROS 2. Their topics are played beside those
+    /// that `topics` and `regex` select, or alone if there are neither.
     pub topic_types: Vec<String>,
     /// Types whose topics are not played; overrides any selection.
     pub exclude_topic_types: Vec<String>,
-    /// Offer the services of `/rosbag2_player`, by which any node of the domain can control the replay.
+    /// Offer the services of `/rosbag2_player`, by which any node of the domain can control the
+    /// replay.
     pub offers_services: bool,
 }
 

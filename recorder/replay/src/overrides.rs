@@ -1,65 +1,101 @@
 //! QoS overrides by topic, in the file format of `ros2 bag play --qos-profile-overrides-path`.
+//!
+//! The file is a YAML map from topics to the policies that change, such as `/chatter: {depth: 10}`.
+//! All other policies stay as they are. A *track* is a topic that the replay plays.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use tidewire_qos::Qos;
 use tidewire_qos::names::is_called;
 use tidewire_qos::ros::Changes;
-use tidewire_yaml::{Content, Problem, Problems, Source, Unreadable, read};
+use tidewire_yaml::{Content, Problem, Problems, Source, Unreadable};
 
-use crate::plan::Track;
+use crate::track::Track;
 
-/// Topics as the file names them, and what changes for each.
-#[derive(Debug, Default)]
-pub(crate) struct Overrides(Vec<(String, Changes)>);
+/// Why a file of overrides cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum OverridesError {
+    #[error("{}: {source}", path.display())]
+    Unreadable { path: PathBuf, source: std::io::Error },
+    /// Each problem names its position in the file.
+    #[error("{}", one_per_line(.0))]
+    Invalid(Vec<Problem>),
+}
 
-impl Overrides {
-    /// The error names the problem and its position.
-    pub(crate) fn read(path: &Path) -> Result<Self, String> {
-        let all = |problems: Vec<Problem>| {
-            problems.iter().map(Problem::to_string).collect::<Vec<_>>().join("\n")
-        };
-        let source = Source::read(path).map_err(|error| match error {
-            Unreadable::System(error) => format!("{}: {error}", path.display()),
-            Unreadable::Text(problem) => problem.to_string(),
-        })?;
-        let root = read(&source, Content::Settings("name a topic: `/chatter: {depth: 10}`"));
-        let root = root.map_err(all)?;
-        let mut problems = Problems::default();
-        let topics = problems.map(&root, "a file of QoS overrides").map(|topics| topics.entries);
-        let topics = topics.unwrap_or_default().into_iter();
-        let read =
-            topics.map(|(key, node)| (key.text, Changes::read(&node, &mut problems))).collect();
-        if problems.is_empty() { Ok(Self(read)) } else { Err(all(problems.into_vec())) }
-    }
+fn one_per_line(problems: &[Problem]) -> String {
+    problems.iter().map(Problem::to_string).collect::<Vec<_>>().join("\n")
+}
 
-    /// Topics of the file that are not played.
-    pub(crate) fn unused(&self, tracks: &[Track]) -> impl Iterator<Item = &str> {
-        let unused = |name: &&str| !tracks.iter().any(|track| names(name, track));
-        self.0.iter().map(|(name, _)| name.as_str()).filter(unused)
-    }
+#[derive(Debug)]
+struct TopicOverride {
+    /// The topic as the file names it.
+    topic: String,
+    changes: Changes,
+}
 
-    pub(crate) fn apply(&self, track: &Track, qos: &mut Qos) {
-        for (_, changes) in self.0.iter().filter(|(name, _)| names(name, track)) {
-            changes.apply(qos);
-        }
+impl TopicOverride {
+    /// The file may name a track as it was recorded or as it is played, also as ROS 2 calls it.
+    fn applies_to(&self, track: &Track) -> bool {
+        is_called(&track.recorded_name, &self.topic) || is_called(&track.topic, &self.topic)
     }
 }
 
-/// Whether a name of the file is the track's: as recorded or as played, also as ROS 2 calls it.
-fn names(name: &str, track: &Track) -> bool {
-    [&track.recorded, &track.topic].iter().any(|topic| is_called(topic, name))
+#[derive(Debug, Default)]
+pub(crate) struct QosOverrides {
+    entries: Vec<TopicOverride>,
+}
+
+impl QosOverrides {
+    pub(crate) fn read(path: &Path) -> Result<Self, OverridesError> {
+        let source = Source::read(path).map_err(|error| match error {
+            Unreadable::System(source) => {
+                OverridesError::Unreadable { path: path.to_owned(), source }
+            }
+            Unreadable::Text(problem) => OverridesError::Invalid(vec![*problem]),
+        })?;
+        let expected = Content::Settings("name a topic: `/chatter: {depth: 10}`");
+        let root = tidewire_yaml::read(&source, expected).map_err(OverridesError::Invalid)?;
+
+        // Reading goes on after a problem, so that the user sees all of them at once.
+        let mut problems = Problems::default();
+        let mut entries = Vec::new();
+        if let Some(topics) = problems.map(&root, "a file of QoS overrides") {
+            for (key, node) in topics.entries {
+                let changes = Changes::read(&node, &mut problems);
+                entries.push(TopicOverride { topic: key.text, changes });
+            }
+        }
+
+        if !problems.is_empty() {
+            return Err(OverridesError::Invalid(problems.into_vec()));
+        }
+        Ok(Self { entries })
+    }
+
+    /// The topics of the file that are not played.
+    pub(crate) fn unused(&self, tracks: &[Track]) -> impl Iterator<Item = &str> {
+        self.entries
+            .iter()
+            .filter(|entry| !tracks.iter().any(|track| entry.applies_to(track)))
+            .map(|entry| entry.topic.as_str())
+    }
+
+    pub(crate) fn apply(&self, track: &Track, qos: &mut Qos) {
+        for entry in self.entries.iter().filter(|entry| entry.applies_to(track)) {
+            entry.changes.apply(qos);
+        }
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn overrides(text: &str) -> Result<Overrides, String> {
+    fn overrides(text: &str) -> Result<QosOverrides, String> {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("qos.yaml");
         std::fs::write(&path, text).unwrap();
-        Overrides::read(&path)
+        QosOverrides::read(&path).map_err(|error| error.to_string())
     }
 
     #[test]

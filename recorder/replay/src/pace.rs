@@ -1,38 +1,56 @@
-//! The replay's clock.
+//! Maps recorded time to the wall clock, so that the player knows when each sample is due.
+//!
+//! The mapping is a line through an *anchor*: a recorded time, and the instant at which the replay
+//! was there. Its slope is the rate. A seek, a pause or a new rate sets a new anchor. In between,
+//! all due times count from the same anchor, so a late sample does not delay the next one.
+//!
+//! Recorded times are ns since the Unix epoch.
 
 use std::time::{Duration, Instant};
 
 /// The wait that replaces a due time beyond the range of `Instant`.
 const FAR_FUTURE_RECHECK: Duration = Duration::from_secs(1);
 
-/// Maps recorded time to the wall clock.
 pub(crate) struct Pace {
+    /// The speed relative to the recording. It is positive, and may be infinite.
     rate: f64,
-    /// The recorded time at `zero`, or the frozen time while paused.
-    origin: i64,
-    zero: Instant,
+    /// The recorded time at `anchor_instant`, or the frozen time while paused.
+    anchor_time: i64,
+    anchor_instant: Instant,
     is_paused: bool,
     /// The time of the next sample, which recorded time does not pass before it is written.
-    next: i64,
+    next_sample_time: i64,
 }
 
 impl Pace {
-    pub(crate) fn new(rate: f64, origin: i64, is_paused: bool) -> Self {
-        Self { rate, origin, zero: Instant::now(), is_paused, next: origin }
+    pub(crate) fn new(rate: f64, anchor_time: i64, is_paused: bool) -> Self {
+        Self {
+            rate,
+            anchor_time,
+            anchor_instant: Instant::now(),
+            is_paused,
+            next_sample_time: anchor_time,
+        }
     }
 
-    pub(crate) fn seek(&mut self, place: i64) {
-        (self.origin, self.next, self.zero) = (place, place, Instant::now());
+    pub(crate) fn seek(&mut self, position: i64) {
+        self.anchor_at(position);
+        self.next_sample_time = position;
     }
 
-    /// Delays everything that follows by `time`.
-    pub(crate) fn shift(&mut self, time: Duration) {
-        self.zero += time;
+    fn anchor_at(&mut self, position: i64) {
+        self.anchor_time = position;
+        self.anchor_instant = Instant::now();
+    }
+
+    /// Delays everything that follows by `delay`.
+    pub(crate) fn postpone(&mut self, delay: Duration) {
+        self.anchor_instant += delay;
     }
 
     pub(crate) fn set_paused(&mut self, is_paused: bool) {
         if is_paused != self.is_paused {
-            (self.origin, self.zero) = (self.place(), Instant::now());
+            self.anchor_at(self.position());
             self.is_paused = is_paused;
         }
     }
@@ -46,38 +64,41 @@ impl Pace {
     }
 
     pub(crate) fn set_rate(&mut self, rate: f64) {
-        (self.origin, self.zero) = (self.place(), Instant::now());
+        self.anchor_at(self.position());
         self.rate = rate;
     }
 
     /// Sets the recorded time of the next sample.
-    pub(crate) fn expect(&mut self, time: i64) {
-        self.next = time;
+    pub(crate) fn set_next_sample(&mut self, time: i64) {
+        self.next_sample_time = time;
     }
 
     /// The current position in recorded time.
-    pub(crate) fn place(&self) -> i64 {
+    pub(crate) fn position(&self) -> i64 {
         if self.is_paused {
-            return self.origin;
+            return self.anchor_time;
         }
-        let last = self.next.max(self.origin);
+
+        let limit = self.next_sample_time.max(self.anchor_time);
         if self.rate.is_infinite() {
-            return last;
+            return limit;
         }
-        let played = self.zero.elapsed().as_nanos() as f64 * self.rate;
-        self.origin.saturating_add(played as i64).min(last)
+        let played_ns = self.anchor_instant.elapsed().as_nanos() as f64 * self.rate;
+        self.anchor_time.saturating_add(played_ns as i64).min(limit)
     }
 
     /// When a sample of `time` is to be written.
     pub(crate) fn due(&self, time: i64) -> Instant {
-        let recorded = time.saturating_sub(self.origin).max(0);
-        let played = Duration::from_nanos(recorded as u64).as_secs_f64() / self.rate;
-        match Duration::try_from_secs_f64(played) {
-            Ok(played) => self.zero.checked_add(played),
-            Err(_) => None,
+        let recorded_ns = time.saturating_sub(self.anchor_time).max(0);
+        let wall_seconds = Duration::from_nanos(recorded_ns as u64).as_secs_f64() / self.rate;
+        if let Ok(since_anchor) = Duration::try_from_secs_f64(wall_seconds)
+            && let Some(due) = self.anchor_instant.checked_add(since_anchor)
+        {
+            return due;
         }
-        // Beyond what an Instant holds is as good as never.
-        .unwrap_or_else(|| Instant::now() + FAR_FUTURE_RECHECK)
+
+        // A time beyond the range of `Instant` is as good as never: each call puts it off again.
+        Instant::now() + FAR_FUTURE_RECHECK
     }
 }
 
@@ -88,27 +109,27 @@ mod tests {
     #[test]
     fn times_are_scaled_from_the_origin() {
         let pace = Pace::new(4.0, 1_000_000_000, false);
-        assert_eq!(pace.due(1_000_000_000), pace.zero);
-        assert_eq!(pace.due(3_000_000_000) - pace.zero, Duration::from_millis(500));
-        assert_eq!(pace.due(0), pace.zero);
+        assert_eq!(pace.due(1_000_000_000), pace.anchor_instant);
+        assert_eq!(pace.due(3_000_000_000) - pace.anchor_instant, Duration::from_millis(500));
+        assert_eq!(pace.due(0), pace.anchor_instant);
         let flood = Pace::new(f64::INFINITY, 0, false);
-        assert_eq!(flood.due(i64::MAX), flood.zero);
+        assert_eq!(flood.due(i64::MAX), flood.anchor_instant);
     }
 
     #[test]
     fn a_change_of_rate_and_a_pause_leave_the_place() {
         let mut pace = Pace::new(1e6, 0, false);
-        pace.expect(500);
+        pace.set_next_sample(500);
         std::thread::sleep(Duration::from_millis(1));
-        assert_eq!(pace.place(), 500, "what was not written is not over");
+        assert_eq!(pace.position(), 500, "what was not written is not over");
         pace.set_rate(1e-6);
-        assert!((500..600).contains(&pace.place()));
-        pace.expect(1_000_000);
+        assert!((500..600).contains(&pace.position()));
+        pace.set_next_sample(1_000_000);
         pace.set_paused(true);
-        let stood = pace.place();
+        let stood = pace.position();
         std::thread::sleep(Duration::from_millis(1));
-        assert_eq!(pace.place(), stood);
+        assert_eq!(pace.position(), stood);
         pace.set_paused(false);
-        assert!(pace.place() < stood + 1_000 && pace.due(stood) <= Instant::now());
+        assert!(pace.position() < stood + 1_000 && pace.due(stood) <= Instant::now());
     }
 }

@@ -1,14 +1,17 @@
-//! The collection points of a topic that was recorded from other sites.
+//! Assigns the collection points of a topic that was recorded from other sites to the replay's
+//! writers.
 //!
-//! Readers learn a sample's point from its writer. The replay has one writer for each point, so that detectors and viewers tell the
-//! robots of a fleet apart as they did live.
+//! A *collection point* is the machine or robot that a sample is about, such as `site/pump1`.
+//! Readers learn it from what the sample's writer *announces*. The replay has one writer for each
+//! point, so that detectors and viewers tell the robots of a fleet apart as they did live.
 
 use std::collections::HashMap;
 
 use tidewire_bus::origin::any_point_at;
 use tidewire_idl::{ColumnType, Columns, TypeDescriptor};
 
-/// Stands for the writer that the points without one of their own share. Its readers report the replay's name.
+/// The index for all points that have no writer of their own. Their shared writer announces no
+/// point, so its readers report the replay's name.
 pub(crate) const SHARED_POINT: usize = 0;
 
 /// The points that the writers of one topic announce.
@@ -24,20 +27,28 @@ impl WriterPoints {
         let mut points = Self { announced: vec![String::new()], indices: HashMap::new() };
         let has_key_point = !recorded.is_empty() && ty.is_some_and(has_key_point);
         for point in recorded {
-            let announced = match point.split_once('/') {
-                _ if !has_key_point => point.clone(),
-                // The key names the point, so one writer for each site is enough.
-                Some((site, _)) => any_point_at(site),
-                None => continue,
-            };
-            let known = points.announced.iter().position(|own| *own == announced);
-            let index = known.unwrap_or(points.announced.len());
-            if known.is_none() {
-                points.announced.push(announced);
+            if !has_key_point {
+                points.assign(point, point.clone());
+            } else if let Some((site, _)) = point.split_once('/') {
+                // The key names the point, so one writer for each site is enough. Without a site,
+                // the shared writer is.
+                points.assign(point, any_point_at(site));
             }
-            points.indices.insert(point.clone(), index);
         }
         points
+    }
+
+    /// Gives a recorded point to the writer that announces `announced`, which is added if it is
+    /// new.
+    fn assign(&mut self, recorded: &str, announced: String) {
+        let index = match self.announced.iter().position(|known| *known == announced) {
+            Some(index) => index,
+            None => {
+                self.announced.push(announced);
+                self.announced.len() - 1
+            }
+        };
+        self.indices.insert(recorded.to_owned(), index);
     }
 
     /// The number of announced points, including the shared one.
@@ -53,7 +64,8 @@ impl WriterPoints {
         self.indices.get(recorded).copied().unwrap_or(SHARED_POINT)
     }
 
-    /// Keeps the first `count` announced points, and gives all others to the shared writer. Returns how many recorded points that are.
+    /// Keeps the first `count` announced points, and gives all others to the shared writer. Returns
+    /// how many recorded points have lost their own writer.
     pub(crate) fn truncate(&mut self, count: usize) -> usize {
         let before = self.indices.len();
         self.announced.truncate(count);
@@ -62,6 +74,7 @@ impl WriterPoints {
     }
 }
 
+/// Whether the type has a key member `point`, from which readers take the collection point.
 fn has_key_point(ty: &TypeDescriptor) -> bool {
     let columns = Columns::new(ty);
     let mut keys = columns.columns().iter().filter(|column| column.key);

@@ -1,4 +1,7 @@
-//! Prefetches samples on a thread ahead of the player.
+//! Reads samples on a thread ahead of the player, so that a slow disk does not affect the timing.
+//!
+//! The samples cross a bounded channel in *chunks*. The first ones are *latched*: they are older
+//! than the start, and are the state that durable topics had then.
 
 use std::sync::mpsc::SyncSender;
 
@@ -6,7 +9,7 @@ use crate::error::ReplayError;
 use crate::latched::latched_at;
 use crate::plan::Plan;
 use crate::recordings::Recordings;
-use crate::timeline::Item;
+use crate::timeline::TimelineItem;
 
 /// The limits of one chunk. Up to [`PREFETCH_CHUNKS`] chunks are queued.
 /// Together they must outlast the decoding of a block, which has up to 65,536 samples.
@@ -14,48 +17,64 @@ const CHUNK_SAMPLES: usize = 4096;
 const CHUNK_BYTES: usize = 4 << 20;
 pub(crate) const PREFETCH_CHUNKS: usize = 4;
 
-/// Samples with the index of their track, and the read errors between them.
-pub(crate) type Chunk = Result<Vec<Item>, ReplayError>;
+/// Samples with the index of their track, and the damage between them. An `Err` of the whole chunk
+/// ends the replay.
+pub(crate) type PrefetchedChunk = Result<Vec<TimelineItem>, ReplayError>;
 
-/// Reads from `start` on in time order, so that a slow disk does not affect the timing. Latched samples come first.
-pub(crate) fn read(recordings: &Recordings, plan: &Plan, start: i64, out: &SyncSender<Chunk>) {
-    // A failed `send` means that the player has ended.
-    let sent = chunks(recordings, plan, start, &mut |chunk| out.send(Ok(chunk)).is_ok());
-    if let Err(error) = sent {
-        let _ = out.send(Err(error));
-    }
-}
-
-fn chunks(
+/// Sends the samples from `start` on in time order, until the end of the plan or until the player
+/// drops the receiver.
+pub(crate) fn read(
     recordings: &Recordings,
     plan: &Plan,
     start: i64,
-    send: &mut dyn FnMut(Vec<Item>) -> bool,
-) -> Result<(), ReplayError> {
-    let mut first: Vec<Item> = Vec::new();
-    let held = match start == plan.start {
-        true => plan.held.clone(),
-        false => {
-            let (tracks, offers) = (&plan.tracks, &plan.offers);
-            latched_at(recordings, tracks, offers, start, &mut |error| first.push(Err(error)))?
+    player: &SyncSender<PrefetchedChunk>,
+) {
+    match items_from(recordings, plan, start) {
+        Ok(items) => send_in_chunks(items, player),
+        Err(error) => {
+            let _ = player.send(Err(error));
         }
+    }
+}
+
+fn items_from(
+    recordings: &Recordings,
+    plan: &Plan,
+    start: i64,
+) -> Result<impl Iterator<Item = TimelineItem>, ReplayError> {
+    let mut leading_items: Vec<TimelineItem> = Vec::new();
+    let latched = if start == plan.times.start {
+        plan.latched.clone()
+    } else {
+        let mut on_damage = |error| leading_items.push(Err(error));
+        latched_at(recordings, &plan.tracks, &plan.qos, start, &mut on_damage)?
     };
-    first.extend(held.into_iter().map(Ok));
-    let end = plan.end.checked_add(1);
-    let played = recordings.timeline(plan.tracks.iter().enumerate(), Some(start), end)?;
-    let (mut chunk, mut bytes) = (Vec::with_capacity(CHUNK_SAMPLES), 0);
-    for item in first.into_iter().chain(played) {
-        bytes += item.as_ref().map_or(0, |(_, sample)| sample.payload.len());
+    leading_items.extend(latched.into_iter().map(Ok));
+
+    let tracks = plan.tracks.iter().enumerate();
+    let timeline = recordings.timeline(tracks, Some(start), plan.times.exclusive_end())?;
+    Ok(leading_items.into_iter().chain(timeline))
+}
+
+fn send_in_chunks(items: impl Iterator<Item = TimelineItem>, player: &SyncSender<PrefetchedChunk>) {
+    let mut chunk = Vec::with_capacity(CHUNK_SAMPLES);
+    let mut chunk_bytes = 0;
+    for item in items {
+        if let Ok((_, sample)) = &item {
+            chunk_bytes += sample.payload.len();
+        }
         chunk.push(item);
-        if chunk.len() >= CHUNK_SAMPLES || bytes >= CHUNK_BYTES {
-            bytes = 0;
-            if !send(std::mem::replace(&mut chunk, Vec::with_capacity(CHUNK_SAMPLES))) {
-                return Ok(());
+
+        if chunk.len() >= CHUNK_SAMPLES || chunk_bytes >= CHUNK_BYTES {
+            if player.send(Ok(chunk)).is_err() {
+                return;
             }
+            chunk = Vec::with_capacity(CHUNK_SAMPLES);
+            chunk_bytes = 0;
         }
     }
+
     if !chunk.is_empty() {
-        send(chunk);
+        let _ = player.send(Ok(chunk));
     }
-    Ok(())
 }

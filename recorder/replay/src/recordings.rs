@@ -1,115 +1,187 @@
-//! Merges several recordings into one stream.
+//! Opens the recordings of a replay, and merges their samples into one stream.
+//!
+//! All recordings are read in the same *order*: by the source time of their samples, or by the time
+//! of reception. A *track* is a topic or table to play, which any number of them may contain.
 
 use std::iter::Peekable;
 use std::path::{Path, PathBuf};
 
-use tidewire_qos::names::matches;
+use tidewire_idl::Sample;
 use tidewire_store::replication::shards::Share;
 use tidewire_store::{Order, StoreError, StoreReader};
 
 use crate::error::ReplayError;
-use crate::options::ReplayOptions;
-use crate::plan::Track;
-use crate::timeline::{Item, Selection, Timeline};
+use crate::options::{ReplayOptions, matches_any};
+use crate::timeline::{Selection, Timeline};
+use crate::track::{Track, TrackSample};
 
-/// What is played, in the order of the options.
-pub(crate) struct Recordings(Vec<(PathBuf, StoreReader)>);
+struct OpenRecording {
+    dir: PathBuf,
+    reader: StoreReader,
+}
+
+/// The recordings to play. Each is identified by its index: first `dir`, then those of `with`.
+pub(crate) struct Recordings {
+    recordings: Vec<OpenRecording>,
+}
 
 impl Recordings {
     pub(crate) fn open(options: &ReplayOptions) -> Result<Self, ReplayError> {
-        let open = |dir: &PathBuf| match StoreReader::open(dir) {
-            Ok(reader) => Ok((dir.clone(), reader)),
-            Err(source) => Err(ReplayError::Store { dir: dir.clone(), source }),
-        };
         let dirs = std::iter::once(&options.dir).chain(&options.with);
-        dirs.clone().filter_map(|dir| Share::lacks(dir)).for_each(|it| tracing::warn!("{it}"));
-        let mut all: Vec<(PathBuf, StoreReader)> = dirs.map(open).collect::<Result<_, _>>()?;
-        let named = |patterns: &[String], topic: &str| patterns.iter().any(|it| matches(it, topic));
-        let may_be_played = |topic: &str| {
-            (options.topics.is_empty() || options.regex.is_some() || named(&options.topics, topic))
-                && !named(&options.exclude, topic)
-        };
-        let usual = all
-            .iter()
-            .map(|(_, reader)| reader.usual_order(may_be_played))
-            .find(|it| *it == Order::Reception);
-        all.iter_mut()
-            .for_each(|(_, reader)| reader.set_order(options.order.or(usual).unwrap_or_default()));
-        // One of them may have no reception times.
-        if all.iter().any(|(_, it)| {
-            it.order() == Order::Source && it.topics().iter().any(|it| it.samples > 0)
-        }) {
-            all.iter_mut().for_each(|(_, reader)| reader.set_order(Order::Source));
+        for dir in dirs.clone() {
+            // A folder of a sharded cluster has only a part of the data.
+            if let Some(warning) = Share::lacks(dir) {
+                tracing::warn!("{warning}");
+            }
         }
-        Ok(Self(all))
+
+        let mut recordings = Vec::new();
+        for dir in dirs {
+            let reader = StoreReader::open(dir)
+                .map_err(|source| ReplayError::Store { dir: dir.clone(), source })?;
+            recordings.push(OpenRecording { dir: dir.clone(), reader });
+        }
+
+        let mut opened = Self { recordings };
+        opened.choose_order(options);
+        Ok(opened)
+    }
+
+    /// Sets the order that the options name. By default it is that of reception if a topic of ROS 2
+    /// may be played.
+    fn choose_order(&mut self, options: &ReplayOptions) {
+        let usual_orders =
+            self.readers().map(|reader| reader.usual_order(|topic| may_be_played(topic, options)));
+        let usual_order = common_order(usual_orders);
+        self.set_order(options.order.unwrap_or(usual_order));
+
+        // A recording without reception times stays in source order. Unless it has no samples, the
+        // others must follow it.
+        let needs_source_order = self.readers().any(|reader| {
+            reader.order() == Order::Source && reader.topics().iter().any(|topic| topic.samples > 0)
+        });
+        if needs_source_order {
+            self.set_order(Order::Source);
+        }
+    }
+
+    fn set_order(&mut self, order: Order) {
+        for recording in &mut self.recordings {
+            recording.reader.set_order(order);
+        }
     }
 
     /// The time by which samples are played.
     pub(crate) fn order(&self) -> Order {
-        self.0
-            .iter()
-            .map(|(_, reader)| reader.order())
-            .find(|it| *it == Order::Reception)
-            .unwrap_or_default()
+        common_order(self.readers().map(StoreReader::order))
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &(PathBuf, StoreReader)> {
-        self.0.iter()
+    pub(crate) fn readers(&self) -> impl Iterator<Item = &StoreReader> {
+        self.recordings.iter().map(|recording| &recording.reader)
     }
 
     pub(crate) fn dir(&self, recording: usize) -> &Path {
-        &self.0[recording].0
+        &self.recordings[recording].dir
     }
 
-    /// The samples of some tracks in a half-open time range, in order, each with the index of its track.
+    /// The samples of some tracks in a half-open time range, in order. Each sample comes with the
+    /// index that `tracks` gives its track.
     pub(crate) fn timeline<'t>(
         &self,
         tracks: impl Iterator<Item = (usize, &'t Track)> + Clone,
         start: Option<i64>,
         end: Option<i64>,
-    ) -> Result<Merged, ReplayError> {
-        let mut all = Vec::new();
-        for (recording, (dir, reader)) in self.0.iter().enumerate() {
-            let (mut indices, mut sources) = (Vec::new(), Vec::new());
-            for (place, track) in tracks.clone() {
-                let here = track.sources.iter().filter(|(of, _)| *of == recording);
-                for (_, source) in here {
-                    indices.push(place);
+    ) -> Result<MergedTimeline, ReplayError> {
+        let mut inputs = Vec::new();
+        for (recording, OpenRecording { dir, reader }) in self.recordings.iter().enumerate() {
+            let mut sources = Vec::new();
+            let mut track_of_source = Vec::new();
+            for (track_index, track) in tracks.clone() {
+                for source in track.sources_in(recording) {
                     sources.push(source.clone());
+                    track_of_source.push(track_index);
                 }
             }
             if sources.is_empty() {
                 continue;
             }
+
             let selection = Selection { sources, points: None, start, end };
             let timeline = Timeline::new(reader, &selection)
                 .map_err(|source| ReplayError::Store { dir: dir.clone(), source })?;
-            all.push((indices, timeline.peekable()));
+            inputs.push(RecordingTimeline { track_of_source, timeline: timeline.peekable() });
         }
-        Ok(Merged(all, self.order()))
+        Ok(MergedTimeline { inputs, order: self.order() })
+    }
+
+    /// The first readable sample of a track in a half-open time range. Read errors are left for the
+    /// playback to report.
+    pub(crate) fn first_sample(
+        &self,
+        track: &Track,
+        start: Option<i64>,
+        end: Option<i64>,
+    ) -> Option<Sample> {
+        let mut timeline = self.timeline(std::iter::once((0, track)), start, end).ok()?;
+        let (_, sample) = timeline.find_map(Result::ok)?;
+        Some(sample)
     }
 }
 
-/// For each recording, the track of each of its sources, and its timeline.
-pub(crate) struct Merged(Vec<(Vec<usize>, Peekable<Timeline>)>, Order);
+/// The order of reception if that is among `orders`, and else the default.
+fn common_order(mut orders: impl Iterator<Item = Order>) -> Order {
+    if orders.any(|order| order == Order::Reception) { Order::Reception } else { Order::default() }
+}
 
-impl Iterator for Merged {
-    type Item = Result<(usize, tidewire_idl::Sample), StoreError>;
+/// Approximates the selection of topics by their names, since the order is chosen before the plan
+/// is made.
+fn may_be_played(topic: &str, options: &ReplayOptions) -> bool {
+    let may_be_selected =
+        options.topics.is_empty() || options.regex.is_some() || matches_any(&options.topics, topic);
+    may_be_selected && !matches_any(&options.exclude, topic)
+}
 
-    fn next(&mut self) -> Option<Item> {
-        let mut first = None;
-        for (i, (_, timeline)) in self.0.iter_mut().enumerate() {
-            let place = match timeline.peek() {
-                // Errors are returned first.
+struct RecordingTimeline {
+    /// Maps the index of each source of the timeline to that of its track.
+    track_of_source: Vec<usize>,
+    timeline: Peekable<Timeline>,
+}
+
+/// The samples of all recordings in one order. In a tie, the earlier recording goes first.
+pub(crate) struct MergedTimeline {
+    inputs: Vec<RecordingTimeline>,
+    order: Order,
+}
+
+impl MergedTimeline {
+    /// The index of the input whose item is next, or `None` if all have ended.
+    #[inline]
+    fn earliest_input(&mut self) -> Option<usize> {
+        let mut earliest_input = None;
+        let mut earliest_position = None;
+        for (index, input) in self.inputs.iter_mut().enumerate() {
+            let position = match input.timeline.peek() {
+                Some(Ok((_, sample))) => Some(self.order.position(&sample.info)),
+                // `None` is less than any position, so errors are returned first.
                 Some(Err(_)) => None,
-                Some(Ok((_, sample))) => Some(self.1.position(&sample.info)),
                 None => continue,
             };
-            if first.is_none_or(|(before, _)| place < before) {
-                first = Some((place, i));
+            if earliest_input.is_none() || position < earliest_position {
+                earliest_input = Some(index);
+                earliest_position = position;
             }
         }
-        let (indices, timeline) = &mut self.0[first?.1];
-        timeline.next().map(|item| item.map(|(source, sample)| (indices[source], sample)))
+        earliest_input
+    }
+}
+
+impl Iterator for MergedTimeline {
+    type Item = Result<TrackSample, StoreError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let index = self.earliest_input()?;
+        let input = &mut self.inputs[index];
+        let item = input.timeline.next()?;
+        Some(item.map(|(source, sample)| (input.track_of_source[source], sample)))
     }
 }

@@ -1,17 +1,22 @@
-//! Remote control of a replay: a command topic and a status topic.
+//! Lets other programs control a replay over the bus.
+//!
+//! They write `tidewire::replay::Control` to the topic that the option `control` names, and read
+//! `tidewire::replay::Status` from `TOPIC/status`. Their commands join the same queue as those of
+//! the replay's caller.
 
 use std::time::{Duration, Instant};
 
 use tidewire_bus::{Participant, RawTopic, RawWriter, Reader, now_ns};
 use tidewire_idl::{Encoding, TypeSupport};
-use tidewire_qos::policy::{History, Reliability};
-use tidewire_qos::{Duration as Span, Qos};
+use tidewire_qos::Qos;
 use tidewire_types::replay::{Action, Control, State, Status};
 
 use crate::bridges::{Reach, create_writer};
 use crate::controls::{Command, Controls};
 use crate::error::ReplayError;
+use crate::offers::latest_without_blocking;
 
+/// The player asks for commands before every sample, but the reader is polled only this often.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// An unchanged status is repeated at this interval.
@@ -22,14 +27,29 @@ pub(crate) fn status_topic(topic: &str) -> String {
     format!("{topic}/status")
 }
 
-pub(crate) struct Remote {
+pub(crate) struct RemoteControl {
     reader: Reader<Control>,
     writer: RawWriter,
-    polled: Instant,
-    reported: Option<(Instant, Status)>,
+    polled_at: Instant,
+    last_status: Option<PublishedStatus>,
 }
 
-impl Remote {
+struct PublishedStatus {
+    status: Status,
+    published_at: Instant,
+}
+
+impl PublishedStatus {
+    /// Whether `status` need not be published yet. The position changes all the time, so only a new
+    /// state or rate is news.
+    fn is_current(&self, status: &Status, now: Instant) -> bool {
+        now < self.published_at + STATUS_INTERVAL
+            && self.status.state == status.state
+            && self.status.rate == status.rate
+    }
+}
+
+impl RemoteControl {
     pub(crate) fn new(
         participant: &Participant,
         topic: &str,
@@ -38,30 +58,32 @@ impl Remote {
         let reader = participant
             .reader(topic, &Qos::reliable())
             .map_err(|source| ReplayError::Reader { topic: topic.to_owned(), source })?;
+
         let topic = status_topic(topic);
-        // The replay never blocks on a status reader.
-        let reliability = Reliability::Reliable { max_blocking_time: Span::ZERO };
-        let qos = Qos { reliability, history: History::KeepLast(1), ..Qos::event() };
+        let qos = latest_without_blocking(Qos::event());
         let raw = RawTopic::new(&topic, Status::TYPE_NAME, Status::KEYED);
-        let local_point = (reach == Reach::Local).then_some("");
         let ty = Status::descriptor();
-        let writer = create_writer(participant, &raw, Some(&ty), &qos, local_point);
-        let writer = writer.map_err(|source| ReplayError::Writer { topic, source })?;
-        Ok(Self { reader, writer, polled: Instant::now(), reported: None })
+        let writer = create_writer(participant, &raw, Some(&ty), &qos, reach.local_point())
+            .map_err(|source| ReplayError::Writer { topic, source })?;
+        Ok(Self { reader, writer, polled_at: Instant::now(), last_status: None })
     }
 
     /// Forwards the commands that have arrived.
     pub(crate) fn listen(&mut self, now: Instant, controls: &Controls) {
-        if now < self.polled + POLL_INTERVAL {
+        if now < self.polled_at + POLL_INTERVAL {
             return;
         }
-        self.polled = now;
-        // After an error the next poll continues.
+        self.polled_at = now;
+
         loop {
             match self.reader.take() {
-                Ok(Some(sample)) => controls.send(command(&sample.data)),
+                Ok(Some(sample)) => controls.send(to_command(&sample.data)),
                 Ok(None) => return,
-                Err(error) => return tracing::warn!(%error, "a command was not understood"),
+                Err(error) => {
+                    // The next poll continues with the commands after this one.
+                    tracing::warn!(%error, "a command was not understood");
+                    return;
+                }
             }
         }
     }
@@ -69,31 +91,26 @@ impl Remote {
     /// Publishes the status if it has changed or is due.
     pub(crate) fn publish_status(&mut self, status: Status) {
         let now = Instant::now();
-        let same =
-            |reported: &Status| (reported.state, reported.rate) == (status.state, status.rate);
-        if self
-            .reported
-            .as_ref()
-            .is_some_and(|(then, reported)| now < *then + STATUS_INTERVAL && same(reported))
-        {
+        if self.last_status.as_ref().is_some_and(|last| last.is_current(&status, now)) {
             return;
         }
+
         let mut payload = Vec::new();
         status.encode(Encoding::XCDR1, &mut payload);
         if let Err(error) = self.writer.write(&payload, now_ns(), Some(status.key_hash())) {
             tracing::debug!(%error, "the replay's status was not delivered");
         }
-        self.reported = Some((now, status));
+        self.last_status = Some(PublishedStatus { status, published_at: now });
     }
 
     /// Publishes the final status, and gives remote readers time to receive it.
-    pub(crate) fn end(&mut self, status: Status) {
+    pub(crate) fn finish(&mut self, status: Status) {
         self.publish_status(Status { state: State::Ended, ..status });
         self.writer.wait_for_acknowledgments(STATUS_INTERVAL);
     }
 }
 
-fn command(control: &Control) -> Command {
+fn to_command(control: &Control) -> Command {
     match control.action {
         Action::Pause => Command::Pause,
         Action::Resume => Command::Resume,

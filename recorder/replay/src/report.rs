@@ -1,13 +1,15 @@
-//! The progress and the summary of a replay.
+//! What a replay tells its caller: a [`Progress`] again and again while it runs, and a [`Summary`]
+//! at its end.
 
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use tidewire_capture::latency::Histogram;
 
-/// The minimum time between two calls of the progress callback.
+/// How often the progress callback is called. A command causes a further call.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The state of a running replay.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct Progress {
     /// Recorded time played since the start, in ns.
@@ -19,11 +21,11 @@ pub struct Progress {
     /// The speed relative to the recording.
     pub rate: f64,
     pub paused: bool,
-    /// Samples written so far, all rounds.
+    /// Samples written so far, in all rounds.
     pub samples: u64,
-    /// Samples per second over the last report's time.
+    /// Samples per second since the previous report.
     pub samples_per_s: f64,
-    /// Which round of a loop, from 1.
+    /// The current round of a loop, counted from 1.
     pub round: u64,
 }
 
@@ -38,7 +40,8 @@ pub struct Summary {
     pub elapsed_ns: u64,
     /// The longest delay of a sample after its due time, in ns.
     pub late_ns: u64,
-    /// The median delay of a sample after its due time, in µs. `None` if none had a due time, as with an infinite rate.
+    /// The median delay of a sample after its due time, in µs. `None` if none had a due time, as
+    /// with an infinite rate.
     pub timing_us_p50: Option<f64>,
     /// The 99th percentile of that delay.
     pub timing_us_p99: Option<f64>,
@@ -50,14 +53,14 @@ pub struct Summary {
 }
 
 impl Summary {
-    /// Adds the timing percentiles.
-    pub(crate) fn timed(self, late: &Histogram) -> Self {
-        let us = |ns: Option<i64>| ns.map(|ns| ns as f64 / 1e3);
+    /// Fills in the timing from the delays of all samples after their due times, in ns.
+    pub(crate) fn with_timing(self, lateness: &Histogram) -> Self {
+        let to_micros = |ns: Option<i64>| ns.map(|ns| ns as f64 / 1e3);
         Self {
-            late_ns: late.max().unwrap_or(0).unsigned_abs(),
-            timing_us_p50: us(late.quantile(0.5)),
-            timing_us_p99: us(late.quantile(0.99)),
-            timing_us_max: us(late.max()),
+            late_ns: lateness.max().unwrap_or(0).unsigned_abs(),
+            timing_us_p50: to_micros(lateness.quantile(0.5)),
+            timing_us_p99: to_micros(lateness.quantile(0.99)),
+            timing_us_max: to_micros(lateness.max()),
             ..self
         }
     }
@@ -76,33 +79,37 @@ pub struct TopicSummary {
     pub bytes: u64,
     /// Recorded disposes that lack their key, and rows that cannot be encoded as samples.
     pub skipped: u64,
-    /// Readers at the end.
+    /// How many readers the topic had when the replay ended.
     pub readers: usize,
 }
 
-/// The progress callback with its clock.
-pub(crate) struct Report<'a> {
+/// Passes the progress to the caller's callback.
+pub(crate) struct ProgressReporter<'a> {
     callback: &'a mut dyn FnMut(Progress),
-    pub(crate) now: Progress,
-    last: Instant,
-    last_samples: u64,
+    /// The player and its controller keep this up to date.
+    pub(crate) progress: Progress,
+    sent_at: Instant,
+    samples_when_sent: u64,
 }
 
-impl<'a> Report<'a> {
+impl<'a> ProgressReporter<'a> {
     pub(crate) fn new(callback: &'a mut dyn FnMut(Progress), duration_ns: i64) -> Self {
-        let now = Progress { duration_ns, ..Progress::default() };
-        Self { callback, now, last: Instant::now(), last_samples: 0 }
+        let progress = Progress { duration_ns, ..Progress::default() };
+        Self { callback, progress, sent_at: Instant::now(), samples_when_sent: 0 }
     }
 
     pub(crate) fn is_due(&self, now: Instant) -> bool {
-        now >= self.last + PROGRESS_INTERVAL
+        now >= self.sent_at + PROGRESS_INTERVAL
     }
 
     pub(crate) fn send(&mut self) {
-        let written = (self.now.samples - self.last_samples) as f64;
-        self.now.samples_per_s = written / self.last.elapsed().as_secs_f64().max(1e-9);
-        self.last = Instant::now();
-        self.last_samples = self.now.samples;
-        (self.callback)(self.now);
+        let written = (self.progress.samples - self.samples_when_sent) as f64;
+        // The lower bound prevents a division by zero.
+        let seconds = self.sent_at.elapsed().as_secs_f64().max(1e-9);
+        self.progress.samples_per_s = written / seconds;
+
+        self.sent_at = Instant::now();
+        self.samples_when_sent = self.progress.samples;
+        (self.callback)(self.progress);
     }
 }

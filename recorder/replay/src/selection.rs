@@ -1,17 +1,19 @@
-//! Which of the recorded topics are played.
+//! Decides which of the recorded topics and tables are played.
+//!
+//! The user *asks for* topics by name, by regular expression or by type, and for all by giving none
+//! of these. An exclusion by name or type wins. The topics of ROS 2's services, which begin with
+//! `rq/` or `rr/`, are *held back* unless they are named explicitly.
 
 use std::collections::BTreeSet;
 
 use regex::Regex;
 use tidewire_bus::select::{is_ros_service, selects};
-use tidewire_idl::TypeSupport;
-use tidewire_qos::names::{ROS_GRAPH, dds_topic, matches, ros_topic, ros_type};
+use tidewire_qos::names::{ROS_GRAPH, dds_topic, ros_topic, ros_type};
 use tidewire_ros::names_type;
-use tidewire_types::line::Row;
 
-use crate::catalog::{Origin, RecordedSource};
+use crate::catalog::RecordedSource;
 use crate::error::ReplayError;
-use crate::options::{ReplayOptions, RunOptions};
+use crate::options::{ReplayOptions, RunOptions, matches_any};
 
 pub(crate) struct TopicSelection<'a> {
     options: &'a ReplayOptions,
@@ -25,9 +27,10 @@ impl<'a> TopicSelection<'a> {
         options: &'a ReplayOptions,
         run_options: &'a RunOptions,
     ) -> Result<Self, ReplayError> {
-        let regex = options.regex.as_deref().map(Regex::new).transpose();
-        let regex = regex
-            .map_err(|error| ReplayError::Option { option: "regex", what: error.to_string() })?;
+        let regex =
+            options.regex.as_deref().map(Regex::new).transpose().map_err(|error| {
+                ReplayError::Option { option: "regex", what: error.to_string() }
+            })?;
         Ok(Self {
             options,
             regex,
@@ -36,14 +39,22 @@ impl<'a> TopicSelection<'a> {
         })
     }
 
-    /// Fails if the selection by type finds nothing, and warns of an exclusion that does not, and of services that are held back.
+    /// Fails if the selection by type finds nothing. Warns of what may not be as the user meant it.
     pub fn check(&self, recorded: &[RecordedSource]) -> Result<(), ReplayError> {
+        self.check_types(recorded)?;
+        self.warn_of_unused_exclusions(recorded);
+        self.warn_of_held_back_services(recorded);
+        Ok(())
+    }
+
+    fn check_types(&self, recorded: &[RecordedSource]) -> Result<(), ReplayError> {
         if let Some(topic) = self.types.iter().find(|name| name.starts_with('/')) {
             let what = format!("`{topic}` is a topic, not a type: name topics before the types");
             return Err(ReplayError::Option { option: "topic_types", what });
         }
+
         if !self.types.is_empty()
-            && !recorded.iter().any(|topic| names_type(self.types, type_name(topic)))
+            && !recorded.iter().any(|topic| names_type(self.types, topic.type_name()))
         {
             let what = format!(
                 "no recorded topic has such a type; the recording has {}",
@@ -51,47 +62,58 @@ impl<'a> TopicSelection<'a> {
             );
             return Err(ReplayError::Option { option: "topic_types", what });
         }
+        Ok(())
+    }
+
+    fn warn_of_unused_exclusions(&self, recorded: &[RecordedSource]) {
         for pattern in self.excluded_types {
-            let is_named = |topic| names_type(std::slice::from_ref(pattern), type_name(topic));
-            if !recorded.iter().any(is_named) {
+            let patterns = std::slice::from_ref(pattern);
+            if !recorded.iter().any(|topic| names_type(patterns, topic.type_name())) {
                 tracing::warn!(
                     "the type {pattern:?} excludes nothing; the recording has {}",
                     type_names(recorded)
                 );
             }
         }
-        let services =
-            recorded.iter().filter(|it| self.is_asked_for(it) && self.is_held_back(&it.name));
-        if let count @ 1.. = services.count() {
+    }
+
+    fn warn_of_held_back_services(&self, recorded: &[RecordedSource]) {
+        let count = recorded
+            .iter()
+            .filter(|topic| self.is_asked_for(topic) && self.is_held_back(&topic.name))
+            .count();
+        if count > 0 {
             tracing::warn!(
                 "not played: {count} topic(s) of ROS 2 services and actions; to call those again, name them: 'rq/*'"
             );
         }
-        Ok(())
     }
 
+    /// Whether a topic or table is played.
     pub fn includes(&self, topic: &RecordedSource) -> bool {
         // The graph's topic would bring back the recorded nodes.
         self.is_asked_for(topic) && !self.is_held_back(&topic.name) && topic.name != ROS_GRAPH
     }
 
-    /// Whether the replay's time range extends to a source. It waits for a late review only if that was asked for by name.
+    /// Whether the replay's time range extends to a source. Reviews of incidents are written long
+    /// after the data, so the replay waits for them only if their table was asked for by name.
     pub fn sets_time_range(&self, source: &RecordedSource) -> bool {
         !source.holds_reviews() || self.options.topics.contains(&source.name)
     }
 
     fn is_asked_for(&self, topic: &RecordedSource) -> bool {
-        let names =
-            |patterns: &[String]| patterns.iter().any(|pattern| matches(pattern, &topic.name));
-        if names(&self.options.exclude) || names_type(self.excluded_types, type_name(topic)) {
+        if matches_any(&self.options.exclude, &topic.name)
+            || names_type(self.excluded_types, topic.type_name())
+        {
             return false;
         }
+
         let takes_all =
             self.options.topics.is_empty() && self.regex.is_none() && self.types.is_empty();
         takes_all
-            || names(&self.options.topics)
+            || matches_any(&self.options.topics, &topic.name)
             || self.regex_finds(&topic.name)
-            || names_type(self.types, type_name(topic))
+            || names_type(self.types, topic.type_name())
     }
 
     fn regex_finds(&self, topic: &str) -> bool {
@@ -113,21 +135,21 @@ impl<'a> TopicSelection<'a> {
 
 /// Whether `regex` is found in a topic of ROS 2's services because of its `rq/` or `rr/`.
 fn names_service(regex: &Regex, topic: &str) -> bool {
-    let (prefix, ros_name) = (&topic[.."rq/".len()], &topic["rq".len()..]);
-    regex.as_str().contains(prefix)
-        && regex.is_match(topic)
-        && !dds_topic(ros_name).is_some_and(|topic| regex.is_match(&topic))
-}
-
-fn type_name(topic: &RecordedSource) -> &str {
-    match &topic.from[0].1 {
-        Origin::Topic(summary) => &summary.meta.type_name,
-        Origin::Table(_) => Row::TYPE_NAME,
+    let prefix = &topic[.."rq/".len()];
+    if !regex.as_str().contains(prefix) || !regex.is_match(topic) {
+        return false;
     }
+
+    // If the regex also finds an ordinary topic of the same name, the prefix was not the reason.
+    let ros_name = &topic["rq".len()..];
+    let finds_ordinary_topic =
+        dds_topic(ros_name).is_some_and(|ordinary| regex.is_match(&ordinary));
+    !finds_ordinary_topic
 }
 
+/// Lists the recorded types for a message, those of ROS 2 as it calls them.
 fn type_names(recorded: &[RecordedSource]) -> String {
-    let names = recorded.iter().map(type_name);
+    let names = recorded.iter().map(RecordedSource::type_name);
     let names: BTreeSet<String> =
         names.map(|name| ros_type(name).unwrap_or_else(|| name.to_owned())).collect();
     Vec::from_iter(names).join(", ")

@@ -1,4 +1,9 @@
-//! The services of rosbag2's player, and the calls that wait for their samples to be written.
+//! The ROS 2 services of rosbag2's player, through which other nodes control the replay.
+//!
+//! The controller takes the calls from here, and answers most at once. `play_next` and `burst` ask
+//! for *steps*: samples that are written during a pause. Their replies say how many were played,
+//! and so wait here. All steps of a replay are numbered, and each such call owns a range of the
+//! numbers.
 
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -7,34 +12,41 @@ use tidewire_bus::Participant;
 use tidewire_ros::NodeEntry;
 use tidewire_ros::rosbag2::{Call, Reply, Request, Services};
 
+/// The controller asks for calls before every sample, but the services are polled only this often.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(crate) struct PlayerServices {
     services: Services,
-    polled: Instant,
-    /// Calls of `play_next` and `burst`, each with the numbers of its steps.
-    stepping: Vec<(Call, Range<u64>)>,
+    polled_at: Instant,
+    step_calls: Vec<StepCall>,
+}
+
+/// A call of `play_next` or `burst` that is not answered yet.
+struct StepCall {
+    call: Call,
+    steps: Range<u64>,
 }
 
 impl PlayerServices {
     pub fn new(participant: &Participant) -> Self {
         Self {
             services: Services::of_player(participant),
-            polled: Instant::now(),
-            stepping: Vec::new(),
+            polled_at: Instant::now(),
+            step_calls: Vec::new(),
         }
     }
 
+    /// The node under which ROS 2 lists the services.
     pub fn node(&self) -> NodeEntry {
         self.services.node()
     }
 
     /// The calls that have arrived, if it is time to look.
     pub fn take(&mut self, now: Instant) -> Vec<Call> {
-        if now < self.polled + POLL_INTERVAL {
+        if now < self.polled_at + POLL_INTERVAL {
             return Vec::new();
         }
-        self.polled = now;
+        self.polled_at = now;
         self.services.take()
     }
 
@@ -44,18 +56,21 @@ impl PlayerServices {
 
     /// Defers the reply until these steps are taken.
     pub fn await_steps(&mut self, call: Call, steps: Range<u64>) {
-        self.stepping.push((call, steps));
+        self.step_calls.push(StepCall { call, steps });
     }
 
     pub fn awaits_steps(&self) -> bool {
-        !self.stepping.is_empty()
+        !self.step_calls.is_empty()
     }
 
-    /// Answers the calls whose steps are over, when `taken` steps are behind and `left` are still to come.
-    pub fn answer_steps(&mut self, taken: u64, left: u64) {
-        let over = self.stepping.extract_if(.., |(_, steps)| left == 0 || taken >= steps.end);
-        for (call, steps) in over {
-            let played = taken.clamp(steps.start, steps.end) - steps.start;
+    /// Answers the calls whose steps have all been taken. If no steps are left, the rest were
+    /// cancelled, so every call is answered with what it got.
+    pub fn answer_steps(&mut self, steps_taken: u64, steps_left: u64) {
+        let finished = self
+            .step_calls
+            .extract_if(.., |waiting| steps_left == 0 || steps_taken >= waiting.steps.end);
+        for StepCall { call, steps } in finished {
+            let played = steps_taken.clamp(steps.start, steps.end) - steps.start;
             let reply = match call.request {
                 Request::PlayNext => Reply::Bool(played > 0),
                 _ => Reply::Count(played),

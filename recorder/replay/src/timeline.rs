@@ -1,4 +1,7 @@
-//! Topics and tables of a recording as one stream, in order of time.
+//! Topics and tables of one recording as one stream of samples, in order of time.
+//!
+//! The store merges the topics by itself. The rows of tables are sorted and encoded as samples on a
+//! thread, in *windows* that each cover a range of time. [`Timeline`] merges those two streams.
 
 use std::iter::{Peekable, empty};
 use std::panic::resume_unwind;
@@ -8,7 +11,7 @@ use std::thread::{JoinHandle, spawn};
 use tidewire_idl::Sample;
 use tidewire_store::{Order, StoreError, StoreReader, TableName};
 
-use crate::rows::{Window, Windows};
+use crate::rows::{RowWindow, RowWindows, TableSource, time_bounds};
 
 /// Where samples of a recording come from.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -30,7 +33,7 @@ impl Source {
     pub fn last_row(&self, reader: &StoreReader) -> Option<i64> {
         let Self::Table(name) = self else { return None };
         let view = reader.tables().own().view(name, &(i64::MIN..=i64::MAX)).ok()??;
-        crate::rows::bounds(&view).map(|(_, last)| last)
+        time_bounds(&view).map(|(_, last)| last)
     }
 
     /// The name under which users find it: `cpu`, or `plant.cpu` for a table of another database.
@@ -46,22 +49,24 @@ impl Source {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Selection {
     pub sources: Vec<Source>,
-    /// Only these collection points; `None`: all.
+    /// The collection points to read, or `None` for all.
     pub points: Option<Vec<String>>,
-    /// First source time: ns since the Unix epoch.
+    /// The first time in the reader's order, in ns since the Unix epoch.
     pub start: Option<i64>,
-    /// The exclusive end, as a source time.
+    /// The first time that is no longer read.
     pub end: Option<i64>,
 }
 
 /// A sample with the index of its source in [`Selection::sources`].
-pub(crate) type Item = Result<(usize, Sample), StoreError>;
+pub(crate) type TimelineItem = Result<(usize, Sample), StoreError>;
 
-/// The samples of some topics and tables in the reader's time order, each with the index of its source in
-/// [`Selection::sources`]. A row that cannot be encoded as a sample has an empty payload.
+type ItemStream = Box<dyn Iterator<Item = TimelineItem>>;
+
+/// The samples of some topics and tables in the reader's time order, each with the index of its
+/// source in [`Selection::sources`]. A row that cannot be encoded as a sample has an empty payload.
 ///
-/// After an error the stream continues without the column, block or file that it names. An error may repeat:
-/// [`Damage`](crate::Damage) counts each once.
+/// After an error the stream continues without the column, block or file that it names. An error
+/// may repeat: [`Damage`](crate::Damage) counts each once.
 ///
 /// ```
 /// use tidewire_replay::{Selection, Source, Timeline};
@@ -89,8 +94,8 @@ pub(crate) type Item = Result<(usize, Sample), StoreError>;
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 pub struct Timeline {
-    topics: Peekable<Box<dyn Iterator<Item = Item>>>,
-    tables: Peekable<Box<dyn Iterator<Item = Item>>>,
+    topics: Peekable<ItemStream>,
+    tables: Peekable<ItemStream>,
     order: Order,
 }
 
@@ -100,83 +105,110 @@ impl Timeline {
     /// # Errors
     /// [`StoreError::UnknownTopic`], which lists the known names.
     pub fn new(reader: &StoreReader, selection: &Selection) -> Result<Self, StoreError> {
-        let Selection { sources, points, start, end } = selection;
-        let (mut topics, mut indices, mut tables) = (Vec::new(), Vec::new(), Vec::new());
-        for (place, source) in sources.iter().enumerate() {
-            match source {
-                Source::Topic(name) => {
-                    topics.push(name);
-                    indices.push(place);
-                }
-                Source::Table(name) => tables.push((place, name.clone())),
-            }
-        }
-        let samples: Box<dyn Iterator<Item = Item>> = match topics.is_empty() {
-            // An empty scan would still report damaged files.
-            true => Box::new(empty()),
-            false => {
-                let merged = reader.merged_at(&topics, points.as_deref(), *start, *end)?;
-                Box::new(merged.map(move |item| item.map(|(topic, s)| (indices[topic], s))))
-            }
-        };
-        let last = end.map_or(Some(i64::MAX), |end| end.checked_sub(1));
-        let rows: Box<dyn Iterator<Item = Item>> = match last {
-            Some(last) if !tables.is_empty() => {
-                let times = start.unwrap_or(i64::MIN)..=last;
-                let windows = Windows::new(reader, tables, points.clone(), times);
-                Box::new(WindowPrefetcher::new(windows).flat_map(Window::into_items))
-            }
-            _ => Box::new(empty()),
-        };
-        Ok(Self { topics: samples.peekable(), tables: rows.peekable(), order: reader.order() })
+        Ok(Self {
+            topics: topic_samples(reader, selection)?.peekable(),
+            tables: table_samples(reader, selection).peekable(),
+            order: reader.order(),
+        })
     }
 }
 
 impl Iterator for Timeline {
     type Item = Result<(usize, Sample), StoreError>;
 
-    fn next(&mut self) -> Option<Item> {
+    fn next(&mut self) -> Option<TimelineItem> {
+        let is_row_next = match (self.topics.peek(), self.tables.peek()) {
+            (Some(sample), Some(row)) => sort_time(row, self.order) < sort_time(sample, self.order),
+            (Some(_), None) => false,
+            (None, _) => true,
+        };
+        if is_row_next { self.tables.next() } else { self.topics.next() }
+    }
+}
+
+fn sort_time(item: &TimelineItem, order: Order) -> i64 {
+    match item {
+        Ok((_, sample)) => order.time(&sample.info),
         // Errors are returned first.
-        let time = |item: &Item| item.as_ref().map_or(i64::MIN, |(_, s)| self.order.time(&s.info));
-        match (self.topics.peek(), self.tables.peek()) {
-            (Some(one), Some(other)) if time(other) < time(one) => self.tables.next(),
-            (None, _) => self.tables.next(),
-            _ => self.topics.next(),
+        Err(_) => i64::MIN,
+    }
+}
+
+fn topic_samples(reader: &StoreReader, selection: &Selection) -> Result<ItemStream, StoreError> {
+    let mut topics = Vec::new();
+    let mut source_of_topic = Vec::new();
+    for (index, source) in selection.sources.iter().enumerate() {
+        if let Source::Topic(name) = source {
+            topics.push(name);
+            source_of_topic.push(index);
         }
     }
+    // An empty scan would still report damaged files.
+    if topics.is_empty() {
+        return Ok(Box::new(empty()));
+    }
+
+    let merged =
+        reader.merged_at(&topics, selection.points.as_deref(), selection.start, selection.end)?;
+    Ok(Box::new(merged.map(move |item| {
+        let (topic, sample) = item?;
+        Ok((source_of_topic[topic], sample))
+    })))
+}
+
+fn table_samples(reader: &StoreReader, selection: &Selection) -> ItemStream {
+    let mut tables = Vec::new();
+    for (index, source) in selection.sources.iter().enumerate() {
+        if let Source::Table(name) = source {
+            tables.push(TableSource { index, name: name.clone() });
+        }
+    }
+    // The end is exclusive, so nothing precedes the lowest one.
+    if tables.is_empty() || selection.end == Some(i64::MIN) {
+        return Box::new(empty());
+    }
+
+    let first = selection.start.unwrap_or(i64::MIN);
+    let last = selection.end.map_or(i64::MAX, |end| end - 1);
+    let windows = RowWindows::new(reader, tables, selection.points.clone(), first..=last);
+    Box::new(WindowPrefetcher::new(windows).flat_map(RowWindow::into_items))
 }
 
 /// Reads a window while the previous one is in use.
 struct WindowPrefetcher {
-    windows: Receiver<Window>,
+    windows: Receiver<RowWindow>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl WindowPrefetcher {
-    fn new(windows: Windows) -> Self {
-        let (send, receive) = sync_channel(0);
+    fn new(windows: RowWindows) -> Self {
+        // Without a buffer the thread stays one window ahead, which bounds the memory.
+        let (sender, receiver) = sync_channel(0);
         let read = move || {
             for window in windows {
-                if send.send(window).is_err() {
+                if sender.send(window).is_err() {
                     return;
                 }
             }
         };
-        Self { windows: receive, thread: Some(spawn(read)) }
+        Self { windows: receiver, thread: Some(spawn(read)) }
     }
 }
 
 impl Iterator for WindowPrefetcher {
-    type Item = Window;
+    type Item = RowWindow;
 
-    fn next(&mut self) -> Option<Window> {
-        let next = self.windows.recv().ok();
-        if next.is_none()
-            && let Some(Err(panic)) = self.thread.take().map(JoinHandle::join)
+    fn next(&mut self) -> Option<RowWindow> {
+        if let Ok(window) = self.windows.recv() {
+            return Some(window);
+        }
+
+        // A panic closes the channel, too, and must not look like the end of the rows.
+        if let Some(thread) = self.thread.take()
+            && let Err(panic) = thread.join()
         {
-            // It must not look like the end.
             resume_unwind(panic);
         }
-        next
+        None
     }
 }

@@ -1,102 +1,133 @@
 //! Converts rows of tables back to samples.
 //!
-//! A table is sorted by series, but a replay runs by time. So rows are read window by window: a `window` has all rows
-//! of a time range, sorted by time. Its length adapts to the density of the rows.
+//! A table is sorted by series, but a replay runs by time. So rows are read window by window: a
+//! `window` has all rows of a time range in memory, and sorts them. This file chooses the ranges.
+//! Their width adapts to the density of the rows: it doubles after a sparse window, and a window
+//! that overflows is read again with a narrower range.
 
+mod series;
 mod window;
 
 use std::ops::RangeInclusive;
 
 use tidewire_store::{StoreError, StoreReader, TableName, TableView, Tables};
-use tidewire_table::{Layer, TableError};
+use tidewire_table::Layer;
 
+pub(crate) use window::RowWindow;
 use window::ScanState;
-pub(crate) use window::Window;
 
 /// Blocks that span several windows are decoded for each, so small windows would be slow.
 const MAX_WINDOW_ROWS: usize = 1 << 17;
 
-/// Short, so that playing starts quickly.
+/// After a window with fewer rows, the next one is twice as wide.
+const SPARSE_WINDOW_ROWS: usize = MAX_WINDOW_ROWS / 4;
+
+/// The first window is short, so that playing starts quickly.
 const FIRST_WINDOW_NS: i64 = 1_000_000_000;
 
-/// Reads the rows of some tables, each with its track, in order of time.
-pub(crate) struct Windows {
-    tables: Tables,
-    tracks: Vec<(usize, TableName)>,
-    /// What is still to be read.
-    left: Option<RangeInclusive<i64>>,
-    width: i64,
-    notes: ScanState,
+/// A table to read.
+pub(crate) struct TableSource {
+    /// The caller's number for the table, which comes back with each of its samples.
+    pub index: usize,
+    pub name: TableName,
 }
 
-impl Windows {
-    /// All rows between two times, or those of some collection points.
+/// Reads the rows of some tables in order of time.
+pub(crate) struct RowWindows {
+    tables: Tables,
+    sources: Vec<TableSource>,
+    /// The times that are still to be read, or `None` at the end.
+    remaining: Option<RangeInclusive<i64>>,
+    /// The width of the next window.
+    width_ns: i64,
+    scan: ScanState,
+}
+
+impl RowWindows {
+    /// Prepares to read all rows in a range of times, or only those of some collection points.
     pub fn new(
         reader: &StoreReader,
-        tracks: Vec<(usize, TableName)>,
+        sources: Vec<TableSource>,
         points: Option<Vec<String>>,
         times: RangeInclusive<i64>,
     ) -> Self {
-        let left = Some(times).filter(|times| !times.is_empty() && !tracks.is_empty());
-        let notes = ScanState::new(points);
-        Self { tables: reader.tables(), tracks, left, width: FIRST_WINDOW_NS, notes }
+        let remaining = if times.is_empty() || sources.is_empty() { None } else { Some(times) };
+        Self {
+            tables: reader.tables(),
+            sources,
+            remaining,
+            width_ns: FIRST_WINDOW_NS,
+            scan: ScanState::new(points),
+        }
     }
 
-    fn read(&mut self, left: RangeInclusive<i64>) -> Window {
-        let (start, end) = left.into_inner();
-        let (mut last, mut most) = (start.saturating_add(self.width - 1).min(end), MAX_WINDOW_ROWS);
+    /// Reads a window from `start` that has all rows of its range, and ends no later than `end`.
+    fn read_complete(&mut self, start: i64, end: i64) -> RowWindow {
+        let last = start.saturating_add(self.width_ns - 1).min(end);
+        let mut window = RowWindow::new(start..=last, Some(MAX_WINDOW_ROWS));
         loop {
-            let mut window = Window::new(start..=last, most);
-            for (track, name) in &self.tracks {
-                if !window.add(&self.tables, *track, name, &mut self.notes) {
-                    break;
-                }
+            window.read(&self.tables, &self.sources, &mut self.scan);
+            if !window.has_overflowed() {
+                return window;
             }
-            if window.is_full() {
-                // Retry with about a quarter of what was read. Rows of one timestamp cannot be divided.
-                let (min, max) = window.bounds();
-                let part = i64::try_from(max.abs_diff(min) / 4).unwrap_or(i64::MAX);
-                (last, most) = (min + part, if part == 0 { usize::MAX } else { MAX_WINDOW_ROWS });
-                self.width = part.max(1);
-                continue;
-            }
-            if window.len() < MAX_WINDOW_ROWS / 4 {
-                self.width = self.width.saturating_mul(2);
-            }
-            self.left = (last < end).then(|| last + 1..=end);
-            return window.sorted(std::mem::take(&mut self.notes.damaged));
+
+            // The next attempt takes the first quarter of the times that were seen.
+            let (earliest, latest) = window.time_bounds();
+            let quarter = i64::try_from(latest.abs_diff(earliest) / 4).unwrap_or(i64::MAX);
+            // Rows of one timestamp cannot be divided, so their window has no limit.
+            let max_rows = if quarter == 0 { None } else { Some(MAX_WINDOW_ROWS) };
+            window = RowWindow::new(start..=earliest + quarter, max_rows);
+            self.width_ns = quarter.max(1);
         }
     }
 }
 
-impl Iterator for Windows {
-    type Item = Window;
+impl Iterator for RowWindows {
+    type Item = RowWindow;
 
-    fn next(&mut self) -> Option<Window> {
-        let left = self.left.take()?;
-        Some(self.read(left))
+    fn next(&mut self) -> Option<RowWindow> {
+        let (start, end) = self.remaining.take()?.into_inner();
+        let window = self.read_complete(start, end);
+
+        if window.len() < SPARSE_WINDOW_ROWS {
+            self.width_ns = self.width_ns.saturating_mul(2);
+        }
+        if window.end() < end {
+            self.remaining = Some(window.end() + 1..=end);
+        }
+        Some(window.finish(std::mem::take(&mut self.scan.damaged)))
     }
 }
 
-/// A table's first and last time; `None` if it has no rows.
-pub(crate) fn bounds(view: &TableView) -> Option<(i64, i64)> {
-    let bounds = |layer: &Layer| -> Vec<(i64, i64)> {
-        match layer {
-            Layer::Run(run) => run.times().into_iter().collect(),
-            Layer::Part(part) => (0..part.blocks()).map(|block| part.block_times(block)).collect(),
+/// A view of what is intact of a table in a range of times. Every error goes to `on_damage`.
+pub(crate) fn readable_view(
+    tables: &Tables,
+    name: &TableName,
+    times: &RangeInclusive<i64>,
+    on_damage: &mut dyn FnMut(StoreError),
+) -> Option<TableView> {
+    match tables.view_past_damage(name, times, on_damage) {
+        Ok(view) => view,
+        Err(error) => {
+            on_damage(error);
+            None
         }
-    };
-    let all = view.layers().iter().flat_map(bounds);
-    all.reduce(|(first, last), (min, max)| (first.min(min), last.max(max)))
+    }
 }
 
-fn failed(error: TableError) -> StoreError {
-    match error {
-        TableError::Io { path, source } => StoreError::Io { path, doing: "read", source },
-        TableError::Damaged { path, offset, what } => {
-            StoreError::Damaged { file: path, offset, what }
-        }
-        other => StoreError::Option { option: "tables", what: other.to_string() },
+/// A table's first and last time, or `None` if it has no rows.
+pub(crate) fn time_bounds(view: &TableView) -> Option<(i64, i64)> {
+    view.layers()
+        .iter()
+        .flat_map(layer_bounds)
+        .reduce(|(first, last), (min, max)| (first.min(min), last.max(max)))
+}
+
+/// The first and last time of a run in memory, or of each block of a part on disk.
+fn layer_bounds(layer: &Layer) -> Vec<(i64, i64)> {
+    match layer {
+        Layer::Run(run) => run.times().into_iter().collect(),
+        Layer::Part(part) => (0..part.blocks()).map(|block| part.block_times(block)).collect(),
     }
 }
 
@@ -123,13 +154,14 @@ mod tests {
     }
 
     fn samples(reader: &StoreReader, times: RangeInclusive<i64>) -> (usize, Vec<Sample>) {
-        let (mut windows, mut all) = (0, Vec::new());
-        let tracks = vec![(3, TableName::new("t"))];
-        for window in Windows::new(reader, tracks, None, times) {
+        let mut windows = 0;
+        let mut all = Vec::new();
+        let sources = vec![TableSource { index: 3, name: TableName::new("t") }];
+        for window in RowWindows::new(reader, sources, None, times) {
             windows += 1;
             all.extend(window.into_items().map(|item| {
-                let (track, sample) = item.unwrap();
-                assert_eq!(track, 3);
+                let (source, sample) = item.unwrap();
+                assert_eq!(source, 3);
                 sample
             }));
         }

@@ -1,84 +1,82 @@
-//! The rows of some tables between two times.
+//! A *window*: the rows that some tables have between two times, encoded as samples.
+//!
+//! The store delivers rows series by series, where a series is the rows with the same tags. A
+//! window collects them in memory, and then sorts them by time. It stops reading when it
+//! *overflows* its limits. It is incomplete then, and its owner tries again with a narrower range.
 
-use std::cell::RefCell;
+use std::cell::Cell;
 use std::collections::HashSet;
-use std::ops::{ControlFlow, RangeInclusive};
-use std::sync::Arc;
+use std::ops::{ControlFlow, Range, RangeInclusive};
 
 use bytes::Bytes;
-use tidewire_bus::receipts::ARRIVAL_FIELD;
-use tidewire_idl::{Encoding, KeyHash, Sample, SampleInfo};
-use tidewire_store::{
-    Cells, Piece, Series, StoreError, TableName, TableView, Tables, Value, Want, arrival,
-};
-use tidewire_types::line::{RowRef, ScalarRef, TagsError, write_tags};
+use tidewire_idl::Sample;
+use tidewire_store::{Piece, StoreError, TableView, Tables, Want};
+use tidewire_table::TableError;
 
-use super::failed;
-use crate::timeline::Item;
+use super::series::{SeriesEncoder, StoredRow, TableTags};
+use super::{TableSource, readable_view};
+use crate::timeline::TimelineItem;
 
+/// This bounds the memory of a window whose rows are large.
 const MAX_PAYLOAD_BYTES: usize = 64 << 20;
 
-/// After each read the window may be full.
+/// Series are requested in small groups, since the window may overflow after any of them.
 const SERIES_PER_READ: usize = 64;
 
-/// The tag of a series' collection point.
-const POINT_TAG: &str = "point";
-
-/// Rows with their payloads in one buffer.
-pub(crate) struct Window {
-    times: RangeInclusive<i64>,
-    max_rows: usize,
-    rows: Vec<Row>,
-    sources: Vec<Source>,
-    bytes: Vec<u8>,
-    damaged: Vec<StoreError>,
-}
-
-/// State shared by all windows.
-pub(crate) struct ScanState {
-    /// Only rows of these collection points.
+/// The state that lasts from one window to the next.
+pub(super) struct ScanState {
+    /// If this is set, only rows of these collection points are read.
     points: Option<Vec<String>>,
-    /// Tracks for which unplayable rows were reported.
-    reported: HashSet<usize>,
-    /// What could not be read since the last window.
+    /// The sources that have had their warning about rows that cannot be encoded.
+    warned_sources: HashSet<usize>,
+    /// What could not be read since the last complete window.
     pub damaged: Vec<StoreError>,
 }
 
 impl ScanState {
     pub fn new(points: Option<Vec<String>>) -> Self {
-        Self { points, reported: HashSet::new(), damaged: Vec::new() }
+        Self { points, warned_sources: HashSet::new(), damaged: Vec::new() }
     }
 }
 
-struct Row {
+/// The table that is being read.
+struct OpenTable<'a> {
+    source: &'a TableSource,
+    view: &'a TableView,
+    tags: TableTags<'a>,
+    /// The columns to read: all fields and then, in an event table, the arrival numbers.
+    columns: Vec<usize>,
+}
+
+struct EncodedRow {
     time: i64,
-    /// Its arrival number in an event table.
+    /// This orders the rows of an event table that have the same time.
     arrival: i64,
-    /// The index of its source.
-    source: usize,
-    /// The range of its payload in `bytes`.
-    start: usize,
-    end: usize,
+    /// The index in [`RowWindow::series`].
+    series: usize,
+    /// The range in [`RowWindow::payloads`], which is empty if the row cannot be encoded.
+    payload: Range<usize>,
 }
 
-/// A series as the bus knows it.
-struct Source {
-    track: usize,
-    point: Arc<str>,
-    /// The encoded tags, or why they cannot be encoded.
-    tags: Result<String, TagsError>,
-    key: KeyHash,
+pub(crate) struct RowWindow {
+    times: RangeInclusive<i64>,
+    /// With `None` the window never overflows, neither by rows nor by bytes.
+    max_rows: Option<usize>,
+    rows: Vec<EncodedRow>,
+    series: Vec<SeriesEncoder>,
+    /// The payloads of all rows share one allocation.
+    payloads: Vec<u8>,
+    damaged: Vec<StoreError>,
 }
 
-impl Window {
-    /// An empty window for up to `max_rows` rows.
-    pub fn new(times: RangeInclusive<i64>, max_rows: usize) -> Self {
+impl RowWindow {
+    pub fn new(times: RangeInclusive<i64>, max_rows: Option<usize>) -> Self {
         Self {
             times,
             max_rows,
             rows: Vec::new(),
-            sources: Vec::new(),
-            bytes: Vec::new(),
+            series: Vec::new(),
+            payloads: Vec::new(),
             damaged: Vec::new(),
         }
     }
@@ -87,159 +85,138 @@ impl Window {
         self.rows.len()
     }
 
-    /// The first and the last timestamp of its rows.
-    pub fn bounds(&self) -> (i64, i64) {
-        let times = || self.rows.iter().map(|row| row.time);
-        (times().min().unwrap_or_default(), times().max().unwrap_or_default())
+    /// The last time of the window's range.
+    pub fn end(&self) -> i64 {
+        *self.times.end()
     }
 
-    /// Whether some rows did not fit.
-    pub fn is_full(&self) -> bool {
-        self.rows.len() > self.max_rows
-            || self.max_rows < usize::MAX && self.bytes.len() > MAX_PAYLOAD_BYTES
+    /// The earliest and the latest time of the rows that were read.
+    pub fn time_bounds(&self) -> (i64, i64) {
+        let times = self.rows.iter().map(|row| row.time);
+        let earliest = times.clone().min().unwrap_or_default();
+        let latest = times.max().unwrap_or_default();
+        (earliest, latest)
     }
 
-    /// Adds the undamaged rows of a table. Returns false if the window is full. Logs encoding errors once per track.
-    pub fn add(
-        &mut self,
-        tables: &Tables,
-        track: usize,
-        name: &TableName,
-        notes: &mut ScanState,
-    ) -> bool {
-        let ScanState { points, reported, damaged } = notes;
-        let view = tables.view_past_damage(name, &self.times, &mut |error| damaged.push(error));
-        let view = view.unwrap_or_else(|error| {
-            damaged.push(error);
-            None
-        });
-        let Some(view) = view else { return true };
-        let all = view.all_series();
-        let mut tags: Vec<(&str, usize)> = all.tags().map(|tag| &**tag).zip(0..).collect();
-        tags.sort_unstable();
-        let mut series = view.series_in(&self.times);
-        if let Some(points) = points {
-            let point = all.tag(POINT_TAG);
-            let of = |series: u32| point.map_or("", |tag| all.value(series, tag));
-            series.retain(|series| points.iter().any(|point| point == of(*series)));
-        }
-        let fields: Vec<usize> = (0..view.fields().len()).chain(view.arrival()).collect();
-        for some in series.chunks(SERIES_PER_READ) {
-            let want = Want { times: self.times.clone(), ..Want::new(some, &fields) };
-            let (mut last, errors) = (None, RefCell::new(Vec::new()));
-            let mut take = |series: u32, chunk: &Piece<'_>| {
-                if last != Some(series) {
-                    last = Some(series);
-                    self.sources.push(Source::new(track, all, series, &tags));
-                }
-                let whole = errors.borrow().is_empty();
-                let has_any = |row: usize| {
-                    chunk.cells[..view.fields().len()]
-                        .iter()
-                        .flatten()
-                        .any(|c| c.get(row).is_some())
-                };
-                for (time, row) in chunk.times.iter().zip(chunk.rows.clone()) {
-                    // Nothing may be left of a row after damage.
-                    if !whole && !has_any(row) {
-                        continue;
-                    }
-                    if let Err(what) = self.put(&view, chunk.cells, row, *time)
-                        && reported.insert(track)
-                    {
-                        tracing::warn!(table = %name, "rows that fit no sample are skipped: {what}");
-                    }
-                }
-                if self.is_full() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-            };
-            view.read_past_damage(&want, &mut take, &mut |error| {
-                errors.borrow_mut().push(failed(error));
-            });
-            damaged.append(&mut errors.into_inner());
-            if self.is_full() {
-                return false;
+    pub fn has_overflowed(&self) -> bool {
+        let Some(max_rows) = self.max_rows else { return false };
+        self.rows.len() > max_rows || self.payloads.len() > MAX_PAYLOAD_BYTES
+    }
+
+    /// Adds the undamaged rows of some tables, until the window overflows.
+    pub(super) fn read(&mut self, tables: &Tables, sources: &[TableSource], scan: &mut ScanState) {
+        for source in sources {
+            let mut on_damage = |error| scan.damaged.push(error);
+            if let Some(view) = readable_view(tables, &source.name, &self.times, &mut on_damage) {
+                self.read_table(source, &view, scan);
+            }
+            if self.has_overflowed() {
+                return;
             }
         }
-        true
     }
 
-    /// Adds a row of the last source, without a payload if it cannot be encoded.
-    fn put(
-        &mut self,
-        view: &TableView,
-        cells: &[Option<&Cells>],
-        row: usize,
-        time: i64,
-    ) -> Result<(), String> {
-        let (start, source) = (self.bytes.len(), self.sources.len() - 1);
-        let of = &self.sources[source];
-        let fields = cells.iter().zip(view.fields());
-        let fields = fields.filter_map(|(cells, field)| {
-            let value = match (*cells)?.get(row)? {
-                Value::Float(v) => ScalarRef::Number(v),
-                Value::Integer(v) => ScalarRef::Integer(v),
-                Value::Unsigned(v) => ScalarRef::UnsignedInteger(v),
-                Value::Boolean(v) => ScalarRef::Flag(v),
-                Value::Text(v) => ScalarRef::Text(v.into()),
-            };
-            Some(((&*field.name).into(), value))
-        });
-        let arrival = arrival(cells.get(view.fields().len()).copied().flatten(), row);
-        // It makes a recorder keep every row too.
-        let number = view.arrival().map(|_| (ARRIVAL_FIELD.into(), ScalarRef::Integer(arrival)));
-        let fields = fields.chain(number);
-        let tags = of.tags.as_deref().unwrap_or_default();
-        let sample =
-            RowRef { point: (&*of.point).into(), tags: tags.into(), fields: fields.collect() };
-        let fits = match &of.tags {
-            Ok(_) => sample.validate().map_err(|error| error.to_string()),
-            Err(error) => Err(error.to_string()),
+    fn read_table(&mut self, source: &TableSource, view: &TableView, scan: &mut ScanState) {
+        let table = OpenTable {
+            source,
+            view,
+            tags: TableTags::new(view.all_series()),
+            columns: (0..view.fields().len()).chain(view.arrival()).collect(),
         };
-        if fits.is_ok() {
-            sample.encode(Encoding::XCDR1, &mut self.bytes);
+
+        let mut series = view.series_in(&self.times);
+        if let Some(points) = &scan.points {
+            series
+                .retain(|series| points.iter().any(|point| point == table.tags.point_of(*series)));
         }
-        self.rows.push(Row { time, arrival, source, start, end: self.bytes.len() });
-        fits
+
+        for group in series.chunks(SERIES_PER_READ) {
+            self.read_series(&table, group, scan);
+            if self.has_overflowed() {
+                return;
+            }
+        }
+    }
+
+    fn read_series(&mut self, table: &OpenTable<'_>, group: &[u32], scan: &mut ScanState) {
+        let request = Want { times: self.times.clone(), ..Want::new(group, &table.columns) };
+        let has_damage = Cell::new(false);
+        let mut on_damage = |error| {
+            has_damage.set(true);
+            scan.damaged.push(to_store_error(error));
+        };
+
+        // A series may come in several pieces, one after another.
+        let mut current_series = None;
+        let mut on_piece = |series: u32, piece: &Piece<'_>| {
+            if current_series != Some(series) {
+                current_series = Some(series);
+                self.series.push(SeriesEncoder::new(table.source.index, &table.tags, series));
+            }
+            self.add_piece(table, piece, has_damage.get(), &mut scan.warned_sources);
+            if self.has_overflowed() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        };
+
+        table.view.read_past_damage(&request, &mut on_piece, &mut on_damage);
+    }
+
+    /// Adds rows of the series that was added last.
+    fn add_piece(
+        &mut self,
+        table: &OpenTable<'_>,
+        piece: &Piece<'_>,
+        has_damage: bool,
+        warned_sources: &mut HashSet<usize>,
+    ) {
+        let series = self.series.len() - 1;
+        for (&time, index) in piece.times.iter().zip(piece.rows.clone()) {
+            let row = StoredRow { view: table.view, columns: piece.cells, index };
+            // Nothing may be left of a row after damage.
+            if has_damage && !row.has_any_field() {
+                continue;
+            }
+
+            let start = self.payloads.len();
+            if let Err(reason) = self.series[series].encode(&row, &mut self.payloads)
+                && warned_sources.insert(table.source.index)
+            {
+                let name = &table.source.name;
+                tracing::warn!(table = %name, "rows that fit no sample are skipped: {reason}");
+            }
+
+            // Even a row without a payload is kept, so that the player can count it as skipped.
+            let payload = start..self.payloads.len();
+            self.rows.push(EncodedRow { time, arrival: row.arrival(), series, payload });
+        }
     }
 
     /// Sorts the rows by time, and attaches the read errors.
-    pub fn sorted(mut self, damaged: Vec<StoreError>) -> Self {
+    pub fn finish(mut self, damaged: Vec<StoreError>) -> Self {
         self.rows.sort_by_key(|row| (row.time, row.arrival));
         self.damaged = damaged;
         self
     }
 
-    /// The read errors, then the rows as samples, each with its track. Rows that cannot be encoded have no payload.
-    pub fn into_items(self) -> impl Iterator<Item = Item> {
-        let (sources, bytes) = (self.sources, Bytes::from(self.bytes));
-        let samples = self.rows.into_iter().map(move |row| {
-            let source = &sources[row.source];
-            let info = SampleInfo {
-                source_time: row.time,
-                reception_time: row.time,
-                writer: Default::default(),
-                sequence: 0,
-                key: source.key,
-                state: Default::default(),
-                point: source.point.clone(),
-            };
-            Ok((source.track, Sample { info, payload: bytes.slice(row.start..row.end) }))
+    /// The read errors, and then the rows as samples, each with the index of its source.
+    pub fn into_items(self) -> impl Iterator<Item = TimelineItem> {
+        let Self { rows, series, payloads, damaged, .. } = self;
+        let payloads = Bytes::from(payloads);
+        let samples = rows.into_iter().map(move |row| {
+            let series = &series[row.series];
+            let sample =
+                Sample { info: series.sample_info(row.time), payload: payloads.slice(row.payload) };
+            Ok((series.source, sample))
         });
-        self.damaged.into_iter().map(Err).chain(samples)
+        damaged.into_iter().map(Err).chain(samples)
     }
 }
 
-impl Source {
-    /// `tags` are all tags of the table in ascending order, with their indices.
-    fn new(track: usize, all: &Series, series: u32, tags: &[(&str, usize)]) -> Self {
-        let value = |at: usize| all.value(series, at);
-        let point = all.tag(POINT_TAG).map_or("", value);
-        let others = tags.iter().filter(|(name, _)| *name != POINT_TAG);
-        let others = others.map(|(name, at)| (*name, value(*at)));
-        let others: Vec<(&str, &str)> = others.filter(|(_, value)| !value.is_empty()).collect();
-        let tags = write_tags(others);
-        let text = tags.as_deref().unwrap_or_default();
-        let key = RowRef { point: point.into(), tags: text.into(), fields: Vec::new() }.key_hash();
-        Self { track, point: point.into(), tags, key }
+fn to_store_error(error: TableError) -> StoreError {
+    match error {
+        TableError::Io { path, source } => StoreError::Io { path, doing: "read", source },
+        TableError::Damaged { path, offset, what } => {
+            StoreError::Damaged { file: path, offset, what }
+        }
+        other => StoreError::Option { option: "tables", what: other.to_string() },
     }
 }
