@@ -1,42 +1,47 @@
 //! Detects the death of a RustDDS thread, which is otherwise silent: samples just stop.
+//!
+//! RustDDS gives out no handles to its threads, so they are found in `/proc` by their names.
 
 use std::collections::BTreeSet;
 use std::fs;
 
-/// The RustDDS threads of one participant, by kernel thread id.
+use crate::procfs::numbered_entries;
+
+/// The names of all of RustDDS's threads begin with this.
+pub(crate) const THREAD_NAME_PREFIX: &str = "RustDDS";
+
+/// The RustDDS threads of one participant.
 #[derive(Debug, Default)]
-pub(crate) struct Threads(BTreeSet<u32>);
+pub(crate) struct RustDdsThreads {
+    /// The kernel's ids of the threads. None are known without `/proc`.
+    ids: BTreeSet<u32>,
+}
 
-impl Threads {
-    /// All threads of this process that RustDDS has named; empty where there is no `/proc`.
-    fn running() -> BTreeSet<u32> {
-        let Ok(tasks) = fs::read_dir("/proc/self/task") else {
-            return BTreeSet::new();
-        };
-        let rustdds = |tid: &u32| {
-            fs::read_to_string(format!("/proc/self/task/{tid}/comm"))
-                .is_ok_and(|name| name.starts_with("RustDDS"))
-        };
-        tasks
-            .flatten()
-            .filter_map(|task| task.file_name().to_str()?.parse().ok())
-            .filter(rustdds)
-            .collect()
-    }
-
-    /// Runs `start` and remembers the threads it made. Callers serialise themselves.
-    pub fn of<R>(start: impl FnOnce() -> R) -> (R, Self) {
-        let before = Self::running();
+impl RustDdsThreads {
+    /// Runs `start`, and finds the threads that it has spawned. No other participant may start
+    /// meanwhile.
+    pub fn spawned_by<R>(start: impl FnOnce() -> R) -> (R, Self) {
+        let before = running_threads();
         let result = start();
-        (result, Self(Self::running().difference(&before).copied().collect()))
+        let ids = running_threads().difference(&before).copied().collect();
+        (result, Self { ids })
     }
 
     pub fn ids(&self) -> impl Iterator<Item = u32> {
-        self.0.iter().copied()
+        self.ids.iter().copied()
     }
 
-    /// Whether all of them still run.
-    pub fn alive(&self) -> bool {
-        self.0.is_empty() || self.0.is_subset(&Self::running())
+    pub fn are_all_alive(&self) -> bool {
+        self.ids.is_empty() || self.ids.is_subset(&running_threads())
     }
+}
+
+/// The RustDDS threads of all participants in this process.
+fn running_threads() -> BTreeSet<u32> {
+    numbered_entries("/proc/self/task").into_iter().filter(|id| has_rustdds_name(*id)).collect()
+}
+
+fn has_rustdds_name(thread_id: u32) -> bool {
+    let name = fs::read_to_string(format!("/proc/self/task/{thread_id}/comm"));
+    name.is_ok_and(|name| name.starts_with(THREAD_NAME_PREFIX))
 }

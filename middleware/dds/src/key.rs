@@ -1,4 +1,8 @@
-//! The instance key as RustDDS wants it: a type with order, hash and serialisation of its own.
+//! The key of an instance, in the form that RustDDS requires of keyed topics.
+//!
+//! RustDDS expects to compare, hash and serialise the typed key of a sample. This crate does not
+//! know the types, and gets the key hash from its caller. So all those traits look at that hash
+//! alone: two keys are equal even if only one of them has its serialised form.
 
 use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
@@ -13,7 +17,8 @@ use tidewire_idl::KeyHash;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RawKey {
     pub hash: KeyHash,
-    /// With encapsulation header; empty when only the hash is known.
+    /// The serialised key with its encapsulation header, as a dispose carries it. It is empty when
+    /// only the hash is known.
     pub payload: Bytes,
 }
 
@@ -43,7 +48,8 @@ impl Hash for RawKey {
     }
 }
 
-/// Required by the trait; RustDDS serialises keys only to hash them, which [`RawKey::hash_key`] does.
+/// `rustdds::Key` requires this. RustDDS serialises keys only to hash them, which `hash_key` below
+/// replaces.
 impl Serialize for RawKey {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         self.hash.0.serialize(serializer)
@@ -52,7 +58,7 @@ impl Serialize for RawKey {
 
 impl CdrEncodingSize for RawKey {
     fn cdr_encoding_max_size() -> CdrEncodingMaxSize {
-        CdrEncodingMaxSize::Bytes(16)
+        CdrEncodingMaxSize::Bytes(size_of::<KeyHash>())
     }
 }
 

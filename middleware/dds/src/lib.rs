@@ -6,6 +6,14 @@
 //! caller computes keys. Start at [`DdsParticipant`], then [`Sink`], which receives a reader's
 //! samples.
 //!
+//! | modules | what they do |
+//! |---|---|
+//! | `participant`, `reader`, `writer` | the public handles, which share a `state` |
+//! | `poll`, `inbox`, `notifier`, `timer` | the receive thread, and which thread takes a sample |
+//! | `payload`, `key`, `qos`, `discovery`, `time` | convert to and from RustDDS's types |
+//! | `guard`, `fragments`, `cache` | bound the memory that RustDDS takes |
+//! | `overrides`, `pacing`, `health` | keep RustDDS running, and notice when it does not |
+//!
 //! ```
 //! use tidewire_dds::{DdsOptions, DdsParticipant};
 //!
@@ -17,13 +25,12 @@
 mod cache;
 mod deprecated;
 mod discovery;
+mod failure;
 mod fragments;
 mod guard;
 mod health;
 mod inbox;
-mod inner;
 mod key;
-mod keyed;
 mod notifier;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod overrides;
@@ -31,8 +38,10 @@ mod pacing;
 mod participant;
 mod payload;
 mod poll;
+mod procfs;
 mod qos;
 mod reader;
+mod state;
 mod submessage;
 mod time;
 mod timer;

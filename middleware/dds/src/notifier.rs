@@ -3,6 +3,17 @@
 //! Waking the receive thread, which then wakes the waiters, would cost one more wake-up than plain
 //! RustDDS. So waiting threads are woken directly and fetch the samples themselves, polling threads
 //! find the notifier fired, and the receive thread is woken only if there is neither.
+//!
+//! RustDDS calls a waker only once, so a notifier goes through these states:
+//!
+//! | state | meaning |
+//! |---|---|
+//! | *armed* | RustDDS has the waker, and calls it at the next arrival. |
+//! | *fired* | There may be samples, and further arrivals are not reported. |
+//! | fired and *seen* | A thread has taken the samples, and left the re-arming to the next. |
+//!
+//! A *check* is any look for samples. Whenever the next check is uncertain, the participant's timer
+//! is armed, so that the receive thread makes it. See `docs/decisions/0011-rustdds-wakers.md`.
 
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Weak};
@@ -13,8 +24,8 @@ use parking_lot::Mutex;
 use tidewire_transport::now_ns;
 
 use crate::inbox::Inbox;
-use crate::inner::Inner;
-use crate::poll::Command;
+use crate::poll::ReceiveCommand;
+use crate::state::ParticipantState;
 
 /// A thread that polled within this time is expected to poll again.
 const POLLER_TIMEOUT: Duration = Duration::from_millis(1);
@@ -24,21 +35,24 @@ const POLLER_TIMEOUT: Duration = Duration::from_millis(1);
 const RECHECK_PERIOD: Duration = Duration::from_millis(1);
 
 pub(crate) struct Notifier {
+    /// Identifies the reader in commands to the receive thread.
     token: usize,
     inbox: Weak<Inbox>,
-    inner: Arc<Inner>,
+    participant: Arc<ParticipantState>,
     siblings: Siblings,
-    /// Whether it fired since the last [`take_fired`](Self::take_fired). RustDDS fires it once per arming.
+    /// Whether it fired since the last [`take_fired`](Self::take_fired). RustDDS fires it once per
+    /// arming.
     fired: AtomicBool,
     /// Whether a thread has checked since then without re-arming it.
     seen: AtomicBool,
-    /// Whether it is in the waiters' queue.
+    /// Whether the reader's inbox is in the queue of the waiting threads.
     queued: AtomicBool,
     /// Whether a listener gets the samples, on the receive thread.
-    called: AtomicBool,
-    /// The times of the last check and the last poll, in ns since the Unix epoch.
-    checked: AtomicI64,
-    polled: AtomicI64,
+    has_listener: AtomicBool,
+    /// When the notifier was last taken to be re-armed, in ns since the Unix epoch.
+    rearmed_at: AtomicI64,
+    /// When a thread last polled the reader, in ns since the Unix epoch.
+    polled_at: AtomicI64,
 }
 
 /// The readers of a topic in one participant. They share RustDDS's topic cache. When a missing
@@ -53,7 +67,7 @@ impl Siblings {
         notifiers.push(Arc::downgrade(notifier));
     }
 
-    /// Whether all of them are gone.
+    /// Whether all of the readers were dropped.
     pub fn is_empty(&self) -> bool {
         self.0.lock().iter().all(|notifier| notifier.strong_count() == 0)
     }
@@ -62,25 +76,30 @@ impl Siblings {
         self.0.lock().len() < 2
     }
 
-    fn all(&self) -> Vec<Arc<Notifier>> {
+    fn living(&self) -> Vec<Arc<Notifier>> {
         self.0.lock().iter().filter_map(Weak::upgrade).collect()
     }
 }
 
 impl Notifier {
     /// It starts as fired, so that the first check arms it.
-    pub fn new(token: usize, inbox: Weak<Inbox>, inner: Arc<Inner>, siblings: Siblings) -> Self {
+    pub fn new(
+        token: usize,
+        inbox: Weak<Inbox>,
+        participant: Arc<ParticipantState>,
+        siblings: Siblings,
+    ) -> Self {
         Self {
             token,
             inbox,
-            inner,
+            participant,
             siblings,
             fired: AtomicBool::new(true),
             seen: AtomicBool::new(false),
             queued: AtomicBool::new(false),
-            called: AtomicBool::new(false),
-            checked: AtomicI64::new(0),
-            polled: AtomicI64::new(0),
+            has_listener: AtomicBool::new(false),
+            rearmed_at: AtomicI64::new(0),
+            polled_at: AtomicI64::new(0),
         }
     }
 
@@ -95,10 +114,11 @@ impl Notifier {
 
     /// Whether it has fired. If so, the caller must re-arm it and then check for samples.
     pub fn take_fired(&self) -> bool {
+        // The load spares an idle poller the cost of the swap.
         let fired = self.has_fired() && self.fired.swap(false, Ordering::SeqCst);
         if fired {
             self.seen.store(false, Ordering::Relaxed);
-            self.checked.store(now_ns(), Ordering::Relaxed);
+            self.rearmed_at.store(now_ns(), Ordering::Relaxed);
         }
         fired
     }
@@ -109,7 +129,7 @@ impl Notifier {
         let fired = self.has_fired();
         if fired {
             self.seen.store(true, Ordering::Relaxed);
-            self.inner.timer.arm();
+            self.participant.timer.arm();
         }
         fired
     }
@@ -117,10 +137,10 @@ impl Notifier {
     /// Marks it as fired and seen, when samples arrive too fast to re-arm it.
     pub fn leave_fired(&self) {
         self.force_check();
-        self.inner.timer.arm();
+        self.participant.timer.arm();
     }
 
-    /// Call with the inbox locked.
+    /// Whether a check has already put off the re-arming. Call it with the inbox locked.
     pub fn was_seen(&self) -> bool {
         self.seen.load(Ordering::Relaxed)
     }
@@ -132,24 +152,24 @@ impl Notifier {
         self.fired.store(true, Ordering::SeqCst);
     }
 
-    pub fn set_called(&self, called: bool) {
-        self.called.store(called, Ordering::SeqCst);
+    pub fn set_has_listener(&self, has_listener: bool) {
+        self.has_listener.store(has_listener, Ordering::SeqCst);
     }
 
-    pub fn is_called(&self) -> bool {
-        self.called.load(Ordering::SeqCst)
+    pub fn has_listener(&self) -> bool {
+        self.has_listener.load(Ordering::SeqCst)
     }
 
     /// Marks it as removed from the waiters' queue.
-    pub fn dequeued(&self) {
+    pub fn mark_dequeued(&self) {
         self.queued.store(false, Ordering::SeqCst);
     }
 
-    /// Records a poll.
-    pub fn poll(&self) {
+    /// Notes that a thread is polling, and forces a check if the last one was too long ago.
+    pub fn note_poll(&self) {
         let now = now_ns();
-        self.polled.store(now, Ordering::Relaxed);
-        if !is_within(now, self.checked.load(Ordering::Relaxed), RECHECK_PERIOD) {
+        self.polled_at.store(now, Ordering::Relaxed);
+        if !is_within(now, self.rearmed_at.load(Ordering::Relaxed), RECHECK_PERIOD) {
             self.force_check();
         }
     }
@@ -157,12 +177,12 @@ impl Notifier {
     /// Whether a thread is polling, and will find new samples by itself. It may be preempted right
     /// now, for example by a thread of RustDDS.
     fn is_polled(&self) -> bool {
-        is_within(now_ns(), self.polled.load(Ordering::Relaxed), POLLER_TIMEOUT)
+        is_within(now_ns(), self.polled_at.load(Ordering::Relaxed), POLLER_TIMEOUT)
     }
 
     /// RustDDS holds its waker's lock during this call, so it must not touch a reader.
     fn fire(&self) {
-        self.notify(&self.siblings.all());
+        self.notify(&self.siblings.living());
     }
 
     /// Notifies the siblings after samples were found. RustDDS may have reported released samples
@@ -171,35 +191,48 @@ impl Notifier {
         if self.siblings.is_single() {
             return;
         }
-        let mut silent = self.siblings.all();
-        silent
-            .retain(|notifier| !std::ptr::eq(&raw const **notifier, self) && !notifier.has_fired());
-        if !silent.is_empty() {
-            self.notify(&silent);
+        let mut unfired = self.siblings.living();
+        unfired
+            .retain(|notifier| !std::ptr::eq(Arc::as_ptr(notifier), self) && !notifier.has_fired());
+        if !unfired.is_empty() {
+            self.notify(&unfired);
         }
     }
 
+    /// Marks the notifiers as fired, and sees to it that some thread drains each reader.
     fn notify(&self, notifiers: &[Arc<Self>]) {
+        // All are queued before the waiters wake, so that these find them.
         for notifier in notifiers {
             notifier.fired.store(true, Ordering::SeqCst);
-            if !notifier.is_called() && !notifier.queued.swap(true, Ordering::SeqCst) {
-                self.inner.queue(&notifier.inbox);
+            if !notifier.has_listener() {
+                notifier.queue_for_waiters();
             }
         }
-        let attended = self.inner.wake_waiters();
+        let has_waiters = self.participant.wake_waiters();
+
         for notifier in notifiers {
-            if notifier.is_called() || !(attended || notifier.is_polled()) {
-                self.inner.command(Command::Arrived(notifier.token));
-            } else if !attended {
-                // In case it does not poll again.
-                self.inner.timer.arm();
+            let needs_receive_thread =
+                notifier.has_listener() || (!has_waiters && !notifier.is_polled());
+            if needs_receive_thread {
+                self.participant.send(ReceiveCommand::Drain(notifier.token));
+            } else if !has_waiters {
+                // The samples are left to a poller, which may never poll again.
+                self.participant.timer.arm();
             }
+        }
+    }
+
+    fn queue_for_waiters(&self) {
+        let was_queued = self.queued.swap(true, Ordering::SeqCst);
+        if !was_queued {
+            self.participant.queue(&self.inbox);
         }
     }
 }
 
-fn is_within(now: i64, time: i64, within: Duration) -> bool {
-    u128::from(now.saturating_sub(time).unsigned_abs()) < within.as_nanos()
+/// Compares two times of the wall clock in either direction, since that clock may be set back.
+fn is_within(now: i64, time: i64, limit: Duration) -> bool {
+    u128::from(now.saturating_sub(time).unsigned_abs()) < limit.as_nanos()
 }
 
 impl Wake for Notifier {
@@ -219,24 +252,24 @@ mod tests {
     use super::*;
 
     /// Two armed notifiers of a topic, and the receive thread's commands. No thread waits or polls.
-    fn two() -> (mio::Poll, [Arc<Notifier>; 2], Receiver<Command>) {
+    fn two_siblings() -> (mio::Poll, [Arc<Notifier>; 2], Receiver<ReceiveCommand>) {
         let poll = mio::Poll::new().unwrap();
-        let (commands, commands_of) = crossbeam_channel::unbounded();
-        let inner = Arc::new(Inner::new(poll.registry(), commands).unwrap());
+        let (sender, commands) = crossbeam_channel::unbounded();
+        let participant = Arc::new(ParticipantState::new(poll.registry(), sender).unwrap());
         let siblings = Siblings::default();
         let notifiers = [7, 8].map(|token| {
             let notifier =
-                Arc::new(Notifier::new(token, Weak::new(), inner.clone(), siblings.clone()));
+                Arc::new(Notifier::new(token, Weak::new(), participant.clone(), siblings.clone()));
             siblings.join(&notifier);
             assert!(notifier.take_fired(), "it starts as fired");
             notifier
         });
-        (poll, notifiers, commands_of)
+        (poll, notifiers, commands)
     }
 
-    fn commands_of(commands_of: &Receiver<Command>) -> Vec<usize> {
-        let tokens = commands_of.try_iter().map(|command| match command {
-            Command::Arrived(token) => token,
+    fn drained_tokens(commands: &Receiver<ReceiveCommand>) -> Vec<usize> {
+        let tokens = commands.try_iter().map(|command| match command {
+            ReceiveCommand::Drain(token) => token,
             _ => panic!("something else than an arrival"),
         });
         tokens.collect()
@@ -244,28 +277,28 @@ mod tests {
 
     #[test]
     fn the_readers_of_a_topic_are_notified_together() {
-        let (_poll, [a, b], commands) = two();
+        let (_poll, [a, b], commands) = two_siblings();
         a.wake_by_ref();
-        assert_eq!(commands_of(&commands), [7, 8]);
+        assert_eq!(drained_tokens(&commands), [7, 8]);
         assert!(a.has_fired() && b.has_fired());
     }
 
     #[test]
     fn finding_samples_notifies_siblings_that_have_not_fired() {
-        let (_poll, [a, b], commands) = two();
+        let (_poll, [a, b], commands) = two_siblings();
         a.notify_siblings();
-        assert_eq!(commands_of(&commands), [8]);
+        assert_eq!(drained_tokens(&commands), [8]);
         // Both are already fired, so neither notifies the other again.
         assert!(b.has_fired());
         a.wake_by_ref();
-        commands_of(&commands);
+        drained_tokens(&commands);
         a.notify_siblings();
-        assert!(commands_of(&commands).is_empty());
+        assert!(drained_tokens(&commands).is_empty());
     }
 
     #[test]
     fn a_notifier_that_was_seen_is_rearmed_at_the_next_check() {
-        let (_poll, [a, _b], _commands) = two();
+        let (_poll, [a, _b], _commands) = two_siblings();
         assert!(!a.peek_fired() && !a.was_seen());
         a.wake_by_ref();
         assert!(a.peek_fired() && a.was_seen() && a.has_fired());

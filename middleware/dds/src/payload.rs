@@ -1,8 +1,17 @@
-//! Adapters that carry any encapsulation through RustDDS byte for byte.
+//! Adapters that carry serialised payloads through RustDDS byte for byte.
 //!
-//! RustDDS asks a serializer adapter *type* for its encapsulation, once per sample and right after the
-//! bytes, on the same thread (read in 0.15.1, and tested here). So the identifier of the payload at
-//! hand waits in a thread-local between the two calls, and one writer can send them all.
+//! A *payload* is an encapsulation header of four bytes, which names the encoding, and a *body*.
+//! RustDDS handles the two apart, so the adapters split the header off and put it back. They are
+//! types without state, so two thread-locals bring them what they need:
+//!
+//! - To write, RustDDS asks for the encoding once per sample, right after the bytes and on the same
+//!   thread (read in 0.15.1, and tested here). The encoding waits in [`OUTPUT_ENCODING`] between
+//!   the two calls, so one writer can send them all.
+//! - To read, RustDDS decodes on the thread that takes the samples. That thread first puts its
+//!   reader's [`DecodeContext`] into [`DECODE_CONTEXT`].
+//!
+//! Of a fragmented sample RustDDS has only a *placeholder*, which decoding exchanges for the real
+//! payload.
 
 use std::cell::{Cell, RefCell};
 use std::convert::Infallible;
@@ -14,10 +23,11 @@ use tidewire_idl::KeyHash;
 use tidewire_transport::buffer;
 use tidewire_transport::dds::{HEADER, Sink};
 
-use crate::fragments::{self, PLACEHOLDER};
+use crate::fragments::{PLACEHOLDER, RegisteredReader};
 use crate::key::RawKey;
 
-const ENCODINGS: [RepresentationIdentifier; 17] = [
+/// RustDDS delivers only samples in the encodings that an adapter lists.
+const STANDARD_ENCODINGS: [RepresentationIdentifier; 17] = [
     RepresentationIdentifier::CDR_BE,
     RepresentationIdentifier::CDR_LE,
     RepresentationIdentifier::PL_CDR_BE,
@@ -39,30 +49,34 @@ const ENCODINGS: [RepresentationIdentifier; 17] = [
 ];
 
 thread_local! {
-    static ENCODING: Cell<RepresentationIdentifier> =
+    static OUTPUT_ENCODING: Cell<RepresentationIdentifier> =
         const { Cell::new(RepresentationIdentifier::CDR_LE) };
-    static CONTEXT: RefCell<Option<Arc<Context>>> = const { RefCell::new(None) };
+    static DECODE_CONTEXT: RefCell<Option<Arc<DecodeContext>>> = const { RefCell::new(None) };
 }
 
 /// What decoding needs to know of the reader.
-pub(crate) struct Context {
-    /// It knows the keys.
+pub(crate) struct DecodeContext {
+    /// The sink computes the key hashes, since it knows the topic's type.
     pub sink: Arc<dyn Sink>,
-    pub fragments: fragments::Reader,
+    /// The reader's access to the payloads behind placeholders.
+    pub reassembled: RegisteredReader,
 }
 
-impl Context {
+impl DecodeContext {
     /// Runs `take`, which decodes samples of this reader.
     pub fn enter<R>(self: &Arc<Self>, take: impl FnOnce() -> R) -> R {
-        struct Unset;
-        impl Drop for Unset {
-            fn drop(&mut self) {
-                CONTEXT.set(None);
-            }
-        }
-        CONTEXT.set(Some(self.clone()));
-        let _unset = Unset;
+        DECODE_CONTEXT.set(Some(self.clone()));
+        let _guard = ContextGuard;
         take()
+    }
+}
+
+/// Clears the thread's context, also after a panic, so that it does not keep a reader's sink alive.
+struct ContextGuard;
+
+impl Drop for ContextGuard {
+    fn drop(&mut self) {
+        DECODE_CONTEXT.set(None);
     }
 }
 
@@ -71,21 +85,24 @@ pub(crate) fn is_evicted(payload: &[u8]) -> bool {
     payload == PLACEHOLDER
 }
 
-/// The payload with its header, and its key.
+/// Returns the whole payload of a received body, and the hash that `key_of` computes from it.
 fn decode(
     body: &[u8],
-    id: RepresentationIdentifier,
+    encoding: RepresentationIdentifier,
     key_of: impl FnOnce(&dyn Sink, &[u8]) -> KeyHash,
 ) -> (Bytes, KeyHash) {
-    CONTEXT.with_borrow(|context| {
-        let payload = if PLACEHOLDER.starts_with(&id.to_bytes()) {
-            match context.as_ref().and_then(|context| context.fragments.take(body)) {
+    DECODE_CONTEXT.with_borrow(|context| {
+        let is_placeholder = PLACEHOLDER.starts_with(&encoding.to_bytes());
+        let payload = if is_placeholder {
+            match context.as_ref().and_then(|context| context.reassembled.take(body)) {
                 Some(payload) => payload,
+                // The sample was evicted. The bare header marks that for `is_evicted`.
                 None => return (Bytes::from_static(&PLACEHOLDER), KeyHash::default()),
             }
         } else {
-            restore(body, id)
+            restore_header(body, encoding)
         };
+
         let key = context.as_ref().map(|context| key_of(&*context.sink, &payload));
         (payload, key.unwrap_or_default())
     })
@@ -107,39 +124,40 @@ impl Keyed for RawData {
 }
 
 /// Splits the header off and notes the identifier for [`RawAdapter::output_encoding`].
-fn strip(payload: &Bytes) -> Bytes {
-    let id =
+fn strip_header(payload: &Bytes) -> Bytes {
+    let encoding =
         RepresentationIdentifier::from_bytes(payload).unwrap_or(RepresentationIdentifier::CDR_LE);
-    ENCODING.set(id);
+    OUTPUT_ENCODING.set(encoding);
     payload.slice(HEADER.min(payload.len())..)
 }
 
 /// Puts the header back. RustDDS drops the two option bytes on both ways, so they are zero here.
-fn restore(body: &[u8], id: RepresentationIdentifier) -> Bytes {
+fn restore_header(body: &[u8], encoding: RepresentationIdentifier) -> Bytes {
     let mut payload = buffer::with_capacity(HEADER + body.len());
-    payload.extend_from_slice(&id.to_bytes());
+    payload.extend_from_slice(&encoding.to_bytes());
     payload.extend_from_slice(&[0, 0]);
     payload.extend_from_slice(body);
     buffer::freeze(payload)
 }
 
+/// The serialiser and deserialiser of all endpoints, with or without a key.
 pub(crate) struct RawAdapter;
 
 impl no_key::SerializerAdapter<RawData> for RawAdapter {
     type Error = Infallible;
 
     fn output_encoding() -> RepresentationIdentifier {
-        ENCODING.get()
+        OUTPUT_ENCODING.get()
     }
 
     fn to_bytes(value: &RawData) -> Result<Bytes, Infallible> {
-        Ok(strip(&value.payload))
+        Ok(strip_header(&value.payload))
     }
 }
 
 impl with_key::SerializerAdapter<RawData> for RawAdapter {
     fn key_to_bytes(key: &RawKey) -> Result<Bytes, Infallible> {
-        Ok(strip(&key.payload))
+        Ok(strip_header(&key.payload))
     }
 }
 
@@ -149,7 +167,7 @@ impl no_key::DeserializerAdapter<RawData> for RawAdapter {
 
     fn supported_encodings() -> &'static [RepresentationIdentifier] {
         static SUPPORTED: LazyLock<Vec<RepresentationIdentifier>> = LazyLock::new(|| {
-            ENCODINGS
+            STANDARD_ENCODINGS
                 .into_iter()
                 .chain(RepresentationIdentifier::from_bytes(&PLACEHOLDER))
                 .collect()
@@ -170,6 +188,7 @@ impl with_key::DeserializerAdapter<RawData> for RawAdapter {
     }
 }
 
+/// The part of [`RawAdapter`] that RustDDS calls for each received sample or dispose.
 #[derive(Clone)]
 pub(crate) struct RawDecoder;
 
@@ -179,9 +198,9 @@ impl<'de> no_key::Decode<'de, RawData> for RawDecoder {
     fn decode_bytes(
         self,
         body: &'de [u8],
-        id: RepresentationIdentifier,
+        encoding: RepresentationIdentifier,
     ) -> Result<RawData, Infallible> {
-        let (payload, key) = decode(body, id, |sink, payload| sink.key_of(payload));
+        let (payload, key) = decode(body, encoding, |sink, payload| sink.key_of(payload));
         Ok(RawData { payload, key })
     }
 }
@@ -190,9 +209,9 @@ impl<'de> with_key::Decode<'de, RawData, RawKey> for RawDecoder {
     fn decode_key_bytes(
         self,
         body: &'de [u8],
-        id: RepresentationIdentifier,
+        encoding: RepresentationIdentifier,
     ) -> Result<RawKey, Infallible> {
-        let (payload, hash) = decode(body, id, |sink, payload| sink.key_of_disposed(payload));
+        let (payload, hash) = decode(body, encoding, |sink, payload| sink.key_of_disposed(payload));
         Ok(RawKey { hash, payload })
     }
 }

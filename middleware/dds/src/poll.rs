@@ -1,6 +1,16 @@
-//! A participant's receive thread. It waits for discovery events, commands and the poll timer.
+//! A participant's receive thread.
+//!
+//! It alone handles RustDDS's discovery events. It also *drains* a reader, moving its samples to
+//! its sink, when no application thread does: on a command, when the participant's timer expires,
+//! and once a second in any case. And it keeps dropped writers alive while they *linger*, so that
+//! their readers can take the last samples.
+//!
+//! IMPORTANT: discovery is brought up to date before every drain, since a sample's type is checked
+//! against what is known of its writer.
 
 use std::collections::HashMap;
+use std::io;
+use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -10,80 +20,96 @@ use std::time::{Duration, Instant};
 use crossbeam_channel::Receiver;
 use mio::{Events, Interest, Poll, Token};
 use rustdds::{DomainParticipantStatusListener, StatusEvented};
-use tidewire_idl::Guid;
 use tidewire_transport::dds::{DdsError, DdsEvent};
 
-use crate::discovery::translate;
+use crate::discovery::to_event;
+use crate::failure::BackendFailure;
 use crate::fragments::Interception;
-use crate::guard::Guard;
-use crate::health::Threads;
+use crate::guard::SocketGuard;
+use crate::health::RustDdsThreads;
 use crate::inbox::Inbox;
-use crate::inner::Inner;
+use crate::state::ParticipantState;
+use crate::writer::RustDdsWriter;
 
-use crate::writer::Port;
+// The three things that wake the thread.
+pub(crate) const COMMAND_EVENT: Token = Token(0);
+const DISCOVERY_EVENT: Token = Token(1);
+pub(crate) const TIMER_EVENT: Token = Token(2);
 
-pub(crate) const WAKE: Token = Token(0);
-const STATUS: Token = Token(1);
-pub(crate) const TIMER: Token = Token(2);
+const MAX_EVENTS_PER_POLL: usize = 64;
 
-/// How often the backend's threads are counted.
-const HEALTH_PERIOD: Duration = Duration::from_secs(1);
+/// How often all readers and RustDDS's threads are checked. The reassembler counts its timeouts in
+/// these ticks.
+const TICK_PERIOD: Duration = Duration::from_secs(1);
 
-pub(crate) enum Command {
-    Add(usize, Arc<Inbox>),
-    Remove(usize),
-    /// A notifier has fired.
-    Arrived(usize),
-    /// A poller has left samples for us.
+/// What other threads ask of the receive thread. A reader is named by its token.
+pub(crate) enum ReceiveCommand {
+    AddReader(usize, Arc<Inbox>),
+    RemoveReader(usize),
+    /// Samples may have arrived that no application thread is going to take.
     Drain(usize),
-    /// Drops a writer at that time.
-    Retire(Instant, Arc<Port>),
+    /// An application thread has set samples aside, since their writer was not discovered yet.
+    DeliverParked(usize),
+    Linger(LingeringWriter),
     Stop,
 }
 
-/// The thread is joined when the participant is dropped.
+/// A writer that its owner has dropped, and that stays on the wire for a while.
+pub(crate) struct LingeringWriter {
+    pub until: Instant,
+    pub _writer: Arc<RustDdsWriter>,
+}
+
+/// The handle of the thread. Dropping it stops and joins the thread.
 pub(crate) struct ReceiveThread {
-    inner: Arc<Inner>,
+    participant: Arc<ParticipantState>,
     handle: Option<JoinHandle<()>>,
 }
 
 impl ReceiveThread {
     pub fn spawn(
         mut poll: Poll,
-        commands: Receiver<Command>,
+        commands: Receiver<ReceiveCommand>,
         mut status: DomainParticipantStatusListener,
-        inner: Arc<Inner>,
-        threads: Threads,
-        guard: Guard,
-        name: &str,
+        participant: Arc<ParticipantState>,
+        threads: RustDdsThreads,
+        guard: SocketGuard,
+        participant_name: &str,
     ) -> Result<Self, DdsError> {
-        poll.registry().register(status.as_status_source_mio1(), STATUS, Interest::READABLE)?;
-        let shared = inner.clone();
-        let name = name.to_owned();
-        let interception = Interception::new(&threads, &inner.fragments);
+        poll.registry().register(
+            status.as_status_source_mio1(),
+            DISCOVERY_EVENT,
+            Interest::READABLE,
+        )?;
+        let shared = participant.clone();
+        let name = participant_name.to_owned();
+        let interception = Interception::new(&threads, &participant.reassembler);
+
         let handle = std::thread::Builder::new().name("tidewire-dds".into()).spawn(move || {
+            // Fragments pass through the reassembler for as long as this thread runs.
             let _interception = interception;
-            let mut receive =
-                Receive { readers: HashMap::new(), retired: Vec::new(), inner: shared, guard };
-            let run = || receive.run(&mut poll, &commands, &status, &threads);
-            let end = match catch_unwind(AssertUnwindSafe(run)) {
-                Ok(Ok(())) => return,
-                Ok(Err(reason)) => reason,
-                Err(_) => "its receive thread panicked inside RustDDS".to_owned(),
+            let mut receive_loop = ReceiveLoop {
+                readers: HashMap::new(),
+                lingering: Vec::new(),
+                participant: shared,
+                guard,
+                status: &status,
             };
-            tracing::error!(participant = name, reason = end, "the DDS backend has stopped");
-            let _ = receive.inner.failed.set(end);
-            for reader in receive.readers.values() {
-                reader.lock().context.sink.flush();
+            let run = || receive_loop.run(&mut poll, &commands, &threads);
+            match catch_unwind(AssertUnwindSafe(run)) {
+                Ok(Ok(())) => {}
+                Ok(Err(failure)) => receive_loop.report_failure(&name, failure),
+                Err(_) => receive_loop.report_failure(&name, BackendFailure::ReceiveThreadPanicked),
             }
         })?;
-        Ok(Self { inner, handle: Some(handle) })
+        Ok(Self { participant, handle: Some(handle) })
     }
 }
 
 impl Drop for ReceiveThread {
     fn drop(&mut self) {
-        self.inner.command(Command::Stop);
+        self.participant.send(ReceiveCommand::Stop);
+        // A callback on the thread may drop the participant, and a thread cannot join itself.
         if let Some(handle) = self.handle.take()
             && handle.thread().id() != std::thread::current().id()
         {
@@ -92,132 +118,176 @@ impl Drop for ReceiveThread {
     }
 }
 
-struct Receive {
+struct ReceiveLoop<'a> {
+    /// The thread owns the inboxes of the readers, by their tokens.
     readers: HashMap<usize, Arc<Inbox>>,
-    /// Dropped writers that linger, and until when.
-    retired: Vec<(Instant, Arc<Port>)>,
-    inner: Arc<Inner>,
-    guard: Guard,
+    lingering: Vec<LingeringWriter>,
+    participant: Arc<ParticipantState>,
+    guard: SocketGuard,
+    /// The source of RustDDS's discovery events.
+    status: &'a DomainParticipantStatusListener,
 }
 
-impl Receive {
+impl ReceiveLoop<'_> {
     fn run(
         &mut self,
         poll: &mut Poll,
-        commands: &Receiver<Command>,
-        status: &DomainParticipantStatusListener,
-        threads: &Threads,
-    ) -> Result<(), String> {
-        let mut events = Events::with_capacity(64);
-        let mut checked = Instant::now();
-        self.discovery(status);
+        commands: &Receiver<ReceiveCommand>,
+        threads: &RustDdsThreads,
+    ) -> Result<(), BackendFailure> {
+        let mut events = Events::with_capacity(MAX_EVENTS_PER_POLL);
+        let mut last_tick = Instant::now();
+        self.update_discovery();
         loop {
-            let next = self.retired.iter().map(|(due, _)| *due).min();
-            let left =
-                next.map_or(HEALTH_PERIOD, |due| due.saturating_duration_since(Instant::now()));
-            poll.poll(&mut events, Some(left.min(HEALTH_PERIOD))).or_else(|error| {
-                let retry = error.kind() == std::io::ErrorKind::Interrupted;
-                if retry { Ok(()) } else { Err(format!("polling failed: {error}")) }
-            })?;
-            // Discovery first, so that a sample's writer is known when the sample is looked at.
-            if events.iter().any(|event| event.token() == STATUS) {
-                self.discovery(status);
+            if let Err(error) = poll.poll(&mut events, Some(self.poll_timeout()))
+                && error.kind() != io::ErrorKind::Interrupted
+            {
+                return Err(BackendFailure::Poll(error));
             }
-            // Check commands on every wake-up, so that none waits for the next. Earlier discovery events come first.
-            let pending: Vec<Command> = commands.try_iter().collect();
-            if !pending.is_empty() {
-                self.discovery(status);
+
+            if events.iter().any(|event| event.token() == DISCOVERY_EVENT) {
+                self.update_discovery();
             }
-            for command in pending {
-                match command {
-                    Command::Add(token, reader) => {
-                        reader.arrived(&self.inner.discovered);
-                        self.readers.insert(token, reader);
-                    }
-                    Command::Remove(token) => {
-                        self.readers.remove(&token);
-                        self.inner.forget_gone();
-                    }
-                    Command::Arrived(token) => {
-                        if let Some(reader) = self.readers.get(&token) {
-                            reader.arrived(&self.inner.discovered);
-                        }
-                    }
-                    Command::Drain(token) => {
-                        if let Some(reader) = self.readers.get(&token) {
-                            reader.take_left(&self.inner.discovered);
-                        }
-                    }
-                    Command::Retire(due, writer) => self.retired.push((due, writer)),
-                    Command::Stop => {
-                        self.wait_for_retired();
-                        return Ok(());
-                    }
-                }
+            // Commands are checked on every wake-up, so that none waits for the next.
+            if self.execute_commands(commands).is_break() {
+                return Ok(());
             }
-            if events.iter().any(|event| event.token() == TIMER) {
-                self.inner.timer.ended();
-                self.discovery(status);
-                self.readers.values().for_each(|reader| reader.watch(&self.inner.discovered));
+            if events.iter().any(|event| event.token() == TIMER_EVENT) {
+                self.on_timer();
             }
-            self.retired.retain(|(due, _)| *due > Instant::now());
-            if checked.elapsed() >= HEALTH_PERIOD {
-                checked = Instant::now();
-                self.discovery(status);
-                // Finds samples that RustDDS released without a notification.
-                for reader in self.readers.values() {
-                    reader.notifier.force_check();
-                    reader.arrived(&self.inner.discovered);
-                }
-                self.inner.fragments.tick();
-                if !threads.alive() {
-                    return Err("a RustDDS thread has died".to_owned());
+            self.lingering.retain(|writer| writer.until > Instant::now());
+
+            if last_tick.elapsed() >= TICK_PERIOD {
+                last_tick = Instant::now();
+                self.tick();
+                if !threads.are_all_alive() {
+                    return Err(BackendFailure::RustDdsThreadDied);
                 }
             }
         }
+    }
+
+    fn poll_timeout(&self) -> Duration {
+        match self.lingering.iter().map(|writer| writer.until).min() {
+            Some(next_drop) => next_drop.saturating_duration_since(Instant::now()).min(TICK_PERIOD),
+            None => TICK_PERIOD,
+        }
+    }
+
+    /// Executes the commands that have arrived, and breaks at a stop.
+    fn execute_commands(&mut self, commands: &Receiver<ReceiveCommand>) -> ControlFlow<()> {
+        // The commands are collected first, so that the update covers every discovery event that
+        // preceded one of them.
+        let pending: Vec<ReceiveCommand> = commands.try_iter().collect();
+        if !pending.is_empty() {
+            self.update_discovery();
+        }
+
+        let discovered = &self.participant.discovered;
+        for command in pending {
+            match command {
+                ReceiveCommand::AddReader(token, inbox) => {
+                    // The first drain also arms the reader's notifier.
+                    inbox.drain_on_receive_thread(discovered);
+                    self.readers.insert(token, inbox);
+                }
+                ReceiveCommand::RemoveReader(token) => {
+                    self.readers.remove(&token);
+                    self.participant.unqueue_dropped_readers();
+                }
+                ReceiveCommand::Drain(token) => {
+                    if let Some(inbox) = self.readers.get(&token) {
+                        inbox.drain_on_receive_thread(discovered);
+                    }
+                }
+                ReceiveCommand::DeliverParked(token) => {
+                    if let Some(inbox) = self.readers.get(&token) {
+                        inbox.deliver_parked(discovered);
+                    }
+                }
+                ReceiveCommand::Linger(writer) => self.lingering.push(writer),
+                ReceiveCommand::Stop => {
+                    self.wait_for_lingering();
+                    return ControlFlow::Break(());
+                }
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
+    /// Takes over the readers to which application threads have not come back in time.
+    fn on_timer(&mut self) {
+        self.participant.timer.acknowledge_expiry();
+        self.update_discovery();
+        for inbox in self.readers.values() {
+            inbox.drain_if_unarmed(&self.participant.discovered);
+        }
+    }
+
+    fn tick(&mut self) {
+        self.update_discovery();
+        // This finds the samples that RustDDS has released without a notification.
+        for inbox in self.readers.values() {
+            inbox.notifier.force_check();
+            inbox.drain_on_receive_thread(&self.participant.discovered);
+        }
+        self.participant.reassembler.tick();
     }
 
     /// Keeps the participant until its lingering writers are dropped.
-    fn wait_for_retired(&self) {
-        if let Some(due) = self.retired.iter().map(|(due, _)| *due).max() {
-            std::thread::sleep(due.saturating_duration_since(Instant::now()));
+    fn wait_for_lingering(&self) {
+        if let Some(last_drop) = self.lingering.iter().map(|writer| writer.until).max() {
+            std::thread::sleep(last_drop.saturating_duration_since(Instant::now()));
         }
     }
 
-    fn discovery(&mut self, status: &DomainParticipantStatusListener) {
-        let events: Vec<_> =
-            std::iter::from_fn(|| status.try_recv_status()).filter_map(translate).collect();
-        // Before observers act on them: a new participant's first sample may be fragmented.
-        self.guard.follow(&events);
+    /// Handles all discovery events that RustDDS has queued.
+    fn update_discovery(&mut self) {
+        let statuses = std::iter::from_fn(|| self.status.try_recv_status());
+        let events: Vec<DdsEvent> = statuses.filter_map(to_event).collect();
+
+        // The socket filter learns of a new participant before observers act on it, since its first
+        // sample may be fragmented.
+        self.guard.on_discovery(&events);
         for event in events {
-            let is_new = self.inner.discovered.lock().apply(&event);
-            self.inner.pacing.follow(self.guard.own, &event);
-            self.inner.fragments.follow(&event);
-            if !is_new {
-                continue;
+            self.apply_event(&event);
+        }
+    }
+
+    fn apply_event(&self, event: &DdsEvent) {
+        let participant = &self.participant;
+        let is_new = participant.discovered.lock().apply(event);
+        participant.pacing.on_discovery(self.guard.own_prefix, event);
+        participant.reassembler.on_discovery(event);
+        if !is_new {
+            return;
+        }
+
+        match event {
+            DdsEvent::Matched { .. } => {
+                participant.match_count.fetch_add(1, Ordering::AcqRel);
             }
-            if matches!(event, DdsEvent::Matched { .. }) {
-                self.inner.matches.fetch_add(1, Ordering::AcqRel);
-            }
-            // The type check is cached per writer, so recheck a newly found one. A departed
-            // writer's samples may still be queued, so keep its negative result.
-            let stale = |guid: &Guid, ours: bool| match &event {
-                DdsEvent::WriterFound(writer) => writer.guid == *guid,
-                DdsEvent::EndpointLost(lost) => ours && lost == guid,
-                DdsEvent::ParticipantLost(lost) => ours && guid.prefix() == *lost,
-                _ => false,
-            };
-            if let DdsEvent::WriterFound(_)
-            | DdsEvent::EndpointLost(_)
-            | DdsEvent::ParticipantLost(_) = &event
-            {
-                for reader in self.readers.values() {
-                    reader.forget(&self.inner.discovered, stale);
+            DdsEvent::WriterFound(_) | DdsEvent::EndpointLost(_) | DdsEvent::ParticipantLost(_) => {
+                for inbox in self.readers.values() {
+                    inbox.forget_type_checks(event, &participant.discovered);
                 }
             }
-            for observer in self.inner.observers.read().iter() {
-                observer(&event);
-            }
+            _ => {}
+        }
+
+        for observer in participant.observers.read().iter() {
+            observer(event);
+        }
+    }
+
+    /// Marks the participant as stopped, and wakes the threads that wait for samples so that they
+    /// notice.
+    fn report_failure(&self, participant_name: &str, failure: BackendFailure) {
+        let reason = failure.to_string();
+        tracing::error!(participant = participant_name, reason, "the DDS backend has stopped");
+        self.participant.fail(failure);
+        for inbox in self.readers.values() {
+            inbox.flush_after_failure();
         }
     }
 }

@@ -1,4 +1,7 @@
-//! A timer that makes the receive thread poll the readers soon, without waking it now.
+//! A timer that makes the receive thread check the readers soon, without waking it now.
+//!
+//! An application thread that waits or polls takes its samples itself, which saves a wake-up. But
+//! it may not come back for the next ones. This timer is the safety net for that case.
 
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -11,14 +14,14 @@ use rustix::time::{
     timerfd_settime,
 };
 
-/// The longest delay.
-pub(crate) const DELAY_NS: i64 = 1_000_000;
+/// The longest time for which samples wait until the receive thread takes over.
+const DELAY_NS: i64 = 1_000_000;
 
-/// A timer in the receive thread's poll: to arm it costs the others a system call, and that at most once per
-/// [`DELAY_NS`].
+/// A one-shot timer among the receive thread's events. Arming it costs a system call, but at most
+/// one per [`DELAY_NS`].
 pub(crate) struct PollTimer {
     timer: OwnedFd,
-    armed: AtomicBool,
+    is_armed: AtomicBool,
 }
 
 impl PollTimer {
@@ -26,14 +29,16 @@ impl PollTimer {
         let flags = TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC;
         let timer = timerfd_create(TimerfdClockId::Monotonic, flags)?;
         registry.register(&mut SourceFd(&timer.as_raw_fd()), token, Interest::READABLE)?;
-        Ok(Self { timer, armed: AtomicBool::new(false) })
+        Ok(Self { timer, is_armed: AtomicBool::new(false) })
     }
 
-    /// Call after the change that the receive thread must see.
+    /// Starts the timer unless it runs already. Call it after the change that the receive thread
+    /// must see.
     pub fn arm(&self) {
-        if self.armed.swap(true, Ordering::SeqCst) {
+        if self.is_armed.swap(true, Ordering::SeqCst) {
             return;
         }
+
         let once = Itimerspec {
             it_interval: Timespec { tv_sec: 0, tv_nsec: 0 },
             it_value: Timespec { tv_sec: 0, tv_nsec: DELAY_NS },
@@ -42,9 +47,11 @@ impl PollTimer {
         let _ = timerfd_settime(&self.timer, TimerfdTimerFlags::empty(), &once);
     }
 
-    /// Called by the receive thread before it polls. Later changes arm the timer again.
-    pub fn ended(&self) {
+    /// The receive thread calls this before it checks the readers, so that any later change arms
+    /// the timer again.
+    pub fn acknowledge_expiry(&self) {
+        // Reading the count of expiries resets the descriptor.
         let _ = rustix::io::read(&self.timer, &mut [0; 8]);
-        self.armed.store(false, Ordering::SeqCst);
+        self.is_armed.store(false, Ordering::SeqCst);
     }
 }

@@ -1,3 +1,6 @@
+//! Feeds handmade RTPS messages to a reassembler, and checks what RustDDS would get, what readers
+//! can take, and which samples stay in memory.
+
 use tidewire_qos::{Durability, Qos};
 use tidewire_transport::dds::RemoteEndpoint;
 
@@ -68,47 +71,59 @@ fn gap(range: Range<u32>, bitmap: u32) -> Vec<u8> {
 }
 
 /// The submessages that RustDDS gets for these.
-fn receive(fragments: &Fragments, submessages: &[u8]) -> Vec<u8> {
+fn receive(reassembler: &Reassembler, submessages: &[u8]) -> Vec<u8> {
     let mut message = [&b"RTPS\x02\x04\x01\x0f"[..], &WRITER.prefix(), submessages].concat();
-    let length = fragments.rewrite(&mut message);
+    let length = reassembler.rewrite(&mut message);
     message.get(20..length).unwrap_or_default().to_vec()
 }
 
-/// Receives the first fragment of a sample. Returns the body of its placeholder, unless it is refused.
-fn start(fragments: &Fragments, sequence: u32, sample_size: usize) -> Option<[u8; 4]> {
+/// Receives the first fragment of a sample. Returns the body of its placeholder, unless it is
+/// refused.
+fn start(reassembler: &Reassembler, sequence: u32, sample_size: usize) -> Option<[u8; 4]> {
     let payload = &[1; 1 << 15];
     let fragment = DataFrag { sequence, size: 1 << 15, sample_size, payload, ..FIRST };
-    receive(fragments, &fragment.bytes()).last_chunk().copied()
+    receive(reassembler, &fragment.bytes()).last_chunk().copied()
 }
 
 /// Receives a whole sample, of a multiple of 32 KiB.
-fn send(fragments: &Fragments, sequence: u32, sample_size: usize) -> [u8; 4] {
-    let (id, payload) = (start(fragments, sequence, sample_size).unwrap(), &[1; 1 << 15]);
+fn send(reassembler: &Reassembler, sequence: u32, sample_size: usize) -> [u8; 4] {
+    let id = start(reassembler, sequence, sample_size).unwrap();
+    let payload = &[1; 1 << 15];
     for first in 2..=(sample_size >> 15) as u32 {
         let fragment = DataFrag { sequence, first, size: 1 << 15, sample_size, payload, ..FIRST };
-        receive(fragments, &fragment.bytes());
+        receive(reassembler, &fragment.bytes());
     }
     id
 }
 
-/// With a discovered writer and one reader.
-fn matched(qos: Qos) -> (Arc<Fragments>, Reader) {
-    let fragments = Arc::new(Fragments::default());
-    let reader = fragments.reader(0, TOPIC, qos.reliability.is_reliable());
-    let (topic, type_name) = (TOPIC.to_owned(), "T".to_owned());
-    let writer = RemoteEndpoint { guid: WRITER, topic, type_name, type_hash: None, qos };
-    fragments.follow(&DdsEvent::WriterFound(writer));
-    (fragments, reader)
+/// A reassembler with a discovered writer and one reader.
+fn matched(qos: Qos) -> (Arc<Reassembler>, RegisteredReader) {
+    let reassembler = Arc::new(Reassembler::default());
+    let reader = reassembler.register_reader(0, TOPIC, qos.reliability.is_reliable());
+    let writer = RemoteEndpoint {
+        guid: WRITER,
+        topic: TOPIC.to_owned(),
+        type_name: "T".to_owned(),
+        type_hash: None,
+        qos,
+    };
+    reassembler.on_discovery(&DdsEvent::WriterFound(writer));
+    (reassembler, reader)
 }
 
-fn held(fragments: &Fragments) -> Vec<u64> {
-    let state = fragments.0.lock();
-    let is_held = |sequence: &u64| state.writers.values().any(|it| it.id_of(*sequence).is_some());
+/// The sequence numbers of the samples that are in memory.
+fn held(reassembler: &Reassembler) -> Vec<u64> {
+    let state = reassembler.state.lock();
+    let is_held = |sequence: &u64| {
+        state.writers.values().any(|writer| writer.id_of_held(*sequence).is_some())
+    };
     (1..100).filter(is_held).collect()
 }
 
-fn tick(fragments: &Fragments, ticks: u32) {
-    (0..ticks).for_each(|_| fragments.tick());
+fn tick(reassembler: &Reassembler, ticks: u32) {
+    for _ in 0..ticks {
+        reassembler.tick();
+    }
 }
 
 fn durable() -> Qos {
@@ -118,8 +133,9 @@ fn durable() -> Qos {
 #[test]
 fn fragments_shrink_to_a_placeholder_and_other_submessages_stay() {
     for (little, inline_qos) in [(true, false), (true, true), (false, false), (false, true)] {
-        let (fragments, reader) = matched(Qos::reliable());
-        let [first, second] = [FIRST, SECOND].map(|it| DataFrag { little, inline_qos, ..it });
+        let (reassembler, reader) = matched(Qos::reliable());
+        let [first, second] =
+            [FIRST, SECOND].map(|fragment| DataFrag { little, inline_qos, ..fragment });
         let message = |first: DataFrag, second: DataFrag| {
             [vec![INFO_TS, 3, 0, 0], second.bytes(), first.bytes(), heartbeat(1)].concat()
         };
@@ -127,34 +143,34 @@ fn fragments_shrink_to_a_placeholder_and_other_submessages_stay() {
             DataFrag { size: 8, sample_size: 16, payload: b"\x80T\0\0\x01\0\0\0", ..first },
             DataFrag { size: 8, sample_size: 16, ..second },
         );
-        assert_eq!(receive(&fragments, &message(first, second)), shrunk);
+        assert_eq!(receive(&reassembler, &message(first, second)), shrunk);
         assert_eq!(reader.take(&[1, 0, 0, 0]).unwrap(), WHOLE);
     }
 }
 
 #[test]
 fn a_last_submessage_without_a_length_may_hold_several_fragments() {
-    let (fragments, reader) = matched(Qos::reliable());
+    let (reassembler, reader) = matched(Qos::reliable());
     let mut both = DataFrag { count: 2, payload: WHOLE, ..FIRST }.bytes();
     both[2..4].fill(0);
-    assert_eq!(receive(&fragments, &both)[2..4], [32 + 15, 0]);
+    assert_eq!(receive(&reassembler, &both)[2..4], [32 + 15, 0]);
     assert_eq!(reader.take(&[1, 0, 0, 0]).unwrap(), WHOLE);
 }
 
 #[test]
 fn fragments_of_discovery_stay_and_those_without_a_reader_are_removed() {
-    let (fragments, reader) = matched(Qos::reliable());
+    let (reassembler, reader) = matched(Qos::reliable());
     let discovery = DataFrag { entity: [0, 0, 3, 0xc2], ..FIRST }.bytes();
-    assert_eq!(receive(&fragments, &discovery), discovery);
+    assert_eq!(receive(&reassembler, &discovery), discovery);
     drop(reader);
-    assert_eq!(receive(&fragments, &[FIRST.bytes(), heartbeat(1)].concat()), heartbeat(1));
-    assert_eq!(held(&fragments), [0; 0]);
+    assert_eq!(receive(&reassembler, &[FIRST.bytes(), heartbeat(1)].concat()), heartbeat(1));
+    assert_eq!(held(&reassembler), [0; 0]);
 }
 
 #[test]
 fn malformed_fragments_are_removed() {
-    let (fragments, reader) = matched(Qos::reliable());
-    receive(&fragments, &FIRST.bytes());
+    let (reassembler, reader) = matched(Qos::reliable());
+    receive(&reassembler, &FIRST.bytes());
     for malformed in [
         DataFrag { first: 0, ..FIRST },
         DataFrag { first: 3, ..FIRST },
@@ -167,9 +183,12 @@ fn malformed_fragments_are_removed() {
         DataFrag { sample_size: 16, ..SECOND },
         DataFrag { size: 11, ..SECOND },
     ] {
-        assert_eq!(receive(&fragments, &[malformed.bytes(), heartbeat(1)].concat()), heartbeat(1));
+        assert_eq!(
+            receive(&reassembler, &[malformed.bytes(), heartbeat(1)].concat()),
+            heartbeat(1)
+        );
     }
-    assert_eq!((held(&fragments), reader.take(&[1, 0, 0, 0])), (vec![1], None));
+    assert_eq!((held(&reassembler), reader.take(&[1, 0, 0, 0])), (vec![1], None));
 }
 
 #[test]
@@ -181,118 +200,123 @@ fn no_truncated_or_altered_message_panics() {
         SECOND.bytes(),
     ]
     .concat();
-    for at in 0..message.len() {
-        let (fragments, _reader) = matched(Qos::default_reader());
-        assert!(receive(&fragments, &message[..at]).len() <= at);
+    for offset in 0..message.len() {
+        let (reassembler, _reader) = matched(Qos::default_reader());
+        assert!(receive(&reassembler, &message[..offset]).len() <= offset);
         for byte in [0, 1, 0x7f, 0xff] {
             let mut altered = message.clone();
-            altered[at] = byte;
-            assert!(receive(&fragments, &altered).len() <= message.len());
+            altered[offset] = byte;
+            assert!(receive(&reassembler, &altered).len() <= message.len());
         }
     }
 }
 
 #[test]
 fn a_sample_is_freed_when_all_readers_have_it_and_a_repeated_fragment_takes_no_memory() {
-    let (fragments, first) = matched(Qos::reliable());
-    let second = fragments.reader(1, TOPIC, false);
-    let id = send(&fragments, 1, 1 << 16);
-    assert_eq!(fragments.reader(2, "other", true).take(&id), None);
+    let (reassembler, first) = matched(Qos::reliable());
+    let second = reassembler.register_reader(1, TOPIC, false);
+    let id = send(&reassembler, 1, 1 << 16);
+    assert_eq!(reassembler.register_reader(2, "other", true).take(&id), None);
     assert!(first.take(&id).is_some());
-    assert_eq!(start(&fragments, 1, 1 << 16), Some(id));
+    assert_eq!(start(&reassembler, 1, 1 << 16), Some(id));
     assert!(second.take(&id).is_some());
-    // RustDDS gets it again, at once and once per tick, so that each of its readers can acknowledge it.
+    // RustDDS gets it again, at once and once per tick, so that each of its readers can acknowledge
+    // it.
     let repeated =
         DataFrag { first: 2, size: 1 << 15, sample_size: 1 << 16, payload: &[1; 1 << 15], ..FIRST };
-    assert_eq!(receive(&fragments, &repeated.bytes()), [0; 0]);
-    fragments.tick();
+    assert_eq!(receive(&reassembler, &repeated.bytes()), [0; 0]);
+    reassembler.tick();
     let whole =
         DataFrag { count: 2, size: 8, sample_size: 16, payload: b"\x80T\0\0\x01\0\0\0", ..FIRST };
-    assert_eq!(receive(&fragments, &repeated.bytes()), whole.bytes());
-    assert_eq!((held(&fragments), first.take(&id)), (vec![], None));
+    assert_eq!(receive(&reassembler, &repeated.bytes()), whole.bytes());
+    assert_eq!((held(&reassembler), first.take(&id)), (vec![], None));
 }
 
 #[test]
 fn at_the_limit_reliable_samples_are_refused_except_the_awaited_one() {
-    let (fragments, reader) = matched(Qos::reliable());
-    let admitted = [2, 3, 4, 5].map(|sequence| start(&fragments, sequence, LARGE).is_some());
+    let (reassembler, reader) = matched(Qos::reliable());
+    let admitted = [2, 3, 4, 5].map(|sequence| start(&reassembler, sequence, LARGE).is_some());
     assert_eq!(admitted, [true, true, true, false]);
-    let awaited = send(&fragments, 1, LARGE);
-    assert_eq!(held(&fragments), [1, 2, 3, 4]);
+    let awaited = send(&reassembler, 1, LARGE);
+    assert_eq!(held(&reassembler), [1, 2, 3, 4]);
     assert_eq!(reader.take(&awaited).unwrap().len(), LARGE);
-    assert_eq!(start(&fragments, 5, LARGE), None);
+    assert_eq!(start(&reassembler, 5, LARGE), None);
     // The writer has overwritten sample 2.
-    receive(&fragments, &heartbeat(3));
-    assert!(start(&fragments, 5, LARGE).is_some());
-    assert_eq!(held(&fragments), [3, 4, 5]);
+    receive(&reassembler, &heartbeat(3));
+    assert!(start(&reassembler, 5, LARGE).is_some());
+    assert_eq!(held(&reassembler), [3, 4, 5]);
 }
 
 #[test]
 fn at_the_limit_best_effort_samples_evict_the_oldest() {
-    let (fragments, reader) = matched(Qos::default_reader());
-    assert!((1..=6).all(|sequence| start(&fragments, sequence, LARGE).is_some()));
-    assert_eq!(held(&fragments), [4, 5, 6]);
-    assert!(reader.take(&send(&fragments, 7, 1 << 16)).is_some());
-    assert_eq!(held(&fragments), [0; 0]);
+    let (reassembler, reader) = matched(Qos::default_reader());
+    assert!((1..=6).all(|sequence| start(&reassembler, sequence, LARGE).is_some()));
+    assert_eq!(held(&reassembler), [4, 5, 6]);
+    assert!(reader.take(&send(&reassembler, 7, 1 << 16)).is_some());
+    assert_eq!(held(&reassembler), [0; 0]);
 }
 
 #[test]
 fn samples_in_a_gap_do_not_block_the_awaited_one() {
     for gap in [gap(5..6, 0), gap(1..3, 1 << 29)] {
-        let (fragments, _reader) = matched(Qos::reliable());
-        assert!([5, 7, 8].iter().all(|sequence| start(&fragments, *sequence, LARGE).is_some()));
-        assert_eq!(start(&fragments, 6, LARGE), None);
-        receive(&fragments, &gap);
-        assert_eq!(held(&fragments), [5, 7, 8], "the GAP may be for another reader");
-        assert!(start(&fragments, 6, LARGE).is_some());
-        assert_eq!(held(&fragments), [6, 7, 8]);
+        let (reassembler, _reader) = matched(Qos::reliable());
+        assert!([5, 7, 8].iter().all(|sequence| start(&reassembler, *sequence, LARGE).is_some()));
+        assert_eq!(start(&reassembler, 6, LARGE), None);
+        receive(&reassembler, &gap);
+        assert_eq!(held(&reassembler), [5, 7, 8], "the GAP may be for another reader");
+        assert!(start(&reassembler, 6, LARGE).is_some());
+        assert_eq!(held(&reassembler), [6, 7, 8]);
     }
 }
 
 #[test]
 fn a_best_effort_reader_takes_nothing_from_a_reliable_one() {
-    let (fragments, reliable) = matched(Qos::reliable());
-    let best_effort = fragments.reader(1, TOPIC, false);
-    let ids = [2, 3, 4].map(|sequence| send(&fragments, sequence, LARGE));
+    let (reassembler, reliable) = matched(Qos::reliable());
+    let best_effort = reassembler.register_reader(1, TOPIC, false);
+    let ids = [2, 3, 4].map(|sequence| send(&reassembler, sequence, LARGE));
     assert!(ids.iter().all(|id| best_effort.take(id).is_some()));
-    assert_eq!(start(&fragments, 5, LARGE), None);
-    assert!(reliable.take(&send(&fragments, 1, LARGE)).is_some());
+    assert_eq!(start(&reassembler, 5, LARGE), None);
+    assert!(reliable.take(&send(&reassembler, 1, LARGE)).is_some());
     assert!(ids.iter().all(|id| reliable.take(id).is_some()));
 }
 
 #[test]
 fn samples_from_before_the_match_are_evicted_once_readers_had_time_to_take_them() {
-    let (fragments, _reader) = matched(Qos::reliable());
-    (1..=3).for_each(|sequence| _ = send(&fragments, sequence, LARGE));
-    receive(&fragments, &heartbeat(4));
-    tick(&fragments, GRACE_TICKS - 1);
-    assert_eq!(start(&fragments, 4, LARGE), None);
-    tick(&fragments, 1);
-    assert!(start(&fragments, 4, LARGE).is_some());
-    assert_eq!(held(&fragments), [2, 3, 4]);
+    let (reassembler, _reader) = matched(Qos::reliable());
+    for sequence in 1..=3 {
+        send(&reassembler, sequence, LARGE);
+    }
+    receive(&reassembler, &heartbeat(4));
+    tick(&reassembler, GRACE_TICKS - 1);
+    assert_eq!(start(&reassembler, 4, LARGE), None);
+    tick(&reassembler, 1);
+    assert!(start(&reassembler, 4, LARGE).is_some());
+    assert_eq!(held(&reassembler), [2, 3, 4]);
 }
 
 #[test]
 fn held_samples_outlast_a_silent_link_but_block_a_writer_only_until_the_timeout() {
-    let (fragments, _reader) = matched(Qos::reliable());
-    (1..=4).for_each(|sequence| _ = start(&fragments, sequence, LARGE));
-    tick(&fragments, 10 * MAX_STALLED_TICKS);
-    for _ in 1..MAX_STALLED_TICKS {
-        assert_eq!((start(&fragments, 4, LARGE), held(&fragments)), (None, vec![1, 2, 3]));
-        tick(&fragments, 1);
+    let (reassembler, _reader) = matched(Qos::reliable());
+    for sequence in 1..=4 {
+        start(&reassembler, sequence, LARGE);
     }
-    assert!(start(&fragments, 4, LARGE).is_some());
-    assert_eq!(held(&fragments), [4]);
+    tick(&reassembler, 10 * MAX_STALLED_TICKS);
+    for _ in 1..MAX_STALLED_TICKS {
+        assert_eq!((start(&reassembler, 4, LARGE), held(&reassembler)), (None, vec![1, 2, 3]));
+        tick(&reassembler, 1);
+    }
+    assert!(start(&reassembler, 4, LARGE).is_some());
+    assert_eq!(held(&reassembler), [4]);
 }
 
 #[test]
 fn samples_of_lost_writers_stay_within_one_limit() {
-    let (fragments, reader) = matched(Qos::reliable());
-    let ids = [1, 2].map(|sequence| send(&fragments, sequence, LARGE));
-    fragments.follow(&DdsEvent::ParticipantLost(WRITER.prefix()));
-    tick(&fragments, 100);
+    let (reassembler, reader) = matched(Qos::reliable());
+    let ids = [1, 2].map(|sequence| send(&reassembler, sequence, LARGE));
+    reassembler.on_discovery(&DdsEvent::ParticipantLost(WRITER.prefix()));
+    tick(&reassembler, 100);
     assert!(reader.take(&ids[0]).is_some());
-    tick(&fragments, 100);
+    tick(&reassembler, 100);
     // An undiscovered writer counts too.
     let other = DataFrag {
         entity: [0, 0, 2, 3],
@@ -301,31 +325,31 @@ fn samples_of_lost_writers_stay_within_one_limit() {
         payload: &[1; 1 << 15],
         ..FIRST
     };
-    receive(&fragments, &DataFrag { sample_size: 3 * LARGE, ..other }.bytes());
-    tick(&fragments, GRACE_TICKS);
-    assert_eq!((held(&fragments), fragments.0.lock().index.len()), (vec![9], 1));
+    receive(&reassembler, &DataFrag { sample_size: 3 * LARGE, ..other }.bytes());
+    tick(&reassembler, GRACE_TICKS);
+    assert_eq!((held(&reassembler), reassembler.state.lock().index.len()), (vec![9], 1));
 }
 
 #[test]
 fn a_later_reader_gets_the_last_samples_of_a_durable_writer() {
-    let (fragments, first) = matched(durable());
+    let (reassembler, first) = matched(durable());
     let ids = [1, 2, 3, 4].map(|sequence| {
-        let id = send(&fragments, sequence, LARGE);
+        let id = send(&reassembler, sequence, LARGE);
         assert!(first.take(&id).is_some());
         id
     });
-    let later = fragments.reader(1, TOPIC, true);
+    let later = reassembler.register_reader(1, TOPIC, true);
     assert_eq!(ids.map(|id| later.take(&id).is_some()), [false, true, true, true]);
 }
 
 #[test]
 fn history_from_before_the_first_reader_reaches_a_later_one_and_blocks_nothing() {
-    let (fragments, first) = matched(durable());
-    assert!(first.take(&send(&fragments, 50, 1 << 16)).is_some());
-    start(&fragments, 50, 1 << 16);
-    assert_eq!(held(&fragments), [0; 0], "the last sample is not reassembled twice");
+    let (reassembler, first) = matched(durable());
+    assert!(first.take(&send(&reassembler, 50, 1 << 16)).is_some());
+    start(&reassembler, 50, 1 << 16);
+    assert_eq!(held(&reassembler), [0; 0], "the last sample is not reassembled twice");
     drop(first);
-    let later = fragments.reader(1, TOPIC, true);
-    assert!(later.take(&send(&fragments, 1, 1 << 16)).is_some());
-    assert!([2, 3, 4, 51].iter().all(|sequence| start(&fragments, *sequence, LARGE).is_some()));
+    let later = reassembler.register_reader(1, TOPIC, true);
+    assert!(later.take(&send(&reassembler, 1, 1 << 16)).is_some());
+    assert!([2, 3, 4, 51].iter().all(|sequence| start(&reassembler, *sequence, LARGE).is_some()));
 }
