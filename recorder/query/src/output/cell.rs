@@ -1,10 +1,11 @@
 //! One value of a result, read from its Arrow array.
+//!
+//! A [`Cell`] reduces Arrow's many types to the few that text, CSV and JSON tell apart. Times
+//! become RFC 3339 text, and bytes become hexadecimal.
 
 use std::borrow::Cow;
 
-use datafusion::arrow::array::{
-    Array, AsArray, BinaryArray, LargeBinaryArray, RecordBatch, StructArray,
-};
+use datafusion::arrow::array::{Array, AsArray, RecordBatch, StructArray};
 use datafusion::arrow::datatypes::{
     DataType, Date32Type, Field, Float16Type, Float32Type, Float64Type, Int8Type, Int16Type,
     Int32Type, Int64Type, TimeUnit, TimestampMicrosecondType, TimestampMillisecondType,
@@ -23,7 +24,7 @@ pub(crate) enum Cell<'a> {
     UInt(u64),
     F32(f32),
     F64(f64),
-    /// Exact. JSON has it as a string, since most parsers would round a number.
+    /// An exact decimal. JSON has it as a string, since most parsers would round a number.
     Decimal(String),
     Text(Cow<'a, str>),
     /// JSON text of a sequence, union or large array.
@@ -33,42 +34,45 @@ pub(crate) enum Cell<'a> {
 }
 
 impl Cell<'_> {
-    /// For people and CSV: shortest text that reads back to the same number; empty for NULL.
+    /// The value for people and CSV. A number is the shortest text that reads back the same, and
+    /// NULL is empty.
     pub(crate) fn text(&self) -> Cow<'_, str> {
         match self {
             Cell::Null => Cow::Borrowed(""),
-            Cell::Bool(v) => Cow::Borrowed(if *v { "true" } else { "false" }),
-            Cell::Int(v) => Cow::Owned(v.to_string()),
-            Cell::UInt(v) => Cow::Owned(v.to_string()),
-            Cell::F32(v) => Cow::Owned(v.to_string()),
-            Cell::F64(v) => Cow::Owned(float_text(*v)),
-            Cell::Decimal(v) => Cow::Borrowed(v),
-            Cell::Text(v) => Cow::Borrowed(v),
-            Cell::Json(v) => Cow::Borrowed(v),
-            Cell::Nested(v) => Cow::Owned(v.to_string()),
+            Cell::Bool(value) => Cow::Borrowed(if *value { "true" } else { "false" }),
+            Cell::Int(value) => Cow::Owned(value.to_string()),
+            Cell::UInt(value) => Cow::Owned(value.to_string()),
+            Cell::F32(value) => Cow::Owned(value.to_string()),
+            Cell::F64(value) => Cow::Owned(float_text(*value)),
+            Cell::Decimal(value) => Cow::Borrowed(value),
+            Cell::Text(value) => Cow::Borrowed(value),
+            Cell::Json(value) => Cow::Borrowed(value),
+            Cell::Nested(value) => Cow::Owned(value.to_string()),
         }
     }
 
-    /// For machines. JSON has no NaN or infinity (RFC 8259, 6): they become `null`.
+    /// The value as JSON. That has no NaN or infinity (RFC 8259, 6), so they become `null`.
     pub(crate) fn json(&self) -> Value {
         match self {
             Cell::Null => Value::Null,
-            Cell::Bool(v) => Value::Bool(*v),
-            Cell::Int(v) => Value::from(*v),
-            Cell::UInt(v) => Value::from(*v),
+            Cell::Bool(value) => Value::Bool(*value),
+            Cell::Int(value) => Value::from(*value),
+            Cell::UInt(value) => Value::from(*value),
             // Through the decimal text, so that 0.1f32 prints as 0.1 and not 0.10000000149011612.
-            Cell::F32(v) => v.to_string().parse::<f64>().map(Value::from).unwrap_or(Value::Null),
-            Cell::F64(v) => Value::from(*v),
-            Cell::Decimal(v) => Value::String(v.clone()),
-            Cell::Text(v) => Value::String(v.to_string()),
-            Cell::Json(v) => {
-                serde_json::from_str(v).unwrap_or_else(|_| Value::String((*v).to_owned()))
+            Cell::F32(value) => {
+                value.to_string().parse::<f64>().map(Value::from).unwrap_or(Value::Null)
             }
-            Cell::Nested(v) => v.clone(),
+            Cell::F64(value) => Value::from(*value),
+            Cell::Decimal(value) => Value::String(value.clone()),
+            Cell::Text(value) => Value::String(value.to_string()),
+            Cell::Json(value) => {
+                serde_json::from_str(value).unwrap_or_else(|_| Value::String((*value).to_owned()))
+            }
+            Cell::Nested(value) => value.clone(),
         }
     }
 
-    /// Numbers are right-aligned.
+    /// Whether a text table aligns the value to the right.
     pub(crate) fn is_number(&self) -> bool {
         matches!(
             self,
@@ -77,12 +81,13 @@ impl Cell<'_> {
     }
 }
 
-fn float_text(v: f64) -> String {
-    let magnitude = v.abs();
+/// Uses an exponent for very small and very large numbers, which Rust would write out in full.
+fn float_text(value: f64) -> String {
+    let magnitude = value.abs();
     if magnitude != 0.0 && !(1e-5..1e16).contains(&magnitude) {
-        format!("{v:e}")
+        format!("{value:e}")
     } else {
-        v.to_string()
+        value.to_string()
     }
 }
 
@@ -116,24 +121,22 @@ fn read<'a>(array: &'a dyn Array, field: &Field, row: usize) -> Cell<'a> {
         DataType::Utf8 => text(array.as_string::<i32>().value(row), field),
         DataType::LargeUtf8 => text(array.as_string::<i64>().value(row), field),
         DataType::Utf8View => text(array.as_string_view().value(row), field),
-        DataType::Binary => hex(array.as_any().downcast_ref::<BinaryArray>().map(|a| a.value(row))),
-        DataType::LargeBinary => {
-            hex(array.as_any().downcast_ref::<LargeBinaryArray>().map(|a| a.value(row)))
-        }
-        DataType::BinaryView => hex(Some(array.as_binary_view().value(row))),
+        DataType::Binary => hex(array.as_binary::<i32>().value(row)),
+        DataType::LargeBinary => hex(array.as_binary::<i64>().value(row)),
+        DataType::BinaryView => hex(array.as_binary_view().value(row)),
         DataType::Timestamp(unit, zone) => {
             Cell::Text(Cow::Owned(rfc3339(nanoseconds(array, *unit, row), zone.as_deref())))
         }
-        DataType::List(inner) => nested(array.as_list::<i32>().value(row).as_ref(), inner),
-        DataType::LargeList(inner) => nested(array.as_list::<i64>().value(row).as_ref(), inner),
-        DataType::FixedSizeList(inner, _) => {
-            nested(array.as_fixed_size_list().value(row).as_ref(), inner)
+        DataType::List(element) => list(array.as_list::<i32>().value(row).as_ref(), element),
+        DataType::LargeList(element) => list(array.as_list::<i64>().value(row).as_ref(), element),
+        DataType::FixedSizeList(element, _) => {
+            list(array.as_fixed_size_list().value(row).as_ref(), element)
         }
         DataType::Struct(_) => Cell::Nested(object(array.as_struct(), row)),
         DataType::Date32 => {
             Cell::Text(Cow::Owned(date(array.as_primitive::<Date32Type>().value(row))))
         }
-        // Intervals, decimals, maps: Arrow's own text.
+        // Arrow formats the rest, such as intervals, decimals and maps.
         _ => match ArrayFormatter::try_new(array, &FormatOptions::default()) {
             Ok(formatter) if array.data_type().is_decimal() => {
                 Cell::Decimal(formatter.value(row).to_string())
@@ -152,8 +155,8 @@ fn text<'a>(value: &'a str, field: &Field) -> Cell<'a> {
     }
 }
 
-fn hex(bytes: Option<&[u8]>) -> Cell<'static> {
-    Cell::Text(tidewire_text::hex(bytes.unwrap_or_default()).into())
+fn hex(bytes: &[u8]) -> Cell<'static> {
+    Cell::Text(tidewire_text::hex(bytes).into())
 }
 
 fn nanoseconds(array: &dyn Array, unit: TimeUnit, row: usize) -> i128 {
@@ -173,14 +176,16 @@ fn nanoseconds(array: &dyn Array, unit: TimeUnit, row: usize) -> i128 {
     }
 }
 
-fn nested(values: &dyn Array, field: &Field) -> Cell<'static> {
-    let items = (0..values.len()).map(|i| read(values, field, i).json()).collect();
+fn list(values: &dyn Array, field: &Field) -> Cell<'static> {
+    let items = (0..values.len()).map(|index| read(values, field, index).json()).collect();
     Cell::Nested(Value::Array(items))
 }
 
 fn object(array: &StructArray, row: usize) -> Value {
     let fields = array.fields().iter().zip(array.columns());
     Value::Object(
-        fields.map(|(f, c)| (f.name().clone(), read(c.as_ref(), f, row).json())).collect(),
+        fields
+            .map(|(field, column)| (field.name().clone(), read(column.as_ref(), field, row).json()))
+            .collect(),
     )
 }

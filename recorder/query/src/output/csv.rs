@@ -1,6 +1,7 @@
 //! CSV as in RFC 4180, but with Unix line ends, which `tail`, `read` and a shell's `$(…)` expect.
 //!
-//! A spreadsheet runs a string that begins with `=`, `+`, `-` or `@` as a formula. Such a string gets a leading apostrophe.
+//! A spreadsheet runs a string that begins with `=`, `+`, `-` or `@` as a formula. Such a string
+//! gets a leading apostrophe.
 
 use std::io::{self, Write};
 
@@ -14,26 +15,27 @@ pub(crate) struct CsvWriter<W> {
 }
 
 impl<W: Write> CsvWriter<W> {
+    /// Writes the header line.
     pub(crate) fn new(mut out: W, names: &[String]) -> io::Result<Self> {
-        for (i, name) in names.iter().enumerate() {
-            if i > 0 {
+        for (column, name) in names.iter().enumerate() {
+            if column > 0 {
                 out.write_all(b",")?;
             }
-            text(&mut out, name)?;
+            write_text(&mut out, name)?;
         }
         out.write_all(b"\n")?;
         Ok(Self { out })
     }
 
-    pub(crate) fn batch(&mut self, batch: &RecordBatch) -> io::Result<()> {
+    pub(crate) fn write_batch(&mut self, batch: &RecordBatch) -> io::Result<()> {
         for row in 0..batch.num_rows() {
             for column in 0..batch.num_columns() {
                 if column > 0 {
                     self.out.write_all(b",")?;
                 }
                 match cell(batch, column, row) {
-                    Cell::Text(value) => text(&mut self.out, &value)?,
-                    other => field(&mut self.out, &other.text())?,
+                    Cell::Text(value) => write_text(&mut self.out, &value)?,
+                    other => write_field(&mut self.out, &other.text())?,
                 }
             }
             self.out.write_all(b"\n")?;
@@ -42,18 +44,20 @@ impl<W: Write> CsvWriter<W> {
     }
 }
 
-/// Writes untrusted text.
-fn text(out: &mut impl Write, text: &str) -> io::Result<()> {
-    if is_formula(text) { field(out, &format!("'{text}")) } else { field(out, text) }
+/// Writes untrusted text, so that no spreadsheet runs it.
+fn write_text(out: &mut impl Write, text: &str) -> io::Result<()> {
+    if is_formula(text) { write_field(out, &format!("'{text}")) } else { write_field(out, text) }
 }
 
+/// A lone sign and a plain number such as `-2.5` are harmless.
 fn is_formula(text: &str) -> bool {
     text.len() > 1
         && text.starts_with(['=', '+', '-', '@', '\t', '\r'])
         && text.parse::<f64>().is_err()
 }
 
-fn field(out: &mut impl Write, text: &str) -> io::Result<()> {
+/// Writes one field, in quotes if it needs them.
+fn write_field(out: &mut impl Write, text: &str) -> io::Result<()> {
     if text.contains(['"', ',', '\r', '\n']) {
         out.write_all(b"\"")?;
         out.write_all(text.replace('"', "\"\"").as_bytes())?;
@@ -80,7 +84,7 @@ mod tests {
     fn texts_are_no_formulas() {
         let mut out = Vec::new();
         for value in ["=1+1", "+A1", "-2+3", "@SUM(A1)", "-", "-2.5", "a=b", "=\"a\",1"] {
-            text(&mut out, value).unwrap();
+            write_text(&mut out, value).unwrap();
             out.push(b'\n');
         }
         let expected = "'=1+1\n'+A1\n'-2+3\n'@SUM(A1)\n-\n-2.5\na=b\n\"'=\"\"a\"\",1\"\n";

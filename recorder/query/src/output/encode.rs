@@ -1,4 +1,7 @@
 //! Streaming encoders: JSON, CSV, Arrow and Parquet.
+//!
+//! Each format's writer writes into a buffer, which an [`Encoder`] hands out after every batch. So
+//! a result can be sent while the query still runs.
 
 use std::str::FromStr;
 
@@ -16,7 +19,8 @@ use crate::error::QueryError;
 /// The rows of a Parquet row group, which is buffered in memory.
 const ROW_GROUP_ROWS: usize = 256 << 10;
 
-/// The Parquet writer keeps a zstd context and a dictionary for each column, about 70 KiB. Wider results do without both.
+/// The Parquet writer keeps a zstd context and a dictionary for each column, about 70 KiB. Wider
+/// results do without both.
 const MAX_ZSTD_COLUMNS: usize = 2048;
 
 /// A format for streamed results.
@@ -43,49 +47,57 @@ pub enum Encoding {
     Parquet,
 }
 
-const ENCODINGS: [(Encoding, &str, &str); 5] = [
-    (Encoding::Json, "json", "application/json"),
-    (Encoding::Lines, "jsonl", "application/x-ndjson"),
-    (Encoding::Csv, "csv", "text/csv; charset=utf-8"),
-    (Encoding::Arrow, "arrow", "application/vnd.apache.arrow.stream"),
-    (Encoding::Parquet, "parquet", "application/vnd.apache.parquet"),
-];
-
 impl Encoding {
-    /// Its `Content-Type`.
+    const ALL: [Self; 5] = [Self::Json, Self::Lines, Self::Csv, Self::Arrow, Self::Parquet];
+
+    /// The `Content-Type` of a response in this encoding.
     pub fn media_type(self) -> &'static str {
-        ENCODINGS[self as usize].2
+        match self {
+            Self::Json => "application/json",
+            Self::Lines => "application/x-ndjson",
+            Self::Csv => "text/csv; charset=utf-8",
+            Self::Arrow => "application/vnd.apache.arrow.stream",
+            Self::Parquet => "application/vnd.apache.parquet",
+        }
     }
 
     /// The first supported encoding in an `Accept` header.
     pub fn accepted(header: &str) -> Option<Self> {
-        header.split(',').find_map(|wanted| {
-            let wanted = wanted.split(';').next().unwrap_or_default().trim();
-            let same = |(_, _, media): &&(Self, &str, &str)| {
-                media.split(';').next().is_some_and(|media| media.eq_ignore_ascii_case(wanted))
-            };
-            ENCODINGS.iter().find(same).map(|(encoding, ..)| *encoding)
+        header.split(',').map(without_parameters).find_map(|wanted| {
+            Self::ALL.into_iter().find(|encoding| {
+                without_parameters(encoding.media_type()).eq_ignore_ascii_case(wanted)
+            })
         })
     }
+}
+
+/// Reduces `text/csv; charset=utf-8` to `text/csv`.
+fn without_parameters(media_type: &str) -> &str {
+    media_type.split(';').next().unwrap_or_default().trim()
 }
 
 impl FromStr for Encoding {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let found =
-            ENCODINGS.iter().find(|(_, name, _)| *name == text).map(|(encoding, ..)| *encoding);
-        found.ok_or_else(|| {
-            format!("there is no format {text:?}: write json, jsonl, csv, arrow or parquet")
-        })
+        match text {
+            "json" => Ok(Self::Json),
+            "jsonl" => Ok(Self::Lines),
+            "csv" => Ok(Self::Csv),
+            "arrow" => Ok(Self::Arrow),
+            "parquet" => Ok(Self::Parquet),
+            _ => Err(format!(
+                "there is no format {text:?}: write json, jsonl, csv, arrow or parquet"
+            )),
+        }
     }
 }
 
 /// Encodes record batches incrementally.
 #[derive(Debug)]
-pub struct Encoder(Kind);
+pub struct Encoder(FormatWriter);
 
-enum Kind {
+enum FormatWriter {
     Json(JsonWriter<Vec<u8>>),
     Lines(JsonWriter<Vec<u8>>),
     Csv(CsvWriter<Vec<u8>>),
@@ -93,7 +105,7 @@ enum Kind {
     Parquet(Box<ArrowWriter<Vec<u8>>>),
 }
 
-impl std::fmt::Debug for Kind {
+impl std::fmt::Debug for FormatWriter {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Kind")
     }
@@ -112,59 +124,62 @@ impl Encoder {
     /// Fails if the format does not support a column's type.
     pub fn new(encoding: Encoding, schema: &SchemaRef) -> Result<Self, QueryError> {
         let names: Vec<String> = schema.fields().iter().map(|field| field.name().clone()).collect();
-        let failed = |error: &dyn std::fmt::Display| QueryError::Plan(error.to_string());
         Ok(Self(match encoding {
-            Encoding::Json => Kind::Json(JsonWriter::new(Vec::new(), &names)?),
-            Encoding::Lines => Kind::Lines(JsonWriter::lines(Vec::new(), &names)),
-            Encoding::Csv => Kind::Csv(CsvWriter::new(Vec::new(), &names)?),
-            Encoding::Arrow => Kind::Arrow(
-                StreamWriter::try_new(Vec::new(), schema).map_err(|error| failed(&error))?,
+            Encoding::Json => FormatWriter::Json(JsonWriter::new(Vec::new(), &names)?),
+            Encoding::Lines => FormatWriter::Lines(JsonWriter::lines(Vec::new(), &names)),
+            Encoding::Csv => FormatWriter::Csv(CsvWriter::new(Vec::new(), &names)?),
+            Encoding::Arrow => FormatWriter::Arrow(
+                StreamWriter::try_new(Vec::new(), schema).map_err(encoding_error)?,
             ),
             Encoding::Parquet => {
                 let properties = parquet_properties(names.len());
                 let writer = ArrowWriter::try_new(Vec::new(), schema.clone(), Some(properties));
-                Kind::Parquet(Box::new(writer.map_err(|error| failed(&error))?))
+                FormatWriter::Parquet(Box::new(writer.map_err(encoding_error)?))
             }
         }))
     }
 
-    /// Encodes a batch, and returns the bytes that are ready. Fails if the format does not support a value.
+    /// Encodes a batch, and returns the bytes that are ready. Fails if the format does not support
+    /// a value.
     pub fn put(&mut self, batch: &RecordBatch) -> Result<Vec<u8>, QueryError> {
-        let failed = |error: &dyn std::fmt::Display| QueryError::Plan(error.to_string());
-        Ok(std::mem::take(match &mut self.0 {
-            Kind::Json(writer) => {
-                writer.batch(batch)?;
+        let buffer = match &mut self.0 {
+            FormatWriter::Json(writer) => {
+                writer.write_batch(batch)?;
                 &mut writer.out
             }
-            Kind::Lines(writer) => {
-                (0..batch.num_rows()).try_for_each(|row| writer.line(batch, row))?;
+            FormatWriter::Lines(writer) => {
+                (0..batch.num_rows()).try_for_each(|row| writer.write_line(batch, row))?;
                 &mut writer.out
             }
-            Kind::Csv(writer) => {
-                writer.batch(batch)?;
+            FormatWriter::Csv(writer) => {
+                writer.write_batch(batch)?;
                 &mut writer.out
             }
-            Kind::Arrow(writer) => {
-                writer.write(batch).map_err(|error| failed(&error))?;
+            FormatWriter::Arrow(writer) => {
+                writer.write(batch).map_err(encoding_error)?;
                 writer.get_mut()
             }
-            Kind::Parquet(writer) => {
-                writer.write(batch).map_err(|error| failed(&error))?;
-                // The writer counts its bytes, and never reads them back.
+            FormatWriter::Parquet(writer) => {
+                writer.write(batch).map_err(encoding_error)?;
+                // The bytes can be taken away: the writer counts them, and never reads them back.
                 writer.inner_mut()
             }
-        }))
+        };
+        Ok(std::mem::take(buffer))
     }
 
     /// Finishes the output, and returns the remaining bytes.
     pub fn end(self) -> Result<Vec<u8>, QueryError> {
-        let failed = |error: &dyn std::fmt::Display| QueryError::Plan(error.to_string());
         match self.0 {
-            Kind::Json(writer) => Ok(writer.finish()?),
-            Kind::Lines(writer) => Ok(writer.out),
-            Kind::Csv(writer) => Ok(writer.out),
-            Kind::Arrow(writer) => writer.into_inner().map_err(|error| failed(&error)),
-            Kind::Parquet(writer) => writer.into_inner().map_err(|error| failed(&error)),
+            FormatWriter::Json(writer) => Ok(writer.finish()?),
+            FormatWriter::Lines(writer) => Ok(writer.out),
+            FormatWriter::Csv(writer) => Ok(writer.out),
+            FormatWriter::Arrow(writer) => writer.into_inner().map_err(encoding_error),
+            FormatWriter::Parquet(writer) => writer.into_inner().map_err(encoding_error),
         }
     }
+}
+
+fn encoding_error(error: impl std::fmt::Display) -> QueryError {
+    QueryError::Plan(error.to_string())
 }

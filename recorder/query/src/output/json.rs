@@ -1,4 +1,4 @@
-//! An array of objects, one row per line.
+//! Writes rows as JSON objects, one per line: either within an array, or bare as JSON Lines.
 
 use std::io::{self, Write};
 
@@ -12,38 +12,40 @@ pub(crate) struct JsonWriter<W> {
     pub(crate) out: W,
     /// Names as JSON text, quoted and escaped once.
     names: Vec<String>,
+    /// How many rows the array has so far.
     rows: u64,
 }
 
 impl<W: Write> JsonWriter<W> {
+    /// Begins an array. Continue with [`Self::write_batch`], and end with [`Self::finish`].
     pub(crate) fn new(mut out: W, names: &[String]) -> io::Result<Self> {
         out.write_all(b"[")?;
         Ok(Self::lines(out, names))
     }
 
-    /// Rows alone, each in a line: without what makes them an array.
+    /// Creates a writer of JSON Lines, for [`Self::write_line`].
     pub(crate) fn lines(out: W, names: &[String]) -> Self {
-        let names = names.iter().map(|n| Value::String(n.clone()).to_string()).collect();
+        let names = names.iter().map(|name| Value::String(name.clone()).to_string()).collect();
         Self { out, names, rows: 0 }
     }
 
-    pub(crate) fn batch(&mut self, batch: &RecordBatch) -> io::Result<()> {
+    pub(crate) fn write_batch(&mut self, batch: &RecordBatch) -> io::Result<()> {
         for row in 0..batch.num_rows() {
-            self.out.write_all(if self.rows == 0 { "\n{" } else { ",\n{" }.as_bytes())?;
+            self.out.write_all(if self.rows == 0 { "\n" } else { ",\n" }.as_bytes())?;
             self.rows += 1;
-            self.row(batch, row)?;
+            self.write_object(batch, row)?;
         }
         Ok(())
     }
 
-    /// A row with a line feed behind it.
-    pub(crate) fn line(&mut self, batch: &RecordBatch, row: usize) -> io::Result<()> {
-        self.out.write_all(b"{")?;
-        self.row(batch, row)?;
+    /// Writes a row and a line feed.
+    pub(crate) fn write_line(&mut self, batch: &RecordBatch, row: usize) -> io::Result<()> {
+        self.write_object(batch, row)?;
         self.out.write_all(b"\n")
     }
 
-    fn row(&mut self, batch: &RecordBatch, row: usize) -> io::Result<()> {
+    fn write_object(&mut self, batch: &RecordBatch, row: usize) -> io::Result<()> {
+        self.out.write_all(b"{")?;
         for (column, name) in self.names.iter().enumerate() {
             let comma = if column > 0 { "," } else { "" };
             write!(self.out, "{comma}{name}:{}", cell(batch, column, row).json())?;
@@ -51,7 +53,7 @@ impl<W: Write> JsonWriter<W> {
         self.out.write_all(b"}")
     }
 
-    /// Ends the array and gives back where it was written to.
+    /// Ends the array, and returns the output.
     pub(crate) fn finish(mut self) -> io::Result<W> {
         self.out.write_all(if self.rows == 0 { "]\n" } else { "\n]\n" }.as_bytes())?;
         Ok(self.out)

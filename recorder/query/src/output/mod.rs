@@ -1,4 +1,7 @@
 //! Query results and their formats: text, CSV, JSON, Arrow and Parquet.
+//!
+//! A [`Table`] holds a whole result in memory, and an [`Encoder`] streams one batch by batch. The
+//! text formats read each value through `cell`, so that they agree on how it is written.
 
 mod cell;
 mod csv;

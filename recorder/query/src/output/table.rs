@@ -29,6 +29,7 @@ use super::json::JsonWriter;
 use super::text;
 use crate::error::QueryError;
 
+/// A text format in which a [`Table`] can be written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Format {
     /// Aligned columns for people.
@@ -53,7 +54,7 @@ impl FromStr for Format {
     }
 }
 
-/// Rows and named columns.
+/// The whole result of a query: rows with named columns, and notes about them.
 #[derive(Clone, Debug)]
 pub struct Table {
     schema: SchemaRef,
@@ -73,10 +74,12 @@ impl Table {
         Self { schema, batches, names, notes, damaged: Vec::new() }
     }
 
+    /// The names of the columns, as they are shown.
     pub fn columns(&self) -> &[String] {
         &self.names
     }
 
+    /// The number of rows.
     pub fn len(&self) -> usize {
         self.batches.iter().map(RecordBatch::num_rows).sum()
     }
@@ -121,20 +124,21 @@ impl Table {
 
     /// Keeps the rows for which `keep` is true. It gets the values of [`Table::rows`].
     pub fn only(mut self, keep: impl Fn(&[Value]) -> bool) -> Self {
-        let all: Vec<bool> = self.rows().map(|row| keep(&row)).collect();
-        let mut rest = &all[..];
+        let mask: Vec<bool> = self.rows().map(|row| keep(&row)).collect();
+        let mut rest = &mask[..];
         for batch in &mut self.batches {
-            let (own, others) = rest.split_at(batch.num_rows());
+            let (batch_mask, later) = rest.split_at(batch.num_rows());
             // The mask has the batch's length, so this cannot fail.
-            if let Ok(kept) = filter_record_batch(batch, &BooleanArray::from(own.to_vec())) {
+            if let Ok(kept) = filter_record_batch(batch, &BooleanArray::from(batch_mask.to_vec())) {
                 *batch = kept;
             }
-            rest = others;
+            rest = later;
         }
         self
     }
 
-    /// The rows as Arrow batches; their field names are the planner's, [`Table::columns`] ours.
+    /// The rows as Arrow batches. Their fields have the planner's names, which may differ from
+    /// those of [`Table::columns`].
     pub fn batches(&self) -> &[RecordBatch] {
         &self.batches
     }
@@ -148,7 +152,7 @@ impl Table {
         self.cells().map(|row| row.iter().map(Cell::json).collect())
     }
 
-    /// As [`Self::rows`], but decimals are the nearest floats and not strings.
+    /// Works like [`Self::rows`], but decimals are the nearest floats and not strings.
     pub fn float_rows(&self) -> impl Iterator<Item = Vec<Value>> + '_ {
         let json = |cell: &Cell<'_>| match cell {
             Cell::Decimal(text) => text.parse::<f64>().map_or(Value::Null, Value::from),
@@ -169,13 +173,13 @@ impl Table {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn value(&self, row: usize, column: &str) -> Option<Value> {
-        let index = self.names.iter().position(|n| n == column)?;
-        let mut left = row;
+        let index = self.names.iter().position(|name| name == column)?;
+        let mut row_in_batch = row;
         for batch in &self.batches {
-            if left < batch.num_rows() {
-                return Some(cell(batch, index, left).json());
+            if row_in_batch < batch.num_rows() {
+                return Some(cell(batch, index, row_in_batch).json());
             }
-            left -= batch.num_rows();
+            row_in_batch -= batch.num_rows();
         }
         None
     }
@@ -195,6 +199,7 @@ impl Table {
         String::from_utf8_lossy(&out).into_owned()
     }
 
+    /// An array with an object for each row.
     pub fn to_json(&self) -> Value {
         let object = |row: Vec<Value>| Value::Object(self.names.iter().cloned().zip(row).collect());
         Value::Array(self.rows().map(object).collect())
@@ -206,11 +211,11 @@ impl Table {
             Format::Table => text::render(self, None, out),
             Format::Csv => {
                 let mut writer = CsvWriter::new(out, &self.names)?;
-                self.batches.iter().try_for_each(|batch| writer.batch(batch))
+                self.batches.iter().try_for_each(|batch| writer.write_batch(batch))
             }
             Format::Json => {
                 let mut writer = JsonWriter::new(out, &self.names)?;
-                self.batches.iter().try_for_each(|batch| writer.batch(batch))?;
+                self.batches.iter().try_for_each(|batch| writer.write_batch(batch))?;
                 writer.finish().map(drop)
             }
         }
@@ -218,8 +223,9 @@ impl Table {
 
     pub(super) fn cells(&self) -> impl Iterator<Item = Vec<Cell<'_>>> {
         self.batches.iter().flat_map(|batch| {
-            (0..batch.num_rows())
-                .map(move |row| (0..batch.num_columns()).map(|c| cell(batch, c, row)).collect())
+            (0..batch.num_rows()).map(move |row| {
+                (0..batch.num_columns()).map(|column| cell(batch, column, row)).collect()
+            })
         })
     }
 }

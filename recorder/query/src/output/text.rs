@@ -1,4 +1,4 @@
-//! Aligned columns for people.
+//! Renders a result as aligned columns for a terminal, followed by its row count and notes.
 
 use std::io::{self, Write};
 
@@ -7,6 +7,13 @@ use super::cell::Cell;
 
 /// Wider cells are cut with an ellipsis: a payload or a JSON column must not push the rest away.
 const MAX_WIDTH: usize = 60;
+
+/// How one column is aligned.
+struct ColumnLayout {
+    /// The width in characters.
+    width: usize,
+    is_right_aligned: bool,
+}
 
 /// Goes over the rows twice, for their widths and then to write them: the text of all of them takes
 /// many times the memory of the table.
@@ -17,42 +24,48 @@ pub(super) fn render(
 ) -> io::Result<()> {
     let total = table.len();
     let shown = max_rows.unwrap_or(total).min(total);
-    let names: Vec<String> = table.columns().iter().map(|name| plain(name)).collect();
-    let mut widths: Vec<usize> = names.iter().map(|name| name.chars().count()).collect();
-    let mut right = vec![shown > 0; widths.len()];
+    let names: Vec<String> = table.columns().iter().map(|name| printable(name)).collect();
+    let columns = measure(table, &names, shown);
+
+    let rule: Vec<String> = columns.iter().map(|column| "─".repeat(column.width)).collect();
+    write_line(out, &names, &columns)?;
+    write_line(out, &rule, &columns)?;
     for row in table.cells().take(shown) {
-        for (i, cell) in row.iter().enumerate() {
-            let widest = lines(cell).iter().map(|line| line.chars().count()).max().unwrap_or(0);
-            widths[i] = widths[i].max(widest);
-            right[i] &= cell.is_number() || *cell == Cell::Null;
-        }
+        write_row(out, &row, &columns)?;
     }
-    write_row(out, &names, &widths, &right)?;
-    let rule: Vec<String> = widths.iter().map(|w| "─".repeat(*w)).collect();
-    write_row(out, &rule, &widths, &right)?;
-    for row in table.cells().take(shown) {
-        let cells: Vec<Vec<String>> = row.iter().map(lines).collect();
-        for at in 0..cells.iter().map(Vec::len).max().unwrap_or(1) {
-            let line = |cell: &Vec<String>| cell.get(at).cloned().unwrap_or_default();
-            write_row(out, &cells.iter().map(line).collect::<Vec<_>>(), &widths, &right)?;
-        }
-    }
+
     let noun = if total == 1 { "row" } else { "rows" };
     if shown < total {
         writeln!(out, "({shown} of {total} {noun} shown)")?;
     } else {
         writeln!(out, "({total} {noun})")?;
     }
-    table.notes().iter().try_for_each(|note| writeln!(out, "note: {}", plain(note)))
+    table.notes().iter().try_for_each(|note| writeln!(out, "note: {}", printable(note)))
+}
+
+/// Fits the columns to their names and the first `shown` rows. Numbers are aligned to the right.
+fn measure(table: &Table, names: &[String], shown: usize) -> Vec<ColumnLayout> {
+    let mut columns: Vec<_> = names
+        .iter()
+        .map(|name| ColumnLayout { width: name.chars().count(), is_right_aligned: shown > 0 })
+        .collect();
+    for row in table.cells().take(shown) {
+        for (column, cell) in columns.iter_mut().zip(&row) {
+            let widest = lines(cell).iter().map(|line| line.chars().count()).max().unwrap_or(0);
+            column.width = column.width.max(widest);
+            column.is_right_aligned &= cell.is_number() || *cell == Cell::Null;
+        }
+    }
+    columns
 }
 
 /// A cell's lines; text of one line is cut at [`MAX_WIDTH`].
 fn lines(cell: &Cell<'_>) -> Vec<String> {
     let text = cell.text();
     if text.contains('\n') {
-        return text.lines().map(plain).collect();
+        return text.lines().map(printable).collect();
     }
-    let mut out: String = text.chars().take(MAX_WIDTH).map(visible).collect();
+    let mut out: String = text.chars().take(MAX_WIDTH).map(printable_char).collect();
     if text.chars().nth(MAX_WIDTH).is_some() {
         out.pop();
         out.push('…');
@@ -60,35 +73,42 @@ fn lines(cell: &Cell<'_>) -> Vec<String> {
     vec![out]
 }
 
-/// One line, safe to show: names of members and topics are whatever their writers sent, too.
-fn plain(text: &str) -> String {
-    text.chars().map(visible).collect()
+/// Makes a line safe to show. Even the names of members and topics are whatever a writer has sent.
+fn printable(text: &str) -> String {
+    text.chars().map(printable_char).collect()
 }
 
 /// A control character in a string must not move the terminal's cursor.
-fn visible(c: char) -> char {
+fn printable_char(c: char) -> char {
     if c.is_control() { '\u{fffd}' } else { c }
 }
 
-fn write_row(
-    out: &mut dyn Write,
-    texts: &[String],
-    widths: &[usize],
-    right: &[bool],
-) -> io::Result<()> {
+/// Writes a row, which takes as many lines as its tallest cell.
+fn write_row(out: &mut dyn Write, row: &[Cell<'_>], columns: &[ColumnLayout]) -> io::Result<()> {
+    let cells: Vec<Vec<String>> = row.iter().map(lines).collect();
+    let height = cells.iter().map(Vec::len).max().unwrap_or(1);
+    for line in 0..height {
+        let texts: Vec<String> =
+            cells.iter().map(|cell| cell.get(line).cloned().unwrap_or_default()).collect();
+        write_line(out, &texts, columns)?;
+    }
+    Ok(())
+}
+
+fn write_line(out: &mut dyn Write, texts: &[String], columns: &[ColumnLayout]) -> io::Result<()> {
     let last = texts.len().saturating_sub(1);
     let mut line = String::new();
-    for (i, text) in texts.iter().enumerate() {
-        let pad = " ".repeat(widths[i] - text.chars().count());
-        if i > 0 {
+    for (index, (text, column)) in texts.iter().zip(columns).enumerate() {
+        let padding = " ".repeat(column.width - text.chars().count());
+        if index > 0 {
             line.push_str("  ");
         }
-        if right[i] {
-            line.push_str(&pad);
+        if column.is_right_aligned {
+            line.push_str(&padding);
         }
         line.push_str(text);
-        if !right[i] && i < last {
-            line.push_str(&pad);
+        if !column.is_right_aligned && index < last {
+            line.push_str(&padding);
         }
     }
     line.push('\n');

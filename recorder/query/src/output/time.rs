@@ -4,53 +4,57 @@ use datafusion::arrow::array::temporal_conversions::as_datetime_with_timezone;
 use datafusion::arrow::array::timezone::Tz;
 use datafusion::arrow::datatypes::TimestampSecondType;
 
-const DAY_NS: i128 = 86_400_000_000_000;
+const SECOND_NS: i128 = 1_000_000_000;
+const DAY_NS: i128 = 86_400 * SECOND_NS;
 
 /// `2026-11-22T00:15:50.000000001Z`: always nine digits, so that strings sort as times do.
 ///
-/// `ns` counts from the Unix epoch and may be negative. A time in another `zone` than UTC is that of
-/// its clocks, with their offset; one without a zone has neither `Z` nor offset.
+/// `ns` counts from the Unix epoch and may be negative. A time in another `zone` than UTC is that
+/// of its clocks, with their offset; one without a zone has neither `Z` nor offset.
 pub(crate) fn rfc3339(ns: i128, zone: Option<&str>) -> String {
     match zone {
-        None => clock(ns),
-        Some("UTC" | "+00:00") => clock(ns) + "Z",
-        Some(zone) => in_zone(ns, zone).unwrap_or_else(|| clock(ns) + "Z"),
+        None => date_time(ns),
+        Some("UTC" | "+00:00") => date_time(ns) + "Z",
+        Some(zone) => in_zone(ns, zone).unwrap_or_else(|| date_time(ns) + "Z"),
     }
 }
 
 /// The date of a day since the epoch. As in ISO 8601, a year that has not four digits has a sign.
 pub(super) fn date(days: i32) -> String {
-    let (year, month, day) = civil(days.into());
+    let (year, month, day) = civil_date(days.into());
     match year {
         0..=9999 => format!("{year:04}-{month:02}-{day:02}"),
         _ => format!("{year:+05}-{month:02}-{day:02}"),
     }
 }
 
-/// `None` for a zone or a time that the calendar does not know.
+/// The local time with its offset. `None` for a zone or a time that the calendar does not know.
 fn in_zone(ns: i128, zone: &str) -> Option<String> {
-    let seconds = i64::try_from(ns.div_euclid(1_000_000_000)).ok()?;
+    let seconds = i64::try_from(ns.div_euclid(SECOND_NS)).ok()?;
     let zone: Tz = zone.parse().ok()?;
     let local = as_datetime_with_timezone::<TimestampSecondType>(seconds, zone)?;
-    let ahead = local.naive_local().signed_duration_since(local.naive_utc()).num_seconds();
-    Some(format!("{}{}", clock(ns + i128::from(ahead) * 1_000_000_000), local.offset()))
+    let offset_seconds = local.naive_local().signed_duration_since(local.naive_utc()).num_seconds();
+    Some(format!("{}{}", date_time(ns + i128::from(offset_seconds) * SECOND_NS), local.offset()))
 }
 
-fn clock(ns: i128) -> String {
-    let (days, of_day) = (ns.div_euclid(DAY_NS), ns.rem_euclid(DAY_NS));
-    let (year, month, day) = civil(days as i64);
-    let seconds = of_day / 1_000_000_000;
+/// The date and the time of day, without a zone.
+fn date_time(ns: i128) -> String {
+    let days = ns.div_euclid(DAY_NS);
+    let ns_of_day = ns.rem_euclid(DAY_NS);
+    let (year, month, day) = civil_date(days as i64);
+    let seconds = ns_of_day / SECOND_NS;
     format!(
         "{year:04}-{month:02}-{day:02}T{:02}:{:02}:{:02}.{:09}",
         seconds / 3600,
         seconds / 60 % 60,
         seconds % 60,
-        of_day % 1_000_000_000
+        ns_of_day % SECOND_NS
     )
 }
 
-/// The date of a day since the epoch. Arrow's times go beyond the year 9999, where jiff ends; the calendar repeats after 400 years.
-fn civil(days: i64) -> (i64, i8, i8) {
+/// The year, month and day of a day since the epoch. Arrow's times go beyond the year 9999, where
+/// jiff ends. The calendar repeats after 400 years, so jiff gets the day within such a cycle.
+fn civil_date(days: i64) -> (i64, i8, i8) {
     const CYCLE_DAYS: i64 = 146_097;
     let time = jiff::Timestamp::from_second(days.rem_euclid(CYCLE_DAYS) * 86_400);
     let date = jiff::tz::Offset::UTC.to_datetime(time.unwrap_or_default());
