@@ -1,4 +1,12 @@
 //! The SQL aggregates that rollups can compute, and the columns that they need.
+//!
+//! A query that uses rollups becomes a union of *branches*, which read either a rollup's windows or
+//! raw rows. Each aggregate is then computed in three steps. For `avg(x)`:
+//!
+//! 1. Each branch projects the *partials*: `sum_x` and `count_x` of a window, or `x` and 1 of a
+//!    row.
+//! 2. The *totals* aggregate the partials of all branches: two sums.
+//! 3. The *result* combines the totals: one is divided by the other.
 
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::tree_node::{Transformed, TreeNode};
@@ -14,7 +22,7 @@ use crate::source::{ARRIVAL_COLUMN, time_type};
 use crate::sql::{max, min};
 
 #[derive(Clone, Copy, PartialEq)]
-enum Function {
+enum RollupFunction {
     Count,
     Sum,
     Min,
@@ -24,100 +32,170 @@ enum Function {
     Rows,
     First,
     Last,
-    /// `min(time)` and `max(time)`.
+    /// `min(time)`.
     Earliest,
+    /// `max(time)`.
     Latest,
     /// An approximate percentile, from 0 to 1.
     Percentile(f64),
     /// A percentile that is exact as long as the raw rows exist.
-    Exact(f64),
+    ExactPercentile(f64),
 }
 
+/// A column that every branch provides for an aggregate.
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum Input {
-    /// Raw rows outside the chosen windows.
+pub(super) enum Partial {
+    // A rollup stores these for each field.
+    Count,
+    Sum,
+    Min,
+    Max,
+    First,
+    Last,
+    Sketch,
+    /// The number of rows, whether or not they have a value.
     Rows,
-    Windows,
-    /// Raw rows that remain within the chosen windows.
-    Left,
+    Time,
+    /// The arrival number, which orders events of equal time.
+    Arrival,
+    /// The value of a raw row.
+    Value,
+    /// The values that remain in a window, less those that it has counted. A negative total means
+    /// that rows have expired.
+    Balance,
+}
+
+impl Partial {
+    /// The name in plans. For a stored partial it is also the prefix of the rollup's column.
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Count => "count",
+            Self::Sum => "sum",
+            Self::Min => "min",
+            Self::Max => "max",
+            Self::First => "first",
+            Self::Last => "last",
+            Self::Sketch => "sketch",
+            Self::Rows => "rows",
+            Self::Time => "time",
+            Self::Arrival => "arrival",
+            Self::Value => "value",
+            Self::Balance => "left",
+        }
+    }
+}
+
+/// What a branch reads.
+#[derive(Clone, Copy)]
+pub(super) enum BranchInput<'a> {
+    /// The raw rows outside the chosen windows.
+    Rows,
+    /// The chosen windows of a rollup, which has these columns.
+    Windows { columns: &'a [String] },
+    /// The raw rows that remain within chosen windows of this length, for exact percentiles.
+    RemainingRows { every: i64 },
 }
 
 /// An aggregate of one field, with its result type.
 pub(super) struct RollupAggregate {
-    function: Function,
+    function: RollupFunction,
     field: Column,
-    kind: DataType,
+    result_type: DataType,
     call: AggregateFunction,
-    /// A rollup also counts the strings in a timestamp field that are no time, which are NULL in SQL.
+    /// A rollup also counts the strings in a timestamp field that are no time, which are NULL in
+    /// SQL.
     counts_timestamps: bool,
 }
 
+/// Whether a call has two sort keys, of which the second is the arrival number.
 fn orders_by_arrival(call: &AggregateFunction) -> bool {
-    matches!(&call.params.order_by[..], [_, last] if last.expr.try_as_col().is_some_and(|it| it.name == ARRIVAL_COLUMN))
+    matches!(&call.params.order_by[..], [_, last] if is_column(&last.expr, ARRIVAL_COLUMN))
+}
+
+fn is_column(expr: &Expr, name: &str) -> bool {
+    expr.try_as_col().is_some_and(|column| column.name == name)
+}
+
+impl RollupFunction {
+    /// Recognises a call by its name, its sort order, and its arguments after the first.
+    fn of_call(call: &AggregateFunction) -> Option<Self> {
+        let parameters = call.params.args.get(1..)?;
+        let order_by = &call.params.order_by[..];
+        let order = if orders_by_arrival(call) { &order_by[..1] } else { order_by };
+        Some(match (call.func.name(), parameters, order) {
+            ("count", [], []) => Self::Count,
+            ("sum", [], []) => Self::Sum,
+            ("min", [], []) => Self::Min,
+            ("max", [], []) => Self::Max,
+            ("avg", [], []) => Self::Mean,
+            (name @ ("first_value" | "last_value"), [], [order])
+                if is_column(&order.expr, "time") =>
+            {
+                // In descending order the first value is the last.
+                if (name == "first_value") == order.asc { Self::First } else { Self::Last }
+            }
+            ("approx_median", [], []) => Self::Percentile(0.5),
+            ("median", [], []) => Self::ExactPercentile(0.5),
+            (name, [Expr::Literal(ScalarValue::Float64(Some(fraction)), _), ..], order) => {
+                // In descending order a percentile counts from the top.
+                let fraction =
+                    if order.iter().all(|order| order.asc) { *fraction } else { 1.0 - fraction };
+                match name {
+                    "approx_percentile_cont" => Self::Percentile(fraction),
+                    "percentile_cont" => Self::ExactPercentile(fraction),
+                    _ => return None,
+                }
+            }
+            _ => return None,
+        })
+    }
+
+    /// Finds the column in a call's first argument. Aggregates of the time or of a constant become
+    /// functions of their own.
+    fn applied_to(self, mut argument: &Expr) -> Option<(Self, Column)> {
+        // Widening does not change a number.
+        while let Expr::Cast(cast) = argument
+            && *cast.field.data_type() == DataType::Float64
+        {
+            argument = &cast.expr;
+        }
+        match argument {
+            Expr::Literal(value, _) if self == Self::Count && !value.is_null() => {
+                Some((Self::Rows, Column::from_name("time")))
+            }
+            Expr::Column(field) if field.name == "time" => {
+                let function = match self {
+                    Self::Count => Self::Rows,
+                    Self::Min => Self::Earliest,
+                    Self::Max => Self::Latest,
+                    _ => return None,
+                };
+                Some((function, field.clone()))
+            }
+            Expr::Column(field) => Some((self, field.clone())),
+            _ => None,
+        }
+    }
 }
 
 impl RollupAggregate {
-    pub(super) fn of(expr: &Expr, kind: DataType, input: &DFSchema) -> Option<Self> {
+    /// Returns `None` if rollups cannot compute the aggregate.
+    pub(super) fn of(expr: &Expr, result_type: DataType, input: &DFSchema) -> Option<Self> {
         let call = crate::sql::series::function(expr)?;
         let params = &call.params;
         if params.distinct || params.filter.is_some() {
             return None;
         }
-        let is_time = |expr: &Expr| matches!(expr, Expr::Column(column) if column.name == "time");
-        let order =
-            &params.order_by[..params.order_by.len() - usize::from(orders_by_arrival(call))];
-        let (mut of, others) = params.args.split_first()?;
-        let function = match (call.func.name(), others, order) {
-            ("count", [], []) => Function::Count,
-            ("sum", [], []) => Function::Sum,
-            ("min", [], []) => Function::Min,
-            ("max", [], []) => Function::Max,
-            ("avg", [], []) => Function::Mean,
-            (name @ ("first_value" | "last_value"), [], [order]) if is_time(&order.expr) => {
-                // In descending order the first value is the last.
-                if (name == "first_value") == order.asc { Function::First } else { Function::Last }
-            }
-            ("approx_median", [], []) => Function::Percentile(0.5),
-            ("median", [], []) => Function::Exact(0.5),
-            (name, [Expr::Literal(ScalarValue::Float64(Some(part)), _), ..], order) => {
-                let part = if order.iter().all(|order| order.asc) { *part } else { 1.0 - part };
-                match name {
-                    "approx_percentile_cont" => Function::Percentile(part),
-                    "percentile_cont" => Function::Exact(part),
-                    _ => return None,
-                }
-            }
-            _ => return None,
-        };
-        // Widening does not change a number.
-        while let Expr::Cast(cast) = of
-            && *cast.field.data_type() == DataType::Float64
-        {
-            of = &cast.expr;
-        }
-        let (function, field) = match (function, of) {
-            (Function::Count, Expr::Literal(value, _)) if !value.is_null() => {
-                (Function::Rows, Column::from_name("time"))
-            }
-            (function, Expr::Column(field)) if field.name == "time" => {
-                let function = match function {
-                    Function::Count => Function::Rows,
-                    Function::Min => Function::Earliest,
-                    Function::Max => Function::Latest,
-                    _ => return None,
-                };
-                (function, field.clone())
-            }
-            (function, Expr::Column(field)) => (function, field.clone()),
-            _ => return None,
-        };
+        let (function, field) = RollupFunction::of_call(call)?.applied_to(params.args.first()?)?;
+
         let is_timestamp = input
             .qualified_field_from_column(&field)
-            .is_ok_and(|(_, it)| *it.data_type() == time_type());
-        let counts_timestamps = function == Function::Count && is_timestamp;
-        let aggregate = Self { function, field, kind, call: call.clone(), counts_timestamps };
+            .is_ok_and(|(_, column)| *column.data_type() == time_type());
+        let counts_timestamps = function == RollupFunction::Count && is_timestamp;
+        let aggregate =
+            Self { function, field, result_type, call: call.clone(), counts_timestamps };
         // Tags have no aggregates, and strings have only the first and last value.
-        (aggregate.kind.is_numeric() || aggregate.prefers_raw_rows()).then_some(aggregate)
+        (aggregate.result_type.is_numeric() || aggregate.prefers_raw_rows()).then_some(aggregate)
     }
 
     pub(super) fn field(&self) -> &str {
@@ -125,176 +203,217 @@ impl RollupAggregate {
     }
 
     pub(super) fn counts_rows(&self) -> bool {
-        self.function == Function::Rows
+        self.function == RollupFunction::Rows
     }
 
-    /// Whether a table's statistics have it.
+    /// Whether a table's statistics have the result: they know its row count and time range.
     pub(super) fn is_in_statistics(&self) -> bool {
         self.is_time() || self.counts_rows()
     }
 
     pub(super) fn is_time(&self) -> bool {
-        matches!(self.function, Function::Earliest | Function::Latest)
+        matches!(self.function, RollupFunction::Earliest | RollupFunction::Latest)
     }
 
     /// Whether raw rows give a better result, as long as they exist.
     pub(super) fn prefers_raw_rows(&self) -> bool {
-        let is_end = matches!(self.function, Function::First | Function::Last);
+        let is_end = matches!(self.function, RollupFunction::First | RollupFunction::Last);
         // Rollups have decimals as floats.
         is_end
-            || self.kind.is_decimal()
+            || self.result_type.is_decimal()
             || self.is_in_statistics()
-            || self.is_exact()
+            || self.is_exact_percentile()
             || self.counts_timestamps
     }
 
-    /// Whether it reads all rows that are there.
-    pub(super) fn is_exact(&self) -> bool {
-        matches!(self.function, Function::Exact(_))
+    /// Whether it is an exact percentile, which reads all raw rows that still exist.
+    pub(super) fn is_exact_percentile(&self) -> bool {
+        matches!(self.function, RollupFunction::ExactPercentile(_))
     }
 
+    /// Whether it needs the sketches, from which rollups estimate percentiles.
     pub(super) fn is_sketched(&self) -> bool {
-        matches!(self.function, Function::Percentile(_) | Function::Exact(_))
+        matches!(self.function, RollupFunction::Percentile(_) | RollupFunction::ExactPercentile(_))
     }
 
-    /// The partial aggregates that it needs. A rollup's columns have these prefixes.
-    pub(super) fn parts(&self) -> &'static [&'static str] {
+    /// The partials that each branch has to provide.
+    pub(super) fn partials(&self) -> &'static [Partial] {
+        use Partial::{
+            Arrival, Balance, Count, First, Last, Max, Min, Rows, Sketch, Sum, Time, Value,
+        };
         match self.function {
-            Function::Count => &["count"],
-            Function::Sum => &["sum"],
-            Function::Min => &["min"],
-            Function::Max => &["max"],
-            Function::Mean => &["sum", "count"],
-            Function::Rows => &["rows"],
-            Function::First if orders_by_arrival(&self.call) => &["first", "time", "arrival"],
-            Function::Last if orders_by_arrival(&self.call) => &["last", "time", "arrival"],
-            Function::First => &["first", "time"],
-            Function::Last => &["last", "time"],
-            Function::Earliest | Function::Latest => &["time"],
-            Function::Percentile(_) => &["min", "max", "sketch"],
-            Function::Exact(_) => &["min", "max", "sketch", "value", "left"],
+            RollupFunction::Count => &[Count],
+            RollupFunction::Sum => &[Sum],
+            RollupFunction::Min => &[Min],
+            RollupFunction::Max => &[Max],
+            RollupFunction::Mean => &[Sum, Count],
+            RollupFunction::Rows => &[Rows],
+            RollupFunction::First if orders_by_arrival(&self.call) => &[First, Time, Arrival],
+            RollupFunction::Last if orders_by_arrival(&self.call) => &[Last, Time, Arrival],
+            RollupFunction::First => &[First, Time],
+            RollupFunction::Last => &[Last, Time],
+            RollupFunction::Earliest | RollupFunction::Latest => &[Time],
+            RollupFunction::Percentile(_) => &[Min, Max, Sketch],
+            RollupFunction::ExactPercentile(_) => &[Min, Max, Sketch, Value, Balance],
         }
     }
 
-    /// Whether a rollup has the columns that it needs.
-    pub(super) fn is_in(&self, has: &dyn Fn(&str) -> bool) -> bool {
-        self.parts().iter().all(|part| match *part {
-            "rows" | "time" | "arrival" | "value" => true,
-            "left" => has(&format!("count_{}", self.field.name)),
-            part => has(&format!("{part}_{}", self.field.name)),
+    /// The rollup's column for a partial of the field, such as `min_celsius`.
+    fn stored_name(&self, partial: Partial) -> String {
+        format!("{}_{}", partial.name(), self.field.name)
+    }
+
+    /// Whether a rollup has the columns that the partials need.
+    pub(super) fn is_stored(&self, has_column: &dyn Fn(&str) -> bool) -> bool {
+        self.partials().iter().all(|partial| match *partial {
+            Partial::Rows | Partial::Time | Partial::Arrival | Partial::Value => true,
+            Partial::Balance => has_column(&self.stored_name(Partial::Count)),
+            stored => has_column(&self.stored_name(stored)),
         })
     }
 
-    /// The expression for one partial aggregate. `all` are a rollup's column names, and `column` looks one up.
-    pub(super) fn part(
+    /// The expression for a partial in one branch. `column` looks up a column of its input.
+    pub(super) fn partial(
         &self,
-        part: &str,
-        from: Input,
-        all: &[String],
+        partial: Partial,
+        input: BranchInput<'_>,
         column: &dyn Fn(&str) -> Expr,
     ) -> Expr {
-        let field = column(&self.field.name);
-        let own = |part: &str| column(&format!("{part}_{}", self.field.name));
-        let null = lit(ScalarValue::Null);
-        let value = match (part, from) {
-            ("value", Input::Windows) => null,
-            ("value", _) => field,
-            // A negative total means that rows have expired.
-            ("left", Input::Rows) => lit(0_i64),
-            ("left", Input::Windows) => lit(0_i64) - cast(own("count"), DataType::Int64),
-            ("left", Input::Left) => {
-                let number = isnan(cast(field.clone(), DataType::Float64)).is_false();
-                cast(field.is_not_null().and(number), DataType::Int64)
-            }
-            (_, Input::Left) | ("sketch", Input::Rows) => null,
-            // The sum of infinite values is NULL, and then they do not count for the mean.
-            ("count", Input::Windows) if self.function == Function::Mean => {
-                cast(own("sum").is_not_null(), DataType::Int64) * own(part)
-            }
-            // Earlier releases did not store the row count. It is at least the count of any field.
-            ("rows", Input::Windows) => {
-                let counts = all.iter().filter(|name| name.starts_with("count_"));
-                greatest(counts.map(|name| column(name)).chain([column(ROWS)]).collect())
-            }
-            ("time", _) => column("time"),
-            ("arrival", Input::Windows) => lit(0_i64),
-            ("arrival", Input::Rows) => column(ARRIVAL_COLUMN),
-            (_, Input::Windows) => own(part),
-            ("rows", Input::Rows) => lit(1_i64),
-            ("count", Input::Rows) => cast(field.is_not_null(), DataType::Int64),
-            (_, Input::Rows) => field,
+        let value = match input {
+            BranchInput::Rows => self.partial_of_row(partial, column),
+            BranchInput::Windows { columns } => self.partial_of_window(partial, columns, column),
+            BranchInput::RemainingRows { .. } => self.partial_of_remaining_row(partial, column),
         };
-        let kind = match (part, self.function) {
-            ("arrival" | "count" | "left" | "rows", _) => DataType::Int64,
-            ("time", _) => time_type(),
-            ("sketch", _) => DataType::Utf8,
-            (_, Function::Mean | Function::Percentile(_) | Function::Exact(_)) => DataType::Float64,
-            _ => self.kind.clone(),
+        // All branches of a union must have the same types.
+        let data_type = match (partial, self.function) {
+            (Partial::Arrival | Partial::Count | Partial::Balance | Partial::Rows, _) => {
+                DataType::Int64
+            }
+            (Partial::Time, _) => time_type(),
+            (Partial::Sketch, _) => DataType::Utf8,
+            (
+                _,
+                RollupFunction::Mean
+                | RollupFunction::Percentile(_)
+                | RollupFunction::ExactPercentile(_),
+            ) => DataType::Float64,
+            _ => self.result_type.clone(),
         };
-        cast(value, kind)
+        cast(value, data_type)
     }
 
-    /// The aggregates over the partial ones. `column` looks up a partial aggregate.
-    pub(super) fn totals(&self, column: &dyn Fn(&str) -> Expr) -> Result<Vec<Expr>> {
-        let percentile = |part: f64| {
-            let args = ["min", "max", "sketch"].map(column).into_iter().chain([lit(part)]);
-            rollup_percentile().call(args.collect())
+    fn partial_of_row(&self, partial: Partial, column: &dyn Fn(&str) -> Expr) -> Expr {
+        match partial {
+            Partial::Count => cast(column(self.field()).is_not_null(), DataType::Int64),
+            Partial::Sketch => lit(ScalarValue::Null),
+            Partial::Rows => lit(1_i64),
+            Partial::Time => column("time"),
+            Partial::Arrival => column(ARRIVAL_COLUMN),
+            Partial::Balance => lit(0_i64),
+            // A single value is its own sum, minimum, maximum, first and last.
+            _ => column(self.field()),
+        }
+    }
+
+    fn partial_of_window(
+        &self,
+        partial: Partial,
+        rollup_columns: &[String],
+        column: &dyn Fn(&str) -> Expr,
+    ) -> Expr {
+        let stored = |partial| column(&self.stored_name(partial));
+        match partial {
+            // The sum of infinite values is NULL, and then they do not count for the mean.
+            Partial::Count if self.function == RollupFunction::Mean => {
+                cast(stored(Partial::Sum).is_not_null(), DataType::Int64) * stored(Partial::Count)
+            }
+            // Earlier releases did not store the row count. It is at least the count of any field.
+            Partial::Rows => {
+                let counts = rollup_columns.iter().filter(|name| name.starts_with("count_"));
+                greatest(counts.map(|name| column(name)).chain([column(ROWS)]).collect())
+            }
+            Partial::Time => column("time"),
+            Partial::Arrival => lit(0_i64),
+            Partial::Value => lit(ScalarValue::Null),
+            Partial::Balance => lit(0_i64) - cast(stored(Partial::Count), DataType::Int64),
+            _ => stored(partial),
+        }
+    }
+
+    /// Such a row is already counted in its window, so it adds only to exact percentiles.
+    fn partial_of_remaining_row(&self, partial: Partial, column: &dyn Fn(&str) -> Expr) -> Expr {
+        let field = column(self.field());
+        match partial {
+            Partial::Value => field,
+            // A rollup does not count NaN.
+            Partial::Balance => {
+                let is_number = isnan(cast(field.clone(), DataType::Float64)).is_false();
+                cast(field.is_not_null().and(is_number), DataType::Int64)
+            }
+            _ => lit(ScalarValue::Null),
+        }
+    }
+
+    /// The aggregates over the partials of all branches. `column` looks up a partial.
+    pub(super) fn totals(&self, column: &dyn Fn(Partial) -> Expr) -> Result<Vec<Expr>> {
+        let percentile = |fraction: f64| {
+            let [min, max, sketch] = [Partial::Min, Partial::Max, Partial::Sketch].map(column);
+            rollup_percentile().call(vec![min, max, sketch, lit(fraction)])
         };
         Ok(match self.function {
-            Function::Count => vec![sum(column("count"))],
-            Function::Sum => vec![sum(column("sum"))],
-            Function::Min => vec![min(column("min"))],
-            Function::Max => vec![max(column("max"))],
-            Function::Mean => vec![sum(column("sum")), sum(column("count"))],
-            Function::Rows => vec![sum(column("rows"))],
-            Function::First => vec![self.original_call("first", column)?],
-            Function::Last => vec![self.original_call("last", column)?],
-            Function::Earliest => vec![min(column("time"))],
-            Function::Latest => vec![max(column("time"))],
-            Function::Percentile(part) => vec![percentile(part)],
-            Function::Exact(part) => {
-                vec![percentile(part), self.original_call("value", column)?, sum(column("left"))]
-            }
+            RollupFunction::Count => vec![sum(column(Partial::Count))],
+            RollupFunction::Sum => vec![sum(column(Partial::Sum))],
+            RollupFunction::Min => vec![min(column(Partial::Min))],
+            RollupFunction::Max => vec![max(column(Partial::Max))],
+            RollupFunction::Mean => vec![sum(column(Partial::Sum)), sum(column(Partial::Count))],
+            RollupFunction::Rows => vec![sum(column(Partial::Rows))],
+            RollupFunction::First => vec![self.original_call(Partial::First, column)?],
+            RollupFunction::Last => vec![self.original_call(Partial::Last, column)?],
+            RollupFunction::Earliest => vec![min(column(Partial::Time))],
+            RollupFunction::Latest => vec![max(column(Partial::Time))],
+            RollupFunction::Percentile(fraction) => vec![percentile(fraction)],
+            RollupFunction::ExactPercentile(fraction) => vec![
+                percentile(fraction),
+                self.original_call(Partial::Value, column)?,
+                sum(column(Partial::Balance)),
+            ],
         })
     }
 
     /// The original call, applied to one partial aggregate.
-    fn original_call(&self, part: &str, column: &dyn Fn(&str) -> Expr) -> Result<Expr> {
+    fn original_call(&self, partial: Partial, column: &dyn Fn(Partial) -> Expr) -> Result<Expr> {
         let mut call = self.call.clone();
-        if self.parts().contains(&"time") {
-            // The remaining rows of a window are already counted in it.
+        if self.partials().contains(&Partial::Time) {
+            // The remaining rows of a window are already counted in it. Their partial time is NULL.
             call.params.filter = Some(Box::new(col("time").is_not_null()));
         }
-        let own = Expr::AggregateFunction(call).transform(|expr| {
-            Ok(match expr {
-                Expr::Column(own) if own.name == "time" => Transformed::yes(column("time")),
-                Expr::Column(own)
-                    if own.name == ARRIVAL_COLUMN && orders_by_arrival(&self.call) =>
-                {
-                    Transformed::yes(column("arrival"))
-                }
-                Expr::Column(_) => Transformed::yes(column(part)),
-                other => Transformed::no(other),
-            })
+        let rewritten = Expr::AggregateFunction(call).transform(|expr| {
+            let Expr::Column(original) = &expr else { return Ok(Transformed::no(expr)) };
+            let replacement = match original.name.as_str() {
+                "time" => Partial::Time,
+                ARRIVAL_COLUMN if orders_by_arrival(&self.call) => Partial::Arrival,
+                _ => partial,
+            };
+            Ok(Transformed::yes(column(replacement)))
         })?;
-        Ok(own.data)
+        Ok(rewritten.data)
     }
 
     /// The final value, from the results of [`Self::totals`].
     pub(super) fn result(&self, totals: &[Expr]) -> Result<Expr> {
         let value = match (self.function, totals) {
-            (Function::Count | Function::Rows, [count]) => {
+            (RollupFunction::Count | RollupFunction::Rows, [count]) => {
                 coalesce(vec![count.clone(), lit(0_i64)])
             }
-            (Function::Mean, [sum, count]) => {
+            (RollupFunction::Mean, [sum, count]) => {
                 cast(sum.clone(), DataType::Float64) / cast(count.clone(), DataType::Float64)
             }
-            (Function::Exact(_), [percentile, exact, left]) => {
+            (RollupFunction::ExactPercentile(_), [estimate, exact, balance]) => {
                 let exact = cast(exact.clone(), DataType::Float64);
-                when(left.clone().lt(lit(0_i64)), percentile.clone()).otherwise(exact)?
+                when(balance.clone().lt(lit(0_i64)), estimate.clone()).otherwise(exact)?
             }
             (_, totals) => totals.first().cloned().unwrap_or_else(|| lit(ScalarValue::Null)),
         };
-        Ok(cast(value, self.kind.clone()))
+        Ok(cast(value, self.result_type.clone()))
     }
 }

@@ -1,4 +1,7 @@
 //! Percentiles in SQL from the sketches of rollups.
+//!
+//! A *sketch* is a compact histogram of a window's values, which a rollup stores as text. This
+//! aggregate function merges sketches and single values, and estimates a percentile of them all.
 
 use std::sync::Arc;
 
@@ -14,16 +17,15 @@ use datafusion::logical_expr::{
 use datafusion::physical_expr::expressions::Literal;
 use tidewire_influxql::Sketch;
 
-/// `approx_percentile_of_rollup(min_x, max_x, sketch_x, 0.95)`. A row without a sketch counts as one value if its minimum and maximum
-/// are equal, and is ignored otherwise.
+/// `approx_percentile_of_rollup(min_x, max_x, sketch_x, 0.95)`. A row without a sketch counts as
+/// one value if its minimum and maximum are equal, and is ignored otherwise.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct RollupPercentile {
     signature: Signature,
 }
 
 pub(super) fn rollup_percentile() -> Arc<AggregateUDF> {
-    let (number, text) = (DataType::Float64, DataType::Utf8);
-    let types = vec![number.clone(), number.clone(), text, number];
+    let types = vec![DataType::Float64, DataType::Float64, DataType::Utf8, DataType::Float64];
     let signature = Signature::exact(types, Volatility::Immutable);
     Arc::new(RollupPercentile { signature }.into())
 }
@@ -46,18 +48,19 @@ impl AggregateUDFImpl for RollupPercentile {
         Ok(DataType::Float64)
     }
 
-    fn state_fields(&self, own: StateFieldsArgs<'_>) -> Result<Vec<FieldRef>> {
+    /// The state has the form of the first three arguments, so states are merged like input rows.
+    fn state_fields(&self, args: StateFieldsArgs<'_>) -> Result<Vec<FieldRef>> {
         let field =
-            |name: &str, kind| Arc::new(Field::new(format_state_name(own.name, name), kind, true));
+            |name: &str, kind| Arc::new(Field::new(format_state_name(args.name, name), kind, true));
         let ends = ["min", "max"].map(|name| field(name, DataType::Float64));
         Ok(ends.into_iter().chain([field("sketch", DataType::Utf8)]).collect())
     }
 
-    fn accumulator(&self, own: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {
-        let part = own.exprs.get(3).and_then(|part| part.downcast_ref::<Literal>());
-        match part.map(|part| part.value()) {
-            Some(ScalarValue::Float64(Some(part))) if (0.0..=1.0).contains(part) => {
-                Ok(Box::new(SketchAccumulator { part: *part, sketch: Sketch::default() }))
+    fn accumulator(&self, args: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {
+        let fraction = args.exprs.get(3).and_then(|fraction| fraction.downcast_ref::<Literal>());
+        match fraction.map(|fraction| fraction.value()) {
+            Some(ScalarValue::Float64(Some(fraction))) if (0.0..=1.0).contains(fraction) => {
+                Ok(Box::new(SketchAccumulator { fraction: *fraction, sketch: Sketch::default() }))
             }
             _ => plan_err!(
                 "{} needs a number from 0 to 1 as its last argument, such as 0.95",
@@ -69,29 +72,34 @@ impl AggregateUDFImpl for RollupPercentile {
 
 #[derive(Debug)]
 struct SketchAccumulator {
-    part: f64,
+    /// The wanted percentile, from 0 to 1.
+    fraction: f64,
     sketch: Sketch,
 }
 
 impl Accumulator for SketchAccumulator {
     fn update_batch(&mut self, columns: &[ArrayRef]) -> Result<()> {
-        let [min, max] = [0, 1].map(|at| columns[at].as_primitive::<Float64Type>());
-        let texts = columns[2].as_string::<i32>();
-        let mut numbers = Vec::new();
-        for (row, (min, max)) in min.iter().zip(max).enumerate() {
+        let minima = columns[0].as_primitive::<Float64Type>();
+        let maxima = columns[1].as_primitive::<Float64Type>();
+        let sketches = columns[2].as_string::<i32>();
+
+        let mut single_values = Vec::new();
+        for (row, (min, max)) in minima.iter().zip(maxima).enumerate() {
             let (Some(min), Some(max)) = (min, max) else { continue };
-            if texts.is_null(row) {
-                numbers.extend((min == max).then_some(min));
-            } else if !self.sketch.merge_text(texts.value(row), min, max) {
-                return exec_err!("a rollup has an invalid sketch: {}", texts.value(row));
+            if sketches.is_null(row) {
+                if min == max {
+                    single_values.push(min);
+                }
+            } else if !self.sketch.merge_text(sketches.value(row), min, max) {
+                return exec_err!("a rollup has an invalid sketch: {}", sketches.value(row));
             }
         }
-        self.sketch.extend(numbers);
+        self.sketch.extend(single_values);
         Ok(())
     }
 
     fn evaluate(&mut self) -> Result<ScalarValue> {
-        Ok(ScalarValue::Float64(self.sketch.percentile(self.part)))
+        Ok(ScalarValue::Float64(self.sketch.percentile(self.fraction)))
     }
 
     fn size(&self) -> usize {
@@ -100,7 +108,7 @@ impl Accumulator for SketchAccumulator {
 
     fn state(&mut self) -> Result<Vec<ScalarValue>> {
         let (min, max) = self.sketch.ends().unzip();
-        let text = min.map(|_| self.sketch.to_string());
+        let text = min.is_some().then(|| self.sketch.to_string());
         Ok(vec![ScalarValue::Float64(min), ScalarValue::Float64(max), ScalarValue::Utf8(text)])
     }
 

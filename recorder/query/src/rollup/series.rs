@@ -1,75 +1,71 @@
 //! Reads a table by series, with rollups in place of rows that have expired or are many.
+//!
+//! This is InfluxQL's path. A rollup *fits* a query if most of its windows lie within single
+//! windows of the query. Its windows are then passed on as summaries, even where the raw rows still
+//! exist. Other rollups are used only where rows have expired: see `expired`.
+//!
+//! A consumer answers a summary with `Break` to ask for its rows, and rows with `Break` to end the
+//! series.
 
 use std::collections::HashMap;
 use std::ops::{ControlFlow, Range, RangeInclusive};
 use std::sync::{Arc, OnceLock};
 
-use tidewire_influxql::{
-    Cells, Chunk, Column, Field, Piece, Scan, Sketch, SourceError, Summary, Table, Take, TakePiece,
-    Value,
-};
+use tidewire_influxql::{Field, Piece, Scan, SourceError, Table, Take, TakePiece};
 use tidewire_store::rollups::{Coverage, Ranges};
 
-use super::choice::{add_clean, coverage, for_expired};
-use super::window::window_at;
-use crate::source::{Catalog, Diagnostics, TableSource};
-
-/// The parts of a summary, in order. The last three are needed only for expired rows.
-pub(super) const PARTS: [&str; 7] = ["count", "sum", "min", "max", "first", "last", "sketch"];
-
-/// Parts without the last three.
-const BASIC_PARTS: usize = 4;
-
-type Parts = [Option<usize>; PARTS.len()];
+use super::choice::{add_clean, coverage, for_expired, union_of};
+use super::reader::{RollupReader, StoredWindow, SummaryDetail, emit_extremes, tagged};
+use crate::source::{Catalog, Diagnostics, IsInOneWindow, TableSource};
 
 /// How many windows are sampled to decide whether a rollup fits.
 const SAMPLED_WINDOWS: i64 = 16;
 
+/// A table together with its rollups.
 pub(crate) struct WithRollups {
     pub(super) rows: Box<dyn Table + Send>,
-    /// Longest windows first.
+    /// The rollup with the longest windows comes first.
     pub(super) rollups: Vec<RollupReader>,
-    series: OnceLock<SeriesIndex>,
+    series: OnceLock<RollupSeriesIndex>,
     pub(super) diagnostics: Arc<Diagnostics>,
-}
-
-pub(super) struct RollupReader {
-    pub(super) coverage: Coverage,
-    table: Box<dyn Table + Send>,
-    parts: Vec<Parts>,
-}
-
-/// One row of a rollup.
-pub(super) struct StoredWindow {
-    /// The times of its raw rows: a window, or a part of one within which the owners of the rows changed.
-    pub(super) times: Range<i64>,
-    /// The time at which it counts in a scan.
-    pub(super) counts_at: i64,
-    /// One for each field.
-    pub(super) summaries: Vec<Summary>,
 }
 
 /// Maps the series of the raw rows to those of the rollups.
 #[derive(Default)]
-pub(super) struct SeriesIndex {
+struct RollupSeriesIndex {
     /// The tags of series that only rollups still have. They are numbered after the others.
     expired: Vec<Vec<String>>,
-    /// For each rollup, its numbers of the series.
-    pub(super) own: Vec<HashMap<usize, usize>>,
+    /// For each rollup, a map from the number of a series to its number in that rollup.
+    in_rollups: Vec<HashMap<usize, usize>>,
 }
 
-/// For each field of the raw rows, the indices of its parts among the fields of a rollup.
-fn find_parts(of_rows: &[Field], of_rollup: &[Field]) -> Vec<Parts> {
-    let places: HashMap<&str, usize> =
-        of_rollup.iter().enumerate().map(|(at, field)| (&*field.name, at)).collect();
-    let parts_of = |field: &Field| {
-        PARTS.map(|part| places.get(format!("{part}_{}", field.name).as_str()).copied())
-    };
-    of_rows.iter().map(parts_of).collect()
+/// A time range that is read from one rollup.
+#[derive(Clone)]
+pub(super) struct RollupRange {
+    /// An index into [`WithRollups::rollups`].
+    pub rollup: usize,
+    pub times: Range<i64>,
+}
+
+impl RollupRange {
+    /// Lists the ranges of a choice, which has some times for each rollup.
+    pub fn list(chosen: &[Ranges]) -> impl Iterator<Item = Self> {
+        chosen
+            .iter()
+            .enumerate()
+            .flat_map(|(rollup, ranges)| ranges.iter().map(move |times| Self { rollup, times }))
+    }
+}
+
+/// A time range of a scan, and the rollup that it is read from unless that is the raw rows.
+struct ScanSegment {
+    rollup: Option<usize>,
+    times: Range<i64>,
 }
 
 impl WithRollups {
-    /// Opens a table for reading by series, as [`TableSource::series`] does, together with its rollups.
+    /// Opens a table for reading by series, as [`TableSource::series`] does, together with its
+    /// rollups.
     pub(crate) fn open(
         source: &dyn TableSource,
         catalog: &Catalog,
@@ -79,11 +75,11 @@ impl WithRollups {
             return Ok(Some(table));
         }
         let Some(rows) = source.series(memory)? else { return Ok(None) };
+
         let mut rollups = Vec::new();
         for coverage in coverage(source, catalog)? {
             let Some(table) = catalog.rollup(&coverage.table).series(memory)? else { continue };
-            let parts = find_parts(rows.fields(), table.fields());
-            rollups.push(RollupReader { coverage, table, parts });
+            rollups.push(RollupReader::new(coverage, table, rows.fields()));
         }
         if rollups.is_empty() {
             return Ok(Some(rows));
@@ -92,181 +88,99 @@ impl WithRollups {
         Ok(Some(Box::new(Self { rows, rollups, series: OnceLock::new(), diagnostics })))
     }
 
-    pub(super) fn known(&self) -> &SeriesIndex {
-        self.series.get_or_init(SeriesIndex::default)
+    fn series_index(&self) -> &RollupSeriesIndex {
+        self.series.get_or_init(RollupSeriesIndex::default)
+    }
+
+    /// The number that a series has in one rollup, if that has any of its windows.
+    pub(super) fn series_in_rollup(&self, rollup: usize, series: usize) -> Option<usize> {
+        self.series_index().in_rollups.get(rollup)?.get(&series).copied()
+    }
+
+    /// Keeps the series that the raw rows have. `series` must ascend.
+    pub(super) fn raw_series<'s>(&self, series: &'s [usize]) -> &'s [usize] {
+        &series[..series.partition_point(|series| *series < self.rows.series())]
     }
 
     pub(super) fn coverage(&self) -> Vec<&Coverage> {
-        self.rollups.iter().map(|one| &one.coverage).collect()
+        self.rollups.iter().map(|rollup| &rollup.coverage).collect()
     }
 
-    /// For each rollup, whether its windows mostly fit into those of a query.
-    fn fitting(
-        &self,
-        times: &RangeInclusive<i64>,
-        together: &dyn Fn(&RangeInclusive<i64>) -> bool,
-    ) -> Vec<bool> {
-        let fits = |Coverage { every, clean, kept, .. }: &Coverage| {
-            let has = clean.union(kept).within(&Ranges::from(times.clone()).outward(*every));
-            let Some(range) = has.hull() else { return false };
-            // An unbounded range has no first window.
-            let first = range.start.max(i64::MIN / 2).div_euclid(*every) * every;
-            let windows =
-                (0..SAMPLED_WINDOWS).map(|at| first.saturating_add(at.saturating_mul(*every)));
-            let windows = windows.take_while(|start| *start < range.end);
-            let fits = windows.map(|start| together(&(start..=start.saturating_add(every - 1))));
-            let fits: Vec<bool> = fits.collect();
-            2 * fits.iter().filter(|fits| **fits).count() > fits.len()
-        };
-        self.coverage().into_iter().map(fits).collect()
+    /// Divides a time range among the rollups and the raw rows, in order of time.
+    fn segments(&self, fits: &[bool], times: &RangeInclusive<i64>) -> Vec<ScanSegment> {
+        let coverage = self.coverage();
+        let mut chosen = for_expired(&coverage, fits, times, &self.diagnostics);
+        add_clean(&coverage, fits, times, &mut chosen);
+
+        let raw = Ranges::from(times.clone()).minus(&union_of(&chosen));
+        let mut segments: Vec<_> =
+            raw.iter().map(|times| ScanSegment { rollup: None, times }).collect();
+        for RollupRange { rollup, times } in RollupRange::list(&chosen) {
+            segments.push(ScanSegment { rollup: Some(rollup), times });
+        }
+        segments.sort_by_key(|segment| segment.times.start);
+        segments
     }
 
-    /// Reads the windows of a series from a rollup that fits. `Break` means that the consumer is done.
-    fn scan_windows(
+    /// Reads the windows of a series from a rollup that fits. `Break` means that the consumer is
+    /// done.
+    fn scan_fitting_rollup(
         &self,
-        (at, range): (usize, Range<i64>),
+        range: &RollupRange,
         series: usize,
         scan: &Scan<'_>,
-        together: &dyn Fn(&RangeInclusive<i64>) -> bool,
+        is_in_one_window: &IsInOneWindow<'_>,
         take: &mut TakePiece<'_>,
     ) -> Result<ControlFlow<()>, SourceError> {
-        let Some(number) = self.known().own.get(at).and_then(|own| own.get(&series)) else {
+        let Some(number) = self.series_in_rollup(range.rollup, series) else {
             return Ok(ControlFlow::Continue(()));
         };
-        let one = &self.rollups[at];
-        for stored in one.windows(*number, scan, &range, BASIC_PARTS)? {
-            let StoredWindow { times: Range { start: time, end }, counts_at, summaries: known } =
-                stored;
+        let rollup = &self.rollups[range.rollup];
+        for window in rollup.windows(number, scan, &range.times, SummaryDetail::Basic)? {
+            let StoredWindow { times, counts_at, summaries } = window;
+            let inclusive = times.start..=times.end - 1;
             // The window may straddle two groups.
-            let fits = together(&(time..=end - 1));
-            if fits && take(series, Piece::Summaries(&known)).is_continue() {
+            let fits = is_in_one_window(&inclusive);
+            if fits && take(series, Piece::Summaries(&summaries)).is_continue() {
                 continue;
             }
+
             // The consumer needs the raw rows, if they still exist.
-            if one.coverage.clean.overlaps(&(time..end)) {
-                if self.scan_rows(series, time..=end - 1, scan, together, take)?.is_break() {
+            if rollup.coverage.clean.overlaps(&times) {
+                if self.scan_rows(series, inclusive, scan, is_in_one_window, take)?.is_break() {
                     return Ok(ControlFlow::Break(()));
                 }
-            } else if fits || take(series, Piece::Summaries(&known)).is_break() {
-                let _ = extremes(series, counts_at, &known, take);
+                continue;
             }
+
+            // They have expired, so even a window that does not fit is offered as a whole.
+            if !fits && take(series, Piece::Summaries(&summaries)).is_continue() {
+                continue;
+            }
+            emit_extremes(series, counts_at, &summaries, take);
         }
         Ok(ControlFlow::Continue(()))
     }
 }
 
-impl RollupReader {
-    /// The rows of a series within some whole windows, with the first `wanted` [`PARTS`] of the fields of a scan.
-    pub(super) fn windows(
-        &self,
-        series: usize,
-        scan: &Scan<'_>,
-        windows: &Range<i64>,
-        wanted: usize,
-    ) -> Result<Vec<StoredWindow>, SourceError> {
-        let last_time = *scan.times.end();
-        let mut parts: Vec<Parts> = scan.fields.iter().map(|field| self.parts[*field]).collect();
-        parts.iter_mut().for_each(|parts| parts[wanted..].fill(None));
-        let wanted: Vec<usize> = parts.iter().flatten().flatten().copied().collect();
-        let series = [series];
-        let scan = Scan {
-            series: &series,
-            fields: &wanted,
-            times: windows.start..=windows.end - 1,
-            newest_first: false,
-            enough: None,
-            sketches: false,
-        };
-        let mut found: Vec<StoredWindow> = Vec::new();
-        self.table.scan(&scan, &mut |_, chunk| {
-            for (row, time) in chunk.times.iter().enumerate() {
-                // A window counts as a whole if it begins in the scan, even if a part of it begins later.
-                let counts_at = last_time.min(*time);
-                let mut columns = chunk.columns.iter();
-                let mut next = |part: &Option<usize>| {
-                    part.and_then(|_| columns.next()).map_or(Value::Null, |own| own.get(row))
-                };
-                let summary = |parts: &Parts| {
-                    let [count, sum, min, max, first, last, sketch] =
-                        parts.each_ref().map(&mut next);
-                    Summary {
-                        count: count.as_f64().unwrap_or_default() as u64,
-                        sum,
-                        sketch: sketch_of(&sketch, &min, &max),
-                        min: (counts_at, min),
-                        max: (counts_at, max),
-                        first: (counts_at, first),
-                        last: (counts_at, last),
-                    }
-                };
-                if let Some(before) = found.last_mut() {
-                    before.times.end = before.times.end.min(*time);
-                }
-                found.push(StoredWindow {
-                    times: *time..window_at(*time, self.coverage.every).end,
-                    counts_at,
-                    summaries: parts.iter().map(summary).collect(),
-                });
-            }
-            ControlFlow::Continue(())
-        })?;
-        Ok(found)
-    }
-}
+/// Whether most of a rollup's first windows in a time range lie within single windows of a query.
+fn mostly_fits(
+    Coverage { every, clean, kept, .. }: &Coverage,
+    times: &RangeInclusive<i64>,
+    is_in_one_window: &IsInOneWindow<'_>,
+) -> bool {
+    let usable = clean.union(kept).within(&Ranges::from(times.clone()).outward(*every));
+    let Some(range) = usable.hull() else { return false };
+    // An unbounded range has no first window.
+    let first = range.start.max(i64::MIN / 2).div_euclid(*every) * every;
 
-pub(super) fn sketch_of(text: &Value, min: &Value, max: &Value) -> Option<Sketch> {
-    let (Value::Text(text), Some(min), Some(max)) = (text, min.as_f64(), max.as_f64()) else {
-        return None;
-    };
-    let mut sketch = Sketch::default();
-    sketch.merge_text(text, min, max).then_some(sketch)
-}
-
-/// Emits two rows in place of a window's: its minimum and its maximum.
-pub(super) fn extremes(
-    series: usize,
-    time: i64,
-    known: &[Summary],
-    take: &mut TakePiece<'_>,
-) -> ControlFlow<()> {
-    enum Pair {
-        Float([f64; 2]),
-        Integer([i64; 2]),
-        Unsigned([u64; 2]),
-        Nothing,
-    }
-    let pair = |known: &Summary| match (&known.min.1, &known.max.1) {
-        (Value::Float(min), Value::Float(max)) => Pair::Float([*min, *max]),
-        (Value::Integer(min), Value::Integer(max)) => Pair::Integer([*min, *max]),
-        (Value::Unsigned(min), Value::Unsigned(max)) => Pair::Unsigned([*min, *max]),
-        _ => Pair::Nothing,
-    };
-    let pairs: Vec<Pair> = known.iter().map(pair).collect();
-    fn cells(pair: &Pair) -> Cells<'_> {
-        match pair {
-            Pair::Float(pair) => Cells::Float(pair),
-            Pair::Integer(pair) => Cells::Integer(pair),
-            Pair::Unsigned(pair) => Cells::Unsigned(pair),
-            Pair::Nothing => Cells::Nothing,
-        }
-    }
-    let columns: Vec<Column<'_>> =
-        pairs.iter().map(|pair| Column { cells: cells(pair), valid: None }).collect();
-    take(series, Piece::Rows(&Chunk { times: &[time, time + 1], columns: &columns }))
-}
-
-/// Series of a table with their tags, in the order of these names.
-pub(super) fn tagged<'t>(
-    table: &'t dyn Table,
-    series: Vec<usize>,
-    names: &[String],
-) -> impl Iterator<Item = (Vec<String>, usize)> + 't {
-    let place = |name| table.tags().iter().position(|own| own == name);
-    let places: Vec<Option<usize>> = names.iter().map(place).collect();
-    series.into_iter().map(move |series| {
-        let tag = |place: &Option<usize>| place.map_or("", |tag| table.tag(series, tag)).to_owned();
-        (places.iter().map(tag).collect(), series)
-    })
+    let starts = (0..SAMPLED_WINDOWS)
+        .map(|index| first.saturating_add(index.saturating_mul(*every)))
+        .take_while(|start| *start < range.end);
+    let fitting = starts
+        .clone()
+        .filter(|&start| is_in_one_window(&(start..=start.saturating_add(every - 1))));
+    2 * fitting.count() > starts.count()
 }
 
 impl Table for WithRollups {
@@ -283,33 +197,36 @@ impl Table for WithRollups {
         if self.series.get().is_some() {
             return Ok(());
         }
-        let (names, mut known) = (self.rows.tags(), SeriesIndex::default());
-        let all = self.rows.series();
+
+        // Each table numbers its series on its own, so they are matched by their tags.
+        let tag_names = self.rows.tags();
+        let mut index = RollupSeriesIndex::default();
+        let raw_count = self.rows.series();
         let mut numbers: HashMap<Vec<String>, usize> =
-            tagged(&*self.rows, (0..all).collect(), names).collect();
-        for one in &self.rollups {
-            one.table.prepare(times)?;
-            let mut own = HashMap::new();
-            for (tags, series) in tagged(&*one.table, one.table.alive(), names) {
+            tagged(&*self.rows, (0..raw_count).collect(), tag_names).collect();
+        for rollup in &self.rollups {
+            rollup.table.prepare(times)?;
+            let mut in_rollup = HashMap::new();
+            for (tags, series) in tagged(&*rollup.table, rollup.table.alive(), tag_names) {
                 let number = *numbers.entry(tags).or_insert_with_key(|tags| {
-                    known.expired.push(tags.clone());
-                    all + known.expired.len() - 1
+                    index.expired.push(tags.clone());
+                    raw_count + index.expired.len() - 1
                 });
-                own.insert(number, series);
+                in_rollup.insert(number, series);
             }
-            known.own.push(own);
+            index.in_rollups.push(in_rollup);
         }
-        self.series.get_or_init(|| known);
+        self.series.get_or_init(|| index);
         Ok(())
     }
 
     fn series(&self) -> usize {
-        self.rows.series() + self.known().expired.len()
+        self.rows.series() + self.series_index().expired.len()
     }
 
     fn alive(&self) -> Vec<usize> {
         let mut alive = self.rows.alive();
-        alive.extend(self.known().own.iter().flat_map(HashMap::keys));
+        alive.extend(self.series_index().in_rollups.iter().flat_map(HashMap::keys));
         alive.sort_unstable();
         alive.dedup();
         alive
@@ -317,22 +234,21 @@ impl Table for WithRollups {
 
     fn tag(&self, series: usize, tag: usize) -> &str {
         match series.checked_sub(self.rows.series()) {
-            Some(expired) => &self.known().expired[expired][tag],
+            Some(expired) => &self.series_index().expired[expired][tag],
             None => self.rows.tag(series, tag),
         }
     }
 
     fn series_with(&self, tag: usize, value: &str) -> Option<Vec<usize>> {
-        let expired = &self.known().expired;
+        let expired = &self.series_index().expired;
         let mut found = self.rows.series_with(tag, value)?;
         let others = expired.iter().enumerate().filter(|(_, tags)| tags[tag] == value);
-        found.extend(others.map(|(at, _)| self.rows.series() + at));
+        found.extend(others.map(|(index, _)| self.rows.series() + index));
         Some(found)
     }
 
     fn scan(&self, scan: &Scan<'_>, take: &mut Take<'_>) -> Result<(), SourceError> {
-        let there = scan.series.partition_point(|series| *series < self.rows.series());
-        self.rows.scan(&Scan { series: &scan.series[..there], ..scan.clone() }, take)
+        self.rows.scan(&Scan { series: self.raw_series(scan.series), ..scan.clone() }, take)
     }
 
     fn miss(&self, scan: &Scan<'_>) -> Result<(), SourceError> {
@@ -342,34 +258,33 @@ impl Table for WithRollups {
     fn scan_summed(
         &self,
         scan: &Scan<'_>,
-        together: &dyn Fn(&RangeInclusive<i64>) -> bool,
+        is_in_one_window: &IsInOneWindow<'_>,
         take: &mut TakePiece<'_>,
     ) -> Result<(), SourceError> {
-        let (all, fits) = (self.coverage(), self.fitting(&scan.times, together));
+        let fits: Vec<bool> = self
+            .rollups
+            .iter()
+            .map(|rollup| mostly_fits(&rollup.coverage, &scan.times, is_in_one_window))
+            .collect();
         if !fits.contains(&true) {
-            return self.scan_remaining(scan, together, take);
+            return self.scan_remaining(scan, is_in_one_window, take);
         }
-        let mut chosen = for_expired(&all, &fits, &scan.times, &self.diagnostics);
-        add_clean(&all, &fits, &scan.times, &mut chosen);
-        let rows =
-            Ranges::from(scan.times.clone()).minus(&chosen.iter().flat_map(Ranges::iter).collect());
-        let rollups =
-            chosen.iter().enumerate().flat_map(|(at, it)| it.iter().map(move |it| (Some(at), it)));
-        let mut parts: Vec<_> = rows.iter().map(|times| (None, times)).chain(rollups).collect();
-        parts.sort_by_key(|(_, times)| times.start);
+
+        let segments = self.segments(&fits, &scan.times);
         for &series in scan.series {
-            for (rollup, range) in &parts {
+            for ScanSegment { rollup, times: range } in &segments {
+                // An end of `i64::MAX` stands for no end.
                 let last = if range.end == i64::MAX { range.end } else { range.end - 1 };
                 let times = range.start..=last.min(*scan.times.end());
-                let flow = match *rollup {
-                    None => self.scan_rows(series, times, scan, together, take)?,
-                    Some(at) if fits[at] => {
-                        self.scan_windows((at, range.clone()), series, scan, together, take)?
+                let flow = match rollup.map(|rollup| RollupRange { rollup, times: range.clone() }) {
+                    None => self.scan_rows(series, times, scan, is_in_one_window, take)?,
+                    Some(range) if fits[range.rollup] => {
+                        self.scan_fitting_rollup(&range, series, scan, is_in_one_window, take)?
                     }
-                    Some(at) => {
+                    Some(range) => {
                         let scan = Scan { times, ..scan.clone() };
-                        let lost = self.lost(series, &scan, &[(at, range.clone())])?;
-                        self.scan_around(series, lost, &scan, together, take)?
+                        let expired = self.expired_windows(series, &scan, &[range])?;
+                        self.scan_around(series, expired, &scan, is_in_one_window, take)?
                     }
                 };
                 if flow.is_break() {

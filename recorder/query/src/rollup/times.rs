@@ -1,4 +1,9 @@
-//! The times of a window's rows. After these have expired, they distinguish a late row from a duplicate.
+//! The times of a window's rows. After these have expired, they distinguish a late row from a
+//! duplicate.
+//!
+//! A rollup stores them with each window, as a few *runs* of evenly spaced times. Irregular times
+//! do not fit into a few runs, so the set may also contain times that had no row. It never lacks
+//! one that had: a late row may be taken for a duplicate, but no row is counted twice.
 
 use std::fmt;
 
@@ -10,39 +15,45 @@ const MAX_RUNS: usize = 8;
 /// Among uneven times, a gap is a hole if it is more than this many times as long as the usual one.
 const HOLE_FACTOR: i64 = 2;
 
-/// Runs of evenly spaced times, in ns from the start of the window. Of uneven times it keeps the longest holes, which late rows fill.
+/// Runs of evenly spaced times, in ns from the start of the window. Of uneven times it keeps the
+/// longest holes, which late rows fill.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Times {
-    runs: Vec<Run>,
-    /// A time that follows the last one within this many ns joins its run. It is 0 while the runs are exact.
+pub(super) struct RowTimes {
+    runs: Vec<TimeRun>,
+    /// A time that follows the last one within this many ns joins its run. It is 0 while the runs
+    /// are exact.
     longest_joined: i64,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Run {
+struct TimeRun {
     first: i64,
     last: i64,
-    /// 0 if it has one time.
+    /// The distance between the times, or 0 if the run has only one.
     step: i64,
 }
 
-impl Run {
+impl TimeRun {
+    /// Extends the run over a later one, with the longest step that has the times of both.
     fn join(&mut self, later: Self) {
         if self.step != 1 {
             self.step = gcd(gcd(self.step, later.step), later.first - self.first);
         }
         self.last = self.last.max(later.last);
     }
+
+    fn parse(text: &str) -> Option<Self> {
+        let mut parts = text.split(':');
+        let mut next_number = || parts.next()?.parse().ok().filter(|number: &i64| *number >= 0);
+        Some(Self { first: next_number()?, last: next_number()?, step: next_number()? })
+    }
 }
 
-impl Times {
+impl RowTimes {
     /// Reads `first:last:step` of each run, with spaces between them.
     pub(super) fn parse(text: &str) -> Option<Self> {
-        let run = |text: &str| {
-            let mut numbers = text.split(':').map(|it| it.parse().ok().filter(|it| *it >= 0));
-            Some(Run { first: numbers.next()??, last: numbers.next()??, step: numbers.next()?? })
-        };
-        text.split(' ').map(run).collect::<Option<_>>().map(|runs| Self { runs, longest_joined: 0 })
+        let runs = text.split(' ').map(TimeRun::parse).collect::<Option<_>>()?;
+        Some(Self { runs, longest_joined: 0 })
     }
 
     pub(super) fn contains(&self, time: i64) -> bool {
@@ -51,20 +62,22 @@ impl Times {
         })
     }
 
+    /// The first and the last time.
     pub(super) fn ends(&self) -> Option<(i64, i64)> {
-        self.runs
-            .iter()
-            .map(|run| (run.first, run.last))
-            .reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)))
+        let first = self.runs.iter().map(|run| run.first).min()?;
+        let last = self.runs.iter().map(|run| run.last).max()?;
+        Some((first, last))
     }
 
     /// Appends ascending times, in a window that begins at `start`.
     pub(super) fn extend(&mut self, start: i64, times: &[i64]) {
-        times.iter().for_each(|time| self.push(time - start));
+        for time in times {
+            self.push(time - start);
+        }
     }
 
     fn push(&mut self, time: i64) {
-        let single = Run { first: time, last: time, step: 0 };
+        let single = TimeRun { first: time, last: time, step: 0 };
         match self.runs.last_mut() {
             Some(run) if run.step == time - run.last => run.last = time,
             Some(run) if run.step == 0 || time - run.last <= self.longest_joined => {
@@ -79,6 +92,7 @@ impl Times {
         }
     }
 
+    /// Adds the times of another set, and closes the shortest gaps until the runs are few enough.
     pub(super) fn merge(&mut self, other: &Self) {
         self.runs.extend(&other.runs);
         self.runs.sort_by_key(|run| run.first);
@@ -91,6 +105,8 @@ impl Times {
         self.runs.windows(2).map(|pair| pair[1].first - pair[0].last)
     }
 
+    /// Makes room for more runs. The first time, the shortest gap is taken for the usual one, and
+    /// all gaps that are no holes are closed. Later only the shortest ones are.
     fn join_uneven(&mut self) {
         let shortest = self.gaps().min().unwrap_or_default();
         let is_first_time = self.longest_joined == 0;
@@ -99,6 +115,7 @@ impl Times {
         self.join_gaps(self.longest_joined);
     }
 
+    /// Joins all neighbouring runs that are at most `longest` apart.
     fn join_gaps(&mut self, longest: i64) {
         self.runs.dedup_by(|later, run| {
             let is_near = later.first - run.last <= longest;
@@ -110,10 +127,10 @@ impl Times {
     }
 }
 
-impl fmt::Display for Times {
+impl fmt::Display for RowTimes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let runs =
-            self.runs.iter().map(|Run { first, last, step }| format!("{first}:{last}:{step}"));
+            self.runs.iter().map(|TimeRun { first, last, step }| format!("{first}:{last}:{step}"));
         f.write_str(&runs.collect::<Vec<_>>().join(" "))
     }
 }
@@ -125,9 +142,9 @@ mod tests {
     #[test]
     fn few_runs_are_exact_and_many_keep_every_time() {
         let of = |all: &[i64]| {
-            let mut times = Times::default();
+            let mut times = RowTimes::default();
             all.iter().for_each(|time| times.push(*time));
-            Times::parse(&times.to_string()).unwrap()
+            RowTimes::parse(&times.to_string()).unwrap()
         };
         let few = [0, 10, 20, 25, 40, 41];
         assert!((0..50).all(|time| of(&few).contains(time) == few.contains(&time)));

@@ -1,9 +1,17 @@
 //! Name resolution: from the names in a query to tables.
+//!
+//! A [`Catalog`] lists the topics and row tables of one query, and opens each as a [`TableSource`].
+//! It reads either this recorder's store or, through a [`Session`], all replica groups of a sharded
+//! cluster. There the *coordinator* plans the query, and a *worker* in each group reads the group's
+//! *share* of the rows.
+//!
+//! A table has a [`TableId`], a name in SQL, which the store calls its *title*, and a name as an
+//! InfluxQL measurement. It is *visible* if the client's [`ReadScope`] includes it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
-use tidewire_store::tables::Named;
+use tidewire_store::tables::{Catalog as StoreCatalog, Named};
 use tidewire_store::{DATABASE, StoreError, TableName, Tables, TopicMeta, TopicSummary};
 
 use super::rows::RowSource;
@@ -14,143 +22,136 @@ use crate::source::{Copies, Diagnostics, Extent, ReadScope, Snapshot, TableId, T
 
 /// The tables that one query may read, as of one moment.
 ///
-/// Topics belong to the default retention policy of the default database. A row table with the name of a topic gets a longer name:
-/// `tidewire.cpu`.
+/// Topics belong to the default retention policy of the default database. A row table with the name
+/// of a topic gets a longer name: `tidewire.cpu`.
 pub(crate) struct Catalog {
     /// `None` if the query reads no topics.
     snapshot: Option<Arc<Snapshot>>,
     /// The row tables within the read scope.
     visible: Tables,
     /// All row tables: the rollups of a visible table may be outside the scope.
-    all: Arc<Tables>,
-    named: OnceLock<Vec<Named>>,
+    unscoped: Arc<Tables>,
+    /// The visible row tables with titles that no topic has, computed on first use.
+    titled_tables: OnceLock<Vec<Named>>,
     pub diagnostics: Arc<Diagnostics>,
     /// Set if the rows are in the groups of a sharded cluster.
-    sharded: Option<Sharded>,
+    sharded: Option<ClusterTables>,
     /// Set on a worker whose group has rows that it does not own yet.
     pub copies: Option<Arc<Copies>>,
 }
 
+/// The part of a coordinator's catalog that takes the place of a local snapshot.
 #[derive(Clone)]
-struct Sharded {
+struct ClusterTables {
     session: Arc<Session>,
     scope: ReadScope,
-    /// Only their names are known.
+    /// The visible topics. Only their names are set; [`Catalog::topic_summaries`] fetches the rest.
     topics: Vec<TopicSummary>,
 }
 
 impl Catalog {
+    /// Creates a catalog of the topics and row tables in a snapshot of the local store.
     pub fn new(snapshot: Snapshot) -> Self {
-        let (rows, diagnostics) =
-            (Self::of_row_tables(snapshot.tables()), snapshot.diagnostics.clone());
-        Self { snapshot: Some(Arc::new(snapshot)), diagnostics, ..rows }
+        let row_tables = Self::of_row_tables(snapshot.tables());
+        let diagnostics = snapshot.diagnostics.clone();
+        Self { snapshot: Some(Arc::new(snapshot)), diagnostics, ..row_tables }
     }
 
     /// A catalog without topics.
     pub fn of_row_tables(visible: Tables) -> Self {
-        let all = Arc::new(visible.clone().unfiltered());
+        let unscoped = Arc::new(visible.clone().unfiltered());
         Self {
             snapshot: None,
             visible,
-            all,
-            named: OnceLock::new(),
+            unscoped,
+            titled_tables: OnceLock::new(),
             diagnostics: Arc::default(),
             sharded: None,
             copies: None,
         }
     }
 
-    /// The tables of all groups.
+    /// Creates a coordinator's catalog, which has the tables of all groups.
     pub fn of_groups(session: Arc<Session>, scope: &ReadScope) -> Self {
-        let mut names =
-            tidewire_store::tables::Catalog { databases: BTreeMap::new(), tables: BTreeSet::new() };
-        session.descriptions().for_each(|it| it.add_to(&mut names));
+        let mut names = StoreCatalog { databases: BTreeMap::new(), tables: BTreeSet::new() };
+        for description in session.descriptions() {
+            description.add_to(&mut names);
+        }
         names.databases.entry(DATABASE.to_owned()).or_default();
-        let topics = session.descriptions().flat_map(|it| it.tables.keys());
-        let topics =
-            topics.filter_map(|id| if let TableId::Topic(name) = id { Some(name) } else { None });
-        let topics = topics.collect::<BTreeSet<_>>().into_iter().map(|name| TopicSummary {
-            meta: TopicMeta::raw(name, "").into(),
-            samples: 0,
-            alive: 0,
-            bytes: 0,
-            first: None,
-            last: None,
-            points: Vec::new(),
-        });
-        let (topics, diagnostics) = (scope.topics(topics.collect()), session.diagnostics.clone());
-        let rows = Self::of_row_tables(scope.tables(Tables::without_rows(names.into())));
+
+        let topics = scope.topics(uncounted_topics(&session));
+        let diagnostics = session.diagnostics.clone();
+        let row_tables = Self::of_row_tables(scope.tables(Tables::without_rows(names.into())));
         Self {
-            sharded: Some(Sharded { session, scope: scope.clone(), topics }),
+            sharded: Some(ClusterTables { session, scope: scope.clone(), topics }),
             diagnostics,
-            ..rows
+            ..row_tables
         }
     }
 
+    /// The query's session with the groups, if this is a coordinator's catalog.
     pub fn session(&self) -> Option<&Arc<Session>> {
-        self.sharded.as_ref().map(|it| &it.session)
+        self.sharded.as_ref().map(|sharded| &sharded.session)
     }
 
-    /// Fails unless it has the tables of all groups, or may lack some.
+    /// Fails if a group is unavailable, unless the query accepts a partial result.
     pub fn require_all(&self) -> Result<(), StoreError> {
-        self.session().map_or(Ok(()), |session| session.require_all().map(drop))
+        if let Some(session) = self.session() {
+            session.require_all()?;
+        }
+        Ok(())
     }
 
     /// Whether any table may have rollups.
     pub fn has_rollups(&self) -> bool {
-        let is_local = !self.all.rollups().is_empty() || !self.all.marks().is_empty();
-        is_local || self.session().is_some_and(|session| session.longest_window() > 0)
+        let has_local_rollups =
+            !self.unscoped.rollups().is_empty() || !self.unscoped.marks().is_empty();
+        has_local_rollups || self.session().is_some_and(|session| session.longest_window() > 0)
     }
 
-    /// What a coordinator needs to know of it.
+    /// Describes a worker's tables, so that a coordinator can plan with them.
     pub fn describe(&self) -> Description {
-        let types = self
-            .snapshot
-            .iter()
-            .flat_map(|all| all.topics().iter().map(|it| all.types(&it.meta.name)));
-        Description::new(&self.all, types)
+        let type_histories = self.snapshot.iter().flat_map(|snapshot| {
+            snapshot.topics().iter().map(|topic| snapshot.types(&topic.meta.name))
+        });
+        Description::new(&self.unscoped, type_histories)
     }
 
-    /// This group's share of a sharded table.
+    /// Opens this group's share of a sharded table, with the columns of all groups.
     pub fn open_share(&self, Defined { id, definition }: &Defined) -> Option<Arc<dyn TableSource>> {
-        Some(self.without_copies(match id {
+        let share: Arc<dyn TableSource> = match id {
             TableId::Topic(name) => {
-                let topic =
-                    TopicSource::new(find(self.topics(), name)?.clone(), self.snapshot.clone()?);
+                let summary = find_topic(self.topics(), name)?.clone();
+                let topic = TopicSource::new(summary, self.snapshot.clone()?);
                 Arc::new(topic.with_types(definition.types()))
             }
             TableId::Rows(name) => {
                 let name = self.databases().tables.get(name)?.clone();
-                let named = Named { title: self.all.catalog().title(&name), name };
-                let rows = RowSource::new(self.all.clone(), named, self.diagnostics.clone());
+                let named = Named { title: self.unscoped.catalog().title(&name), name };
+                let rows = RowSource::new(self.unscoped.clone(), named, self.diagnostics.clone());
                 Arc::new(rows.with_columns(definition.row_columns()))
             }
-        }))
+        };
+        Some(self.without_copies(share))
     }
 
     /// The visible topics with the counts of all groups.
     pub fn topic_summaries(&self) -> Result<Vec<TopicSummary>, StoreError> {
         let mut topics = self.topics().to_vec();
         let Some(session) = self.session() else { return Ok(topics) };
-        let counts =
-            session.call_each::<Vec<TopicCounts>>(&session.require_all()?, || Call::Topics)?;
-        for own in counts.into_iter().flatten() {
-            let Ok(at) = topics.binary_search_by(|it| it.meta.name.cmp(&own.name)) else {
-                continue;
-            };
-            let all = &mut topics[at];
-            (all.samples, all.alive, all.bytes) =
-                (all.samples + own.samples, all.alive + own.alive, all.bytes + own.bytes);
-            (all.first, all.last) =
-                all.first.zip(all.last).into_iter().chain(own.times).reduce(Extent::span).unzip();
-            all.points.extend(own.points);
+
+        let snapshots = session.require_all()?;
+        let replies = session.call_each::<Vec<TopicCounts>>(&snapshots, || Call::Topics)?;
+        for counts in replies.into_iter().flatten() {
+            if let Ok(index) = topics.binary_search_by(|topic| topic.meta.name.cmp(&counts.name)) {
+                add_counts(&mut topics[index], counts);
+            }
         }
+
         for topic in &mut topics {
             topic.points.sort_unstable();
             topic.points.dedup();
-            if let Some(meta) =
-                session.definition(&TableId::Topic(topic.meta.name.clone())).types().pop()
-            {
+            if let Some(meta) = present_type(session, &topic.meta.name) {
                 topic.meta = meta;
             }
         }
@@ -162,14 +163,14 @@ impl Catalog {
     }
 
     pub fn has_topic(&self, name: &str) -> bool {
-        find(self.topics(), name).is_some()
+        find_topic(self.topics(), name).is_some()
     }
 
     /// The name of a topic's present type; empty if there is no such topic.
     pub fn type_name(&self, topic: &str) -> String {
         let meta = match self.session() {
-            Some(session) => session.definition(&TableId::Topic(topic.to_owned())).types().pop(),
-            None => find(self.topics(), topic).map(|summary| summary.meta.clone()),
+            Some(session) => present_type(session, topic),
+            None => find_topic(self.topics(), topic).map(|summary| summary.meta.clone()),
         };
         meta.map(|meta| meta.type_name.clone()).unwrap_or_default()
     }
@@ -187,44 +188,51 @@ impl Catalog {
     }
 
     pub fn without_topics(&self) -> Self {
-        let sharded = self.sharded.as_ref().map(|it| Sharded { topics: Vec::new(), ..it.clone() });
-        let diagnostics = self.session().map(|it| it.diagnostics.clone()).unwrap_or_default();
+        let sharded = self
+            .sharded
+            .as_ref()
+            .map(|sharded| ClusterTables { topics: Vec::new(), ..sharded.clone() });
+        let diagnostics =
+            self.session().map(|session| session.diagnostics.clone()).unwrap_or_default();
         Self { sharded, diagnostics, ..Self::of_row_tables(self.visible.clone()) }
     }
 
     /// The databases and retention policies within the read scope.
-    pub fn databases(&self) -> &tidewire_store::tables::Catalog {
+    pub fn databases(&self) -> &StoreCatalog {
         self.visible.catalog()
     }
 
     /// The store's view of all row tables, which also has the state of rollups and volumes.
     pub fn store(&self) -> &Tables {
-        &self.all
+        &self.unscoped
     }
 
     /// All visible tables under their SQL names, topics first.
     pub fn tables(&self) -> Vec<Arc<dyn TableSource>> {
-        let all = self.sql_names().into_iter();
-        all.filter_map(|(name, id)| self.open_as(name, &id)).collect()
+        let names = self.sql_names().into_iter();
+        names.filter_map(|(name, id)| self.open_as(name, &id)).collect()
     }
 
     /// The name and the identity of each of [`Self::tables`].
     pub fn sql_names(&self) -> Vec<(String, TableId)> {
-        let (mut topics, mut named) = (self.topics().to_vec(), self.named().to_vec());
+        let mut topics = self.topics().to_vec();
+        let mut tables = self.titled_tables().to_vec();
         if let Some(scope) = self.scope() {
-            scope.rename(&mut topics, &mut named);
+            scope.shorten_names(&mut topics, &mut tables);
         }
-        let topics = topics.into_iter().map(|topic| topic.meta.name.clone());
-        let topics = topics.map(|name| (name.clone(), TableId::Topic(name)));
-        topics.chain(named.into_iter().map(|it| (it.title, TableId::Rows(it.name)))).collect()
+
+        let topic_names = topics.into_iter().map(|topic| topic.meta.name.clone());
+        let topics = topic_names.map(|name| (name.clone(), TableId::Topic(name)));
+        let tables = tables.into_iter().map(|table| (table.title, TableId::Rows(table.name)));
+        topics.chain(tables).collect()
     }
 
-    /// The table of one of [`Self::sql_names`].
+    /// Opens a table that [`Self::sql_names`] lists.
     pub fn open_as(&self, sql_name: String, id: &TableId) -> Option<Arc<dyn TableSource>> {
         match id {
             TableId::Topic(_) => self.open(id),
             TableId::Rows(name) => {
-                Some(self.row_table(Named { title: sql_name, name: name.clone() }))
+                Some(self.open_row_table(Named { title: sql_name, name: name.clone() }))
             }
         }
     }
@@ -234,13 +242,14 @@ impl Catalog {
         self.scope()?.database()
     }
 
-    pub(super) fn shared_databases(&self) -> &Arc<tidewire_store::tables::Catalog> {
+    /// The allocation behind [`Self::databases`], whose address serves as a cache key.
+    pub(super) fn shared_databases(&self) -> &Arc<StoreCatalog> {
         self.visible.shared_catalog()
     }
 
     fn scope(&self) -> Option<&ReadScope> {
-        let own = self.snapshot.as_ref().map(|it| &it.scope);
-        own.or(self.sharded.as_ref().map(|it| &it.scope))
+        let local = self.snapshot.as_ref().map(|snapshot| &snapshot.scope);
+        local.or(self.sharded.as_ref().map(|sharded| &sharded.scope))
     }
 
     /// The SQL names of [`Self::tables`].
@@ -251,36 +260,48 @@ impl Catalog {
     /// The visible table with this identity.
     pub fn open(&self, id: &TableId) -> Option<Arc<dyn TableSource>> {
         match id {
-            TableId::Topic(name) => self.topic(find(self.topics(), name)?.clone()),
+            TableId::Topic(name) => self.open_topic(find_topic(self.topics(), name)?.clone()),
             TableId::Rows(name) => {
-                self.databases().tables.contains(name).then(|| self.rollup(name))
+                self.databases().tables.contains(name).then(|| self.open_unscoped(name))
             }
         }
     }
 
-    /// The table of a rollup, whether or not it is visible. The caller has checked that its source is.
+    /// The table of a rollup, whether or not it is visible. The caller has checked that its source
+    /// is.
     pub fn rollup(&self, name: &TableName) -> Arc<dyn TableSource> {
-        self.row_table(Named { title: self.all.catalog().title(name), name: name.clone() })
+        self.open_unscoped(name)
+    }
+
+    fn open_unscoped(&self, name: &TableName) -> Arc<dyn TableSource> {
+        let title = self.unscoped.catalog().title(name);
+        self.open_row_table(Named { title, name: name.clone() })
     }
 
     /// The InfluxQL names of the tables in a retention policy, ascending.
     pub fn measurements(&self, database: &str, policy: &str) -> Vec<String> {
         let topics = self.topics_in(database, policy);
         let tables = self.databases().tables.range(TableName::of(database, policy, "")..);
-        let tables =
-            tables.take_while(|table| table.database == database && table.policy == policy);
-        let name = |table: &TableName| {
-            let longer = find(topics, &table.name)
-                .and_then(|_| self.named().iter().find(|it| it.name == *table));
-            longer.map_or(&table.name, |named| &named.title).clone()
-        };
-        let mut names: Vec<String> = tables.map(name).collect();
+        let mut names: Vec<String> = tables
+            .take_while(|table| table.database == database && table.policy == policy)
+            .map(|table| self.measurement_name(table, topics))
+            .collect();
         names.extend(topics.iter().map(|topic| topic.meta.name.clone()));
         names.sort_unstable();
         names
     }
 
-    /// The table that one of [`Self::measurements`] names.
+    /// A row table goes by its stored name, or by its title if one of `topics` has that name.
+    fn measurement_name(&self, table: &TableName, topics: &[TopicSummary]) -> String {
+        if find_topic(topics, &table.name).is_some()
+            && let Some(titled) = self.titled_tables().iter().find(|titled| titled.name == *table)
+        {
+            return titled.title.clone();
+        }
+        table.name.clone()
+    }
+
+    /// Opens a table that [`Self::measurements`] lists.
     pub fn measurement(
         &self,
         database: &str,
@@ -288,25 +309,30 @@ impl Catalog {
         name: &str,
     ) -> Option<Arc<dyn TableSource>> {
         let topics = self.topics_in(database, policy);
-        if let Some(topic) = find(topics, name) {
-            return self.topic(topic.clone());
+        if let Some(topic) = find_topic(topics, name) {
+            return self.open_topic(topic.clone());
         }
-        let is_shadowed = |it: &&Named| {
-            it.title == name
-                && it.name.database == database
-                && it.name.policy == policy
-                && find(topics, &it.name.name).is_some()
+
+        // The name may be the title of a row table whose stored name a topic has taken.
+        let is_shadowed_match = |table: &&Named| {
+            table.title == name
+                && table.name.database == database
+                && table.name.policy == policy
+                && find_topic(topics, &table.name.name).is_some()
         };
-        let shadowed = if topics.is_empty() { None } else { self.named().iter().find(is_shadowed) };
-        let full =
-            shadowed.map_or_else(|| TableName::of(database, policy, name), |it| it.name.clone());
-        self.open(&TableId::Rows(full))
+        if !topics.is_empty()
+            && let Some(table) = self.titled_tables().iter().find(is_shadowed_match)
+        {
+            return self.open(&TableId::Rows(table.name.clone()));
+        }
+        self.open(&TableId::Rows(TableName::of(database, policy, name)))
     }
 
-    /// The topic that a ROS 2 name means, such as `rt/scan` for `/scan`, unless a table has that very name.
+    /// The topic that a ROS 2 name means, such as `rt/scan` for `/scan`, unless a table has that
+    /// very name.
     pub fn ros_topic(&self, name: &str) -> Option<String> {
         let is_table = || self.databases().tables.iter().any(|table| table.name == name);
-        ros_topic(name, |name| find(self.topics(), name).is_some(), is_table)
+        ros_topic(name, |name| self.has_topic(name), is_table)
     }
 
     /// The time of the last sample of any topic.
@@ -324,55 +350,85 @@ impl Catalog {
         }
     }
 
+    /// The topics of a retention policy. Only the default policy of the default database has any.
     fn topics_in(&self, database: &str, policy: &str) -> &[TopicSummary] {
-        let default = self.databases().databases.get(DATABASE).map(|it| &*it.default);
-        if database == DATABASE && Some(policy) == default { self.topics() } else { &[] }
+        let default_policy =
+            self.databases().databases.get(DATABASE).map(|settings| &*settings.default);
+        if database == DATABASE && Some(policy) == default_policy { self.topics() } else { &[] }
     }
 
-    fn named(&self) -> &[Named] {
-        self.named
-            .get_or_init(|| self.databases().named(self.topics().iter().map(|it| &*it.meta.name)))
+    fn titled_tables(&self) -> &[Named] {
+        self.titled_tables.get_or_init(|| self.databases().named(self.topic_names()))
     }
 
-    fn topic(&self, summary: TopicSummary) -> Option<Arc<dyn TableSource>> {
+    fn open_topic(&self, summary: TopicSummary) -> Option<Arc<dyn TableSource>> {
         if let Some(session) = self.session() {
             let name = summary.meta.name.clone();
-            return Some(Arc::new(ShardedSource::new(
-                session.clone(),
-                TableId::Topic(name.clone()),
-                name,
-            )));
+            let id = TableId::Topic(name.clone());
+            return Some(Arc::new(ShardedSource::new(session.clone(), id, name)));
         }
-        Some(self.without_copies(Arc::new(TopicSource::new(summary, self.snapshot.clone()?))))
+        let topic = TopicSource::new(summary, self.snapshot.clone()?);
+        Some(self.without_copies(Arc::new(topic)))
     }
 
-    fn row_table(&self, named: Named) -> Arc<dyn TableSource> {
+    fn open_row_table(&self, named: Named) -> Arc<dyn TableSource> {
         if let Some(session) = self.session() {
-            return Arc::new(ShardedSource::new(
-                session.clone(),
-                TableId::Rows(named.name),
-                named.title,
-            ));
+            let id = TableId::Rows(named.name);
+            return Arc::new(ShardedSource::new(session.clone(), id, named.title));
         }
-        self.without_copies(Arc::new(RowSource::new(
-            self.all.clone(),
-            named,
-            self.diagnostics.clone(),
-        )))
+        let table = RowSource::new(self.unscoped.clone(), named, self.diagnostics.clone());
+        self.without_copies(Arc::new(table))
     }
 
     fn without_copies(&self, table: Arc<dyn TableSource>) -> Arc<dyn TableSource> {
         match &self.copies {
-            Some(copies) => copies.hide(table, &self.all),
+            Some(copies) => copies.hide(table, &self.unscoped),
             None => table,
         }
     }
 }
 
-fn find<'t>(topics: &'t [TopicSummary], name: &str) -> Option<&'t TopicSummary> {
+fn find_topic<'t>(topics: &'t [TopicSummary], name: &str) -> Option<&'t TopicSummary> {
     topics.iter().find(|topic| topic.meta.name == name)
 }
 
+/// The topics of all groups, ascending by name, with nothing but their names set.
+fn uncounted_topics(session: &Session) -> Vec<TopicSummary> {
+    let mut names = BTreeSet::new();
+    for id in session.descriptions().flat_map(|description| description.tables.keys()) {
+        if let TableId::Topic(name) = id {
+            names.insert(name);
+        }
+    }
+    let topics = names.into_iter().map(|name| TopicSummary {
+        meta: TopicMeta::raw(name, "").into(),
+        samples: 0,
+        alive: 0,
+        bytes: 0,
+        first: None,
+        last: None,
+        points: Vec::new(),
+    });
+    topics.collect()
+}
+
+/// Adds one group's counts to those of a topic.
+fn add_counts(topic: &mut TopicSummary, counts: TopicCounts) {
+    topic.samples += counts.samples;
+    topic.alive += counts.alive;
+    topic.bytes += counts.bytes;
+    topic.points.extend(counts.points);
+
+    let spans = [topic.first.zip(topic.last), counts.times];
+    (topic.first, topic.last) = spans.into_iter().flatten().reduce(Extent::span).unzip();
+}
+
+/// The latest of the types that the groups have recorded for a topic.
+fn present_type(session: &Session, topic: &str) -> Option<Arc<TopicMeta>> {
+    session.definition(&TableId::Topic(topic.to_owned())).types().pop()
+}
+
+/// Maps a ROS 2 name to its DDS topic, if that exists and nothing has the ROS 2 name itself.
 pub(super) fn ros_topic(
     name: &str,
     is_topic: impl Fn(&str) -> bool,

@@ -1,8 +1,15 @@
-//! Hides the rows that a group receives during a move, until it owns them.
+//! Hides the rows that a replica group receives during a move, until it owns them.
+//!
+//! In a sharded cluster each series is hashed to a slot, and the shard map says which group owns a
+//! slot in which time range. A *move* copies rows to their next owner. Until it ends, these
+//! *copies* are in two groups, and a query would count them twice.
+//!
+//! So the receiving group wraps each table in an [`OwnedTable`]. Its scans read each series only in
+//! the time ranges that are not being moved here, and it withholds statistics that include copies.
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::ops::{ControlFlow, Range, RangeInclusive};
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use datafusion::arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
@@ -16,30 +23,44 @@ use tidewire_store::replication::shards::{GroupId, INTERNAL_DATABASE, ShardMap};
 use tidewire_store::rollups::{Coverage, Ranges, Windows};
 use tidewire_store::{DATABASE, Rollup, Series, StoreError, TableName, Tables};
 
-use crate::source::table::Together;
+use crate::source::table::{IsInOneWindow, rows_only};
 use crate::source::{
     BatchScan, BatchSink, BlockSummary, Extent, Partition, Role, Run, ScanRequest, TableId,
     TableSource, TableSummary,
 };
 
-type Times = RangeInclusive<i64>;
+/// A first and a last time. Unlike a `RangeInclusive`, it can be part of a `BTreeMap`'s key.
+type TimeSpan = (i64, i64);
+
+/// The index of `time` in the schema of every table.
+const TIME_COLUMN: usize = 0;
+
+/// The batch size of the scan that counts rows.
+const COUNTING_BATCH_ROWS: usize = 8192;
 
 /// A move in which a group gains rows.
 pub(crate) struct Copies {
     map: Arc<ShardMap>,
-    own: GroupId,
-    /// For counting rows.
+    own_group: GroupId,
+    /// The DataFusion session that plans the scans which count rows.
     state: Arc<SessionState>,
 }
 
 impl Copies {
-    /// `None` if the group gains none.
-    pub fn of(map: Arc<ShardMap>, own: GroupId, state: Arc<SessionState>) -> Option<Arc<Self>> {
-        let gains = map.moves().any(|(_, from, to)| to.gains_and_losses(from)[0].contains(&own));
-        gains.then(|| Arc::new(Self { map, own, state }))
+    /// Returns `None` if the map has no move in which `own_group` gains rows.
+    pub fn of(
+        map: Arc<ShardMap>,
+        own_group: GroupId,
+        state: Arc<SessionState>,
+    ) -> Option<Arc<Self>> {
+        let gains_rows = map.moves().any(|(_, old, new)| {
+            let [gaining_groups, _] = new.gains_and_losses(old);
+            gaining_groups.contains(&own_group)
+        });
+        gains_rows.then(|| Arc::new(Self { map, own_group, state }))
     }
 
-    /// A table of `tables` without the copies.
+    /// Wraps a table so that it shows no copies. `tables` tells which rollups belong to topics.
     pub fn hide(
         self: &Arc<Self>,
         table: Arc<dyn TableSource>,
@@ -51,86 +72,111 @@ impl Copies {
             TableId::Rows(name) => {
                 let source = tables.marks().get(&TableName::new(&name.name));
                 let is_rollup = name.database == DATABASE && Rollup::is_one(&name);
-                (name, is_rollup && source.is_some_and(|it| it.is_topic))
+                (name, is_rollup && source.is_some_and(|source| source.is_topic))
             }
         };
-        Arc::new(OwnRows { table, key: Key { copies: self.clone(), name, is_topic } })
+        Arc::new(OwnedTable {
+            table,
+            table_move: TableMove { copies: self.clone(), name, is_topic },
+        })
     }
 }
 
-/// The move of one table.
+/// The move as it applies to one table.
 #[derive(Clone)]
-struct Key {
+struct TableMove {
     copies: Arc<Copies>,
     name: TableName,
+    /// The table has the shard key of a topic, because it is one or is the rollup of one.
     is_topic: bool,
 }
 
-impl Key {
-    /// Groups series by the parts of a time range in which they are no copies. `value` has their values of the tags.
-    fn visible<'a, S: Copy>(
+impl TableMove {
+    /// Groups series by the parts of `times` in which their rows are no copies. `tag_value` takes
+    /// an index into `series` and one into `tags`.
+    fn group_by_owned_times<'a, S: Copy>(
         &self,
         series: &[S],
         tags: &'a [String],
-        value: impl Fn(usize, usize) -> &'a str,
-        times: &Times,
-    ) -> BTreeMap<Vec<(i64, i64)>, Vec<S>> {
-        let (Copies { map, own, .. }, mut index) = (&*self.copies, Series::default());
-        let tags_of = |at| {
-            tags.iter().enumerate().map(|(tag, name)| (&**name, value(at, tag))).collect::<Vec<_>>()
-        };
-        let numbers: Vec<u32> = (0..series.len()).map(|at| index.add(tags_of(at))).collect();
-        let mut hidden = vec![Vec::new(); series.len()];
-        for (times, from, to) in map.moves() {
-            let mut keys =
-                [from, to].map(|it| (it, it.sharding.key(&self.name, self.is_topic).of(&index)));
-            for (number, hidden) in numbers.iter().zip(&mut hidden) {
-                let [from, to] = keys.each_mut().map(|(it, key)| it.owners.of(key.slot(*number)));
-                hidden.extend((from != *own && to == *own).then(|| times.clone()));
+        tag_value: impl Fn(usize, usize) -> &'a str,
+        times: &RangeInclusive<i64>,
+    ) -> BTreeMap<Vec<TimeSpan>, Vec<S>> {
+        // A shard key reads the tags of a series from an index.
+        let mut index = Series::default();
+        let mut numbers = Vec::with_capacity(series.len());
+        for position in 0..series.len() {
+            let values = (0..tags.len()).map(|tag| tag_value(position, tag));
+            let tag_set: Vec<_> = tags.iter().map(String::as_str).zip(values).collect();
+            numbers.push(index.add(tag_set));
+        }
+
+        let mut by_times: BTreeMap<_, Vec<S>> = BTreeMap::new();
+        for (series, incoming) in series.iter().zip(self.incoming_times(&index, &numbers)) {
+            by_times.entry(subtract(times, &incoming)).or_default().push(*series);
+        }
+        by_times
+    }
+
+    /// For each of some series of `index`, the time ranges that are being moved to this group.
+    fn incoming_times(&self, index: &Series, numbers: &[u32]) -> Vec<Vec<RangeInclusive<i64>>> {
+        let own_group = self.copies.own_group;
+        let mut incoming = vec![Vec::new(); numbers.len()];
+        for (times, old, new) in self.copies.map.moves() {
+            let mut old_key = old.sharding.key(&self.name, self.is_topic).of(index);
+            let mut new_key = new.sharding.key(&self.name, self.is_topic).of(index);
+            for (number, ranges) in numbers.iter().zip(&mut incoming) {
+                let old_owner = old.owners.of(old_key.slot(*number));
+                let new_owner = new.owners.of(new_key.slot(*number));
+                if old_owner != own_group && new_owner == own_group {
+                    ranges.push(times.clone());
+                }
             }
         }
-        let mut groups: BTreeMap<_, Vec<S>> = BTreeMap::new();
-        for (series, hidden) in series.iter().zip(hidden) {
-            groups.entry(without(times, &hidden)).or_default().push(*series);
+        incoming
+    }
+}
+
+/// The parts of `times` that lie outside the `hidden` ranges, which ascend.
+fn subtract(times: &RangeInclusive<i64>, hidden: &[RangeInclusive<i64>]) -> Vec<TimeSpan> {
+    let (mut first, last) = times.clone().into_inner();
+    let mut parts = Vec::new();
+    for range in hidden {
+        if first <= last && first < *range.start() {
+            parts.push((first, last.min(range.start() - 1)));
         }
-        groups
+        let Some(after_range) = range.end().checked_add(1) else { return parts };
+        first = first.max(after_range);
     }
+    if first <= last {
+        parts.push((first, last));
+    }
+    parts
 }
 
-/// The parts of a range outside of some others, which ascend.
-fn without(times: &Times, hidden: &[Times]) -> Vec<(i64, i64)> {
-    let (mut parts, mut from) = (Vec::new(), Some(*times.start()));
-    for hidden in hidden {
-        parts.extend(from.zip(hidden.start().checked_sub(1)));
-        from = from.zip(hidden.end().checked_add(1)).map(|(from, next)| from.max(next));
-    }
-    parts.extend(from.zip(Some(i64::MAX)));
-    let parts = parts.into_iter().map(|(first, last)| (first, last.min(*times.end())));
-    parts.filter(|(first, last)| first <= last).collect()
-}
-
-struct OwnRows {
+/// A table without the copies.
+struct OwnedTable {
     table: Arc<dyn TableSource>,
-    key: Key,
+    table_move: TableMove,
 }
 
-impl OwnRows {
-    /// Reads all times, as the index also counts the copies.
-    fn count(&self) -> Result<Counter> {
+impl OwnedTable {
+    /// Counts the rows by a scan of their times, because the index also counts the copies.
+    fn count(&self) -> Result<RowCounter> {
         let request = ScanRequest {
-            projection: vec![0],
+            projection: vec![TIME_COLUMN],
             filters: Vec::new(),
             limit: None,
             max_partitions: 1,
         };
-        let (scan, mut counter) =
-            (self.scan(&*self.key.copies.state, &request)?, Counter::default());
-        scan.read(&Partition::of(&*scan, scan.series().to_vec()), &[0], &mut counter)?;
+        let scan = self.scan(&*self.table_move.copies.state, &request)?;
+        let all_series = Partition::of(&*scan, scan.series().to_vec());
+        let mut counter = RowCounter::default();
+        scan.read(&all_series, &[TIME_COLUMN], &mut counter)?;
         Ok(counter)
     }
 }
 
-impl TableSource for OwnRows {
+impl TableSource for OwnedTable {
     fn id(&self) -> TableId {
         self.table.id()
     }
@@ -161,21 +207,32 @@ impl TableSource for OwnRows {
 
     fn scan(&self, session: &dyn Session, request: &ScanRequest) -> Result<Box<dyn BatchScan>> {
         let columns = self.table.columns().into_iter().enumerate();
-        let (columns, tags) = columns.filter(|(at, _)| self.role_at(*at) == Role::Tag).unzip();
+        let (tag_columns, tag_names) =
+            columns.filter(|(column, _)| self.role_at(*column) == Role::Tag).unzip();
         let scan = self.table.scan(session, request)?;
-        Ok(Box::new(OwnScan { scan, key: self.key.clone(), columns, tags }))
+        Ok(Box::new(OwnedScan {
+            scan,
+            table_move: self.table_move.clone(),
+            tag_columns,
+            tag_names,
+        }))
     }
 
     fn series(&self, memory: usize) -> Result<Option<Box<dyn Table + Send>>, StoreError> {
-        let own = |table| Box::new(OwnSeries { table, key: self.key.clone() }) as _;
-        Ok(self.table.series(memory)?.map(own))
+        let Some(table) = self.table.series(memory)? else { return Ok(None) };
+        Ok(Some(Box::new(OwnedSeries { table, table_move: self.table_move.clone() })))
     }
 
     fn summary(&self) -> Result<TableSummary, StoreError> {
-        let all = self.table.summary()?;
-        let counted = all.rows.and_then(|_| Ok(self.count()?));
-        let times = counted.as_ref().ok().and_then(|it| it.times);
-        Ok(TableSummary { rows: counted.map(|it| it.rows), bytes: None, times, ..all })
+        let with_copies = self.table.summary()?;
+        let counted = with_copies.rows.and_then(|_| Ok(self.count()?));
+        let times = counted.as_ref().ok().and_then(|counter| counter.times);
+        Ok(TableSummary {
+            rows: counted.map(|counter| counter.rows),
+            bytes: None,
+            times,
+            ..with_copies
+        })
     }
 
     fn extent(&self) -> Extent {
@@ -194,14 +251,17 @@ impl TableSource for OwnRows {
         self.table.warning()
     }
 
-    /// A window that begins before the move may have been rebuilt with copies.
+    /// No window that touches the move may be read in place of its rows. Even one that begins
+    /// before the move may have been rebuilt with copies.
     fn rollups(&self) -> Result<Vec<Coverage>, StoreError> {
-        let mut all = self.table.rollups()?;
-        for (times, ..) in self.key.copies.map.moves() {
+        let mut rollups = self.table.rollups()?;
+        for (times, ..) in self.table_move.copies.map.moves() {
             let moving = Ranges::from(times);
-            all.iter_mut().for_each(|it| it.clean = it.clean.minus(&moving.outward(it.every)));
+            for rollup in &mut rollups {
+                rollup.clean = rollup.clean.minus(&moving.outward(rollup.every));
+            }
         }
-        Ok(all)
+        Ok(rollups)
     }
 
     fn changed_windows(&self, rollup: &Rollup, open: i64) -> Result<Windows, StoreError> {
@@ -213,15 +273,16 @@ impl TableSource for OwnRows {
     }
 }
 
+/// A sink that counts rows, and finds their first and last time.
 #[derive(Default)]
-struct Counter {
+struct RowCounter {
     rows: u64,
     times: Option<(i64, i64)>,
 }
 
-impl BatchSink for Counter {
+impl BatchSink for RowCounter {
     fn batch_rows(&self) -> usize {
-        8192
+        COUNTING_BATCH_ROWS
     }
 
     fn send(&mut self, batch: RecordBatch, _: &[Run], _: &[ArrayRef]) -> Result<bool> {
@@ -246,37 +307,38 @@ impl BatchSink for Counter {
     }
 }
 
-struct OwnScan {
+/// The SQL scan of an [`OwnedTable`].
+struct OwnedScan {
     scan: Box<dyn BatchScan>,
-    key: Key,
-    /// The columns of the tags, and their names.
-    columns: Vec<usize>,
-    tags: Vec<String>,
+    table_move: TableMove,
+    tag_columns: Vec<usize>,
+    tag_names: Vec<String>,
 }
 
-impl OwnScan {
-    fn split(&self, partition: &Partition) -> Vec<Partition> {
-        let Partition { series, times, is_ordered } = partition;
-        let arrays: Vec<ArrayRef> =
-            self.columns.iter().map(|it| self.scan.tag(*it, series)).collect();
-        let value = |at, tag: usize| {
-            if arrays[tag].is_null(at) { "" } else { arrays[tag].as_string::<i32>().value(at) }
+impl OwnedScan {
+    /// Splits a partition into smaller ones that have all its rows except the copies.
+    fn owned_parts(&self, partition: &Partition) -> Vec<Partition> {
+        let Partition { ref series, ref times, is_ordered } = *partition;
+        let tag_arrays: Vec<ArrayRef> =
+            self.tag_columns.iter().map(|column| self.scan.tag(*column, series)).collect();
+        let tag_value = |position, tag: usize| {
+            let values = &tag_arrays[tag];
+            if values.is_null(position) { "" } else { values.as_string::<i32>().value(position) }
         };
-        let groups = self.key.visible(series, &self.tags, value, times).into_iter();
-        let parts = groups.flat_map(|(times, series)| {
-            let is_ordered = *is_ordered;
-            let part = move |(first, last)| Partition {
-                series: series.clone(),
-                times: first..=last,
-                is_ordered,
-            };
-            times.into_iter().map(part)
-        });
-        parts.collect()
+        let by_times =
+            self.table_move.group_by_owned_times(series, &self.tag_names, tag_value, times);
+
+        let mut parts = Vec::new();
+        for (spans, series) in by_times {
+            for (first, last) in spans {
+                parts.push(Partition { series: series.clone(), times: first..=last, is_ordered });
+            }
+        }
+        parts
     }
 }
 
-impl BatchScan for OwnScan {
+impl BatchScan for OwnedScan {
     fn name(&self) -> &'static str {
         self.scan.name()
     }
@@ -315,7 +377,9 @@ impl BatchScan for OwnScan {
         columns: &[usize],
         visit: &mut dyn FnMut(&BlockSummary) -> bool,
     ) {
-        self.split(partition).iter().for_each(|part| self.scan.summaries(part, columns, visit));
+        for part in self.owned_parts(partition) {
+            self.scan.summaries(&part, columns, visit);
+        }
     }
 
     fn read(
@@ -324,43 +388,37 @@ impl BatchScan for OwnScan {
         columns: &[usize],
         sink: &mut dyn BatchSink,
     ) -> Result<()> {
-        self.split(partition).iter().try_for_each(|part| self.scan.read(part, columns, sink))
+        self.owned_parts(partition).iter().try_for_each(|part| self.scan.read(part, columns, sink))
     }
 }
 
-struct OwnSeries {
+/// Reads an [`OwnedTable`] by series, for InfluxQL.
+struct OwnedSeries {
     table: Box<dyn Table + Send>,
-    key: Key,
+    table_move: TableMove,
 }
 
-impl OwnSeries {
+impl OwnedSeries {
+    /// Reads series by series. Summaries may replace rows if `is_in_one_window` is given.
     fn read(
         &self,
         scan: &Scan<'_>,
-        together: Option<&Together<'_>>,
+        is_in_one_window: Option<&IsInOneWindow<'_>>,
         take: &mut TakePiece<'_>,
     ) -> Result<(), SourceError> {
-        let value = |at: usize, tag| self.table.tag(scan.series[at], tag);
-        for (mut parts, all) in self.key.visible(scan.series, self.table.tags(), value, &scan.times)
-        {
+        let tags = self.table.tags();
+        let tag_value = |position: usize, tag| self.table.tag(scan.series[position], tag);
+        let by_times =
+            self.table_move.group_by_owned_times(scan.series, tags, tag_value, &scan.times);
+
+        for (mut spans, members) in by_times {
             if scan.newest_first {
-                parts.reverse();
+                spans.reverse();
             }
-            for series in all.chunks(1) {
-                for (first, last) in &parts {
-                    let (scan, mut is_done) =
-                        (Scan { series, times: *first..=*last, ..scan.clone() }, false);
-                    let mut take = |series, piece: Piece<'_>| {
-                        let flow = take(series, piece);
-                        is_done |= flow.is_break() && matches!(piece, Piece::Rows(_));
-                        flow
-                    };
-                    match together {
-                        Some(together) => self.table.scan_summed(&scan, together, &mut take)?,
-                        None => {
-                            self.table.scan(&scan, &mut |it, chunk| take(it, Piece::Rows(chunk)))?
-                        }
-                    }
+            for series in members {
+                for &(first, last) in &spans {
+                    let part = Scan { series: &[series], times: first..=last, ..scan.clone() };
+                    let is_done = self.read_part(&part, is_in_one_window, take)?;
                     if is_done {
                         break;
                     }
@@ -369,9 +427,30 @@ impl OwnSeries {
         }
         Ok(())
     }
+
+    /// Reads one time span of one series. Returns whether the consumer is done with the series.
+    fn read_part(
+        &self,
+        scan: &Scan<'_>,
+        is_in_one_window: Option<&IsInOneWindow<'_>>,
+        take: &mut TakePiece<'_>,
+    ) -> Result<bool, SourceError> {
+        let mut is_done = false;
+        let mut take = |series, piece: Piece<'_>| {
+            let flow = take(series, piece);
+            // After summaries, `Break` only asks for their rows.
+            is_done |= flow.is_break() && matches!(piece, Piece::Rows(_));
+            flow
+        };
+        match is_in_one_window {
+            Some(is_in_one_window) => self.table.scan_summed(scan, is_in_one_window, &mut take)?,
+            None => self.table.scan(scan, &mut |series, chunk| take(series, Piece::Rows(chunk)))?,
+        }
+        Ok(is_done)
+    }
 }
 
-impl Table for OwnSeries {
+impl Table for OwnedSeries {
     fn tags(&self) -> &[String] {
         self.table.tags()
     }
@@ -380,7 +459,7 @@ impl Table for OwnSeries {
         self.table.fields()
     }
 
-    fn prepare(&self, times: &Times) -> Result<(), SourceError> {
+    fn prepare(&self, times: &RangeInclusive<i64>) -> Result<(), SourceError> {
         self.table.prepare(times)
     }
 
@@ -397,18 +476,15 @@ impl Table for OwnSeries {
     }
 
     fn scan(&self, scan: &Scan<'_>, take: &mut Take<'_>) -> Result<(), SourceError> {
-        self.read(scan, None, &mut |series, piece| match piece {
-            Piece::Rows(chunk) => take(series, chunk),
-            Piece::Summaries(_) => ControlFlow::Break(()),
-        })
+        self.read(scan, None, &mut rows_only(take))
     }
 
     fn scan_summed(
         &self,
         scan: &Scan<'_>,
-        together: &Together<'_>,
+        is_in_one_window: &IsInOneWindow<'_>,
         take: &mut TakePiece<'_>,
     ) -> Result<(), SourceError> {
-        self.read(scan, Some(together), take)
+        self.read(scan, Some(is_in_one_window), take)
     }
 }

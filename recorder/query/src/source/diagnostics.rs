@@ -1,4 +1,7 @@
 //! What a query reports beside its rows: the damaged data that it skipped, and warnings.
+//!
+//! All scans of a query share one [`Diagnostics`]. A scan that meets damage reports it here and
+//! goes on, and calls [`Diagnostics::check`] at its end to learn whether the query must fail.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -15,29 +18,33 @@ use super::open_ends::OpenEnds;
 
 #[derive(Debug, Default)]
 pub(crate) struct Diagnostics {
+    /// A message for each part of the data that was skipped.
     damaged: Mutex<BTreeSet<String>>,
-
     warnings: Mutex<BTreeSet<String>>,
+    /// The readings without a successor, to which a continuous query has to come back.
     open_ends: Mutex<OpenEnds>,
     has_interleaved_sources: AtomicBool,
-    /// Damage is an error.
-    strict: bool,
+    /// Whether damage fails the query.
+    is_strict: bool,
     /// A file whose recorder or tier cannot be reached, and why. The query must be retried.
     unreachable: OnceLock<(PathBuf, String)>,
     /// Counts files that were moved while queries read them.
-    moved: Arc<AtomicU64>,
+    moved_files: Arc<AtomicU64>,
 }
 
 impl Diagnostics {
+    /// Makes damage an error. A worker does so, since another recorder may have an intact copy.
     pub(crate) fn strict() -> Self {
-        Self { strict: true, ..Self::default() }
+        Self { is_strict: true, ..Self::default() }
     }
 
-    pub(crate) fn counting(moved: Arc<AtomicU64>) -> Self {
-        Self { moved, ..Self::default() }
+    /// Tolerates damage, and adds each file that has gone missing to `moved_files`.
+    pub(crate) fn counting(moved_files: Arc<AtomicU64>) -> Self {
+        Self { moved_files, ..Self::default() }
     }
 
-    /// Reports rows that could not be read. If their recorder is unreachable, the query is retried on a replica.
+    /// Reports rows that could not be read. If their recorder is unreachable, the query is retried
+    /// on a replica.
     pub(crate) fn report_read_error(&self, error: TableError) {
         match &error {
             TableError::Io { path, source } if source.kind() == io::ErrorKind::NotConnected => {
@@ -47,29 +54,31 @@ impl Diagnostics {
         }
     }
 
-    pub(crate) fn report(&self, what: impl Display) {
-        self.damaged.lock().unwrap_or_else(PoisonError::into_inner).insert(what.to_string());
+    /// Records that some data is missing from the result.
+    pub(crate) fn report(&self, message: impl Display) {
+        lock(&self.damaged).insert(message.to_string());
     }
 
-    pub(crate) fn report_if_strict(&self, what: impl Display) {
-        if self.strict {
-            self.report(what);
+    pub(crate) fn report_if_strict(&self, message: impl Display) {
+        if self.is_strict {
+            self.report(message);
         }
     }
 
     pub(crate) fn damaged(&self) -> Vec<String> {
-        self.damaged.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect()
+        lock(&self.damaged).iter().cloned().collect()
     }
 
-    pub(crate) fn warn(&self, what: String) {
-        self.warnings.lock().unwrap_or_else(PoisonError::into_inner).insert(what);
+    pub(crate) fn warn(&self, message: String) {
+        lock(&self.warnings).insert(message);
     }
 
     pub(crate) fn warnings(&self) -> Vec<String> {
-        self.warnings.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect()
+        lock(&self.warnings).iter().cloned().collect()
     }
 
-    /// A total has taken a field for a state, which has turned out to name the source of each row.
+    /// Asks the engine to plan the query again. A total has taken a field for the state of one
+    /// source, but the field has turned out to name which of several sources each row is from.
     pub(crate) fn report_interleaved_sources(&self) {
         self.has_interleaved_sources.store(true, Ordering::Release);
     }
@@ -79,20 +88,22 @@ impl Diagnostics {
     }
 
     pub(crate) fn open_ends(&self) -> MutexGuard<'_, OpenEnds> {
-        self.open_ends.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.open_ends)
     }
 
-    /// Fails if the result so far is not acceptable.
+    /// Fails if a file was unreachable, or if damage was reported in strict mode.
     pub(crate) fn check(&self) -> Result<(), DataFusionError> {
-        if let Some((path, why)) = self.unreachable.get().cloned() {
-            let source = io::Error::new(io::ErrorKind::NotConnected, why);
+        if let Some((path, reason)) = self.unreachable.get().cloned() {
+            let source = io::Error::new(io::ErrorKind::NotConnected, reason);
             let error = StoreError::Io { path, doing: "read", source };
             return Err(DataFusionError::External(error.into()));
         }
-        match self.damaged().into_iter().next().filter(|_| self.strict) {
-            Some(first) => Err(DataFusionError::Execution(first)),
-            None => Ok(()),
+        if self.is_strict
+            && let Some(first) = self.damaged().into_iter().next()
+        {
+            return Err(DataFusionError::Execution(first));
         }
+        Ok(())
     }
 
     /// Reports damage and returns `None` for it. Other errors stay errors.
@@ -107,12 +118,18 @@ impl Diagnostics {
                 Ok(None)
             }
             Err(error) => {
-                if matches!(&error, StoreError::Io { source, .. } if source.kind() == io::ErrorKind::NotFound)
+                // The engine retries a failed query if this count has grown.
+                if let StoreError::Io { source, .. } = &error
+                    && source.kind() == io::ErrorKind::NotFound
                 {
-                    self.moved.fetch_add(1, Ordering::AcqRel);
+                    self.moved_files.fetch_add(1, Ordering::AcqRel);
                 }
                 Err(error)
             }
         }
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

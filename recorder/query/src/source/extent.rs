@@ -1,4 +1,4 @@
-//! Statistics of a table that need no reading.
+//! The row count and time range of a table, as far as the index knows them without reading rows.
 
 use serde::{Deserialize, Serialize};
 use tidewire_store::TableView;
@@ -7,30 +7,42 @@ use tidewire_store::TableView;
 pub(crate) struct Extent {
     /// The exact row count. `None` if rows may overwrite each other, or a file is unreadable.
     pub(crate) rows: Option<u64>,
+    /// The first and the last time. `None` if they are unknown or there are no rows.
     pub(crate) times: Option<(i64, i64)>,
 }
 
 impl Extent {
-    /// That of tables without a common row.
-    pub(crate) fn union(all: Vec<Self>) -> Self {
-        let has_times = all.iter().all(|it| it.times.is_some() || it.rows == Some(0));
-        let times = all.iter().filter_map(|it| it.times).reduce(Self::span);
-        Self { rows: all.iter().map(|it| it.rows).sum(), times: times.filter(|_| has_times) }
+    /// Combines the extents of tables that have no row in common.
+    pub(crate) fn union(parts: Vec<Self>) -> Self {
+        let rows = parts.iter().map(|part| part.rows).sum();
+        let knows_all_times = parts.iter().all(|part| part.times.is_some() || part.rows == Some(0));
+        let times = if knows_all_times {
+            parts.iter().filter_map(|part| part.times).reduce(Self::span)
+        } else {
+            None
+        };
+        Self { rows, times }
     }
 
-    /// The first and last time of both.
-    pub(crate) fn span(one: (i64, i64), other: (i64, i64)) -> (i64, i64) {
-        (one.0.min(other.0), one.1.max(other.1))
+    /// The shortest span that covers two others. Each is a first and a last time.
+    pub(crate) fn span(
+        (first, last): (i64, i64),
+        (other_first, other_last): (i64, i64),
+    ) -> (i64, i64) {
+        (first.min(other_first), last.max(other_last))
     }
 
+    /// The extent of a row table, from those of its layers: its files and its rows in memory.
     pub(crate) fn of(view: &TableView) -> Self {
         let mut layers = view.layer_extents();
         layers.sort_unstable();
-        let is_disjoint = layers.windows(2).all(|pair| pair[0].1 < pair[1].0);
-        let last = layers.iter().map(|layer| layer.1).max();
+
+        // Where layers overlap in time, a row of one may overwrite a row of another.
+        let mut neighbours = layers.iter().zip(layers.iter().skip(1));
+        let are_disjoint = neighbours.all(|((_, last, _), (next_first, ..))| last < next_first);
         Self {
-            rows: is_disjoint.then(|| layers.iter().map(|layer| layer.2).sum()),
-            times: layers.first().map(|layer| layer.0).zip(last),
+            rows: are_disjoint.then(|| layers.iter().map(|(.., rows)| rows).sum()),
+            times: layers.iter().map(|&(first, last, _)| (first, last)).reduce(Self::span),
         }
     }
 }

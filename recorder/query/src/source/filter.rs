@@ -1,4 +1,9 @@
-//! Filter push-down: the parts of a WHERE clause that the index and the block statistics can evaluate.
+//! Filter push-down: the parts of a WHERE clause that the index and the block statistics can
+//! evaluate.
+//!
+//! - An [`IndexFilter`] limits the time and the collection point. A scan applies it exactly.
+//! - A [`ValueBound`] limits a numeric column. It only rules out whole blocks.
+//! - Any condition on tags alone can select series: see [`depends_only_on`] and [`matching_rows`].
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -9,111 +14,112 @@ use datafusion::catalog::Session;
 use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::expr::InList;
-use datafusion::logical_expr::{BinaryExpr, Expr, Operator};
+use datafusion::logical_expr::{Between, BinaryExpr, Expr, Operator};
 
-/// A time range (inclusive, ns since the Unix epoch) and a set of collection points.
+/// A time range (inclusive, ns since the Unix epoch) and a set of collection points. A part that is
+/// `None` allows everything.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Filter {
+pub(crate) struct IndexFilter {
     pub(crate) start: Option<i64>,
     pub(crate) end: Option<i64>,
     pub(crate) points: Option<Vec<String>>,
 }
 
-impl Filter {
+impl IndexFilter {
     /// `Some` if a filter is equivalent to `expr`, so that rows need no second check.
     pub(crate) fn exact(expr: &Expr) -> Option<Self> {
         match expr {
-            Expr::BinaryExpr(BinaryExpr { left, op, right }) if *op == Operator::And => {
+            Expr::BinaryExpr(BinaryExpr { left, op: Operator::And, right }) => {
                 Some(Self::exact(left)?.and(Self::exact(right)?))
             }
-            Expr::BinaryExpr(BinaryExpr { left, op, right }) if *op == Operator::Or => {
+            Expr::BinaryExpr(BinaryExpr { left, op: Operator::Or, right }) => {
                 Self::exact(left)?.or(Self::exact(right)?)
             }
             Expr::BinaryExpr(BinaryExpr { left, op, right }) => {
                 match (left.as_ref(), right.as_ref()) {
                     (Expr::Column(column), Expr::Literal(value, _)) => {
-                        Self::compare(&column.name, *op, value)
+                        Self::of_comparison(&column.name, *op, value)
                     }
                     (Expr::Literal(value, _), Expr::Column(column)) => {
-                        Self::compare(&column.name, op.swap()?, value)
+                        Self::of_comparison(&column.name, op.swap()?, value)
                     }
                     _ => None,
                 }
             }
-            Expr::Between(between) if !between.negated => {
-                match (between.expr.as_ref(), between.low.as_ref(), between.high.as_ref()) {
-                    (Expr::Column(column), Expr::Literal(low, _), Expr::Literal(high, _))
-                        if column.name == "time" =>
-                    {
-                        let (start, end) = (Some(nanoseconds(low)?), Some(nanoseconds(high)?));
-                        Some(Self { start, end, points: None })
-                    }
-                    _ => None,
-                }
-            }
-            Expr::InList(InList { expr, list, negated: false }) => match expr.as_ref() {
-                Expr::Column(column) if column.name == "point" => {
-                    let points = list
-                        .iter()
-                        .map(|item| match item {
-                            Expr::Literal(value, _) => text(value),
-                            _ => None,
-                        })
-                        .collect::<Option<Vec<_>>>()?;
-                    Some(Self { points: Some(points), ..Self::default() })
-                }
-                _ => None,
-            },
+            Expr::Between(between) => Self::of_time_between(between),
+            Expr::InList(in_list) => Self::of_point_list(in_list),
             _ => None,
         }
     }
 
-    fn compare(column: &str, op: Operator, value: &ScalarValue) -> Option<Self> {
+    /// Recognises `time BETWEEN low AND high`.
+    fn of_time_between(between: &Between) -> Option<Self> {
+        if between.negated || between.expr.try_as_col()?.name != "time" {
+            return None;
+        }
+        let start = nanoseconds(between.low.as_literal()?)?;
+        let end = nanoseconds(between.high.as_literal()?)?;
+        Some(Self { start: Some(start), end: Some(end), points: None })
+    }
+
+    /// Recognises `point IN ('a', 'b')`.
+    fn of_point_list(in_list: &InList) -> Option<Self> {
+        if in_list.negated || in_list.expr.try_as_col()?.name != "point" {
+            return None;
+        }
+        let points = in_list.list.iter().map(|item| text(item.as_literal()?));
+        Some(Self::of_points(points.collect::<Option<_>>()?))
+    }
+
+    pub(super) fn of_points(points: Vec<String>) -> Self {
+        Self { start: None, end: None, points: Some(points) }
+    }
+
+    fn of_comparison(column: &str, op: Operator, value: &ScalarValue) -> Option<Self> {
         match column {
             "time" => {
-                let at = nanoseconds(value)?;
+                let time = nanoseconds(value)?;
                 let (start, end) = match op {
-                    Operator::Eq => (Some(at), Some(at)),
-                    Operator::GtEq => (Some(at), None),
-                    Operator::LtEq => (None, Some(at)),
-                    Operator::Gt => (Some(at.checked_add(1)?), None),
-                    Operator::Lt => (None, Some(at.checked_sub(1)?)),
+                    Operator::Eq => (Some(time), Some(time)),
+                    Operator::GtEq => (Some(time), None),
+                    Operator::LtEq => (None, Some(time)),
+                    Operator::Gt => (Some(time.checked_add(1)?), None),
+                    Operator::Lt => (None, Some(time.checked_sub(1)?)),
                     _ => return None,
                 };
                 Some(Self { start, end, points: None })
             }
-            "point" if op == Operator::Eq => {
-                Some(Self { points: Some(vec![text(value)?]), ..Self::default() })
-            }
+            "point" if op == Operator::Eq => Some(Self::of_points(vec![text(value)?])),
             _ => None,
         }
     }
 
+    /// The filter that allows what both allow.
     pub(crate) fn and(self, other: Self) -> Self {
-        let both = |a: Option<i64>, b: Option<i64>, pick: fn(i64, i64) -> i64| match (a, b) {
-            (Some(a), Some(b)) => Some(pick(a, b)),
-            (a, b) => a.or(b),
-        };
+        let start = [self.start, other.start].into_iter().flatten().max();
+        let end = [self.end, other.end].into_iter().flatten().min();
         let points = match (self.points, other.points) {
-            (Some(a), Some(b)) => Some(a.into_iter().filter(|p| b.contains(p)).collect()),
-            (a, b) => a.or(b),
+            (Some(mut points), Some(others)) => {
+                points.retain(|point| others.contains(point));
+                Some(points)
+            }
+            (points, others) => points.or(others),
         };
-        Self {
-            start: both(self.start, other.start, i64::max),
-            end: both(self.end, other.end, i64::min),
-            points,
-        }
+        Self { start, end, points }
     }
 
-    /// The disjunction. Only that of two sets of points is exact.
+    /// The filter that allows what either allows. It exists only for two sets of points.
     fn or(self, other: Self) -> Option<Self> {
-        let timeless = |f: &Self| f.start.is_none() && f.end.is_none();
-        if !timeless(&self) || !timeless(&other) {
+        if self.limits_time() || other.limits_time() {
             return None;
         }
-        let (mut points, more) = (self.points?, other.points?);
-        points.extend(more);
-        Some(Self { points: Some(points), ..Self::default() })
+        let mut points = self.points?;
+        points.extend(other.points?);
+        Some(Self::of_points(points))
+    }
+
+    fn limits_time(&self) -> bool {
+        self.start.is_some() || self.end.is_some()
     }
 
     /// The conjunction of those filters that are exact.
@@ -126,11 +132,20 @@ impl Filter {
     }
 
     /// Writes itself and `bounds` for `EXPLAIN`.
-    pub(crate) fn explain(&self, bounds: &[Bound], f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.start.iter().try_for_each(|start| write!(f, " time>={start}"))?;
-        self.end.iter().try_for_each(|end| write!(f, " time<={end}"))?;
-        self.points.iter().try_for_each(|points| write!(f, " points={points:?}"))?;
-        bounds.iter().try_for_each(|it| write!(f, " {} in [{}, {}]", it.column, it.low, it.high))
+    pub(crate) fn explain(&self, bounds: &[ValueBound], f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(start) = self.start {
+            write!(f, " time>={start}")?;
+        }
+        if let Some(end) = self.end {
+            write!(f, " time<={end}")?;
+        }
+        if let Some(points) = &self.points {
+            write!(f, " points={points:?}")?;
+        }
+        for ValueBound { column, low, high } in bounds {
+            write!(f, " {column} in [{low}, {high}]")?;
+        }
+        Ok(())
     }
 
     pub(crate) fn is_everything(&self) -> bool {
@@ -140,25 +155,27 @@ impl Filter {
 
 /// A range that a numeric column must overlap for any row of a block to pass.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Bound {
+pub(crate) struct ValueBound {
     pub(crate) column: String,
     pub(crate) low: f64,
     pub(crate) high: f64,
 }
 
-impl Bound {
+impl ValueBound {
     /// The bounds that `expr` implies. Rows within them must still be checked.
     pub(crate) fn of(expr: &Expr) -> Vec<Self> {
         match expr {
-            Expr::BinaryExpr(BinaryExpr { left, op, right }) if *op == Operator::And => {
+            Expr::BinaryExpr(BinaryExpr { left, op: Operator::And, right }) => {
                 let mut bounds = Self::of(left);
                 bounds.extend(Self::of(right));
                 bounds
             }
             Expr::BinaryExpr(BinaryExpr { left, op, right }) => {
-                let bound = match (column(left), column(right)) {
-                    (Some(name), None) => Self::compare(name, *op, right),
-                    (None, Some(name)) => op.swap().and_then(|op| Self::compare(name, op, left)),
+                let bound = match (column_name(left), column_name(right)) {
+                    (Some(name), None) => Self::of_comparison(name, *op, right),
+                    (None, Some(name)) => {
+                        op.swap().and_then(|op| Self::of_comparison(name, op, left))
+                    }
                     _ => None,
                 };
                 bound.into_iter().collect()
@@ -167,20 +184,20 @@ impl Bound {
         }
     }
 
-    fn compare(column: &str, op: Operator, value: &Expr) -> Option<Self> {
+    fn of_comparison(column: &str, op: Operator, value: &Expr) -> Option<Self> {
         let Expr::Literal(value, _) = value else {
             return None;
         };
         if !value.data_type().is_numeric() {
             return None;
         }
-        let ScalarValue::Float64(Some(at)) = value.cast_to(&DataType::Float64).ok()? else {
+        let ScalarValue::Float64(Some(limit)) = value.cast_to(&DataType::Float64).ok()? else {
             return None;
         };
         let (low, high) = match op {
-            Operator::Eq => (at, at),
-            Operator::Gt | Operator::GtEq => (at, f64::INFINITY),
-            Operator::Lt | Operator::LtEq => (f64::NEG_INFINITY, at),
+            Operator::Eq => (limit, limit),
+            Operator::Gt | Operator::GtEq => (limit, f64::INFINITY),
+            Operator::Lt | Operator::LtEq => (f64::NEG_INFINITY, limit),
             _ => return None,
         };
         Some(Self { column: column.to_owned(), low, high })
@@ -192,7 +209,8 @@ impl Bound {
     }
 }
 
-/// Whether a filter is a function of some columns alone, so that it can be evaluated once for each series.
+/// Whether a filter is a function of some columns alone, so that it can be evaluated once for each
+/// series.
 pub(crate) fn depends_only_on(expr: &Expr, is_allowed: impl Fn(&str) -> bool) -> bool {
     let columns = expr.column_refs();
     !columns.is_empty()
@@ -201,16 +219,21 @@ pub(crate) fn depends_only_on(expr: &Expr, is_allowed: impl Fn(&str) -> bool) ->
         && !needs_outer_context(expr)
 }
 
-/// The indices of the rows for which a filter is true. `column` returns the values of a column that it names.
+/// The indices of the rows for which a filter is true. `values_of` returns the values of a column
+/// that it names.
 pub(crate) fn matching_rows(
     session: &dyn Session,
     filter: &Expr,
-    column: impl Fn(&str) -> ArrayRef,
+    values_of: impl Fn(&str) -> ArrayRef,
 ) -> Result<Vec<usize>> {
-    let columns = filter.column_refs().into_iter().map(|it| (&it.name, column(&it.name), true));
+    let columns = filter
+        .column_refs()
+        .into_iter()
+        .map(|column| (&column.name, values_of(&column.name), true));
     let batch = RecordBatch::try_from_iter_with_nullable(columns)?;
     let filter =
         session.create_physical_expr(filter.clone(), &DFSchema::try_from(batch.schema())?)?;
+
     let passes = filter.evaluate(&batch)?.into_array(batch.num_rows())?;
     let passes = passes.as_boolean();
     Ok((0..passes.len()).filter(|row| passes.is_valid(*row) && passes.value(*row)).collect())
@@ -218,7 +241,7 @@ pub(crate) fn matching_rows(
 
 /// Whether an expression has subqueries, outer references or placeholders.
 pub(crate) fn needs_outer_context(expr: &Expr) -> bool {
-    let more = |expr: &Expr| {
+    let refers_outside = |expr: &Expr| {
         Ok(matches!(
             expr,
             Expr::ScalarSubquery(_)
@@ -229,14 +252,14 @@ pub(crate) fn needs_outer_context(expr: &Expr) -> bool {
         ))
     };
     // If in doubt, it is not pushed down.
-    expr.exists(more).unwrap_or(true)
+    expr.exists(refers_outside).unwrap_or(true)
 }
 
 /// The column that an operand is, seen through a widening to double.
-fn column(expr: &Expr) -> Option<&str> {
+fn column_name(expr: &Expr) -> Option<&str> {
     match expr {
         Expr::Column(column) => Some(&column.name),
-        Expr::Cast(cast) if *cast.field.data_type() == DataType::Float64 => column(&cast.expr),
+        Expr::Cast(cast) if *cast.field.data_type() == DataType::Float64 => column_name(&cast.expr),
         _ => None,
     }
 }
@@ -268,32 +291,32 @@ mod tests {
     #[test]
     fn reads_time_ranges_and_points() {
         let expr = col("time").gt(at(10)).and(at(20).gt_eq(col("time")));
-        let filter = Filter::exact(&expr).unwrap();
+        let filter = IndexFilter::exact(&expr).unwrap();
         assert_eq!((filter.start, filter.end), (Some(11), Some(20)));
 
         let points = col("point").eq(lit("a")).or(col("point").in_list(vec![lit("b")], false));
-        assert_eq!(Filter::exact(&points).unwrap().points, Some(vec!["a".into(), "b".into()]));
-        let both = Filter::exact(&points.and(col("point").eq(lit("b")))).unwrap();
+        assert_eq!(IndexFilter::exact(&points).unwrap().points, Some(vec!["a".into(), "b".into()]));
+        let both = IndexFilter::exact(&points.and(col("point").eq(lit("b")))).unwrap();
         assert_eq!(both.points, Some(vec!["b".into()]));
     }
 
     #[test]
     fn leaves_what_it_cannot_say_exactly() {
-        assert_eq!(Filter::exact(&col("x").gt(lit(1))), None);
-        assert_eq!(Filter::exact(&col("time").lt(at(1)).or(col("time").gt(at(5)))), None);
-        assert_eq!(Filter::exact(&col("point").not_eq(lit("a"))), None);
-        assert_eq!(Filter::exact(&col("time").gt(at(1)).and(col("x").gt(lit(1)))), None);
+        assert_eq!(IndexFilter::exact(&col("x").gt(lit(1))), None);
+        assert_eq!(IndexFilter::exact(&col("time").lt(at(1)).or(col("time").gt(at(5)))), None);
+        assert_eq!(IndexFilter::exact(&col("point").not_eq(lit("a"))), None);
+        assert_eq!(IndexFilter::exact(&col("time").gt(at(1)).and(col("x").gt(lit(1)))), None);
     }
 
     #[test]
     fn numbers_bound_blocks() {
         let expr =
             col("x").gt(lit(5.0)).and(lit(9i64).gt_eq(col("x"))).and(col("y").not_eq(lit(1)));
-        let bounds = Bound::of(&expr);
+        let bounds = ValueBound::of(&expr);
         assert_eq!(bounds.len(), 2);
         let may_hold = |min, max| bounds.iter().all(|bound| bound.may_hold(min, max));
         assert!(may_hold(0.0, 6.0) && may_hold(8.0, 20.0) && may_hold(f64::NAN, f64::NAN));
         assert!(!may_hold(0.0, 4.9) && !may_hold(9.1, 20.0));
-        assert!(Bound::of(&col("x").gt(lit(5)).or(col("y").gt(lit(1)))).is_empty());
+        assert!(ValueBound::of(&col("x").gt(lit(5)).or(col("y").gt(lit(1)))).is_empty());
     }
 }

@@ -1,4 +1,7 @@
 //! The identity of a table, independent of snapshots and of what a query calls it.
+//!
+//! Its methods also cover those operations of the store that differ between topics and row tables,
+//! so that callers need not tell the two apart.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -14,6 +17,7 @@ pub(crate) enum TableId {
     Rows(#[serde(with = "TableNameFields")] TableName),
 }
 
+/// Lets serde encode the store's [`TableName`].
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "TableName")]
 struct TableNameFields {
@@ -23,12 +27,12 @@ struct TableNameFields {
 }
 
 impl TableId {
-    /// From the pair by which the store's rollup marks and deletions identify a table.
+    /// Converts the pair by which the store's rollup marks and deletions identify a table.
     pub fn from_store(name: &TableName, is_topic: bool) -> Self {
         if is_topic { Self::Topic(name.name.clone()) } else { Self::Rows(name.clone()) }
     }
 
-    /// Its database and stored name, and its retention policy if it has one.
+    /// Returns the table's database, its stored name, and its retention policy. A topic has none.
     pub fn location(&self) -> (&str, &str, Option<&str>) {
         match self {
             Self::Topic(name) => (DATABASE, name, None),
@@ -64,7 +68,8 @@ impl TableId {
         }
     }
 
-    /// Whether it may have new rows, given [`Tables::touched`]. The store keeps no such list for topics.
+    /// Whether the table may have new rows. `touched` lists the row tables that may, as
+    /// [`Tables::touched`] returns them. The store keeps no such list for topics.
     pub fn may_have_changed(&self, touched: &BTreeSet<TableName>) -> bool {
         match self {
             Self::Topic(_) => true,

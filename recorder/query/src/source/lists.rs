@@ -1,7 +1,8 @@
 //! The Arrow types of sequences and arrays, and of the list fields of tables.
 //!
-//! Such a member is a column of JSON text, whose metadata has its type as a list. A hidden column has the list itself. See
-//! `docs/decisions/0026-lists-in-sql.md`.
+//! SQL shows such a member as a column of JSON text, whose metadata names its type as an Arrow
+//! list. A hidden column, `name[]`, has the list itself. This file reads and writes that metadata,
+//! and derives the list types from a topic's IDL type. See `docs/decisions/0026-lists-in-sql.md`.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,27 +15,29 @@ use super::column::Digits;
 use super::time_type;
 use crate::output::JSON_MARK;
 
-/// The metadata of a JSON column that has its type as a list.
+/// The metadata key under which a JSON column has its list type.
 const LIST_TYPE: &str = "tidewire.list";
 
 /// The metadata that marks the seconds of a ROS 2 `Duration`. Other seconds are those of a time.
 const DURATION_MARK: &str = "tidewire.duration";
 
-/// The name of the elements in a topic's list. DataFusion's lists have `item`, and their subscripts count from 1.
+/// The name of the elements in a topic's list. DataFusion's lists have `item`, and their subscripts
+/// count from 1.
 const ELEMENT: &str = "element";
 
 /// The members of ROS 2's `Time` and `Duration`.
 pub(crate) const SECONDS: &str = "sec";
 pub(crate) const NANOSECONDS: &str = "nanosec";
 
-/// Members that are visited for one type. With more, the remaining columns are only JSON text.
+/// The most members that are visited for one type. The remaining columns are only JSON text.
 const MAX_MEMBERS: usize = 10_000;
 
-/// Of a recursive type, which has no columns anyway.
+/// This ends the walk through a recursive type, which has no columns anyway.
 const MAX_DEPTH: usize = 64;
 
-pub(super) fn nanoseconds(seconds: i64, rest: i64) -> i64 {
-    seconds.saturating_mul(1_000_000_000).saturating_add(rest)
+/// Joins the two members of a ROS 2 `Time` or `Duration`.
+pub(super) fn nanoseconds(seconds: i64, subsecond_nanos: i64) -> i64 {
+    seconds.saturating_mul(1_000_000_000).saturating_add(subsecond_nanos)
 }
 
 /// The type of a list whose subscripts count from 0.
@@ -49,13 +52,17 @@ pub(crate) fn counts_from_zero(ty: &DataType) -> bool {
 
 /// The type of a column of JSON text as a list, if it has one.
 pub(crate) fn list_type(field: &Field) -> Option<DataType> {
-    field.metadata().get(LIST_TYPE).filter(|_| field.data_type().is_string())?.parse().ok()
+    if !field.data_type().is_string() {
+        return None;
+    }
+    field.metadata().get(LIST_TYPE)?.parse().ok()
 }
 
-/// Makes a column of text one of JSON that has this type as a list.
+/// Marks a text column as JSON, and records its list type.
 pub(super) fn with_list_type(mut text: Field, list: &DataType) -> Field {
     text.metadata_mut().insert(JSON_MARK.to_owned(), String::new());
-    // Arrow does not read back a member's name with quotes or backslashes. Such a column stays text, rather than lose that member.
+    // Arrow does not read back a member's name with quotes or backslashes. Such a column stays
+    // text, rather than lose that member.
     let name = list.to_string();
     if name.parse::<DataType>().is_ok_and(|read| read == *list) {
         text.metadata_mut().insert(LIST_TYPE.to_owned(), name);
@@ -63,6 +70,7 @@ pub(super) fn with_list_type(mut text: Field, list: &DataType) -> Field {
     text
 }
 
+/// Whether a column has the seconds of a ROS 2 `Duration`.
 pub(crate) fn is_duration(seconds: &Field) -> bool {
     seconds.metadata().contains_key(DURATION_MARK)
 }
@@ -72,22 +80,24 @@ pub(crate) fn column_of(text: &Field) -> Option<Field> {
     Some(Field::new(format!("{}[]", text.name()), list_type(text)?, true))
 }
 
-/// The types of the members that flat columns do not describe, by path.
-pub(super) struct MemberTypes(HashMap<String, Option<DataType>>);
+/// The types of members by their dotted path. `None` stands for one that is only JSON text.
+type TypesByPath = HashMap<String, Option<DataType>>;
+
+/// The types of those members that a topic's flat columns do not describe: lists and durations.
+pub(super) struct MemberTypes(TypesByPath);
 
 impl MemberTypes {
-    /// If several descriptions have a member, the first one counts. Its decimals get the digits of all.
+    /// If several descriptions have a member, the first one counts. Its decimals get the digits of
+    /// all.
     pub fn new<'a>(descriptors: impl Iterator<Item = &'a TypeDescriptor>) -> Self {
-        let mut all = HashMap::new();
-        for types in descriptors {
-            Walk { types, left: MAX_MEMBERS }.flat(
-                &TypeRef::Named(types.name.clone()),
-                "",
-                0,
-                &mut all,
-            );
+        let mut found = HashMap::new();
+        for descriptor in descriptors {
+            let root = TypeRef::Named(descriptor.name.clone());
+            let mut walk = TypeWalk { descriptor, members_left: MAX_MEMBERS };
+            // A walk that reaches a limit keeps what it has found so far.
+            walk.visit_flat(&root, "", 0, &mut found);
         }
-        Self(all)
+        Self(found)
     }
 
     /// Adds the metadata of a column to its field.
@@ -111,8 +121,9 @@ fn with_digits_of(ty: &DataType, other: &DataType) -> DataType {
     match (ty, other) {
         (DataType::List(item), DataType::List(other)) => DataType::List(widened(item, Some(other))),
         (DataType::Struct(fields), DataType::Struct(others)) => {
-            let member =
-                |field: &FieldRef| widened(field, others.find(field.name()).map(|it| it.1));
+            let member = |field: &FieldRef| {
+                widened(field, others.find(field.name()).map(|(_, other)| other))
+            };
             DataType::Struct(fields.iter().map(member).collect())
         }
         _ => {
@@ -122,44 +133,50 @@ fn with_digits_of(ty: &DataType, other: &DataType) -> DataType {
     }
 }
 
-struct Walk<'a> {
-    types: &'a TypeDescriptor,
-    left: usize,
+/// A walk through the members of an IDL type, within [`MAX_MEMBERS`] and [`MAX_DEPTH`].
+struct TypeWalk<'a> {
+    descriptor: &'a TypeDescriptor,
+    members_left: usize,
 }
 
-impl<'a> Walk<'a> {
-    /// Visits the members outside of lists.
-    fn flat(
+impl<'a> TypeWalk<'a> {
+    /// Visits the members outside of lists, and adds to `found`. Returns `None` at a limit.
+    fn visit_flat(
         &mut self,
         ty: &TypeRef,
         path: &str,
         depth: usize,
-        all: &mut HashMap<String, Option<DataType>>,
+        found: &mut TypesByPath,
     ) -> Option<()> {
-        self.count(depth)?;
-        let below =
+        self.enter_member(depth)?;
+        let child_path =
             |name: &str| if path.is_empty() { name.to_owned() } else { format!("{path}.{name}") };
         match ty {
             TypeRef::Sequence { .. } | TypeRef::Array { .. } => {
-                let list = self.nested(ty, depth);
-                match (all.get_mut(path), list) {
+                let list = self.nested_type(ty, depth);
+                match (found.get_mut(path), list) {
                     (Some(Some(first)), Some(list)) => *first = with_digits_of(first, &list),
-                    (None, list) => drop(all.insert(path.to_owned(), list)),
+                    (None, list) => {
+                        found.insert(path.to_owned(), list);
+                    }
                     _ => {}
                 }
             }
             TypeRef::Named(name) if FixedType::named(name).is_some() => {}
             TypeRef::Named(name) => match (self.members(name), self.ros_time(name)) {
                 (_, Some(time @ DataType::Duration(_))) => {
-                    drop(all.insert(below(SECONDS), Some(time)))
+                    found.insert(child_path(SECONDS), Some(time));
                 }
                 (Some(members), _) => {
                     for member in members {
-                        self.flat(&member.ty, &below(&member.name), depth + 1, all)?;
+                        self.visit_flat(&member.ty, &child_path(&member.name), depth + 1, found)?;
                     }
                 }
-                (None, _) if matches!(self.types.get(name), Some(Definition::Union { .. })) => {
-                    all.entry(path.to_owned()).or_default();
+                (None, _)
+                    if matches!(self.descriptor.get(name), Some(Definition::Union { .. })) =>
+                {
+                    // The entry keeps a list of another description from claiming this path.
+                    found.entry(path.to_owned()).or_default();
                 }
                 (None, _) => {}
             },
@@ -168,9 +185,10 @@ impl<'a> Walk<'a> {
         Some(())
     }
 
-    /// The type of a list or of a value in one. Enumerations, bitmasks and unions are text, as in JSON.
-    fn nested(&mut self, ty: &TypeRef, depth: usize) -> Option<DataType> {
-        self.count(depth)?;
+    /// The type of a list or of a value in one. Enumerations, bitmasks and unions are text, as in
+    /// JSON.
+    fn nested_type(&mut self, ty: &TypeRef, depth: usize) -> Option<DataType> {
+        self.enter_member(depth)?;
         Some(match ty {
             TypeRef::Primitive(Primitive::Bool) => DataType::Boolean,
             TypeRef::Primitive(Primitive::U64) => DataType::UInt64,
@@ -185,9 +203,9 @@ impl<'a> Walk<'a> {
             {
                 DataType::Binary
             }
-            TypeRef::Sequence { element, .. } => list_of(self.nested(element, depth + 1)?),
+            TypeRef::Sequence { element, .. } => list_of(self.nested_type(element, depth + 1)?),
             TypeRef::Array { element, dims } => {
-                let element = self.nested(element, depth + dims.len())?;
+                let element = self.nested_type(element, depth + dims.len())?;
                 dims.iter().fold(element, |ty, _| list_of(ty))
             }
             TypeRef::Named(name) if let Some(fixed) = FixedType::named(name) => {
@@ -197,7 +215,11 @@ impl<'a> Walk<'a> {
                 (Some(time), _) => time,
                 (None, Some(members)) if !members.is_empty() => {
                     let fields = members.iter().map(|member| {
-                        Some(Field::new(&member.name, self.nested(&member.ty, depth + 1)?, true))
+                        Some(Field::new(
+                            &member.name,
+                            self.nested_type(&member.ty, depth + 1)?,
+                            true,
+                        ))
                     });
                     DataType::Struct(fields.collect::<Option<_>>()?)
                 }
@@ -206,16 +228,23 @@ impl<'a> Walk<'a> {
         })
     }
 
-    fn count(&mut self, depth: usize) -> Option<()> {
-        self.left = self.left.checked_sub(1).filter(|_| depth <= MAX_DEPTH)?;
+    /// Accounts for one more member. Returns `None` if that exceeds a limit.
+    fn enter_member(&mut self, depth: usize) -> Option<()> {
+        if depth > MAX_DEPTH {
+            return None;
+        }
+        self.members_left = self.members_left.checked_sub(1)?;
         Some(())
     }
 
     /// The members of a struct, those of its bases first.
     fn members(&self, name: &str) -> Option<Vec<&'a Member>> {
-        let (mut next, mut levels) = (Some(name), Vec::new());
-        while let Some(name) = next.filter(|_| levels.len() <= MAX_DEPTH) {
-            let Definition::Struct { base, members, .. } = self.types.get(name)? else {
+        let mut levels = Vec::new();
+        let mut next = Some(name);
+        while let Some(name) = next
+            && levels.len() <= MAX_DEPTH
+        {
+            let Definition::Struct { base, members, .. } = self.descriptor.get(name)? else {
                 return None;
             };
             levels.push(members);
@@ -224,12 +253,14 @@ impl<'a> Walk<'a> {
         Some(levels.into_iter().rev().flatten().collect())
     }
 
-    /// The type for ROS 2's `Time` or `Duration`.
+    /// The Arrow type of a struct, if it is ROS 2's `Time` or `Duration`.
     fn ros_time(&self, name: &str) -> Option<DataType> {
-        let own = name.strip_prefix("builtin_interfaces::")?.rsplit("::").next()?;
-        let names = self.members(name)?.into_iter().map(|member| &member.name);
-        match own.trim_end_matches('_') {
-            _ if !names.eq([SECONDS, NANOSECONDS]) => None,
+        let short_name = name.strip_prefix("builtin_interfaces::")?.rsplit("::").next()?;
+        let member_names = self.members(name)?.into_iter().map(|member| &member.name);
+        if !member_names.eq([SECONDS, NANOSECONDS]) {
+            return None;
+        }
+        match short_name.trim_end_matches('_') {
             "Time" => Some(time_type()),
             "Duration" => Some(DataType::Duration(TimeUnit::Nanosecond)),
             _ => None,

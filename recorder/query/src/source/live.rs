@@ -1,4 +1,7 @@
 //! Newly written rows and samples as record batches, with the columns that SQL shows.
+//!
+//! The input is the store's feed, which has an event for each sample of a topic and for each write
+//! to a row table. No file is read. Large writes are thinned out to a limit that the caller sets.
 
 use std::collections::HashMap;
 use std::ops::ControlFlow;
@@ -6,13 +9,13 @@ use std::sync::Arc;
 
 use datafusion::arrow::array::RecordBatch;
 use datafusion::error::Result;
-use tidewire_idl::InstanceState;
+use tidewire_idl::{InstanceState, Sample};
 use tidewire_store::tables::Catalog;
 use tidewire_store::{FeedEvent, TableView, TopicMeta, Want};
 use tidewire_table::{Layer, Run, Table};
 
 use super::rows::{RowBatchBuilder, RowSchema};
-use super::topic::{BatchBuilder, TopicSchema};
+use super::topic::{TopicBatchBuilder, TopicSchema};
 
 /// Converts the events of a store's feed to record batches.
 ///
@@ -39,107 +42,113 @@ use super::topic::{BatchBuilder, TopicSchema};
 /// ```
 #[derive(Default)]
 pub struct Live {
-    /// The schema of each topic, by the address of its description.
-    shapes: HashMap<usize, (Arc<TopicMeta>, Arc<TopicSchema>)>,
+    /// The schema of each topic, by the address of its description. Keeping the description alive
+    /// keeps that address unique.
+    layouts: HashMap<usize, (Arc<TopicMeta>, Arc<TopicSchema>)>,
+    /// Counts the calls of [`Self::tables`], to decide which series have their turn.
     turn: usize,
 }
 
 /// New rows of a topic or table.
 #[derive(Debug)]
 pub struct LiveRows {
-    /// Its name in SQL.
+    /// The table's name in SQL.
     pub name: String,
     pub rows: RecordBatch,
-    /// Rows that were left out.
+    /// How many rows were left out.
     pub missed: u64,
 }
 
+/// The new samples that share one description of a topic.
+struct TopicRows {
+    meta: Arc<TopicMeta>,
+    builder: TopicBatchBuilder,
+}
+
 impl Live {
-    /// The new rows of the wanted tables: of a topic in arrival order, of a row table by series. Of each write about `most` rows are
-    /// kept, the newest of each series. If there are more series than that, they rotate from call to call.
+    /// The new rows of the wanted tables: of a topic in arrival order, of a row table by series. Of
+    /// each write about `max_rows` rows are kept, the newest of each series. If there are more
+    /// series than that, they rotate from call to call.
     pub fn tables(
         &mut self,
-        news: &[FeedEvent],
+        events: &[FeedEvent],
         catalog: &Catalog,
-        wanted: &dyn Fn(&str) -> bool,
-        most: usize,
+        is_wanted: &dyn Fn(&str) -> bool,
+        max_rows: usize,
     ) -> Vec<LiveRows> {
         self.turn = self.turn.wrapping_add(1);
         let mut tables = Vec::new();
-        let mut topics: Vec<(Arc<TopicMeta>, BatchBuilder)> = Vec::new();
-        for news in news {
-            match news {
+        let mut topics: Vec<TopicRows> = Vec::new();
+        for event in events {
+            match event {
                 FeedEvent::Rows(table, run) => {
                     let name = catalog.title(&table.name);
-                    if wanted(&name)
-                        && let Ok(Some(rows)) = rows(table, run, most.max(1), self.turn)
+                    if is_wanted(&name)
+                        && let Ok(Some(rows)) = newest_rows(table, run, max_rows.max(1), self.turn)
                     {
                         let missed = run.len().saturating_sub(rows.num_rows()) as u64;
                         tables.push(LiveRows { name, rows, missed });
                     }
                 }
-                FeedEvent::Sample(meta, sample) => {
-                    if sample.info.state != InstanceState::Alive || !wanted(&meta.name) {
-                        continue;
-                    }
-                    let at = match topics.iter().position(|(known, _)| Arc::ptr_eq(known, meta)) {
-                        Some(at) => at,
-                        None => {
-                            let layout = self.layout(meta);
-                            let all: Vec<usize> = (0..layout.sources.len()).collect();
-                            topics.push((meta.clone(), BatchBuilder::of(&layout, &all)));
-                            topics.len() - 1
-                        }
-                    };
-                    topics[at].1.push(sample, None);
+                FeedEvent::Sample(meta, sample)
+                    if sample.info.state == InstanceState::Alive && is_wanted(&meta.name) =>
+                {
+                    self.add_sample(&mut topics, meta, sample);
                 }
                 _ => {}
             }
         }
-        for (meta, mut builder) in topics {
-            let rows = builder.finish().ok();
-            tables.extend(rows.map(|rows| LiveRows { name: meta.name.clone(), rows, missed: 0 }));
+
+        for TopicRows { meta, mut builder } in topics {
+            if let Ok(rows) = builder.finish() {
+                tables.push(LiveRows { name: meta.name.clone(), rows, missed: 0 });
+            }
         }
         tables
     }
 
+    fn add_sample(&mut self, topics: &mut Vec<TopicRows>, meta: &Arc<TopicMeta>, sample: &Sample) {
+        if let Some(topic) = topics.iter_mut().find(|topic| Arc::ptr_eq(&topic.meta, meta)) {
+            topic.builder.push(sample, None);
+            return;
+        }
+        let layout = self.layout(meta);
+        let visible_columns: Vec<usize> = (0..layout.sources.len()).collect();
+        let mut builder = TopicBatchBuilder::new(&layout, &visible_columns);
+        builder.push(sample, None);
+        topics.push(TopicRows { meta: meta.clone(), builder });
+    }
+
     fn layout(&mut self, meta: &Arc<TopicMeta>) -> Arc<TopicSchema> {
-        let place = Arc::as_ptr(meta) as usize;
-        // Keeping the description alive keeps its address unique.
-        let new = || (meta.clone(), Arc::new(TopicSchema::new(std::slice::from_ref(meta))));
-        self.shapes.entry(place).or_insert_with(new).1.clone()
+        let address = Arc::as_ptr(meta) as usize;
+        let (_, layout) = self.layouts.entry(address).or_insert_with(|| {
+            (meta.clone(), Arc::new(TopicSchema::new(std::slice::from_ref(meta))))
+        });
+        layout.clone()
     }
 }
 
-fn rows(
+/// Converts about `max_rows` rows of one write, the newest of each series. `None` if it is empty.
+fn newest_rows(
     table: &Arc<Table>,
     run: &Arc<Run>,
-    most: usize,
+    max_rows: usize,
     turn: usize,
 ) -> Result<Option<RecordBatch>> {
     let Some((first, last)) = run.times() else { return Ok(None) };
     let view = TableView::new(table.clone(), vec![Layer::Run(run.clone())]);
     let layout = RowSchema::new(Some(&view));
-    let mut fields = Vec::new();
-    let mut batch = RowBatchBuilder::new(
-        &view,
-        layout.schema.clone(),
-        &layout.sources[..layout.schema.fields().len()],
-        &mut fields,
-        run.len(),
-    )?;
-    let mut series = view.series_in(&(first..=last));
-    let (turns, each) = (series.len().div_ceil(most), (most / series.len().max(1)).max(1));
-    if turns > 1 {
-        let mut place = turn;
-        series.retain(|_| {
-            place += 1;
-            place.is_multiple_of(turns)
-        });
-    }
+    let visible_sources = &layout.sources[..layout.schema.fields().len()];
+    let (mut batch, fields) =
+        RowBatchBuilder::new(&view, layout.schema.clone(), visible_sources, run.len())?;
+
+    let series = view.series_in(&(first..=last));
+    let rows_per_series = (max_rows / series.len().max(1)).max(1);
+    let series = series_in_turn(series, max_rows, turn);
+
     let want = Want::new(&series, &fields);
     let read = view.read(&want, &mut |series, piece| {
-        let mut from = piece.times.len().saturating_sub(each);
+        let mut from = piece.times.len().saturating_sub(rows_per_series);
         while from < piece.times.len() {
             match batch.push(&view, series, piece, from, usize::MAX) {
                 // The batch is full of long strings. The other rows are in the recording.
@@ -152,6 +161,16 @@ fn rows(
     // Rows in memory can always be read.
     drop(read);
     batch.finish().map(Some)
+}
+
+/// Keeps at most `max_series` series. Consecutive turns together have all of them.
+fn series_in_turn(series: Vec<u32>, max_series: usize, turn: usize) -> Vec<u32> {
+    let turns = series.len().div_ceil(max_series);
+    if turns <= 1 {
+        return series;
+    }
+    let numbered = (turn + 1..).zip(series);
+    numbered.filter(|(number, _)| number.is_multiple_of(turns)).map(|(_, series)| series).collect()
 }
 
 #[cfg(test)]

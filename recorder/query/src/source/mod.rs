@@ -1,7 +1,13 @@
 //! The tables of a recording, behind one interface.
 //!
-//! A recording stores topics, which have encoded samples, and row tables, which have columns. [`Catalog`] resolves a name to a
-//! [`TableSource`], which `topic` and `rows` implement. No code outside this module knows which of the two it reads.
+//! A recording stores topics, which have encoded samples, and row tables, which have columns.
+//! [`Catalog`] resolves a name to a [`TableSource`], which `topic` and `rows` implement. No code
+//! outside this module knows which of the two it reads.
+//!
+//! - Finding tables: `catalog`, `scope`, `snapshot`, `sql_names`, and `store` for the writer.
+//! - The interface: `table`, `scan`, `filter`, `summary` and `extent`.
+//! - Its implementations: `topic` and `rows`, and in a sharded cluster `shards` and `copies`.
+//! - Building Arrow arrays: `column`, `lists`, and `live` for data that has just been written.
 
 mod catalog;
 mod column;
@@ -29,7 +35,9 @@ pub(crate) use column::lists_from_json;
 pub(crate) use copies::Copies;
 pub(crate) use diagnostics::Diagnostics;
 pub(crate) use extent::Extent;
-pub(crate) use filter::{Bound, Filter, depends_only_on, matching_rows, needs_outer_context};
+pub(crate) use filter::{
+    IndexFilter, ValueBound, depends_only_on, matching_rows, needs_outer_context,
+};
 pub(crate) use id::TableId;
 pub use live::{Live, LiveRows};
 pub use open_ends::OpenEnds;
@@ -41,4 +49,4 @@ pub(crate) use snapshot::{ReaderPool, Snapshot};
 pub(crate) use sql_names::SqlNameCache;
 pub(crate) use store::{LazyCatalog, Names, OpenStore};
 pub(crate) use summary::{BlockSummary, ColumnSummary, Number};
-pub(crate) use table::{Role, TableSource, TableSummary, time_literal, time_type};
+pub(crate) use table::{IsInOneWindow, Role, TableSource, TableSummary, time_literal, time_type};

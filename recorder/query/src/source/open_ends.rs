@@ -1,6 +1,8 @@
-//! The readings of counters and linear values that have no successor yet.
+//! Tracks *open ends*: the readings of counters and linear values that have no successor yet.
 //!
-//! What happened since such a reading is known only once the next one arrives. A continuous query must then go back to it.
+//! What happened since such a reading is known only once the next one arrives. A continuous query
+//! must then go back and compute that time again. It finds out by comparing the [`OpenEnds`] of two
+//! evaluations.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +10,7 @@ use std::collections::BTreeMap;
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct OpenEnds {
-    /// How many there are at each time.
+    /// The number of open ends at each time.
     counts: BTreeMap<i64, usize>,
     reach: Option<i64>,
 }
@@ -18,6 +20,7 @@ impl OpenEnds {
         *self.counts.entry(time).or_default() += 1;
     }
 
+    /// Records a reading that has a successor in the evaluated range or after it.
     pub(crate) fn reach_back_to(&mut self, time: i64) {
         self.reach = Some(self.reach.map_or(time, |reach| reach.min(time)));
     }
@@ -27,14 +30,19 @@ impl OpenEnds {
         self.reach
     }
 
+    /// The time of the earliest open end.
     pub fn earliest(&self) -> Option<i64> {
         self.counts.keys().next().copied()
     }
 
-    /// The earliest end that was open before and has a successor now. One that has merely expired is out of reach.
+    /// The time of the earliest end that was open in `earlier` and has a successor now.
     pub fn earliest_closed_since(&self, earlier: &Self) -> Option<i64> {
-        let mut within_reach = earlier.counts.range(self.reach?..);
-        let closed = within_reach.find(|(time, count)| self.counts.get(time) < Some(count));
-        closed.map(|(time, _)| *time)
+        // An end that has vanished before the reach has merely expired.
+        for (time, open_before) in earlier.counts.range(self.reach?..) {
+            if self.counts.get(time).is_none_or(|open_now| open_now < open_before) {
+                return Some(*time);
+            }
+        }
+        None
     }
 }

@@ -1,4 +1,8 @@
 //! The interface of the scans that SQL reads.
+//!
+//! A table turns a [`ScanRequest`] into a [`BatchScan`]. The caller divides the scan into
+//! [`Partition`]s, and reads each on one thread into a [`BatchSink`]. The sink gets Arrow batches
+//! that are divided into [`Run`]s, and may take the summary of a stored block in place of its rows.
 
 use std::any::Any;
 use std::fmt;
@@ -15,7 +19,7 @@ use super::{BlockSummary, Extent, time_literal};
 pub(crate) struct ScanRequest {
     /// Indices into the table's scan schema.
     pub projection: Vec<usize>,
-    /// Applied as far as the table's `push_down` says.
+    /// The scan applies each filter as far as the table's `push_down` says.
     pub filters: Vec<Expr>,
     /// Rows after which each partition may stop.
     pub limit: Option<usize>,
@@ -23,7 +27,7 @@ pub(crate) struct ScanRequest {
 }
 
 impl ScanRequest {
-    /// The same from a first to a last time.
+    /// Adds filters that limit the request to a first and a last time.
     pub fn within(mut self, (first, last): (i64, i64)) -> Self {
         self.filters.push(col("time").gt_eq(lit(time_literal(first))));
         self.filters.push(col("time").lt_eq(lit(time_literal(last))));
@@ -33,13 +37,14 @@ impl ScanRequest {
 
 /// A planned read of Arrow batches.
 pub(crate) trait BatchScan: Any + Send + Sync {
-    /// Its name in `EXPLAIN`.
+    /// The scan's name in `EXPLAIN`.
     fn name(&self) -> &'static str;
 
     /// Writes the filters that it applies, for `EXPLAIN`, each after a space.
     fn explain(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result;
 
-    /// The numbers of the series that its filters allow, in storage order. The series of a topic are its collection points.
+    /// The numbers of the series that its filters allow, in storage order. The series of a topic
+    /// are its collection points.
     fn series(&self) -> &[u32];
 
     /// The values of a tag column, one for each of these series.
@@ -62,8 +67,8 @@ pub(crate) trait BatchScan: Any + Send + Sync {
         false
     }
 
-    /// Visits those blocks of a partition that have a summary. It decodes next to nothing and reports no damage, but may read
-    /// files. It may stop once `visit` returns `false`.
+    /// Visits those blocks of a partition that have a summary. It decodes next to nothing and
+    /// reports no damage, but may read files. It may stop once `visit` returns `false`.
     fn summaries(
         &self,
         partition: &Partition,
@@ -71,7 +76,8 @@ pub(crate) trait BatchScan: Any + Send + Sync {
         visit: &mut dyn FnMut(&BlockSummary) -> bool,
     );
 
-    /// Reads some columns of the table's schema. It blocks until all batches are sent or the sink is closed.
+    /// Reads some columns of the table's schema. It blocks until all batches are sent or the sink
+    /// is closed.
     fn read(
         &self,
         partition: &Partition,
@@ -84,13 +90,14 @@ pub(crate) trait BatchScan: Any + Send + Sync {
 #[derive(Clone, Debug)]
 pub(crate) struct Partition {
     pub series: Vec<u32>,
-    /// Within the scan's times.
+    /// This range lies within [`BatchScan::times`].
     pub times: RangeInclusive<i64>,
     /// The rows must come series by series, each in time order.
     pub is_ordered: bool,
 }
 
 impl Partition {
+    /// A partition with all rows of some series, in any order.
     pub fn of(scan: &dyn BatchScan, series: Vec<u32>) -> Self {
         let (first, last) = scan.times();
         Self { series, times: first..=last, is_ordered: false }
@@ -100,7 +107,9 @@ impl Partition {
     pub fn shares(scan: &dyn BatchScan, series: &[u32], max: usize) -> Vec<Self> {
         let count = max.clamp(1, series.len().max(1));
         let start = |share| series.len() * share / count;
-        (0..count).map(|at| Self::of(scan, series[start(at)..start(at + 1)].to_vec())).collect()
+        (0..count)
+            .map(|share| Self::of(scan, series[start(share)..start(share + 1)].to_vec()))
+            .collect()
     }
 }
 
@@ -114,13 +123,15 @@ pub(crate) trait BatchSink {
         &[]
     }
 
-    /// `Some` if only the first or last rows by time of each series and instance matter, among those that have no NULL in the
-    /// columns that are read. An instance is a value of all [`Role::Key`](super::Role::Key) columns. The scan may send other rows too.
+    /// `Some` if only the first or last rows by time of each series and instance matter, among
+    /// those that have no NULL in the columns that are read. An instance is a value of all
+    /// [`Role::Key`](super::Role::Key) columns. The scan may send other rows too.
     fn wanted_ends(&self) -> Option<WantedEnds> {
         None
     }
 
-    /// Takes a batch, which consists of these runs. `keys` has the values of [`Self::run_keys`]. Returns `false` if it wants no more.
+    /// Takes a batch, which consists of these runs. `keys` has the values of [`Self::run_keys`].
+    /// Returns `false` if it wants no more.
     fn send(&mut self, batch: RecordBatch, runs: &[Run], keys: &[ArrayRef]) -> Result<bool>;
 
     fn is_closed(&self) -> bool;
@@ -145,9 +156,9 @@ pub(crate) struct WantedEnds {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Run {
     pub series: u32,
-    /// The row of its keys, if the sink has asked for any.
+    /// The run's row in the `keys` of [`BatchSink::send`], if the sink has asked for any.
     pub key: u32,
-    /// The row after its last one.
+    /// The row after the run's last one. A run begins where the previous one ends.
     pub end: usize,
 }
 
@@ -155,7 +166,11 @@ impl Run {
     /// Each run of a batch, with its rows.
     pub fn with_rows(runs: &[Self]) -> impl Iterator<Item = (&Self, Range<usize>)> {
         let mut start = 0;
-        runs.iter().map(move |run| (run, std::mem::replace(&mut start, run.end)..run.end))
+        runs.iter().map(move |run| {
+            let rows = start..run.end;
+            start = run.end;
+            (run, rows)
+        })
     }
 
     /// Ends the current run of a batch at row `end`, unless it is empty.

@@ -1,4 +1,7 @@
 //! Read scopes: the part of a recording that a client may query.
+//!
+//! A scope also carries the client's settings that affect what a query sees, such as the current
+//! database. Row tables are matched by their *title*, which is their full name in SQL.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -17,8 +20,11 @@ use tidewire_store::{DATABASE, TableName, Tables, TopicSummary};
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReadScope {
+    /// The patterns of the visible names. `None` makes everything visible.
     only: Option<Arc<[String]>>,
+    /// The current database.
     database: Option<Arc<str>>,
+    /// The retention policy for a `DELETE` that names none.
     policy: Option<Arc<str>>,
     time_range: Option<Arc<TimeRange>>,
     is_partial: bool,
@@ -39,6 +45,7 @@ pub struct TimeRange {
 }
 
 impl ReadScope {
+    /// A scope in which everything is visible.
     pub fn all() -> Self {
         Self::default()
     }
@@ -62,7 +69,8 @@ impl ReadScope {
         self.policy.as_deref()
     }
 
-    /// Allows results without the groups of a sharded cluster that are unavailable. They are reported as damage.
+    /// Allows results without the groups of a sharded cluster that are unavailable. They are
+    /// reported as damage.
     pub fn partial(self, allowed: bool) -> Self {
         Self { is_partial: allowed, ..self }
     }
@@ -93,56 +101,68 @@ impl ReadScope {
 
     /// Whether a topic or table of this name is visible.
     pub fn sees(&self, name: &str) -> bool {
-        self.only
-            .as_ref()
-            .is_none_or(|all| all.iter().any(|pattern| matches_pattern(pattern, name)))
+        self.allows(|pattern| matches_pattern(pattern, name))
     }
 
-    /// Whether a database is visible: the default one, one that a pattern names, or one with a visible table.
+    /// Whether a database is visible: the default one, one that a pattern names, or one with a
+    /// visible table.
     pub fn sees_database(&self, catalog: &Catalog, name: &str) -> bool {
         let has_table = || catalog.tables_of(name).any(|table| self.sees(&catalog.title(table)));
-        catalog.databases.contains_key(name) && (self.names_database(name) || has_table())
+        catalog.databases.contains_key(name) && (self.grants_database(name) || has_table())
     }
 
-    fn names_database(&self, name: &str) -> bool {
-        let names = |all: &Arc<[String]>| all.iter().any(|pattern| names_database(pattern, name));
-        name == DATABASE || self.only.as_ref().is_none_or(names)
+    /// Whether a database is visible even if none of its tables is.
+    fn grants_database(&self, name: &str) -> bool {
+        name == DATABASE || self.allows(|pattern| names_database(pattern, name))
+    }
+
+    /// Whether the scope is unrestricted, or one of its patterns matches.
+    fn allows(&self, matches: impl Fn(&String) -> bool) -> bool {
+        self.only.as_ref().is_none_or(|patterns| patterns.iter().any(matches))
     }
 
     pub(crate) fn database(&self) -> Option<&str> {
         self.database.as_deref()
     }
 
+    /// Keeps the visible topics.
     pub(crate) fn topics(&self, mut topics: Vec<TopicSummary>) -> Vec<TopicSummary> {
         topics.retain(|topic| self.sees(&topic.meta.name));
         topics
     }
 
+    /// Keeps the visible row tables and databases.
     pub(crate) fn tables(&self, tables: Tables) -> Tables {
         match self.only {
             None => tables,
             Some(_) => tables
                 .seen_by(|catalog: &Catalog, table: &TableName| self.sees(&catalog.title(table)))
-                .with_databases(|name| self.names_database(name)),
+                .with_databases(|name| self.grants_database(name)),
         }
     }
 
-    /// Gives the tables of the current database their short names.
-    pub(crate) fn rename(&self, topics: &mut Vec<TopicSummary>, named: &mut Vec<Named>) {
+    /// Gives the tables of the current database their short names, and removes the topics and other
+    /// tables that those names hide.
+    pub(crate) fn shorten_names(&self, topics: &mut Vec<TopicSummary>, tables: &mut Vec<Named>) {
         let Some(database) = self.database.as_deref().filter(|name| *name != DATABASE) else {
             return;
         };
-        let short = |table: &Named| {
-            let rest = table.title.strip_prefix(database)?.strip_prefix('.')?;
-            (table.name.database == database).then(|| rest.to_owned())
-        };
-        let all: HashSet<String> = named.iter().filter_map(short).collect();
-        topics.retain(|topic| !all.contains(&topic.meta.name));
-        named.retain(|table| short(table).is_some() || !all.contains(&table.title));
-        for table in named {
-            if let Some(name) = short(table) {
+        let taken: HashSet<String> =
+            tables.iter().filter_map(|table| short_name(table, database)).collect();
+        topics.retain(|topic| !taken.contains(&topic.meta.name));
+        tables
+            .retain(|table| short_name(table, database).is_some() || !taken.contains(&table.title));
+
+        for table in tables {
+            if let Some(name) = short_name(table, database) {
                 table.title = name;
             }
         }
     }
+}
+
+/// A table's title without the leading `database.`. `None` if it is in another database.
+fn short_name(table: &Named, database: &str) -> Option<String> {
+    let name = table.title.strip_prefix(database)?.strip_prefix('.')?;
+    (table.name.database == database).then(|| name.to_owned())
 }

@@ -1,4 +1,8 @@
 //! A pool of store readers, and the snapshot that a query borrows from it.
+//!
+//! A snapshot also decides how the *chunks* of a topic, its blocks of samples, are decoded. The
+//! fast way reads *leaves*: one column for each primitive member. The general way reads whole
+//! samples.
 
 use std::ops::Deref;
 use std::path::PathBuf;
@@ -14,10 +18,11 @@ use tidewire_store::{
 use super::shards::Groups;
 use crate::source::{Diagnostics, ReadScope};
 
-/// Idle readers keep what they have read of the journal.
+/// Each idle reader takes memory, since it keeps what it has read of the journal.
 const MAX_IDLE_READERS: usize = 4;
 
-/// A reader never forgets a series, so it is closed once it knows twice as many as at first, and at least so many more.
+/// A reader never forgets a series, so it is closed once it knows twice as many as at first, and at
+/// least so many more.
 const MAX_NEW_SERIES: usize = 100_000;
 
 /// Counting a reader's series visits all its tables, which is too slow for every query.
@@ -41,11 +46,13 @@ impl SeriesGrowth {
         }
         self.counted_at = Instant::now();
         let count = reader.known_series();
-        count > 2 * *self.first_count.get_or_insert(count) + MAX_NEW_SERIES
+        let first_count = *self.first_count.get_or_insert(count);
+        count > 2 * first_count + MAX_NEW_SERIES
     }
 }
 
-/// Each query has a reader of its own, so that its snapshot is stable. Readers are reused because catching up is cheaper than opening.
+/// Each query has a reader of its own, so that its snapshot is stable. Readers are reused because
+/// catching up is cheaper than opening.
 #[derive(Debug)]
 pub(crate) struct ReaderPool {
     dir: PathBuf,
@@ -55,8 +62,8 @@ pub(crate) struct ReaderPool {
     /// Set once the recording is known to be a share of a cluster, or may become one.
     pub(crate) groups: OnceLock<Arc<Groups>>,
     /// Counts files that were gone when a query opened them.
-    moved: Arc<AtomicU64>,
-    /// Always decode whole samples, for tests.
+    moved_files: Arc<AtomicU64>,
+    /// Tests set this to turn leaves off, so that whole samples are always decoded.
     pub(crate) by_samples: AtomicBool,
 }
 
@@ -67,16 +74,19 @@ impl ReaderPool {
             idle: Mutex::default(),
             replicator: OnceLock::new(),
             groups: OnceLock::new(),
-            moved: Arc::default(),
+            moved_files: Arc::default(),
             by_samples: AtomicBool::default(),
         }
     }
 
+    /// Connects the pool to a cluster. Only the first replicator counts.
     pub(crate) fn set_replicator(&self, replicator: Arc<dyn Replicator>) {
         if let Some(shards) = replicator.shards() {
             self.groups.get_or_init(|| Groups::new(shards));
         }
         self.replicator.get_or_init(|| replicator);
+
+        // The idle readers may have been opened without a replicator.
         self.idle().clear();
     }
 
@@ -84,14 +94,16 @@ impl ReaderPool {
         self.replicator.get().is_some()
     }
 
-    /// Increases when a file becomes unreadable because it has moved or its recorder has failed. A query that failed meanwhile is
-    /// retried.
+    /// Increases when a file becomes unreadable because it has moved or its recorder has failed. A
+    /// query that failed meanwhile is retried.
     pub(crate) fn lost_files(&self) -> u64 {
         let remote = self.replicator.get().map_or(0, |replicator| replicator.lost());
-        remote + self.moved.load(Ordering::Acquire)
+        remote + self.moved_files.load(Ordering::Acquire)
     }
 
+    /// Borrows a reader that is up to date, and opens one if none is idle.
     pub(crate) fn snapshot(self: &Arc<Self>, scope: &ReadScope) -> Result<Snapshot, StoreError> {
+        // The lock is released here, before the reader catches up.
         let idle = self.idle().pop();
         let (reader, growth) = match idle {
             Some((mut reader, growth)) => {
@@ -103,15 +115,14 @@ impl ReaderPool {
                 (reader, SeriesGrowth::new())
             }
         };
-        let (pool, scope) = (self.clone(), scope.clone());
-        let diagnostics = Diagnostics::counting(pool.moved.clone()).into();
+
         Ok(Snapshot {
             reader: Some(reader),
             growth,
-            pool,
-            scope,
+            pool: self.clone(),
+            scope: scope.clone(),
             topics: OnceLock::new(),
-            diagnostics,
+            diagnostics: Diagnostics::counting(self.moved_files.clone()).into(),
         })
     }
 
@@ -133,24 +144,26 @@ pub(crate) struct Snapshot {
 }
 
 impl Snapshot {
-    /// [`Chunk::leaves`], if payloads average less than `max_bytes`. `None` means that samples must be read, which also reports damage.
+    /// Decodes some leaves of a chunk, if its payloads average less than `max_bytes`. After `None`
+    /// the caller must read the samples, which also reports any damage.
     pub(crate) fn leaves(&self, chunk: &Chunk, names: &[&str], max_bytes: usize) -> Option<Leaves> {
-        self.reads_leaves(chunk, max_bytes).then(|| chunk.leaves(names))?
+        if self.reads_leaves(chunk, max_bytes) { chunk.leaves(names) } else { None }
     }
 
-    /// The same for [`Chunk::shared_leaves`].
+    /// Works like [`Self::leaves`], but shares the leaves with the store's cache, and can read
+    /// lists.
     pub(crate) fn shared_leaves(
         &self,
         chunk: &Chunk,
         names: &[&str],
         max_bytes: usize,
     ) -> Option<SharedLeaves> {
-        self.reads_leaves(chunk, max_bytes).then(|| chunk.shared_leaves(names))?
+        if self.reads_leaves(chunk, max_bytes) { chunk.shared_leaves(names) } else { None }
     }
 
-    /// [`Chunk::by_instance`], unless whole samples are to be decoded.
+    /// Opens a chunk that is ordered by instance, unless whole samples are to be decoded.
     pub(crate) fn by_instance<'c>(&self, chunk: &'c Chunk) -> Option<InstanceReader<'c>> {
-        self.reads_leaves(chunk, usize::MAX).then(|| chunk.by_instance())?
+        if self.reads_leaves(chunk, usize::MAX) { chunk.by_instance() } else { None }
     }
 
     fn reads_leaves(&self, chunk: &Chunk, max_bytes: usize) -> bool {
@@ -170,7 +183,8 @@ impl Snapshot {
 
     /// The row tables within the read scope.
     pub(crate) fn tables(&self) -> Tables {
-        self.scope.tables(self.deref().tables().counting_replaced_files(self.pool.moved.clone()))
+        self.scope
+            .tables(self.deref().tables().counting_replaced_files(self.pool.moved_files.clone()))
     }
 }
 

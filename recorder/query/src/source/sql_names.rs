@@ -1,38 +1,49 @@
-//! The SQL names of all tables, kept between statements. Working them out costs more than a small query once there are thousands.
+//! The SQL names of all tables, kept between statements. Working them out costs more than a small
+//! query once there are thousands.
 
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use crate::source::{Catalog, TableId, TableSource};
 
 /// Each reader of the pool, each database and each read scope has names of its own.
 const MAX_CACHED: usize = 16;
 
+/// The names of the latest catalogs, newest first.
 #[derive(Default)]
 pub(crate) struct SqlNameCache(Mutex<Vec<Arc<SqlNames>>>);
 
+/// The SQL names of the tables of one catalog.
 pub(crate) struct SqlNames {
-    /// In the order of [`Catalog::tables`].
+    /// The names, in the order of [`Catalog::tables`].
     pub names: Arc<[String]>,
+    /// The table that each name stands for.
     ids: Vec<TableId>,
-    /// What they were made from. The weak reference keeps the address from being used again.
+    /// This field and the next two are the key of the cache. The row tables are compared by
+    /// address, and the weak reference keeps that address from being used again.
     row_tables: Weak<tidewire_store::tables::Catalog>,
     topics: Vec<String>,
     database: Option<String>,
 }
 
 impl SqlNameCache {
+    /// Returns the names of a catalog, and computes them if they are not cached.
     pub fn of(&self, catalog: &Catalog) -> Arc<SqlNames> {
-        // The list is consistent whenever the lock is free.
-        let cached = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(names) = cached().iter().find(|names| names.are_of(catalog)) {
+        if let Some(names) = self.entries().iter().find(|names| names.are_of(catalog)) {
             return names.clone();
         }
-        let new = Arc::new(SqlNames::new(catalog));
-        let mut cached = cached();
-        cached.retain(|names| names.row_tables.strong_count() > 0);
-        cached.truncate(MAX_CACHED - 1);
-        cached.insert(0, new.clone());
-        new
+        let names = Arc::new(SqlNames::new(catalog));
+
+        let mut entries = self.entries();
+        // An entry whose list of row tables has been dropped can never match again.
+        entries.retain(|entry| entry.row_tables.strong_count() > 0);
+        entries.truncate(MAX_CACHED - 1);
+        entries.insert(0, names.clone());
+        names
+    }
+
+    fn entries(&self) -> MutexGuard<'_, Vec<Arc<SqlNames>>> {
+        // The list is consistent whenever the lock is free.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,7 +1,14 @@
 //! Name resolution in the process that writes the recording.
 //!
-//! Row tables are read from the store's memory. Topics are read from the files, through a [`Snapshot`], which costs more and is
-//! taken only when it is needed.
+//! Row tables are read from the store's memory. Topics are read from the files, through a snapshot,
+//! which costs more and is taken only when it is needed.
+//!
+//! - [`OpenStore`] makes the catalog for a query.
+//! - [`Names`] finds what a `DELETE` or `DROP` applies to.
+//! - [`LazyCatalog`] opens tables for the rollup builder.
+//!
+//! *Measurement* is InfluxQL's word for a topic or a row table. Topics are all in the default
+//! database, [`DATABASE`], whose first retention policy is [`POLICY`].
 
 use std::sync::Arc;
 
@@ -35,29 +42,33 @@ impl OpenStore {
         scope: &ReadScope,
         attempt: &Arc<Attempt>,
     ) -> Result<Option<Catalog>, StoreError> {
+        // The store may have got its replicator after the pool was created.
         if !self.pool.is_replica()
             && let Some(replicator) = self.store.replicator()
         {
             self.pool.set_replicator(replicator);
         }
         let Some(groups) = self.pool.groups.get() else { return Ok(None) };
-        Ok(Session::start(groups, attempt, scope.is_partial())?
-            .map(|it| Catalog::of_groups(it, scope)))
+        let session = Session::start(groups, attempt, scope.is_partial())?;
+        Ok(session.map(|session| Catalog::of_groups(session, scope)))
     }
 
     /// The names that a change is checked against. In a sharded cluster it needs all groups.
     pub fn names(&self) -> Result<Names<'_>, StoreError> {
         let sharded = self.sharded_catalog(&ReadScope::all(), &Attempt::only())?;
-        sharded.iter().try_for_each(Catalog::require_all)?;
+        if let Some(catalog) = &sharded {
+            catalog.require_all()?;
+        }
         Ok(Names { open: self, sharded: sharded.map(Arc::new) })
     }
 
-    /// Those of this store alone.
+    /// The names in this store alone, even in a sharded cluster.
     pub fn own_names(&self) -> Names<'_> {
         Names { open: self, sharded: None }
     }
 
-    /// A catalog with all of this store's tables in a database, or at least those that `statement` reads.
+    /// A catalog with all of this store's tables in a database, or at least those that `statement`
+    /// reads.
     pub fn catalog(
         &self,
         database: &str,
@@ -66,7 +77,7 @@ impl OpenStore {
     ) -> Result<Catalog, StoreError> {
         let tables = scope.tables(self.store.tables());
         if !self.has_topics(database)
-            || statement.is_some_and(|it| self.reads_no_topic(it, &tables))
+            || statement.is_some_and(|statement| self.reads_no_topic(statement, &tables))
         {
             return Ok(Catalog::of_row_tables(tables));
         }
@@ -78,20 +89,22 @@ impl OpenStore {
     }
 
     fn reads_no_topic(&self, statement: &Statement, tables: &Tables) -> bool {
-        let is_no_topic = |from: &Measurement| {
-            let Which::Name(name) = &from.which else { return false };
-            let is_table = |policy: &str| {
-                tables.catalog().tables.contains(&TableName::of(DATABASE, policy, name))
-            };
-            match &from.policy {
-                Some(policy) => is_table(policy) || !self.store.has_topic(name),
-                None => is_table(POLICY) && !self.store.has_topic(name),
-            }
-        };
+        let is_no_topic = |from: &Measurement| self.is_no_topic(from, tables);
         match statement {
             Statement::Select(select) => select.measurements().into_iter().all(is_no_topic),
             Statement::Show(show) => !show.from.is_empty() && show.from.iter().all(is_no_topic),
             _ => true,
+        }
+    }
+
+    /// Whether an item of `FROM` certainly means no topic. A pattern may always match one.
+    fn is_no_topic(&self, from: &Measurement, tables: &Tables) -> bool {
+        let Which::Name(name) = &from.which else { return false };
+        let is_table_in =
+            |policy: &str| tables.catalog().tables.contains(&TableName::of(DATABASE, policy, name));
+        match &from.policy {
+            Some(policy) => is_table_in(policy) || !self.store.has_topic(name),
+            None => is_table_in(POLICY) && !self.store.has_topic(name),
         }
     }
 }
@@ -104,15 +117,17 @@ pub(crate) struct Names<'a> {
 
 impl Names<'_> {
     pub fn databases(&self) -> Arc<tidewire_store::tables::Catalog> {
-        self.sharded
-            .as_ref()
-            .map_or_else(|| self.open.store.catalog(), |it| it.databases().clone().into())
+        match &self.sharded {
+            Some(catalog) => Arc::new(catalog.databases().clone()),
+            None => self.open.store.catalog(),
+        }
     }
 
     fn has_topic(&self, name: &str) -> bool {
-        self.sharded
-            .as_ref()
-            .map_or_else(|| self.open.store.has_topic(name), |it| it.has_topic(name))
+        match &self.sharded {
+            Some(catalog) => catalog.has_topic(name),
+            None => self.open.store.has_topic(name),
+        }
     }
 
     /// A catalog with everything that was written to a database so far.
@@ -120,13 +135,16 @@ impl Names<'_> {
         if let Some(catalog) = &self.sharded {
             return Ok(catalog.clone());
         }
+
+        // A snapshot of the topics sees only what is on disk.
         if self.open.has_topics(database) {
             self.open.store.sync()?;
         }
         self.open.catalog(database, None, &ReadScope::all()).map(Arc::new)
     }
 
-    /// As [`Catalog::ros_topic`].
+    /// The topic that a ROS 2 name means, such as `rt/scan` for `/scan`, unless a table has that
+    /// very name.
     pub fn ros_topic(&self, database: &str, name: &str, scope: &ReadScope) -> Option<String> {
         let is_topic =
             |name: &str| database == DATABASE && scope.sees(name) && self.has_topic(name);
@@ -148,37 +166,52 @@ impl Names<'_> {
         catalog.tables_of(database).filter(is_named).try_for_each(|table| store.drop_table(table))
     }
 
-    /// What a `DELETE` applies to: one item of its `FROM`, or everything. `policy` counts unless that item names one.
+    /// What a `DELETE` applies to: one item of its `FROM`, or everything. `policy` counts unless
+    /// that item names one.
     pub fn deletion_target(
         &self,
         database: &str,
         policy: Option<&str>,
         from: Option<&Measurement>,
     ) -> Target {
-        let named = from.and_then(|from| from.policy.as_deref());
-        let (name, tables, topics) = match from.map(|from| &from.which) {
-            None => (Text::Matches(String::new()), true, true),
-            Some(Which::Pattern(pattern)) => (Text::Matches(pattern.regex().into()), true, true),
+        let named_policy = from.and_then(|from| from.policy.as_deref());
+        let mut target = Target {
+            // The empty pattern matches every name.
+            name: Text::Matches(String::new()),
+            policy: named_policy.or(policy).map(str::to_owned),
+            tables: true,
+            topics: true,
+            keeps_rollups: named_policy.is_some(),
+        };
+        match from.map(|from| &from.which) {
+            None => {}
+            Some(Which::Pattern(pattern)) => target.name = Text::Matches(pattern.regex().into()),
             Some(Which::Name(name)) => {
                 let (name, is_topic) = self.resolve(database, name);
-                (Text::Is(name.into()), !is_topic || named.is_some_and(|it| it != POLICY), is_topic)
+                target.name = Text::Is(name.into());
+                target.topics = is_topic;
+                // In another policy, a topic's name may be that of a row table, such as its rollup.
+                target.tables = !is_topic || named_policy.is_some_and(|policy| policy != POLICY);
             }
-        };
-        let policy = named.or(policy).map(str::to_owned);
-        Target { name, policy, tables, topics, keeps_rollups: named.is_some() }
+        }
+        target
     }
 
     /// The stored name of a measurement, and whether it is a topic.
     fn resolve<'n>(&self, database: &str, name: &'n str) -> (&'n str, bool) {
+        if database != DATABASE {
+            return (name, false);
+        }
+        // If a topic is called `cpu`, then `tidewire.cpu` means the row table of that name.
         match name.strip_prefix(DATABASE).and_then(|rest| rest.strip_prefix('.')) {
-            _ if database != DATABASE => (name, false),
             Some(short) if self.has_topic(short) => (short, false),
             _ => (name, self.has_topic(name)),
         }
     }
 }
 
-/// Opens tables by identity, and takes a snapshot only for the first topic. It never sees half of a deletion.
+/// Opens tables by identity, and takes a snapshot only for the first topic. It never sees half of a
+/// deletion.
 pub(crate) struct LazyCatalog {
     rows: Catalog,
     topics: Option<Catalog>,
@@ -194,8 +227,8 @@ impl LazyCatalog {
     pub fn containing(&mut self, id: &TableId, open: &OpenStore) -> Result<&Catalog, StoreError> {
         match (id, &mut self.topics) {
             (TableId::Rows(_), _) => Ok(&self.rows),
-            (_, Some(catalog)) => Ok(catalog),
-            (_, missing) => {
+            (TableId::Topic(_), Some(catalog)) => Ok(catalog),
+            (TableId::Topic(_), missing) => {
                 let snapshot =
                     open.store.between_deletions(|| open.pool.snapshot(&ReadScope::all()))?;
                 Ok(missing.insert(Catalog::new(snapshot)))

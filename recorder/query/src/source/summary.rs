@@ -1,6 +1,9 @@
 //! What the index knows of one block, so that SQL need not decode it.
+//!
+//! A block is the unit in which rows are stored and decoded. Scans convert the store's statistics
+//! of a block into a [`BlockSummary`], which leaves out every figure that may be inexact.
 
-/// Integers up to this are exact as floats.
+/// Integers up to 2^53 are exact as floats.
 pub(super) const MAX_EXACT_INTEGER: f64 = 9_007_199_254_740_992.0;
 
 /// Describes exactly the rows that a scan would read of one block of one series.
@@ -17,7 +20,7 @@ pub(crate) struct BlockSummary {
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ColumnSummary {
-    /// The values that are not NULL.
+    /// The number of values that are not NULL.
     pub count: u64,
     /// The minimum and the maximum, if they are known exactly and no value is NaN.
     pub range: Option<(Number, Number)>,
@@ -48,11 +51,15 @@ impl ColumnSummary {
     }
 
     pub(super) fn of_floats(count: u64, min: f64, max: f64, sum: f64) -> Self {
-        let range = sum.is_finite().then_some((Number::Float(min), Number::Float(max)));
-        Self { count, range, sum: range.map(|_| Number::Float(sum)) }
+        // Only a finite sum proves that no value is NaN.
+        if !sum.is_finite() {
+            return Self { count, range: None, sum: None };
+        }
+        let range = (Number::Float(min), Number::Float(max));
+        Self { count, range: Some(range), sum: Some(Number::Float(sum)) }
     }
 
-    /// `sum` was added up in floats.
+    /// `sum` was added up in floats, so it is kept only if no step can have been rounded.
     pub(super) fn of_integers(count: u64, min: i128, max: i128, sum: f64) -> Self {
         let is_exact = min.abs().max(max.abs()) as f64 * (count as f64) < MAX_EXACT_INTEGER;
         let range = Some((Number::Integer(min), Number::Integer(max)));

@@ -1,13 +1,18 @@
 //! The interface that topics and row tables implement.
 //!
-//! A table has two read paths. SQL reads Arrow batches in any order, with all samples of equal time ([`TableSource::scan`]).
-//! InfluxQL and the rollup builder read series in time order, with the last sample of equal ones but all events ([`TableSource::series`]). Both
-//! dispatch once per batch.
+//! A table has two read paths. SQL reads Arrow batches in any order, with all samples of equal time
+//! ([`TableSource::scan`]). InfluxQL and the rollup builder read series in time order, with only
+//! the last of a topic's samples of equal time, but with all rows of an event table
+//! ([`TableSource::series`]). Both paths dispatch once per batch.
 //!
-//! Planning does not depend on where the data is: [`TableId`] and [`ScanRequest`] are plain values that can be sent to another node.
+//! Planning does not depend on where the data is: [`TableId`] and [`ScanRequest`] are plain values
+//! that can be sent to another node.
+//!
+//! A *rollup* is a table with aggregates of another for each *window* of time. In a sharded
+//! cluster, a *share* is the part of a table that one replica group stores.
 
 use std::collections::BTreeMap;
-use std::ops::{Range, RangeInclusive};
+use std::ops::{ControlFlow, Range, RangeInclusive};
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, SchemaRef, TimeUnit};
@@ -15,23 +20,24 @@ use datafusion::catalog::Session;
 use datafusion::common::ScalarValue;
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, TableProviderFilterPushDown};
-use tidewire_influxql::{SourceError, Table as SeriesReader};
+use tidewire_influxql::{Piece, SourceError, Table as SeriesReader, Take};
 use tidewire_store::rollups::{Coverage, Windows};
 use tidewire_store::{Rollup, StoreError, TableName};
 
 use crate::source::{BatchScan, Extent, ScanRequest, TableId};
 
-/// One topic or row table of one snapshot. Creating it is cheap: it reads nothing until a method is called.
+/// One topic or row table of one snapshot. Creating it is cheap: it reads nothing until a method is
+/// called.
 pub(crate) trait TableSource: Send + Sync {
     fn id(&self) -> TableId;
 
-    /// Its name in SQL.
+    /// The table's name in SQL.
     fn name(&self) -> &str;
 
     /// What messages call one of its rows: "sample" or "row".
     fn row_noun(&self) -> &'static str;
 
-    /// Its columns in SQL. The first one is `time`.
+    /// The columns that SQL shows. The first one is `time`.
     fn schema(&self) -> SchemaRef;
 
     /// The columns that a scan can read: those of [`Self::schema`], then hidden ones.
@@ -49,28 +55,30 @@ pub(crate) trait TableSource: Send + Sync {
 
     /// How much of a filter [`Self::scan`] applies.
     ///
-    /// IMPORTANT: a filter may become `Exact` only if all releases in a cluster apply it. The coordinator drops exact filters from
-    /// the plan that it sends to its peers.
+    /// IMPORTANT: a filter may become `Exact` only if all releases in a cluster apply it. The
+    /// coordinator drops exact filters from the plan that it sends to its peers.
     fn push_down(&self, filter: &Expr) -> TableProviderFilterPushDown;
 
     /// Plans a read of Arrow batches. `session` evaluates filters on tags.
     fn scan(&self, session: &dyn Session, request: &ScanRequest) -> Result<Box<dyn BatchScan>>;
 
-    /// Opens it for reading by series, without its rollups. The reader may prefetch `memory` bytes. `None` if the table is gone.
+    /// Opens it for reading by series, without its rollups. The reader may prefetch `memory` bytes.
+    /// `None` if the table is gone.
     fn series(&self, memory: usize) -> Result<Option<Box<dyn SeriesReader + Send>>, StoreError>;
 
-    /// The same with its rollups, if the table combines them with its rows itself.
+    /// Opens the table for reading by series with its rollups, if it combines the two itself, as a
+    /// sharded table does. After `None` the caller has to combine them.
     fn series_with_rollups(&self, _memory: usize) -> Option<Box<dyn SeriesReader + Send>> {
         None
     }
 
-    /// Its line in `SHOW TABLES`. An exact row count may require reading.
+    /// The table's line in `SHOW TABLES`. An exact row count may require reading.
     fn summary(&self) -> Result<TableSummary, StoreError>;
 
     /// What the index knows of all rows.
     fn extent(&self) -> Extent;
 
-    /// Whether it owes its existence to a write.
+    /// Whether anything was written to the table. A topic can be registered without any sample.
     fn was_written(&self) -> bool {
         true
     }
@@ -83,26 +91,28 @@ pub(crate) trait TableSource: Send + Sync {
         None
     }
 
-    /// Its rollups, longest windows first.
+    /// The times that each of the table's rollups covers, the one with the longest windows first.
     fn rollups(&self) -> Result<Vec<Coverage>, StoreError>;
 
-    /// Of a sharded table: the share of each group that may have rows for some filters. Each has rollups of its own.
+    /// The share of each group that may have rows for some filters. Each has rollups of its own.
+    /// `None` if the table is not sharded.
     fn shares(&self, _filters: &[Expr]) -> Result<Option<Vec<Arc<dyn TableSource>>>> {
         Ok(None)
     }
 
-    /// Of a sharded table: the table of a rollup, in the same groups.
+    /// Opens the table of a rollup in the same groups as this table. `None` if it is not sharded.
     fn rollup_share(&self, _name: &TableName, _title: &str) -> Option<Arc<dyn TableSource>> {
         None
     }
 
-    /// The windows with rows that `rollup` has not seen, or that are at `open` or later.
+    /// The windows with rows that `rollup` has not seen, or that are at the time `open` or later.
     fn changed_windows(&self, rollup: &Rollup, open: i64) -> Result<Windows, StoreError>;
 
     /// The windows of length `every` that have rows within `times`.
     fn windows(&self, every: i64, times: Range<i64>) -> Result<Windows, StoreError>;
 
-    /// How many rows SQL sees in each window, by its start. Empty if both read paths always see the same rows.
+    /// How many rows SQL sees in each window, by its start. Empty if both read paths always see the
+    /// same rows.
     fn sql_row_counts(
         &self,
         _rollup: &Rollup,
@@ -118,7 +128,7 @@ impl dyn TableSource + '_ {
     }
 
     pub fn role(&self, column: &str) -> Option<Role> {
-        self.schema().index_of(column).ok().map(|at| self.role_at(at))
+        self.schema().index_of(column).ok().map(|index| self.role_at(index))
     }
 
     /// The name of the hidden column of arrival numbers, if it is an event table.
@@ -130,13 +140,22 @@ impl dyn TableSource + '_ {
 
     /// The names of the columns with this role.
     pub fn columns_with(&self, role: Role) -> Vec<String> {
-        let all = self.columns().into_iter().enumerate();
-        all.filter(|(at, _)| self.role_at(*at) == role).map(|(_, name)| name).collect()
+        let columns = self.columns().into_iter().enumerate();
+        columns.filter(|(index, _)| self.role_at(*index) == role).map(|(_, name)| name).collect()
     }
 }
 
-/// Whether a time range lies within one window of a query.
-pub(super) type Together<'a> = dyn Fn(&RangeInclusive<i64>) -> bool + 'a;
+/// Tells whether a time range lies within one window of a query, so that a summary may replace its
+/// rows.
+pub(crate) type IsInOneWindow<'a> = dyn Fn(&RangeInclusive<i64>) -> bool + 'a;
+
+/// Adapts a consumer of rows to a reader that may offer summaries, by asking for their rows.
+pub(super) fn rows_only(take: &mut Take<'_>) -> impl FnMut(usize, Piece<'_>) -> ControlFlow<()> {
+    move |series, piece| match piece {
+        Piece::Rows(chunk) => take(series, chunk),
+        Piece::Summaries(_) => ControlFlow::Break(()),
+    }
+}
 
 /// What a column holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -144,7 +163,8 @@ pub(crate) enum Role {
     Time,
     /// A string that identifies the series and is in the index.
     Tag,
-    /// Identifies the series, but is stored in the payload. Rollups have it as a tag, from which its value can be restored.
+    /// Identifies the series, but is stored in the payload. Rollups have it as a tag, from which
+    /// its value can be restored.
     Key,
     /// A value that is stored under this name.
     Field,
@@ -162,6 +182,7 @@ pub(crate) struct TableSummary {
     pub bytes: Option<u64>,
     /// The first and last time.
     pub times: Option<(i64, i64)>,
+    /// A topic's collection points, separated by spaces.
     pub points: Option<String>,
 }
 

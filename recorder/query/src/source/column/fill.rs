@@ -1,11 +1,15 @@
-//! Appends many values at once, from the leaves of a block.
+//! Appends many values to a [`ColumnBuffer`] at once, from the leaves of a stored block.
+//!
+//! A *leaf* has the values of one primitive member for all samples of a block. A struct `a` has the
+//! leaves of its members, such as `a.x`. A list `a` has the leaf `a#` with its length in each
+//! sample, and leaves under `a[]` with the elements of all samples end to end.
 
 use std::ops::Range;
 
 use tidewire_store::Leaf;
 use tidewire_text::Decimal;
 
-use super::{ColumnBuffer, Data};
+use super::{ColumnBuffer, ColumnData};
 use crate::source::lists::{NANOSECONDS, SECONDS, nanoseconds};
 
 /// A selection of a block's samples, ascending.
@@ -23,7 +27,7 @@ impl Selection<'_> {
         }
     }
 
-    /// Splits off the first samples.
+    /// Removes up to `max` samples from the front, and returns them.
     pub(crate) fn take(&mut self, max: usize) -> Self {
         let max = max.min(self.len());
         match self {
@@ -40,8 +44,9 @@ impl Selection<'_> {
         }
     }
 
-    /// The elements of the selected lists, given the lengths of all.
-    fn elements<'p>(&self, lengths: &[i64], places: &'p mut Vec<u32>) -> Selection<'p> {
+    /// Selects the elements of the selected lists, given the `lengths` of all lists. `scratch` is
+    /// an empty vector that the result may borrow.
+    fn elements<'p>(&self, lengths: &[i64], scratch: &'p mut Vec<u32>) -> Selection<'p> {
         let total = |rows: Range<usize>| lengths[rows].iter().sum::<i64>() as usize;
         match self {
             Self::Range(rows) => {
@@ -49,12 +54,14 @@ impl Selection<'_> {
                 Selection::Range(first..first + total(rows.clone()))
             }
             Self::Rows(rows) => {
-                let (mut done, mut first) = (0, 0);
+                let mut previous_row = 0;
+                let mut first = 0;
                 for row in rows.iter().map(|row| *row as usize) {
-                    first += total(std::mem::replace(&mut done, row)..row);
-                    places.extend(first as u32..first as u32 + lengths[row] as u32);
+                    first += total(previous_row..row);
+                    previous_row = row;
+                    scratch.extend(first as u32..first as u32 + lengths[row] as u32);
                 }
-                Selection::Rows(places)
+                Selection::Rows(scratch)
             }
         }
     }
@@ -66,124 +73,132 @@ impl Selection<'_> {
         }
     }
 
-    fn each<T: Copy>(&self, from: &[T], mut take: impl FnMut(T)) {
+    fn for_each<T: Copy>(&self, from: &[T], mut visit: impl FnMut(T)) {
         match self {
-            Self::Range(range) => from[range.clone()].iter().for_each(|value| take(*value)),
-            Self::Rows(rows) => rows.iter().for_each(|row| take(from[*row as usize])),
+            Self::Range(range) => from[range.clone()].iter().for_each(|value| visit(*value)),
+            Self::Rows(rows) => rows.iter().for_each(|row| visit(from[*row as usize])),
         }
     }
 }
 
 impl ColumnBuffer {
-    pub(crate) fn times(&mut self, from: &[i64], selection: &Selection<'_>) {
-        if let Data::Nanoseconds(to, _) = &mut self.data {
+    pub(crate) fn fill_times(&mut self, from: &[i64], selection: &Selection<'_>) {
+        if let ColumnData::Nanoseconds(to, _) = &mut self.data {
             selection.copy(from, to);
-            self.all_valid(selection.len());
+            self.mark_valid(selection.len());
         }
     }
 
-    pub(crate) fn point(&mut self, point: &str, rows: usize) {
-        if let Data::Point(to) = &mut self.data {
+    pub(crate) fn fill_point(&mut self, point: &str, rows: usize) {
+        if let ColumnData::Point(to) = &mut self.data {
             to.append_value_n(point, rows);
-            self.all_valid(rows);
+            self.mark_valid(rows);
         }
     }
 
-    fn all_valid(&mut self, rows: usize) {
+    fn mark_valid(&mut self, rows: usize) {
         self.valid.append_n_non_nulls(rows);
     }
 
-    /// Visits the names of the leaves that [`Self::fill`] takes for a member of this type.
-    pub(crate) fn leaves(&self, path: &str, visit: &mut dyn FnMut(String)) {
+    /// Visits the names of the leaves that [`Self::fill`] needs for the member at `path`, in order.
+    pub(crate) fn visit_leaf_names(&self, path: &str, visit: &mut dyn FnMut(String)) {
         match &self.data {
-            Data::List { items, .. } => {
+            ColumnData::List { items, .. } => {
                 visit(format!("{path}#"));
-                items.leaves(&format!("{path}[]"), visit);
+                items.visit_leaf_names(&format!("{path}[]"), visit);
             }
-            Data::Struct(fields, members) => {
+            ColumnData::Struct(fields, members) => {
                 for (field, member) in fields.iter().zip(members) {
-                    member.leaves(&format!("{path}.{}", field.name()), visit);
+                    member.visit_leaf_names(&format!("{path}.{}", field.name()), visit);
                 }
             }
-            Data::Nanoseconds(..) => {
-                [SECONDS, NANOSECONDS].iter().for_each(|part| visit(format!("{path}.{part}")));
+            ColumnData::Nanoseconds(..) => {
+                visit(format!("{path}.{SECONDS}"));
+                visit(format!("{path}.{NANOSECONDS}"));
             }
             _ => visit(path.to_owned()),
         }
     }
 
-    /// Appends values from as many leaves as its type has.
+    /// Appends the selected values. It consumes the leaves that [`Self::visit_leaf_names`] names.
     pub(crate) fn fill(
         &mut self,
         leaves: &mut dyn Iterator<Item = &Leaf>,
         selection: &Selection<'_>,
     ) {
-        if let Data::Struct(_, members) = &mut self.data {
+        if let ColumnData::Struct(_, members) = &mut self.data {
             members.iter_mut().for_each(|member| member.fill(leaves, selection));
-            return self.all_valid(selection.len());
+            return self.mark_valid(selection.len());
         }
         let Some(leaf) = leaves.next() else { return };
         match (&mut self.data, leaf) {
-            (Data::List { ends, items, .. }, Leaf::I64(lengths)) => {
-                let (before, mut count) = (items.len(), 0);
-                selection.each(lengths, |length| {
-                    count += length as usize;
-                    ends.push(before + count);
+            (ColumnData::List { ends, items, .. }, Leaf::I64(lengths)) => {
+                let mut end = items.len();
+                selection.for_each(lengths, |length| {
+                    end += length as usize;
+                    ends.push(end);
                 });
-                let mut places = Vec::new();
-                items.fill(leaves, &selection.elements(lengths, &mut places));
+                let mut scratch = Vec::new();
+                items.fill(leaves, &selection.elements(lengths, &mut scratch));
             }
-            (Data::Nanoseconds(to, _), Leaf::I64(seconds)) => {
-                let Some(Leaf::I64(rest)) = leaves.next() else { return };
+            (ColumnData::Nanoseconds(to, _), Leaf::I64(seconds)) => {
+                let Some(Leaf::I64(nanos)) = leaves.next() else { return };
+
+                // The seconds are copied first, and then turned into nanoseconds in place.
                 let start = to.len();
                 selection.copy(seconds, to);
                 let mut times = to[start..].iter_mut();
-                selection.each(rest, |rest| {
-                    times.next().into_iter().for_each(|it| *it = nanoseconds(*it, rest))
+                selection.for_each(nanos, |nanos| {
+                    if let Some(time) = times.next() {
+                        *time = nanoseconds(*time, nanos);
+                    }
                 });
             }
             _ => return self.fill_flat(leaf, selection),
         }
-        self.all_valid(selection.len());
+        self.mark_valid(selection.len());
     }
 
+    /// Appends the selected values of a column that has a single leaf.
     fn fill_flat(&mut self, leaf: &Leaf, selection: &Selection<'_>) {
         match (&mut self.data, leaf) {
-            (Data::Bool(to), Leaf::Bool(from)) => selection.copy(from, to),
-            (Data::I64(to), Leaf::I64(from)) => selection.copy(from, to),
-            (Data::U64(to), Leaf::U64(from)) => selection.copy(from, to),
-            (Data::F32(to), Leaf::F32(from)) => selection.copy(from, to),
-            (Data::F64(to), Leaf::F64(from)) => selection.copy(from, to),
-            (Data::Text(_), Leaf::Text(texts)) => {
+            (ColumnData::Bool(to), Leaf::Bool(from)) => selection.copy(from, to),
+            (ColumnData::I64(to), Leaf::I64(from)) => selection.copy(from, to),
+            (ColumnData::U64(to), Leaf::U64(from)) => selection.copy(from, to),
+            (ColumnData::F32(to), Leaf::F32(from)) => selection.copy(from, to),
+            (ColumnData::F64(to), Leaf::F64(from)) => selection.copy(from, to),
+            (ColumnData::Text(_), Leaf::Text(texts)) => {
                 return selection
-                    .each(texts.numbers(), |text| self.bytes(texts.get(text).as_bytes()));
+                    .for_each(texts.numbers(), |text| self.push_bytes(texts.get(text).as_bytes()));
             }
-            (Data::Decimal(..), Leaf::Text(texts)) => {
-                let put = |column: &mut Self, text| {
-                    Decimal::parse(texts.get(text)).into_iter().for_each(|it| column.decimal(it));
+            (ColumnData::Decimal(..), Leaf::Text(texts)) => {
+                let push = |column: &mut Self, text| {
+                    if let Some(number) = Decimal::parse(texts.get(text)) {
+                        column.push_decimal(number);
+                    }
                 };
-                return self.widen(texts.numbers(), selection, put);
+                return self.fill_converted(texts.numbers(), selection, push);
             }
-            // The column is wider than the present type, because of earlier types.
-            (_, Leaf::I64(from)) => return self.widen(from, selection, Self::i64),
-            (_, Leaf::U64(from)) => return self.widen(from, selection, Self::u64),
-            (_, Leaf::F32(from)) => return self.widen(from, selection, Self::f32),
-            (_, Leaf::F64(from)) => return self.widen(from, selection, Self::f64),
+            // The column is wider than the leaf, because it also holds the topic's earlier types.
+            (_, Leaf::I64(from)) => return self.fill_converted(from, selection, Self::push_i64),
+            (_, Leaf::U64(from)) => return self.fill_converted(from, selection, Self::push_u64),
+            (_, Leaf::F32(from)) => return self.fill_converted(from, selection, Self::push_f32),
+            (_, Leaf::F64(from)) => return self.fill_converted(from, selection, Self::push_f64),
             _ => return,
         }
-        self.all_valid(selection.len());
+        self.mark_valid(selection.len());
     }
 
-    /// Numbers that do not fit are NULL.
-    fn widen<T: Copy>(
+    /// Appends values one by one through `push`. Numbers that do not fit become NULL.
+    fn fill_converted<T: Copy>(
         &mut self,
         from: &[T],
         selection: &Selection<'_>,
-        put: impl Fn(&mut Self, T),
+        push: impl Fn(&mut Self, T),
     ) {
-        selection.each(from, |value| {
+        selection.for_each(from, |value| {
             let rows = self.len() + 1;
-            put(self, value);
+            push(self, value);
             self.pad(rows);
         });
     }

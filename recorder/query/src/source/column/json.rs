@@ -1,4 +1,7 @@
-//! Appends JSON text while it is parsed, without a tree of values in between.
+//! Appends JSON text to a [`ColumnBuffer`] while it is parsed, without a tree of values in between.
+//!
+//! Arrays go straight into list columns, and objects into struct columns. Everything else becomes a
+//! [`Value`] first, which the column converts to its type or replaces by NULL.
 
 use std::fmt;
 
@@ -11,24 +14,24 @@ use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqA
 use serde_json::Value as Json;
 use tidewire_idl::Value;
 
-use super::{ColumnBuffer, Data};
+use super::{ColumnBuffer, ColumnData};
 
 /// Parses the JSON text of a column as lists of this type.
 pub(crate) fn lists_from_json(texts: &StringArray, ty: &DataType) -> Result<ArrayRef> {
     let mut column = ColumnBuffer::new(ty);
     for text in texts {
-        let parsed = column.json(text.unwrap_or("null"));
+        let parsed = column.push_json(text.unwrap_or("null"));
         parsed.map_err(|error| exec_datafusion_err!("a list is not JSON: {error}"))?;
     }
     Ok(column.finish()?)
 }
 
 impl ColumnBuffer {
-    /// Appends a value as [`Self::value`] does, or nothing if the text is not JSON.
-    pub(crate) fn json(&mut self, text: &str) -> serde_json::Result<()> {
+    /// Appends one row. If the text is not JSON, it fails and leaves the rows as they were.
+    pub(crate) fn push_json(&mut self, text: &str) -> serde_json::Result<()> {
         let rows = self.len();
         let mut parser = serde_json::Deserializer::from_str(text);
-        let parsed = Appender(self).deserialize(&mut parser).and_then(|()| parser.end());
+        let parsed = JsonAppender(self).deserialize(&mut parser).and_then(|()| parser.end());
         if parsed.is_err() {
             self.truncate(rows);
         }
@@ -37,16 +40,16 @@ impl ColumnBuffer {
 }
 
 /// Appends the next value of a parser.
-struct Appender<'a>(&'a mut ColumnBuffer);
+struct JsonAppender<'a>(&'a mut ColumnBuffer);
 
-impl Appender<'_> {
+impl JsonAppender<'_> {
     fn append<E>(self, value: &Value) -> Result<(), E> {
-        self.0.value(value);
+        self.0.push_value(value);
         Ok(())
     }
 }
 
-impl<'de> DeserializeSeed<'de> for Appender<'_> {
+impl<'de> DeserializeSeed<'de> for JsonAppender<'_> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, parser: D) -> Result<(), D::Error> {
@@ -54,7 +57,7 @@ impl<'de> DeserializeSeed<'de> for Appender<'_> {
     }
 }
 
-impl<'de> Visitor<'de> for Appender<'_> {
+impl<'de> Visitor<'de> for JsonAppender<'_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -86,10 +89,10 @@ impl<'de> Visitor<'de> for Appender<'_> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<(), A::Error> {
-        let Data::List { ends, items, .. } = &mut self.0.data else {
+        let ColumnData::List { ends, items, .. } = &mut self.0.data else {
             return self.append(&untyped(Json::deserialize(SeqAccessDeserializer::new(elements))?));
         };
-        while elements.next_element_seed(Appender(items))?.is_some() {}
+        while elements.next_element_seed(JsonAppender(items))?.is_some() {}
         ends.push(items.len());
         self.0.valid.append_non_null();
         Ok(())
@@ -97,16 +100,20 @@ impl<'de> Visitor<'de> for Appender<'_> {
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<(), A::Error> {
         let rows = self.0.len();
-        let Data::Struct(fields, members) = &mut self.0.data else {
+        let ColumnData::Struct(fields, members) = &mut self.0.data else {
             return self.append(&untyped(Json::deserialize(MapAccessDeserializer::new(entries))?));
         };
         while let Some(index) = entries.next_key_seed(MemberIndex(fields))? {
             // Of several entries with one name, the first one counts.
-            match index.filter(|at| members[*at].len() == rows) {
-                Some(at) => entries.next_value_seed(Appender(&mut members[at]))?,
-                None => entries.next_value().map(|_: IgnoredAny| ())?,
+            match index.filter(|index| members[*index].len() == rows) {
+                Some(index) => entries.next_value_seed(JsonAppender(&mut members[index]))?,
+                None => {
+                    entries.next_value::<IgnoredAny>()?;
+                }
             }
         }
+
+        // The members that the object lacks are NULL.
         members.iter_mut().for_each(|member| member.pad(rows + 1));
         self.0.valid.append_non_null();
         Ok(())
@@ -132,10 +139,11 @@ impl Visitor<'_> for MemberIndex<'_> {
     }
 
     fn visit_str<E: de::Error>(self, name: &str) -> Result<Self::Value, E> {
-        Ok(self.0.find(name).map(|(at, _)| at))
+        Ok(self.0.find(name).map(|(index, _)| index))
     }
 }
 
+/// Converts JSON to a value, without regard to the column's type.
 fn untyped(json: Json) -> Value {
     match json {
         Json::Null => Value::Null,
@@ -147,8 +155,8 @@ fn untyped(json: Json) -> Value {
         }
         Json::String(text) => Value::String(text),
         Json::Array(items) => Value::Sequence(items.into_iter().map(untyped).collect()),
-        Json::Object(members) => {
-            Value::Struct(members.into_iter().map(|(name, it)| (name, untyped(it))).collect())
-        }
+        Json::Object(members) => Value::Struct(
+            members.into_iter().map(|(name, member)| (name, untyped(member))).collect(),
+        ),
     }
 }

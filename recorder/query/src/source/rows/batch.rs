@@ -1,4 +1,8 @@
 //! Copies the columns of a row table into Arrow batches, by slices where possible.
+//!
+//! The store delivers *pieces*: consecutive rows of one series, with the cells of each stored
+//! column that was requested. [`RowBatchBuilder::new`] works out which stored columns to request.
+//! An *input* is the position of one of them in that request, and so in [`Piece::cells`].
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -9,14 +13,14 @@ use datafusion::arrow::array::{
     RecordBatchOptions, StringBuilder, TimestampNanosecondBuilder, UInt64Builder,
 };
 use datafusion::arrow::buffer::BooleanBuffer;
-use datafusion::arrow::datatypes::SchemaRef;
-use datafusion::error::Result;
+use datafusion::arrow::datatypes::{DataType, Field, SchemaRef};
+use datafusion::error::{DataFusionError, Result};
 use tidewire_store::{Cells, Kind, LogicalType, Piece, TableView, Values};
 use tidewire_table::arrival;
 
 use super::decimals::DecimalBuilder;
 use super::lists::ListBuilder;
-use super::schema::{ColumnSource, data_type};
+use super::schema::{RowColumn, data_type};
 use super::texts::{TextBuilder, text_bytes};
 use super::timestamps::TimestampBuilder;
 use crate::error::QueryError;
@@ -24,27 +28,31 @@ use crate::error::QueryError;
 /// A batch ends when its strings exceed this size.
 const MAX_BATCH_BYTES: usize = 8 << 20;
 
+/// Collects rows for one batch after the other.
 pub(crate) struct RowBatchBuilder {
     schema: SchemaRef,
-    columns: Vec<Column>,
+    columns: Vec<ColumnBuilder>,
     max_rows: usize,
     rows: usize,
-    bytes: usize,
+    /// The size of the string fields in the current batch.
+    text_bytes: usize,
 }
 
-enum Column {
+/// Builds one column of a batch.
+enum ColumnBuilder {
     Time(TimestampNanosecondBuilder),
     /// The tag's index in the series, if any series has it.
     Tag(Option<usize>, StringBuilder),
-    /// The field's index among those that are read.
-    Field(usize, Builder),
+    /// A field that is copied as it is stored, with its input.
+    Field(usize, FieldBuilder),
     Decimal(DecimalBuilder),
     Timestamp(TimestampBuilder),
     List(ListBuilder),
+    /// The arrival numbers of an event table, with their input.
     Arrival(usize, Int64Builder),
 }
 
-enum Builder {
+enum FieldBuilder {
     Float(Float64Builder),
     Integer(Int64Builder),
     Unsigned(UInt64Builder),
@@ -53,67 +61,25 @@ enum Builder {
 }
 
 impl RowBatchBuilder {
-    /// A builder for batches of at most `max_rows` rows. Appends the view's indices of the fields to read to `fields`.
+    /// Creates a builder for batches of at most `max_rows` rows. Also returns the stored columns
+    /// that the caller must request of the view.
     pub(crate) fn new(
         view: &TableView,
         schema: SchemaRef,
-        sources: &[ColumnSource],
-        fields: &mut Vec<usize>,
+        sources: &[RowColumn],
         max_rows: usize,
-    ) -> Result<Self> {
+    ) -> Result<(Self, Vec<usize>)> {
+        let mut planner = InputPlanner::new(view);
         let mut columns = Vec::with_capacity(sources.len());
-        // A list field and its hidden column read the same cells.
-        let mut positions: HashMap<usize, usize> = fields.iter().copied().zip(0..).collect();
-        let mut read = |place: usize| {
-            *positions.entry(place).or_insert_with(|| {
-                fields.push(place);
-                fields.len() - 1
-            })
-        };
-        let places: HashMap<&str, usize> =
-            view.fields().iter().map(|field| &*field.name).zip(0..).collect();
-        let place_of = |name: &str| places.get(name).copied().ok_or_else(|| type_changed(name));
-        for (source, column) in sources.iter().zip(schema.fields()) {
-            columns.push(match source {
-                ColumnSource::Time => {
-                    Column::Time(TimestampNanosecondBuilder::new().with_timezone("UTC"))
-                }
-                ColumnSource::Tag(name) => {
-                    Column::Tag(view.all_series().tag(name), StringBuilder::new())
-                }
-                ColumnSource::Field(name) => {
-                    let place = place_of(name)?;
-                    let kind = view.fields()[place].kind;
-                    let logical_type = view.logical_type(place);
-                    if data_type(kind, logical_type) != *column.data_type() {
-                        return Err(type_changed(name));
-                    }
-                    match logical_type {
-                        Some(LogicalType::Decimal(ty)) => {
-                            let stored = view.decimal_columns(place).into_iter();
-                            let stored = stored.map(|(at, ty)| (read(at), ty));
-                            Column::Decimal(DecimalBuilder::new(*ty, stored.collect()))
-                        }
-                        Some(LogicalType::Timestamp) => {
-                            let stored = view.stored_columns(place).into_iter().map(&mut read);
-                            Column::Timestamp(TimestampBuilder::new(stored.collect()))
-                        }
-                        _ => Column::Field(read(place), Builder::new(kind)),
-                    }
-                }
-                ColumnSource::List(name) => {
-                    Column::List(ListBuilder::new(read(place_of(name)?), column.data_type()))
-                }
-                ColumnSource::Arrival => {
-                    let place = view.arrival().ok_or_else(|| type_changed(column.name()))?;
-                    Column::Arrival(read(place), Int64Builder::new())
-                }
-            });
+        for (source, planned) in sources.iter().zip(schema.fields()) {
+            columns.push(planner.column_builder(source, planned)?);
         }
-        Ok(Self { schema, columns, max_rows, rows: 0, bytes: 0 })
+        let builder = Self { schema, columns, max_rows, rows: 0, text_bytes: 0 };
+        Ok((builder, planner.stored_columns))
     }
 
-    /// Appends at most `wanted` rows of a piece, as far as they fit, and returns their number.
+    /// Appends at most `wanted` rows of a piece, beginning with its row `from`. Returns how many
+    /// fitted, which is 0 if the batch has to be finished first.
     pub(crate) fn push(
         &mut self,
         view: &TableView,
@@ -122,26 +88,28 @@ impl RowBatchBuilder {
         from: usize,
         wanted: usize,
     ) -> usize {
-        let count = self.fitting(piece, from, wanted);
-        let at = piece.rows.start + from;
+        let count = self.reserve(piece, from, wanted);
+        let start = piece.rows.start + from;
+        let end = start + count;
         for column in &mut self.columns {
             match column {
-                Column::Time(times) => times.append_slice(&piece.times[from..from + count]),
-                Column::Tag(tag, texts) => {
+                ColumnBuilder::Time(times) => times.append_slice(&piece.times[from..from + count]),
+                ColumnBuilder::Tag(tag, texts) => {
                     match tag.map_or("", |tag| view.all_series().value(series, tag)) {
                         "" => texts.append_nulls(count),
                         text => texts.append_value_n(text, count),
                     }
                 }
-                Column::Field(place, builder) => {
-                    builder.append(piece.cells[*place], at..at + count);
+                ColumnBuilder::Field(input, builder) => {
+                    builder.append(piece.cells[*input], start..end);
                 }
-                Column::Decimal(builder) => builder.append(piece.cells, at..at + count),
-                Column::Timestamp(builder) => builder.append(piece.cells, at..at + count),
-                Column::List(builder) => builder.append(piece.cells, at..at + count),
-                Column::Arrival(place, numbers) => {
-                    (at..at + count)
-                        .for_each(|row| numbers.append_value(arrival(piece.cells[*place], row)));
+                ColumnBuilder::Decimal(builder) => builder.append(piece.cells, start..end),
+                ColumnBuilder::Timestamp(builder) => builder.append(piece.cells, start..end),
+                ColumnBuilder::List(builder) => builder.append(piece.cells, start..end),
+                ColumnBuilder::Arrival(input, numbers) => {
+                    for row in start..end {
+                        numbers.append_value(arrival(piece.cells[*input], row));
+                    }
                 }
             }
         }
@@ -149,59 +117,47 @@ impl RowBatchBuilder {
         count
     }
 
-    /// How many rows fit: at least one if the batch is empty.
-    fn fitting(&mut self, piece: &Piece<'_>, from: usize, wanted: usize) -> usize {
+    /// Returns how many rows fit, and accounts for their strings. An empty batch takes at least
+    /// one.
+    fn reserve(&mut self, piece: &Piece<'_>, from: usize, wanted: usize) -> usize {
         let rows = (piece.times.len() - from).min(self.max_rows - self.rows).min(wanted);
         let texts = self.columns.iter().filter_map(|column| match column {
-            Column::Field(place, Builder::Text(_)) => piece.cells[*place],
-            Column::List(builder) => piece.cells[builder.place],
+            ColumnBuilder::Field(input, FieldBuilder::Text(_)) => piece.cells[*input],
+            ColumnBuilder::List(builder) => piece.cells[builder.input],
             _ => None,
         });
         let texts: Vec<&Cells> = texts.collect();
         if texts.is_empty() {
             return rows;
         }
+
         let start = piece.rows.start + from;
         let bytes_of = |rows: usize| -> usize {
             texts.iter().map(|cells| text_bytes(cells, start..start + rows)).sum()
         };
-        let fits = |rows: &usize| self.bytes + bytes_of(*rows) <= MAX_BATCH_BYTES;
-        let least = rows.min(usize::from(self.rows == 0));
+        let fits = |rows: &usize| self.text_bytes + bytes_of(*rows) <= MAX_BATCH_BYTES;
+        let min_rows = rows.min(usize::from(self.rows == 0));
         let fitting =
-            if fits(&rows) { rows } else { (1..rows).take_while(fits).count().max(least) };
-        self.bytes += bytes_of(fitting);
+            if fits(&rows) { rows } else { (1..rows).take_while(fits).count().max(min_rows) };
+        self.text_bytes += bytes_of(fitting);
         fitting
     }
 
-    /// For each column that is a field with statistics, its index among those that are read.
-    pub(crate) fn places(&self) -> Vec<Option<usize>> {
-        let place = |column: &Column| match column {
-            Column::Field(at, _) => Some(*at),
-            Column::Timestamp(builder) => builder.only_column(),
+    /// For each column, the input whose block statistics describe it, if there is one.
+    pub(crate) fn statistics_inputs(&self) -> Vec<Option<usize>> {
+        let input_of = |column: &ColumnBuilder| match column {
+            ColumnBuilder::Field(input, _) => Some(*input),
+            ColumnBuilder::Timestamp(builder) => builder.only_input(),
             _ => None,
         };
-        self.columns.iter().map(place).collect()
+        self.columns.iter().map(input_of).collect()
     }
 
     /// A warning about a column with values that its type could not show.
     pub(crate) fn warning(&self) -> Option<String> {
         self.columns.iter().zip(self.schema.fields()).find_map(|(column, field)| {
-            let what = match column {
-                Column::Decimal(it) if it.is_inexact => {
-                    "a decimal column, and some of its values were written as floats with more digits: they are shown rounded, or as NULL if they do not fit"
-                }
-                Column::Timestamp(it) if it.has_misfits => {
-                    "a timestamp column, and some of its values were written as strings that are no time from 1677 to 2262: they are NULL here, and InfluxQL shows them"
-                }
-                Column::List(it) if it.has_misfits => {
-                    "a list column, and some of its values were written as strings that are no JSON array: as lists they are NULL"
-                }
-                Column::List(it) if it.has_misfit_elements() => {
-                    "a list column, and some of its elements were written with another type, such as a fraction among integers: they are NULL here, and the column's text shows them"
-                }
-                _ => return None,
-            };
-            Some(format!("\"{}\" is {what}", field.name().trim_end_matches("[]")))
+            let problem = column.problem()?;
+            Some(format!("\"{}\" is {problem}", field.name().trim_end_matches("[]")))
         })
     }
 
@@ -217,32 +173,133 @@ impl RowBatchBuilder {
         self.rows == 0
     }
 
+    /// Returns the current batch, and begins the next one.
     pub(crate) fn finish(&mut self) -> Result<RecordBatch> {
-        let finish = |column: &mut Column| -> Result<ArrayRef> {
-            Ok(match column {
-                Column::Time(times) => Arc::new(times.finish()),
-                Column::Tag(_, texts) => Arc::new(texts.finish()),
-                Column::Field(_, Builder::Text(texts)) => Arc::new(texts.finish()),
-                Column::Field(_, Builder::Float(values)) => Arc::new(values.finish()),
-                Column::Decimal(values) => values.finish(),
-                Column::Timestamp(values) => values.finish(),
-                Column::List(values) => values.finish()?,
-                Column::Field(_, Builder::Integer(values)) | Column::Arrival(_, values) => {
-                    Arc::new(values.finish())
-                }
-                Column::Field(_, Builder::Unsigned(values)) => Arc::new(values.finish()),
-                Column::Field(_, Builder::Boolean(values)) => Arc::new(values.finish()),
-            })
-        };
-        let arrays = self.columns.iter_mut().map(finish).collect::<Result<_>>()?;
-        // A count needs no column.
+        let arrays = self.columns.iter_mut().map(ColumnBuilder::finish).collect::<Result<_>>()?;
+        // The row count is explicit, since a batch for `count(*)` has no columns.
         let options = RecordBatchOptions::new().with_row_count(Some(self.rows));
-        (self.rows, self.bytes) = (0, 0);
+        self.rows = 0;
+        self.text_bytes = 0;
         Ok(RecordBatch::try_new_with_options(self.schema.clone(), arrays, &options)?)
     }
 }
 
-impl Builder {
+/// Creates the builders of columns, and collects the stored columns that they read.
+struct InputPlanner<'v> {
+    view: &'v TableView,
+    field_by_name: HashMap<&'v str, usize>,
+    /// The view's index of the stored column behind each input.
+    stored_columns: Vec<usize>,
+    /// The inverse of `stored_columns`. A list field and its hidden column share one input.
+    input_by_column: HashMap<usize, usize>,
+}
+
+impl<'v> InputPlanner<'v> {
+    fn new(view: &'v TableView) -> Self {
+        let field_by_name = view.fields().iter().map(|field| &*field.name).zip(0..).collect();
+        Self { view, field_by_name, stored_columns: Vec::new(), input_by_column: HashMap::new() }
+    }
+
+    fn column_builder(&mut self, source: &RowColumn, planned: &Field) -> Result<ColumnBuilder> {
+        Ok(match source {
+            RowColumn::Time => {
+                ColumnBuilder::Time(TimestampNanosecondBuilder::new().with_timezone("UTC"))
+            }
+            RowColumn::Tag(name) => {
+                ColumnBuilder::Tag(self.view.all_series().tag(name), StringBuilder::new())
+            }
+            RowColumn::Field(name) => self.field_builder(name, planned.data_type())?,
+            RowColumn::List(name) => {
+                let field = self.find_field(name)?;
+                ColumnBuilder::List(ListBuilder::new(self.request(field), planned.data_type()))
+            }
+            RowColumn::Arrival => {
+                let stored = self.view.arrival().ok_or_else(|| type_changed(planned.name()))?;
+                ColumnBuilder::Arrival(self.request(stored), Int64Builder::new())
+            }
+        })
+    }
+
+    fn field_builder(&mut self, name: &str, planned_type: &DataType) -> Result<ColumnBuilder> {
+        let view = self.view;
+        let field = self.find_field(name)?;
+        let kind = view.fields()[field].kind;
+        let logical_type = view.logical_type(field);
+        if data_type(kind, logical_type) != *planned_type {
+            return Err(type_changed(name));
+        }
+
+        // A decimal or timestamp field may be spread over several stored columns.
+        Ok(match logical_type {
+            Some(LogicalType::Decimal(ty)) => {
+                let stored = view.decimal_columns(field).into_iter();
+                let inputs = stored.map(|(column, ty)| (self.request(column), ty));
+                ColumnBuilder::Decimal(DecimalBuilder::new(*ty, inputs.collect()))
+            }
+            Some(LogicalType::Timestamp) => {
+                let stored = view.stored_columns(field).into_iter();
+                let inputs = stored.map(|column| self.request(column));
+                ColumnBuilder::Timestamp(TimestampBuilder::new(inputs.collect()))
+            }
+            _ => ColumnBuilder::Field(self.request(field), FieldBuilder::new(kind)),
+        })
+    }
+
+    fn find_field(&self, name: &str) -> Result<usize> {
+        self.field_by_name.get(name).copied().ok_or_else(|| type_changed(name))
+    }
+
+    /// Adds a stored column to those that are read, unless it is among them. Returns its input.
+    fn request(&mut self, stored_column: usize) -> usize {
+        *self.input_by_column.entry(stored_column).or_insert_with(|| {
+            self.stored_columns.push(stored_column);
+            self.stored_columns.len() - 1
+        })
+    }
+}
+
+impl ColumnBuilder {
+    fn finish(&mut self) -> Result<ArrayRef> {
+        Ok(match self {
+            Self::Time(times) => Arc::new(times.finish()),
+            Self::Tag(_, texts) => Arc::new(texts.finish()),
+            Self::Field(_, FieldBuilder::Text(texts)) => Arc::new(texts.finish()),
+            Self::Field(_, FieldBuilder::Float(values)) => Arc::new(values.finish()),
+            Self::Field(_, FieldBuilder::Integer(values)) => Arc::new(values.finish()),
+            Self::Field(_, FieldBuilder::Unsigned(values)) => Arc::new(values.finish()),
+            Self::Field(_, FieldBuilder::Boolean(values)) => Arc::new(values.finish()),
+            Self::Decimal(values) => values.finish(),
+            Self::Timestamp(values) => values.finish(),
+            Self::List(values) => values.finish()?,
+            Self::Arrival(_, numbers) => Arc::new(numbers.finish()),
+        })
+    }
+
+    /// Completes the sentence `"name" is …`, if the column has lost or rounded values.
+    fn problem(&self) -> Option<&'static str> {
+        Some(match self {
+            Self::Decimal(builder) if builder.is_inexact => {
+                "a decimal column, and some of its values were written as floats with more digits: \
+                 they are shown rounded, or as NULL if they do not fit"
+            }
+            Self::Timestamp(builder) if builder.has_misfits => {
+                "a timestamp column, and some of its values were written as strings that are no \
+                 time from 1677 to 2262: they are NULL here, and InfluxQL shows them"
+            }
+            Self::List(builder) if builder.has_misfits => {
+                "a list column, and some of its values were written as strings that are no JSON \
+                 array: as lists they are NULL"
+            }
+            Self::List(builder) if builder.has_misfit_elements() => {
+                "a list column, and some of its elements were written with another type, such as a \
+                 fraction among integers: they are NULL here, and the column's text shows them"
+            }
+            _ => return None,
+        })
+    }
+}
+
+impl FieldBuilder {
     fn new(kind: Kind) -> Self {
         match kind {
             Kind::Float => Self::Float(Float64Builder::new()),
@@ -274,7 +331,7 @@ impl Builder {
             Self::Boolean(builder) => match cells.map(|cells| &cells.values) {
                 Some(Values::Boolean(values)) => {
                     let pack =
-                        |flags: &[bool]| BooleanBuffer::collect_bool(flags.len(), |at| flags[at]);
+                        |flags: &[bool]| BooleanBuffer::collect_bool(flags.len(), |row| flags[row]);
                     let nulls = valid.map(|valid| pack(valid).into());
                     builder.append_array(&BooleanArray::new(pack(&values[rows]), nulls));
                 }
@@ -285,8 +342,8 @@ impl Builder {
     }
 }
 
-/// The field's type changed between planning and reading.
-fn type_changed(field: &str) -> datafusion::error::DataFusionError {
+/// The error for a field whose type has changed between planning and reading.
+fn type_changed(field: &str) -> DataFusionError {
     let why = format!("column \"{field}\" has just changed its type; run the query again");
-    datafusion::error::DataFusionError::External(Box::new(QueryError::Plan(why)))
+    DataFusionError::External(Box::new(QueryError::Plan(why)))
 }

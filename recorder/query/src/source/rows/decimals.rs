@@ -1,14 +1,18 @@
 //! Joins the stored columns of a decimal field into one Arrow array.
+//!
+//! A field that was written with several decimal types, or also with plain numbers, has a stored
+//! column for each. A row has a value in at most one of them.
 
 use std::ops::Range;
 
 use datafusion::arrow::array::{ArrayRef, Decimal128Builder};
 use datafusion::arrow::datatypes::DataType;
-use tidewire_store::{Cells, DecimalType, Values};
+use tidewire_store::{Cells, DecimalType, Value, Values};
 
 pub(super) struct DecimalBuilder {
-    /// Each column's index among those that are read, and its type unless it has plain numbers.
-    columns: Vec<(usize, Option<DecimalType>)>,
+    /// Each stored column's index among those that are read, and its type. A column without a type
+    /// has plain numbers.
+    inputs: Vec<(usize, Option<DecimalType>)>,
     scale: u8,
     values: Decimal128Builder,
     /// Whether a value was rounded, or is NULL because it does not fit.
@@ -20,33 +24,43 @@ pub(super) fn data_type(ty: DecimalType) -> DataType {
 }
 
 impl DecimalBuilder {
-    pub fn new(ty: DecimalType, columns: Vec<(usize, Option<DecimalType>)>) -> Self {
+    pub fn new(ty: DecimalType, inputs: Vec<(usize, Option<DecimalType>)>) -> Self {
         let values = Decimal128Builder::new().with_data_type(data_type(ty));
-        Self { columns, scale: ty.scale, values, is_inexact: false }
+        Self { inputs, scale: ty.scale, values, is_inexact: false }
     }
 
+    /// Appends some rows. `cells` has all columns that are read.
     pub fn append(&mut self, cells: &[Option<&Cells>], rows: Range<usize>) {
         let columns: Vec<_> =
-            self.columns.iter().filter_map(|(at, ty)| Some((cells[*at]?, *ty))).collect();
+            self.inputs.iter().filter_map(|(input, ty)| Some((cells[*input]?, *ty))).collect();
+
+        // A single column with the right scale and without NULLs needs no conversion.
         if let [(Cells { values: Values::Integer(units), valid: None }, Some(ty))] = columns[..]
             && ty.scale == self.scale
         {
             units[rows].iter().for_each(|units| self.values.append_value((*units).into()));
             return;
         }
+
         for row in rows {
-            let Some((value, ty)) =
-                columns.iter().rev().find_map(|(cells, ty)| Some((cells.get(row)?, ty)))
-            else {
-                self.values.append_null();
-                continue;
-            };
-            let number = ty.map_or_else(|| value.to_decimal(), |ty| ty.read(value));
-            let exact = number.and_then(|it| it.with_scale(self.scale));
-            self.is_inexact |= exact.is_none();
-            self.values
-                .append_option(exact.or_else(|| number?.rounded(self.scale)).map(|it| it.units));
+            match columns.iter().rev().find_map(|(cells, ty)| Some((cells.get(row)?, *ty))) {
+                Some((value, stored_type)) => self.append_rescaled(value, stored_type),
+                None => self.values.append_null(),
+            }
         }
+    }
+
+    fn append_rescaled(&mut self, value: Value<'_>, stored_type: Option<DecimalType>) {
+        let number = match stored_type {
+            Some(ty) => ty.read(value),
+            None => value.to_decimal(),
+        };
+        let mut rescaled = number.and_then(|number| number.with_scale(self.scale));
+        if rescaled.is_none() {
+            self.is_inexact = true;
+            rescaled = number.and_then(|number| number.rounded(self.scale));
+        }
+        self.values.append_option(rescaled.map(|number| number.units));
     }
 
     pub fn finish(&mut self) -> ArrayRef {

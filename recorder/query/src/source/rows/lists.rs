@@ -1,4 +1,8 @@
-//! List fields, which a table stores as JSON text. `docs/reference/file-formats.md` describes how their types are written.
+//! Reads the list fields of a row table, which are stored as JSON text, as Arrow lists.
+//!
+//! Each stored column of such a field states its type as JSON too, such as `["float"]` or
+//! `[{"x":"integer"}]` (see `docs/reference/file-formats.md`). [`data_type`] finds one Arrow type
+//! for all of them, and [`ListBuilder`] parses the values into it.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -14,25 +18,25 @@ use crate::source::time_type;
 
 pub(super) struct ListBuilder {
     /// The field's index among those that are read.
-    pub place: usize,
+    pub input: usize,
     lists: ColumnBuffer,
-    /// Whether a string was no list.
+    /// Whether a string was no JSON array, and has become NULL.
     pub has_misfits: bool,
 }
 
 impl ListBuilder {
-    pub fn new(place: usize, ty: &DataType) -> Self {
-        Self { place, lists: ColumnBuffer::new(ty), has_misfits: false }
+    pub fn new(input: usize, ty: &DataType) -> Self {
+        Self { input, lists: ColumnBuffer::new(ty), has_misfits: false }
     }
 
     pub fn append(&mut self, cells: &[Option<&Cells>], rows: Range<usize>) {
         for row in rows {
-            let Some(Value::Text(text)) = cells[self.place].and_then(|cells| cells.get(row)) else {
-                self.lists.null();
+            let Some(Value::Text(text)) = cells[self.input].and_then(|cells| cells.get(row)) else {
+                self.lists.push_null();
                 continue;
             };
-            if !text.trim_start().starts_with('[') || self.lists.json(text).is_err() {
-                self.lists.null();
+            if !text.trim_start().starts_with('[') || self.lists.push_json(text).is_err() {
+                self.lists.push_null();
                 self.has_misfits = true;
             }
         }
@@ -51,11 +55,11 @@ impl ListBuilder {
 /// The type that holds the lists of all columns of a field.
 pub(super) fn data_type(stored: &[Arc<str>]) -> DataType {
     let types = stored.iter().filter_map(|ty| serde_json::from_str(ty).ok());
-    let all = types.map(|ty| parse(&ty)).reduce(|all, ty| union(&all, &ty));
-    without_nulls(&all.unwrap_or_else(|| list(DataType::Null)))
+    let common = types.map(|ty| parse(&ty)).reduce(|common, ty| union(&common, &ty));
+    without_nulls(&common.unwrap_or_else(|| list(DataType::Null)))
 }
 
-/// Its subscripts count from 1, as in the programs that write such lists.
+/// A list type whose subscripts count from 1, as in the programs that write such lists.
 fn list(element: DataType) -> DataType {
     DataType::new_list(element, true)
 }
@@ -64,6 +68,7 @@ fn member(name: &str, ty: DataType) -> Field {
     Field::new(name, ty, true)
 }
 
+/// Converts a stored type. What this release does not know is text.
 fn parse(ty: &Json) -> DataType {
     match ty {
         Json::Array(element) => list(element.first().map_or(DataType::Null, parse)),
@@ -78,20 +83,21 @@ fn parse(ty: &Json) -> DataType {
             "float32" => DataType::Float32,
             "float" => DataType::Float64,
             "timestamp" => time_type(),
-            other => decimal(other).unwrap_or(DataType::Utf8),
+            other => parse_decimal(other).unwrap_or(DataType::Utf8),
         },
         _ => DataType::Utf8,
     }
 }
 
 /// Parses `decimal(18,4)`.
-fn decimal(name: &str) -> Option<DataType> {
+fn parse_decimal(name: &str) -> Option<DataType> {
     let (precision, scale) = name.strip_prefix("decimal(")?.strip_suffix(')')?.split_once(',')?;
-    let precision = precision.parse().ok().filter(|it| (1..=Decimal::MAX_DIGITS).contains(it))?;
+    let precision =
+        precision.parse().ok().filter(|digits| (1..=Decimal::MAX_DIGITS).contains(digits))?;
     Digits::of(&DataType::Decimal128(precision, scale.parse().ok()?)).map(Digits::data_type)
 }
 
-/// A type that holds the values of two. Text holds all.
+/// A type that holds the values of both. Text is the last resort, since it holds anything.
 fn union(one: &DataType, other: &DataType) -> DataType {
     match (one, other) {
         _ if one == other => one.clone(),
@@ -117,22 +123,25 @@ fn digits(ty: &DataType) -> Option<Digits> {
 /// The members of one struct, and then those that only the other has.
 fn member_union(one: &Fields, other: &Fields) -> Fields {
     let mut members = Vec::new();
-    for own in one {
-        let same = other.find(own.name()).map_or(own, |(_, same)| same);
-        members.push(member(own.name(), union(own.data_type(), same.data_type())));
+    for field in one {
+        let counterpart = other.find(field.name()).map_or(field, |(_, counterpart)| counterpart);
+        members.push(member(field.name(), union(field.data_type(), counterpart.data_type())));
     }
-    let added = other.iter().filter(|it| one.find(it.name()).is_none());
-    members.extend(added.map(|it| Field::clone(it)));
+    let added = other.iter().filter(|field| one.find(field.name()).is_none());
+    members.extend(added.map(|field| Field::clone(field)));
     members.into()
 }
 
-/// Elements of which no file has stated a type are strings.
+/// Makes strings of the elements for which no file has stated a type.
 fn without_nulls(ty: &DataType) -> DataType {
     match ty {
         DataType::Null => DataType::Utf8,
         DataType::List(element) => list(without_nulls(element.data_type())),
         DataType::Struct(members) => DataType::Struct(
-            members.iter().map(|it| member(it.name(), without_nulls(it.data_type()))).collect(),
+            members
+                .iter()
+                .map(|field| member(field.name(), without_nulls(field.data_type())))
+                .collect(),
         ),
         other => other.clone(),
     }

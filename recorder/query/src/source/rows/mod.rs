@@ -1,8 +1,13 @@
 //! A row table: tags and fields, stored by column.
+//!
+//! [`RowSource`] is its [`TableSource`]. Each read opens a *view*, which is the table's data in one
+//! time range. `scan` and `batch` read a view for SQL, and `series` and `chunk` for InfluxQL. The
+//! *layout*, from `schema`, maps SQL's columns to the stored tags and fields.
 
 mod batch;
 mod chunk;
 mod decimals;
+mod filters;
 mod lists;
 mod scan;
 mod schema;
@@ -23,9 +28,10 @@ use tidewire_store::tables::Named;
 use tidewire_store::{Rollup, StoreError, TableView, Tables};
 
 pub(super) use batch::RowBatchBuilder;
-use scan::{Pushed, RowScan};
+use filters::PushedFilter;
+use scan::RowScan;
 pub(crate) use schema::ARRIVAL_COLUMN;
-pub(super) use schema::{RowColumns, RowSchema};
+pub(super) use schema::{ClusterColumns, RowSchema};
 pub(crate) use series::FieldTypeChanged;
 use series::RowSeries;
 
@@ -42,15 +48,19 @@ const ALL_TIME: RangeInclusive<i64> = i64::MIN..=i64::MAX;
 /// A view of this empty range has the tags and fields of a table, and opens no file.
 const NO_TIME: RangeInclusive<i64> = RangeInclusive::new(i64::MAX, i64::MIN);
 
-const DAY: i64 = 86_400_000_000_000;
+const DAY_NS: i64 = 86_400_000_000_000;
+
+/// How many days back the last row is looked for, step by step, before all files are opened.
+const LOOKBACK_DAYS: [i64; 3] = [1, 30, 400];
 
 pub(super) struct RowSource {
     tables: Arc<Tables>,
     named: Named,
-    /// Set if it is a share of a sharded table.
-    columns: Option<Arc<RowColumns>>,
+    /// The columns of all replica groups, if this is one group's share of a sharded table.
+    columns: Option<Arc<ClusterColumns>>,
     layout: OnceLock<Arc<RowSchema>>,
     diagnostics: Arc<Diagnostics>,
+    /// The first warning of any scan about values that a column could not show.
     warning: Arc<OnceLock<String>>,
 }
 
@@ -66,22 +76,20 @@ impl RowSource {
         }
     }
 
-    pub(super) fn with_columns(self, columns: RowColumns) -> Self {
+    /// Makes the table a share of a sharded one, so that all groups return the same columns.
+    pub(super) fn with_columns(self, columns: ClusterColumns) -> Self {
         Self { layout: Arc::new(columns.layout()).into(), columns: Some(columns.into()), ..self }
     }
 
-    /// Whether another group has a field of this name, and of a kind that cannot be widened to the one here.
+    /// Whether the cluster shows one of this group's fields under another name. That happens if
+    /// another group has a field of the same name, and the two kinds have no common one.
     fn has_renamed_field(&self) -> bool {
-        let Some((columns, view)) =
-            self.columns.as_ref().and_then(|it| Some((it, self.view(&NO_TIME)?)))
-        else {
-            return false;
-        };
-        view.fields().iter().any(|own| {
-            columns
-                .schema
-                .kind(&own.name)
-                .is_some_and(|it| it != own.kind && !(it.is_number() && own.kind.is_number()))
+        let Some(columns) = &self.columns else { return false };
+        let Some(view) = self.view(&NO_TIME) else { return false };
+        view.fields().iter().any(|field| {
+            let Some(cluster_kind) = columns.schema.kind(&field.name) else { return false };
+            let are_numbers = cluster_kind.is_number() && field.kind.is_number();
+            cluster_kind != field.kind && !are_numbers
         })
     }
 
@@ -89,16 +97,30 @@ impl RowSource {
         self.layout.get_or_init(|| RowSchema::new(self.view(&NO_TIME).as_ref()).into())
     }
 
-    /// `None` also if a file in that time is damaged.
+    /// Returns `None` if the table is gone, or a file in that time is damaged.
     fn view(&self, times: &RangeInclusive<i64>) -> Option<TableView> {
         self.tables.view(&self.named.name, times).ok().flatten()
     }
+
+    /// Opens a view for a scan, which reports damaged files and leaves them out.
+    fn view_for_scan(&self, times: &RangeInclusive<i64>) -> Result<TableView> {
+        let report_damage = &mut |error| self.diagnostics.report(error);
+        match self.tables.view_past_damage(&self.named.name, times, report_damage) {
+            Ok(Some(view)) => Ok(ClusterColumns::apply(self.columns.as_deref(), view)),
+            Ok(None) => {
+                let dropped = QueryError::unknown_table(self.name(), Vec::new());
+                Err(DataFusionError::External(dropped.into()))
+            }
+            Err(error) => Err(DataFusionError::External(error.into())),
+        }
+    }
 }
 
+/// How much of a filter the scan of a table with this layout applies.
 pub(super) fn push_down(layout: &RowSchema, filter: &Expr) -> TableProviderFilterPushDown {
-    match Pushed::of(layout, filter) {
-        Some(Pushed::Times(_) | Pushed::Series) => TableProviderFilterPushDown::Exact,
-        Some(Pushed::Bounds(_)) => TableProviderFilterPushDown::Inexact,
+    match PushedFilter::of(layout, filter) {
+        Some(PushedFilter::Times(_) | PushedFilter::Series) => TableProviderFilterPushDown::Exact,
+        Some(PushedFilter::Bounds(_)) => TableProviderFilterPushDown::Inexact,
         None => TableProviderFilterPushDown::Unsupported,
     }
 }
@@ -133,17 +155,9 @@ impl TableSource for RowSource {
     }
 
     fn scan(&self, session: &dyn Session, request: &ScanRequest) -> Result<Box<dyn BatchScan>> {
-        let open = |times: &RangeInclusive<i64>| {
-            let damaged = &mut |error| self.diagnostics.report(error);
-            let view = self.tables.view_past_damage(&self.named.name, times, damaged);
-            let dropped = || QueryError::unknown_table(self.name(), Vec::new());
-            view.map_err(|error| DataFusionError::External(error.into()))?
-                .map(|view| RowColumns::apply(self.columns.as_deref(), view))
-                .ok_or_else(|| DataFusionError::External(dropped().into()))
-        };
         Ok(Box::new(RowScan::new(
             self.layout(),
-            &open,
+            &|times| self.view_for_scan(times),
             session,
             request,
             self.diagnostics.clone(),
@@ -153,10 +167,9 @@ impl TableSource for RowSource {
 
     fn series(&self, _memory: usize) -> Result<Option<Box<dyn SeriesReader + Send>>, StoreError> {
         let Some(view) = self.tables.view(&self.named.name, &NO_TIME)? else { return Ok(None) };
-        let (tables, name) = (self.tables.clone(), self.named.name.clone());
         Ok(Some(Box::new(RowSeries::new(
-            tables,
-            name,
+            self.tables.clone(),
+            self.named.name.clone(),
             &view,
             self.columns.clone(),
             self.diagnostics.clone(),
@@ -181,9 +194,10 @@ impl TableSource for RowSource {
 
     /// The last row is usually recent, so looking there first opens few files.
     fn end_time(&self, now: i64) -> Option<i64> {
-        let recent = [1, 30, 400].map(|days| now.saturating_sub(days * DAY));
+        let recent = LOOKBACK_DAYS.map(|days| now.saturating_sub(days * DAY_NS));
         recent.into_iter().chain([i64::MIN]).find_map(|since| {
-            let (_, last) = Extent::of(&self.view(&(since..=i64::MAX))?).times?;
+            let view = self.view(&(since..=i64::MAX))?;
+            let (_, last) = Extent::of(&view).times?;
             (last >= since).then_some(last)
         })
     }
@@ -193,12 +207,14 @@ impl TableSource for RowSource {
     }
 
     fn rollups(&self) -> Result<Vec<Coverage>, StoreError> {
-        let mut all = self.tables.coverage(&self.named.name)?;
+        let mut rollups = self.tables.coverage(&self.named.name)?;
         if self.has_renamed_field() {
-            // Its rollups have the field under the name that it has here.
-            all.iter_mut().for_each(|rollup| rollup.clean = Default::default());
+            // The rollups have the field under its local name, so the rows must be read instead.
+            for rollup in &mut rollups {
+                rollup.clean = Default::default();
+            }
         }
-        Ok(all)
+        Ok(rollups)
     }
 
     fn changed_windows(&self, rollup: &Rollup, open: i64) -> Result<Windows, StoreError> {

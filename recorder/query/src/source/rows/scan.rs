@@ -1,70 +1,45 @@
 //! Scans a row table into Arrow batches, series by series.
+//!
+//! [`RowScan`] is the plan: a view of the table, and the series that pass the filters. A
+//! [`RowPartitionReader`] reads some of these series. The store hands it *pieces*, which are either
+//! rows of one series, or the statistics of a block, by which it may skip or summarise the block.
 
 use std::fmt;
 use std::ops::{ControlFlow, RangeInclusive};
 use std::sync::{Arc, OnceLock};
 
-use datafusion::arrow::array::{ArrayRef, StringArray};
+use datafusion::arrow::array::ArrayRef;
 use datafusion::catalog::Session;
-use datafusion::error::Result;
-use datafusion::logical_expr::expr::InList;
-use datafusion::logical_expr::{BinaryExpr, Expr, Operator};
+use datafusion::error::{DataFusionError, Result};
 use tidewire_store::{Piece, TableView, Value, Want};
-use tidewire_table::Series;
 use tidewire_table::part::ColumnStats;
 
 use super::batch::RowBatchBuilder;
-use super::schema::{ColumnSource, RowSchema};
+use super::filters::{PushedFilter, may_hold, select_series, tag_values};
+use super::schema::{RowColumn, RowSchema};
 use crate::source::{
-    BatchScan, BatchSink, BlockSummary, Bound, ColumnSummary, Diagnostics, Extent, Filter,
-    Partition, Run, ScanRequest, depends_only_on, matching_rows,
+    BatchScan, BatchSink, BlockSummary, ColumnSummary, Diagnostics, Extent, IndexFilter, Partition,
+    Run, ScanRequest, ValueBound,
 };
 
-/// So few series are read without checking first that they have rows in the range, which takes a pass over all series.
-const MAX_NAMED_SERIES: usize = 16;
-
-/// A batch has a cell for each row and column, NULL or not, so that of a very wide table has fewer rows.
+/// A batch has a cell for each row and column, NULL or not, so that of a very wide table has fewer
+/// rows.
 const MAX_BATCH_CELLS: usize = 1 << 22;
 
-/// How a scan applies a filter.
-pub(super) enum Pushed {
-    /// As a time range.
-    Times(Filter),
-    /// It depends on tags alone, and selects series.
-    Series,
-    /// As ranges of fields, which can rule out blocks.
-    Bounds(Vec<Bound>),
-}
-
-impl Pushed {
-    pub(super) fn of(layout: &RowSchema, expr: &Expr) -> Option<Self> {
-        if let Some(filter) = Filter::exact(expr).filter(|filter| filter.points.is_none()) {
-            return Some(Self::Times(filter));
-        }
-        if depends_only_on(expr, |column| {
-            matches!(layout.source(column), Some(ColumnSource::Tag(_)))
-        }) {
-            return Some(Self::Series);
-        }
-        let of_field = |bound: Bound| match layout.source(&bound.column)? {
-            ColumnSource::Field(name) => Some(Bound { column: name.to_string(), ..bound }),
-            _ => None,
-        };
-        let bounds: Vec<Bound> = Bound::of(expr).into_iter().filter_map(of_field).collect();
-        (!bounds.is_empty()).then_some(Self::Bounds(bounds))
-    }
-}
+/// The most series in one request to the store. Between requests a scan can stop.
+const MAX_SERIES_PER_READ: usize = 1 << 10;
 
 /// Applies filters on time and tags exactly, and skips blocks by their statistics.
 pub(super) struct RowScan {
     view: TableView,
     layout: Arc<RowSchema>,
-    filter: Filter,
+    filter: IndexFilter,
     series: Vec<u32>,
-    bounds: Vec<Bound>,
+    bounds: Vec<ValueBound>,
     limit: Option<usize>,
     is_filtered: bool,
     diagnostics: Arc<Diagnostics>,
+    /// The table's slot for a warning about values that a column could not show.
     warning: Arc<OnceLock<String>>,
 }
 
@@ -78,29 +53,23 @@ impl RowScan {
         diagnostics: Arc<Diagnostics>,
         warning: Arc<OnceLock<String>>,
     ) -> Result<Self> {
-        let (mut filter, mut on_tags, mut bounds) = (Filter::default(), Vec::new(), Vec::new());
+        let mut filter = IndexFilter::default();
+        let mut tag_filters = Vec::new();
+        let mut bounds = Vec::new();
         for expr in &request.filters {
-            match Pushed::of(layout, expr) {
-                Some(Pushed::Times(times)) => filter = filter.and(times),
-                Some(Pushed::Series) => on_tags.push(expr),
-                Some(Pushed::Bounds(more)) => bounds.extend(more),
+            match PushedFilter::of(layout, expr) {
+                Some(PushedFilter::Times(times)) => filter = filter.and(times),
+                Some(PushedFilter::Series) => tag_filters.push(expr),
+                Some(PushedFilter::Bounds(more)) => bounds.extend(more),
                 None => {}
             }
         }
+
         let view = open(&filter.times())?;
-        let all = view.all_series();
-        let named = on_tags.iter().find_map(|expr| few_named_series(all, layout, expr));
-        let mut series = named.unwrap_or_else(|| view.series_in(&filter.times()));
-        for expr in &on_tags {
-            let values = |column: &str| tag_values(&view, layout.source(column), &series);
-            series =
-                matching_rows(session, expr, values)?.into_iter().map(|row| series[row]).collect();
-        }
-        // In file order each block is opened once.
-        all.sort(&mut series);
+        let series = select_series(&view, layout, session, &filter.times(), &tag_filters)?;
         Ok(Self {
             layout: layout.clone(),
-            is_filtered: !(filter.is_everything() && on_tags.is_empty() && bounds.is_empty()),
+            is_filtered: !(filter.is_everything() && tag_filters.is_empty() && bounds.is_empty()),
             limit: request.limit,
             view,
             filter,
@@ -111,44 +80,43 @@ impl RowScan {
         })
     }
 
-    /// `places` has the index of each column's statistics in the piece, if it has any.
+    /// Converts a piece that has statistics. For each of `columns`, `inputs` has the index of its
+    /// statistics in the piece, if it has any.
     fn summary(
         &self,
         columns: &[usize],
-        places: &[Option<usize>],
+        inputs: &[Option<usize>],
         series: u32,
         piece: &Piece<'_>,
     ) -> BlockSummary {
-        let (first, last, rows) = (piece.times[0], piece.times[1], piece.rows.len() as u64);
-        let column = |(at, place): (&usize, &Option<usize>)| match self.layout.sources[*at] {
-            ColumnSource::Time => Some(ColumnSummary::of_times(rows, first, last)),
-            _ => piece.known?.get((*place)?).map(field_summary),
-        };
-        BlockSummary {
-            series,
-            first,
-            last,
-            rows,
-            columns: columns.iter().zip(places).map(column).collect(),
-        }
+        // Such a piece has only the first and the last time of its block.
+        let first = piece.times[0];
+        let last = piece.times[1];
+        let rows = piece.rows.len() as u64;
+        let summaries =
+            columns.iter().zip(inputs).map(|(&column, &input)| match self.layout.sources[column] {
+                RowColumn::Time => Some(ColumnSummary::of_times(rows, first, last)),
+                _ => piece.known?.get(input?).map(field_summary),
+            });
+        BlockSummary { series, first, last, rows, columns: summaries.collect() }
     }
 
     /// A builder for these columns, and the view's indices of those that are fields.
-    fn builder(&self, columns: &[usize], rows: usize) -> Result<(RowBatchBuilder, Vec<usize>)> {
+    fn builder(&self, columns: &[usize], max_rows: usize) -> Result<(RowBatchBuilder, Vec<usize>)> {
         let schema = Arc::new(self.layout.scan_schema.project(columns)?);
-        let sources: Vec<_> = columns.iter().map(|at| self.layout.sources[*at].clone()).collect();
-        let mut fields = Vec::new();
-        Ok((RowBatchBuilder::new(&self.view, schema, &sources, &mut fields, rows)?, fields))
+        let sources: Vec<_> =
+            columns.iter().map(|column| self.layout.sources[*column].clone()).collect();
+        RowBatchBuilder::new(&self.view, schema, &sources, max_rows)
     }
 
     /// The bounds of the fields that are read, each with its index in `fields`.
-    fn bounds(&self, fields: &[usize]) -> Vec<(usize, &Bound)> {
-        let index = |bound: &Bound| {
-            fields.iter().position(|at| {
-                self.view.fields().get(*at).is_some_and(|it| *it.name == *bound.column)
+    fn bounds(&self, fields: &[usize]) -> Vec<(usize, &ValueBound)> {
+        let input_of = |bound: &ValueBound| {
+            fields.iter().position(|index| {
+                self.view.fields().get(*index).is_some_and(|field| *field.name == *bound.column)
             })
         };
-        self.bounds.iter().filter_map(|bound| Some((index(bound)?, bound))).collect()
+        self.bounds.iter().filter_map(|bound| Some((input_of(bound)?, bound))).collect()
     }
 }
 
@@ -182,16 +150,23 @@ impl BatchScan for RowScan {
         (!self.is_filtered).then(|| Extent::of(&self.view))
     }
 
+    /// Assumes that the rows of each file are spread evenly over its time and over all series.
     fn estimate(&self) -> Vec<(i64, i64, u64)> {
-        let ((start, end), all) = (self.times(), self.view.all_series().len().max(1) as u64);
-        let selected = |(first, last, rows): (i64, i64, u64)| {
-            let (from, to) = (first.max(start), last.min(end));
-            let share = (i128::from(to) - i128::from(from) + 1) as f64
-                / (i128::from(last) - i128::from(first) + 1) as f64;
-            let rows = (rows * self.series.len() as u64 / all) as f64 * share;
-            (from <= to).then_some((from, to, rows as u64))
-        };
-        self.view.layer_extents().into_iter().filter_map(selected).collect()
+        let (start, end) = self.times();
+        let series_count = self.view.all_series().len().max(1) as u64;
+        let length = |first: i64, last: i64| (i128::from(last) - i128::from(first) + 1) as f64;
+
+        let mut estimates = Vec::new();
+        for (first, last, rows) in self.view.layer_extents() {
+            let from = first.max(start);
+            let to = last.min(end);
+            let time_fraction = length(from, to) / length(first, last);
+            let selected_rows = rows * self.series.len() as u64 / series_count;
+            if from <= to {
+                estimates.push((from, to, (selected_rows as f64 * time_fraction) as u64));
+            }
+        }
+        estimates
     }
 
     fn summaries(
@@ -201,10 +176,10 @@ impl BatchScan for RowScan {
         visit: &mut dyn FnMut(&BlockSummary) -> bool,
     ) {
         let Ok((batch, fields)) = self.builder(columns, 0) else { return };
-        let places = batch.places();
+        let inputs = batch.statistics_inputs();
         let want = Want { times: partition.times.clone(), ..Want::new(&partition.series, &fields) };
         self.view.read_statistics(&want, &mut |series, piece| {
-            visit(&self.summary(columns, &places, series, piece));
+            visit(&self.summary(columns, &inputs, series, piece));
         });
     }
 
@@ -214,117 +189,146 @@ impl BatchScan for RowScan {
         columns: &[usize],
         sink: &mut dyn BatchSink,
     ) -> Result<()> {
-        let series = &partition.series;
         let batch_rows = sink.batch_rows().min(MAX_BATCH_CELLS.div_ceil(columns.len().max(1)));
-        let (mut batch, fields) = self.builder(columns, batch_rows)?;
-        let places = batch.places();
-        let (bounds, takes_summaries) = (self.bounds(&fields), sink.takes_summaries());
-        let (mut left, mut runs) = (self.limit.unwrap_or(usize::MAX), Vec::new());
+        let (batch, fields) = self.builder(columns, batch_rows)?;
+        let mut reader = RowPartitionReader {
+            scan: self,
+            columns,
+            statistics_inputs: batch.statistics_inputs(),
+            bounds: self.bounds(&fields),
+            takes_summaries: sink.takes_summaries(),
+            sink,
+            batch,
+            runs: Vec::new(),
+            rows_left: self.limit.unwrap_or(usize::MAX),
+            failure: None,
+        };
+        reader.read(partition, &fields)?;
+        reader.finish()
+    }
+}
+
+/// Reads one partition of a [`RowScan`] into a sink.
+struct RowPartitionReader<'a> {
+    scan: &'a RowScan,
+    columns: &'a [usize],
+    /// For each column, the index of its statistics in a piece, if it has any.
+    statistics_inputs: Vec<Option<usize>>,
+    /// Each bound, with the index of its field's statistics in a piece.
+    bounds: Vec<(usize, &'a ValueBound)>,
+    takes_summaries: bool,
+    sink: &'a mut dyn BatchSink,
+    batch: RowBatchBuilder,
+    /// The runs of the current batch.
+    runs: Vec<Run>,
+    /// The rest of the limit. It is set to 0 when the sink fails or wants no more.
+    rows_left: usize,
+    /// An error waits here, since the store's callback cannot return one.
+    failure: Option<DataFusionError>,
+}
+
+impl RowPartitionReader<'_> {
+    fn read(&mut self, partition: &Partition, fields: &[usize]) -> Result<()> {
+        let scan = self.scan;
+        let wants_statistics = self.takes_summaries || !self.bounds.is_empty();
+        let mut unread = &partition.series[..];
         // Start with few series, so that a limit opens no more than it needs.
-        let (mut at, mut some) = (0, 1);
-        while at < series.len() && left > 0 && !sink.is_closed() {
-            let end = series.len().min(at + some);
+        let mut series_per_read = 1;
+        while !unread.is_empty() && self.rows_left > 0 && !self.sink.is_closed() {
+            let (series, later) = unread.split_at(unread.len().min(series_per_read));
             let want = Want {
                 times: partition.times.clone(),
-                together: (takes_summaries || !bounds.is_empty()).then_some(&|_| true),
-                ..Want::new(&series[at..end], &fields)
+                // This lets the store offer statistics for any time range.
+                together: wants_statistics.then_some(&|_| true),
+                ..Want::new(series, fields)
             };
-            let mut failure = None;
-            let mut take = |series: u32, piece: &Piece<'_>| {
-                if let Some(known) = piece.known {
-                    let is_done =
-                        match bounds.iter().all(|(at, bound)| may_hold(bound, &known[*at])) {
-                            true if left == 0 => Ok(true),
-                            true if takes_summaries => {
-                                sink.offer(&self.summary(columns, &places, series, piece))
-                            }
-                            may_hold => Ok(!may_hold),
-                        };
-                    // `Break` requests the rows; `Continue` skips the block.
-                    return match is_done {
-                        Ok(false) => ControlFlow::Break(()),
-                        Ok(true) => ControlFlow::Continue(()),
-                        Err(error) => {
-                            (failure, left) = (Some(error), 0);
-                            ControlFlow::Continue(())
-                        }
-                    };
-                }
-                let mut from = 0;
-                while from < piece.times.len() && left > 0 {
-                    let rows = batch.push(&self.view, series, piece, from, left);
-                    (from, left) = (from + rows, left - rows);
-                    Run::close(&mut runs, series, batch.rows());
-                    if rows == 0 || batch.is_full() {
-                        match batch.finish().and_then(|batch| sink.send(batch, &runs, &[])) {
-                            Ok(true) => {}
-                            Ok(false) => left = 0,
-                            Err(error) => (failure, left) = (Some(error), 0),
-                        }
-                        runs.clear();
-                    }
-                }
-                if left > 0 { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            let mut take = |series: u32, piece: &Piece<'_>| match piece.known {
+                Some(statistics) => self.take_statistics(series, piece, statistics),
+                None => self.take_rows(series, piece),
             };
-            self.view.read_past_damage(&want, &mut take, &mut |error| {
-                self.diagnostics.report_read_error(error)
-            });
-            if let Some(error) = failure {
+            let mut report_damage = |error| scan.diagnostics.report_read_error(error);
+            scan.view.read_past_damage(&want, &mut take, &mut report_damage);
+            if let Some(error) = self.failure.take() {
                 return Err(error);
             }
-            (at, some) = (end, (2 * some).min(1 << 10));
+
+            unread = later;
+            series_per_read = (2 * series_per_read).min(MAX_SERIES_PER_READ);
         }
-        if let Some(warning) = batch.warning() {
-            self.warning.get_or_init(|| warning);
-        }
-        if !batch.is_empty() {
-            sink.send(batch.finish()?, &runs, &[])?;
-        }
-        self.diagnostics.check()
+        Ok(())
     }
-}
 
-/// The series that a condition such as `meter = 'e7'` allows, if they are few. The index finds them without comparing the strings of all.
-fn few_named_series(all: &Series, layout: &RowSchema, condition: &Expr) -> Option<Vec<u32>> {
-    let (column, values) = named_values(condition)?;
-    let ColumnSource::Tag(name) = layout.source(column)? else { return None };
-    if values.len() > MAX_NAMED_SERIES {
-        return None;
+    /// Tells the store whether the rows of a block are needed.
+    fn take_statistics(
+        &mut self,
+        series: u32,
+        piece: &Piece<'_>,
+        statistics: &[ColumnStats<'_>],
+    ) -> ControlFlow<()> {
+        const SKIP_BLOCK: ControlFlow<()> = ControlFlow::Continue(());
+        const READ_ROWS: ControlFlow<()> = ControlFlow::Break(());
+
+        let may_pass =
+            self.bounds.iter().all(|(input, bound)| may_hold(bound, &statistics[*input]));
+        if !may_pass || self.rows_left == 0 {
+            return SKIP_BLOCK;
+        }
+        if !self.takes_summaries {
+            return READ_ROWS;
+        }
+        let summary = self.scan.summary(self.columns, &self.statistics_inputs, series, piece);
+        match self.sink.offer(&summary) {
+            Ok(true) => SKIP_BLOCK,
+            Ok(false) => READ_ROWS,
+            Err(error) => {
+                self.fail(error);
+                SKIP_BLOCK
+            }
+        }
     }
-    let tag = all.tag(name)?;
-    let mut series: Vec<u32> = values.iter().flat_map(|value| all.with(tag, value)).collect();
-    series.sort_unstable();
-    series.dedup();
-    (series.len() <= MAX_NAMED_SERIES).then_some(series)
-}
 
-/// The column and the strings of `=`, `IN`, or a disjunction of these.
-fn named_values(condition: &Expr) -> Option<(&str, Vec<&str>)> {
-    let (column, values) = match condition {
-        Expr::BinaryExpr(BinaryExpr { left, op: Operator::Or, right }) => {
-            let (column, some) = named_values(left)?;
-            let (other_column, others) = named_values(right)?;
-            return (column == other_column).then(|| (column, [some, others].concat()));
-        }
-        Expr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) => {
-            (left, std::slice::from_ref(&**right))
-        }
-        Expr::InList(InList { expr, list, negated: false }) => (expr, &list[..]),
-        _ => return None,
-    };
-    let strings = values.iter().map(|value| value.as_literal()?.try_as_str()?);
-    Some((&column.try_as_col()?.name, strings.collect::<Option<_>>()?))
-}
+    /// Appends the rows of a piece, and sends the batches that they fill. `Break` ends the series.
+    fn take_rows(&mut self, series: u32, piece: &Piece<'_>) -> ControlFlow<()> {
+        let mut next_row = 0;
+        while next_row < piece.times.len() && self.rows_left > 0 {
+            let appended =
+                self.batch.push(&self.scan.view, series, piece, next_row, self.rows_left);
+            next_row += appended;
+            self.rows_left -= appended;
+            Run::close(&mut self.runs, series, self.batch.rows());
 
-/// The values of a tag. A series without it has NULL.
-fn tag_values(view: &TableView, column: Option<&ColumnSource>, series: &[u32]) -> ArrayRef {
-    let all = view.all_series();
-    let tag = match column {
-        Some(ColumnSource::Tag(name)) => all.tag(name),
-        _ => None,
-    };
-    let value = |series: &u32| Some(all.value(*series, tag?)).filter(|it| !it.is_empty());
-    Arc::new(series.iter().map(value).collect::<StringArray>())
+            // A batch that takes no row is full of long strings.
+            if appended == 0 || self.batch.is_full() {
+                match self.send() {
+                    Ok(true) => {}
+                    Ok(false) => self.rows_left = 0,
+                    Err(error) => self.fail(error),
+                }
+                self.runs.clear();
+            }
+        }
+        if self.rows_left > 0 { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    }
+
+    /// Sends the current batch. Returns whether the sink wants more.
+    fn send(&mut self) -> Result<bool> {
+        self.sink.send(self.batch.finish()?, &self.runs, &[])
+    }
+
+    fn fail(&mut self, error: DataFusionError) {
+        self.failure = Some(error);
+        self.rows_left = 0;
+    }
+
+    fn finish(mut self) -> Result<()> {
+        if let Some(warning) = self.batch.warning() {
+            self.scan.warning.get_or_init(|| warning);
+        }
+        if !self.batch.is_empty() {
+            self.send()?;
+        }
+        self.scan.diagnostics.check()
+    }
 }
 
 fn field_summary(field: &ColumnStats<'_>) -> ColumnSummary {
@@ -340,20 +344,5 @@ fn field_summary(field: &ColumnStats<'_>) -> ColumnSummary {
             ColumnSummary::of_integers(count, min.into(), max.into(), sum)
         }
         _ => ColumnSummary { count, ..ColumnSummary::default() },
-    }
-}
-
-fn may_hold(bound: &Bound, known: &ColumnStats<'_>) -> bool {
-    let number = |value: Option<Value<'_>>| match value {
-        Some(Value::Float(value)) => Some(value),
-        Some(Value::Integer(value)) => Some(value as f64),
-        Some(Value::Unsigned(value)) => Some(value as f64),
-        _ => None,
-    };
-    match (number(known.least), number(known.most)) {
-        _ if known.count == 0 => false,
-        // For SQL, NaN is greater than any number.
-        (Some(least), Some(most)) if known.sum.is_finite() => bound.may_hold(least, most),
-        _ => true,
     }
 }

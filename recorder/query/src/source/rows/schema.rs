@@ -1,4 +1,7 @@
 //! The SQL columns of a row table.
+//!
+//! A table stores tags, which identify a series, and fields. [`RowSchema`] gives each a unique name
+//! and an Arrow type. It adds *hidden* columns, which a scan can read but `SELECT *` does not show.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -11,39 +14,42 @@ use super::{decimals, lists};
 use crate::source::lists::{column_of, with_list_type};
 use crate::source::{Role, time_type};
 
+/// What a SQL column is read from. The names are the stored ones.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum ColumnSource {
+pub(crate) enum RowColumn {
     Time,
     Tag(Arc<str>),
     Field(Arc<str>),
     /// The hidden column with the lists of a field, which itself is JSON text.
     List(Arc<str>),
+    /// The hidden column that orders the rows of equal time in an event table.
     Arrival,
 }
 
 /// The hidden column of an event table, unless a tag or field has this name.
 pub(crate) const ARRIVAL_COLUMN: &str = "_arrival";
 
-/// The time, then the tags, then the fields, each sorted by name.
+/// The layout of a row table in SQL.
 #[derive(Debug)]
 pub(crate) struct RowSchema {
+    /// The visible columns: the time, then the tags, then the fields, each sorted by name.
     pub(crate) schema: SchemaRef,
-    /// The same, then the lists of list fields, and the arrival numbers of an event table.
+    /// The visible columns, then the lists of list fields, then an event table's arrival numbers.
     pub(crate) scan_schema: SchemaRef,
-    /// One for each field of the scan schema.
-    pub(crate) sources: Vec<ColumnSource>,
+    /// The source of each column of the scan schema.
+    pub(crate) sources: Vec<RowColumn>,
 }
 
 /// The tags and columns of a row table in all groups of a cluster.
 #[derive(Debug, Default)]
-pub(crate) struct RowColumns {
-    /// Ascending.
+pub(crate) struct ClusterColumns {
+    /// The names of the tags, ascending.
     pub tags: Vec<Arc<str>>,
     pub schema: tidewire_table::Schema,
 }
 
-impl RowColumns {
-    /// Gives a view these columns, if there are any.
+impl ClusterColumns {
+    /// Gives a view the columns of the cluster, if the table is sharded.
     pub fn apply(columns: Option<&Self>, view: TableView) -> TableView {
         match columns {
             Some(columns) => view.with_schema(&columns.schema),
@@ -53,8 +59,8 @@ impl RowColumns {
 
     pub fn layout(&self) -> RowSchema {
         let fields = self.schema.fields();
-        let logical_type = |at: usize| self.schema.logical_type(&fields[at].name);
-        RowSchema::of(
+        let logical_type = |index: usize| self.schema.logical_type(&fields[index].name);
+        RowSchema::from_columns(
             self.tags.iter().collect(),
             &fields,
             &logical_type,
@@ -68,49 +74,57 @@ impl RowColumns {
 }
 
 impl RowSchema {
+    /// Without a view, the only column is the time.
     pub(crate) fn new(view: Option<&TableView>) -> Self {
         let tags = view.into_iter().flat_map(|view| view.all_series().tags());
-        let is_events = view.and_then(TableView::arrival).is_some();
-        Self::of(
+        let is_event_table = view.and_then(TableView::arrival).is_some();
+        Self::from_columns(
             tags.collect(),
             view.map_or(&[], TableView::fields),
-            &|at| view?.logical_type(at).cloned(),
-            is_events,
+            &|index| view?.logical_type(index).cloned(),
+            is_event_table,
         )
     }
 
-    fn of(
+    /// `logical_type` tells whether the field at an index of `stored` is a decimal, timestamp or
+    /// list.
+    fn from_columns(
         mut tags: Vec<&Arc<str>>,
         stored: &[tidewire_store::Field],
         logical_type: &dyn Fn(usize) -> Option<LogicalType>,
-        is_events: bool,
+        is_event_table: bool,
     ) -> Self {
         let mut fields = vec![Field::new("time", time_type(), false)];
-        let mut sources = vec![ColumnSource::Time];
+        let mut sources = vec![RowColumn::Time];
         let mut taken = HashSet::from(["time".to_owned()]);
+
         tags.sort_unstable();
         for tag in tags {
-            fields.push(Field::new(free(tag, &mut taken), DataType::Utf8, true));
-            sources.push(ColumnSource::Tag(tag.clone()));
+            fields.push(Field::new(claim_name(tag, &mut taken), DataType::Utf8, true));
+            sources.push(RowColumn::Tag(tag.clone()));
         }
+
         let mut hidden = Vec::new();
-        for (at, field) in stored.iter().enumerate() {
-            let logical_type = logical_type(at);
+        for (index, field) in stored.iter().enumerate() {
+            let logical_type = logical_type(index);
             let ty = data_type(field.kind, logical_type.as_ref());
-            let mut column = Field::new(free(&field.name, &mut taken), ty, true);
+            let mut column = Field::new(claim_name(&field.name, &mut taken), ty, true);
             if let Some(LogicalType::List(types)) = &logical_type {
                 column = with_list_type(column, &lists::data_type(types));
-                let source = ColumnSource::List(field.name.clone());
+                let source = RowColumn::List(field.name.clone());
                 hidden.extend(column_of(&column).map(|lists| (lists, source)));
             }
             fields.push(column);
-            sources.push(ColumnSource::Field(field.name.clone()));
+            sources.push(RowColumn::Field(field.name.clone()));
         }
         let schema = Arc::new(Schema::new(fields.clone()));
+
+        // A visible column keeps its name, at the cost of a hidden list of the same name.
         hidden.retain(|(lists, _)| !taken.contains(lists.name()));
-        if is_events {
-            let arrival = Field::new(free(ARRIVAL_COLUMN, &mut taken), DataType::Int64, false);
-            hidden.push((arrival, ColumnSource::Arrival));
+        if is_event_table {
+            let arrival =
+                Field::new(claim_name(ARRIVAL_COLUMN, &mut taken), DataType::Int64, false);
+            hidden.push((arrival, RowColumn::Arrival));
         }
         if hidden.is_empty() {
             return Self { scan_schema: schema.clone(), schema, sources };
@@ -124,26 +138,29 @@ impl RowSchema {
 
     pub(crate) fn role(&self, column: usize) -> Role {
         match &self.sources[column] {
-            ColumnSource::Time => Role::Time,
-            ColumnSource::Tag(_) => Role::Tag,
-            ColumnSource::Field(name) if **name == **self.schema.field(column).name() => {
-                Role::Field
-            }
-            ColumnSource::Field(_) | ColumnSource::List(_) => Role::Derived,
-            ColumnSource::Arrival => Role::Arrival,
+            RowColumn::Time => Role::Time,
+            RowColumn::Tag(_) => Role::Tag,
+            RowColumn::Field(name) if **name == **self.schema.field(column).name() => Role::Field,
+            RowColumn::Field(_) | RowColumn::List(_) => Role::Derived,
+            RowColumn::Arrival => Role::Arrival,
         }
     }
 
-    pub(crate) fn source(&self, column: &str) -> Option<&ColumnSource> {
-        self.schema.index_of(column).ok().map(|at| &self.sources[at])
+    pub(crate) fn source(&self, column: &str) -> Option<&RowColumn> {
+        self.schema.index_of(column).ok().map(|index| &self.sources[index])
     }
 }
 
-/// Appends a number to a name that is taken, as InfluxDB does: `host_1`.
-fn free(name: &str, taken: &mut HashSet<String>) -> String {
-    let numbered = (1..).map(|number| format!("{name}_{number}"));
-    let mut names = std::iter::once(name.to_owned()).chain(numbered);
-    names.find(|name| taken.insert(name.clone())).unwrap_or_default()
+/// Returns a name that is not taken, and takes it. It appends a number if necessary, as InfluxDB
+/// does: `host_1`.
+fn claim_name(name: &str, taken: &mut HashSet<String>) -> String {
+    let mut candidate = name.to_owned();
+    let mut number = 0;
+    while !taken.insert(candidate.clone()) {
+        number += 1;
+        candidate = format!("{name}_{number}");
+    }
+    candidate
 }
 
 /// The type of a field in SQL.

@@ -1,15 +1,18 @@
-//! Reads a row table by series.
+//! Reads a row table by series, for InfluxQL and the rollup builder.
+//!
+//! A statement is planned with the tags and fields alone. [`Table::prepare`] then opens the data of
+//! the statement's time range. Until then the table has no series.
 
-use std::ops::{ControlFlow, RangeInclusive};
+use std::ops::RangeInclusive;
 use std::sync::{Arc, OnceLock};
 
-use tidewire_influxql::{Field, Piece, Scan, SourceError, Table, Take, TakePiece};
-use tidewire_store::{Piece as Rows, StoreError, TableName, TableView, Tables, Want};
+use tidewire_influxql::{Field, Scan, SourceError, Table, Take, TakePiece};
+use tidewire_store::{Piece, StoreError, TableName, TableView, Tables, Want};
 
 use super::chunk::emit;
-use super::schema::{RowColumns, series_field};
+use super::schema::{ClusterColumns, series_field};
 use crate::source::Diagnostics;
-use crate::source::table::Together;
+use crate::source::table::{IsInOneWindow, rows_only};
 
 /// More series than this are read in file order.
 const MAX_UNSORTED_SERIES: usize = 100;
@@ -18,8 +21,9 @@ pub(crate) struct RowSeries {
     tables: Arc<Tables>,
     diagnostics: Arc<Diagnostics>,
     name: TableName,
-    columns: Option<Arc<RowColumns>>,
-    /// Ascending.
+    /// The columns of all replica groups, if this is one group's share of a sharded table.
+    columns: Option<Arc<ClusterColumns>>,
+    /// The names of the tags, ascending.
     tags: Vec<String>,
     fields: Vec<Field>,
     /// The view of the time range that the query reads.
@@ -34,7 +38,7 @@ struct OpenView {
     fields: Vec<usize>,
     times: RangeInclusive<i64>,
     /// Each series' rank in file order.
-    places: OnceLock<Vec<u32>>,
+    file_ranks: OnceLock<Vec<u32>>,
 }
 
 /// A field's type changed while a query was planned. The next attempt sees the new type.
@@ -43,14 +47,16 @@ struct OpenView {
 pub(crate) struct FieldTypeChanged(String);
 
 impl OpenView {
-    fn places(&self) -> &[u32] {
-        self.places.get_or_init(|| {
+    fn file_ranks(&self) -> &[u32] {
+        self.file_ranks.get_or_init(|| {
             let series = self.view.all_series();
             let mut order: Vec<u32> = (0..series.len() as u32).collect();
             series.sort(&mut order);
-            let mut places = vec![0; order.len()];
-            (0..).zip(order).for_each(|(place, series)| places[series as usize] = place);
-            places
+            let mut file_ranks = vec![0; order.len()];
+            for (rank, series) in (0..).zip(order) {
+                file_ranks[series as usize] = rank;
+            }
+            file_ranks
         })
     }
 }
@@ -61,15 +67,15 @@ impl RowSeries {
         tables: Arc<Tables>,
         name: TableName,
         view: &TableView,
-        columns: Option<Arc<RowColumns>>,
+        columns: Option<Arc<ClusterColumns>>,
         diagnostics: Arc<Diagnostics>,
     ) -> Self {
         let mut tags: Vec<String> = view.all_series().tags().map(|tag| tag.to_string()).collect();
         tags.sort_unstable();
         let mut fields = view.fields().iter().map(series_field).collect();
         if let Some(columns) = &columns {
-            (tags, fields) =
-                (columns.tags.iter().map(|tag| tag.to_string()).collect(), columns.series_fields());
+            tags = columns.tags.iter().map(|tag| tag.to_string()).collect();
+            fields = columns.series_fields();
         }
         Self { tables, diagnostics, name, columns, tags, fields, opened: OnceLock::new() }
     }
@@ -79,34 +85,45 @@ impl RowSeries {
         let view = self
             .tables
             .view_past_damage(&self.name, times, &mut |error| self.diagnostics.report(error))?;
-        Ok(view.map(|view| RowColumns::apply(self.columns.as_deref(), view)))
+        Ok(view.map(|view| ClusterColumns::apply(self.columns.as_deref(), view)))
     }
 
+    /// Reads the series of a scan. Summaries may replace rows if `is_in_one_window` is given.
     fn read(
         &self,
         scan: &Scan<'_>,
-        together: Option<&Together<'_>>,
+        is_in_one_window: Option<&IsInOneWindow<'_>>,
         take: &mut TakePiece<'_>,
     ) -> Result<(), SourceError> {
         let Some(opened) = self.opened.get() else { return Ok(()) };
         let mut series: Vec<u32> = scan.series.iter().map(|series| *series as u32).collect();
         // Many series share a block, which is opened only once in this order.
         if series.len() > MAX_UNSORTED_SERIES {
-            series.sort_unstable_by_key(|series| opened.places()[*series as usize]);
+            series.sort_unstable_by_key(|series| opened.file_ranks()[*series as usize]);
         }
+
         let fields: Vec<usize> = scan.fields.iter().map(|field| opened.fields[*field]).collect();
         let want = Want {
             series: &series,
             fields: &fields,
             times: scan.times.clone(),
             newest_first: scan.newest_first,
-            together,
+            together: is_in_one_window,
         };
-        let mut take = |series: u32, piece: &Rows<'_>| emit(series as usize, piece, take);
+
+        let mut take = |series: u32, piece: &Piece<'_>| emit(series as usize, piece, take);
         opened.view.read_past_damage(&want, &mut take, &mut |error| {
             self.diagnostics.report_read_error(error)
         });
         Ok(())
+    }
+}
+
+/// The view's index of a field, which must still have the type that the query was planned with.
+fn find_field(view: &TableView, planned: &Field) -> Result<usize, FieldTypeChanged> {
+    match view.fields().binary_search_by(|field| (*field.name).cmp(&planned.name)) {
+        Ok(index) if series_field(&view.fields()[index]) == *planned => Ok(index),
+        _ => Err(FieldTypeChanged(planned.name.clone())),
     }
 }
 
@@ -124,14 +141,15 @@ impl Table for RowSeries {
             && let Some(view) = self.view(times)?
         {
             let tags = self.tags.iter().map(|tag| view.all_series().tag(tag)).collect();
-            let place = |field: &Field| {
-                let place = view.fields().binary_search_by(|it| (*it.name).cmp(&field.name)).ok();
-                let place = place.filter(|at| series_field(&view.fields()[*at]) == *field);
-                place.ok_or_else(|| FieldTypeChanged(field.name.clone()))
-            };
-            let fields = self.fields.iter().map(place).collect::<Result<_, _>>()?;
-            let (times, places) = (times.clone(), OnceLock::new());
-            self.opened.get_or_init(|| OpenView { view, tags, fields, times, places });
+            let fields = self.fields.iter().map(|planned| find_field(&view, planned));
+            let fields = fields.collect::<Result<_, _>>()?;
+            self.opened.get_or_init(|| OpenView {
+                view,
+                tags,
+                fields,
+                times: times.clone(),
+                file_ranks: OnceLock::new(),
+            });
         }
         Ok(())
     }
@@ -146,8 +164,8 @@ impl Table for RowSeries {
     }
 
     fn tag(&self, series: usize, tag: usize) -> &str {
-        let place = self.opened.get().and_then(|opened| Some((&opened.view, opened.tags[tag]?)));
-        place.map_or("", |(view, place)| view.all_series().value(series as u32, place))
+        let Some(OpenView { view, tags, .. }) = self.opened.get() else { return "" };
+        tags[tag].map_or("", |stored_tag| view.all_series().value(series as u32, stored_tag))
     }
 
     fn series_with(&self, tag: usize, value: &str) -> Option<Vec<usize>> {
@@ -157,18 +175,15 @@ impl Table for RowSeries {
     }
 
     fn scan(&self, scan: &Scan<'_>, take: &mut Take<'_>) -> Result<(), SourceError> {
-        self.read(scan, None, &mut |series, piece| match piece {
-            Piece::Rows(chunk) => take(series, chunk),
-            Piece::Summaries(_) => ControlFlow::Break(()),
-        })
+        self.read(scan, None, &mut rows_only(take))
     }
 
     fn scan_summed(
         &self,
         scan: &Scan<'_>,
-        together: &Together<'_>,
+        is_in_one_window: &IsInOneWindow<'_>,
         take: &mut TakePiece<'_>,
     ) -> Result<(), SourceError> {
-        self.read(scan, Some(together), take)
+        self.read(scan, Some(is_in_one_window), take)
     }
 }

@@ -1,23 +1,28 @@
-//! The names and columns that each group has, and those of all groups together.
+//! The names and columns that each replica group has, and those of all groups together.
+//!
+//! A group knows only the tables and columns of its own rows. It sends a [`Description`] of them to
+//! the coordinator of a query, which merges the [`TableDefinition`]s of each table, so that all
+//! groups read the table with the same columns.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use tidewire_store::tables::{Catalog, Database};
 use tidewire_store::{Kind, Tables, TopicMeta};
-use tidewire_table::Column;
+use tidewire_table::{Column, Table};
 
 use crate::source::TableId;
-use crate::source::rows::RowColumns;
+use crate::source::rows::ClusterColumns;
 
 /// What determines the columns of a table.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Definition {
-    /// Of a row table: its tags, ascending, and the names and kinds of its columns in order of creation.
+pub(crate) struct TableDefinition {
+    /// A row table's tags, ascending.
     pub tags: Vec<String>,
+    /// A row table's columns in order of creation, each with its name and its [`Kind`].
     columns: Vec<(String, u8)>,
-    /// Of a topic: its descriptions as JSON, the present one last.
+    /// A topic's history of types, each a [`TopicMeta`] as JSON. The present one is last.
     types: Vec<String>,
 }
 
@@ -25,44 +30,43 @@ pub(crate) struct Definition {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Description {
     databases: BTreeMap<String, Database>,
-    pub tables: BTreeMap<TableId, Definition>,
+    pub tables: BTreeMap<TableId, TableDefinition>,
     /// The longest window of any rollup in ns, or 0.
     pub longest_window: i64,
 }
 
 impl Description {
-    /// `topics` has the descriptions of each topic.
+    /// `topics` has the history of types of each topic.
     pub fn new(tables: &Tables, topics: impl Iterator<Item = Vec<Arc<TopicMeta>>>) -> Self {
         let rows = tables.catalog().tables.iter().filter_map(|name| {
             let table = tables.table(name)?;
-            let mut tags: Vec<_> = table.series.read().tags().map(|it| it.to_string()).collect();
-            tags.sort_unstable();
-            let column = |it: &Column| (it.name.to_string(), it.kind as u8);
-            let columns = table.schema.read().columns().iter().map(column).collect();
-            Some((TableId::Rows(name.clone()), Definition { tags, columns, types: Vec::new() }))
+            Some((TableId::Rows(name.clone()), TableDefinition::of_row_table(table.as_ref())))
         });
         let topics = topics.filter_map(|types| {
             let id = TableId::Topic(types.last()?.name.clone());
-            let types = types.iter().filter_map(|it| serde_json::to_string(&**it).ok()).collect();
-            Some((id, Definition { types, ..Definition::default() }))
+            Some((id, TableDefinition::of_topic(&types)))
         });
-        let built = tables.marks().values().flat_map(|it| it.rollups.keys().copied());
-        let windows = tables.rollups().iter().map(|it| it.every).chain(built);
+
+        // A rollup that is no longer configured may still have windows.
+        let configured = tables.rollups().iter().map(|rollup| rollup.every);
+        let built = tables.marks().values().flat_map(|source| source.rollups.keys().copied());
         Self {
             databases: tables.catalog().databases.clone(),
             tables: rows.chain(topics).collect(),
-            longest_window: windows.max().unwrap_or(0),
+            longest_window: configured.chain(built).max().unwrap_or(0),
         }
     }
 
-    /// Adds its databases and row tables. A write creates a database only in the groups that get its rows.
+    /// Adds its databases and row tables. A write creates a database only in the groups that get
+    /// its rows.
     pub fn add_to(&self, catalog: &mut Catalog) {
-        for (name, own) in &self.databases {
-            let all = catalog.databases.entry(name.clone()).or_insert_with(|| own.clone());
-            for (name, policy) in &own.policies {
-                all.policies.entry(name.clone()).or_insert_with(|| policy.clone());
+        for (name, database) in &self.databases {
+            let merged = catalog.databases.entry(name.clone()).or_insert_with(|| database.clone());
+            for (name, policy) in &database.policies {
+                merged.policies.entry(name.clone()).or_insert_with(|| policy.clone());
             }
         }
+
         for id in self.tables.keys() {
             if let TableId::Rows(name) = id
                 && !catalog.tables.contains(name)
@@ -73,19 +77,39 @@ impl Description {
     }
 }
 
-impl Definition {
-    /// The union. If a field has conflicting kinds, that of the first group keeps its name.
-    pub fn merge(parts: &[&Self]) -> Self {
-        let mut tags: Vec<String> = parts.iter().flat_map(|it| &it.tags).cloned().collect();
+impl TableDefinition {
+    fn of_row_table(table: &Table) -> Self {
+        let mut tags: Vec<_> = table.series.read().tags().map(|tag| tag.to_string()).collect();
         tags.sort_unstable();
-        tags.dedup();
-        let mut seen = std::collections::HashSet::new();
-        let columns = parts.iter().flat_map(|it| &it.columns).filter(|it| seen.insert(*it));
-        Self { tags, columns: columns.cloned().collect(), types: merge_types(parts) }
+        let name_and_kind = |column: &Column| (column.name.to_string(), column.kind as u8);
+        let columns = table.schema.read().columns().iter().map(name_and_kind).collect();
+        Self { tags, columns, types: Vec::new() }
     }
 
-    pub fn row_columns(&self) -> RowColumns {
-        let mut columns = RowColumns::default();
+    fn of_topic(types: &[Arc<TopicMeta>]) -> Self {
+        let types = types.iter().filter_map(|meta| serde_json::to_string(&**meta).ok()).collect();
+        Self { types, ..Self::default() }
+    }
+
+    /// Unites the definitions of several groups. If a field has conflicting kinds, that of the
+    /// first group keeps its name.
+    pub fn merge(parts: &[&Self]) -> Self {
+        let mut tags: Vec<String> = parts.iter().flat_map(|part| &part.tags).cloned().collect();
+        tags.sort_unstable();
+        tags.dedup();
+
+        let mut seen = HashSet::new();
+        let mut columns = Vec::new();
+        for column in parts.iter().flat_map(|part| &part.columns) {
+            if seen.insert(column) {
+                columns.push(column.clone());
+            }
+        }
+        Self { tags, columns, types: merge_types(parts) }
+    }
+
+    pub fn row_columns(&self) -> ClusterColumns {
+        let mut columns = ClusterColumns::default();
         columns.tags.extend(self.tags.iter().map(|tag| Arc::from(&**tag)));
         for (name, kind) in &self.columns {
             if let Some(kind) = Kind::from_u8(*kind) {
@@ -100,26 +124,29 @@ impl Definition {
     }
 }
 
-/// Extends the longest history of types. Any other type precedes those that follow it in its own group.
-fn merge_types(parts: &[&Definition]) -> Vec<String> {
-    let mut histories: Vec<&Vec<String>> = parts.iter().map(|it| &it.types).collect();
+/// Merges the groups' histories of a topic's types into the longest one. A type that this lacks is
+/// inserted before the type that follows it in its own group.
+fn merge_types(parts: &[&TableDefinition]) -> Vec<String> {
+    let mut histories: Vec<&Vec<String>> = parts.iter().map(|part| &part.types).collect();
     histories.sort_by_key(|types| std::cmp::Reverse(types.len()));
-    let mut all = histories.first().map(|it| (*it).clone()).unwrap_or_default();
-    for own in histories.into_iter().skip(1) {
-        let mut next = all.len();
-        for json in own.iter().rev() {
-            match all.iter().position(|known| is_same_type(known, json)) {
-                Some(at) => next = at,
-                None => all.insert(next, json.clone()),
+
+    let mut merged = histories.first().map(|longest| longest.to_vec()).unwrap_or_default();
+    for history in histories.into_iter().skip(1) {
+        let mut successor = merged.len();
+        for json in history.iter().rev() {
+            match merged.iter().position(|known| is_same_type(known, json)) {
+                Some(position) => successor = position,
+                None => merged.insert(successor, json.clone()),
             }
         }
     }
-    all
+    merged
 }
 
-/// The QoS may differ.
+/// Compares two [`TopicMeta`]s in JSON by their type alone, since the QoS may differ.
 fn is_same_type(one: &str, other: &str) -> bool {
-    let ty =
-        |json| serde_json::from_str(json).ok().map(|it: TopicMeta| (it.type_name, it.descriptor));
+    let ty = |json| {
+        serde_json::from_str(json).ok().map(|meta: TopicMeta| (meta.type_name, meta.descriptor))
+    };
     one == other || ty(one) == ty(other)
 }

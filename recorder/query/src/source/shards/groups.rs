@@ -1,4 +1,7 @@
-//! The state that queries share: idle connections, and the last description of each group.
+//! Sends requests to the recorders of a sharded cluster's replica groups.
+//!
+//! [`Groups`] has what all queries of a process share: a pool of idle connections, and the last
+//! description of each group's tables. A [`Link`] is a connection that is taken from that pool.
 
 use std::collections::HashMap;
 use std::io::{self, ErrorKind};
@@ -15,25 +18,34 @@ use super::protocol::Request;
 
 /// A recorder that is silent for this long is probed.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
-/// It has failed after this many probes in a row without a response.
+/// A recorder counts as failed after this many probes in a row without a response.
 const MAX_FAILED_PROBES: usize = 2;
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
-/// For each address.
+/// The pool keeps at most this many connections to each address.
 const MAX_IDLE_CONNECTIONS: usize = 16;
 
 #[derive(Debug)]
 pub(crate) struct Groups {
+    /// The shard map, and the means to reach each group.
     pub shards: Arc<dyn Shards>,
+    /// The idle connections by address, the most recently used one last.
     idle: Mutex<HashMap<String, Vec<Connection>>>,
-    known: Mutex<HashMap<GroupId, Known>>,
+    last_contacts: Mutex<HashMap<GroupId, LastContact>>,
 }
 
 /// The outcome of the last attempt to reach a group.
 #[derive(Clone, Debug)]
-pub(super) struct Known {
+pub(super) struct LastContact {
     pub since: Instant,
-    /// With its digest. `None` if the group was unavailable.
-    pub description: Option<(u64, Arc<Description>)>,
+    /// `None` if the group was unavailable.
+    pub description: Option<DigestedDescription>,
+}
+
+/// A group's description, with the digest by which a change to it is noticed.
+#[derive(Clone, Debug)]
+pub(super) struct DigestedDescription {
+    pub digest: u64,
+    pub description: Arc<Description>,
 }
 
 /// A connection with a request in progress. Dropping it closes the connection.
@@ -45,15 +57,15 @@ pub(crate) struct Link {
 
 impl Groups {
     pub fn new(shards: Arc<dyn Shards>) -> Arc<Self> {
-        Arc::new(Self { shards, idle: Mutex::default(), known: Mutex::default() })
+        Arc::new(Self { shards, idle: Mutex::default(), last_contacts: Mutex::default() })
     }
 
-    pub(super) fn known(&self, group: GroupId) -> Option<Known> {
-        self.known.lock().get(&group).cloned()
+    pub(super) fn last_contact(&self, group: GroupId) -> Option<LastContact> {
+        self.last_contacts.lock().get(&group).cloned()
     }
 
-    pub(super) fn remember(&self, group: GroupId, description: Option<(u64, Arc<Description>)>) {
-        self.known.lock().insert(group, Known { since: Instant::now(), description });
+    pub(super) fn remember(&self, group: GroupId, description: Option<DigestedDescription>) {
+        self.last_contacts.lock().insert(group, LastContact { since: Instant::now(), description });
     }
 
     pub fn connect(&self, address: &str) -> io::Result<Connection> {
@@ -73,17 +85,21 @@ impl Groups {
             link.connection.send(request)?;
             io::Result::Ok((link.receive(is_cancelled)?, link))
         };
+
+        // The lock is released here, before the request is sent.
         let idle = self.idle.lock().get_mut(address).and_then(Vec::pop);
-        match idle.map(exchange) {
-            Some(Ok(reply)) => return Ok(reply),
-            Some(Err(error)) => {
-                // The others are older, so the recorder has closed them too.
-                self.idle.lock().remove(address);
-                if error.kind() == ErrorKind::TimedOut {
-                    return Err(error);
-                }
+        if let Some(connection) = idle {
+            let error = match exchange(connection) {
+                Ok(reply) => return Ok(reply),
+                Err(error) => error,
+            };
+            // The other idle connections are older, so the recorder has closed them too.
+            self.idle.lock().remove(address);
+            // After a timeout the recorder has failed or the query is cancelled, and a new
+            // connection would not help.
+            if error.kind() == ErrorKind::TimedOut {
+                return Err(error);
             }
-            None => {}
         }
         exchange(self.connect(address)?)
     }
@@ -104,22 +120,23 @@ impl Link {
     /// Keeps the connection for another request. All replies must have been received.
     pub fn release(self) {
         let mut idle = self.groups.idle.lock();
-        let own = idle.entry(self.address).or_default();
-        if own.len() < MAX_IDLE_CONNECTIONS {
-            own.push(self.connection);
+        let connections = idle.entry(self.address).or_default();
+        if connections.len() < MAX_IDLE_CONNECTIONS {
+            connections.push(self.connection);
         }
     }
 }
 
-/// A worker may compute for any time, as long as its recorder responds to probes.
+/// Decides after each read timeout whether to wait longer. A worker may compute for any time, as
+/// long as its recorder responds to probes.
 fn while_alive(
     groups: &Groups,
     address: &str,
     is_cancelled: &dyn Fn() -> bool,
 ) -> impl FnMut() -> bool {
-    let mut failed = 0;
+    let mut failed_probes = 0;
     move || {
-        failed = if groups.shards.probe(address) { 0 } else { failed + 1 };
-        failed < MAX_FAILED_PROBES && !is_cancelled()
+        failed_probes = if groups.shards.probe(address) { 0 } else { failed_probes + 1 };
+        failed_probes < MAX_FAILED_PROBES && !is_cancelled()
     }
 }

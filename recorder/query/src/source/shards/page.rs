@@ -1,4 +1,8 @@
-//! Rows and summaries of series as values that can be sent.
+//! The messages in which a worker sends the rows and summaries of series to an InfluxQL query.
+//!
+//! InfluxQL's own types borrow their data, so each has an owned twin here, with conversions both
+//! ways. A *page* has the next *pieces* of one series, and a piece is either some rows or the
+//! summaries that replace them. The order of fields and variants is part of the protocol.
 
 use std::ops::{ControlFlow, Range};
 
@@ -15,7 +19,7 @@ pub(crate) struct PageRequest {
     pub fields: Vec<usize>,
     pub times: (i64, i64),
     pub newest_first: bool,
-    /// A page has at most this many rows of a series.
+    /// A page has at most this many rows of a series. `usize::MAX` means no limit.
     pub rows: usize,
     pub sketches: bool,
     /// `None` if summaries cannot replace rows.
@@ -41,7 +45,7 @@ pub(crate) struct SeriesPage {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum PagePiece {
-    /// At least one row.
+    /// The times of at least one row, and a column for each field.
     Rows(Vec<i64>, Vec<PageColumn>),
     Summaries(Vec<PageSummary>),
 }
@@ -68,7 +72,7 @@ pub(crate) struct PageSummary {
     sum: PageValue,
     /// The minimum, the maximum, the first and the last value, with their times.
     points: [(i64, PageValue); 4],
-    /// As text, with its minimum and maximum.
+    /// The sketch for percentiles as text, with its minimum and maximum.
     sketch: Option<(String, f64, f64)>,
 }
 
@@ -107,15 +111,15 @@ impl PageWindows {
             Windows::None => Self::None,
             Windows::One => Self::One,
             Windows::Extremes => Self::Extremes,
-            Windows::Every { length, offset, zone } => match zone.as_ref().map(TimeZone::iana_name)
-            {
-                // Rows are right for any windows.
-                Some(None) => Self::None,
-                zone => {
-                    let zone = zone.flatten().map(str::to_owned);
-                    Self::Every { length: *length, offset: *offset, zone }
-                }
-            },
+            Windows::Every { length, offset, zone } => {
+                let zone = match zone.as_ref().map(TimeZone::iana_name) {
+                    None => None,
+                    Some(Some(name)) => Some(name.to_owned()),
+                    // A zone without a name cannot be sent. Rows are right for any windows.
+                    Some(None) => return Self::None,
+                };
+                Self::Every { length: *length, offset: *offset, zone }
+            }
         }
     }
 
@@ -132,68 +136,44 @@ impl PageWindows {
     }
 }
 
-/// A group's rollup may have integers in a field that another group has widened to floats. So values are converted to `kinds`.
+/// A group's rollup may have integers in a field that another group has widened to floats. So
+/// values are converted to `kinds`.
 impl PagePiece {
     pub fn of_rows(chunk: &Chunk<'_>, rows: Range<usize>, kinds: &[FieldType]) -> Self {
-        let column = |(column, kind): (&Column<'_>, &FieldType)| {
-            let rows = rows.clone();
-            let valid = column.valid.map(|valid| valid[rows.clone()].to_vec());
-            let cells = match (column.cells, kind) {
-                (Cells::Nothing, _) => PageCells::Nothing,
-                (Cells::Integer(it), FieldType::Float) => {
-                    PageCells::Float(it[rows].iter().map(|it| *it as f64).collect())
-                }
-                (Cells::Unsigned(it), FieldType::Float) => {
-                    PageCells::Float(it[rows].iter().map(|it| *it as f64).collect())
-                }
-                (Cells::Float(it), _) => PageCells::Float(it[rows].to_vec()),
-                (Cells::Integer(it), _) => PageCells::Integer(it[rows].to_vec()),
-                (Cells::Unsigned(it), _) => PageCells::Unsigned(it[rows].to_vec()),
-                (Cells::Boolean(it), _) => PageCells::Boolean(it[rows].to_vec()),
-                (Cells::String(it), _) => {
-                    PageCells::String(it[rows].iter().map(|it| (*it).to_owned()).collect())
-                }
-            };
-            PageColumn { cells, valid }
-        };
-        let columns = chunk.columns.iter().zip(kinds).map(column).collect();
+        let columns = chunk.columns.iter().zip(kinds);
+        let columns =
+            columns.map(|(column, kind)| PageColumn::new(column, rows.clone(), *kind)).collect();
         Self::Rows(chunk.times[rows].to_vec(), columns)
     }
 
     pub fn of_summaries(summaries: &[Summary], kinds: &[FieldType]) -> Self {
-        let summary = |(it, kind): (&Summary, &FieldType)| PageSummary {
-            count: it.count,
-            sum: PageValue::of(&it.sum, *kind),
-            points: [&it.min, &it.max, &it.first, &it.last]
-                .map(|(time, value)| (*time, PageValue::of(value, *kind))),
-            sketch: it.sketch.as_ref().map(|sketch| {
-                let (min, max) = sketch.ends().unwrap_or_default();
-                (sketch.to_string(), min, max)
-            }),
-        };
-        Self::Summaries(summaries.iter().zip(kinds).map(summary).collect())
+        let summaries = summaries.iter().zip(kinds);
+        Self::Summaries(summaries.map(|(summary, kind)| PageSummary::new(summary, *kind)).collect())
     }
 
-    /// Its approximate size.
+    /// The piece's approximate size in memory.
     pub fn bytes(&self) -> usize {
-        let texts = |column: &PageColumn| match &column.cells {
+        let text_bytes = |column: &PageColumn| match &column.cells {
             PageCells::String(texts) => texts.iter().map(String::len).sum(),
             _ => 0,
         };
         match self {
             Self::Rows(times, columns) => {
-                8 * times.len() * (1 + columns.len()) + columns.iter().map(texts).sum::<usize>()
+                let cells = times.len() * (1 + columns.len());
+                cells * size_of::<i64>() + columns.iter().map(text_bytes).sum::<usize>()
             }
-            Self::Summaries(all) => size_of_val(&all[..]),
+            Self::Summaries(summaries) => size_of_val(&summaries[..]),
         }
     }
 
-    /// The times of its rows. Summaries count as one row.
+    /// The times of the piece's rows. Summaries count as one row, at the time of a minimum.
     pub(super) fn times(&self) -> &[i64] {
         match self {
             Self::Rows(times, _) => times,
-            Self::Summaries(all) => {
-                std::slice::from_ref(all.first().map_or(&i64::MIN, |it| &it.points[0].0))
+            Self::Summaries(summaries) => {
+                let Some(first) = summaries.first() else { return &[i64::MIN] };
+                let [(time_of_min, _), ..] = &first.points;
+                std::slice::from_ref(time_of_min)
             }
         }
     }
@@ -208,16 +188,19 @@ impl PagePiece {
         match self {
             Self::Rows(times, columns) => {
                 let texts: Vec<Vec<&str>> =
-                    columns.iter().map(|it| it.texts(rows.clone())).collect();
-                let columns =
-                    columns.iter().zip(&texts).map(|(it, texts)| it.slice(rows.clone(), texts));
+                    columns.iter().map(|column| column.texts(rows.clone())).collect();
+                let columns = columns
+                    .iter()
+                    .zip(&texts)
+                    .map(|(column, texts)| column.slice(rows.clone(), texts));
                 let columns: Vec<Column<'_>> = columns.collect();
                 take(series, Piece::Rows(&Chunk { times: &times[rows], columns: &columns }))
             }
-            Self::Summaries(all) => {
-                let all: Vec<Summary> = all.iter().map(PageSummary::summary).collect();
-                // The worker has sent the rows wherever the consumer can need them: see `Windows::Extremes`.
-                let _ = take(series, Piece::Summaries(&all));
+            Self::Summaries(summaries) => {
+                let summaries: Vec<Summary> = summaries.iter().map(PageSummary::summary).collect();
+                // A request for the rows is ignored. The worker has sent them wherever the consumer
+                // can need them: see `Windows::Extremes`.
+                let _ = take(series, Piece::Summaries(&summaries));
                 ControlFlow::Continue(())
             }
         }
@@ -225,6 +208,28 @@ impl PagePiece {
 }
 
 impl PageColumn {
+    fn new(column: &Column<'_>, rows: Range<usize>, kind: FieldType) -> Self {
+        let valid = column.valid.map(|valid| valid[rows.clone()].to_vec());
+        let cells = match (column.cells, kind) {
+            (Cells::Nothing, _) => PageCells::Nothing,
+            (Cells::Integer(values), FieldType::Float) => {
+                PageCells::Float(values[rows].iter().map(|value| *value as f64).collect())
+            }
+            (Cells::Unsigned(values), FieldType::Float) => {
+                PageCells::Float(values[rows].iter().map(|value| *value as f64).collect())
+            }
+            (Cells::Float(values), _) => PageCells::Float(values[rows].to_vec()),
+            (Cells::Integer(values), _) => PageCells::Integer(values[rows].to_vec()),
+            (Cells::Unsigned(values), _) => PageCells::Unsigned(values[rows].to_vec()),
+            (Cells::Boolean(values), _) => PageCells::Boolean(values[rows].to_vec()),
+            (Cells::String(values), _) => {
+                PageCells::String(values[rows].iter().map(|text| (*text).to_owned()).collect())
+            }
+        };
+
+        Self { cells, valid }
+    }
+
     fn texts(&self, rows: Range<usize>) -> Vec<&str> {
         match &self.cells {
             PageCells::String(texts) => texts[rows].iter().map(String::as_str).collect(),
@@ -236,10 +241,10 @@ impl PageColumn {
         let valid = self.valid.as_ref().map(|valid| &valid[rows.clone()]);
         let cells = match &self.cells {
             PageCells::Nothing => Cells::Nothing,
-            PageCells::Float(it) => Cells::Float(&it[rows]),
-            PageCells::Integer(it) => Cells::Integer(&it[rows]),
-            PageCells::Unsigned(it) => Cells::Unsigned(&it[rows]),
-            PageCells::Boolean(it) => Cells::Boolean(&it[rows]),
+            PageCells::Float(values) => Cells::Float(&values[rows]),
+            PageCells::Integer(values) => Cells::Integer(&values[rows]),
+            PageCells::Unsigned(values) => Cells::Unsigned(&values[rows]),
+            PageCells::Boolean(values) => Cells::Boolean(&values[rows]),
             PageCells::String(_) => Cells::String(texts),
         };
         Column { cells, valid }
@@ -247,36 +252,56 @@ impl PageColumn {
 }
 
 impl PageSummary {
+    fn new(summary: &Summary, kind: FieldType) -> Self {
+        let points = [&summary.min, &summary.max, &summary.first, &summary.last];
+        let sketch = summary.sketch.as_ref().map(|sketch| {
+            let (min, max) = sketch.ends().unwrap_or_default();
+            (sketch.to_string(), min, max)
+        });
+        Self {
+            count: summary.count,
+            sum: PageValue::of(&summary.sum, kind),
+            points: points.map(|(time, value)| (*time, PageValue::of(value, kind))),
+            sketch,
+        }
+    }
+
     fn summary(&self) -> Summary {
-        let [min, max, first, last] = self.points.each_ref().map(|(time, it)| (*time, it.value()));
+        let [min, max, first, last] =
+            self.points.each_ref().map(|(time, value)| (*time, value.to_value()));
         let sketch = self.sketch.as_ref().and_then(|(text, min, max)| {
             let mut sketch = Sketch::default();
             sketch.merge_text(text, *min, *max).then_some(sketch)
         });
-        Summary { count: self.count, sum: self.sum.value(), min, max, first, last, sketch }
+        Summary { count: self.count, sum: self.sum.to_value(), min, max, first, last, sketch }
     }
 }
 
 impl PageValue {
     fn of(value: &Value, kind: FieldType) -> Self {
-        match (value, value.as_f64().filter(|_| kind == FieldType::Float)) {
-            (_, Some(it)) | (&Value::Float(it), _) => Self::Float(it),
-            (Value::Integer(it) | Value::Time(it), _) => Self::Integer(*it),
-            (Value::Unsigned(it), _) => Self::Unsigned(*it),
-            (Value::Boolean(it), _) => Self::Boolean(*it),
-            (Value::Text(it), _) => Self::Text(it.to_string()),
-            (Value::Null, _) => Self::Null,
+        if kind == FieldType::Float
+            && let Some(number) = value.as_f64()
+        {
+            return Self::Float(number);
+        }
+        match value {
+            Value::Null => Self::Null,
+            Value::Float(value) => Self::Float(*value),
+            Value::Integer(value) | Value::Time(value) => Self::Integer(*value),
+            Value::Unsigned(value) => Self::Unsigned(*value),
+            Value::Boolean(value) => Self::Boolean(*value),
+            Value::Text(value) => Self::Text(value.to_string()),
         }
     }
 
-    fn value(&self) -> Value {
+    fn to_value(&self) -> Value {
         match self {
             Self::Null => Value::Null,
-            Self::Float(it) => Value::Float(*it),
-            Self::Integer(it) => Value::Integer(*it),
-            Self::Unsigned(it) => Value::Unsigned(*it),
-            Self::Boolean(it) => Value::Boolean(*it),
-            Self::Text(it) => it.as_str().into(),
+            Self::Float(value) => Value::Float(*value),
+            Self::Integer(value) => Value::Integer(*value),
+            Self::Unsigned(value) => Value::Unsigned(*value),
+            Self::Boolean(value) => Value::Boolean(*value),
+            Self::Text(value) => value.as_str().into(),
         }
     }
 }

@@ -1,21 +1,29 @@
-//! The messages between a query and the workers of the groups.
+//! The messages between a query and the workers of a sharded cluster's replica groups.
 //!
-//! Each [`Request`] but `Close` is answered by a [`Reply`]. They are encoded with postcard, so variants may only be appended.
+//! A query first opens a snapshot on one recorder of a group, and gets a *session* number for it.
+//! SQL then calls [`Call::Plan`] and streams the plan's partitions with [`Request::Read`]. InfluxQL
+//! calls [`Call::Series`] and fetches rows with [`Call::Page`].
+//!
+//! Each [`Request`] but `Close` is answered by a [`Reply`]. They are encoded with postcard, so
+//! variants may only be appended.
 
 use serde::{Deserialize, Serialize};
 use tidewire_store::replication::shards::{GroupId, TagValues};
 
-use super::description::{Definition, Description};
+use super::description::{Description, TableDefinition};
 use super::page::PageRequest;
 use crate::source::{Extent, TableId};
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Request {
-    /// Pins a snapshot with the log up to `position`, until `Close` or the end of this connection. The reply is [`Opened`].
+    /// Pins a snapshot with the log up to `position`, until `Close` or the end of this connection.
+    /// The reply is [`Opened`].
     Open {
         group: GroupId,
+        /// The version of the shard map that the query uses.
         version: u64,
         position: u64,
+        /// The digest of the group's description that the query already has.
         digest: Option<u64>,
     },
     Close,
@@ -40,28 +48,29 @@ pub(crate) enum Request {
     },
 }
 
-/// Each names the type of its reply.
+/// A question about a snapshot, with a single reply.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Call {
-    /// `()`
+    /// Returns `()`, and so only the [`Notes`] that come with every reply.
     Notes,
-    /// `Vec<TopicCounts>`
+    /// Returns `Vec<TopicCounts>`.
     Topics,
-    /// [`Summary`]
+    /// Returns a [`Summary`].
     Summary(TableId),
-    /// [`Extent`]
+    /// Returns an [`Extent`].
     Extent(TableId),
-    /// `Option<i64>`. Without a table it is the time of the last sample.
+    /// Returns where a table ends, as `Option<i64>`. Without a table it is the time of the last
+    /// sample.
     EndTime { table: Option<TableId>, now: i64 },
-    /// `Vec<Coverage>`
+    /// Returns `Vec<Coverage>`.
     Rollups(Defined),
-    /// [`Planned`]
+    /// Plans a SQL scan, and returns [`Planned`]. The filters are in DataFusion's protobuf form.
     Plan { table: Defined, projection: Vec<usize>, filters: Vec<Vec<u8>>, limit: Option<usize> },
-    /// [`SeriesList`]
+    /// Opens a table for reading by series, and returns a [`SeriesList`].
     Series(SeriesRequest),
-    /// `Vec<SeriesPage>`, for the first of the series: at least one.
+    /// Returns `Vec<SeriesPage>`, for as many of the leading `series` as fit, and at least one.
     Page { reader: usize, request: PageRequest, series: Vec<usize> },
-    /// `()`. Warns of expired rows.
+    /// Returns `()`. Its notes warn if rows of the scan have expired.
     Miss { reader: usize, request: PageRequest, series: Vec<usize> },
 }
 
@@ -81,7 +90,7 @@ pub(crate) enum Failure {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Defined {
     pub id: TableId,
-    pub definition: Definition,
+    pub definition: TableDefinition,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -99,13 +108,16 @@ pub(crate) struct Opened {
 pub(crate) struct Notes {
     pub damaged: Vec<String>,
     pub warnings: Vec<String>,
+    /// The warnings about single tables.
     pub of_tables: Vec<(TableId, String)>,
 }
 
+/// What one group has of a topic.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct TopicCounts {
     pub name: String,
     pub samples: u64,
+    /// The data samples among them, which are the topic's rows.
     pub alive: u64,
     pub bytes: u64,
     pub times: Option<(i64, i64)>,
@@ -116,6 +128,7 @@ pub(crate) struct TopicCounts {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Summary {
     pub type_name: Option<String>,
+    /// The row count, or the message of the damage that prevents counting.
     pub rows: Result<u64, String>,
     pub bytes: Option<u64>,
     pub times: Option<(i64, i64)>,
@@ -123,8 +136,10 @@ pub(crate) struct Summary {
     pub was_written: bool,
 }
 
+/// A scan that a worker keeps ready.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Planned {
+    /// The number by which [`Request::Read`] refers to the scan.
     pub plan: usize,
     pub partitions: usize,
     /// How many partitions the recorder can read at once.
@@ -134,7 +149,7 @@ pub(crate) struct Planned {
     pub estimate: Vec<(i64, i64, u64)>,
 }
 
-/// A sort with a limit, by its first key.
+/// A sort with a limit, described by its first key. A worker may leave out rows beyond the limit.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Top {
     pub column: usize,
@@ -157,11 +172,13 @@ pub(crate) struct SeriesRequest {
     pub times: (i64, i64),
     pub conditions: TagValues,
     pub with_rollups: bool,
+    /// How many bytes the reader may prefetch.
     pub memory: usize,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct SeriesList {
+    /// The number by which [`Call::Page`] and [`Call::Miss`] refer to the open table.
     pub reader: usize,
     /// The number of each series in that reader, and its values of the definition's tags.
     pub series: Vec<(usize, Vec<String>)>,
@@ -170,12 +187,12 @@ pub(crate) struct SeriesList {
 /// An event of a group's feed.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Change {
-    /// In the encoding of the journal.
+    /// Rows of a table, in the encoding of the journal.
     Rows(Vec<u8>),
-    /// A description as JSON. Samples refer to it by its position.
+    /// A topic's description as JSON. Samples refer to it by its position among these events.
     Topic(String),
     Sample(ChangedSample),
-    /// Rows and samples that were left out.
+    /// The number of rows and samples that were left out.
     Lost(u64),
 }
 

@@ -1,4 +1,7 @@
-//! Reads Arrow batches from the groups.
+//! The SQL scan of a sharded table, which reads Arrow batches from the replica groups.
+//!
+//! The worker of each group plans a scan of its own rows, on a snapshot that the query has pinned
+//! there. Each partition of such a plan is then streamed over a connection of its own.
 
 use std::fmt;
 use std::io;
@@ -11,85 +14,111 @@ use datafusion::error::{DataFusionError, Result};
 use datafusion_proto::bytes::Serializeable;
 use tidewire_store::StoreError;
 
+use super::parallel::in_parallel;
 use super::protocol::{Call, Defined, Failure, Planned, Reply, Request, Streamed, Top};
-use super::session::{Remote, Session, in_parallel};
-use crate::source::{BatchScan, BatchSink, BlockSummary, Extent, Filter, Partition, ScanRequest};
+use super::session::{RemoteSnapshot, Session};
+use crate::source::{
+    BatchScan, BatchSink, BlockSummary, Extent, IndexFilter, Partition, ScanRequest,
+};
 
 /// A scan that each group has planned for its rows.
 ///
-/// Its "series" are the partitions of those plans. So it has no runs, and is read only with the columns and times of its request.
+/// Its "series" are the partitions of those plans. So it has no runs, and is read only with the
+/// columns and times of its request.
 pub(crate) struct ShardScan {
     session: Arc<Session>,
     /// The names of the groups that were asked.
     groups: Vec<String>,
     /// The request for a plan.
-    call: Call,
-    plans: Vec<Plan>,
-    /// An index into `plans`, and a partition of that plan.
-    partitions: Vec<(usize, usize)>,
-    numbers: Vec<u32>,
+    plan_call: Call,
+    plans: Vec<GroupPlan>,
+    partitions: Vec<RemotePartition>,
+    /// The indices of `partitions`, which serve as series numbers.
+    series_numbers: Vec<u32>,
     schema: SchemaRef,
-    filter: Filter,
+    filter: IndexFilter,
     is_filtered: bool,
 }
 
-type Plan = (Arc<Remote>, Planned);
+/// A snapshot, and the scan that its worker has planned.
+type GroupPlan = (Arc<RemoteSnapshot>, Planned);
+
+#[derive(Clone, Copy)]
+struct RemotePartition {
+    /// An index into the plans of the [`ShardScan`].
+    plan_index: usize,
+    partition: usize,
+}
 
 fn external(error: StoreError) -> DataFusionError {
     DataFusionError::External(error.into())
 }
 
 impl ShardScan {
+    /// Has the scan planned on each of `remotes` that has the table.
     pub(super) fn new(
         session: &Arc<Session>,
         table: &Defined,
-        mut remotes: Vec<Arc<Remote>>,
+        mut remotes: Vec<Arc<RemoteSnapshot>>,
         schema: SchemaRef,
         request: &ScanRequest,
     ) -> Result<Self> {
-        let groups = remotes.iter().map(|it| session.map.name(it.group)).collect();
+        let groups = remotes.iter().map(|remote| session.map.name(remote.group)).collect();
         remotes.retain(|remote| remote.description.tables.contains_key(&table.id));
+
         let filters = request.filters.iter().map(|filter| Ok(filter.to_bytes()?.to_vec()));
         let filters: Vec<Vec<u8>> = filters.collect::<Result<_>>()?;
-        let call = Call::Plan {
+        let plan_call = Call::Plan {
             table: table.clone(),
             projection: request.projection.clone(),
             filters: filters.clone(),
             limit: request.limit,
         };
-        let plans: Vec<Planned> = session.call_each(&remotes, || call.clone()).map_err(external)?;
-        let each = plans.iter().enumerate();
-        let partitions: Vec<_> =
-            each.flat_map(|(at, plan)| (0..plan.partitions).map(move |it| (at, it))).collect();
+        let plans: Vec<Planned> =
+            session.call_each(&remotes, || plan_call.clone()).map_err(external)?;
+
+        let mut partitions = Vec::new();
+        for (plan_index, plan) in plans.iter().enumerate() {
+            partitions.extend(
+                (0..plan.partitions).map(|partition| RemotePartition { plan_index, partition }),
+            );
+        }
         Ok(Self {
             session: session.clone(),
             groups,
-            call,
+            plan_call,
             plans: remotes.into_iter().zip(plans).collect(),
-            numbers: (0..partitions.len() as u32).collect(),
+            series_numbers: (0..partitions.len() as u32).collect(),
             partitions,
             schema,
-            filter: Filter::all_exact(&request.filters),
+            filter: IndexFilter::all_exact(&request.filters),
             is_filtered: !filters.is_empty(),
         })
     }
 
-    /// The plans of each group. One with at least `min_rows` has a plan on each of its available recorders.
-    pub fn plans(&self, min_rows: u64) -> Vec<Vec<Plan>> {
-        in_parallel(&self.plans, |first| {
-            let is_large = first.1.estimate.iter().map(|(.., rows)| rows).sum::<u64>() >= min_rows;
-            let others = if is_large { self.session.replicas(&first.0) } else { Vec::new() };
-            let plan = |remote: &Arc<Remote>| {
-                Some((remote.clone(), self.session.call(remote, self.call.clone()).ok()?))
-            };
-            [first.clone()]
-                .into_iter()
-                .chain(in_parallel(&others, plan).into_iter().flatten())
-                .collect()
+    /// The plans of each group. One with at least `min_rows` has a plan on each of its available
+    /// recorders.
+    pub fn plans(&self, min_rows: u64) -> Vec<Vec<GroupPlan>> {
+        in_parallel(&self.plans, |(remote, planned)| {
+            let mut plans = vec![(remote.clone(), planned.clone())];
+            let estimated_rows: u64 = planned.estimate.iter().map(|(.., rows)| rows).sum();
+            if estimated_rows >= min_rows {
+                plans.extend(self.plan_on_replicas(remote));
+            }
+            plans
         })
     }
 
-    /// As [`BatchScan::read`]. The workers may leave out rows that are not among the `top` ones.
+    /// Plans the scan on the other recorders of a group. Those that fail are left out.
+    fn plan_on_replicas(&self, remote: &RemoteSnapshot) -> Vec<GroupPlan> {
+        let plans = in_parallel(&self.session.replicas(remote), |replica| {
+            let planned = self.session.call(replica, self.plan_call.clone()).ok()?;
+            Some((replica.clone(), planned))
+        });
+        plans.into_iter().flatten().collect()
+    }
+
+    /// Reads a partition. The workers may leave out rows that are not among the `top` ones.
     pub fn read_top(
         &self,
         partition: &Partition,
@@ -97,11 +126,19 @@ impl ShardScan {
         sink: &mut dyn BatchSink,
     ) -> Result<()> {
         for number in &partition.series {
-            let (at, partition) = self.partitions[*number as usize];
-            let (remote, plan) = (&self.plans[at].0, self.plans[at].1.plan);
+            let RemotePartition { plan_index, partition } = self.partitions[*number as usize];
+            let (remote, planned) = &self.plans[plan_index];
             let batch_rows = sink.batch_rows();
-            let request = Request::Read { session: remote.id, plan, partition, batch_rows, top };
+            let request = Request::Read {
+                session: remote.id,
+                plan: planned.plan,
+                partition,
+                batch_rows,
+                top,
+            };
             let read = self.stream(remote, &request, sink);
+
+            // A closed sink cancels the wait, and the resulting error is no fault of the group.
             if sink.is_closed() {
                 break;
             }
@@ -111,9 +148,11 @@ impl ShardScan {
         Ok(())
     }
 
+    /// Passes the batches of one request to the sink. The inner error is one that the worker
+    /// reports. The connection returns to the pool only if the stream was read to its end.
     fn stream(
         &self,
-        remote: &Remote,
+        remote: &RemoteSnapshot,
         request: &Request,
         sink: &mut dyn BatchSink,
     ) -> io::Result<Reply<()>> {
@@ -123,7 +162,7 @@ impl ShardScan {
             match reply {
                 Ok(Streamed::Batch) => {}
                 Ok(Streamed::End(notes)) => {
-                    self.session.note(remote, notes);
+                    self.session.record_notes(remote, notes);
                     link.release();
                     return Ok(Ok(()));
                 }
@@ -137,7 +176,7 @@ impl ShardScan {
         }
     }
 
-    /// Returns `false` if the sink wants no more.
+    /// Decodes an Arrow IPC stream into the sink. Returns `false` if the sink wants no more.
     fn pass_on(&self, bytes: &[u8], sink: &mut dyn BatchSink) -> Result<bool> {
         for batch in StreamReader::try_new(bytes, None)? {
             let (_, columns, rows) = batch?.into_parts();
@@ -162,7 +201,7 @@ impl BatchScan for ShardScan {
     }
 
     fn series(&self) -> &[u32] {
-        &self.numbers
+        &self.series_numbers
     }
 
     fn tag(&self, _: usize, series: &[u32]) -> ArrayRef {
@@ -174,8 +213,11 @@ impl BatchScan for ShardScan {
     }
 
     fn extent(&self) -> Option<Extent> {
-        let all = self.plans.iter().map(|(_, plan)| plan.extent).collect::<Option<Vec<_>>>();
-        all.filter(|_| !self.is_filtered).map(Extent::union)
+        if self.is_filtered {
+            return None;
+        }
+        let extents = self.plans.iter().map(|(_, plan)| plan.extent).collect::<Option<_>>()?;
+        Some(Extent::union(extents))
     }
 
     fn estimate(&self) -> Vec<(i64, i64, u64)> {

@@ -1,4 +1,8 @@
-//! A table whose rows are in several groups.
+//! A topic or row table whose rows are spread over the replica groups of a sharded cluster.
+//!
+//! [`ShardedSource`] has the columns of all groups together. For each read it asks the shard map
+//! which groups can have rows of the wanted times and tags, and calls only those. The rows of one
+//! group are its *share*, and each group builds the rollups of its own share.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Range, RangeInclusive};
@@ -15,14 +19,14 @@ use tidewire_store::rollups::{Coverage, Windows};
 use tidewire_store::{DATABASE, Rollup, StoreError, TableName};
 
 use super::conditions::of_filters;
-use super::protocol::{Call, Defined, Summary};
+use super::protocol::{Call, Defined, SeriesRequest, Summary};
 use super::scan::ShardScan;
 use super::series::{Locate, ShardSeries};
-use super::session::{Remote, Session};
-use crate::source::rows::{self, RowColumns, RowSchema};
+use super::session::{RemoteSnapshot, Session};
+use crate::source::rows::{self, ClusterColumns, RowSchema};
 use crate::source::topic::{self, TopicSchema};
 use crate::source::{
-    BatchScan, Extent, Filter, Role, ScanRequest, TableId, TableSource, TableSummary,
+    BatchScan, Extent, IndexFilter, Role, ScanRequest, TableId, TableSource, TableSummary,
 };
 
 const ALL_TIME: RangeInclusive<i64> = i64::MIN..=i64::MAX;
@@ -32,35 +36,46 @@ pub(crate) struct ShardedSource {
     session: Arc<Session>,
     id: TableId,
     name: String,
-    /// Set if it has only the share of one group.
-    only: Option<Arc<Remote>>,
-    /// Most tables of a session are never read.
-    merged: Arc<OnceLock<(Defined, Layout)>>,
+    /// The snapshot of one group, if this source stands only for that group's share.
+    only_group: Option<Arc<RemoteSnapshot>>,
+    /// This is computed on first use, since most tables of a session are never read.
+    merged: Arc<OnceLock<MergedColumns>>,
 }
 
-enum Layout {
-    Rows(RowColumns, RowSchema),
+/// The columns of a table in all groups together.
+struct MergedColumns {
+    /// The form in which they are sent to the groups.
+    defined: Defined,
+    layout: ShardedLayout,
+}
+
+enum ShardedLayout {
+    Rows(ClusterColumns, RowSchema),
     Topic(TopicSchema),
 }
 
 impl ShardedSource {
     pub fn new(session: Arc<Session>, id: TableId, name: String) -> Self {
-        Self { session, id, name, only: None, merged: Arc::default() }
+        Self { session, id, name, only_group: None, merged: Arc::default() }
     }
 
-    fn merged(&self) -> &(Defined, Layout) {
+    fn merged(&self) -> &MergedColumns {
         self.merged.get_or_init(|| {
             let definition = self.session.definition(&self.id);
             let layout = match self.id {
-                TableId::Topic(_) => Layout::Topic(TopicSchema::new(&definition.types())),
+                TableId::Topic(_) => ShardedLayout::Topic(TopicSchema::new(&definition.types())),
                 TableId::Rows(_) => {
                     let columns = definition.row_columns();
                     let schema = columns.layout();
-                    Layout::Rows(columns, schema)
+                    ShardedLayout::Rows(columns, schema)
                 }
             };
-            (Defined { id: self.id.clone(), definition }, layout)
+            MergedColumns { defined: Defined { id: self.id.clone(), definition }, layout }
         })
+    }
+
+    fn is_topic(&self) -> bool {
+        matches!(self.id, TableId::Topic(_))
     }
 
     fn is_rollup(&self) -> bool {
@@ -71,61 +86,71 @@ impl ShardedSource {
     fn groups(&self, times: &RangeInclusive<i64>, conditions: &TagValues) -> BTreeSet<GroupId> {
         let (database, name, policy) = self.id.location();
         let table = TableName::of(database, policy.unwrap_or(tidewire_store::POLICY), name);
-        let find = |is_topic, all_tags| {
-            self.session.map.groups_for((&table, is_topic), times, conditions, all_tags)
-        };
-        if matches!(self.id, TableId::Topic(_)) {
-            return find(true, None);
+        let map = &self.session.map;
+        let as_topic = || map.groups_for((&table, true), times, conditions, None);
+        let as_row_table = |all_tags| map.groups_for((&table, false), times, conditions, all_tags);
+        if self.is_topic() {
+            return as_topic();
         }
-        let mut groups = find(false, None);
-        // Another group may have a series with a tag that is not known here, unless it says otherwise.
-        let by_all_tags = find(false, Some(&self.merged().0.definition.tags));
+
+        let mut groups = as_row_table(None);
+        // Conditions on all tags can narrow the groups further. But a group may have a series with
+        // a tag that is not known here, so each must first confirm that its tables are unchanged.
+        let by_all_tags = as_row_table(Some(&self.merged().defined.definition.tags));
         if by_all_tags.len() < groups.len() && self.session.available(&groups).len() == groups.len()
         {
             groups = by_all_tags;
         }
+
+        // The rollup of a topic is where the topic's samples are.
         let topic = TableId::Topic(name.to_owned());
         if self.is_rollup()
             && database == DATABASE
-            && self.session.descriptions().any(|it| it.tables.contains_key(&topic))
+            && self.session.descriptions().any(|group| group.tables.contains_key(&topic))
         {
-            groups.extend(find(true, None));
+            groups.extend(as_topic());
         }
         groups
     }
 
-    /// The snapshots of those groups. A window of a rollup counts at its start, and may have the rows of a later owner.
+    /// The snapshots of the groups that may have rows for some times and conditions.
     fn snapshots(
         &self,
         times: &RangeInclusive<i64>,
         conditions: &TagValues,
         with_rollups: bool,
-    ) -> Result<Vec<Arc<Remote>>, StoreError> {
-        if let Some(remote) = &self.only {
+    ) -> Result<Vec<Arc<RemoteSnapshot>>, StoreError> {
+        if let Some(remote) = &self.only_group {
             return Ok(vec![remote.clone()]);
         }
+
+        // A window of a rollup counts at its start, and may have the rows of a later owner.
         let window =
             if with_rollups || self.is_rollup() { self.session.longest_window() } else { 0 };
         let times = *times.start()..=times.end().saturating_add((window - 1).max(0));
         self.session.require(&self.groups(&times, conditions))
     }
 
-    fn for_filters(&self, filters: &[Expr], with_rollups: bool) -> Result<Vec<Arc<Remote>>> {
+    fn snapshots_for_filters(
+        &self,
+        filters: &[Expr],
+        with_rollups: bool,
+    ) -> Result<Vec<Arc<RemoteSnapshot>>> {
         let mut conditions = of_filters(filters);
         let table: &dyn TableSource = self;
         conditions.retain(|(column, _)| table.role(column) == Some(Role::Tag));
         let snapshots =
-            self.snapshots(&Filter::all_exact(filters).times(), &conditions, with_rollups);
+            self.snapshots(&IndexFilter::all_exact(filters).times(), &conditions, with_rollups);
         snapshots.map_err(|error| DataFusionError::External(error.into()))
     }
 
-    /// Those that have the table.
-    fn holders(&self, mut remotes: Vec<Arc<Remote>>) -> Vec<Arc<Remote>> {
+    /// Keeps the snapshots that have this table.
+    fn holders(&self, mut remotes: Vec<Arc<RemoteSnapshot>>) -> Vec<Arc<RemoteSnapshot>> {
         remotes.retain(|remote| remote.description.tables.contains_key(&self.id));
         remotes
     }
 
-    fn all_holders(&self) -> Result<Vec<Arc<Remote>>, StoreError> {
+    fn all_holders(&self) -> Result<Vec<Arc<RemoteSnapshot>>, StoreError> {
         Ok(self.holders(self.snapshots(&ALL_TIME, &Vec::new(), false)?))
     }
 
@@ -134,28 +159,37 @@ impl ShardedSource {
     }
 
     fn reader(&self, memory: usize, with_rollups: bool) -> ShardSeries {
-        let (defined, layout) = self.merged();
+        let MergedColumns { defined, layout } = self.merged();
         let (tags, fields) = match layout {
-            Layout::Rows(columns, _) => (defined.definition.tags.clone(), columns.series_fields()),
-            Layout::Topic(layout) => topic::tags_and_fields(layout),
+            ShardedLayout::Rows(columns, _) => {
+                (defined.definition.tags.clone(), columns.series_fields())
+            }
+            ShardedLayout::Topic(layout) => topic::tags_and_fields(layout),
         };
+
+        // A name that is both a tag and a field may mean the field.
         let mut conditions = self.session.conditions.get().cloned().unwrap_or_default();
-        conditions
-            .retain(|(it, _)| tags.contains(it) && fields.iter().all(|field| field.name != *it));
-        let (table, own) = (self.clone(), conditions.clone());
-        let locate: Locate =
-            Box::new(move |times| Ok(table.holders(table.snapshots(times, &own, with_rollups)?)));
-        let request = super::protocol::SeriesRequest {
+        conditions.retain(|(name, _)| {
+            tags.contains(name) && fields.iter().all(|field| field.name != *name)
+        });
+
+        let table = self.clone();
+        let tag_values = conditions.clone();
+        let locate: Locate = Box::new(move |times| {
+            let snapshots = table.snapshots(times, &tag_values, with_rollups)?;
+            Ok(table.holders(snapshots))
+        });
+        let request = SeriesRequest {
             table: defined.clone(),
             times: ALL_TIME.into_inner(),
             conditions,
             with_rollups,
             memory,
         };
-        ShardSeries::new(self.session.clone(), (tags, fields), request, locate)
+        ShardSeries::new(self.session.clone(), tags, fields, request, locate)
     }
 
-    fn not_local<T>(&self) -> Result<T, StoreError> {
+    fn refuse_rollup_build<T>(&self) -> Result<T, StoreError> {
         let what = format!("each group builds the rollups of \"{}\" from its own rows", self.name);
         Err(StoreError::Option { option: "rollups", what })
     }
@@ -163,28 +197,22 @@ impl ShardedSource {
 
 /// Whether a worker can evaluate a filter: it calls no function, and cannot fail on a row.
 fn is_portable(filter: &Expr) -> bool {
-    let is_other = |expr: &Expr| {
-        Ok(match expr {
-            Expr::BinaryExpr(it) => !matches!(
-                it.op,
-                Operator::And
-                    | Operator::Or
-                    | Operator::Eq
-                    | Operator::NotEq
-                    | Operator::Lt
-                    | Operator::LtEq
-                    | Operator::Gt
-                    | Operator::GtEq
-                    | Operator::RegexMatch
-                    | Operator::RegexNotMatch
-            ),
-            Expr::Cast(it) => *it.field.data_type() != DataType::Float64,
-            Expr::Column(_) | Expr::Literal(..) | Expr::InList(_) | Expr::Between(_) => false,
-            Expr::Like(_) | Expr::Not(_) | Expr::IsNull(_) | Expr::IsNotNull(_) => false,
-            _ => true,
-        })
-    };
-    filter.exists(is_other).is_ok_and(|found| !found) && filter.to_bytes().is_ok()
+    let has_other_node = filter.exists(|node| Ok(!is_portable_node(node))).unwrap_or(true);
+    !has_other_node && filter.to_bytes().is_ok()
+}
+
+fn is_portable_node(expr: &Expr) -> bool {
+    use Operator::{And, Eq, Gt, GtEq, Lt, LtEq, NotEq, Or, RegexMatch, RegexNotMatch};
+    match expr {
+        Expr::BinaryExpr(binary) => matches!(
+            binary.op,
+            And | Or | Eq | NotEq | Lt | LtEq | Gt | GtEq | RegexMatch | RegexNotMatch
+        ),
+        Expr::Cast(cast) => *cast.field.data_type() == DataType::Float64,
+        Expr::Column(_) | Expr::Literal(..) | Expr::InList(_) | Expr::Between(_) => true,
+        Expr::Like(_) | Expr::Not(_) | Expr::IsNull(_) | Expr::IsNotNull(_) => true,
+        _ => false,
+    }
 }
 
 impl TableSource for ShardedSource {
@@ -197,45 +225,47 @@ impl TableSource for ShardedSource {
     }
 
     fn row_noun(&self) -> &'static str {
-        if matches!(self.id, TableId::Topic(_)) { "sample" } else { "row" }
+        if self.is_topic() { "sample" } else { "row" }
     }
 
     fn schema(&self) -> SchemaRef {
-        match &self.merged().1 {
-            Layout::Rows(_, layout) => layout.schema.clone(),
-            Layout::Topic(layout) => layout.schema.clone(),
+        match &self.merged().layout {
+            ShardedLayout::Rows(_, layout) => layout.schema.clone(),
+            ShardedLayout::Topic(layout) => layout.schema.clone(),
         }
     }
 
     fn scan_schema(&self) -> SchemaRef {
-        match &self.merged().1 {
-            Layout::Rows(_, layout) => layout.scan_schema.clone(),
-            Layout::Topic(layout) => layout.scan_schema.clone(),
+        match &self.merged().layout {
+            ShardedLayout::Rows(_, layout) => layout.scan_schema.clone(),
+            ShardedLayout::Topic(layout) => layout.scan_schema.clone(),
         }
     }
 
     fn role_at(&self, column: usize) -> Role {
-        match &self.merged().1 {
-            Layout::Rows(_, layout) => layout.role(column),
-            Layout::Topic(layout) => layout.role(column),
+        match &self.merged().layout {
+            ShardedLayout::Rows(_, layout) => layout.role(column),
+            ShardedLayout::Topic(layout) => layout.role(column),
         }
     }
 
     fn identifies_series(&self, column: usize) -> bool {
-        match &self.merged().1 {
-            Layout::Rows(_, layout) => layout.role(column) == Role::Tag,
-            Layout::Topic(layout) => layout.identifies_series(column),
+        match &self.merged().layout {
+            ShardedLayout::Rows(_, layout) => layout.role(column) == Role::Tag,
+            ShardedLayout::Topic(layout) => layout.identifies_series(column),
         }
     }
 
     /// Workers also apply the filters that their tables do not, so that fewer rows are sent.
     fn push_down(&self, filter: &Expr) -> TableProviderFilterPushDown {
-        let local = match &self.merged().1 {
-            Layout::Rows(_, layout) => rows::push_down(layout, filter),
-            Layout::Topic(layout) => topic::push_down(layout, filter),
+        if !is_portable(filter) {
+            return TableProviderFilterPushDown::Unsupported;
+        }
+        let local = match &self.merged().layout {
+            ShardedLayout::Rows(_, layout) => rows::push_down(layout, filter),
+            ShardedLayout::Topic(layout) => topic::push_down(layout, filter),
         };
         match local {
-            _ if !is_portable(filter) => TableProviderFilterPushDown::Unsupported,
             TableProviderFilterPushDown::Exact => TableProviderFilterPushDown::Exact,
             _ => TableProviderFilterPushDown::Inexact,
         }
@@ -246,9 +276,9 @@ impl TableSource for ShardedSource {
         _: &dyn datafusion::catalog::Session,
         request: &ScanRequest,
     ) -> Result<Box<dyn BatchScan>> {
-        let asked = self.for_filters(&request.filters, false)?;
+        let asked = self.snapshots_for_filters(&request.filters, false)?;
         let schema = Arc::new(self.scan_schema().project(&request.projection)?);
-        Ok(Box::new(ShardScan::new(&self.session, &self.merged().0, asked, schema, request)?))
+        Ok(Box::new(ShardScan::new(&self.session, &self.merged().defined, asked, schema, request)?))
     }
 
     fn series(&self, memory: usize) -> Result<Option<Box<dyn SeriesReader + Send>>, StoreError> {
@@ -260,39 +290,41 @@ impl TableSource for ShardedSource {
     }
 
     fn summary(&self) -> Result<TableSummary, StoreError> {
-        let all = self.summaries()?;
-        let rows: Result<u64, String> = all.iter().map(|it| it.rows.clone()).sum();
-        let times = all.iter().filter_map(|it| it.times).reduce(Extent::span);
-        let points = all.iter().flat_map(|it| &it.points).flat_map(|it| it.split_whitespace());
+        let shares = self.summaries()?;
+        let rows: Result<u64, String> = shares.iter().map(|share| share.rows.clone()).sum();
+        let times = shares.iter().filter_map(|share| share.times).reduce(Extent::span);
+        let points =
+            shares.iter().flat_map(|share| &share.points).flat_map(|list| list.split_whitespace());
         let points: Vec<&str> = points.collect::<BTreeSet<_>>().into_iter().collect();
-        let is_topic = matches!(self.id, TableId::Topic(_));
+        let is_topic = self.is_topic();
         Ok(TableSummary {
-            type_name: all.iter().find_map(|it| it.type_name.clone()),
-            bytes: all.iter().map(|it| it.bytes).sum::<Option<u64>>().filter(|_| is_topic),
-            times: times.filter(|_| rows.is_ok()),
+            type_name: shares.iter().find_map(|share| share.type_name.clone()),
+            bytes: if is_topic { shares.iter().map(|share| share.bytes).sum() } else { None },
+            times: if rows.is_ok() { times } else { None },
             points: is_topic.then(|| points.join(" ")),
             rows: rows.map_err(Into::into),
         })
     }
 
-    /// Unknown if a group is unavailable.
+    /// The extent is unknown if a group is unavailable.
     fn extent(&self) -> Extent {
         let groups = self.session.owners();
         let remotes = self.session.available(&groups);
         if remotes.len() < groups.len() {
             return Extent::default();
         }
-        let all = self.session.call_each(&self.holders(remotes), || Call::Extent(self.id.clone()));
-        all.map(Extent::union).unwrap_or_default()
+        let shares =
+            self.session.call_each(&self.holders(remotes), || Call::Extent(self.id.clone()));
+        shares.map(Extent::union).unwrap_or_default()
     }
 
     fn was_written(&self) -> bool {
-        self.summaries().map_or(true, |all| all.iter().any(|it| it.was_written))
+        self.summaries().map_or(true, |shares| shares.iter().any(|share| share.was_written))
     }
 
     fn end_time(&self, now: i64) -> Option<i64> {
         // Topics end with the recording.
-        let table = Some(self.id.clone()).filter(|id| matches!(id, TableId::Rows(_)));
+        let table = if self.is_topic() { None } else { Some(self.id.clone()) };
         self.session.end_time(table, now)
     }
 
@@ -300,33 +332,35 @@ impl TableSource for ShardedSource {
         self.session.table_warning(&self.id)
     }
 
-    /// Those of each group.
+    /// Lists each rollup that any group has, with the coverage of one of them. For the exact
+    /// coverage, call this on each of the [`TableSource::shares`].
     fn rollups(&self) -> Result<Vec<Coverage>, StoreError> {
         if self.is_rollup() || self.session.longest_window() == 0 {
             return Ok(Vec::new());
         }
-        let call = || Call::Rollups(self.merged().0.clone());
-        let all = self.session.call_each::<Vec<Coverage>>(&self.all_holders()?, call)?;
+        let call = || Call::Rollups(self.merged().defined.clone());
+        let shares = self.session.call_each::<Vec<Coverage>>(&self.all_holders()?, call)?;
         let by_length: BTreeMap<i64, Coverage> =
-            all.into_iter().flatten().map(|it| (it.every, it)).collect();
+            shares.into_iter().flatten().map(|rollup| (rollup.every, rollup)).collect();
         Ok(by_length.into_values().rev().collect())
     }
 
     fn shares(&self, filters: &[Expr]) -> Result<Option<Vec<Arc<dyn TableSource>>>> {
-        let share = |remote| Arc::new(Self { only: Some(remote), ..self.clone() }) as _;
-        Ok(Some(self.holders(self.for_filters(filters, true)?).into_iter().map(share).collect()))
+        let share = |remote| Arc::new(Self { only_group: Some(remote), ..self.clone() }) as _;
+        let holders = self.holders(self.snapshots_for_filters(filters, true)?);
+        Ok(Some(holders.into_iter().map(share).collect()))
     }
 
     fn rollup_share(&self, name: &TableName, title: &str) -> Option<Arc<dyn TableSource>> {
-        let all = Self::new(self.session.clone(), TableId::Rows(name.clone()), title.to_owned());
-        Some(Arc::new(Self { only: self.only.clone(), ..all }))
+        let whole = Self::new(self.session.clone(), TableId::Rows(name.clone()), title.to_owned());
+        Some(Arc::new(Self { only_group: self.only_group.clone(), ..whole }))
     }
 
     fn changed_windows(&self, _: &Rollup, _: i64) -> Result<Windows, StoreError> {
-        self.not_local()
+        self.refuse_rollup_build()
     }
 
     fn windows(&self, _: i64, _: Range<i64>) -> Result<Windows, StoreError> {
-        self.not_local()
+        self.refuse_rollup_build()
     }
 }

@@ -1,4 +1,7 @@
-//! Tells the instances in a block apart by their key leaves.
+//! Tells the instances in a block of samples apart.
+//!
+//! An instance is one value of a topic's key. The functions here take the *leaves* of the key
+//! members, which are columns with a member's value in every sample of the block.
 
 use std::borrow::Borrow;
 use std::hash::Hash;
@@ -7,21 +10,29 @@ use std::ops::Range;
 use datafusion::common::HashMap;
 use tidewire_store::Leaf;
 
-/// A group number below `rows` or the size of a dictionary for each sample, equal only if all leaves are.
-pub(super) fn groups(leaves: &[impl Borrow<Leaf>], rows: usize) -> Vec<u32> {
-    let of = |leaf: &Leaf| match leaf {
-        // Without a dictionary, each sample has an entry of its own.
-        Leaf::Text(texts) if texts.count() >= rows => {
-            number(texts.numbers().iter().map(|it| texts.get(*it)))
-        }
-        Leaf::Text(texts) => texts.numbers().to_vec(),
-        _ => number((0..rows).map(|row| bits(leaf, row))),
-    };
-    let each = leaves.iter().map(|leaf| of(leaf.borrow()));
-    each.reduce(|one, other| number(one.into_iter().zip(other))).unwrap_or_else(|| vec![0; rows])
+/// Gives each of `rows` samples a group number. Samples with the same number are equal in all
+/// leaves. The numbers stay below `rows`, or below the size of a leaf's dictionary.
+pub(super) fn group_numbers(leaves: &[impl Borrow<Leaf>], rows: usize) -> Vec<u32> {
+    leaves
+        .iter()
+        .map(|leaf| number_leaf(leaf.borrow(), rows))
+        .reduce(|so_far, next| number_distinct(so_far.into_iter().zip(next)))
+        .unwrap_or_else(|| vec![0; rows])
 }
 
-fn number<T: Hash + Eq>(values: impl Iterator<Item = T>) -> Vec<u32> {
+fn number_leaf(leaf: &Leaf, rows: usize) -> Vec<u32> {
+    match leaf {
+        // Without a dictionary, each sample has an entry of its own.
+        Leaf::Text(texts) if texts.count() >= rows => {
+            number_distinct(texts.numbers().iter().map(|entry| texts.get(*entry)))
+        }
+        Leaf::Text(texts) => texts.numbers().to_vec(),
+        _ => number_distinct((0..rows).map(|row| bits(leaf, row))),
+    }
+}
+
+/// Numbers the distinct values in the order in which they first appear.
+fn number_distinct<T: Hash + Eq>(values: impl Iterator<Item = T>) -> Vec<u32> {
     let mut seen = HashMap::<T, u32>::default();
     let numbers = values.map(|value| {
         let new = seen.len() as u32;
@@ -30,22 +41,49 @@ fn number<T: Hash + Eq>(values: impl Iterator<Item = T>) -> Vec<u32> {
     numbers.collect()
 }
 
-/// Some rows group by group, ascending in each, and where each group ends among them.
-pub(super) fn by_group(groups: &[u32], rows: Range<usize>) -> (Vec<u32>, Vec<usize>) {
-    let own = &groups[rows.clone()];
-    let mut next = vec![0; own.iter().max().map_or(0, |last| *last as usize + 1)];
-    own.iter().for_each(|group| next[*group as usize] += 1);
-    next.iter_mut().fold(0, |start, count| start + std::mem::replace(count, start));
-    let mut sorted = vec![0; own.len()];
-    for (row, group) in rows.zip(own) {
-        sorted[next[*group as usize]] = row as u32;
-        next[*group as usize] += 1;
-    }
-    (sorted, next)
+/// The rows of a block, group by group, and ascending within each group.
+pub(super) struct GroupedRows {
+    rows: Vec<u32>,
+    /// Where each group ends in `rows`.
+    ends: Vec<usize>,
 }
 
-/// Replaces `out` by the leaves of one sample, as a hash key.
-pub(super) fn put_values(leaves: &[impl Borrow<Leaf>], row: usize, out: &mut Vec<u8>) {
+impl GroupedRows {
+    /// Orders some rows by their [`group_numbers`], with a counting sort.
+    pub fn new(groups: &[u32], rows: Range<usize>) -> Self {
+        let groups = &groups[rows.clone()];
+        let group_count = groups.iter().max().map_or(0, |last| *last as usize + 1);
+
+        // A group's cursor first holds its size, then its next free position, and at last its end.
+        let mut cursors = vec![0; group_count];
+        for group in groups {
+            cursors[*group as usize] += 1;
+        }
+        let mut start = 0;
+        for cursor in &mut cursors {
+            let size = *cursor;
+            *cursor = start;
+            start += size;
+        }
+
+        let mut sorted = vec![0; groups.len()];
+        for (row, group) in rows.zip(groups) {
+            let cursor = &mut cursors[*group as usize];
+            sorted[*cursor] = row as u32;
+            *cursor += 1;
+        }
+        Self { rows: sorted, ends: cursors }
+    }
+
+    /// The rows of each group. A group may be empty.
+    pub fn iter(&self) -> impl Iterator<Item = &[u32]> {
+        let starts = std::iter::once(&0).chain(&self.ends);
+        starts.zip(&self.ends).map(|(start, end)| &self.rows[*start..*end])
+    }
+}
+
+/// Replaces `out` by the values of one sample, as bytes that identify its instance in any block.
+pub(super) fn write_key(leaves: &[impl Borrow<Leaf>], row: usize, out: &mut Vec<u8>) {
     out.clear();
     for leaf in leaves.iter().map(Borrow::<Leaf>::borrow) {
         if let Leaf::Text(texts) = leaf {

@@ -1,11 +1,18 @@
 //! A topic as a table: each data sample is a row, decoded when it is read.
+//!
+//! [`TopicSource`] is its [`TableSource`]. Data samples are called *alive*; the others, such as
+//! disposes, are no rows. The *layout*, from `schema`, maps the members of the topic's type to
+//! columns. `scan` reads them for SQL and `series` for InfluxQL, and both decode with `batch`.
 
 mod batch;
+mod context;
+mod earlier_types;
 mod instances;
 mod scan;
 mod schema;
 mod series;
 mod summary;
+mod value_column;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -20,74 +27,66 @@ use tidewire_influxql::Table as SeriesReader;
 use tidewire_store::rollups::{Coverage, Windows};
 use tidewire_store::{Rollup, Scan, StoreError, TopicMeta, TopicSummary};
 
-pub(super) use batch::BatchBuilder;
+pub(super) use batch::TopicBatchBuilder;
+use context::TopicContext;
 use scan::{TopicScan, is_on_point};
 pub(super) use schema::TopicSchema;
 use series::TopicSeries;
 pub(super) use series::tags_and_fields;
 
 use crate::source::{
-    BatchScan, Bound, Extent, Filter, Role, ScanRequest, Snapshot, TableId, TableSource,
-    TableSummary,
+    BatchScan, Extent, IndexFilter, Role, ScanRequest, Snapshot, TableId, TableSource,
+    TableSummary, ValueBound,
 };
 
 pub(super) struct TopicSource {
     summary: TopicSummary,
     snapshot: Arc<Snapshot>,
-    /// Those of all groups, if it is a share of a sharded topic.
+    /// The types that all replica groups have recorded, if this is a share of a sharded topic.
     types: Option<Vec<Arc<TopicMeta>>>,
-    topic: OnceLock<Arc<Topic>>,
-}
-
-/// The state that the readers of a topic share.
-struct Topic {
-    layout: Arc<TopicSchema>,
-    snapshot: Arc<Snapshot>,
-    points: Vec<String>,
-    extent: Extent,
-    /// Samples read so far that did not decode as the recorded type.
-    undecodable: AtomicU64,
+    context: OnceLock<Arc<TopicContext>>,
 }
 
 impl TopicSource {
     pub(super) fn new(summary: TopicSummary, snapshot: Arc<Snapshot>) -> Self {
-        Self { summary, snapshot, types: None, topic: OnceLock::new() }
+        Self { summary, snapshot, types: None, context: OnceLock::new() }
     }
 
+    /// Makes the topic a share of a sharded one, so that all groups return the same columns.
     pub(super) fn with_types(self, types: Vec<Arc<TopicMeta>>) -> Self {
         Self { types: Some(types), ..self }
     }
 
-    fn topic(&self) -> &Arc<Topic> {
-        self.topic.get_or_init(|| {
+    fn context(&self) -> &Arc<TopicContext> {
+        self.context.get_or_init(|| {
             let TopicSummary { samples, alive, first, last, points, .. } = &self.summary;
-            // Only a scan reports the rows of a file that cannot be read.
-            let is_whole = self.snapshot.require_whole(self.name()).is_ok();
+            // With an unreadable file the extent is unknown, so that a scan runs and reports it.
+            let is_readable = self.snapshot.require_whole(self.name()).is_ok();
             // The first or last sample may be a dispose, which is no row.
-            let times = first.zip(*last).filter(|_| is_whole && alive == samples);
+            let times = if is_readable && alive == samples { first.zip(*last) } else { None };
             let types = self.types.clone().unwrap_or_else(|| self.snapshot.types(self.name()));
-            Arc::new(Topic {
+            Arc::new(TopicContext {
                 layout: Arc::new(TopicSchema::new(&types)),
                 snapshot: self.snapshot.clone(),
                 points: points.clone(),
-                extent: Extent { rows: is_whole.then_some(*alive), times },
+                extent: Extent { rows: is_readable.then_some(*alive), times },
                 undecodable: AtomicU64::default(),
             })
         })
     }
 }
 
+/// How much of a filter the scan of a topic with this layout applies.
 pub(super) fn push_down(layout: &TopicSchema, filter: &Expr) -> TableProviderFilterPushDown {
-    match Filter::exact(filter) {
-        Some(_) => TableProviderFilterPushDown::Exact,
-        // Earlier releases ignore other filters on `point`, so these cannot be exact. Nor is every block ordered by instance.
-        None if is_on_point(filter)
-            || layout.is_on_keys(filter)
-            || !Bound::of(filter).is_empty() =>
-        {
-            TableProviderFilterPushDown::Inexact
-        }
-        None => TableProviderFilterPushDown::Unsupported,
+    if IndexFilter::exact(filter).is_some() {
+        TableProviderFilterPushDown::Exact
+    } else if is_on_point(filter) || layout.is_on_keys(filter) || !ValueBound::of(filter).is_empty()
+    {
+        // Earlier releases ignore other filters on `point`, so these cannot be exact. Filters on
+        // keys apply only to blocks that are ordered by instance.
+        TableProviderFilterPushDown::Inexact
+    } else {
+        TableProviderFilterPushDown::Unsupported
     }
 }
 
@@ -105,46 +104,47 @@ impl TableSource for TopicSource {
     }
 
     fn schema(&self) -> SchemaRef {
-        self.topic().layout.schema.clone()
+        self.context().layout.schema.clone()
     }
 
     fn scan_schema(&self) -> SchemaRef {
-        self.topic().layout.scan_schema.clone()
+        self.context().layout.scan_schema.clone()
     }
 
     fn role_at(&self, column: usize) -> Role {
-        self.topic().layout.role(column)
+        self.context().layout.role(column)
     }
 
     fn identifies_series(&self, column: usize) -> bool {
-        self.topic().layout.identifies_series(column)
+        self.context().layout.identifies_series(column)
     }
 
     fn push_down(&self, filter: &Expr) -> TableProviderFilterPushDown {
-        push_down(&self.topic().layout, filter)
+        push_down(&self.context().layout, filter)
     }
 
     fn scan(&self, session: &dyn Session, request: &ScanRequest) -> Result<Box<dyn BatchScan>> {
-        Ok(Box::new(TopicScan::new(self.topic().clone(), session, request)))
+        Ok(Box::new(TopicScan::new(self.context().clone(), session, request)))
     }
 
     fn series(&self, memory: usize) -> Result<Option<Box<dyn SeriesReader + Send>>, StoreError> {
-        Ok(Some(Box::new(TopicSeries::new(self.topic().clone(), memory))))
+        Ok(Some(Box::new(TopicSeries::new(self.context().clone(), memory))))
     }
 
     fn summary(&self) -> Result<TableSummary, StoreError> {
-        let (topic, whole) = (&self.summary, self.snapshot.require_whole(self.name()));
+        let topic = &self.summary;
+        let readable = self.snapshot.require_whole(self.name());
         Ok(TableSummary {
             type_name: Some(topic.meta.type_name.clone()),
-            bytes: whole.is_ok().then_some(topic.bytes),
-            times: topic.first.zip(topic.last).filter(|_| whole.is_ok()),
+            bytes: readable.is_ok().then_some(topic.bytes),
+            times: if readable.is_ok() { topic.first.zip(topic.last) } else { None },
             points: Some(topic.points.join(" ")),
-            rows: whole.map(|()| topic.alive).map_err(Into::into),
+            rows: readable.map(|()| topic.alive).map_err(Into::into),
         })
     }
 
     fn extent(&self) -> Extent {
-        self.topic().extent
+        self.context().extent
     }
 
     fn was_written(&self) -> bool {
@@ -157,7 +157,8 @@ impl TableSource for TopicSource {
     }
 
     fn warning(&self) -> Option<String> {
-        let (count, name) = (self.topic.get()?.undecodable.load(Ordering::Relaxed), self.name());
+        let count = self.context.get()?.undecodable.load(Ordering::Relaxed);
+        let name = self.name();
         (count > 0).then(|| {
             format!("{count} samples of \"{name}\" did not decode as the recorded type: NULL")
         })

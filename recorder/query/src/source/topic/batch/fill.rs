@@ -1,75 +1,81 @@
-//! Appends many rows at once from the decoded columns (leaves) of a block, without its samples.
+//! Appends many rows to a batch at once, without rebuilding their samples.
+//!
+//! A stored block has a *leaf* for each primitive member: a column with its value in every sample.
+//! The caller asks the builder for the names of the leaves that it needs, reads them from the
+//! block, and passes them back in the same order. This works only for the topic's present type.
 
 use std::borrow::{Borrow, Cow};
 
 use tidewire_store::Leaf;
 
-use super::{BatchBuilder, Selection};
-use crate::source::topic::schema::{ColumnSource, TopicSchema};
+use super::{Selection, TopicBatchBuilder};
+use crate::source::topic::schema::{TopicColumn, TopicSchema};
 
-impl BatchBuilder {
-    /// The leaves that the projection needs of samples of the present type. `None` if it needs whole samples.
-    pub(crate) fn leaves<'s>(&self, layout: &'s TopicSchema) -> Option<Vec<&'s str>> {
+impl TopicBatchBuilder {
+    /// Returns [`Self::leaf_names`] as borrowed strings, or `None` if that includes a list.
+    pub(crate) fn flat_leaf_names<'s>(&self, layout: &'s TopicSchema) -> Option<Vec<&'s str>> {
         let borrowed = |name| if let Cow::Borrowed(name) = name { Some(name) } else { None };
-        self.leaves_with_lists(layout)?.into_iter().map(borrowed).collect()
+        self.leaf_names(layout)?.into_iter().map(borrowed).collect()
     }
 
-    /// The same, also for a projection that has lists.
-    pub(crate) fn leaves_with_lists<'s>(
-        &self,
-        layout: &'s TopicSchema,
-    ) -> Option<Vec<Cow<'s, str>>> {
-        let own = layout.own.as_ref().map(|own| own.columns()).unwrap_or_default();
+    /// The leaves that the projection needs. `None` if it needs whole samples.
+    pub(crate) fn leaf_names<'s>(&self, layout: &'s TopicSchema) -> Option<Vec<Cow<'s, str>>> {
+        let members = layout.decoder.as_ref().map(|decoder| decoder.columns()).unwrap_or_default();
         let mut names = Vec::new();
         for (source, column) in self.sources.iter().zip(&self.columns) {
             match source {
-                ColumnSource::Time | ColumnSource::Point => {}
+                TopicColumn::Time | TopicColumn::Point => {}
                 // What only earlier types had is NULL.
-                ColumnSource::Value(value) | ColumnSource::List(value) if *value >= own.len() => {}
-                ColumnSource::Value(value) => names.push(own[*value].name.as_str().into()),
-                ColumnSource::List(value) => {
-                    column.leaves(&own[*value].name, &mut |name| names.push(name.into()));
+                TopicColumn::Value(value) | TopicColumn::List(value) if *value >= members.len() => {
                 }
-                ColumnSource::ReceptionTime => names.push("@reception_time".into()),
-                ColumnSource::SequenceNumber => names.push("@sequence_number".into()),
-                _ => return None,
+                TopicColumn::Value(value) => names.push(members[*value].name.as_str().into()),
+                TopicColumn::List(value) => {
+                    column.visit_leaf_names(&members[*value].name, &mut |name| {
+                        names.push(name.into())
+                    });
+                }
+                TopicColumn::ReceptionTime => names.push("@reception_time".into()),
+                TopicColumn::SequenceNumber => names.push("@sequence_number".into()),
+                TopicColumn::Size | TopicColumn::Payload | TopicColumn::Writer => return None,
             }
         }
         Some(names)
     }
 
     pub(crate) fn has_lists(&self) -> bool {
-        self.wanted_lists.iter().any(Option::is_some)
+        self.projected_lists.iter().any(Option::is_some)
     }
 
-    /// Adds samples of one point: `values` are the leaves that [`Self::leaves_with_lists`] names.
+    /// Adds the selected samples of one collection point, from the leaves that [`Self::leaf_names`]
+    /// names.
     pub(crate) fn fill(
         &mut self,
         point: &str,
         times: &[i64],
-        values: &[impl Borrow<Leaf>],
+        leaves: &[impl Borrow<Leaf>],
         selection: &Selection<'_>,
     ) {
-        let own = self.layout.own.as_ref().map_or(0, |own| own.columns().len());
-        let mut values = values.iter().map(Borrow::borrow);
-        let rows = self.rows + selection.len();
+        let member_count =
+            self.layout.decoder.as_ref().map_or(0, |decoder| decoder.columns().len());
+        let mut leaves = leaves.iter().map(Borrow::borrow);
+        let rows_after = self.rows + selection.len();
         for (source, column) in self.sources.iter().zip(&mut self.columns) {
             match source {
-                ColumnSource::Time => column.times(times, selection),
-                ColumnSource::Point => column.point(point, selection.len()),
-                ColumnSource::Value(value) | ColumnSource::List(value) if *value < own => {
-                    column.fill(&mut values, selection);
+                TopicColumn::Time => column.fill_times(times, selection),
+                TopicColumn::Point => column.fill_point(point, selection.len()),
+                TopicColumn::Value(value) | TopicColumn::List(value) if *value < member_count => {
+                    column.fill(&mut leaves, selection);
                 }
-                ColumnSource::SequenceNumber => column.fill(&mut values, selection),
-                ColumnSource::ReceptionTime => {
-                    if let Some(Leaf::I64(times)) = values.next() {
-                        column.times(times, selection);
+                TopicColumn::SequenceNumber => column.fill(&mut leaves, selection),
+                TopicColumn::ReceptionTime => {
+                    if let Some(Leaf::I64(times)) = leaves.next() {
+                        column.fill_times(times, selection);
                     }
                 }
                 _ => {}
             }
-            column.pad(rows);
+            column.pad(rows_after);
         }
-        self.rows = rows;
+        self.rows = rows_after;
     }
 }

@@ -1,4 +1,7 @@
-//! Maps samples to their series.
+//! Maps the samples of one collection point to their InfluxQL series.
+//!
+//! The tags of a series are the point and the key members, as text. The caller supplies a function,
+//! `resolve`, that finds the series for some tags. Its result is cached for each instance.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -6,89 +9,108 @@ use std::sync::Arc;
 use tidewire_idl::{KeyHash, Sample};
 use tidewire_store::{Leaf, TopicMeta};
 
-use super::TopicSeries;
 use crate::output::cell;
-use crate::source::topic::Topic;
-use crate::source::topic::batch::{BatchBuilder, Selection};
-use crate::source::topic::instances::{groups, put_values};
-use crate::source::topic::schema::Variants;
+use crate::source::topic::batch::{Selection, TopicBatchBuilder};
+use crate::source::topic::context::TopicContext;
+use crate::source::topic::earlier_types::EarlierTypes;
+use crate::source::topic::instances::{group_numbers, write_key};
+
+/// Returns the number of the series with these tag values, or `None` if it is not wanted.
+type ResolveSeries<'a> = dyn FnMut(Vec<String>) -> Option<usize> + 'a;
 
 /// Decodes the key of each instance once.
-pub(super) struct Keys<'t> {
-    topic: &'t Topic,
-    builder: BatchBuilder,
-    variants: Variants,
-    /// By description of the type and hash of the key.
+pub(super) struct KeyDecoder<'t> {
+    topic: &'t TopicContext,
+    /// This decodes the tags of one sample at a time.
+    builder: TopicBatchBuilder,
+    earlier_types: EarlierTypes,
+    /// The series of whole samples, by the description of their type and the hash of their key.
     by_hash: HashMap<(*const TopicMeta, KeyHash), Option<usize>>,
-    /// By the key's values, for the topic's present type.
+    /// The series of samples that are read from leaves, by the values of their key.
     by_value: HashMap<Vec<u8>, Option<usize>>,
 }
 
-impl<'t> Keys<'t> {
-    pub(super) fn new(measurement: &'t TopicSeries) -> Self {
-        let topic = &*measurement.topic;
-        let builder = BatchBuilder::of(&topic.layout, &measurement.keys);
-        let (by_hash, by_value) = (HashMap::new(), HashMap::new());
-        Self { topic, builder, variants: Variants::default(), by_hash, by_value }
+impl<'t> KeyDecoder<'t> {
+    pub(super) fn new(topic: &'t TopicContext, tag_columns: &[usize]) -> Self {
+        Self {
+            topic,
+            builder: TopicBatchBuilder::new(&topic.layout, tag_columns),
+            earlier_types: EarlierTypes::default(),
+            by_hash: HashMap::new(),
+            by_value: HashMap::new(),
+        }
     }
 
-    pub(super) fn leaves(&self) -> Option<Vec<&'t str>> {
-        self.builder.leaves(&self.topic.layout)
+    /// The leaves, or stored columns, that [`Self::series_of_rows`] needs of a block.
+    pub(super) fn leaf_names(&self) -> Option<Vec<&'t str>> {
+        self.builder.flat_leaf_names(&self.topic.layout)
     }
 
     /// Whether samples with this description are of the topic's present type.
     pub(super) fn is_present_type(&mut self, recorded: &Arc<TopicMeta>) -> bool {
-        self.variants.of(&self.topic.layout, recorded).is_none()
+        self.earlier_types.of(&self.topic.layout, recorded).is_none()
     }
 
-    /// Applies `number` to the tags of each sample, given the key leaves of a block of the present type.
-    pub(super) fn numbers(
+    /// The series of each sample of a block of the present type, given the leaves of its keys.
+    pub(super) fn series_of_rows(
         &mut self,
         point: &str,
         times: &[i64],
         keys: &[Leaf],
-        number: &mut dyn FnMut(Vec<String>) -> Option<usize>,
+        resolve: &mut ResolveSeries<'_>,
     ) -> Vec<Option<usize>> {
-        let mut found: Vec<Option<Option<usize>>> = Vec::new();
-        let groups = groups(keys, times.len());
-        let of = |(row, group): (usize, u32)| {
+        // The samples of a group have the same key, so only the first of each is looked up.
+        let mut resolved: Vec<Option<Option<usize>>> = Vec::new();
+        let mut series_of_rows = Vec::with_capacity(times.len());
+        for (row, group) in group_numbers(keys, times.len()).into_iter().enumerate() {
             let group = group as usize;
-            if found.len() <= group {
-                found.resize(group + 1, None);
+            if resolved.len() <= group {
+                resolved.resize(group + 1, None);
             }
-            *found[group].get_or_insert_with(|| {
-                let mut values = Vec::new();
-                put_values(keys, row, &mut values);
-                if let Some(by_hash) = self.by_value.get(&values) {
-                    return *by_hash;
-                }
-                self.builder.fill(point, times, keys, &Selection::Rows(&[row as u32]));
-                let found = self.built_tags().and_then(&mut *number);
-                self.by_value.insert(values, found);
-                found
-            })
-        };
-        groups.into_iter().enumerate().map(of).collect()
+            let series = resolved[group]
+                .get_or_insert_with(|| self.series_of_row(point, times, keys, row, resolve));
+            series_of_rows.push(*series);
+        }
+        series_of_rows
     }
 
-    /// Applies `number` to the sample's tags. `None` also if the sample does not decode.
-    pub(super) fn number(
+    fn series_of_row(
+        &mut self,
+        point: &str,
+        times: &[i64],
+        keys: &[Leaf],
+        row: usize,
+        resolve: &mut ResolveSeries<'_>,
+    ) -> Option<usize> {
+        let mut key = Vec::new();
+        write_key(keys, row, &mut key);
+        if let Some(series) = self.by_value.get(&key) {
+            return *series;
+        }
+        self.builder.fill(point, times, keys, &Selection::Rows(&[row as u32]));
+        let series = self.take_tags().and_then(resolve);
+        self.by_value.insert(key, series);
+        series
+    }
+
+    /// The series of a whole sample. It is also `None` if the sample does not decode.
+    pub(super) fn series_of_sample(
         &mut self,
         sample: &Sample,
         recorded: &Arc<TopicMeta>,
-        number: &mut dyn FnMut(Vec<String>) -> Option<usize>,
+        resolve: &mut ResolveSeries<'_>,
     ) -> Option<usize> {
-        // It is zero where the type was not known when the sample was recorded.
-        let hash = Some(sample.info.key).filter(|hash| *hash != KeyHash::default());
-        let key = hash.map(|hash| (Arc::as_ptr(recorded), hash));
-        if let Some(by_hash) = key.and_then(|key| self.by_hash.get(&key)) {
-            return *by_hash;
+        // The hash is zero if the type was not known when the sample was recorded.
+        if sample.info.key == KeyHash::default() {
+            return resolve(self.tags(sample, recorded)?);
         }
-        let found = number(self.tags(sample, recorded)?);
-        if let Some(key) = key {
-            self.by_hash.insert(key, found);
+        let key = (Arc::as_ptr(recorded), sample.info.key);
+        if let Some(series) = self.by_hash.get(&key) {
+            return *series;
         }
-        found
+        let series = resolve(self.tags(sample, recorded)?);
+        self.by_hash.insert(key, series);
+        series
     }
 
     /// Samples whose key was wanted and did not decode.
@@ -98,13 +120,16 @@ impl<'t> Keys<'t> {
 
     fn tags(&mut self, sample: &Sample, recorded: &Arc<TopicMeta>) -> Option<Vec<String>> {
         let before = self.builder.undecodable();
-        self.builder.push(sample, self.variants.of(&self.topic.layout, recorded));
-        self.built_tags().filter(|_| self.builder.undecodable() == before)
+        self.builder.push(sample, self.earlier_types.of(&self.topic.layout, recorded));
+        // The row has to leave the builder even if the sample did not decode.
+        let tags = self.take_tags();
+        if self.builder.undecodable() == before { tags } else { None }
     }
 
-    fn built_tags(&mut self) -> Option<Vec<String>> {
+    /// Takes the builder's only row, as text.
+    fn take_tags(&mut self) -> Option<Vec<String>> {
         let batch = self.builder.finish().ok()?;
-        let tag = |at| cell(&batch, at, 0).text().into_owned();
+        let tag = |column| cell(&batch, column, 0).text().into_owned();
         Some((0..batch.num_columns()).map(tag).collect())
     }
 }

@@ -1,275 +1,351 @@
 //! Merges the blocks of one collection point by time, and splits their samples by series.
+//!
+//! InfluxQL needs each series in time order, with only the last sample of each time. Blocks may
+//! overlap, since late samples are in blocks of their own. So blocks are read in order of time, and
+//! a row *waits* until no unread block can overlap it. Then it is *settled*, and is appended to the
+//! buffer of its series. Rows that nothing overlaps are appended in bulk.
+//!
+//! A block is read from its *leaves*, the stored columns of its members, or else as whole samples.
+//! A *slot* is the position of a series among those of the pass.
 
-use std::ops::{ControlFlow, Range};
+use std::ops::Range;
 use std::rc::Rc;
 use std::sync::atomic::Ordering;
 
 use datafusion::arrow::array::RecordBatch;
 use tidewire_idl::{InstanceState, Sample};
-use tidewire_influxql::{Piece, Scan, SourceError, TakePiece};
+use tidewire_influxql::{Piece, Scan, SourceError, Summary, TakePiece};
 use tidewire_store::{Chunk, Leaves};
 
 use super::TopicSeries;
 use super::chunk;
-use super::keys::Keys;
-use super::prefetch::Rows;
+use super::keys::KeyDecoder;
+use super::prefetch::PrefetchedRows;
 use super::summaries::summaries;
-use crate::source::table::Together;
-use crate::source::topic::batch::{BatchBuilder, Selection};
-use crate::source::topic::scan::MAX_BATCH_BYTES;
-use crate::source::topic::schema::Variants;
+use crate::source::table::IsInOneWindow;
+use crate::source::topic::batch::{
+    MAX_BATCH_BYTES, Selection, TopicBatchBuilder, mean_payload_bytes,
+};
+use crate::source::topic::earlier_types::EarlierTypes;
 
 /// The rows of one emitted chunk, unless the order requires more.
 const CHUNK_ROWS: usize = 1 << 16;
 
-/// One pass over the blocks of a point. The first series is emitted as it is read, and the others are buffered. Those that exceed the
-/// memory limit are left to another pass.
+/// The slot of the series that is emitted as it is read.
+const EMITTED_SLOT: usize = 0;
+
+/// One pass over the blocks of a point. The first series is emitted as it is read, and the others
+/// are buffered. Those that exceed the memory limit are left to another pass.
 pub(super) struct MergePass<'a> {
-    measurement: &'a TopicSeries,
+    table: &'a TopicSeries,
     scan: &'a Scan<'a>,
-    /// Numbers of the series, ascending.
+    /// The number of the series in each slot, ascending.
     wanted: Vec<usize>,
     /// The payload bytes that the buffered series may take.
     memory: usize,
+    /// The blocks in the order of the scan: by their first time, or backwards by their last.
     blocks: Vec<Chunk>,
+    /// The buffer of each slot. Those at the end are dropped when memory runs out.
     buffers: Vec<SeriesBuffer>,
-    /// The payload bytes that they take now.
-    bytes: usize,
-    variants: Variants,
+    /// The payload bytes that the buffered series take now.
+    buffered_bytes: usize,
+    earlier_types: EarlierTypes,
     /// The leaves to read, with those of the keys last.
-    leaves: Option<Vec<&'a str>>,
+    leaf_names: Option<Vec<&'a str>>,
 }
 
 /// The rows of a series that are not emitted yet.
 struct SeriesBuffer {
-    rows: BatchBuilder,
+    builder: TopicBatchBuilder,
     batches: Vec<RecordBatch>,
-    /// Bytes of payload of all these rows, and of those in `rows` alone.
+    /// The payload bytes of all rows that were appended.
     bytes: usize,
-    fresh: usize,
-    filled: usize,
-    full: bool,
+    /// The payload bytes of the rows in `builder`.
+    builder_bytes: usize,
+    /// How many flushed rows have a value. They are counted only for [`Scan::enough`].
+    rows_with_values: usize,
+    /// Whether the series needs no more rows.
+    is_done: bool,
 }
 
 /// A sample that another of the same time may still replace.
-struct Row {
-    /// Its index in [`MergePass::wanted`].
-    series: usize,
+struct WaitingRow {
+    slot: usize,
     time: i64,
-    /// The first sequence number of its block.
+    /// The first sequence number of the sample's block. Of equal times, the later arrival wins.
     arrival: u64,
     block: usize,
-    content: Content,
+    content: RowContent,
 }
 
-enum Content {
+enum RowContent {
     Sample(Sample),
+    /// The leaves of a block, and the sample's row in them.
     Leaves(Rc<Leaves>, u32),
-}
-
-impl Row {
-    fn place(&self) -> (usize, i64, u64) {
-        (self.series, self.time, self.arrival)
-    }
 }
 
 /// The samples of a block without their payloads.
 struct DecodedBlock {
     leaves: Rc<Leaves>,
-    /// The index in [`MergePass::wanted`] of each sample's series. `None` if all belong to the first.
-    series: Option<Vec<Option<usize>>>,
+    /// The slot of each sample, if its series is wanted. `None` if the point has only one series.
+    slots: Option<Vec<Option<usize>>>,
 }
 
 impl DecodedBlock {
-    /// The samples of each of `count` series in a part of the block; of equal times, the last.
-    fn split_by_series(&self, count: usize, part: Range<usize>) -> Vec<Vec<u32>> {
+    fn slot_of(&self, row: usize) -> Option<usize> {
+        self.slots.as_ref().map_or(Some(EMITTED_SLOT), |slots| slots[row])
+    }
+
+    /// The rows of each slot in a part of the block. Of equal times it keeps the last.
+    fn split_by_slot(&self, slot_count: usize, part: Range<usize>) -> Vec<Vec<u32>> {
         let times = &self.leaves.times;
-        let mut dealt = vec![Vec::new(); count];
+        let mut by_slot = vec![Vec::new(); slot_count];
         for row in part {
-            let series = self.series.as_ref().map_or(Some(0), |of| of[row]);
-            let Some(rows) = series.and_then(|series| dealt.get_mut(series)) else { continue };
+            let Some(rows) = self.slot_of(row).and_then(|slot| by_slot.get_mut(slot)) else {
+                continue;
+            };
             match rows.last_mut() {
                 Some(last) if times[*last as usize] == times[row] => *last = row as u32,
                 _ => rows.push(row as u32),
             }
         }
-        dealt
+        by_slot
     }
 }
 
 impl<'a> MergePass<'a> {
     pub(super) fn new(
-        measurement: &'a TopicSeries,
+        table: &'a TopicSeries,
         scan: &'a Scan<'a>,
         wanted: Vec<usize>,
         memory: usize,
     ) -> Result<Self, SourceError> {
-        let point = &measurement.all()[wanted[0]].point;
-        let mut blocks = measurement.blocks(Some(point), &scan.times)?;
-        match scan.newest_first {
-            false => blocks.sort_by_key(|block| block.header().min_time),
-            true => blocks.sort_by_key(|block| std::cmp::Reverse(block.header().max_time)),
+        let point = &table.series_keys()[wanted[0]].point;
+        let mut blocks = table.blocks(Some(point), &scan.times)?;
+        if scan.newest_first {
+            blocks.sort_by_key(|block| std::cmp::Reverse(block.header().max_time));
+        } else {
+            blocks.sort_by_key(|block| block.header().min_time);
         }
+
         // The first column is the time.
-        let fields = scan.fields.iter().map(|field| measurement.columns[*field]);
+        let fields = scan.fields.iter().map(|field| table.columns.field_columns[*field]);
         let columns: Vec<usize> = std::iter::once(0).chain(fields).collect();
         let buffer = |_: &usize| SeriesBuffer {
-            rows: BatchBuilder::of(&measurement.topic.layout, &columns),
+            builder: TopicBatchBuilder::new(&table.topic.layout, &columns),
             batches: Vec::new(),
             bytes: 0,
-            fresh: 0,
-            filled: 0,
-            full: false,
+            builder_bytes: 0,
+            rows_with_values: 0,
+            is_done: false,
         };
         let buffers: Vec<SeriesBuffer> = wanted.iter().map(buffer).collect();
-        let variants = Variants::default();
-        let leaves = buffers[0].rows.leaves(&measurement.topic.layout);
-        Ok(Self { measurement, scan, wanted, memory, blocks, buffers, bytes: 0, variants, leaves })
+        let leaf_names = buffers[EMITTED_SLOT].builder.flat_leaf_names(&table.topic.layout);
+        Ok(Self {
+            table,
+            scan,
+            wanted,
+            memory,
+            blocks,
+            buffers,
+            buffered_bytes: 0,
+            earlier_types: EarlierTypes::default(),
+            leaf_names,
+        })
     }
 
-    /// Returns the rows of the buffered series that fit into memory.
+    /// Emits the first series. Returns the rows of those other series that fitted into memory.
     pub(super) fn run(
         mut self,
-        together: Option<&Together<'_>>,
+        is_in_one_window: Option<&IsInOneWindow<'_>>,
         take: &mut TakePiece<'_>,
-    ) -> Result<Vec<(usize, Rows)>, SourceError> {
-        let mut keys = Keys::new(self.measurement);
-        if !self.measurement.has_only_point_key() {
-            let both = self.leaves.take().zip(keys.leaves());
-            self.leaves = both.map(|(own, keys)| [own, keys].concat());
+    ) -> Result<Vec<(usize, PrefetchedRows)>, SourceError> {
+        let mut keys = self.table.key_decoder();
+        if !self.table.has_only_point_key() {
+            let names = self.leaf_names.take().zip(keys.leaf_names());
+            self.leaf_names = names.map(|(fields, keys)| [fields, keys].concat());
         }
-        let mut waiting: Vec<Row> = Vec::new();
+
+        let mut waiting: Vec<WaitingRow> = Vec::new();
         for block in 0..self.blocks.len() {
-            if let Some(together) =
-                together.filter(|_| waiting.is_empty() && self.is_disjoint(block))
-                && let Some(known) = self.known(block, together)?
+            if let Some(is_in_one_window) = is_in_one_window
+                && waiting.is_empty()
+                && self.is_clear_of_unread(block)
+                && let Some(summaries) = self.summarise(block, is_in_one_window)?
             {
-                self.flush(0, take)?;
-                if take(self.wanted[0], Piece::Summaries(&known)).is_continue() {
+                // The rows so far come first. After summaries, `Break` asks for their rows.
+                self.flush(EMITTED_SLOT, take)?;
+                if take(self.wanted[EMITTED_SLOT], Piece::Summaries(&summaries)).is_continue() {
                     continue;
                 }
             }
-            match self.leaves(block, &mut keys) {
-                Some(opened) => self.append_block(block, &opened, &mut waiting, take)?,
-                None => self.open(block, &mut keys, &mut waiting)?,
+
+            match self.decode_leaves(block, &mut keys) {
+                Some(decoded) => self.append_block(block, &decoded, &mut waiting, take)?,
+                None => self.queue_samples(block, &mut keys, &mut waiting)?,
             }
-            let rest = self.unsettled(block + 1, &mut waiting);
-            self.append_settled(&std::mem::replace(&mut waiting, rest), take)?;
-            if self.buffers.iter().all(|buffer| buffer.full) {
+            let settled = self.take_settled(block + 1, &mut waiting);
+            self.append_settled(&settled, take)?;
+            if self.buffers.iter().all(|buffer| buffer.is_done) {
                 break;
             }
         }
         self.flush_all(take)?;
+        Ok(self.finish())
+    }
+
+    fn finish(self) -> Vec<(usize, PrefetchedRows)> {
         // Samples without a key that decodes were counted when the series were found.
-        let bad = self.buffers.iter().map(|buffer| buffer.rows.undecodable()).sum();
-        self.measurement.topic.undecodable.fetch_add(bad, Ordering::Relaxed);
-        let rows = |buffer: SeriesBuffer| Rows { batches: buffer.batches, bytes: buffer.bytes };
-        Ok(self.wanted.into_iter().zip(self.buffers.into_iter().map(rows)).skip(1).collect())
+        let undecodable = self.buffers.iter().map(|buffer| buffer.builder.undecodable()).sum();
+        self.table.topic.undecodable.fetch_add(undecodable, Ordering::Relaxed);
+
+        let buffered = self.wanted.into_iter().zip(self.buffers).skip(1);
+        buffered
+            .map(|(series, SeriesBuffer { batches, bytes, .. })| {
+                (series, PrefetchedRows { batches, bytes })
+            })
+            .collect()
     }
 
-    /// Whether no other block has samples of a block's time.
-    fn is_disjoint(&self, block: usize) -> bool {
+    /// Whether none of the blocks that are read after this one overlaps it.
+    fn is_clear_of_unread(&self, block: usize) -> bool {
         let header = self.blocks[block].header();
-        let next = self.blocks.get(block + 1).map(Chunk::header);
-        next.is_none_or(|next| match self.scan.newest_first {
-            false => header.max_time < next.min_time,
-            true => header.min_time > next.max_time,
-        })
+        let Some(next) = self.blocks.get(block + 1).map(Chunk::header) else { return true };
+        if self.scan.newest_first {
+            header.min_time > next.max_time
+        } else {
+            header.max_time < next.min_time
+        }
     }
 
-    fn known(
+    /// Whether a slot still takes rows: it is neither evicted nor done.
+    fn takes_rows(&self, slot: usize) -> bool {
+        self.buffers.get(slot).is_some_and(|buffer| !buffer.is_done)
+    }
+
+    /// Whether rows are flushed as soon as they settle. A chunk's rows ascend even if the latest
+    /// chunk comes first, and rows count towards [`Scan::enough`] only when they are flushed.
+    fn flushes_eagerly(&self) -> bool {
+        self.scan.newest_first || self.scan.enough.is_some()
+    }
+
+    /// The summaries of a block, if it lies in one window of the query and they are exact.
+    fn summarise(
         &self,
         block: usize,
-        together: &Together<'_>,
-    ) -> Result<Option<Vec<tidewire_influxql::Summary>>, SourceError> {
+        is_in_one_window: &IsInOneWindow<'_>,
+    ) -> Result<Option<Vec<Summary>>, SourceError> {
         let block = &self.blocks[block];
         let header = block.header();
-        if !together(&(header.min_time..=header.max_time)) {
+        if !is_in_one_window(&(header.min_time..=header.max_time)) {
             return Ok(None);
         }
-        let fields = self.scan.fields.iter().map(|field| self.measurement.columns[*field]);
-        summaries(&self.measurement.topic, block, fields)
+        let fields = self.scan.fields.iter().map(|field| self.table.columns.field_columns[*field]);
+        summaries(&self.table.topic, block, fields)
     }
 
     /// Reads a block without its payloads, if that is enough.
-    fn leaves(&mut self, block: usize, keys: &mut Keys<'_>) -> Option<DecodedBlock> {
-        let topic = &self.measurement.topic;
+    fn decode_leaves(&mut self, block: usize, keys: &mut KeyDecoder<'_>) -> Option<DecodedBlock> {
+        let topic = &self.table.topic;
         let chunk = &self.blocks[block];
-        if self.variants.of(&topic.layout, chunk.topic()).is_some() {
+        if self.earlier_types.of(&topic.layout, chunk.topic()).is_some() {
             return None;
         }
         // With larger payloads, their size would have to end a batch.
-        let small = (MAX_BATCH_BYTES - 1) / CHUNK_ROWS;
-        let mut leaves = topic.snapshot.leaves(chunk, self.leaves.as_ref()?, small)?;
-        let series = (!self.measurement.has_only_point_key()).then(|| {
-            let own = keys.leaves().map_or(0, |keys| leaves.values.len() - keys.len());
-            let tags = leaves.values.split_off(own);
-            let mut place = |tags| self.place(tags);
-            keys.numbers(chunk.point(), &leaves.times, &tags, &mut place)
-        });
-        Some(DecodedBlock { leaves: Rc::new(leaves), series })
+        let max_payload_bytes = (MAX_BATCH_BYTES - 1) / CHUNK_ROWS;
+        let mut leaves =
+            topic.snapshot.leaves(chunk, self.leaf_names.as_ref()?, max_payload_bytes)?;
+
+        let slots = if self.table.has_only_point_key() {
+            None
+        } else {
+            let first_key_leaf =
+                keys.leaf_names().map_or(0, |names| leaves.values.len() - names.len());
+            let key_leaves = leaves.values.split_off(first_key_leaf);
+            let mut find_slot = |tags| self.find_slot(tags);
+            Some(keys.series_of_rows(chunk.point(), &leaves.times, &key_leaves, &mut find_slot))
+        };
+        Some(DecodedBlock { leaves: Rc::new(leaves), slots })
     }
 
-    fn place(&self, tags: Vec<String>) -> Option<usize> {
-        let all = self.measurement.all();
-        self.wanted.binary_search_by(|series| all[*series].tags.cmp(&tags)).ok()
+    fn find_slot(&self, tags: Vec<String>) -> Option<usize> {
+        let keys = self.table.series_keys();
+        self.wanted.binary_search_by(|series| keys[*series].tags.cmp(&tags)).ok()
     }
 
     /// Appends in bulk the rows that no other block overlaps. The others wait.
     fn append_block(
         &mut self,
         block: usize,
-        opened: &DecodedBlock,
-        waiting: &mut Vec<Row>,
+        decoded: &DecodedBlock,
+        waiting: &mut Vec<WaitingRow>,
         take: &mut TakePiece<'_>,
     ) -> Result<(), SourceError> {
-        let times = &opened.leaves.times;
-        let next = self.blocks.get(block + 1).map(|next| next.header().min_time);
-        let last = waiting.iter().map(|row| row.time).max();
-        let alone = match (last, next) {
-            (None, _) if self.is_disjoint(block) => 0..times.len(),
-            // These scans must emit overlapping rows in one chunk.
-            _ if self.scan.newest_first || self.scan.enough.is_some() => 0..0,
-            (Some(last), Some(next)) if last >= next => 0..0,
-            (last, next) => {
-                let start = last.map_or(0, |last| times.partition_point(|time| *time <= last));
-                let end = next.map_or(times.len(), |next| times.partition_point(|t| *t < next));
-                start..end.max(start)
-            }
-        };
-        self.wait(block, opened, 0..alone.start, waiting);
-        if !alone.is_empty() {
+        let times = &decoded.leaves.times;
+        let bulk = self.rows_without_overlap(block, times, waiting);
+
+        self.queue_rows(block, decoded, 0..bulk.start, waiting);
+        if !bulk.is_empty() {
+            // All rows that wait precede these, so they are settled.
             self.append_settled(&std::mem::take(waiting), take)?;
-            let strictly = || times[alone.clone()].is_sorted_by(|a, b| a < b);
-            if opened.series.is_none() && strictly() {
-                self.fill(0, block, &opened.leaves, Selection::Range(alone.clone()), take)?;
+            if decoded.slots.is_none() && times[bulk.clone()].is_sorted_by(|a, b| a < b) {
+                let rows = Selection::Range(bulk.clone());
+                self.append_leaves(EMITTED_SLOT, block, &decoded.leaves, rows, take)?;
             } else {
-                let dealt = opened.split_by_series(self.buffers.len(), alone.clone());
-                for (series, rows) in dealt.iter().enumerate() {
-                    self.fill(series, block, &opened.leaves, Selection::Rows(rows), take)?;
+                let by_slot = decoded.split_by_slot(self.buffers.len(), bulk.clone());
+                for (slot, rows) in by_slot.iter().enumerate() {
+                    self.append_leaves(slot, block, &decoded.leaves, Selection::Rows(rows), take)?;
                 }
             }
         }
-        self.wait(block, opened, alone.end..times.len(), waiting);
+        self.queue_rows(block, decoded, bulk.end..times.len(), waiting);
         Ok(())
     }
 
-    fn wait(
+    /// The rows of a block that come after all waiting rows, and before all unread blocks.
+    fn rows_without_overlap(
         &self,
         block: usize,
-        opened: &DecodedBlock,
+        times: &[i64],
+        waiting: &[WaitingRow],
+    ) -> Range<usize> {
+        if waiting.is_empty() && self.is_clear_of_unread(block) {
+            return 0..times.len();
+        }
+        // These scans must emit overlapping rows in one chunk.
+        if self.flushes_eagerly() {
+            return 0..0;
+        }
+
+        let last_waiting = waiting.iter().map(|row| row.time).max();
+        let first_unread = self.blocks.get(block + 1).map(|next| next.header().min_time);
+        if last_waiting.zip(first_unread).is_some_and(|(last, first)| last >= first) {
+            return 0..0;
+        }
+        let start = last_waiting.map_or(0, |last| times.partition_point(|time| *time <= last));
+        let end =
+            first_unread.map_or(times.len(), |first| times.partition_point(|time| *time < first));
+        start..end.max(start)
+    }
+
+    /// Adds the wanted rows in a part of a block to those that wait.
+    fn queue_rows(
+        &self,
+        block: usize,
+        decoded: &DecodedBlock,
         part: Range<usize>,
-        waiting: &mut Vec<Row>,
+        waiting: &mut Vec<WaitingRow>,
     ) {
         let arrival = self.blocks[block].header().first_seq;
         for row in part {
-            let series = opened.series.as_ref().map_or(Some(0), |of| of[row]);
-            if let Some(series) = series.filter(|at| self.buffers.get(*at).is_some_and(|h| !h.full))
+            let slot = decoded.slot_of(row);
+            if let Some(slot) = slot
+                && self.takes_rows(slot)
             {
-                let content = Content::Leaves(opened.leaves.clone(), row as u32);
-                waiting.push(Row {
-                    series,
-                    time: opened.leaves.times[row],
+                let content = RowContent::Leaves(decoded.leaves.clone(), row as u32);
+                waiting.push(WaitingRow {
+                    slot,
+                    time: decoded.leaves.times[row],
                     arrival,
                     block,
                     content,
@@ -278,159 +354,158 @@ impl<'a> MergePass<'a> {
         }
     }
 
-    fn open(
+    /// Reads a block as whole samples, and adds the wanted ones to the rows that wait.
+    fn queue_samples(
         &self,
         block: usize,
-        keys: &mut Keys<'_>,
-        waiting: &mut Vec<Row>,
+        keys: &mut KeyDecoder<'_>,
+        waiting: &mut Vec<WaitingRow>,
     ) -> Result<(), SourceError> {
         let chunk = &self.blocks[block];
-        let mut place = |tags| self.place(tags);
-        let diagnostics = &self.measurement.topic.snapshot.diagnostics;
+        let mut find_slot = |tags| self.find_slot(tags);
+        let diagnostics = &self.table.topic.snapshot.diagnostics;
         for sample in diagnostics.skip_damaged(chunk.samples())?.into_iter().flatten() {
             if sample.info.state != InstanceState::Alive {
                 continue;
             }
-            let series = match self.measurement.has_only_point_key() {
-                true => Some(0),
-                false => keys.number(&sample, chunk.topic(), &mut place),
+            let slot = if self.table.has_only_point_key() {
+                Some(EMITTED_SLOT)
+            } else {
+                keys.series_of_sample(&sample, chunk.topic(), &mut find_slot)
             };
-            if let Some(series) = series.filter(|at| self.buffers.get(*at).is_some_and(|h| !h.full))
+            if let Some(slot) = slot
+                && self.takes_rows(slot)
             {
-                let (arrival, time) = (chunk.header().first_seq, sample.info.source_time);
-                waiting.push(Row {
-                    series,
+                let arrival = chunk.header().first_seq;
+                let time = sample.info.source_time;
+                waiting.push(WaitingRow {
+                    slot,
                     time,
                     arrival,
                     block,
-                    content: Content::Sample(sample),
+                    content: RowContent::Sample(sample),
                 });
             }
         }
         Ok(())
     }
 
-    /// Splits off the rows that blocks from `next` on may still overlap.
-    fn unsettled(&self, next: usize, waiting: &mut Vec<Row>) -> Vec<Row> {
-        let Some(next) = self.blocks.get(next).map(Chunk::header) else { return Vec::new() };
-        let (done, rest) =
-            std::mem::take(waiting).into_iter().partition(|row| match self.scan.newest_first {
-                false => row.time < next.min_time,
-                true => row.time > next.max_time,
-            });
-        *waiting = done;
-        rest
+    /// Removes and returns the waiting rows that no block from `next` on can overlap.
+    fn take_settled(&self, next: usize, waiting: &mut Vec<WaitingRow>) -> Vec<WaitingRow> {
+        let rows = std::mem::take(waiting);
+        let Some(next) = self.blocks.get(next).map(Chunk::header) else { return rows };
+        let (settled, unsettled) = rows.into_iter().partition(|row| {
+            if self.scan.newest_first { row.time > next.max_time } else { row.time < next.min_time }
+        });
+        *waiting = unsettled;
+        settled
     }
 
-    /// Appends rows that no unread block overlaps; of equal times, the last.
+    /// Appends rows that no unread block overlaps. Of equal times it keeps the last.
     fn append_settled(
         &mut self,
-        rows: &[Row],
+        rows: &[WaitingRow],
         take: &mut TakePiece<'_>,
     ) -> Result<(), SourceError> {
-        let mut order: Vec<&Row> = rows.iter().collect();
-        order.sort_by_key(|row| row.place());
-        for (at, row) in order.iter().enumerate() {
-            let time = |row: &Row| (row.series, row.time);
-            if order.get(at + 1).is_some_and(|next| time(next) == time(row)) {
-                continue;
-            }
+        let mut order: Vec<&WaitingRow> = rows.iter().collect();
+        // The sort is stable, so equal times within one block keep their order.
+        order.sort_by_key(|row| (row.slot, row.time, row.arrival));
+        for duplicates in order.chunk_by(|a, b| a.slot == b.slot && a.time == b.time) {
+            let row = duplicates[duplicates.len() - 1];
             match &row.content {
-                Content::Leaves(leaves, at) => {
-                    self.fill(row.series, row.block, leaves, Selection::Rows(&[*at]), take)?;
+                RowContent::Leaves(leaves, index) => {
+                    let selection = Selection::Rows(&[*index]);
+                    self.append_leaves(row.slot, row.block, leaves, selection, take)?;
                 }
-                Content::Sample(sample) => {
-                    let Some(buffer) =
-                        self.buffers.get_mut(row.series).filter(|buffer| !buffer.full)
-                    else {
-                        continue;
-                    };
+                RowContent::Sample(sample) if self.takes_rows(row.slot) => {
                     let recorded = self.blocks[row.block].topic();
-                    buffer
-                        .rows
-                        .push(sample, self.variants.of(&self.measurement.topic.layout, recorded));
-                    self.count(row.series, sample.payload.len(), take)?;
+                    let earlier_type = self.earlier_types.of(&self.table.topic.layout, recorded);
+                    self.buffers[row.slot].builder.push(sample, earlier_type);
+                    self.account_for(row.slot, sample.payload.len(), take)?;
                 }
+                RowContent::Sample(_) => {}
             }
         }
-        // A chunk's rows ascend, also where the latest chunk comes first.
-        if self.scan.newest_first || self.scan.enough.is_some() {
+
+        if self.flushes_eagerly() {
             self.flush_all(take)?;
         }
         Ok(())
     }
 
     /// Appends ascending rows of one series.
-    fn fill(
+    fn append_leaves(
         &mut self,
-        series: usize,
+        slot: usize,
         block: usize,
         leaves: &Leaves,
         mut rows: Selection<'_>,
         take: &mut TakePiece<'_>,
     ) -> Result<(), SourceError> {
-        let (header, point) = (self.blocks[block].header(), self.blocks[block].point().clone());
-        let size = header.payload_bytes as usize / header.count.max(1) as usize;
-        while rows.len() > 0 {
-            let Some(buffer) = self.buffers.get_mut(series).filter(|buffer| !buffer.full) else {
-                break;
-            };
-            let some = rows.take(CHUNK_ROWS.saturating_sub(buffer.rows.rows()).max(1));
-            buffer.rows.fill(&point, &leaves.times, &leaves.values, &some);
-            self.count(series, some.len() * size, take)?;
+        let point = self.blocks[block].point().clone();
+        let sample_bytes = mean_payload_bytes(&self.blocks[block]);
+        while rows.len() > 0 && self.takes_rows(slot) {
+            let buffer = &mut self.buffers[slot];
+            let portion = rows.take(CHUNK_ROWS.saturating_sub(buffer.builder.rows()).max(1));
+            buffer.builder.fill(&point, &leaves.times, &leaves.values, &portion);
+            self.account_for(slot, portion.len() * sample_bytes, take)?;
         }
         Ok(())
     }
 
     /// Accounts for appended payload bytes, and flushes the series if its batch is full.
-    fn count(
+    fn account_for(
         &mut self,
-        series: usize,
+        slot: usize,
         bytes: usize,
         take: &mut TakePiece<'_>,
     ) -> Result<(), SourceError> {
-        let buffer = &mut self.buffers[series];
-        buffer.fresh += bytes;
+        let buffer = &mut self.buffers[slot];
+        buffer.builder_bytes += bytes;
         buffer.bytes += bytes;
         // A newest-first scan cannot split a chunk, whose rows ascend.
-        let is_full = buffer.rows.rows() >= CHUNK_ROWS || buffer.fresh >= MAX_BATCH_BYTES;
+        let is_full =
+            buffer.builder.rows() >= CHUNK_ROWS || buffer.builder_bytes >= MAX_BATCH_BYTES;
         if is_full && !self.scan.newest_first {
-            self.flush(series, take)?;
+            self.flush(slot, take)?;
         }
-        if series > 0 {
-            self.bytes += bytes;
+        if slot != EMITTED_SLOT {
+            self.buffered_bytes += bytes;
             self.evict();
         }
         Ok(())
     }
 
     fn flush_all(&mut self, take: &mut TakePiece<'_>) -> Result<(), SourceError> {
-        (0..self.buffers.len()).try_for_each(|at| self.flush(at, take))
+        (0..self.buffers.len()).try_for_each(|slot| self.flush(slot, take))
     }
 
-    fn flush(&mut self, at: usize, take: &mut TakePiece<'_>) -> Result<(), SourceError> {
-        let Some(buffer) = self.buffers.get_mut(at).filter(|buffer| buffer.rows.rows() > 0) else {
+    /// Ends the current batch of a slot, and emits or buffers it.
+    fn flush(&mut self, slot: usize, take: &mut TakePiece<'_>) -> Result<(), SourceError> {
+        let Some(buffer) = self.buffers.get_mut(slot).filter(|buffer| buffer.builder.rows() > 0)
+        else {
             return Ok(());
         };
-        let batch = buffer.rows.finish()?;
-        buffer.fresh = 0;
+        let batch = buffer.builder.finish()?;
+        buffer.builder_bytes = 0;
         if let Some(enough) = self.scan.enough {
-            buffer.filled += chunk::filled(&batch);
-            buffer.full |= buffer.filled >= enough;
+            buffer.rows_with_values += chunk::rows_with_values(&batch);
+            buffer.is_done |= buffer.rows_with_values >= enough;
         }
-        if at == 0 {
-            buffer.full |= chunk::emit(self.wanted[0], &batch, take) == ControlFlow::Break(());
+        if slot == EMITTED_SLOT {
+            buffer.is_done |= chunk::emit(self.wanted[slot], &batch, take).is_break();
         } else {
             buffer.batches.push(batch);
         }
         Ok(())
     }
 
-    /// Leaves series to another pass while the buffers exceed the limit. The first series always stays.
+    /// Leaves series to another pass while the buffers exceed the limit. The first series always
+    /// stays.
     fn evict(&mut self) {
-        while self.bytes > self.memory {
-            let later = self.buffers.split_off(self.buffers.len().div_ceil(2));
-            self.bytes -= later.iter().map(|buffer| buffer.bytes).sum::<usize>();
+        while self.buffered_bytes > self.memory {
+            let evicted = self.buffers.split_off(self.buffers.len().div_ceil(2));
+            self.buffered_bytes -= evicted.iter().map(|buffer| buffer.bytes).sum::<usize>();
         }
     }
 }

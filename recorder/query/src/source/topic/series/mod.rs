@@ -1,192 +1,216 @@
-//! Reads a topic by series: `point` and the key members are tags.
+//! Reads a topic by series, for InfluxQL and the rollup builder.
+//!
+//! The collection point and the key members are tags, and the other members are fields. A block has
+//! the samples of one point, and so may mix many series. [`Table::prepare`] finds the series by
+//! reading the keys. A scan then makes a [`MergePass`] over the blocks of a point, and keeps the
+//! rows of the point's other series in a [`Prefetch`] until they are requested.
 
 mod chunk;
+mod float;
 mod keys;
 mod merge;
 mod prefetch;
 mod summaries;
 
 use std::collections::HashSet;
-use std::ops::{ControlFlow, RangeInclusive};
+use std::ops::RangeInclusive;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use tidewire_idl::InstanceState;
 use tidewire_idl::cdr::ColumnType;
-use tidewire_influxql::{Field, FieldType, Piece, SourceError, Table, Take, TakePiece};
-use tidewire_store::{Chunk as Block, Scan};
+use tidewire_influxql::{Field, FieldType, Scan, SourceError, Table, Take, TakePiece};
+use tidewire_store::Chunk as Block;
 
-use super::Topic;
-use super::schema::{ColumnSource, TopicSchema};
-use crate::source::table::Together;
+use super::context::TopicContext;
+use super::schema::{TopicColumn, TopicSchema};
+use crate::source::table::{IsInOneWindow, rows_only};
 use chunk::emit;
-use keys::Keys;
+use keys::KeyDecoder;
 use merge::MergePass;
 use prefetch::Prefetch;
 
 pub(super) struct TopicSeries {
-    topic: Arc<Topic>,
+    topic: Arc<TopicContext>,
     /// The memory for prefetched rows, in bytes.
     memory: usize,
-    /// Ascending, `point` among them.
-    tags: Vec<String>,
-    /// Columns of the tags.
-    keys: Vec<usize>,
-    fields: Vec<Field>,
-    /// Columns of the fields.
-    columns: Vec<usize>,
-    series: OnceLock<Vec<Series>>,
+    columns: SeriesColumns,
+    /// The series in the prepared time range, ascending. A series' number is its index here.
+    series: OnceLock<Vec<SeriesKey>>,
     prefetch: Mutex<Prefetch>,
 }
 
-/// In the order of points, then of tags.
+/// Series are ordered by point first, so that those which share blocks are neighbours.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-struct Series {
+struct SeriesKey {
     point: String,
     tags: Vec<String>,
 }
 
-/// Tags or fields, ascending by name, each with its column.
-type Columns<T> = Vec<(T, usize)>;
+/// A topic's tags and fields, each ascending by name, and their columns in its SQL schema.
+struct SeriesColumns {
+    tags: Vec<String>,
+    tag_columns: Vec<usize>,
+    fields: Vec<Field>,
+    field_columns: Vec<usize>,
+}
 
-fn columns(layout: &TopicSchema) -> (Columns<String>, Columns<Field>) {
-    let values = &layout.values;
-    let (mut tags, mut fields) = (Vec::new(), Vec::new());
-    for (at, (column, source)) in layout.schema.fields().iter().zip(&layout.sources).enumerate() {
-        let kind = match source {
-            ColumnSource::Point => None,
-            ColumnSource::Size => Some(FieldType::Integer),
-            ColumnSource::Value(value) if values[*value].key => None,
-            ColumnSource::Value(value) => Some(match values[*value].ty {
-                ColumnType::Bool => FieldType::Boolean,
-                ColumnType::I64 => FieldType::Integer,
-                ColumnType::U64 => FieldType::Unsigned,
-                ColumnType::F32 | ColumnType::F64 => FieldType::Float,
-                ColumnType::Text | ColumnType::Json => FieldType::String,
-                // InfluxQL has no type for them.
-                ColumnType::Bytes => continue,
-            }),
-            _ => continue,
-        };
-        match kind {
-            Some(kind) => fields.push((Field::new(column.name(), kind), at)),
-            None => tags.push((column.name().clone(), at)),
+impl SeriesColumns {
+    fn new(layout: &TopicSchema) -> Self {
+        let mut tags = Vec::new();
+        let mut fields = Vec::new();
+        for (column, field) in layout.schema.fields().iter().enumerate() {
+            if layout.identifies_series(column) {
+                tags.push((field.name().clone(), column));
+            } else if let Some(kind) = field_type(layout, column) {
+                fields.push((Field::new(field.name(), kind), column));
+            }
         }
+        tags.sort_unstable();
+        fields.sort_unstable_by(|(a, _), (b, _)| a.name.cmp(&b.name));
+
+        let (tags, tag_columns) = tags.into_iter().unzip();
+        let (fields, field_columns) = fields.into_iter().unzip();
+        Self { tags, tag_columns, fields, field_columns }
     }
-    tags.sort_unstable();
-    fields.sort_unstable_by(|(a, _), (b, _)| a.name.cmp(&b.name));
-    (tags, fields)
+}
+
+/// The type of a column as an InfluxQL field, if it can be one.
+fn field_type(layout: &TopicSchema, column: usize) -> Option<FieldType> {
+    match layout.source(column) {
+        TopicColumn::Size => Some(FieldType::Integer),
+        TopicColumn::Value(value) => match layout.values[value].ty {
+            ColumnType::Bool => Some(FieldType::Boolean),
+            ColumnType::I64 => Some(FieldType::Integer),
+            ColumnType::U64 => Some(FieldType::Unsigned),
+            ColumnType::F32 | ColumnType::F64 => Some(FieldType::Float),
+            ColumnType::Text | ColumnType::Json => Some(FieldType::String),
+            // InfluxQL has no type for bytes.
+            ColumnType::Bytes => None,
+        },
+        _ => None,
+    }
 }
 
 pub(crate) fn tags_and_fields(layout: &TopicSchema) -> (Vec<String>, Vec<Field>) {
-    let (tags, fields) = columns(layout);
-    (tags.into_iter().map(|it| it.0).collect(), fields.into_iter().map(|it| it.0).collect())
+    let SeriesColumns { tags, fields, .. } = SeriesColumns::new(layout);
+    (tags, fields)
 }
 
 impl TopicSeries {
-    pub(super) fn new(topic: Arc<Topic>, memory: usize) -> Self {
-        let (tags, fields) = columns(&topic.layout);
-        let (tags, keys) = tags.into_iter().unzip();
-        let (fields, columns) = fields.into_iter().unzip();
-        Self {
-            topic,
-            memory,
-            tags,
-            keys,
-            fields,
-            columns,
-            series: OnceLock::new(),
-            prefetch: Mutex::default(),
-        }
+    pub(super) fn new(topic: Arc<TopicContext>, memory: usize) -> Self {
+        let columns = SeriesColumns::new(&topic.layout);
+        Self { topic, memory, columns, series: OnceLock::new(), prefetch: Mutex::default() }
     }
 
     /// Whether a collection point is one series.
     fn has_only_point_key(&self) -> bool {
-        self.keys.len() == 1
+        self.columns.tags.len() == 1
     }
 
-    fn all(&self) -> &[Series] {
+    fn series_keys(&self) -> &[SeriesKey] {
         self.series.get().map(Vec::as_slice).unwrap_or_default()
     }
 
-    /// The blocks of a point in a time range, including the journal's. Without a point it only reports damage.
+    /// The blocks of a point in a time range, including the journal's. Without a point it only
+    /// reports damage.
     fn blocks(
         &self,
         point: Option<&str>,
         times: &RangeInclusive<i64>,
     ) -> Result<Vec<Block>, SourceError> {
-        let scan = Scan {
-            topic: self.topic.layout.topic.clone(),
-            start: Some(*times.start()),
-            // The store's end is exclusive; nothing comes after the last ns of an i64.
-            end: times.end().checked_add(1),
-            points: Some(point.into_iter().map(str::to_owned).collect()),
-        };
+        let points = point.into_iter().map(str::to_owned).collect();
         let diagnostics = &self.topic.snapshot.diagnostics;
-        let blocks = self.topic.snapshot.scan(&scan)?.map(|block| diagnostics.skip_damaged(block));
+        let blocks =
+            self.topic.chunks(Some(points), times)?.map(|block| diagnostics.skip_damaged(block));
         Ok(blocks.filter_map(Result::transpose).collect::<Result<_, _>>()?)
     }
 
-    /// The index has the points. Other keys must be read from the samples.
-    fn find(&self, times: &RangeInclusive<i64>) -> Result<Vec<Series>, SourceError> {
+    /// Finds the series of a time range. The index has the points, but other keys must be read.
+    fn find_series(&self, times: &RangeInclusive<i64>) -> Result<Vec<SeriesKey>, SourceError> {
         // An unreadable file may have samples of any point.
         self.blocks(None, times)?;
+
         let mut found = HashSet::new();
         for point in &self.topic.points {
             if self.has_only_point_key() {
-                found.insert(Series { point: point.clone(), tags: vec![point.clone()] });
-                continue;
+                found.insert(SeriesKey { point: point.clone(), tags: vec![point.clone()] });
+            } else {
+                self.find_series_of_point(point, times, &mut found)?;
             }
-            let mut keys = Keys::new(self);
-            let leaves = keys.leaves();
-            for block in self.blocks(Some(point), times)? {
-                let own = leaves.as_ref().filter(|_| keys.is_present_type(block.topic()));
-                let own =
-                    own.and_then(|names| self.topic.snapshot.leaves(&block, names, usize::MAX));
-                if let Some(own) = own {
-                    keys.numbers(point, &own.times, &own.values, &mut |tags| {
-                        found.insert(Series { point: point.clone(), tags });
-                        Some(0)
-                    });
-                    continue;
-                }
-                let samples = self.topic.snapshot.diagnostics.skip_damaged(block.samples())?;
-                for sample in samples.iter().flatten() {
-                    if sample.info.state == InstanceState::Alive {
-                        keys.number(sample, block.topic(), &mut |tags| {
-                            found.insert(Series { point: point.clone(), tags });
-                            Some(0)
-                        });
-                    }
-                }
-            }
-            self.topic.undecodable.fetch_add(keys.undecodable(), Ordering::Relaxed);
         }
-        let mut found: Vec<Series> = found.into_iter().collect();
+
+        let mut found: Vec<SeriesKey> = found.into_iter().collect();
         found.sort_unstable();
         Ok(found)
     }
 
-    fn read(
+    fn find_series_of_point(
         &self,
-        scan: &tidewire_influxql::Scan<'_>,
-        together: Option<&Together<'_>>,
-        take: &mut TakePiece<'_>,
+        point: &str,
+        times: &RangeInclusive<i64>,
+        found: &mut HashSet<SeriesKey>,
     ) -> Result<(), SourceError> {
-        for (at, &series) in scan.series.iter().enumerate() {
-            if self.has_only_point_key() {
-                MergePass::new(self, scan, vec![series], 0)?.run(together, take)?;
+        let snapshot = &self.topic.snapshot;
+        let mut keys = self.key_decoder();
+        let key_names = keys.leaf_names();
+        // The decoder calls this for each new instance. The series have no numbers yet.
+        let mut add_series = |tags| {
+            found.insert(SeriesKey { point: point.to_owned(), tags });
+            Some(0)
+        };
+
+        for block in self.blocks(Some(point), times)? {
+            // Where possible, only the stored columns of the keys are read.
+            if let Some(names) = &key_names
+                && keys.is_present_type(block.topic())
+                && let Some(leaves) = snapshot.leaves(&block, names, usize::MAX)
+            {
+                keys.series_of_rows(point, &leaves.times, &leaves.values, &mut add_series);
                 continue;
             }
-            let known = self.prefetch().take(scan, series);
-            if let Some(batches) = known {
+            let samples = snapshot.diagnostics.skip_damaged(block.samples())?;
+            for sample in samples.iter().flatten() {
+                if sample.info.state == InstanceState::Alive {
+                    keys.series_of_sample(sample, block.topic(), &mut add_series);
+                }
+            }
+        }
+        self.topic.undecodable.fetch_add(keys.undecodable(), Ordering::Relaxed);
+        Ok(())
+    }
+
+    fn key_decoder(&self) -> KeyDecoder<'_> {
+        KeyDecoder::new(&self.topic, &self.columns.tag_columns)
+    }
+
+    /// Reads the series of a scan. Summaries may replace rows if `is_in_one_window` is given.
+    fn read(
+        &self,
+        scan: &Scan<'_>,
+        is_in_one_window: Option<&IsInOneWindow<'_>>,
+        take: &mut TakePiece<'_>,
+    ) -> Result<(), SourceError> {
+        for (position, &series) in scan.series.iter().enumerate() {
+            if self.has_only_point_key() {
+                MergePass::new(self, scan, vec![series], 0)?.run(is_in_one_window, take)?;
+                continue;
+            }
+
+            // The lock is released here, before any rows are passed on.
+            let prefetched = self.prefetch().take(scan, series);
+            if let Some(batches) = prefetched {
+                // `Break` ends only this series.
                 let _ = batches.iter().try_for_each(|rows| emit(series, rows, take));
                 continue;
             }
-            let (wanted, memory) = self.with(series, &scan.series[at + 1..]);
-            let others = MergePass::new(self, scan, wanted, memory)?.run(together, take)?;
+
+            let (wanted, memory) = self.plan_pass(series, &scan.series[position + 1..]);
+            let others = MergePass::new(self, scan, wanted, memory)?.run(is_in_one_window, take)?;
             let mut prefetch = self.prefetch();
-            others.into_iter().for_each(|(series, rows)| prefetch.put(series, rows));
+            for (series, rows) in others {
+                prefetch.put(series, rows);
+            }
         }
         Ok(())
     }
@@ -196,16 +220,17 @@ impl TopicSeries {
         self.prefetch.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The series to read in one pass with this one, and their memory limit: the next ones of its point that the scan wants, else some
-    /// that later scans may want.
-    fn with(&self, series: usize, next: &[usize]) -> (Vec<usize>, usize) {
-        let all = self.all();
+    /// The series to read in one pass with this one, and their memory limit: the next ones of its
+    /// point that the scan wants, else some that later scans may want.
+    fn plan_pass(&self, series: usize, next: &[usize]) -> (Vec<usize>, usize) {
+        let keys = self.series_keys();
         let prefetch = self.prefetch();
-        let fits = |other: &usize| all[*other].point == all[series].point && !prefetch.has(*other);
+        let can_join =
+            |other: &usize| keys[*other].point == keys[series].point && !prefetch.has(*other);
         let mut wanted = vec![series];
-        wanted.extend(next.iter().copied().filter(fits));
+        wanted.extend(next.iter().copied().filter(can_join));
         if wanted.len() == 1 && prefetch.pays_off() {
-            wanted.extend((series + 1..all.len()).filter(fits));
+            wanted.extend((series + 1..keys.len()).filter(can_join));
         }
         (wanted, self.memory.saturating_sub(prefetch.bytes()))
     }
@@ -213,47 +238,40 @@ impl TopicSeries {
 
 impl Table for TopicSeries {
     fn tags(&self) -> &[String] {
-        &self.tags
+        &self.columns.tags
     }
 
     fn fields(&self) -> &[Field] {
-        &self.fields
+        &self.columns.fields
     }
 
     fn prepare(&self, times: &RangeInclusive<i64>) -> Result<(), SourceError> {
         if self.series.get().is_none() {
-            let found = self.find(times)?;
+            let found = self.find_series(times)?;
             self.series.get_or_init(|| found);
         }
         Ok(())
     }
 
     fn series(&self) -> usize {
-        self.all().len()
+        self.series_keys().len()
     }
 
     fn tag(&self, series: usize, tag: usize) -> &str {
-        &self.all()[series].tags[tag]
+        &self.series_keys()[series].tags[tag]
     }
 
-    fn scan(
-        &self,
-        scan: &tidewire_influxql::Scan<'_>,
-        take: &mut Take<'_>,
-    ) -> Result<(), SourceError> {
-        self.read(scan, None, &mut |series, piece| match piece {
-            Piece::Rows(chunk) => take(series, chunk),
-            Piece::Summaries(_) => ControlFlow::Break(()),
-        })
+    fn scan(&self, scan: &Scan<'_>, take: &mut Take<'_>) -> Result<(), SourceError> {
+        self.read(scan, None, &mut rows_only(take))
     }
 
     fn scan_summed(
         &self,
-        scan: &tidewire_influxql::Scan<'_>,
-        together: &Together<'_>,
+        scan: &Scan<'_>,
+        is_in_one_window: &IsInOneWindow<'_>,
         take: &mut TakePiece<'_>,
     ) -> Result<(), SourceError> {
         // Statistics are of a block, which may hold several series of a point.
-        self.read(scan, Some(together).filter(|_| self.has_only_point_key()), take)
+        self.read(scan, self.has_only_point_key().then_some(is_in_one_window), take)
     }
 }

@@ -1,4 +1,7 @@
-//! Rows of series that were read along with others, before they were requested.
+//! Holds the rows of series that were read along with others, before they were requested.
+//!
+//! An InfluxQL query reads its groups one after the other. If many series share blocks, reading
+//! those again for each series would be slow.
 
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
@@ -6,17 +9,19 @@ use std::ops::RangeInclusive;
 use datafusion::arrow::array::RecordBatch;
 use tidewire_influxql::Scan;
 
-/// A query reads its groups one after the other. If many series share blocks, reading those again for each series would be slow.
+/// The prefetched rows of one kind of scan.
 #[derive(Default)]
 pub(super) struct Prefetch {
     scan: Option<ScanKey>,
     /// How many series were requested with this key.
     requests: usize,
-    rows: HashMap<usize, Rows>,
+    /// The rows by series number.
+    rows: HashMap<usize, PrefetchedRows>,
+    /// The payload bytes of all rows.
     bytes: usize,
 }
 
-pub(super) struct Rows {
+pub(super) struct PrefetchedRows {
     pub batches: Vec<RecordBatch>,
     pub bytes: usize,
 }
@@ -31,15 +36,16 @@ struct ScanKey {
 }
 
 impl Prefetch {
+    /// Removes the rows of a series and returns them. A scan with another key discards all rows.
     pub(super) fn take(&mut self, scan: &Scan<'_>, series: usize) -> Option<Vec<RecordBatch>> {
-        let same = ScanKey {
+        let key = ScanKey {
             fields: scan.fields.to_vec(),
             times: scan.times.clone(),
             newest_first: scan.newest_first,
             enough: scan.enough,
         };
-        if self.scan.as_ref() != Some(&same) {
-            *self = Self { scan: Some(same), ..Self::default() };
+        if self.scan.as_ref() != Some(&key) {
+            *self = Self { scan: Some(key), ..Self::default() };
         }
         self.requests += 1;
         let rows = self.rows.remove(&series)?;
@@ -47,7 +53,7 @@ impl Prefetch {
         Some(rows.batches)
     }
 
-    pub(super) fn put(&mut self, series: usize, rows: Rows) {
+    pub(super) fn put(&mut self, series: usize, rows: PrefetchedRows) {
         self.bytes += rows.bytes;
         self.rows.insert(series, rows);
     }
