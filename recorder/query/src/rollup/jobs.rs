@@ -44,7 +44,7 @@ pub(super) struct JobRunner<'a> {
 }
 
 enum AttemptResult {
-    /// This many jobs have been written, or have failed for good.
+    /// This many jobs have been written, or have failed and are left to a later run.
     Finished(usize),
     Repeat,
 }

@@ -33,7 +33,8 @@ pub(crate) struct Diagnostics {
 }
 
 impl Diagnostics {
-    /// Makes damage an error. A worker does so, since another recorder may have an intact copy.
+    /// Makes damage an error. A replica does so when it runs part of another's query, since that
+    /// one may have an intact copy. The worker of a shard only reports damage.
     pub(crate) fn strict() -> Self {
         Self { is_strict: true, ..Self::default() }
     }
