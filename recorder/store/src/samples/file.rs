@@ -113,8 +113,7 @@ pub fn start() -> [u8; HEADER] {
 /// The directory and the trailer of a file whose last block ends at `offset`.
 pub fn end(directory: &Directory, offset: u64) -> Vec<u8> {
     let plain = directory.encode();
-    let mut out =
-        zstd::bulk::compress(&plain, DIRECTORY_ZSTD_LEVEL).unwrap_or_else(|_| plain.clone());
+    let mut out = pack_directory(&plain);
 
     let mut trailer = [0; TRAILER];
     put_at(&mut trailer, trailer_field::OFFSET, offset.to_le_bytes());
@@ -345,6 +344,14 @@ fn check_header(path: &Path, file: &dyn ReadAt) -> Result<(), StoreError> {
     Ok(())
 }
 
+/// Compresses a directory, unless that leaves its length equal, which marks an uncompressed one.
+fn pack_directory(plain: &[u8]) -> Vec<u8> {
+    match zstd::bulk::compress(plain, DIRECTORY_ZSTD_LEVEL) {
+        Ok(compressed) if compressed.len() != plain.len() => compressed,
+        _ => plain.to_vec(),
+    }
+}
+
 /// Verifies the stored bytes of a directory, and decompresses them.
 fn unpack_directory(stored: Vec<u8>, trailer: &[u8]) -> Result<Vec<u8>, DecodeError> {
     if crc32fast::hash(&stored) != u32_at(trailer, trailer_field::CRC) {
@@ -353,10 +360,34 @@ fn unpack_directory(stored: Vec<u8>, trailer: &[u8]) -> Result<Vec<u8>, DecodeEr
 
     let plain_bytes = u32_at(trailer, trailer_field::PLAIN_BYTES) as usize;
     if plain_bytes == stored.len() {
-        return Ok(stored);
+        // Release 0.1 also stored a compressed directory that had this length by chance.
+        return Ok(zstd::bulk::decompress(&stored, plain_bytes).unwrap_or(stored));
     }
     if plain_bytes / MAX_COMPRESSION_RATIO > stored.len() {
         return Err("the directory is too long");
     }
     zstd::bulk::decompress(&stored, plain_bytes).map_err(|_| "the directory cannot be decompressed")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn compress(plain: &[u8]) -> Vec<u8> {
+        zstd::bulk::compress(plain, DIRECTORY_ZSTD_LEVEL).unwrap()
+    }
+
+    #[test]
+    fn a_directory_that_compresses_to_its_own_length_is_read() {
+        let mut candidates = (1..100).map(|length| vec![7; length]);
+        let plain = candidates.find(|plain| compress(plain).len() == plain.len()).unwrap();
+        assert_eq!(pack_directory(&plain), plain);
+
+        for stored in [compress(&plain), plain.clone()] {
+            let mut trailer = [0; TRAILER];
+            put_at(&mut trailer, trailer_field::PLAIN_BYTES, (plain.len() as u32).to_le_bytes());
+            put_at(&mut trailer, trailer_field::CRC, crc32fast::hash(&stored).to_le_bytes());
+            assert_eq!(unpack_directory(stored, &trailer).unwrap(), plain);
+        }
+    }
 }
