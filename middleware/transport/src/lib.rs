@@ -26,6 +26,7 @@ pub mod latency;
 mod meta;
 mod prune;
 pub mod rtps;
+mod timeout;
 mod waiting;
 
 pub use clock::now_ns;
@@ -36,4 +37,5 @@ pub use endpoint::{EndpointSpec, is_impatient};
 pub use latch::{Latch, RawLatch};
 pub use meta::{DISPOSES, HISTORY, HISTORY_START, KIND, Prefix, SampleMeta, is_over};
 pub use prune::PruneThreshold;
+pub use timeout::deadline_after;
 pub use waiting::Waiting;

@@ -239,7 +239,7 @@ impl ParticipantCore {
 
     /// Waits until `is_done`. Returns `false` after `timeout`.
     pub fn wait_until(&self, timeout: Duration, is_done: impl Fn() -> bool) -> bool {
-        let deadline = Instant::now() + timeout;
+        let deadline = tidewire_transport::deadline_after(timeout);
         loop {
             let epoch = self.wakeups.epoch();
             if is_done() {

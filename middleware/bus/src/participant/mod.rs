@@ -221,7 +221,7 @@ impl Participant {
     /// # Errors
     /// [`BusError::NobodyThere`] after `timeout`.
     pub fn find_topic(&self, topic: &str, timeout: Duration) -> Result<RawTopic, BusError> {
-        let deadline = Instant::now() + timeout;
+        let deadline = tidewire_transport::deadline_after(timeout);
         loop {
             let epoch = self.epoch();
             if let Some(found) = self.topics().into_iter().find(|info| info.name == topic) {

@@ -93,7 +93,7 @@ impl Participant {
     /// [`BusError::Dds`] if no endpoint announces the type, or Tidewire cannot describe it;
     /// [`BusError::NobodyThere`] if no other participant is on the topic.
     pub fn discovered_type(&self, topic: &str, timeout: Duration) -> Result<TypeHandle, BusError> {
-        let deadline = Instant::now() + timeout;
+        let deadline = tidewire_transport::deadline_after(timeout);
         if let Some(ty) = self.type_on_this_host(topic) {
             return Ok(ty);
         }

@@ -6,13 +6,10 @@
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 use tidewire_shm::ShmDomain;
-
-/// This is effectively infinite, yet too short to overflow an `Instant`.
-const MAX_WAIT: Duration = Duration::from_secs(1 << 30);
 
 /// An event count: an epoch, and the threads that sleep until it changes.
 pub(crate) struct EventCount {
@@ -75,7 +72,7 @@ impl EventCount {
         match &self.mechanism {
             WakeMechanism::SharedMemory(shm) => shm.wait(seen, timeout),
             WakeMechanism::InProcess { epoch, lock, changed } => {
-                let deadline = Instant::now() + timeout.min(MAX_WAIT);
+                let deadline = tidewire_transport::deadline_after(timeout);
                 let mut guard = lock.lock();
                 while epoch.load(Ordering::Acquire) == seen {
                     if changed.wait_until(&mut guard, deadline).timed_out() {

@@ -282,7 +282,7 @@ impl ReaderCore {
         timeout: Duration,
         mut attempt: impl FnMut() -> Result<Option<R>, ReadError>,
     ) -> Result<Option<R>, ReadError> {
-        let deadline = Instant::now() + timeout;
+        let deadline = tidewire_transport::deadline_after(timeout);
         loop {
             // The epoch counts wake-ups. It is read first, so that one during the attempt ends the
             // wait.

@@ -140,7 +140,7 @@ impl TypeMatching {
 
         // The types differ, but the reader accepts one that is assignable to its own.
         let domain: *mut ddsi_domaingv = self.domain.get()?.as_ptr().cast();
-        let deadline = Instant::now() + timeout;
+        let deadline = tidewire_transport::deadline_after(timeout);
         // SAFETY: the caller guarantees the domain, and both types are resolved and referenced
         // during the call.
         unsafe {

@@ -11,7 +11,7 @@ mod matching;
 mod object;
 mod resolver;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use cyclors::{
     DDS_XTypes_TypeIdentifier, dds_builtintopic_endpoint_t, dds_entity_t, dds_typeinfo_t,
@@ -112,7 +112,7 @@ fn describe(
     info: &TypeInfo,
     timeout: Duration,
 ) -> Result<TypeDescriptor, TypeError> {
-    let mut resolver = TypeResolver::new(participant, Instant::now() + timeout);
+    let mut resolver = TypeResolver::new(participant, tidewire_transport::deadline_after(timeout));
     let mut last_error = TypeError::NoTopicType;
     for id in [info.complete_id(), info.minimal_id()].into_iter().flatten() {
         match resolver.resolve_topic_type(id) {

@@ -253,7 +253,7 @@ impl DdsWriter {
 
     /// Waits until every matched RELIABLE reader has acknowledged everything written.
     pub fn wait_for_acknowledgments(&self, timeout: Duration) -> bool {
-        let deadline = Instant::now() + timeout;
+        let deadline = tidewire_transport::deadline_after(timeout);
         burst::flush_burst();
         if let Some(alias) = self.alias_writer()
             && !alias.wait_for_acknowledgments(timeout)
