@@ -83,3 +83,16 @@ fn without_options_the_command_meets_nodes_that_keep_to_loopback() {
         exchange_with((on_cyclone(host), &[]), on_loopback(), "out");
     }
 }
+
+#[test]
+fn a_node_on_rustdds_says_that_its_discovery_port_is_taken() {
+    let Some(host) = Namespace::new() else { return };
+    let domain = free_domain();
+    let port = 7400 + 250 * domain;
+    let _taken = host.enter(|| std::net::UdpSocket::bind(("0.0.0.0", port)).unwrap());
+
+    let mut list = host.command(binary());
+    list.args(["topic", "list", "--dds", "rustdds", "--domain", &domain.to_string()]);
+    let log = String::from_utf8(list.output().unwrap().stderr).unwrap();
+    assert!(log.contains(&format!("cannot listen on UDP port {port}")), "{log}");
+}

@@ -252,6 +252,16 @@ fn join_domain(options: &DdsOptions) -> Result<JoinedDomain, DdsError> {
     drop(starting);
 
     let rustdds = built.map_err(|error| join_error(options, error))?;
+
+    // RustDDS starts even if it cannot bind the port of multicast discovery.
+    let discovery_port = tidewire_transport::rtps::first_port(options.domain);
+    if sockets.lack_port(discovery_port) {
+        tracing::warn!(
+            "cannot listen on UDP port {discovery_port}, so participants of domain {} may not be \
+             found: stop the program that `ss -ulpn` shows there, or choose another domain",
+            options.domain
+        );
+    }
     Ok(JoinedDomain { threads, sockets, rustdds })
 }
 

@@ -41,6 +41,13 @@ impl ListeningSockets {
         (result, Self(sockets))
     }
 
+    /// Whether RustDDS listens on other ports, but not on this one.
+    pub fn lack_port(&self, port: u32) -> bool {
+        let has_port = self.0.iter().any(|socket| port_of(socket).is_ok_and(|own| own == port));
+        // Without `/proc`, no socket is found at all.
+        !has_port && !self.0.is_empty()
+    }
+
     /// Gives the sockets the receive buffer that RustDDS has asked for, beyond `net.core.rmem_max`
     /// if this process may. What a full buffer drops of a large sample is sent again 2 KB at a
     /// time.
@@ -139,10 +146,14 @@ fn is_rustdds_listener(socket: &OwnedFd, domain: u16) -> io::Result<bool> {
         return Ok(false);
     }
 
-    let address = SocketAddrV4::try_from(rustix::net::getsockname(socket)?)?;
     let first_port = rtps::first_port(domain);
     let domain_ports = first_port..first_port + u32::from(rtps::DOMAIN_GAIN);
-    Ok(domain_ports.contains(&u32::from(address.port())) || asks_for_interface(socket)?)
+    Ok(domain_ports.contains(&port_of(socket)?) || asks_for_interface(socket)?)
+}
+
+fn port_of(socket: &OwnedFd) -> io::Result<u32> {
+    let address = SocketAddrV4::try_from(rustix::net::getsockname(socket)?)?;
+    Ok(address.port().into())
 }
 
 /// Whether the socket has the option IP_PKTINFO.
