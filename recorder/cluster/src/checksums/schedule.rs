@@ -8,7 +8,7 @@ pub const MIN_REST: Duration = Duration::from_secs(60);
 const MAX_REST: Duration = Duration::from_secs(24 * 3600);
 
 /// One core reads and hashes about this many bytes of compressed files in a second.
-const HASHED_BYTES_PER_SECOND: f64 = 100e6;
+const HASHED_BYTES_PER_SECOND: f64 = 50e6;
 
 /// Returns how long a leader rests between two rounds.
 ///
@@ -28,12 +28,12 @@ mod tests {
 
     #[test]
     fn a_large_recording_rests_before_its_first_round() {
-        assert_eq!(rest(Duration::ZERO, GIGABYTE), Duration::from_secs(990));
+        assert_eq!(rest(Duration::ZERO, GIGABYTE), Duration::from_secs(1980));
     }
 
     #[test]
     fn a_slow_round_lengthens_the_rest() {
-        assert_eq!(rest(Duration::from_secs(20), GIGABYTE), Duration::from_secs(1980));
+        assert_eq!(rest(Duration::from_secs(30), GIGABYTE), Duration::from_secs(2970));
     }
 
     #[test]
