@@ -16,6 +16,8 @@ git clone --quiet --depth 1 --branch openssl-$OPENSSL https://github.com/openssl
 )
 export OPENSSL_DIR=/tmp/openssl OPENSSL_ROOT_DIR=/tmp/openssl OPENSSL_STATIC=1
 
+# The checkout belongs to another user, and git would not tell the build its commit.
+git config --global --add safe.directory "$PWD"
 alternatives --set python3 /usr/bin/python3.11
 deploy/setup.sh wheel
 cargo build --locked --profile demo -p tidewire

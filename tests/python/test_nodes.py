@@ -26,9 +26,8 @@ def test_the_wheel_fits_on_pypi_and_is_for_every_python_from_3_10():
 
 
 def test_the_command_has_its_exit_codes_and_no_benchmarks_but_one():
-    assert (
-        run("tidewire", "--version").stdout == run("-m", "tidewire", "--version").stdout == f"tidewire {tidewire.__version__}\n"
-    )
+    assert run("tidewire", "-V").stdout == run("-m", "tidewire", "-V").stdout == f"tidewire {tidewire.__version__}\n"
+    assert run("tidewire", "--version").stdout.startswith(f"tidewire {tidewire.__version__} (")
     assert "Usage: tidewire" in run("tidewire", "nonsense", code=2).stderr
     assert "make build" in run("tidewire", "bench", "bus", code=1).stderr
     figures = [

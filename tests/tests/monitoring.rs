@@ -142,3 +142,15 @@ fn prometheus_accepts_the_rules_and_they_fire() {
     run(&["check", "rules", RULES]).succeeds();
     run(&["test", "rules", "deploy/prometheus/alerts.test.yml"]).succeeds();
 }
+
+#[test]
+fn health_names_the_same_build_as_the_command() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = Server::serve_with(dir.path(), &[]);
+    let (_, health) = health(&server);
+    let version = health["version"].as_str().unwrap();
+    let commit = health["commit"].as_str().unwrap();
+
+    let printed = tidewire(&["--version"]).output().unwrap().stdout;
+    assert_eq!(String::from_utf8(printed).unwrap(), format!("tidewire {version} ({commit})\n"));
+}

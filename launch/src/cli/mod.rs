@@ -32,6 +32,7 @@ use crate::base::output::{self, Reader};
 #[command(
     name = "tidewire",
     version,
+    long_version = concat!(env!("CARGO_PKG_VERSION"), " (", env!("TIDEWIRE_COMMIT"), ")"),
     propagate_version = true,
     disable_help_subcommand = true,
     after_help = "Examples:\n  tidewire demo\n  tidewire topic echo vibration --domain 42\n  \

@@ -21,6 +21,7 @@ pub type FindSnapshots =
 
 #[derive(Default)]
 pub struct Embedding {
+    pub commit: Option<&'static str>,
     pub group: Option<GroupName>,
     pub bus: Option<Arc<dyn Bus>>,
     pub alerting: Option<Arc<dyn Alerting>>,

@@ -74,6 +74,13 @@ impl Listener {
         self
     }
 
+    /// Names the commit that the program was built from, for `/health`.
+    #[doc(hidden)]
+    pub fn with_commit(mut self, commit: &'static str) -> Self {
+        self.embedding.commit = Some(commit);
+        self
+    }
+
     /// Connects the server to a bus, for the graph of nodes and for reviews of incidents.
     #[doc(hidden)]
     pub fn on_bus(mut self, bus: Arc<dyn Bus>) -> Self {

@@ -213,6 +213,7 @@ pub fn bind(
     // Another program may have it by now.
     let listener = again.and_then(|again| Listener::bind(again).ok());
     let listener = listener.map_or_else(|| Listener::bind(http), Ok)?;
+    let listener = listener.with_commit(env!("TIDEWIRE_COMMIT"));
     Ok(HttpListener { listener, options, alerts })
 }
 

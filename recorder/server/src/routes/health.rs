@@ -40,6 +40,7 @@ pub async fn get(Authorized { shared, caller, .. }: Authorized<PerRequest>) -> R
         "damaged_files": damage.len(),
         "recording": is_known.then(|| recording(&shared)).flatten(),
         "version": env!("CARGO_PKG_VERSION"),
+        "commit": shared.embedding.commit.unwrap_or("unknown"),
     });
     (status, response::value(&said)).into_response()
 }
