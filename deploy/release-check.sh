@@ -158,6 +158,11 @@ tests_of_release() {
   git clone --quiet "$url" "$work/tree-$release"
   (
     cd "$work/tree-$release"
+    # The old tests find each other's files by relative paths.
+    grep -v '^#' tests/api/moved-crates.txt | while read -r old_folder folder; do
+      git mv "$folder" "$old_folder"
+      sed -i "s|\"$folder\"|\"$old_folder\"|" Cargo.toml
+    done
     crates=()
     for manifest in $(git ls-tree -r --name-only "$release" | grep -E '^(middleware|qos|recorder|analytics|idl|launch/[a-z]+)/.*Cargo.toml'); do
       tests=$(dirname "$manifest")/tests

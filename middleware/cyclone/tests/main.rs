@@ -1,11 +1,11 @@
 //! The tests of this crate from outside, as one program: each is a module below.
 
 mod blocked_writer;
-#[path = "../../dds/tests/collect.rs"]
+#[path = "../../rustdds/tests/collect.rs"]
 mod collect;
 mod common;
 mod credentials;
-#[path = "../../dds/tests/domain.rs"]
+#[path = "../../rustdds/tests/domain.rs"]
 mod domain;
 #[path = "common/keys.rs"]
 mod keys;

@@ -1,7 +1,7 @@
 //! Test support for all crates: skipping a test that cannot run on this machine, free ports, polling and child processes.
 //!
 //! On a developer's machine [`skip!`] prints the reason, and the test returns. Where the variable `CI` is set it fails the test,
-//! unless `tests/skip/allowed.txt` lists it.
+//! unless `tests/support/allowed.txt` lists it.
 
 mod port;
 mod process;
@@ -34,7 +34,7 @@ pub fn skipped(reason: &str) {
     let is_ci = std::env::var_os("CI").is_some_and(|value| !value.is_empty());
     assert!(
         !is_ci || is_listed(ALLOWED, &test),
-        "{test} cannot run: {reason}\nGive CI what it needs, or list it in tests/skip/allowed.txt with the reason."
+        "{test} cannot run: {reason}\nGive CI what it needs, or list it in tests/support/allowed.txt with the reason."
     );
     eprintln!("skipped: {reason}");
 }
