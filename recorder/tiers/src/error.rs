@@ -6,8 +6,7 @@ use std::path::{Path, PathBuf};
 use tidewire_store::StoreError;
 use tidewire_table::TableError;
 
-use crate::format::rows::RowsError;
-use crate::format::samples::SamplesError;
+use crate::format::{rows, samples};
 
 /// Why data cannot be moved or fetched.
 #[derive(Debug, thiserror::Error)]
@@ -89,20 +88,20 @@ impl TierError {
     }
 }
 
-impl From<RowsError> for TierError {
-    fn from(error: RowsError) -> Self {
+impl From<rows::RowsError> for TierError {
+    fn from(error: rows::RowsError) -> Self {
         match error {
-            RowsError::Table(error) => Self::Rows(error),
-            RowsError::Parquet(error) => Self::Parquet(error.to_string()),
+            rows::RowsError::Table(error) => Self::Rows(error),
+            rows::RowsError::Parquet(error) => Self::Parquet(error.to_string()),
         }
     }
 }
 
-impl From<SamplesError> for TierError {
-    fn from(error: SamplesError) -> Self {
+impl From<samples::SamplesError> for TierError {
+    fn from(error: samples::SamplesError) -> Self {
         match error {
-            SamplesError::Store(error) => Self::Store(error),
-            SamplesError::Parquet(error) => Self::Parquet(error.to_string()),
+            samples::SamplesError::Store(error) => Self::Store(error),
+            samples::SamplesError::Parquet(error) => Self::Parquet(error.to_string()),
         }
     }
 }
