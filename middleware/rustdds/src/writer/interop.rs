@@ -2,8 +2,8 @@
 //!
 //! A RELIABLE writer tells its readers in a HEARTBEAT which samples it has, and in a GAP which ones
 //! they will not get. Cyclone DDS takes all that its first HEARTBEAT covers as history, which a
-//! VOLATILE reader skips. Two waits keep real samples out of that: one before a writer's first
-//! sample, and one after the first sample for each new reader.
+//! VOLATILE reader skips. A wait before a writer's first sample keeps real samples out of that
+//! HEARTBEAT. For a reader that matches later, a wait after its first sample keeps out the rest.
 //!
 //! Fast DDS may apply a dispose to the wrong instance. That cannot be prevented here, and gets a
 //! warning.
