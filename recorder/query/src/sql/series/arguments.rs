@@ -1,4 +1,5 @@
-//! The arguments that all time-series functions have in common.
+//! Checks the arguments that all time-series functions have in common: a value, its time, and then
+//! constant options.
 
 use std::sync::Arc;
 
@@ -14,10 +15,10 @@ use crate::sql::{SECOND, length};
 /// The functions that also fill a query's buckets, without OVER.
 pub(crate) const FILL_FUNCTIONS: [&str; 2] = ["locf", "interpolate"];
 
-/// An error that shows a function's usage.
+/// The error for a call without a time. It shows how the function `name` is written.
 pub(super) fn usage_error<T>(name: &str) -> Result<T> {
     let over = "OVER (PARTITION BY point ORDER BY time)";
-    let way = match name {
+    let usage = match name {
         "moving_average" => format!("moving_average(value, 5) {over}"),
         "ewma" => format!("ewma(value, 0.2) {over}"),
         "locf" | "interpolate" => {
@@ -27,17 +28,28 @@ pub(super) fn usage_error<T>(name: &str) -> Result<T> {
         }
         _ => format!("{name}(value, time) with GROUP BY, or {name}(value) {over}"),
     };
-    plan_err!("{name} needs the time of each value: write {way}")
+    plan_err!("{name} needs the time of each value: write {usage}")
 }
 
-/// The argument types: a value, its time, and options.
-pub(super) fn coerce(name: &str, any: bool, types: &[DataType]) -> Result<Vec<DataType>> {
-    let (value, more) = match types {
-        [value, DataType::Timestamp(..) | DataType::Null, more @ ..] => (value, more),
+/// What a function accepts as its value.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ValueType {
+    /// The value keeps its type.
+    Any,
+    /// The value must be numeric, and is cast to `Float64`.
+    Number,
+}
+
+/// The types to which the arguments of the function `name` are cast. Options keep theirs.
+pub(super) fn coerce(name: &str, accepted: ValueType, types: &[DataType]) -> Result<Vec<DataType>> {
+    let (value, option_types) = match types {
+        [value, DataType::Timestamp(..) | DataType::Null, option_types @ ..] => {
+            (value, option_types)
+        }
         _ => return usage_error(name),
     };
     let value = match value {
-        value if any => value.clone(),
+        value if accepted == ValueType::Any => value.clone(),
         DataType::Null => DataType::Float64,
         value if value.is_numeric() => DataType::Float64,
         other => {
@@ -46,7 +58,7 @@ pub(super) fn coerce(name: &str, any: bool, types: &[DataType]) -> Result<Vec<Da
             );
         }
     };
-    Ok([value, time_type()].into_iter().chain(more.iter().cloned()).collect())
+    Ok([value, time_type()].into_iter().chain(option_types.iter().cloned()).collect())
 }
 
 /// The constants after the value and the time.
@@ -60,7 +72,7 @@ pub(super) fn options(args: &[Arc<dyn PhysicalExpr>]) -> Result<Vec<ScalarValue>
     constants.collect()
 }
 
-/// The time unit of a rate or integral, in ns.
+/// The time unit of a rate or integral, in ns. The default is a second.
 pub(super) fn unit(name: &str, parameter: Option<ScalarValue>) -> Result<f64> {
     let Some(parameter) = parameter else { return Ok(SECOND as f64) };
     match length(&parameter).filter(|unit| *unit > 0) {

@@ -1,4 +1,8 @@
-//! Time buckets by the wall clock of a time zone, and by months.
+//! Time buckets that follow the wall clock of a time zone, or calendar months.
+//!
+//! This file defines the SQL functions that map a time to the start of its bucket, and puts one of
+//! them in place of `date_bin` for times outside UTC. The *stride* is the length of a bucket, and
+//! the *origin* is a time at which one begins.
 
 use std::sync::{Arc, LazyLock};
 
@@ -18,6 +22,7 @@ use tidewire_influxql::calendar::{Buckets, Length, to_local};
 
 use crate::sql::{length, zone};
 
+/// The bucket function that, as a key of GROUP BY, also asks for the empty buckets.
 pub(crate) const GAPFILL: &str = "time_bucket_gapfill";
 
 /// What `date_bin` becomes for times that are not in UTC. InfluxDB 3 has it under this name.
@@ -29,25 +34,20 @@ pub(super) const MAX_EMPTY_BUCKETS: i64 = 1_000_000;
 pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     let bin = datafusion::functions::datetime::date_bin();
     registry.register_udf(Arc::new(bin.as_ref().clone().with_aliases(["time_bucket"])))?;
-    registry.register_udf(Bucket::named(GAPFILL))?;
-    registry.register_udf(Bucket::named(WALL_CLOCK))?;
-    registry.register_function_rewrite(Arc::new(LocalBins))
+    registry.register_udf(BucketFunction::named(GAPFILL))?;
+    registry.register_udf(BucketFunction::named(WALL_CLOCK))?;
+    registry.register_function_rewrite(Arc::new(UseWallClock))
 }
 
-/// The buckets of a call of `name`, for times of type `time`. Without an origin, one begins at local midnight of 1970-01-01.
+/// The buckets that a call of the function `name` describes, in the zone of `time_type`. Without an
+/// origin, one begins at local midnight of 1970-01-01.
 pub(crate) fn buckets(
     name: &str,
     stride: &ScalarValue,
-    time: &DataType,
+    time_type: &DataType,
     origin: Option<&ScalarValue>,
 ) -> Result<Buckets> {
-    let length = match stride.cast_to(&DataType::Interval(IntervalUnit::MonthDayNano)) {
-        Ok(ScalarValue::IntervalMonthDayNano(Some(it))) if it.months > 0 => {
-            (it.days == 0 && it.nanoseconds == 0).then_some(Length::Months(it.months))
-        }
-        other => other.ok().as_ref().and_then(length).filter(|it| *it > 0).map(Length::Nanoseconds),
-    };
-    let zone = match time {
+    let zone = match time_type {
         DataType::Timestamp(_, Some(name)) => zone::named(name)
             .ok_or_else(|| plan_datafusion_err!("there is no time zone '{name}'"))?,
         _ => TimeZone::UTC,
@@ -57,20 +57,32 @@ pub(crate) fn buckets(
         Some(ScalarValue::TimestampNanosecond(Some(origin), _)) => to_local(&zone, *origin),
         Some(_) => return plan_err!("the origin of {name} must be a constant time"),
     };
-    match length {
+    match bucket_length(stride) {
         Some(length) => Ok(Buckets::new(length, origin, Some(zone))),
-        None => no_length(name),
+        None => stride_error(name),
     }
 }
 
-pub(super) fn no_length<T>(name: &str) -> Result<T> {
+/// Returns `None` unless the stride is a positive interval, in either months or shorter units.
+fn bucket_length(stride: &ScalarValue) -> Option<Length> {
+    match stride.cast_to(&DataType::Interval(IntervalUnit::MonthDayNano)).ok()? {
+        ScalarValue::IntervalMonthDayNano(Some(interval)) if interval.months > 0 => {
+            let has_only_months = interval.days == 0 && interval.nanoseconds == 0;
+            has_only_months.then_some(Length::Months(interval.months))
+        }
+        interval => length(&interval).filter(|ns| *ns > 0).map(Length::Nanoseconds),
+    }
+}
+
+pub(super) fn stride_error<T>(name: &str) -> Result<T> {
+    // Users mostly reach that function by writing `date_bin`.
     let name = if name == WALL_CLOCK { "date_bin" } else { name };
     plan_err!(
         "{name} needs the length of a bucket first, in months or in shorter units: {name}(INTERVAL '5 minutes', time)"
     )
 }
 
-/// The type of the buckets of times of this type.
+/// The type of a bucket's start: nanoseconds, in the zone of the time or else in UTC.
 pub(super) fn bucket_type(time: &DataType) -> DataType {
     let zone = match time {
         DataType::Timestamp(_, Some(zone)) => zone.clone(),
@@ -87,11 +99,12 @@ pub(super) fn constant(arg: &ColumnarValue) -> &ScalarValue {
     }
 }
 
-/// DataFusion's `date_bin` ignores the zone: its days begin at midnight in UTC.
+/// Replaces `date_bin` by [`WALL_CLOCK`] for times outside UTC. DataFusion's function ignores the
+/// zone: its days begin at midnight in UTC.
 #[derive(Debug)]
-struct LocalBins;
+struct UseWallClock;
 
-impl FunctionRewrite for LocalBins {
+impl FunctionRewrite for UseWallClock {
     fn name(&self) -> &str {
         WALL_CLOCK
     }
@@ -110,27 +123,28 @@ impl FunctionRewrite for LocalBins {
             Expr::ScalarFunction(call)
                 if call.name() == "date_bin" && call.args.get(1).is_some_and(is_local) =>
             {
-                Transformed::yes(Bucket::named(WALL_CLOCK).call(call.args))
+                Transformed::yes(BucketFunction::named(WALL_CLOCK).call(call.args))
             }
             other => Transformed::no(other),
         })
     }
 }
 
-/// `NAME(stride, time [, origin])`: the start of a time's bucket. [`GAPFILL`] may have a first and a last time in place of the origin.
+/// `NAME(stride, time [, origin])`: the start of a time's bucket. [`GAPFILL`] may have a first and
+/// a last time in place of the origin.
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct Bucket {
+struct BucketFunction {
     name: &'static str,
     signature: Signature,
 }
 
-impl Bucket {
+impl BucketFunction {
     fn named(name: &'static str) -> Arc<ScalarUDF> {
         Arc::new(Self { name, signature: Signature::user_defined(Volatility::Immutable) }.into())
     }
 }
 
-impl ScalarUDFImpl for Bucket {
+impl ScalarUDFImpl for BucketFunction {
     fn name(&self) -> &str {
         self.name
     }
@@ -145,9 +159,12 @@ impl ScalarUDFImpl for Bucket {
     }
 
     fn coerce_types(&self, types: &[DataType]) -> Result<Vec<DataType>> {
-        let (name, max_more) = (self.name, if self.name == GAPFILL { 2 } else { 1 });
+        let name = self.name;
+        let max_optional = if name == GAPFILL { 2 } else { 1 };
         match types {
-            [_, time @ DataType::Timestamp(..), more @ ..] if more.len() <= max_more => {
+            [_, time @ DataType::Timestamp(..), optional @ ..]
+                if optional.len() <= max_optional =>
+            {
                 let times = types[1..].iter().map(|_| bucket_type(time));
                 Ok(std::iter::once(DataType::Interval(IntervalUnit::MonthDayNano))
                     .chain(times)
@@ -166,19 +183,22 @@ impl ScalarUDFImpl for Bucket {
         Ok(bucket_type(&types[1]))
     }
 
-    fn invoke_with_args(&self, own: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        let origin = (own.args.len() == 3).then(|| constant(&own.args[2]));
-        let buckets = buckets(self.name, constant(&own.args[0]), own.return_type(), origin)?;
-        let times = own.args[1].to_array(own.number_rows)?;
+    fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        let origin = (call.args.len() == 3).then(|| constant(&call.args[2]));
+        let buckets = buckets(self.name, constant(&call.args[0]), call.return_type(), origin)?;
+        let times = call.args[1].to_array(call.number_rows)?;
         let times = times.as_primitive::<TimestampNanosecondType>();
-        let mut current = (0, 0);
+
+        // Consecutive rows mostly share a bucket, which then needs to be computed only once.
+        let mut bucket = 0..0;
         let starts = times.values().iter().map(|time| {
-            if !(current.0..current.1).contains(time) {
-                current = buckets.around(*time);
+            if !bucket.contains(time) {
+                let (start, end) = buckets.around(*time);
+                bucket = start..end;
             }
-            current.0
+            bucket.start
         });
         let starts = TimestampNanosecondArray::new(starts.collect(), times.nulls().cloned());
-        Ok(ColumnarValue::Array(Arc::new(starts.with_data_type(own.return_type().clone()))))
+        Ok(ColumnarValue::Array(Arc::new(starts.with_data_type(call.return_type().clone()))))
     }
 }

@@ -1,4 +1,7 @@
 //! Percentiles and deviations of durations, which DataFusion has only for numbers.
+//!
+//! Each such aggregate is registered again in a wrapper. The wrapper hands DataFusion's function
+//! the durations as floats, and rounds the result back to a duration.
 
 use std::sync::Arc;
 
@@ -31,31 +34,32 @@ const FUNCTIONS: [&str; 6] = [
 
 pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     for name in FUNCTIONS {
-        let (inner, signature) =
-            (registry.udaf(name)?, Signature::user_defined(Volatility::Immutable));
+        let inner = registry.udaf(name)?;
+        let signature = Signature::user_defined(Volatility::Immutable);
         registry.register_udaf(Arc::new(WithDurations { inner, signature }.into()))?;
     }
     Ok(())
 }
 
-/// Is DataFusion's function, unless the first argument is a duration.
+/// Behaves exactly like `inner`, unless the first argument is a duration.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct WithDurations {
     inner: Arc<AggregateUDF>,
     signature: Signature,
 }
 
-fn is_duration(ty: &DataType) -> bool {
-    matches!(ty, DataType::Duration(_))
+fn is_duration(data_type: &DataType) -> bool {
+    matches!(data_type, DataType::Duration(_))
 }
 
-fn number() -> FieldRef {
+/// The field that the inner function sees in place of a duration.
+fn float_field() -> FieldRef {
     Field::new("duration", DataType::Float64, true).into()
 }
 
 /// The arguments, with a number in place of the duration.
-fn as_numbers(fields: &[FieldRef]) -> Vec<FieldRef> {
-    std::iter::once(number()).chain(fields.iter().skip(1).cloned()).collect()
+fn with_float_field(fields: &[FieldRef]) -> Vec<FieldRef> {
+    std::iter::once(float_field()).chain(fields.iter().skip(1).cloned()).collect()
 }
 
 impl AggregateUDFImpl for WithDurations {
@@ -84,13 +88,16 @@ impl AggregateUDFImpl for WithDurations {
     }
 
     fn coerce_types(&self, types: &[DataType]) -> Result<Vec<DataType>> {
-        let duration = types.first().filter(|ty| is_duration(ty));
+        let duration = types.first().filter(|data_type| is_duration(data_type));
         let fields: Vec<FieldRef> =
-            types.iter().map(|ty| Field::new("", ty.clone(), true).into()).collect();
-        let fields = if duration.is_some() { as_numbers(&fields) } else { fields };
+            types.iter().map(|data_type| Field::new("", data_type.clone(), true).into()).collect();
+        let fields = if duration.is_some() { with_float_field(&fields) } else { fields };
         let coerced = fields_with_udf(&fields, &*self.inner)?;
-        let others = coerced.iter().skip(duration.iter().len()).map(|it| it.data_type());
-        Ok(duration.into_iter().chain(others).cloned().collect())
+
+        // The duration keeps its type in the plan. Only the accumulator converts it.
+        let others = coerced.iter().skip(usize::from(duration.is_some()));
+        let other_types = others.map(|field| field.data_type());
+        Ok(duration.into_iter().chain(other_types).cloned().collect())
     }
 
     fn return_type(&self, types: &[DataType]) -> Result<DataType> {
@@ -99,11 +106,13 @@ impl AggregateUDFImpl for WithDurations {
 
     fn simplify(&self) -> Option<AggregateFunctionSimplification> {
         let inner = self.inner.simplify()?;
-        Some(Box::new(move |call: AggregateFunction, context: &SimplifyContext| match is_duration(
-            &context.get_data_type(&call.params.args[0])?,
-        ) {
-            true => Ok(Expr::AggregateFunction(call)),
-            false => inner(call, context),
+        Some(Box::new(move |call: AggregateFunction, context: &SimplifyContext| {
+            let value_type = context.get_data_type(&call.params.args[0])?;
+            if is_duration(&value_type) {
+                Ok(Expr::AggregateFunction(call))
+            } else {
+                inner(call, context)
+            }
         }))
     }
 
@@ -111,21 +120,33 @@ impl AggregateUDFImpl for WithDurations {
         if !is_duration(args.return_type()) {
             return self.inner.state_fields(args);
         }
-        let input_fields = &as_numbers(args.input_fields);
-        self.inner.state_fields(StateFieldsArgs { input_fields, return_field: number(), ..args })
+        let input_fields = &with_float_field(args.input_fields);
+        self.inner.state_fields(StateFieldsArgs {
+            input_fields,
+            return_field: float_field(),
+            ..args
+        })
     }
 
     fn accumulator(&self, args: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {
-        let ty = args.return_type().clone();
-        if !is_duration(&ty) {
+        let data_type = args.return_type().clone();
+        if !is_duration(&data_type) {
             return self.inner.accumulator(args);
         }
+
+        // The inner function is told that it reads a column of floats.
         let mut exprs = args.exprs.to_vec();
-        exprs[0] = Arc::new(Column::new(number().name(), 0));
-        let (schema, expr_fields) = (&Schema::new([number()]), &as_numbers(args.expr_fields));
-        let args =
-            AccumulatorArgs { return_field: number(), schema, exprs: &exprs, expr_fields, ..args };
-        Ok(Box::new(Durations { inner: self.inner.accumulator(args)?, ty }))
+        exprs[0] = Arc::new(Column::new(float_field().name(), 0));
+        let schema = &Schema::new([float_field()]);
+        let expr_fields = &with_float_field(args.expr_fields);
+        let args = AccumulatorArgs {
+            return_field: float_field(),
+            schema,
+            exprs: &exprs,
+            expr_fields,
+            ..args
+        };
+        Ok(Box::new(DurationAccumulator { inner: self.inner.accumulator(args)?, data_type }))
     }
 
     fn groups_accumulator_supported(&self, args: AccumulatorArgs<'_>) -> bool {
@@ -140,25 +161,27 @@ impl AggregateUDFImpl for WithDurations {
     }
 }
 
+/// Feeds durations of `data_type` to an accumulator of floats.
 #[derive(Debug)]
-struct Durations {
+struct DurationAccumulator {
     inner: Box<dyn Accumulator>,
-    ty: DataType,
+    data_type: DataType,
 }
 
-fn numbers(columns: &[ArrayRef]) -> Result<Vec<ArrayRef>> {
+/// The arguments, with the durations in the first of them cast to floats.
+fn with_float_column(columns: &[ArrayRef]) -> Result<Vec<ArrayRef>> {
     let mut columns = columns.to_vec();
     columns[0] = cast(&cast(&columns[0], &DataType::Int64)?, &DataType::Float64)?;
     Ok(columns)
 }
 
-impl Accumulator for Durations {
+impl Accumulator for DurationAccumulator {
     fn update_batch(&mut self, columns: &[ArrayRef]) -> Result<()> {
-        self.inner.update_batch(&numbers(columns)?)
+        self.inner.update_batch(&with_float_column(columns)?)
     }
 
     fn retract_batch(&mut self, columns: &[ArrayRef]) -> Result<()> {
-        self.inner.retract_batch(&numbers(columns)?)
+        self.inner.retract_batch(&with_float_column(columns)?)
     }
 
     fn supports_retract_batch(&self) -> bool {
@@ -168,7 +191,7 @@ impl Accumulator for Durations {
     fn evaluate(&mut self) -> Result<ScalarValue> {
         let number =
             if let ScalarValue::Float64(number) = self.inner.evaluate()? { number } else { None };
-        ScalarValue::Int64(number.map(|it| it.round() as i64)).cast_to(&self.ty)
+        ScalarValue::Int64(number.map(|number| number.round() as i64)).cast_to(&self.data_type)
     }
 
     fn state(&mut self) -> Result<Vec<ScalarValue>> {

@@ -1,364 +1,307 @@
-//! Gap filling: `GROUP BY time_bucket_gapfill(…)` also returns empty buckets, and `locf` and `interpolate` give them values.
+//! Gap filling: `GROUP BY time_bucket_gapfill(…)` also returns empty buckets, and `locf` and
+//! `interpolate` give them values.
 //!
-//! The plan computes for each row the list of empty buckets up to its group's next row, and unnests it.
+//! The plan computes for each row of the aggregate a list of its own bucket and the empty ones up
+//! to its group's next row, and unnests that list. A *group* here is the rows that agree in all
+//! keys but the bucket. For rows at 10:00 and 13:00, hourly buckets from 9:00 to 14:00 give:
+//!
+//! ```text
+//! 10:00 → [9:00, 10:00, 11:00, 12:00]
+//! 13:00 → [13:00, 14:00]
+//! ```
 
-use std::hash::{Hash, Hasher};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
-
-use datafusion::arrow::array::{Array, AsArray, ListBuilder, TimestampNanosecondBuilder};
-use datafusion::arrow::datatypes::{DataType, Field, TimestampNanosecondType};
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::arrow::datatypes::DataType;
 use datafusion::common::{Result, ScalarValue, plan_err};
 use datafusion::functions_aggregate::min_max::{max_udaf, min_udaf};
 use datafusion::functions_window::lead_lag::{lag_udwf, lead_udwf};
 use datafusion::logical_expr::expr::{ScalarFunction, WindowFunction};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{
-    Aggregate, BinaryExpr, ColumnarValue, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder,
-    Operator, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility, Window,
-    WindowFunctionDefinition, binary_expr, cast as cast_to, col, when,
+    Aggregate, BinaryExpr, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, Operator,
+    ScalarUDF, Window, binary_expr, cast, col, when,
 };
 
 use super::arguments::{FILL_FUNCTIONS, usage_error};
-use super::bucket::{GAPFILL, MAX_EMPTY_BUCKETS, bucket_type, buckets, constant, no_length};
-use super::last_before::LastBefore;
-use super::totals::{self, PlanContext};
+use super::bucket::{GAPFILL, bucket_type, buckets, stride_error};
+use super::bucket_list::{BUCKETS, BucketList};
+use super::plans::columns_of;
 use crate::sql::temporal::clock::reads_local_clock;
 
-/// The names of intermediate columns.
+// These intermediate columns have the neighbouring buckets with rows in the same group.
 const NEXT: &str = "next bucket";
-const BEFORE: &str = "bucket before";
+const PREVIOUS: &str = "bucket before";
+
+// These have the outermost buckets with rows in any group.
 const FIRST: &str = "first bucket";
 const LAST: &str = "last bucket";
-const BUCKETS: &str = "buckets";
 
-/// The order and partitioning for `locf` and `interpolate`.
-struct Filled {
+/// The key columns of an aggregate that fills gaps.
+pub(super) struct FilledKeys {
     bucket: Expr,
     groups: Vec<Expr>,
 }
 
-/// Rewrites the aggregates of a plan that fill gaps, or look beyond the borders of their buckets.
-pub(crate) fn fill(plan: LogicalPlan, context: &PlanContext<'_>) -> Result<LogicalPlan> {
-    let (mut latest, mut is_new) = (None, false);
-    let plan = plan.transform_up_with_subqueries(|node| {
-        if let LogicalPlan::Aggregate(own) = &node
-            && let Some(rows) = rewrite_aggregate(own, &mut latest, context)?
-        {
-            is_new = true;
-            return Ok(Transformed::yes(rows));
-        }
-        let node = match node {
-            LogicalPlan::Window(own) if own.window_expr.iter().any(is_open) => {
-                is_new = true;
-                return carry(own, latest.take()).map(Transformed::yes);
-            }
-            other => other,
-        };
-        let mut stray = false;
-        node.apply_expressions(|expr| {
-            stray |= expr.exists(|expr| Ok(call(expr).is_some()))?;
-            Ok(TreeNodeRecursion::Continue)
-        })?;
-        if stray {
-            return plan_err!("{GAPFILL} must also appear in GROUP BY");
-        }
-        // More columns are nullable now.
-        if is_new {
-            node.recompute_schema().map(Transformed::yes)
-        } else {
-            Ok(Transformed::no(node))
-        }
-    })?;
-    Ok(plan.data)
-}
+impl FilledKeys {
+    /// Makes a window function go through the buckets of each group in time order.
+    fn along_buckets(&self, mut call: WindowFunction) -> Expr {
+        call.params.partition_by.clone_from(&self.groups);
+        call.params.order_by = vec![self.bucket.clone().sort(true, true)];
+        call.into()
+    }
 
-/// `None` if it needs no rewrite. If it fills gaps, `latest` gets its buckets.
-fn rewrite_aggregate(
-    own: &Aggregate,
-    latest: &mut Option<Filled>,
-    context: &PlanContext<'_>,
-) -> Result<Option<LogicalPlan>> {
-    let last_before = LastBefore::of(own, context)?;
-    let of_buckets = last_before.as_ref().map(LastBefore::of_buckets).transpose()?;
-    let groups = of_buckets.as_ref().unwrap_or(own);
-    let mut rows = match totals::rewrite(groups, has_gaps(own), context)? {
-        Some(rows) => rows,
-        None if last_before.is_none() && !has_gaps(own) => return Ok(None),
-        None => LogicalPlan::Aggregate(groups.clone()),
-    };
-    if let Some(last_before) = &last_before {
-        rows = last_before.join_before(rows, context)?;
-    }
-    if has_gaps(own) {
-        let (all_buckets, filled) = gaps(groups, rows)?;
-        rows = all_buckets;
-        *latest = Some(filled);
-    }
-    match last_before {
-        Some(last_before) => last_before.results(rows).map(Some),
-        None => Ok(Some(rows)),
+    /// Gives a call of `locf` or `interpolate` the bucket as its time and order.
+    fn complete_fill_call(&self, expr: Expr) -> Expr {
+        // The plan above refers to the call by its old name.
+        let name = expr.schema_name().to_string();
+        let Expr::WindowFunction(mut call) = expr else { return expr };
+        call.params.args.truncate(1);
+        call.params.args.push(self.bucket.clone());
+        self.along_buckets(*call).alias(name)
     }
 }
 
-fn has_gaps(own: &Aggregate) -> bool {
-    own.group_expr.iter().any(|group| call(group).is_some())
+pub(super) fn is_gapfill_call(expr: &Expr) -> bool {
+    as_gapfill_call(expr).is_some()
 }
 
-/// The bucket of a time, if the key fills gaps over the range of `WHERE`.
-pub(super) fn bucket_of(key: &Expr, time: Expr) -> Option<Expr> {
-    let mut call = call(key).filter(|call| call.args.len() <= 3)?.clone();
-    call.args[1] = time;
-    Some(Expr::ScalarFunction(call))
-}
-
-fn call(expr: &Expr) -> Option<&ScalarFunction> {
+fn as_gapfill_call(expr: &Expr) -> Option<&ScalarFunction> {
     match expr {
         Expr::ScalarFunction(call) if call.func.name() == GAPFILL => Some(call),
-        // A call by another name of the function.
-        Expr::Alias(alias) => call(&alias.expr),
+        // A call by another name of the function has an alias.
+        Expr::Alias(alias) => as_gapfill_call(&alias.expr),
         _ => None,
     }
 }
 
-/// Whether it is `locf` or `interpolate` without an order of its own.
-fn is_open(expr: &Expr) -> bool {
+/// The bucket of `time`, if `key` fills gaps over the range of `WHERE`.
+pub(super) fn bucket_of(key: &Expr, time: Expr) -> Option<Expr> {
+    // With four arguments, the call names a range of its own.
+    let mut call = as_gapfill_call(key).filter(|call| call.args.len() <= 3)?.clone();
+    call.args[1] = time;
+    Some(Expr::ScalarFunction(call))
+}
+
+/// Whether an expression is `locf` or `interpolate` without an order of its own.
+pub(super) fn is_unordered_fill(expr: &Expr) -> bool {
     let Expr::WindowFunction(call) = expr else { return false };
     FILL_FUNCTIONS.contains(&call.fun.name()) && call.params.order_by.is_empty()
 }
 
-fn carry(own: Window, filled: Option<Filled>) -> Result<LogicalPlan> {
-    let (open, others): (Vec<Expr>, Vec<Expr>) = own.window_expr.into_iter().partition(is_open);
-    let knows = |filled: &Filled| {
-        let mut columns = filled.bucket.column_refs().into_iter();
-        columns.all(|column| own.input.schema().has_column(column))
+/// Makes the unordered calls of `locf` and `interpolate` follow the buckets. The window must have
+/// such a call. Fails unless its input has the bucket of an aggregate that fills gaps.
+pub(super) fn order_fill_calls(window: Window, keys: Option<FilledKeys>) -> Result<LogicalPlan> {
+    let (fill_calls, others): (Vec<Expr>, Vec<Expr>) =
+        window.window_expr.into_iter().partition(is_unordered_fill);
+    let is_in_input = |keys: &FilledKeys| {
+        let mut columns = keys.bucket.column_refs().into_iter();
+        columns.all(|column| window.input.schema().has_column(column))
     };
-    let Some(Filled { bucket, groups }) = filled.filter(knows) else {
-        return usage_error(if open[0].to_string().starts_with("locf") {
-            "locf"
-        } else {
-            "interpolate"
-        });
+    let Some(keys) = keys.filter(is_in_input) else {
+        let is_locf = fill_calls[0].to_string().starts_with("locf");
+        return usage_error(if is_locf { "locf" } else { "interpolate" });
     };
-    let complete = |expr: Expr| {
-        let name = expr.schema_name().to_string();
-        match expr {
-            Expr::WindowFunction(mut call) => {
-                call.params.args.truncate(1);
-                call.params.args.push(bucket.clone());
-                call.params.partition_by.clone_from(&groups);
-                call.params.order_by = vec![bucket.clone().sort(true, true)];
-                Expr::WindowFunction(call).alias(name)
-            }
-            other => other,
-        }
-    };
-    let plan = LogicalPlanBuilder::from(own.input);
-    let plan = if others.is_empty() { plan } else { plan.window(others)? };
-    plan.window(open.into_iter().map(complete))?.build()
+
+    let mut plan = LogicalPlanBuilder::from(window.input);
+    if !others.is_empty() {
+        plan = plan.window(others)?;
+    }
+    plan.window(fill_calls.into_iter().map(|call| keys.complete_fill_call(call)))?.build()
 }
 
-/// Adds the empty buckets to the rows of an aggregate. Further columns of these rows are repeated like the keys.
-fn gaps(own: &Aggregate, rows: LogicalPlan) -> Result<(LogicalPlan, Filled)> {
-    let is_bucket = |expr: &Expr| call(expr).is_some();
-    let at = own.group_expr.iter().position(is_bucket).unwrap_or_default();
-    let Some(ScalarFunction { args, .. }) = call(&own.group_expr[at]) else {
-        return plan_err!("{GAPFILL} must not be inside an expression in GROUP BY");
-    };
-    let Some(Expr::Literal(stride, _)) = args.first() else { return no_length(GAPFILL) };
-    let ty = bucket_type(&args[1].get_type(own.input.schema())?);
-    buckets(GAPFILL, stride, &ty, None)?;
-    let origin = (args.len() == 3).then(|| args[2].clone());
-    if origin.as_ref().is_some_and(Expr::any_column_refs) {
-        return plan_err!("the origin of {GAPFILL} must be a constant time");
-    }
-    let (mut from, mut until) = bounds(&own.input, &args[1]);
-    // WHERE may also bound the time before `AT TIME ZONE`. Then its constants are in that time's zone.
-    if let Expr::Cast(local) = &args[1]
-        && !reads_local_clock(local)
-        && let plain @ DataType::Timestamp(_, Some(_)) = local.expr.get_type(own.input.schema())?
-    {
-        let (more_from, more_until) = bounds(&own.input, &local.expr);
-        let typed = |time| cast_to(time, bucket_type(&plain));
-        from.extend(more_from.into_iter().map(typed));
-        until.extend(more_until.into_iter().map(|(time, open)| (typed(time), open)));
-    }
-    if let [_, _, first, last] = &args[..] {
-        (from, until) = (vec![first.clone()], vec![(last.clone(), true)]);
-    }
+/// Adds the empty buckets to `rows`, which begin with the columns of `aggregate`. Further columns
+/// are repeated like the keys.
+pub(super) fn add_empty_buckets(
+    aggregate: &Aggregate,
+    rows: LogicalPlan,
+) -> Result<(LogicalPlan, FilledKeys)> {
+    let bucket_index = aggregate.group_expr.iter().position(is_gapfill_call).unwrap_or_default();
+    let mut call = GapfillCall::parse(&aggregate.group_expr[bucket_index], &aggregate.input)?;
 
-    let columns: Vec<Expr> = rows.schema().columns().into_iter().map(Expr::Column).collect();
-    let bucket = columns[at].clone();
-    let mut groups = columns[..own.group_expr.len()].to_vec();
-    groups.remove(at);
-    let beside = |fun: WindowFunctionDefinition, name: &str| {
-        let mut call = WindowFunction::new(fun, vec![bucket.clone()]);
-        call.params.partition_by.clone_from(&groups);
-        call.params.order_by = vec![bucket.clone().sort(true, true)];
-        Expr::from(call).alias(name)
-    };
-    let ends = |fun: WindowFunctionDefinition, name: &str| {
-        Expr::from(WindowFunction::new(fun, vec![bucket.clone()])).alias(name)
-    };
-    let mut plan = LogicalPlanBuilder::from(rows)
-        .window([beside(lead_udwf().into(), NEXT), beside(lag_udwf().into(), BEFORE)])?;
-    if from.is_empty() || until.is_empty() {
-        plan = plan.window([ends(min_udaf().into(), FIRST), ends(max_udaf().into(), LAST)])?;
-    }
-    if from.is_empty() {
-        from.push(col(FIRST));
-    }
-    if until.is_empty() {
-        until.push((col(LAST), false));
-    }
+    let columns = columns_of(&rows);
+    let mut groups = columns[..aggregate.group_expr.len()].to_vec();
+    let bucket = groups.remove(bucket_index);
+    let keys = FilledKeys { bucket, groups };
 
-    let open = until.iter().map(|(_, open)| *open).collect();
-    let added = Added::default();
-    let signature = Signature::variadic_any(Volatility::Immutable);
-    let list = ScalarUDF::from(Buckets {
-        signature,
-        stride: stride.clone(),
-        has_origin: origin.is_some(),
-        open,
-        added,
-    });
-    let times = [bucket.clone(), col(NEXT), col(BEFORE)].into_iter();
-    let times = times.chain(from).chain(until.into_iter().map(|(time, _)| time)).chain(origin);
-    let list = list.call(times.map(|it| cast_to(it, ty.clone())).collect()).alias(BUCKETS);
+    let next = keys.along_buckets(WindowFunction::new(lead_udwf(), vec![keys.bucket.clone()]));
+    let previous = keys.along_buckets(WindowFunction::new(lag_udwf(), vec![keys.bucket.clone()]));
+    let plan =
+        LogicalPlanBuilder::from(rows).window([next.alias(NEXT), previous.alias(PREVIOUS)])?;
+    let plan = call.bounds.default_to_outermost_buckets(plan, &keys.bucket)?;
+
+    let list = call.into_bucket_list(&keys.bucket).alias(BUCKETS);
     let plan = plan.project(columns.iter().cloned().chain([list]))?.unnest_column(BUCKETS)?;
+    let plan = plan.project(unnested_columns(aggregate, columns, bucket_index)?)?.build()?;
+    Ok((plan, keys))
+}
 
-    let is_own = binary_expr(col(BUCKETS), Operator::IsNotDistinctFrom, bucket.clone());
-    let columns = columns.into_iter().enumerate().map(|(place, column)| {
-        if place >= own.schema.fields().len() {
-            return Ok(column);
+/// Unnesting copies a row for each bucket in its list. These columns give each copy its bucket, and
+/// make the results of the aggregate's functions NULL in the empty ones.
+fn unnested_columns(
+    aggregate: &Aggregate,
+    mut columns: Vec<Expr>,
+    bucket_index: usize,
+) -> Result<Vec<Expr>> {
+    let has_rows =
+        binary_expr(col(BUCKETS), Operator::IsNotDistinctFrom, columns[bucket_index].clone());
+    for (index, (column, (table, field))) in
+        columns.iter_mut().zip(aggregate.schema.iter()).enumerate()
+    {
+        if index == bucket_index {
+            *column = col(BUCKETS).alias_qualified(table.cloned(), field.name());
+        } else if index >= aggregate.group_expr.len() {
+            let result = when(has_rows.clone(), column.clone()).end()?;
+            *column = result.alias_qualified(table.cloned(), field.name());
         }
-        let (table, name) = own.schema.qualified_field(place);
-        Ok(match place {
-            _ if place == at => col(BUCKETS).alias_qualified(table.cloned(), name.name()),
-            _ if place < own.group_expr.len() => column,
-            _ => when(is_own.clone(), column).end()?.alias_qualified(table.cloned(), name.name()),
-        })
-    });
-    let plan = plan.project(columns.collect::<Result<Vec<_>>>()?)?.build()?;
-    Ok((plan, Filled { bucket, groups }))
-}
-
-/// The lower and upper time bounds in WHERE. Each upper bound has whether it is exclusive.
-fn bounds(mut plan: &LogicalPlan, time: &Expr) -> (Vec<Expr>, Vec<(Expr, bool)>) {
-    let (mut from, mut until) = (Vec::new(), Vec::new());
-    while let LogicalPlan::Filter(filter) = plan {
-        for condition in split_conjunction(&filter.predicate) {
-            let (one, op, other) = match condition {
-                Expr::Between(it) if !it.negated && *it.expr == *time => {
-                    from.push((*it.low).clone());
-                    until.push(((*it.high).clone(), false));
-                    continue;
-                }
-                Expr::BinaryExpr(BinaryExpr { left, op, right }) => (left, *op, right),
-                _ => continue,
-            };
-            let (op, bound) = match op.swap() {
-                _ if **one == *time => (op, other),
-                Some(op) if **other == *time => (op, one),
-                _ => continue,
-            };
-            // A bound that depends on rows or on an outer query is not known here.
-            if !bound.column_refs().is_empty() || bound.contains_outer() {
-                continue;
-            }
-            match op {
-                Operator::Gt | Operator::GtEq => from.push((**bound).clone()),
-                Operator::Lt | Operator::LtEq => {
-                    until.push(((**bound).clone(), op == Operator::Lt));
-                }
-                _ => {}
-            }
-        }
-        plan = &filter.input;
     }
-    (from, until)
+    Ok(columns)
 }
 
-#[derive(Debug, Default)]
-struct Added(AtomicI64);
-
-/// Each query has a counter of its own.
-impl PartialEq for Added {
-    fn eq(&self, other: &Self) -> bool {
-        std::ptr::eq(self, other)
-    }
-}
-
-impl Eq for Added {}
-
-impl Hash for Added {
-    fn hash<H: Hasher>(&self, _: &mut H) {}
-}
-
-/// Lists a bucket with the empty ones after it, and for a group's first bucket those before it. The arguments are the bucket, the next
-/// one, the previous one, the lower bounds, the upper bounds and the origin.
-#[derive(Debug, PartialEq, Eq, Hash)]
-struct Buckets {
-    signature: Signature,
+/// `time_bucket_gapfill(stride, time [, origin])` or
+/// `time_bucket_gapfill(stride, time, first, last)`.
+struct GapfillCall {
     stride: ScalarValue,
-    has_origin: bool,
-    /// Whether each upper bound is exclusive.
-    open: Vec<bool>,
-    added: Added,
+    bucket_type: DataType,
+    origin: Option<Expr>,
+    bounds: FillBounds,
 }
 
-impl ScalarUDFImpl for Buckets {
-    fn name(&self) -> &str {
-        BUCKETS
-    }
-
-    fn signature(&self) -> &Signature {
-        &self.signature
-    }
-
-    fn return_type(&self, types: &[DataType]) -> Result<DataType> {
-        Ok(DataType::List(Field::new("item", types[0].clone(), true).into()))
-    }
-
-    fn invoke_with_args(&self, own: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        let (args, origin) = own.args.split_at(own.args.len() - usize::from(self.has_origin));
-        let ty = args[0].data_type();
-        let buckets = buckets(GAPFILL, &self.stride, &ty, origin.first().map(constant))?;
-        let all = args.iter().map(|arg| arg.to_array(own.number_rows));
-        let all = all.collect::<Result<Vec<_>>>()?;
-        let at = |place: usize, row: usize| {
-            let times = all[place].as_primitive::<TimestampNanosecondType>();
-            times.is_valid(row).then(|| times.value(row))
+impl GapfillCall {
+    fn parse(key: &Expr, input: &LogicalPlan) -> Result<Self> {
+        let Some(ScalarFunction { args, .. }) = as_gapfill_call(key) else {
+            return plan_err!("{GAPFILL} must not be inside an expression in GROUP BY");
         };
-        let ends = all.len() - self.open.len();
-        let mut lists = ListBuilder::new(TimestampNanosecondBuilder::new().with_data_type(ty));
-        for row in 0..own.number_rows {
-            let Some(bucket) = at(0, row) else {
-                lists.values().append_null();
-                lists.append(true);
-                continue;
-            };
-            let first = (3..ends).filter_map(|place| at(place, row)).max().unwrap_or(bucket);
-            let last = self.open.iter().enumerate().filter_map(|(nth, open)| {
-                Some(at(ends + nth, row)?.saturating_sub(i64::from(*open)))
-            });
-            let from = if at(2, row).is_none() { first.min(bucket) } else { bucket };
-            let until =
-                at(1, row).map_or(last.min().unwrap_or(bucket).max(bucket), |next| next - 1);
-            let mut current = buckets.around(from);
-            lists.values().append_value(current.0);
-            while current.1 <= until && current.1 < i64::MAX {
-                if self.added.0.fetch_add(1, Ordering::Relaxed) >= MAX_EMPTY_BUCKETS {
-                    return plan_err!(
-                        "more than {MAX_EMPTY_BUCKETS} buckets would have no rows\n  hint: use longer buckets, or a shorter time in WHERE"
-                    );
-                }
-                current = buckets.around(current.1);
-                lists.values().append_value(current.0);
-            }
-            lists.append(true);
+        let Some(Expr::Literal(stride, _)) = args.first() else { return stride_error(GAPFILL) };
+        let time = &args[1];
+        let bucket_type = bucket_type(&time.get_type(input.schema())?);
+        // This refuses a bad stride or zone before any row is read.
+        buckets(GAPFILL, stride, &bucket_type, None)?;
+
+        let origin = (args.len() == 3).then(|| args[2].clone());
+        if origin.as_ref().is_some_and(Expr::any_column_refs) {
+            return plan_err!("the origin of {GAPFILL} must be a constant time");
         }
-        Ok(ColumnarValue::Array(Arc::new(lists.finish())))
+
+        let mut bounds = FillBounds::from_where(input, time)?;
+        if let [_, _, first, last] = &args[..] {
+            bounds.lower = vec![first.clone()];
+            bounds.upper = vec![UpperBound { time: last.clone(), is_exclusive: true }];
+        }
+        Ok(Self { stride: stride.clone(), bucket_type, origin, bounds })
+    }
+
+    /// The expression that lists a row's `bucket` and the empty ones that the row adds.
+    fn into_bucket_list(self, bucket: &Expr) -> Expr {
+        let is_exclusive = self.bounds.upper.iter().map(|bound| bound.is_exclusive).collect();
+        let function = BucketList::new(self.stride, self.origin.is_some(), is_exclusive);
+
+        let mut times = vec![bucket.clone(), col(NEXT), col(PREVIOUS)];
+        times.extend(self.bounds.lower);
+        times.extend(self.bounds.upper.into_iter().map(|bound| bound.time));
+        times.extend(self.origin);
+        let args = times.into_iter().map(|time| cast(time, self.bucket_type.clone()));
+        ScalarUDF::from(function).call(args.collect())
+    }
+}
+
+/// The range of time to fill. The tightest bound on each side is chosen when the plan runs.
+#[derive(Default)]
+struct FillBounds {
+    lower: Vec<Expr>,
+    upper: Vec<UpperBound>,
+}
+
+struct UpperBound {
+    time: Expr,
+    is_exclusive: bool,
+}
+
+impl FillBounds {
+    fn from_where(input: &LogicalPlan, time: &Expr) -> Result<Self> {
+        let mut bounds = Self::from_filters(input, time);
+
+        // WHERE may also bound the time before `AT TIME ZONE`. Then its constants are in that
+        // time's zone.
+        if let Expr::Cast(local) = time
+            && !reads_local_clock(local)
+            && let inner_type @ DataType::Timestamp(_, Some(_)) =
+                local.expr.get_type(input.schema())?
+        {
+            let inner = Self::from_filters(input, &local.expr);
+            let in_inner_zone = |time| cast(time, bucket_type(&inner_type));
+            bounds.lower.extend(inner.lower.into_iter().map(in_inner_zone));
+            for bound in inner.upper {
+                bounds.upper.push(UpperBound { time: in_inner_zone(bound.time), ..bound });
+            }
+        }
+        Ok(bounds)
+    }
+
+    /// The bounds that the filters at the top of a plan put on exactly the expression `time`.
+    fn from_filters(mut plan: &LogicalPlan, time: &Expr) -> Self {
+        let mut bounds = Self::default();
+        while let LogicalPlan::Filter(filter) = plan {
+            for condition in split_conjunction(&filter.predicate) {
+                bounds.add_condition(condition, time);
+            }
+            plan = &filter.input;
+        }
+        bounds
+    }
+
+    fn add_condition(&mut self, condition: &Expr, time: &Expr) {
+        match condition {
+            Expr::Between(between) if !between.negated && *between.expr == *time => {
+                self.lower.push((*between.low).clone());
+                self.upper.push(UpperBound { time: (*between.high).clone(), is_exclusive: false });
+            }
+            Expr::BinaryExpr(BinaryExpr { left, op, right }) => {
+                if **left == *time {
+                    self.add_comparison(*op, right);
+                } else if **right == *time
+                    && let Some(swapped) = op.swap()
+                {
+                    self.add_comparison(swapped, left);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Adds the condition `time op bound`.
+    fn add_comparison(&mut self, op: Operator, bound: &Expr) {
+        // A bound that depends on rows or on an outer query is not known here.
+        if !bound.column_refs().is_empty() || bound.contains_outer() {
+            return;
+        }
+        match op {
+            Operator::Gt | Operator::GtEq => self.lower.push(bound.clone()),
+            Operator::Lt | Operator::LtEq => {
+                self.upper
+                    .push(UpperBound { time: bound.clone(), is_exclusive: op == Operator::Lt });
+            }
+            _ => {}
+        }
+    }
+
+    /// Ends a side that has no bound at the outermost bucket with rows. Returns the plan with the
+    /// columns that this needs.
+    fn default_to_outermost_buckets(
+        &mut self,
+        plan: LogicalPlanBuilder,
+        bucket: &Expr,
+    ) -> Result<LogicalPlanBuilder> {
+        if !self.lower.is_empty() && !self.upper.is_empty() {
+            return Ok(plan);
+        }
+        if self.lower.is_empty() {
+            self.lower.push(col(FIRST));
+        }
+        if self.upper.is_empty() {
+            self.upper.push(UpperBound { time: col(LAST), is_exclusive: false });
+        }
+
+        let first = Expr::from(WindowFunction::new(min_udaf(), vec![bucket.clone()]));
+        let last = Expr::from(WindowFunction::new(max_udaf(), vec![bucket.clone()]));
+        plan.window([first.alias(FIRST), last.alias(LAST)])
     }
 }

@@ -1,4 +1,6 @@
-//! The time-series aggregates and their options.
+//! What each time-series aggregate measures, and the parsing of its options.
+//!
+//! The accumulator for rates and frames shares these definitions with the planner of totals.
 
 use datafusion::arrow::datatypes::{DataType, IntervalUnit};
 use datafusion::common::{Result, ScalarValue, plan_err};
@@ -9,7 +11,7 @@ use super::option_names::{MAX_GAP, ROLLOVER, SERIES};
 use crate::sql::{SECOND, length};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Kind {
+pub(super) enum SeriesFunction {
     /// How fast a counter has grown.
     Rate,
     /// How fast a value has changed from the first row to the last.
@@ -18,6 +20,7 @@ pub(super) enum Kind {
     Integral,
     /// How much a counter has grown.
     Increase,
+    /// The mean in which each value counts by how long it lasted.
     TimeWeightedAvg,
     /// How long a condition was true.
     TimeInState,
@@ -25,7 +28,7 @@ pub(super) enum Kind {
     LastBefore,
 }
 
-impl Kind {
+impl SeriesFunction {
     pub const ALL: [Self; 7] = [
         Self::Rate,
         Self::Derivative,
@@ -52,7 +55,8 @@ impl Kind {
         Self::ALL.into_iter().find(|kind| kind.name() == name)
     }
 
-    /// Whether it adds up the time between rows, across the borders of groups.
+    /// Whether the function is a *total*: one that adds up the time between rows, also across the
+    /// borders of groups.
     pub fn is_total(self) -> bool {
         matches!(self, Self::Integral | Self::Increase | Self::TimeWeightedAvg | Self::TimeInState)
     }
@@ -61,17 +65,18 @@ impl Kind {
 /// What a value does between two readings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Course {
-    /// It holds.
+    /// The value holds until the next reading.
     Step,
+    /// The value moves along a straight line to the next reading.
     Linear,
-    /// It grows evenly, and may start again.
+    /// The value grows evenly, and may start again after a reset or rollover.
     Counter,
 }
 
 /// A function with its options.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Measure {
-    pub kind: Kind,
+    pub kind: SeriesFunction,
     pub course: Course,
     /// The unit of time of its result, in ns.
     pub unit: f64,
@@ -82,40 +87,44 @@ pub(super) struct Measure {
 }
 
 impl Measure {
-    /// `options` are the arguments after the value and the time.
-    pub fn new(kind: Kind, options: &[ScalarValue]) -> Result<Self> {
+    /// Parses `options`, the arguments after the value and the time. Each is a unit of time, a
+    /// method (`'step'` or `'linear'`), or the name of an option, whose value is the next argument.
+    pub fn new(kind: SeriesFunction, options: &[ScalarValue]) -> Result<Self> {
         let name = kind.name();
         let course = match kind {
-            Kind::Rate | Kind::Increase => Course::Counter,
-            Kind::Derivative | Kind::Integral => Course::Linear,
-            Kind::TimeWeightedAvg | Kind::TimeInState | Kind::LastBefore => Course::Step,
+            SeriesFunction::Rate | SeriesFunction::Increase => Course::Counter,
+            SeriesFunction::Derivative | SeriesFunction::Integral => Course::Linear,
+            SeriesFunction::TimeWeightedAvg
+            | SeriesFunction::TimeInState
+            | SeriesFunction::LastBefore => Course::Step,
         };
         let mut measure = Self { kind, course, unit: SECOND as f64, max_gap: None, rollover: None };
+
         let mut has_unit = false;
         let mut options = options.iter();
         while let Some(option) = options.next() {
             match (kind, option.try_as_str().flatten()) {
                 (_, Some(MAX_GAP)) if kind.is_total() => {
-                    measure.max_gap = Some(longest_gap(options.next())?);
+                    measure.max_gap = Some(parse_max_gap(options.next())?);
                 }
-                (Kind::Increase, Some(ROLLOVER)) => {
-                    measure.rollover = Some(register_size(options.next())?);
+                (SeriesFunction::Increase, Some(ROLLOVER)) => {
+                    measure.rollover = Some(parse_rollover(options.next())?);
                 }
                 (_, Some(other @ (MAX_GAP | ROLLOVER | SERIES))) => {
                     return plan_err!("{name} takes no {other} here: leave it out");
                 }
-                (Kind::Integral | Kind::TimeWeightedAvg, Some("step")) => {
+                (SeriesFunction::Integral | SeriesFunction::TimeWeightedAvg, Some("step")) => {
                     measure.course = Course::Step
                 }
-                (Kind::Integral | Kind::TimeWeightedAvg, Some("linear")) => {
+                (SeriesFunction::Integral | SeriesFunction::TimeWeightedAvg, Some("linear")) => {
                     measure.course = Course::Linear
                 }
-                (Kind::TimeWeightedAvg, _) | (Kind::Integral, Some(_)) => {
+                (SeriesFunction::TimeWeightedAvg, _) | (SeriesFunction::Integral, Some(_)) => {
                     return plan_err!(
                         "the method of {name} is 'step' or 'linear': {name}(value, time, 'linear')"
                     );
                 }
-                (Kind::Increase | Kind::LastBefore, _) => {
+                (SeriesFunction::Increase | SeriesFunction::LastBefore, _) => {
                     return plan_err!(
                         "{name} is written {name}(value, time); options have names, as in max_gap => INTERVAL '1 hour'"
                     );
@@ -136,13 +145,17 @@ impl Measure {
 
     /// The contribution of the time between two rows.
     pub fn between(&self, step: CounterStep) -> f64 {
-        let CounterStep { from, to, .. } = step;
-        let duration = passed(from.0, to.0) / self.unit;
+        let (from_time, from_value) = step.from;
+        let (to_time, to_value) = step.to;
+        if self.kind == SeriesFunction::Derivative {
+            return to_value - from_value;
+        }
+
+        let duration = passed(from_time, to_time) / self.unit;
         match self.course {
-            _ if self.kind == Kind::Derivative => to.1 - from.1,
             Course::Counter => step.growth(self.rollover),
-            Course::Step => from.1 * duration,
-            Course::Linear => from.1.midpoint(to.1) * duration,
+            Course::Step => from_value * duration,
+            Course::Linear => from_value.midpoint(to_value) * duration,
         }
     }
 
@@ -150,14 +163,16 @@ impl Measure {
     pub fn result(&self, sum: f64, length: f64, last: f64) -> Option<f64> {
         let per_unit = (length > 0.0).then(|| sum / (length / self.unit));
         match self.kind {
-            Kind::Rate | Kind::Derivative => per_unit,
-            Kind::TimeWeightedAvg => per_unit.or(Some(last)),
+            SeriesFunction::Rate | SeriesFunction::Derivative => per_unit,
+            // The rows of a single instant have no duration to weigh them by.
+            SeriesFunction::TimeWeightedAvg => per_unit.or(Some(last)),
             _ => Some(sum),
         }
     }
 }
 
-fn longest_gap(option: Option<&ScalarValue>) -> Result<i64> {
+fn parse_max_gap(option: Option<&ScalarValue>) -> Result<i64> {
+    // A bare number has no unit, so it is refused.
     let interval = option
         .filter(|value| !value.data_type().is_numeric())
         .and_then(|value| value.cast_to(&DataType::Interval(IntervalUnit::MonthDayNano)).ok());
@@ -169,7 +184,7 @@ fn longest_gap(option: Option<&ScalarValue>) -> Result<i64> {
     }
 }
 
-fn register_size(option: Option<&ScalarValue>) -> Result<f64> {
+fn parse_rollover(option: Option<&ScalarValue>) -> Result<f64> {
     match option.map(|value| value.cast_to(&DataType::Float64)) {
         Some(Ok(ScalarValue::Float64(Some(size)))) if size > 0.0 && size.is_finite() => Ok(size),
         _ => plan_err!(

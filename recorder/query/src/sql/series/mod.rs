@@ -1,10 +1,20 @@
 //! Time-series functions: rates, integrals, smoothing and gap filling.
 //!
 //! Each needs the time of its values, which a window function takes from `OVER (… ORDER BY time)`.
+//!
+//! | modules | what they do |
+//! |---|---|
+//! | `aggregate`, `window`, `bucket`, `durations` | define the SQL functions |
+//! | `arguments`, `measure`, `option_names` | check and parse their arguments |
+//! | `rewrite` | finds the aggregates that need more than the rows of each group |
+//! | `gapfill`, `last_before`, `totals` | build the plans that replace those aggregates |
+//! | `keys`, `range`, `plans`, `quality`, `notes` | help these planners |
+//! | `sweep`, `neighbours`, `reading`, `trace`, `bucket_list` | run within those plans |
 
 mod aggregate;
 mod arguments;
 mod bucket;
+mod bucket_list;
 mod durations;
 mod gapfill;
 mod keys;
@@ -17,6 +27,7 @@ mod plans;
 pub(crate) mod quality;
 mod range;
 mod reading;
+mod rewrite;
 mod sweep;
 mod totals;
 mod trace;
@@ -25,19 +36,20 @@ mod window;
 use datafusion::common::{Result, ScalarValue, plan_err};
 use datafusion::execution::registry::FunctionRegistry;
 use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawWindowExpr};
-use datafusion::logical_expr::{Expr, WindowFrame, lit};
+use datafusion::logical_expr::{WindowFrame, lit};
 
 pub(crate) use aggregate::SeriesAggregate;
 pub(crate) use arguments::FILL_FUNCTIONS;
 use arguments::usage_error;
 pub(crate) use bucket::{GAPFILL, WALL_CLOCK, buckets};
 pub(crate) use counter::NEIGHBOURS;
-pub(crate) use gapfill::fill;
 pub(crate) use last_before::{looks_for_expired, looks_outside};
-use measure::Kind;
+use measure::SeriesFunction;
 pub(crate) use neighbours::Neighbours;
+use neighbours::RangeSide;
 pub(crate) use option_names::{MAX_GAP, ROLLOVER, SERIES};
 pub(crate) use reading::rows_with_value;
+pub(crate) use rewrite::fill;
 pub(crate) use sweep::OperatorPlanner;
 use tidewire_trace::counter;
 pub(crate) use totals::{
@@ -49,28 +61,33 @@ use window::SeriesWindow;
 pub(crate) const OVER: [&str; 2] = ["moving_average", "ewma"];
 
 pub(crate) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
-    SeriesWindow::all().try_for_each(|step| registry.register_udwf(step).map(drop))?;
-    SeriesAggregate::all().try_for_each(|total| registry.register_udaf(total).map(drop))?;
-    registry.register_udaf(Neighbours::udf(true))?;
-    registry.register_udaf(Neighbours::udf(false))?;
+    for function in SeriesWindow::all() {
+        registry.register_udwf(function)?;
+    }
+    for function in SeriesAggregate::all() {
+        registry.register_udaf(function)?;
+    }
+    registry.register_udaf(Neighbours::udf(RangeSide::Before))?;
+    registry.register_udaf(Neighbours::udf(RangeSide::After))?;
     bucket::register(registry)?;
     durations::register(registry)?;
-    registry.register_expr_planner(std::sync::Arc::new(Times))
+    registry.register_expr_planner(std::sync::Arc::new(PassWindowTime))
 }
 
-/// Passes the ORDER BY time of a window to these functions as an argument.
+/// Passes the ORDER BY time of a window to a time-series function, as its second argument.
 #[derive(Debug)]
-struct Times;
+struct PassWindowTime;
 
-impl ExprPlanner for Times {
+impl ExprPlanner for PassWindowTime {
     fn plan_window(&self, mut call: RawWindowExpr) -> Result<PlannerResult<RawWindowExpr>> {
         let name = call.func_def.name().to_owned();
-        let step = SeriesWindow::named(&name);
-        if step.is_none() && Kind::named(&name).is_none() {
+        let row_function = SeriesWindow::named(&name);
+        if row_function.is_none() && SeriesFunction::named(&name).is_none() {
             return Ok(PlannerResult::Original(call));
         }
+
         let Some(order) = call.order_by.first() else {
-            // `fill` adds the order.
+            // `fill` later adds the order, and puts the time bucket in place of this NULL.
             if FILL_FUNCTIONS.contains(&&*name)
                 && call.partition_by.is_empty()
                 && call.args.len() == 1
@@ -86,17 +103,18 @@ impl ExprPlanner for Times {
         if call.args.is_empty() {
             return usage_error(&name);
         }
-        let is_given = |arg: &Expr| !arg.column_refs().is_empty();
-        let time = match call.args.get(1) {
-            Some(arg) if is_given(arg) => call.args.remove(1),
-            _ => order.expr.clone(),
-        };
-        call.args.insert(1, time);
-        // Without a frame, the function works from row to row.
-        if let Some(step) = step
+
+        // Options are constants, so a second argument with a column is an explicit time.
+        let has_time = call.args.get(1).is_some_and(|arg| !arg.column_refs().is_empty());
+        if !has_time {
+            call.args.insert(1, order.expr.clone());
+        }
+
+        // `rate` and `derivative` are also aggregates. Without a frame, they work from row to row.
+        if let Some(row_function) = row_function
             && call.window_frame == WindowFrame::new(Some(false))
         {
-            call.func_def = step.into();
+            call.func_def = row_function.into();
         }
         Ok(PlannerResult::Original(call))
     }

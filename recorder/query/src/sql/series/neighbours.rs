@@ -1,4 +1,8 @@
-//! The aggregate that finds the readings of a signal that are nearest to a range of time.
+//! The internal aggregate that finds the readings just before or just after a range of time.
+//!
+//! A total such as `integral` needs them to know what a value does at the borders of its range. The
+//! plan filters the rows to one side of the range and groups them by series. This aggregate then
+//! keeps the last or the first few of each group.
 
 use std::sync::Arc;
 
@@ -15,8 +19,15 @@ use super::counter::NEIGHBOURS;
 use super::reading::{Link, Reading, ReadingLists, rows_with_value};
 use crate::source::time_type;
 
-/// Lists the last or the first [`NEIGHBOURS`] readings. A row is a reading if the first argument has a value. The other arguments are
-/// its time, arrival, link and value.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum RangeSide {
+    Before,
+    After,
+}
+
+/// `FUNCTION(presence, time, arrival, link, value)` lists the last or the first [`NEIGHBOURS`]
+/// readings. A row is a reading if `presence` has a value. The other arguments are the fields of a
+/// [`Reading`], of which `time` and then `arrival` give the order.
 #[derive(Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Neighbours {
     pub takes_last: bool,
@@ -24,15 +35,15 @@ pub(crate) struct Neighbours {
 }
 
 impl Neighbours {
-    pub fn udf(takes_last: bool) -> Arc<AggregateUDF> {
+    pub(super) fn udf(side: RangeSide) -> Arc<AggregateUDF> {
         let signature = Signature::user_defined(Volatility::Immutable);
-        Arc::new(Self { takes_last, signature }.into())
+        Arc::new(Self { takes_last: side == RangeSide::Before, signature }.into())
     }
 
-    fn nearest(&self, call: &AccumulatorArgs<'_>, groups: usize) -> NearestReadings {
+    fn nearest(&self, args: &AccumulatorArgs<'_>, groups: usize) -> NearestReadings {
         NearestReadings {
             takes_last: self.takes_last,
-            value_type: ReadingLists::value_type(call.return_type()),
+            value_type: ReadingLists::value_type(args.return_type()),
             groups: vec![Vec::new(); groups],
         }
     }
@@ -88,10 +99,14 @@ struct NearestReadings {
 }
 
 impl NearestReadings {
+    /// Keeps a reading if it is among the nearest of its group.
     fn offer(&mut self, group: usize, reading: Reading) {
         let nearest = &mut self.groups[group];
         let order = (reading.time, reading.arrival);
-        let rank = nearest.partition_point(|it| ((it.time, it.arrival) > order) == self.takes_last);
+        let rank = nearest.partition_point(|kept| {
+            let is_later = (kept.time, kept.arrival) > order;
+            if self.takes_last { is_later } else { !is_later }
+        });
         nearest.insert(rank, reading);
         nearest.truncate(NEIGHBOURS);
     }
@@ -106,22 +121,21 @@ impl GroupsAccumulator for NearestReadings {
         group_count: usize,
     ) -> Result<()> {
         self.groups.resize(group_count, Vec::new());
+        let presence = &columns[0];
         let times = columns[1].as_primitive::<TimestampNanosecondType>();
         let arrivals = columns[2].as_primitive::<Int64Type>();
         let links = columns[3].as_primitive::<Int64Type>();
-        for row in rows_with_value(&columns[0]).set_indices() {
+        let values = &columns[4];
+
+        for row in rows_with_value(presence).set_indices() {
             if filter.is_some_and(|passes| passes.is_null(row) || !passes.value(row)) {
                 continue;
             }
             let reading = Reading {
                 time: times.value(row),
                 arrival: arrivals.value(row),
-                link: if links.is_valid(row) {
-                    Link::from_code(links.value(row))
-                } else {
-                    Link::Direct
-                },
-                value: ScalarValue::try_from_array(&columns[4], row)?,
+                link: Link::from_column(links, row),
+                value: ScalarValue::try_from_array(values, row)?,
             };
             self.offer(groups[row], reading);
         }
@@ -138,7 +152,7 @@ impl GroupsAccumulator for NearestReadings {
         self.groups.resize(group_count, Vec::new());
         let lists = ReadingLists::new(&states[0]);
         for (row, group) in groups.iter().enumerate() {
-            for index in lists.of_row(row) {
+            for index in lists.indices_of_row(row) {
                 self.offer(*group, lists.reading(index)?);
             }
         }
@@ -154,11 +168,13 @@ impl GroupsAccumulator for NearestReadings {
     }
 
     fn size(&self) -> usize {
+        // `offer` inserts before it truncates, so a group needs room for one more reading.
         self.groups.capacity()
             * (size_of::<Vec<Reading>>() + (NEIGHBOURS + 1) * size_of::<Reading>())
     }
 }
 
+/// The accumulator for an aggregate without GROUP BY: all rows are in group 0.
 #[derive(Debug)]
 struct SingleGroup(NearestReadings);
 

@@ -1,4 +1,5 @@
-//! What users are told when a total may not be what they expect.
+//! The warnings that users get when a total (`integral`, `increase`, …) or `last_before` may not be
+//! what they expect. The statement still succeeds.
 
 use tidewire_text::quote_identifier;
 
@@ -12,12 +13,14 @@ pub(super) const TIME_IN_VALUE: &str = "a total computes its value only at rows,
 
 pub(super) const CORRELATED: &str = "these totals depend on an outer query, so they treat the rows of each group as one series: write a join in place of the subquery";
 
+/// A condition on the time is no plain range, so the rows around it cannot be looked up.
 pub(super) fn selected_rows(function: &str) -> String {
     format!(
         "{function} sees only the rows that a condition on the time selects, and not the value before them: write the range as time >= … AND time < … in its own WHERE"
     )
 }
 
+/// A field was taken for a state, but changes so often that it may name the source of each row.
 pub(super) fn interleaved(field: &str, tags: &[&str]) -> String {
     let columns: Vec<_> = tags.iter().chain([&field]).map(|name| quote_identifier(name)).collect();
     let columns = columns.join(", ");
@@ -26,12 +29,14 @@ pub(super) fn interleaved(field: &str, tags: &[&str]) -> String {
     )
 }
 
+/// A field has proved to name the source of each row, and the statement was planned again for that.
 pub(super) fn sources(field: &str) -> String {
     format!(
         "the rows are of interleaved sources, so totals take each value of the field \"{field}\" for a series: series => … in the call decides that for any rows"
     )
 }
 
+/// What counted as the reset of a counter may have been a dropout of several readings.
 pub(super) fn leap(time: i64) -> String {
     let time = rfc3339(time.into(), Some("UTC"));
     format!(

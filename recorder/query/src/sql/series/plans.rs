@@ -1,4 +1,4 @@
-//! Short forms for building logical plans.
+//! Short forms with which the planners of time-series functions build logical plans.
 
 use std::sync::Arc;
 
@@ -11,23 +11,26 @@ use datafusion::logical_expr::{
 
 pub(super) use crate::sql::workarounds::columns_of;
 
-/// An intermediate column.
-pub(super) fn named(name: impl Into<String>) -> Expr {
+/// Refers to an intermediate column. Unlike `col`, this does not parse the name as SQL.
+pub(super) fn column_named(name: impl Into<String>) -> Expr {
     Column::new_unqualified(name).into()
 }
 
+/// Whether `part` is the expression itself or occurs anywhere in it.
 pub(super) fn contains(expr: &Expr, part: &Expr) -> bool {
-    expr.exists(|own| Ok(own == part)).unwrap_or_default()
+    expr.exists(|node| Ok(node == part)).unwrap_or_default()
 }
 
 /// The index of an item, which is added if it is new.
-pub(super) fn intern<T: PartialEq>(all: &mut Vec<T>, item: T) -> usize {
-    all.iter().position(|known| *known == item).unwrap_or_else(|| {
-        all.push(item);
-        all.len() - 1
-    })
+pub(super) fn intern<T: PartialEq>(items: &mut Vec<T>, item: T) -> usize {
+    if let Some(index) = items.iter().position(|known| *known == item) {
+        return index;
+    }
+    items.push(item);
+    items.len() - 1
 }
 
+/// Computes `exprs` as columns with `names`. Surplus names are ignored, so they may be endless.
 pub(super) fn project(
     input: LogicalPlan,
     exprs: Vec<Expr>,
@@ -37,12 +40,13 @@ pub(super) fn project(
     Projection::try_new(columns.collect(), input.into()).map(LogicalPlan::Projection)
 }
 
+/// Keeps the rows that meet all conditions. Without any, this returns the input itself.
 pub(super) fn filter(
     input: LogicalPlan,
     conditions: impl IntoIterator<Item = Expr>,
 ) -> Result<LogicalPlan> {
     match conjunction(conditions) {
-        Some(all) => Filter::try_new(all, input.into()).map(LogicalPlan::Filter),
+        Some(predicate) => Filter::try_new(predicate, input.into()).map(LogicalPlan::Filter),
         None => Ok(input),
     }
 }
@@ -55,7 +59,7 @@ pub(super) fn aggregate(
     Aggregate::try_new(input.into(), keys, functions).map(LogicalPlan::Aggregate)
 }
 
-/// There must be at least one branch.
+/// `UNION ALL` of the branches, of which there must be at least one.
 pub(super) fn union(mut branches: Vec<LogicalPlan>) -> Result<LogicalPlan> {
     if branches.len() == 1 {
         return Ok(branches.remove(0));
@@ -68,11 +72,12 @@ pub(super) fn union(mut branches: Vec<LogicalPlan>) -> Result<LogicalPlan> {
 pub(super) fn join_groups(
     left: LogicalPlan,
     right: LogicalPlan,
-    kind: JoinType,
+    join_type: JoinType,
     keys: (Vec<Column>, Vec<Column>),
 ) -> Result<LogicalPlan> {
+    // Without keys, each side is a single group, and the two always match.
     let always = keys.0.is_empty().then(|| lit(true));
     LogicalPlanBuilder::from(left)
-        .join_detailed(right, kind, keys, always, NullEquality::NullEqualsNull)?
+        .join_detailed(right, join_type, keys, always, NullEquality::NullEqualsNull)?
         .build()
 }

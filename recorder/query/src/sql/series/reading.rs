@@ -1,4 +1,8 @@
-//! The readings of one signal, and how a plan carries them.
+//! Readings, from which totals such as `integral` are computed, and their form in Arrow columns.
+//!
+//! A *signal* is a value that changes over time, usually a field of one series. A *reading* is its
+//! value at one time. Readings come from rows, or from the rollups that stand for expired rows. A
+//! rollup keeps only some readings, so each has a *link* that says what was left out after it.
 
 use std::sync::Arc;
 
@@ -9,7 +13,7 @@ use datafusion::arrow::buffer::{BooleanBuffer, OffsetBuffer};
 use datafusion::arrow::datatypes::{DataType, Field, Fields, Float32Type, Float64Type};
 use datafusion::common::{Result, ScalarValue};
 
-/// What lies between a reading and the next one. All but the first come from rollups.
+/// What lies between a reading and the next one. All links but `Direct` come from rollups.
 ///
 /// A row with a link but no value says that the signal is unknown from there on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -31,6 +35,7 @@ impl Link {
     /// The low bits of a code tell the variant, and the others hold the gap.
     const VARIANT_BITS: u32 = 3;
 
+    /// The link as a number, in which form a column holds it.
     pub fn code(self) -> i64 {
         let variant = match self {
             Self::Direct => 0,
@@ -53,6 +58,12 @@ impl Link {
         }
     }
 
+    /// Reads a row of a column of codes, in which NULL stands for [`Self::Direct`].
+    #[inline]
+    pub fn from_column(codes: &Int64Array, row: usize) -> Self {
+        if codes.is_valid(row) { Self::from_code(codes.value(row)) } else { Self::Direct }
+    }
+
     pub fn longest_gap(self) -> i64 {
         match self {
             Self::Steady { longest_gap } | Self::Summary { longest_gap } => longest_gap,
@@ -69,13 +80,13 @@ impl Link {
 #[derive(Clone, Debug)]
 pub(super) struct Reading {
     pub time: i64,
-    /// It orders the readings of one time.
+    /// The order of arrival, which breaks ties between the readings of one time.
     pub arrival: i64,
     pub link: Link,
     pub value: ScalarValue,
 }
 
-/// The rows that have a value. NaN is none.
+/// Marks the rows that are neither NULL nor NaN.
 pub(crate) fn rows_with_value(values: &ArrayRef) -> BooleanBuffer {
     let rows = values.len();
     let numbers = match values.data_type() {
@@ -95,7 +106,8 @@ pub(crate) fn rows_with_value(values: &ArrayRef) -> BooleanBuffer {
     }
 }
 
-/// A column that has a list of readings in each row.
+/// A view of a column that has a list of readings in each row. The arrays hold the readings of all
+/// rows one after the other, and [`Self::indices_of_row`] gives the indices into them.
 pub(super) struct ReadingLists<'a> {
     lists: &'a ListArray,
     pub times: &'a Int64Array,
@@ -118,7 +130,7 @@ impl<'a> ReadingLists<'a> {
     }
 
     /// The indices of the readings of a row.
-    pub fn of_row(&self, row: usize) -> std::ops::Range<usize> {
+    pub fn indices_of_row(&self, row: usize) -> std::ops::Range<usize> {
         let offsets = self.lists.value_offsets();
         offsets[row] as usize..offsets[row + 1] as usize
     }
@@ -132,6 +144,7 @@ impl<'a> ReadingLists<'a> {
         })
     }
 
+    /// The type of such a column, for values of the type `value`.
     pub fn data_type(value: &DataType) -> DataType {
         DataType::new_list(DataType::Struct(Self::fields(value)), true)
     }
@@ -147,20 +160,23 @@ impl<'a> ReadingLists<'a> {
         numbers.into_iter().chain([Field::new("value", value.clone(), true)]).collect()
     }
 
-    pub fn build(lists: Vec<Vec<Reading>>, value: &DataType) -> Result<ArrayRef> {
+    /// Builds such a column, with a row for each list.
+    pub fn build(lists: Vec<Vec<Reading>>, value_type: &DataType) -> Result<ArrayRef> {
         let offsets = OffsetBuffer::from_lengths(lists.iter().map(Vec::len));
-        let all: Vec<Reading> = lists.into_iter().flatten().collect();
-        let times = Int64Array::from_iter_values(all.iter().map(|it| it.time));
-        let arrivals = Int64Array::from_iter_values(all.iter().map(|it| it.arrival));
-        let links = Int64Array::from_iter_values(all.iter().map(|it| it.link.code()));
-        let values = if all.is_empty() {
-            new_empty_array(value)
+        let readings: Vec<Reading> = lists.into_iter().flatten().collect();
+        let times = Int64Array::from_iter_values(readings.iter().map(|reading| reading.time));
+        let arrivals = Int64Array::from_iter_values(readings.iter().map(|reading| reading.arrival));
+        let links =
+            Int64Array::from_iter_values(readings.iter().map(|reading| reading.link.code()));
+        let values = if readings.is_empty() {
+            new_empty_array(value_type)
         } else {
-            ScalarValue::iter_to_array(all.into_iter().map(|it| it.value))?
+            ScalarValue::iter_to_array(readings.into_iter().map(|reading| reading.value))?
         };
+
         let columns = vec![Arc::new(times), Arc::new(arrivals), Arc::new(links), values];
-        let readings = StructArray::try_new(Self::fields(value), columns, None)?;
-        let item = Field::new_list_field(readings.data_type().clone(), true);
-        Ok(Arc::new(ListArray::try_new(item.into(), offsets, Arc::new(readings), None)?))
+        let structs = StructArray::try_new(Self::fields(value_type), columns, None)?;
+        let item = Field::new_list_field(structs.data_type().clone(), true);
+        Ok(Arc::new(ListArray::try_new(item.into(), offsets, Arc::new(structs), None)?))
     }
 }

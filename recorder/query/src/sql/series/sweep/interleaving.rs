@@ -1,7 +1,13 @@
-//! Notices when a field in the context names the source of each row, and is no state.
+//! Notices when a field that a total is grouped or filtered by names the source of each row.
 //!
-//! Nothing in a table's schema tells the two apart. But a state does not change and change back at one instant, and one counter does not
-//! fall and then go on where it was.
+//! Such a field is normally a *state*, like `mode`, which holds until it changes. But it may be an
+//! id, like `meter`, so that one stored series interleaves the rows of several *sources*. Nothing
+//! in a table's schema tells the two apart, so this file looks for two signs in the rows:
+//!
+//! - The field changes between rows of the same instant, which a state does not keep doing.
+//! - A counter falls, and later goes on where it was, which a single counter does not do.
+//!
+//! The *context* of a row is the values that the statement groups and filters it by.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -13,16 +19,20 @@ use crate::sql::series::arguments::Row;
 /// A sign that shows this often is no chance.
 const MIN_SIGNS: usize = 2;
 
-/// A sign must also show in one of this many changes, and changes are suspicious in one of this many rows.
+/// A sign must also show in one of this many changes, and changes are suspicious in one of this
+/// many rows.
 const MAX_SPACING: usize = 3;
 
-/// The first sources tell as much as all.
+/// Only this many contexts are followed, since the first sources tell as much as all.
 const MAX_SOURCES: usize = 64;
 
 #[derive(PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum InterleavingVerdict {
+    /// Nothing speaks against a state.
     State,
+    /// The context changes suspiciously often, but shows neither sign.
     Doubtful,
+    /// The rows come from several sources.
     Sources,
 }
 
@@ -31,55 +41,76 @@ pub(super) enum Verdict {
 pub(super) struct Interleaving {
     readings: usize,
     latest: Option<Row>,
-    /// These count the changes of the context in rows with a reading.
+    /// How often the context changed in a row with a reading.
     changes: usize,
+    /// How many of these changes had the same time as the reading before.
     simultaneous_changes: usize,
+    /// How many of these changes came with a lower value, other than 0.
     falls: usize,
-    sources: HashMap<Arc<[ScalarValue]>, Source>,
+    sources: HashMap<Arc<[ScalarValue]>, SuspectedSource>,
 }
 
+/// What is known of one context, on the assumption that it is a source with its own counter.
 #[derive(Default)]
-struct Source {
-    /// The reading and the count of falls when its context last ended.
-    left_at: (f64, usize),
-    /// How often its counter went on from there although others had fallen in between, and whether it ever did not.
+struct SuspectedSource {
+    /// The reading with which the context last ended.
+    last_value: f64,
+    /// The series' count of falls at that time.
+    falls_when_left: usize,
+    /// How often the context came back.
     resumed: usize,
+    /// The context once came back below `last_value`, or without any fall in between.
     is_refuted: bool,
 }
 
+pub(super) struct ContextChange<'a> {
+    pub old: &'a Arc<[ScalarValue]>,
+    pub new: &'a Arc<[ScalarValue]>,
+}
+
 impl Interleaving {
-    /// `change` has the old and the new context, if the reading's row has changed it.
-    pub fn read(&mut self, reading: Row, change: Option<[&Arc<[ScalarValue]>; 2]>) {
+    /// Takes the next reading, with the change of context in its row if there is one.
+    pub fn read(&mut self, reading: Row, change: Option<ContextChange<'_>>) {
         self.readings += 1;
-        let (Some(before), Some([old, new])) = (self.latest.replace(reading), change) else {
-            return;
-        };
+        let previous = self.latest.replace(reading);
+        let Some((previous_time, previous_value)) = previous else { return };
+        let Some(ContextChange { old, new }) = change else { return };
+        let (time, value) = reading;
+
         if self.sources.len() < MAX_SOURCES || self.sources.contains_key(old) {
-            self.sources.entry(old.clone()).or_default().left_at = (before.1, self.falls);
+            let source = self.sources.entry(old.clone()).or_default();
+            source.last_value = previous_value;
+            source.falls_when_left = self.falls;
         }
+
         self.changes += 1;
-        self.simultaneous_changes += usize::from(before.0 == reading.0);
-        // A counter that is reset for each batch falls to 0.
-        self.falls += usize::from(reading.1 < before.1 && reading.1 != 0.0);
+        self.simultaneous_changes += usize::from(previous_time == time);
+        // A counter that is reset for each batch falls to 0, which is no sign of another source.
+        self.falls += usize::from(value < previous_value && value != 0.0);
+
         if let Some(source) = self.sources.get_mut(new) {
-            let (value, falls) = source.left_at;
             source.resumed += 1;
-            source.is_refuted |= reading.1 < value || self.falls == falls;
+            source.is_refuted |= value < source.last_value || self.falls == source.falls_when_left;
         }
     }
 
-    pub fn verdict(&self, is_counter: bool) -> Verdict {
+    pub fn verdict(&self, is_counter: bool) -> InterleavingVerdict {
         let share_times = self.simultaneous_changes >= MIN_SIGNS.max(self.changes / MAX_SPACING);
-        let resuming = self.sources.values().filter(|it| it.resumed >= MIN_SIGNS && !it.is_refuted);
+        let resuming = self
+            .sources
+            .values()
+            .filter(|source| source.resumed >= MIN_SIGNS && !source.is_refuted);
+        // At least half of the contexts must behave like counters of their own.
         let has_own_counters = is_counter && resuming.count() * 2 >= self.sources.len().max(1);
+
         if self.changes <= MIN_SIGNS {
-            Verdict::State
+            InterleavingVerdict::State
         } else if share_times || has_own_counters {
-            Verdict::Sources
+            InterleavingVerdict::Sources
         } else if self.changes * MAX_SPACING >= self.readings {
-            Verdict::Doubtful
+            InterleavingVerdict::Doubtful
         } else {
-            Verdict::State
+            InterleavingVerdict::State
         }
     }
 }

@@ -1,4 +1,7 @@
-//! Merges the sorted inputs of a sweep. They alternate in long runs, which a search finds without looking at each row.
+//! Merges the two sorted inputs of a sweep: the rows in its range, and the readings around them.
+//!
+//! A *run* is a stretch of the result that comes from one input. The inputs alternate in long runs,
+//! so a binary search finds the end of each without looking at every row.
 
 use std::cmp::Ordering;
 use std::ops::Range;
@@ -14,7 +17,8 @@ use futures::TryStreamExt;
 /// Shorter runs are copied together, since each batch has a fixed cost.
 const MIN_BATCH_ROWS: usize = 1024;
 
-/// Compares rows of some columns with those of others.
+/// Compares a row of the left columns with a row of the right ones, column by column. If one side
+/// has more columns, those are ignored.
 pub(super) struct RowOrder(Vec<DynComparator>);
 
 impl RowOrder {
@@ -31,7 +35,7 @@ impl RowOrder {
     }
 }
 
-/// The first of these rows that is not in a run, given that the run comes first.
+/// The first of `rows` that is not in a run. All rows of the run must come before all others.
 pub(super) fn end_of_run(mut rows: Range<usize>, is_in_run: impl Fn(usize) -> bool) -> usize {
     while !rows.is_empty() {
         let middle = rows.start.midpoint(rows.end);
@@ -51,7 +55,7 @@ struct SortedInput {
 }
 
 impl SortedInput {
-    /// Returns whether it has another row.
+    /// Fetches a batch if the current one is used up. Returns false at the end of the input.
     async fn refill(&mut self) -> Result<bool> {
         while self.rest.num_rows() == 0 {
             let Some(batch) = self.stream.try_next().await? else { return Ok(false) };
@@ -67,15 +71,16 @@ impl SortedInput {
     }
 }
 
-pub(super) struct Merge {
-    /// Those of the one or two inputs that have not ended.
+pub(super) struct SortedMerge {
+    /// The inputs that have not ended, which are at most two.
     inputs: Vec<SortedInput>,
+    /// The inputs are merged by this many leading columns.
     sort_columns: usize,
     /// The columns of the inputs, all of them nullable.
     schema: SchemaRef,
 }
 
-impl Merge {
+impl SortedMerge {
     pub fn new(streams: Vec<SendableRecordBatchStream>, sort_columns: usize) -> Self {
         let columns = streams[0].schema();
         let fields = columns.fields().iter().map(|field| Field::clone(field).with_nullable(true));
@@ -86,7 +91,7 @@ impl Merge {
         Self { inputs: inputs.collect(), sort_columns, schema }
     }
 
-    /// The next rows, which are at least one.
+    /// The next batch, which is never empty. `None` once all inputs have ended.
     pub async fn next_batch(&mut self) -> Result<Option<RecordBatch>> {
         let mut runs = Vec::new();
         let mut rows = 0;
@@ -99,14 +104,16 @@ impl Merge {
     }
 
     async fn next_run(&mut self) -> Result<Option<RecordBatch>> {
-        for at in (0..self.inputs.len()).rev() {
-            if !self.inputs[at].refill().await? {
-                self.inputs.remove(at);
+        for index in (0..self.inputs.len()).rev() {
+            if !self.inputs[index].refill().await? {
+                self.inputs.remove(index);
             }
         }
         let [left, right] = &mut self.inputs[..] else {
             return Ok(self.inputs.first_mut().map(|only| only.take(only.rest.num_rows())));
         };
+
+        // The input that is behind gives all its rows up to the other's first. The left wins ties.
         let order = RowOrder::new(&left.rest.columns()[..self.sort_columns], right.rest.columns())?;
         Ok(Some(if order.compare(0, 0).is_le() {
             left.take(end_of_run(1..left.rest.num_rows(), |row| order.compare(row, 0).is_le()))

@@ -1,10 +1,16 @@
-//! The operator that follows each series through time, and adds up its totals in spans.
+//! The sweep: the operator that follows each series through time, and adds up its totals
+//! (`integral`, `increase`, …) in spans.
 //!
-//! A span is a part of one series' time within one bucket, in which the statement's groups and conditions do not change. What they
-//! depend on is the span's context. The rest of the statement then filters, joins and groups spans as it would rows.
+//! - A *signal* is a value that changes within a series, usually a field. It holds from one
+//!   *reading* to the next. A reading's *arrival* breaks ties in time, and its *link* says what a
+//!   rollup has left out after it.
+//! - A *context* is an expression on signals and tags that the statement groups or filters by.
+//! - A *span* is a part of one series' time within one bucket, in which no context changes. The
+//!   rest of the statement filters, joins and groups spans as it would rows.
 //!
-//! `merge` interleaves the rows of the range with those around it, `hold` fills each signal forward, `walk` passes the readings to a
-//! `track` for each total, and `ledger` divides what these find among the spans.
+//! `stream` drives the work: `merge` interleaves the rows of the range with those around it, `hold`
+//! fills each signal forward, `walk` passes the readings to a `track` for each total, and `ledger`
+//! divides what these find among the spans. This file has what the planner tells them.
 
 mod expand;
 mod hold;
@@ -12,6 +18,7 @@ mod interleaving;
 mod ledger;
 mod merge;
 mod operator;
+mod stream;
 mod track;
 mod walk;
 
@@ -21,21 +28,27 @@ use std::sync::Arc;
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::ScalarValue;
 
-pub(super) use expand::Expand;
+pub(super) use expand::ExpandReadings;
 pub(crate) use operator::OperatorPlanner;
 pub(super) use operator::plan;
 
 use super::measure::Measure;
 use crate::source::Diagnostics;
 
-/// The columns of a sweep's inputs: those that identify the series, the time, the arrival, and the value and link of each signal.
+/// The positions of the columns in a sweep's inputs:
+///
+/// ```text
+/// series 0, series 1, …, time, arrival, value 0, link 0, value 1, link 1, …
+/// ```
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Layout {
+pub(super) struct ReadingLayout {
+    /// The number of columns that identify a series.
     pub series: usize,
+    /// The number of signals, each of which has a value and a link.
     pub signals: usize,
 }
 
-impl Layout {
+impl ReadingLayout {
     pub fn series(self) -> Range<usize> {
         0..self.series
     }
@@ -49,7 +62,7 @@ impl Layout {
     }
 
     pub fn value(self, signal: usize) -> usize {
-        self.series + 2 + 2 * signal
+        self.arrival() + 1 + 2 * signal
     }
 
     pub fn link(self, signal: usize) -> usize {
@@ -81,18 +94,22 @@ pub(super) fn context_name(index: usize) -> String {
     format!("context {index}")
 }
 
-/// The total itself, for how long its value was known, and its last reading. All are NULL if nothing is known.
+/// The names of a total's columns: the total itself, for how long its value was known, and its last
+/// reading. All are NULL if nothing is known.
 pub(super) fn total_names(index: usize) -> [String; 3] {
     ["amount", "duration", "last reading"].map(|part| format!("{part} {index}"))
 }
 
-/// The first input has the rows of the range, and a second one all other readings.
+/// Describes a sweep. Its first input has the rows of the range, and a second one all other
+/// readings.
 ///
-/// The expressions refer to held values. They are the contexts, then the value of each total, and then constant times: the start and
-/// end of the range, until when the last value holds, and the origin of each grid.
+/// The expressions of its plan node refer to held values. They are the contexts, then the value of
+/// each total, and then constant times: the start and end of the range, until when the last value
+/// holds, and the origin of each grid.
 #[derive(Debug)]
 pub(super) struct Sweep {
-    pub layout: Layout,
+    pub layout: ReadingLayout,
+    /// Whether the rows of the range have arrival numbers. Otherwise that column is constant.
     pub has_arrivals: bool,
     /// For each context, the signals that it depends on.
     pub contexts: Vec<Vec<usize>>,
@@ -105,6 +122,8 @@ pub(super) struct Sweep {
     pub includes_end: bool,
     /// If a field in the context might name the source of each row, this tells the user so.
     pub note_if_interleaved: Option<String>,
+    /// Whether to report from when on a future reading would change a total. Continuous queries use
+    /// this to evaluate that time again.
     pub reports_open_ends: bool,
     pub diagnostics: Arc<Diagnostics>,
 }
@@ -112,7 +131,7 @@ pub(super) struct Sweep {
 #[derive(Debug)]
 pub(super) struct SweptTotal {
     pub measure: Measure,
-    /// A reading of any of these is a reading of its value.
+    /// The signals in the total's value. A reading of any of them is a reading of that value.
     pub signals: Vec<usize>,
     /// Whether the summaries in a rollup give its exact result.
     pub trusts_summaries: bool,

@@ -1,4 +1,7 @@
-//! Puts an operator on readings into DataFusion's logical and physical plans.
+//! The glue that puts the sweep and the expansion of reading lists into DataFusion's plans.
+//!
+//! Both implement the small trait [`ReadingOperator`]. [`plan`] wraps one in a logical node, and
+//! [`OperatorPlanner`] turns that into a physical node, which runs it once for each partition.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -26,12 +29,14 @@ use futures::stream::BoxStream;
 use crate::sql::scan::properties;
 
 /// All inputs of an operator have the same columns, which its expressions refer to.
-pub trait Operator: fmt::Debug + Send + Sync {
+pub trait ReadingOperator: fmt::Debug + Send + Sync {
     fn name(&self) -> &'static str;
 
+    /// The columns of the result.
     fn fields(&self, input: &DFSchema, exprs: &[Expr]) -> Result<Vec<Field>>;
 
-    /// Rows that are equal in this many leading columns must be in one partition.
+    /// Rows that are equal in this many leading columns must be in one partition. So `Some(0)` asks
+    /// for a single partition, while `None` accepts any partitioning.
     fn partition_columns(&self) -> Option<usize> {
         None
     }
@@ -41,11 +46,11 @@ pub trait Operator: fmt::Debug + Send + Sync {
         0
     }
 
-    fn run(self: Arc<Self>, task: Task) -> BoxStream<'static, Result<RecordBatch>>;
+    fn run(self: Arc<Self>, task: OperatorTask) -> BoxStream<'static, Result<RecordBatch>>;
 }
 
 /// One partition of an operator's work.
-pub struct Task {
+pub struct OperatorTask {
     pub inputs: Vec<SendableRecordBatchStream>,
     pub exprs: Vec<Arc<dyn PhysicalExpr>>,
     /// The columns of the result.
@@ -53,8 +58,9 @@ pub struct Task {
     pub context: Arc<TaskContext>,
 }
 
+/// The logical plan that applies an operator to `inputs`, of which there must be at least one.
 pub fn plan(
-    operator: Arc<dyn Operator>,
+    operator: Arc<dyn ReadingOperator>,
     exprs: Vec<Expr>,
     inputs: Vec<LogicalPlan>,
 ) -> Result<LogicalPlan> {
@@ -64,7 +70,7 @@ pub fn plan(
 
 #[derive(Debug)]
 struct OperatorNode {
-    operator: Arc<dyn Operator>,
+    operator: Arc<dyn ReadingOperator>,
     exprs: Vec<Expr>,
     inputs: Vec<LogicalPlan>,
     schema: DFSchemaRef,
@@ -72,7 +78,7 @@ struct OperatorNode {
 
 impl OperatorNode {
     fn new(
-        operator: Arc<dyn Operator>,
+        operator: Arc<dyn ReadingOperator>,
         exprs: Vec<Expr>,
         inputs: Vec<LogicalPlan>,
     ) -> Result<Self> {
@@ -99,6 +105,7 @@ impl OperatorNode {
     }
 }
 
+/// DataFusion compares and hashes nodes. An operator supports neither, so it equals only itself.
 impl PartialEq for OperatorNode {
     fn eq(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.operator, &other.operator)
@@ -149,16 +156,17 @@ impl UserDefinedLogicalNodeCore for OperatorNode {
 
     /// Operators find their columns by position, so they need all of them.
     fn necessary_children_exprs(&self, _: &[usize]) -> Option<Vec<Vec<usize>>> {
-        Some(self.inputs.iter().map(|it| (0..it.schema().fields().len()).collect()).collect())
+        Some(self.inputs.iter().map(|input| (0..input.schema().fields().len()).collect()).collect())
     }
 }
 
 pub(crate) struct OperatorPlanner;
 
 impl ExtensionPlanner for OperatorPlanner {
-    /// Not an `async fn`, for which rustc takes seconds to prove that the plans are `Send`.
+    /// This spells out the signature that `async_trait` generates. It is no `async fn`, for which
+    /// rustc takes seconds to prove that the plans are `Send`.
     fn plan_extension<
-        'own: 'future,
+        'this: 'future,
         'planner: 'future,
         'node: 'future,
         'plans: 'future,
@@ -167,7 +175,7 @@ impl ExtensionPlanner for OperatorPlanner {
         'state: 'future,
         'future,
     >(
-        &'own self,
+        &'this self,
         planner: &'planner dyn PhysicalPlanner,
         node: &'node dyn logical_expr::UserDefinedLogicalNode,
         _: &'plans [&'plan LogicalPlan],
@@ -181,7 +189,7 @@ impl ExtensionPlanner for OperatorPlanner {
 
 #[derive(Clone, Debug)]
 struct OperatorExec {
-    operator: Arc<dyn Operator>,
+    operator: Arc<dyn ReadingOperator>,
     exprs: Vec<Arc<dyn PhysicalExpr>>,
     inputs: Vec<Arc<dyn ExecutionPlan>>,
     properties: Arc<PlanProperties>,
@@ -193,7 +201,7 @@ fn partition_count(inputs: &[Arc<dyn ExecutionPlan>]) -> usize {
 
 fn leading_columns(input: &Arc<dyn ExecutionPlan>, count: usize) -> Vec<Arc<dyn PhysicalExpr>> {
     let schema = input.schema();
-    (0..count).map(|at| Arc::new(Column::new(schema.field(at).name(), at)) as _).collect()
+    (0..count).map(|index| Arc::new(Column::new(schema.field(index).name(), index)) as _).collect()
 }
 
 impl DisplayAs for OperatorExec {
@@ -226,8 +234,8 @@ impl ExecutionPlan for OperatorExec {
     }
 
     fn required_input_ordering(&self) -> Vec<Option<OrderingRequirements>> {
-        let orders = self.inputs.iter().enumerate().map(|(at, input)| {
-            let keys = leading_columns(input, self.operator.sort_columns(at));
+        let orders = self.inputs.iter().enumerate().map(|(index, input)| {
+            let keys = leading_columns(input, self.operator.sort_columns(index));
             LexOrdering::new(keys.into_iter().map(PhysicalSortExpr::new_default))
         });
         orders.map(|order| order.map(OrderingRequirements::from)).collect()
@@ -248,7 +256,8 @@ impl ExecutionPlan for OperatorExec {
     ) -> Result<SendableRecordBatchStream> {
         let inputs = self.inputs.iter().map(|input| input.execute(partition, context.clone()));
         let inputs = inputs.collect::<Result<_>>()?;
-        let task = Task { inputs, exprs: self.exprs.clone(), schema: self.schema(), context };
+        let task =
+            OperatorTask { inputs, exprs: self.exprs.clone(), schema: self.schema(), context };
         let batches = self.operator.clone().run(task);
         // Few rows can give many batches, between which the statement may be cancelled.
         Ok(make_cooperative(Box::pin(RecordBatchStreamAdapter::new(self.schema(), batches))))

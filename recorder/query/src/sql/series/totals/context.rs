@@ -1,4 +1,8 @@
-//! What the planning of totals needs from outside the statement.
+//! What the planning of totals (`integral`, `increase`, …) needs from outside the statement.
+//!
+//! Above all, that is which rows have *expired*: retention has deleted them, and only the windows
+//! of rollups still stand for them. The `rollup` module knows this, but is a layer above `sql`, so
+//! it is reached through the trait [`ExpiredRows`].
 
 use std::cell::Cell;
 use std::ops::RangeInclusive;
@@ -18,19 +22,27 @@ pub(crate) struct PlanContext<'a> {
     pub session: &'a SessionContext,
     pub diagnostics: &'a Arc<Diagnostics>,
     pub expired: &'a dyn ExpiredRows,
+    /// Whether the statement runs as a continuous query.
     pub is_continuous: bool,
-    /// An earlier run has shown that the fields which the statement groups or selects by name the sources of its rows.
+    /// An earlier run has shown that the fields which the statement groups or selects by name the
+    /// sources of its rows.
     pub has_interleaved_sources: bool,
-    /// Set while planning if a run could show that.
+    /// The planner sets this if a run could show such sources, so that the statement may have to
+    /// run again.
     pub may_find_sources: Cell<bool>,
 }
 
 impl PlanContext<'_> {
     /// The value of an expression that needs no rows.
     pub(super) fn constant(&self, expr: &Expr) -> Option<ScalarValue> {
-        if expr.as_literal().is_some() || expr.any_column_refs() || needs_outer_context(expr) {
-            return expr.as_literal().cloned();
+        if let Some(value) = expr.as_literal() {
+            return Some(value.clone());
         }
+        if expr.any_column_refs() || needs_outer_context(expr) {
+            return None;
+        }
+
+        // The optimizer folds `SELECT expr` into a literal.
         let plan = LogicalPlanBuilder::empty(true).project([expr.clone()]).ok()?.build().ok()?;
         let folded = self.session.state_ref().read().optimize(&plan).ok()?;
         folded.expressions().pop()?.unalias().as_literal().cloned()
@@ -39,8 +51,9 @@ impl PlanContext<'_> {
 
 /// Knows the rollups that stand for expired rows.
 pub(crate) trait ExpiredRows {
-    /// The parts of a table that may have rows for some conditions on tags, each with the windows that replace its expired rows.
-    /// Empty if there are no such windows. It warns of what the rollups lack within `times`.
+    /// The parts of a table that may have rows for some conditions on tags, each with the windows
+    /// that replace its expired rows. Empty if there are no such windows. It warns of what the
+    /// rollups lack within `times`.
     fn shares(
         &self,
         table: &Arc<dyn TableSource>,
@@ -60,12 +73,13 @@ pub(crate) trait ExpiredRows {
     fn warn_of_missing(&self, end: i64);
 }
 
-/// A table, or the part of it that one group has.
+/// A table, or the part of it that one replica group has.
 pub(crate) struct Share {
     pub table: Arc<dyn TableSource>,
     pub rollups: Vec<RollupPart>,
 }
 
+/// A rollup, and the `times` for which it is read in place of rows.
 pub(crate) struct RollupPart {
     /// The window length in ns.
     pub every: i64,
@@ -73,20 +87,25 @@ pub(crate) struct RollupPart {
     pub times: Ranges,
 }
 
+/// The table or topic that a scan reads. `None` if it is none of Tidewire's.
 pub(crate) fn source_of(scan: &TableScan) -> Option<Arc<dyn TableSource>> {
-    Some(source_as_provider(&scan.source).ok()?.downcast_ref::<Provider>()?.table.clone())
+    let provider = source_as_provider(&scan.source).ok()?;
+    Some(provider.downcast_ref::<Provider>()?.table.clone())
 }
 
-/// Converts a tag of a rollup back into the column of its source, where that can be an empty string or is no string.
+/// Converts a tag of a rollup back into the column `name` of its source.
+///
+/// A rollup stores all that identifies a series as tags, which are strings and NULL if empty. The
+/// source's column may have another type, or hold empty strings.
 pub(crate) fn restore_key(source: &dyn TableSource, name: &str, tag: Expr) -> Result<Expr> {
     let schema = source.schema();
-    let at = schema.index_of(name)?;
-    let is_key = source.identifies_series(at) && source.role_at(at) != Role::Tag;
-    match schema.field(at).data_type() {
-        DataType::Utf8 if is_key || !schema.field(at).is_nullable() => {
+    let index = schema.index_of(name)?;
+    let is_non_tag_key = source.identifies_series(index) && source.role_at(index) != Role::Tag;
+    match schema.field(index).data_type() {
+        DataType::Utf8 if is_non_tag_key || !schema.field(index).is_nullable() => {
             when(tag.clone().is_null(), lit("")).otherwise(tag)
         }
-        other if is_key => Ok(cast(tag, other.clone())),
+        other if is_non_tag_key => Ok(cast(tag, other.clone())),
         _ => Ok(tag),
     }
 }

@@ -1,4 +1,9 @@
-//! Reads the traces of a rollup in place of expired rows.
+//! Plans how a total gets its readings from a rollup, for the time whose rows have expired.
+//!
+//! Each row of a rollup is one window of a series, and has a *trace* for each field: a condensed
+//! form of its readings. The plan selects the windows, replays their traces as readings of the
+//! fields, and computes from these the *signals*, the expressions that the total follows through
+//! time. The result has the same columns as the sweep's other inputs.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -14,13 +19,13 @@ use datafusion::logical_expr::{
 use tidewire_store::rollups::Ranges;
 
 use super::context::{RollupPart, restore_key};
-use super::inputs::{ReadingColumns, Selection, SignalColumns, expand};
+use super::inputs::{RangeConditions, ReadingColumns, SignalColumns, expand};
 use super::signals::{Signal, Signals};
 use crate::source::{TableSource, time_literal};
 use crate::sql::Provider;
 use crate::sql::series::plans::{columns_of, filter, intern, project, union};
-use crate::sql::series::sweep::Layout;
-use crate::sql::series::trace::{Purpose, replay, stored_trace};
+use crate::sql::series::sweep::ReadingLayout;
+use crate::sql::series::trace::{ReplayPurpose, replay, stored_trace};
 
 /// The condition that a time is in some ranges.
 pub(super) fn is_within(time: &Expr, ranges: &Ranges) -> Expr {
@@ -31,57 +36,64 @@ pub(super) fn is_within(time: &Expr, ranges: &Ranges) -> Expr {
 }
 
 pub(super) struct ExpiredReadings<'a> {
+    /// The scan of the original table. The rollup is read under its name, so that the statement's
+    /// columns refer to it too.
     pub scan: &'a TableScan,
     pub source: &'a dyn TableSource,
     pub signals: &'a Signals,
     /// How the sweep reads the remaining rows.
     pub columns: &'a ReadingColumns,
-    /// They depend only on tags.
+    /// The conditions that select series. They depend only on tags.
     pub conditions: &'a [Expr],
     /// The statement's range lies within these times.
     pub times: &'a Range<i64>,
 }
 
 /// A field, and the total for which its trace is replayed.
-type Replayed = (Column, Purpose);
+#[derive(PartialEq)]
+struct ReplayedField {
+    column: Column,
+    purpose: ReplayPurpose,
+}
 
 impl ExpiredReadings<'_> {
     /// The readings of the windows that overlap the range, and of their neighbours.
-    pub fn of(&self, rollup: &RollupPart) -> Result<LogicalPlan> {
-        let mut fields: Vec<Replayed> = Vec::new();
-        for signal in &self.signals.all {
-            for field in self.signals.fields_of(&signal.expr) {
-                intern(&mut fields, (field.clone(), signal.purpose));
-            }
-        }
-        let layout = Layout { series: self.signals.series.len(), signals: fields.len() };
+    pub fn plan(&self, rollup: &RollupPart) -> Result<LogicalPlan> {
+        let fields = self.replayed_fields();
+        let layout = ReadingLayout { series: self.signals.series.len(), signals: fields.len() };
         let windows = self.windows(rollup, &fields)?;
-        let columns = columns_of(&windows);
-        let mut lists = columns[layout.series()].to_vec();
-        for (at, (_, purpose)) in fields.iter().enumerate() {
-            lists.push(replay(
-                columns[layout.value(at)].clone(),
-                columns[layout.time()].clone(),
-                rollup.every,
-                *purpose,
-            ));
-        }
-        let names = (0..lists.len()).map(|at| format!("replayed {at}"));
-        let readings = expand(project(windows, lists, names)?, layout)?;
+        let readings = replay_windows(windows, rollup.every, &fields, layout)?;
 
         let columns = columns_of(&readings);
-        let signals = self.signals.all.iter().map(|it| self.signal(it, &fields, &columns, layout));
+        let signals = self
+            .signals
+            .all
+            .iter()
+            .map(|signal| self.compute_signal(signal, &fields, &columns, layout));
         let computed = ReadingColumns {
             series: columns[layout.series()].to_vec(),
             time: columns[layout.time()].clone(),
             arrival: columns[layout.arrival()].clone(),
             signals: signals.collect::<Result<_>>()?,
         };
-        computed.of_rows(readings)
+        computed.project_rows(readings)
+    }
+
+    fn replayed_fields(&self) -> Vec<ReplayedField> {
+        let mut fields = Vec::new();
+        for signal in &self.signals.all {
+            for column in self.signals.fields_of(&signal.expr) {
+                intern(
+                    &mut fields,
+                    ReplayedField { column: column.clone(), purpose: signal.purpose },
+                );
+            }
+        }
+        fields
     }
 
     /// Rows of the rollup, with the trace of each field as a signal.
-    fn windows(&self, rollup: &RollupPart, fields: &[Replayed]) -> Result<LogicalPlan> {
+    fn windows(&self, rollup: &RollupPart, fields: &[ReplayedField]) -> Result<LogicalPlan> {
         let provider = Provider::new(rollup.table.clone(), &Default::default());
         let scan = LogicalPlanBuilder::scan(
             self.scan.table_name.clone(),
@@ -94,14 +106,13 @@ impl ExpiredReadings<'_> {
         let rows = filter(scan.build()?, conditions)?;
 
         let mut traces = Vec::new();
-        for (field, _) in fields {
-            let looks_ahead = self
-                .columns
-                .signals
-                .iter()
-                .any(|it| it.looks_ahead && it.value.column_refs().contains(field));
-            let value = stored_trace(&field.name, |name| self.column(rollup, name))?;
-            traces.push(SignalColumns { value, link: None, looks_ahead });
+        for field in fields {
+            let value = stored_trace(&field.column.name, |name| self.column(rollup, name))?;
+            traces.push(SignalColumns {
+                value,
+                link: None,
+                looks_ahead: self.looks_ahead(&field.column),
+            });
         }
         let columns = ReadingColumns {
             series: self.restore_keys(&self.signals.series, rollup)?,
@@ -109,27 +120,34 @@ impl ExpiredReadings<'_> {
             arrival: lit(0_i64),
             signals: traces,
         };
+
+        // A window has the time of its start, which may be before the range that it overlaps.
         let first = self.times.start.saturating_sub(self.times.start.rem_euclid(rollup.every));
         let end = self.times.end;
-        let selection = Selection {
+        let has_earlier = rollup.times.overlaps(&(i64::MIN..first));
+        let has_later = rollup.times.overlaps(&(end..i64::MAX));
+        let selection = RangeConditions {
             inside: vec![is_within(time, &(first..end).into())],
-            before: rollup
-                .times
-                .overlaps(&(i64::MIN..first))
-                .then(|| time.clone().lt(lit(time_literal(first)))),
-            after: rollup
-                .times
-                .overlaps(&(end..i64::MAX))
-                .then(|| time.clone().gt_eq(lit(time_literal(end)))),
+            before: has_earlier.then(|| time.clone().lt(lit(time_literal(first)))),
+            after: has_later.then(|| time.clone().gt_eq(lit(time_literal(end)))),
         };
+
         let mut branches = columns.around(&rows, &selection)?;
+        // A union needs a branch, even one without rows.
         if branches.is_empty() || rollup.times.overlaps(&(first..end)) {
             branches.push(columns.inside(&rows, &selection)?);
         }
         union(branches)
     }
 
-    /// A rollup lacks the columns for which it has never had a value.
+    /// Whether any signal needs the readings of a field after the range.
+    fn looks_ahead(&self, field: &Column) -> bool {
+        let mut signals = self.columns.signals.iter();
+        signals.any(|signal| signal.looks_ahead && signal.value.column_refs().contains(field))
+    }
+
+    /// A column of the rollup, or NULL: a rollup lacks the columns for which it has never had a
+    /// value.
     fn column(&self, rollup: &RollupPart, name: &str) -> Expr {
         match rollup.table.role(name) {
             Some(_) => Column::new(Some(self.scan.table_name.clone()), name).into(),
@@ -137,6 +155,7 @@ impl ExpiredReadings<'_> {
         }
     }
 
+    /// Restates expressions on the source's series keys in terms of the rollup's tags.
     fn restore_keys(&self, exprs: &[Expr], rollup: &RollupPart) -> Result<Vec<Expr>> {
         let restore =
             |tag: &Column| restore_key(self.source, &tag.name, self.column(rollup, &tag.name));
@@ -144,25 +163,28 @@ impl ExpiredReadings<'_> {
     }
 
     /// Computes a signal from the replayed readings of its fields.
-    fn signal(
+    fn compute_signal(
         &self,
         signal: &Signal,
-        fields: &[Replayed],
+        fields: &[ReplayedField],
         columns: &[Expr],
-        layout: Layout,
+        layout: ReadingLayout,
     ) -> Result<SignalColumns> {
         let mut links = Vec::new();
         let value = replace_columns(&signal.expr, |column| {
-            let own = Expr::from(column.clone());
-            if let Some(at) = self.signals.series.iter().position(|key| *key == own) {
-                return Ok(columns[at].clone());
+            let column_expr = Expr::from(column.clone());
+            if let Some(index) = self.signals.series.iter().position(|key| *key == column_expr) {
+                return Ok(columns[index].clone());
             }
-            let at =
-                fields.iter().take_while(|it| it.0 != *column || it.1 != signal.purpose).count();
-            links.push(columns[layout.link(at)].clone());
+
+            // Any other column is among the replayed fields.
+            let wanted = ReplayedField { column: column.clone(), purpose: signal.purpose };
+            let index = fields.iter().take_while(|field| **field != wanted).count();
+            links.push(columns[layout.link(index)].clone());
+            // Replayed values are text.
             Ok(try_cast(
-                columns[layout.value(at)].clone(),
-                self.signals.type_of(&own, signal.purpose)?,
+                columns[layout.value(index)].clone(),
+                self.signals.type_of(&column_expr, signal.purpose)?,
             ))
         })?;
         Ok(SignalColumns {
@@ -171,6 +193,24 @@ impl ExpiredReadings<'_> {
             looks_ahead: false,
         })
     }
+}
+
+/// Turns windows of `every` ns, which have a trace for each field, into rows of readings.
+fn replay_windows(
+    windows: LogicalPlan,
+    every: i64,
+    fields: &[ReplayedField],
+    layout: ReadingLayout,
+) -> Result<LogicalPlan> {
+    let columns = columns_of(&windows);
+    let mut lists = columns[layout.series()].to_vec();
+    for (index, field) in fields.iter().enumerate() {
+        let trace = columns[layout.value(index)].clone();
+        let start = columns[layout.time()].clone();
+        lists.push(replay(trace, start, every, field.purpose));
+    }
+    let names = (0..lists.len()).map(|index| format!("replayed {index}"));
+    expand(project(windows, lists, names)?, layout)
 }
 
 fn replace_columns(expr: &Expr, mut replace: impl FnMut(&Column) -> Result<Expr>) -> Result<Expr> {

@@ -1,53 +1,59 @@
-//! Restates an aggregate in terms of the rows that its series come from.
+//! Lowers an aggregate with totals: restates it in terms of the rows that its series come from.
 //!
-//! A condition or join between those rows and the aggregate would hide the row at which a value ends. So it is set aside here, and
-//! applied to the spans later.
+//! A total is computed by a *sweep*, which cuts the time of each series into *spans*. A condition
+//! or join between the stored rows and the aggregate would hide from the sweep the row at which a
+//! value ends. So lowering descends through the plan as far as it can, inlines projections, and
+//! sets conditions and joins aside. These are applied to the spans later.
 
 use std::iter::once;
 
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{DFSchema, NullEquality, Result};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{
     BinaryExpr, Expr, ExprSchemable, Filter, Join, JoinType, LogicalPlan, Operator,
 };
 
-use super::call::{Call, Timeline};
+use super::call::{Timeline, TotalCall};
 use crate::sql::asof::mark::is_mark;
-use crate::sql::series::plans::{columns_of, named, project};
-use crate::sql::series::range::in_any_zone;
+use crate::sql::series::plans::{column_named, columns_of, project};
+use crate::sql::series::range::without_zone;
 
-/// Definitions that use a column several times could grow exponentially.
+/// The budget for inlining: definitions that use a column several times could grow exponentially.
 const MAX_ADDED_NODES: usize = 100_000;
 
-/// Its expressions refer to the columns of `rows` and of the joined plans.
+/// An aggregate whose expressions refer to the columns of `rows` and of the joined plans.
 #[derive(Clone)]
-pub(super) struct Lowered {
+pub(super) struct LoweredAggregate {
     pub rows: LogicalPlan,
     pub timeline: Timeline,
-    pub calls: Vec<Call>,
+    pub calls: Vec<TotalCall>,
+    /// The keys of GROUP BY.
     pub keys: Vec<Expr>,
+    /// The conditions that were set aside.
     pub conditions: Vec<Expr>,
-    /// The outermost comes first.
-    pub joins: Vec<Joined>,
+    /// The joins that were set aside, outermost first.
+    pub joins: Vec<DeferredJoin>,
 }
 
+/// A join that will have the spans as its left side, and `other` as its right.
 #[derive(Clone)]
-pub(super) struct Joined {
+pub(super) struct DeferredJoin {
     pub other: LogicalPlan,
     pub kind: JoinType,
     pub on: Vec<Expr>,
 }
 
-impl Lowered {
-    /// `None` if its series depend on the rows of another query.
+impl LoweredAggregate {
+    /// Lowers an aggregate over `rows`. Returns `None` if its series depend on the rows of another
+    /// query.
     pub fn new(
         rows: &LogicalPlan,
         timeline: Timeline,
-        calls: Vec<Call>,
+        calls: Vec<TotalCall>,
         keys: Vec<Expr>,
     ) -> Result<Option<Self>> {
-        let mut own = Self {
+        let mut lowered = Self {
             rows: rows.clone(),
             timeline,
             calls,
@@ -55,18 +61,20 @@ impl Lowered {
             conditions: Vec::new(),
             joins: Vec::new(),
         };
-        if own.exprs_mut().any(|expr| has_correlated_subquery(expr)) {
+        if lowered.exprs_mut().any(|expr| has_correlated_subquery(expr)) {
             return Ok(None);
         }
+
         let mut budget = MAX_ADDED_NODES;
-        while own.descend(&mut budget)? {}
-        for expr in own.exprs_mut() {
+        while lowered.descend(&mut budget)? {}
+        for expr in lowered.exprs_mut() {
             *expr = expr.clone().unalias_nested().data;
         }
-        own.timeline.time = in_any_zone(&own.timeline.time).clone();
-        let is_correlated =
-            own.measured().any(Expr::contains_outer) || !own.rows.all_out_ref_exprs().is_empty();
-        Ok((!is_correlated).then_some(own))
+        lowered.timeline.time = without_zone(&lowered.timeline.time).clone();
+
+        let is_correlated = lowered.measured().any(Expr::contains_outer)
+            || !lowered.rows.all_out_ref_exprs().is_empty();
+        Ok((!is_correlated).then_some(lowered))
     }
 
     /// What the sweep itself must compute.
@@ -75,34 +83,36 @@ impl Lowered {
         values.chain([&self.timeline.time]).chain(self.timeline.series.iter().flatten())
     }
 
-    /// What applies to spans.
-    pub fn of_spans(&mut self) -> impl Iterator<Item = &mut Expr> {
-        let of_calls = self.calls.iter_mut().flat_map(|call| &mut call.conditions);
-        let of_joins = self.joins.iter_mut().flat_map(|join| &mut join.on);
-        self.keys.iter_mut().chain(&mut self.conditions).chain(of_calls).chain(of_joins)
+    /// The expressions that will be evaluated on spans: the keys, and all conditions.
+    pub fn span_exprs_mut(&mut self) -> impl Iterator<Item = &mut Expr> {
+        let in_calls = self.calls.iter_mut().flat_map(|call| &mut call.conditions);
+        let in_joins = self.joins.iter_mut().flat_map(|join| &mut join.on);
+        self.keys.iter_mut().chain(&mut self.conditions).chain(in_calls).chain(in_joins)
     }
 
     fn exprs_mut(&mut self) -> impl Iterator<Item = &mut Expr> {
-        let of_calls = self
+        let in_calls = self
             .calls
             .iter_mut()
             .flat_map(|call| once(&mut call.value).chain(&mut call.conditions));
-        let of_joins = self.joins.iter_mut().flat_map(|join| &mut join.on);
+        let in_joins = self.joins.iter_mut().flat_map(|join| &mut join.on);
         let timeline =
             once(&mut self.timeline.time).chain(self.timeline.series.iter_mut().flatten());
-        timeline.chain(&mut self.keys).chain(&mut self.conditions).chain(of_calls).chain(of_joins)
+        timeline.chain(&mut self.keys).chain(&mut self.conditions).chain(in_calls).chain(in_joins)
     }
 
     /// Goes one operator down. Returns whether it may go further.
     fn descend(&mut self, budget: &mut usize) -> Result<bool> {
         match self.rows.clone() {
             LogicalPlan::Filter(filter) => self.pass_filter(filter),
-            LogicalPlan::Projection(it) => self.inline(&it.expr, &it.input, budget),
-            LogicalPlan::SubqueryAlias(it) => {
-                self.inline(&columns_of(&it.input), &it.input, budget)
+            LogicalPlan::Projection(projection) => {
+                self.inline(&projection.expr, &projection.input, budget)
             }
-            LogicalPlan::Sort(it) if it.fetch.is_none() => {
-                self.rows = LogicalPlan::clone(&it.input);
+            LogicalPlan::SubqueryAlias(alias) => {
+                self.inline(&columns_of(&alias.input), &alias.input, budget)
+            }
+            LogicalPlan::Sort(sort) if sort.fetch.is_none() => {
+                self.rows = LogicalPlan::clone(&sort.input);
                 Ok(true)
             }
             LogicalPlan::Join(join) => self.pass_join(&join),
@@ -110,6 +120,8 @@ impl Lowered {
         }
     }
 
+    /// Sets a filter's conditions aside. Those with a correlated subquery stay, and end the
+    /// descent.
     fn pass_filter(&mut self, filter: Filter) -> Result<bool> {
         let (staying, moving): (Vec<_>, Vec<_>) = split_conjunction_owned(filter.predicate)
             .into_iter()
@@ -123,6 +135,8 @@ impl Lowered {
         Ok(false)
     }
 
+    /// Descends to `input` by replacing each column with its definition. Returns false and keeps
+    /// the aggregate as it is if that spends the budget, or brings in a correlated subquery.
     fn inline(
         &mut self,
         definitions: &[Expr],
@@ -140,27 +154,24 @@ impl Lowered {
         Ok(true)
     }
 
+    /// Sets a join aside, and descends into the side that has the series. Returns whether it could.
     fn pass_join(&mut self, join: &Join) -> Result<bool> {
         let mut on: Vec<Expr> =
             join.on.iter().map(|(left, right)| left.clone().eq(right.clone())).collect();
         on.extend(join.filter.iter().flat_map(split_conjunction).cloned());
         let is_as_of = on.iter().any(is_mark);
-        let has_series =
-            |side: &LogicalPlan| self.measured().all(|expr| is_of(expr, side.schema()));
+
+        let has_series = |side: &LogicalPlan| {
+            self.measured().all(|expr| has_only_columns_of(expr, side.schema()))
+        };
         let is_left = has_series(&join.left);
         let is_right = has_series(&join.right) && !is_as_of;
-        let (own, other) =
+        let (series_side, other) =
             if is_left { (&join.left, &join.right) } else { (&join.right, &join.left) };
-        // Rows of the other side that have no partner add nothing to a total.
-        let kind = match (join.join_type, is_left) {
-            (JoinType::Inner, _) | (JoinType::Left, false) | (JoinType::Right, true) => {
-                JoinType::Inner
-            }
-            (JoinType::Left | JoinType::Right | JoinType::Full, _) => JoinType::Left,
-            _ => return Ok(false),
-        };
-        // Such a join would find no partner for a span that begins between two rows.
-        if let Some(paired) = on.iter().find_map(|it| self.paired_time(it)) {
+
+        let Some(kind) = join_type_for_spans(join.join_type, is_left) else { return Ok(false) };
+        // A join on equal times would find no partner for a span that begins between two rows.
+        if let Some(paired) = on.iter().find_map(|condition| self.paired_time(condition)) {
             if join.join_type == JoinType::Inner {
                 self.use_own_time_for(paired)?;
             }
@@ -174,26 +185,33 @@ impl Lowered {
         {
             return Ok(false);
         }
+
+        // In an inner join, a condition on the series' side alone means the same as in WHERE.
         if kind == JoinType::Inner && !is_as_of {
-            self.conditions.extend(on.extract_if(.., |it| is_of(it, own.schema())));
+            self.conditions.extend(
+                on.extract_if(.., |condition| has_only_columns_of(condition, series_side.schema())),
+            );
         }
 
+        self.defer_join(other, kind, on)?;
+        self.rows = LogicalPlan::clone(series_side);
+        Ok(true)
+    }
+
+    fn defer_join(&mut self, other: &LogicalPlan, kind: JoinType, on: Vec<Expr>) -> Result<()> {
         // The other side gets names that no column further down can have.
         let columns = columns_of(other);
-        let names: Vec<String> =
-            (0..columns.len()).map(|at| format!("joined {} {at}", self.joins.len())).collect();
-        let renamed: Vec<Expr> = names.iter().map(named).collect();
-        self.joins.push(Joined {
-            other: project(LogicalPlan::clone(other), columns, names)?,
-            kind,
-            on,
-        });
+        let names: Vec<String> = (0..columns.len())
+            .map(|index| format!("joined {} {index}", self.joins.len()))
+            .collect();
+        let renamed: Vec<Expr> = names.iter().map(column_named).collect();
+        self.joins.push(DeferredJoin { other: project(other.clone(), columns, names)?, kind, on });
+
         let mut unlimited = usize::MAX;
         for expr in self.exprs_mut() {
             *expr = substitute(expr, other.schema(), &renamed, &mut unlimited)?;
         }
-        self.rows = LogicalPlan::clone(own);
-        Ok(true)
+        Ok(())
     }
 
     /// What a condition equates the time with.
@@ -201,16 +219,22 @@ impl Lowered {
         let Expr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) = condition else {
             return None;
         };
-        let time = in_any_zone(&self.timeline.time);
-        let [_, other] =
-            [[left, right], [right, left]].into_iter().find(|[own, _]| in_any_zone(own) == time)?;
-        Some(other)
+        let time = without_zone(&self.timeline.time);
+        if without_zone(left) == time {
+            Some(right)
+        } else if without_zone(right) == time {
+            Some(left)
+        } else {
+            None
+        }
     }
 
+    /// Puts the total's time in place of `paired`, which a join has made equal to it. Buckets and
+    /// bounds on either time are then recognized.
     fn use_own_time_for(&mut self, paired: &Expr) -> Result<()> {
         let schema = self.rows.schema();
         let time = self.timeline.time.clone().cast_to(&paired.get_type(schema)?, schema)?;
-        for expr in self.of_spans() {
+        for expr in self.span_exprs_mut() {
             let replaced = expr.clone().transform_up(|part| {
                 let is_paired = part == *paired && part.any_column_refs();
                 Ok(if is_paired { Transformed::yes(time.clone()) } else { Transformed::no(part) })
@@ -221,8 +245,21 @@ impl Lowered {
     }
 }
 
+/// The type of a join once the spans are its left side. `None` for semi, anti and mark joins.
+fn join_type_for_spans(original: JoinType, series_are_left: bool) -> Option<JoinType> {
+    // Rows of the other side that have no partner add nothing to a total.
+    let keeps_unmatched_spans = match original {
+        JoinType::Inner => false,
+        JoinType::Left => series_are_left,
+        JoinType::Right => !series_are_left,
+        JoinType::Full => true,
+        _ => return None,
+    };
+    Some(if keeps_unmatched_spans { JoinType::Left } else { JoinType::Inner })
+}
+
 /// Whether an expression has no other columns than these.
-pub(super) fn is_of(expr: &Expr, schema: &DFSchema) -> bool {
+pub(super) fn has_only_columns_of(expr: &Expr, schema: &DFSchema) -> bool {
     expr.column_refs().into_iter().all(|column| schema.has_column(column))
 }
 
@@ -235,11 +272,15 @@ fn substitute(
 ) -> Result<Expr> {
     let replaced = expr.clone().transform_up(|part| {
         let index = part.try_as_col().and_then(|column| schema.maybe_index_of_column(column));
-        let (Some(at), 1..) = (index, *budget) else { return Ok(Transformed::no(part)) };
-        let definition = definitions[at].clone().unalias();
-        definition.exists(|_| {
+        let Some(index) = index else { return Ok(Transformed::no(part)) };
+        if *budget == 0 {
+            return Ok(Transformed::no(part));
+        }
+
+        let definition = definitions[index].clone().unalias();
+        definition.apply(|_| {
             *budget = budget.saturating_sub(1);
-            Ok(false)
+            Ok(TreeNodeRecursion::Continue)
         })?;
         Ok(Transformed::yes(definition))
     });
@@ -249,10 +290,10 @@ fn substitute(
 fn has_correlated_subquery(expr: &Expr) -> bool {
     let found = expr.exists(|part| {
         let subquery = match part {
-            Expr::ScalarSubquery(it) => it,
-            Expr::InSubquery(it) => &it.subquery,
-            Expr::Exists(it) => &it.subquery,
-            Expr::SetComparison(it) => &it.subquery,
+            Expr::ScalarSubquery(subquery) => subquery,
+            Expr::InSubquery(membership) => &membership.subquery,
+            Expr::Exists(exists) => &exists.subquery,
+            Expr::SetComparison(comparison) => &comparison.subquery,
             _ => return Ok(false),
         };
         Ok(!subquery.outer_ref_columns.is_empty())
