@@ -1,8 +1,10 @@
-//! Answers an aggregate from statistics only where they are right.
+//! Replaces DataFusion's physical rule `AggregateStatistics`, which answers an aggregate without
+//! reading rows, by one that applies it only where the result is right. It has three faults:
 //!
-//! DataFusion casts the exact minimum and maximum of a column along with it, although the first time need not be the earliest time of day.
-//! It also counts exactly one distinct value after `WHERE x = 5`, even if no row has that value. And it answers an aggregate that has a
-//! `FILTER` with the result of the next one below it.
+//! - It casts the exact minimum and maximum of a column along with the column, although the first
+//!   time need not be the earliest time of day.
+//! - It counts exactly one distinct value after `WHERE x = 5`, even if no row has that value.
+//! - It answers an aggregate that has a `FILTER` with the result of the next one below it.
 
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
@@ -21,9 +23,12 @@ pub(super) const RULE: PhysicalRule =
 
 fn answer_from_statistics(plan: Plan, config: &ConfigOptions) -> Result<Plan> {
     let optimized = plan.transform_down(|node| {
-        if !node.is::<AggregateExec>() || node.exists(|below| Ok(is_misled(below)))? {
+        if !node.is::<AggregateExec>()
+            || node.exists(|below| Ok(has_unreliable_statistics(below)))?
+        {
             return Ok(Transformed::no(node));
         }
+        // DataFusion's rule descends by itself, so this traversal need not.
         let answered = AggregateStatistics::new().optimize(node, config)?;
         Ok(Transformed::new(answered, true, TreeNodeRecursion::Jump))
     });
@@ -31,7 +36,7 @@ fn answer_from_statistics(plan: Plan, config: &ConfigOptions) -> Result<Plan> {
 }
 
 /// Whether an operator makes or reads statistics that may be wrong.
-fn is_misled(node: &Plan) -> bool {
+fn has_unreliable_statistics(node: &Plan) -> bool {
     if let Some(projection) = node.downcast_ref::<ProjectionExec>() {
         return projection.expr().iter().any(|column| column.expr.is::<CastExpr>());
     }

@@ -1,4 +1,8 @@
-//! Applies the corrections of joins, subqueries and casts that must come before DataFusion's own analysis.
+//! Applies the corrections of joins, subqueries and casts that must come before DataFusion's own
+//! analysis.
+//!
+//! They form one analyzer rule, which passes each node of the logical plan through all of them,
+//! from the leaves up. The module of each correction describes the fault.
 
 use std::sync::Arc;
 
@@ -39,10 +43,12 @@ impl AnalyzerRule for RelationalCorrections {
                 .transform_data(simplifications::hide_conditions)?
                 .transform_data(operator_shortcuts::keep_operators)?
                 .transform_data(|node| subqueries.replace_in(node))?;
+
             is_changed |= corrected.transformed;
             corrected.transformed = is_changed;
             Ok(corrected)
         })?;
+
         if corrected.transformed {
             check_no_outer_reference(&corrected.data)?;
         }

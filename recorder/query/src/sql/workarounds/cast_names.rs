@@ -1,8 +1,13 @@
-//! Lets a statement have expressions that differ only in a cast, such as `min(time)` and `min(time::date)`.
+//! Lets a statement have expressions that differ only in a cast, such as `min(time)` and
+//! `min(time::date)`.
 //!
-//! DataFusion identifies the columns of a plan by names that leave casts out, and refuses two of one name. Such a statement is planned
-//! again with each cast in a function that adds it to the name. The same goes for brackets, as in `(a - b) / 2`, and for
-//! two subqueries of one name. Other statements keep the names of their columns.
+//! DataFusion identifies the columns of a plan by names that it derives from their expressions, and
+//! refuses two of one name. But these names leave out casts and brackets, as in `(a - b) / 2`, and
+//! different subqueries may get the same one. This file calls all three *nameless parts*.
+//!
+//! If the usual plan of such a statement fails or confuses two columns, it is planned again. Each
+//! cast and bracket is then wrapped in a function that adds it to the name, and each selected
+//! subquery gets an alias. Other statements keep the names of their columns.
 
 use std::collections::HashSet;
 use std::ops::ControlFlow;
@@ -33,7 +38,7 @@ const NAME: &str = "named_cast";
 /// Takes the place of the target in a call that stands for brackets.
 const BRACKETS: &str = "()";
 
-/// Plans a statement as [`statement_to_plan`] does.
+/// Plans a statement as [`statement_to_plan`] does, and once more if its nameless parts need names.
 pub(super) async fn plan_statement(
     state: &mut SessionState,
     mut statement: Statement,
@@ -41,15 +46,19 @@ pub(super) async fn plan_statement(
     let Some(sql) = names::inner(&mut statement).filter(|sql| has_nameless_parts(sql)) else {
         return statement_to_plan(state, statement).await;
     };
-    let is_misread = Visit::visit(&*sql, &mut CastAliasSearch).is_break();
+
+    let has_misread_sort_key = Visit::visit(&*sql, &mut CastAliasSearch).is_break();
     let usual = statement_to_plan(state, statement.clone()).await;
     if let Ok(plan) = &usual
-        && !is_misread
-        && !has_node(plan, has_namesake_keys)?
+        && !has_misread_sort_key
+        && !has_node(plan, has_duplicate_key_names)?
     {
         return usual;
     }
-    names::inner(&mut statement).into_iter().for_each(name_parts);
+
+    if let Some(sql) = names::inner(&mut statement) {
+        name_parts(sql);
+    }
     let signature = Signature::any(2, Volatility::Immutable);
     state.register_udf(Arc::new(ScalarUDF::from(NamedCast { signature })))?;
     match (usual, statement_to_plan(state, statement).await) {
@@ -60,7 +69,8 @@ pub(super) async fn plan_statement(
     }
 }
 
-/// Gives the result of a plan the names that another plan of the same statement has. Programs read the columns by them.
+/// Gives the result of a plan the names that another plan of the same statement has. Programs read
+/// the columns by them.
 pub(super) fn with_names_of(usual: &LogicalPlan, plan: LogicalPlan) -> Result<LogicalPlan> {
     if plan.schema().field_names() == usual.schema().field_names() {
         return Ok(plan);
@@ -70,13 +80,15 @@ pub(super) fn with_names_of(usual: &LogicalPlan, plan: LogicalPlan) -> Result<Lo
 }
 
 /// DataFusion accepts the keys `time` and `time::date`, but its rules then take one for the other.
-fn has_namesake_keys(node: &LogicalPlan) -> bool {
+fn has_duplicate_key_names(node: &LogicalPlan) -> bool {
     let LogicalPlan::Aggregate(aggregate) = node else { return false };
-    let mut names = HashSet::new();
-    !aggregate.schema.field_names().into_iter().all(|name| names.insert(name))
+    let names = aggregate.schema.field_names();
+    let distinct_names: HashSet<&String> = names.iter().collect();
+    distinct_names.len() < names.len()
 }
 
-/// Finds a sort key that computes with an alias, if a cast of a column with that name is selected too. The planner takes one for the other.
+/// Finds a sort key that computes with an alias, if a cast of a column with that name is selected
+/// too. The planner takes one for the other.
 struct CastAliasSearch;
 
 impl Visitor for CastAliasSearch {
@@ -87,6 +99,7 @@ impl Visitor for CastAliasSearch {
         if matches!(&select.group_by, GroupByExpr::Expressions(keys, _) if keys.is_empty()) {
             return ControlFlow::Continue(());
         }
+
         let mut aliases = HashSet::new();
         let mut cast_columns = HashSet::new();
         for item in &select.projection {
@@ -97,6 +110,7 @@ impl Visitor for CastAliasSearch {
                 cast_columns.extend(cast_column(expr).map(folded));
             }
         }
+
         visit_expressions(&query.order_by, |part| match part {
             ast::Expr::Identifier(name)
                 if aliases.contains(&folded(name)) && cast_columns.contains(&folded(name)) =>
@@ -128,7 +142,7 @@ fn cast_column(expr: &ast::Expr) -> Option<&Ident> {
 }
 
 /// The type or zone to which an expression converts its operand.
-fn target_of(expr: &ast::Expr) -> Option<String> {
+fn cast_target(expr: &ast::Expr) -> Option<String> {
     match expr {
         ast::Expr::Cast { data_type, .. } => Some(data_type.to_string()),
         ast::Expr::AtTimeZone { time_zone, .. } => Some(time_zone.to_string()),
@@ -154,7 +168,7 @@ fn has_nameless_parts(statement: &ast::Statement) -> bool {
     let search = visit_expressions(statement, |expr| {
         let has_brackets = arithmetic_operands(expr)
             .is_some_and(|operands| operands.into_iter().any(is_bracketed));
-        if has_brackets || target_of(expr).is_some() || matches!(expr, ast::Expr::Subquery(_)) {
+        if has_brackets || cast_target(expr).is_some() || matches!(expr, ast::Expr::Subquery(_)) {
             return ControlFlow::Break(());
         }
         ControlFlow::Continue(())
@@ -164,10 +178,11 @@ fn has_nameless_parts(statement: &ast::Statement) -> bool {
 
 fn name_parts(statement: &mut ast::Statement) {
     let _ = VisitMut::visit(statement, &mut SubqueryNamer);
-    name_casts(statement);
+    name_casts_and_brackets(statement);
 }
 
-/// Names a selected subquery by its position. DataFusion names it by its column, which is often `count(*)` more than once.
+/// Names a selected subquery by its position. DataFusion names it by its column, which is often
+/// `count(*)` more than once.
 struct SubqueryNamer;
 
 impl VisitorMut for SubqueryNamer {
@@ -184,27 +199,29 @@ impl VisitorMut for SubqueryNamer {
     }
 }
 
-fn name_casts(statement: &mut ast::Statement) {
+fn name_casts_and_brackets(statement: &mut ast::Statement) {
     let _ = visit_expressions_mut(statement, |expr| {
-        if let Some(target) = target_of(expr) {
-            name_part(expr, target);
+        if let Some(target) = cast_target(expr) {
+            wrap_in_named_cast(expr, target);
         } else if arithmetic_operands(expr).is_some()
             && let ast::Expr::BinaryOp { left, op: _, right } = expr
         {
             for operand in [left, right].into_iter().filter(|operand| is_bracketed(operand)) {
-                name_part(operand, BRACKETS.to_owned());
+                wrap_in_named_cast(operand, BRACKETS.to_owned());
             }
         }
         ControlFlow::<()>::Continue(())
     });
 }
 
-fn name_part(expr: &mut ast::Expr, target: String) {
+/// Replaces an expression by `named_cast(expr, 'target')`.
+fn wrap_in_named_cast(expr: &mut ast::Expr, target: String) {
     let target = ast::Expr::value(ast::Value::SingleQuotedString(target));
     *expr = ast::Expr::Function(macros::call(NAME, [take(expr), target]));
 }
 
-/// Stands for its first argument, until the optimiser puts that in its place. The second is the target of the cast.
+/// Stands for its first argument, until the optimiser puts that in its place. The second is the
+/// target of the cast.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct NamedCast {
     signature: Signature,

@@ -1,6 +1,8 @@
-//! Evaluates `x IN (…)` for each row if the list reads columns.
+//! Evaluates `x IN (…)` for each row if the list has anything but literals.
 //!
-//! DataFusion takes a list for constant if its items give single values for a batch without rows. A `CASE` does.
+//! DataFusion tests whether a list is constant by evaluating it on a batch without rows. A `CASE`
+//! gives a single value there even if it reads columns, and that value is then used for all rows.
+//! So such a test becomes a call of our own function.
 
 use std::sync::Arc;
 
@@ -15,10 +17,11 @@ use datafusion::physical_expr_common::datum::compare_with_eq;
 use crate::sql::hidden::{has_expression, rewrite_expressions};
 use crate::sql::kernel::{CallTypes, Kernel};
 
+/// `is_among(value, item, …)` is `value = item OR …`, including its logic of NULL.
 pub(super) static IS_AMONG: Kernel =
-    Kernel::new("is_among", "a value and others of its type", types, is_among);
+    Kernel::new("is_among", "a value and others of its type", call_types, is_among);
 
-/// It runs after coercion, so all operands have one type.
+/// This runs after coercion, so all operands have one type.
 pub(super) fn compare_each_row(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     if !has_expression(&node, has_computed_list)? {
         return Ok(Transformed::no(node));
@@ -39,7 +42,7 @@ fn has_computed_list(expr: &Expr) -> bool {
     matches!(expr, Expr::InList(test) if test.list.iter().any(|item| item.as_literal().is_none()))
 }
 
-fn types(types: &[DataType]) -> Option<CallTypes> {
+fn call_types(types: &[DataType]) -> Option<CallTypes> {
     (types.len() > 1).then(|| CallTypes::new(types, DataType::Boolean))
 }
 

@@ -1,4 +1,10 @@
-//! One of DataFusion's aggregates with other accumulators. Their states stay the same, since other releases merge them.
+//! Wraps one of DataFusion's aggregate functions under its own name, with other accumulators.
+//!
+//! A workaround implements [`AggregateCorrection`] and registers the result of [`corrected`]. The
+//! signature and the types remain those of the built-in function.
+//!
+//! IMPORTANT: an accumulator must keep the built-in format of its partial state. In a distributed
+//! query, recorders of other releases merge it.
 
 use std::fmt::Debug;
 use std::hash::Hash;
@@ -14,8 +20,8 @@ use datafusion::logical_expr::{
     ReversedUDAF, Signature, StatisticsArgs,
 };
 
-/// Each method returns `None` where DataFusion's accumulator serves.
-pub(super) trait Correction: Debug + Eq + Hash + Send + Sync + 'static {
+/// What differs from the built-in function. A method returns `None` to keep its accumulator.
+pub(super) trait AggregateCorrection: Debug + Eq + Hash + Send + Sync + 'static {
     /// Whether the accumulator is given the rows in any order, whatever the call's `ORDER BY`.
     const SORTS_ITS_VALUES: bool = false;
 
@@ -30,18 +36,18 @@ pub(super) trait Correction: Debug + Eq + Hash + Send + Sync + 'static {
 
 pub(super) fn corrected(
     builtin: Arc<AggregateUDF>,
-    correction: impl Correction,
+    correction: impl AggregateCorrection,
 ) -> Arc<AggregateUDF> {
-    Arc::new(Corrected { builtin, correction }.into())
+    Arc::new(CorrectedAggregate { builtin, correction }.into())
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct Corrected<C> {
+struct CorrectedAggregate<C> {
     builtin: Arc<AggregateUDF>,
     correction: C,
 }
 
-impl<C: Correction> AggregateUDFImpl for Corrected<C> {
+impl<C: AggregateCorrection> AggregateUDFImpl for CorrectedAggregate<C> {
     fn name(&self) -> &str {
         self.builtin.name()
     }
@@ -68,7 +74,7 @@ impl<C: Correction> AggregateUDFImpl for Corrected<C> {
 
     fn accumulator(&self, args: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {
         match self.correction.accumulator(&args)? {
-            Some(own) => Ok(own),
+            Some(accumulator) => Ok(accumulator),
             None => self.builtin.accumulator(args),
         }
     }
@@ -83,7 +89,7 @@ impl<C: Correction> AggregateUDFImpl for Corrected<C> {
         args: AccumulatorArgs<'_>,
     ) -> Result<Box<dyn GroupsAccumulator>> {
         match self.correction.groups_accumulator(&args) {
-            Some(own) => Ok(own),
+            Some(accumulator) => Ok(accumulator),
             None => self.builtin.create_groups_accumulator(args),
         }
     }
@@ -99,6 +105,8 @@ impl<C: Correction> AggregateUDFImpl for Corrected<C> {
         self.builtin.order_sensitivity()
     }
 
+    /// The accumulators do not depend on whether their input is sorted, so the function stays as it
+    /// is.
     fn with_beneficial_ordering(
         self: Arc<Self>,
         _: bool,

@@ -1,4 +1,8 @@
-//! Wraps one of DataFusion's scalar functions under its own name, without its simplifications and with another way to call it.
+//! Wraps one of DataFusion's scalar functions under its own name.
+//!
+//! A workaround implements [`ScalarCorrection`] and registers the result of [`corrected_scalar`].
+//! The wrapper deliberately does not pass on the built-in function's simplifications, or its claims
+//! about the order of its results. For some functions, that alone is the correction.
 
 use std::fmt::Debug;
 use std::hash::Hash;
@@ -14,6 +18,7 @@ use datafusion::logical_expr::{
 };
 
 pub(super) trait ScalarCorrection: Debug + Eq + Hash + Send + Sync + 'static {
+    /// Computes a call. A correction may change the arguments or the result, or bypass `builtin`.
     fn invoke(builtin: &ScalarUDF, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
         builtin.invoke_with_args(call)
     }
@@ -57,7 +62,9 @@ impl<C: ScalarCorrection> ScalarUDFImpl for CorrectedScalar<C> {
         C::invoke(&self.builtin, call)
     }
 
-    /// A range with two bounds is kept, since it lets a scan skip other years.
+    /// A preimage turns a comparison such as `date_part('year', time) = 2026` into a range of
+    /// `time`. One with two bounds is kept, since it lets a scan skip other years. One that lacks a
+    /// bound, as for the year 9999, would make the comparison NULL.
     fn preimage(
         &self,
         args: &[Expr],

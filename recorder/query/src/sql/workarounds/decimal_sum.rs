@@ -1,4 +1,7 @@
-//! DataFusion's `sum` wraps around. Decimals with a large scale get there quickly, so here their overflow is an error.
+//! Makes the overflow of a `sum` of decimals an error.
+//!
+//! DataFusion's `sum` wraps around, and decimals with a large scale get there quickly. Sums of
+//! other types, and those with `DISTINCT`, keep DataFusion's accumulators.
 
 use std::sync::Arc;
 
@@ -9,59 +12,73 @@ use datafusion::execution::registry::FunctionRegistry;
 use datafusion::logical_expr::function::AccumulatorArgs;
 use datafusion::logical_expr::{Accumulator, EmitTo, GroupsAccumulator};
 
-use super::corrected::{Correction, corrected};
+use super::corrected::{AggregateCorrection, corrected};
 use crate::sql::decimals::overflow;
 
 pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
-    registry.register_udaf(corrected(registry.udaf("sum")?, CheckedSum)).map(drop)
+    registry.register_udaf(corrected(registry.udaf("sum")?, CheckedSum))?;
+    Ok(())
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct CheckedSum;
 
-impl Correction for CheckedSum {
+impl AggregateCorrection for CheckedSum {
     fn accumulator(&self, args: &AccumulatorArgs<'_>) -> Result<Option<Box<dyn Accumulator>>> {
-        Ok(Totals::new(args, 1).map(|totals| Box::new(totals) as _))
+        Ok(DecimalSums::new(args, 1).map(|sums| Box::new(sums) as _))
     }
 
     fn groups_accumulator(&self, args: &AccumulatorArgs<'_>) -> Option<Box<dyn GroupsAccumulator>> {
-        Totals::new(args, 0).map(|totals| Box::new(totals) as _)
+        DecimalSums::new(args, 0).map(|sums| Box::new(sums) as _)
     }
 }
 
-/// The sum and the number of values of each group. An [`Accumulator`] has one group.
+#[derive(Clone, Copy, Debug, Default)]
+struct GroupSum {
+    /// The sum, in units of the last decimal place.
+    sum: i128,
+    /// The number of values. Without any, the result is NULL.
+    count: i64,
+}
+
+/// The sum of each group. An [`Accumulator`] has one group. The partial state is just the sum, so
+/// merging states is the same as adding values.
 #[derive(Debug)]
-struct Totals {
-    ty: DataType,
-    groups: Vec<(i128, i64)>,
+struct DecimalSums {
+    data_type: DataType,
+    groups: Vec<GroupSum>,
 }
 
-impl Totals {
+impl DecimalSums {
     /// `None` if DataFusion's accumulator serves.
-    fn new(args: &AccumulatorArgs<'_>, groups: usize) -> Option<Self> {
-        let ty = args.return_type().clone();
-        let is_own = matches!(ty, DataType::Decimal128(..)) && !args.is_distinct;
-        is_own.then(|| Self { ty, groups: vec![(0, 0); groups] })
+    fn new(args: &AccumulatorArgs<'_>, group_count: usize) -> Option<Self> {
+        let data_type = args.return_type().clone();
+        let needs_check = matches!(data_type, DataType::Decimal128(..)) && !args.is_distinct;
+        needs_check.then(|| Self { data_type, groups: vec![GroupSum::default(); group_count] })
     }
 
-    /// Adds the values. `group` returns that of a row, unless it is filtered out.
-    fn add(&mut self, values: &ArrayRef, group: impl Fn(usize) -> Option<usize>) -> Result<()> {
+    /// Adds each value to the group that `group_of_row` returns, or skips it for `None`.
+    fn add(
+        &mut self,
+        values: &ArrayRef,
+        group_of_row: impl Fn(usize) -> Option<usize>,
+    ) -> Result<()> {
         for (row, value) in values.as_primitive::<Decimal128Type>().iter().enumerate() {
-            let Some((value, group)) = value.zip(group(row)) else { continue };
-            let (sum, count) = &mut self.groups[group];
+            let Some((value, group)) = value.zip(group_of_row(row)) else { continue };
+            let GroupSum { sum, count } = &mut self.groups[group];
             *sum = sum.checked_add(value).ok_or_else(overflow)?;
             *count += 1;
         }
         Ok(())
     }
 
-    fn array(&self, groups: &[(i128, i64)]) -> ArrayRef {
-        let sums = groups.iter().map(|(sum, count)| (*count > 0).then_some(*sum));
-        Arc::new(sums.collect::<Decimal128Array>().with_data_type(self.ty.clone()))
+    fn to_array(&self, groups: &[GroupSum]) -> ArrayRef {
+        let sums = groups.iter().map(|group| (group.count > 0).then_some(group.sum));
+        Arc::new(sums.collect::<Decimal128Array>().with_data_type(self.data_type.clone()))
     }
 }
 
-impl Accumulator for Totals {
+impl Accumulator for DecimalSums {
     fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
         self.add(&values[0], |_| Some(0))
     }
@@ -71,7 +88,7 @@ impl Accumulator for Totals {
     }
 
     fn evaluate(&mut self) -> Result<ScalarValue> {
-        ScalarValue::try_from_array(&self.array(&self.groups), 0)
+        ScalarValue::try_from_array(&self.to_array(&self.groups), 0)
     }
 
     fn state(&mut self) -> Result<Vec<ScalarValue>> {
@@ -79,11 +96,11 @@ impl Accumulator for Totals {
     }
 
     fn size(&self) -> usize {
-        size_of::<Self>() + self.groups.capacity() * size_of::<(i128, i64)>()
+        size_of::<Self>() + self.groups.capacity() * size_of::<GroupSum>()
     }
 }
 
-impl GroupsAccumulator for Totals {
+impl GroupsAccumulator for DecimalSums {
     fn update_batch(
         &mut self,
         values: &[ArrayRef],
@@ -91,8 +108,8 @@ impl GroupsAccumulator for Totals {
         filter: Option<&BooleanArray>,
         group_count: usize,
     ) -> Result<()> {
-        self.groups.resize(group_count, (0, 0));
-        let is_kept = |row| filter.is_none_or(|it| it.is_valid(row) && it.value(row));
+        self.groups.resize(group_count, GroupSum::default());
+        let is_kept = |row| filter.is_none_or(|filter| filter.is_valid(row) && filter.value(row));
         self.add(&values[0], |row| is_kept(row).then(|| groups[row]))
     }
 
@@ -108,7 +125,7 @@ impl GroupsAccumulator for Totals {
 
     fn evaluate(&mut self, emit: EmitTo) -> Result<ArrayRef> {
         let groups = emit.take_needed(&mut self.groups);
-        Ok(self.array(&groups))
+        Ok(self.to_array(&groups))
     }
 
     fn state(&mut self, emit: EmitTo) -> Result<Vec<ArrayRef>> {

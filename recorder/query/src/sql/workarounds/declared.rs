@@ -1,4 +1,9 @@
-//! An operator that changes what DataFusion believes about its input, and leaves the rows as they are.
+//! An operator that changes what DataFusion believes about its input, and leaves the rows as they
+//! are.
+//!
+//! DataFusion tracks *facts* about each physical operator's output: its orders, and which columns
+//! are constant, equal or unique. It leaves out the sorts that these make needless. Workarounds put
+//! this operator above one whose facts are wrong, or too weak.
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,7 +1,14 @@
-//! Takes the keys of `DISTINCT ON` from `ORDER BY`.
+//! Makes the keys of `DISTINCT ON` match the first keys of `ORDER BY`, as DataFusion demands.
 //!
-//! DataFusion plans the former without the types of the columns that are not selected, so they may differ from the same keys in
-//! `ORDER BY`. It also demands one order of the keys in both. So both get one parameter as their first key, which tells their number.
+//! It plans the former without the types of the columns that are not selected, so they may differ
+//! from the same keys in `ORDER BY`. It also demands one order of the keys in both. So the keys are
+//! hidden behind a parameter, the *mark*, while the statement is planned:
+//!
+//! ```text
+//! written:   DISTINCT ON (b, a) … ORDER BY a, b, time
+//! marked:    DISTINCT ON (mark) … ORDER BY mark, a, b, time
+//! resolved:  DISTINCT ON (a, b) … ORDER BY a, b, time
+//! ```
 
 use std::ops::ControlFlow;
 
@@ -12,9 +19,11 @@ use datafusion::sql::sqlparser::ast::{
     self, OrderByExpr, OrderByKind, Query, SetExpr, Statement, Value, VisitMut, VisitorMut,
 };
 
-/// The number of keys follows. No statement can contain this, since the name of a parameter has no space.
+/// The name of the mark, which the number of keys follows. No statement can contain this, since the
+/// name of a parameter has no space.
 const MARK: &str = "$distinct keys ";
 
+/// Runs before planning. The plan must then go through [`resolve_distinct_keys`].
 pub(crate) fn mark_distinct_keys(statement: &mut Statement) {
     let _ = statement.visit(&mut DistinctKeyMarker);
 }
@@ -22,7 +31,7 @@ pub(crate) fn mark_distinct_keys(statement: &mut Statement) {
 pub(crate) fn resolve_distinct_keys(plan: LogicalPlan) -> Result<LogicalPlan> {
     let resolved = plan.transform_up_with_subqueries(|mut node| {
         let is_changed = match &mut node {
-            LogicalPlan::Distinct(Distinct::On(distinct)) => resolve(distinct).is_some(),
+            LogicalPlan::Distinct(Distinct::On(distinct)) => resolve(distinct),
             _ => false,
         };
         Ok(Transformed::new_transformed(node, is_changed))
@@ -30,14 +39,18 @@ pub(crate) fn resolve_distinct_keys(plan: LogicalPlan) -> Result<LogicalPlan> {
     resolved.data()
 }
 
-/// `None` if the node has no mark.
-fn resolve(distinct: &mut DistinctOn) -> Option<()> {
-    let [Expr::Placeholder(parameter)] = &distinct.on_expr[..] else { return None };
-    let count: usize = parameter.id.strip_prefix(MARK)?.parse().ok()?;
-    let order = distinct.sort_expr.as_mut()?;
+/// Replaces the mark by the keys that follow it in `ORDER BY`. Returns whether there was a mark.
+fn resolve(distinct: &mut DistinctOn) -> bool {
+    let Some(count) = marked_key_count(&distinct.on_expr) else { return false };
+    let Some(order) = &mut distinct.sort_expr else { return false };
     order.remove(0);
     distinct.on_expr = order[..count].iter().map(|key| key.expr.clone()).collect();
-    Some(())
+    true
+}
+
+fn marked_key_count(keys: &[Expr]) -> Option<usize> {
+    let [Expr::Placeholder(parameter)] = keys else { return None };
+    parameter.id.strip_prefix(MARK)?.parse().ok()
 }
 
 struct DistinctKeyMarker;

@@ -1,6 +1,7 @@
 //! Lets a scalar subquery without rows be NULL.
 //!
-//! DataFusion takes it to be nullable only if its column is. So `(SELECT time FROM t WHERE …) IS NULL` is simplified to false.
+//! DataFusion takes it to be nullable only if its column is. So
+//! `(SELECT time FROM t WHERE …) IS NULL` is simplified to false.
 
 use std::sync::Arc;
 
@@ -24,22 +25,25 @@ pub(super) fn allow_null(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> 
     rewritten.map_data(LogicalPlan::recompute_schema)
 }
 
+/// Whether an expression is a scalar subquery that may have no row, but counts as never NULL.
 fn hides_null(expr: &Expr) -> bool {
     let Expr::ScalarSubquery(query) = expr else { return false };
     let plan = &query.subquery;
-    plan.schema().fields().first().is_some_and(|field| !field.is_nullable()) && !has_a_row(plan)
+    plan.schema().fields().first().is_some_and(|field| !field.is_nullable())
+        && !always_has_a_row(plan)
 }
 
 fn with_nullable_column(plan: &Arc<LogicalPlan>) -> Result<Arc<LogicalPlan>> {
     let (table, field) = plan.schema().qualified_field(0);
+    // A `TRY_CAST` to the same type changes no value, but always counts as nullable.
     let nullable = try_cast(Column::from((table, field)).into(), field.data_type().clone());
     let column = nullable.alias_qualified(table.cloned(), field.name());
     LogicalPlanBuilder::from(Arc::clone(plan)).project([column])?.build().map(Arc::new)
 }
 
-fn has_a_row(plan: &LogicalPlan) -> bool {
+fn always_has_a_row(plan: &LogicalPlan) -> bool {
     match plan {
-        LogicalPlan::Projection(projection) => has_a_row(&projection.input),
+        LogicalPlan::Projection(projection) => always_has_a_row(&projection.input),
         LogicalPlan::Aggregate(aggregate) => aggregate.group_expr.is_empty(),
         LogicalPlan::EmptyRelation(relation) => relation.produce_one_row,
         _ => false,

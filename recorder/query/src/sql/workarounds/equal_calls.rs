@@ -1,23 +1,24 @@
 //! Skips the search for common subexpressions where it breaks the plan.
 //!
-//! It loses the hidden column of grouping sets. And it moves two window calls that simplification has made equal into a projection,
-//! which cannot compute them.
+//! DataFusion's rule `CommonSubexprEliminate` loses the hidden column of grouping sets. And it
+//! moves two window calls that simplification has made equal into a projection, which cannot
+//! compute them.
 
 use datafusion::common::Result;
 use datafusion::common::cse::NormalizeEq;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 
-use super::grouping_sets::has_sets;
+use super::grouping_sets::has_grouping_sets;
+use super::guarded_rule::GuardDecision;
 use super::inspect::has_node;
-use super::optimizer::Decision;
 
-/// That rule is called once, for the whole plan.
-pub(super) fn keep_equal_calls(plan: &LogicalPlan) -> Result<Decision> {
+/// Guards the rule. It is called once for the whole plan, so one node at risk turns it off for all.
+pub(super) fn keep_equal_calls(plan: &LogicalPlan) -> Result<GuardDecision> {
     let is_at_risk = |node: &LogicalPlan| match node {
-        LogicalPlan::Aggregate(aggregate) => has_sets(aggregate),
+        LogicalPlan::Aggregate(aggregate) => has_grouping_sets(aggregate),
         _ => has_equal_window_calls(node),
     };
-    Ok(Decision::skip_if(has_node(plan, is_at_risk)?))
+    Ok(GuardDecision::skip_if(has_node(plan, is_at_risk)?))
 }
 
 /// Looks at a window and those directly below it, which the rule treats as one.

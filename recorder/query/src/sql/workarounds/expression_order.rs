@@ -1,7 +1,8 @@
 //! Keeps expressions from inheriting an order that they do not have.
 //!
-//! DataFusion assumes that rows in order of `time` are also in order of `CAST(time AS TIME)` or `time + INTERVAL '1 month'`, and removes a
-//! sort by those. Such an expression is passed through a function about which it knows nothing.
+//! DataFusion assumes that rows in order of `time` are also in order of `CAST(time AS TIME)` or
+//! `time + INTERVAL '1 month'`, and removes a sort by those. Such an expression is passed through a
+//! function about which it knows nothing.
 
 use datafusion::arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::tree_node::{Transformed, TreeNode};
@@ -14,6 +15,7 @@ use datafusion::logical_expr::{
     ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
 
+/// Wraps such expressions of a node in `unordered(…)`, if its input may have an order at all.
 pub(super) fn hide_false_orders(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let input = match &node {
         LogicalPlan::Projection(projection) => projection.input.clone(),
@@ -26,9 +28,11 @@ pub(super) fn hide_false_orders(node: LogicalPlan) -> Result<Transformed<Logical
     if !input.exists(|below| Ok(creates_order(below)))? {
         return Ok(Transformed::no(node));
     }
+
     let names = NamePreserver::new(&node);
     node.map_expressions(|expr| {
-        // It cannot have an alias, and DataFusion does not use the order of its input.
+        // A column has nothing to hide. A grouping set cannot have the alias that would keep its
+        // name, and DataFusion does not use the order of its input.
         if matches!(expr, Expr::GroupingSet(_) | Expr::Column(_)) {
             return Ok(Transformed::no(expr));
         }
@@ -37,6 +41,7 @@ pub(super) fn hide_false_orders(node: LogicalPlan) -> Result<Transformed<Logical
     })
 }
 
+/// Whether DataFusion knows the rows of a node to be sorted, whatever its input is.
 fn creates_order(node: &LogicalPlan) -> bool {
     match node {
         LogicalPlan::Sort(_) | LogicalPlan::Window(_) => true,
@@ -60,7 +65,8 @@ fn hide_in(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
     })
 }
 
-/// DataFusion takes rows in order of `(a, b)` to be in order of `(CAST(a AS DOUBLE), b)`, although large integers become equal.
+/// DataFusion takes rows in order of `(a, b)` to be in order of `(CAST(a AS DOUBLE), b)`, although
+/// large integers become equal.
 fn rounds_integers(expr: &Expr, schema: &DFSchema) -> bool {
     match expr {
         Expr::Alias(alias) => rounds_integers(&alias.expr, schema),
@@ -95,7 +101,8 @@ fn breaks_order(expr: &Expr, schema: &DFSchema) -> bool {
     }
 }
 
-/// Months and days differ in length: a month after 23:00 on 30 January is later than a month after 01:00 on 31 January.
+/// Months and days differ in length: a month after 23:00 on 30 January is later than a month after
+/// 01:00 on 31 January.
 fn is_calendar_interval(expr: &Expr, schema: &DFSchema) -> bool {
     match expr {
         Expr::Literal(ScalarValue::IntervalMonthDayNano(Some(interval)), _) => {
@@ -134,6 +141,9 @@ impl ScalarUDFImpl for Unordered {
     }
 
     fn invoke_with_args(&self, mut call: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        call.args.pop().map_or_else(|| internal_err!("unordered takes one argument"), Ok)
+        match call.args.pop() {
+            Some(value) => Ok(value),
+            None => internal_err!("unordered takes one argument"),
+        }
     }
 }

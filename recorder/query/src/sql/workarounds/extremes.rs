@@ -1,4 +1,7 @@
-//! In groups, DataFusion's `min` and `max` forget the values before a NaN, and return the largest finite number for an infinity.
+//! Corrects `min` and `max` of floats with GROUP BY.
+//!
+//! DataFusion's accumulators for groups forget the values before a NaN, and return the largest
+//! finite number for an infinity. Here NaN is the greatest value, as it is in comparisons.
 
 use std::sync::Arc;
 
@@ -10,11 +13,12 @@ use datafusion::logical_expr::function::AccumulatorArgs;
 use datafusion::logical_expr::{AggregateUDF, Expr, GroupsAccumulator};
 use datafusion_functions_aggregate_common::aggregate::groups_accumulator::prim_op::PrimitiveGroupsAccumulator;
 
-use super::corrected::{Correction, corrected};
+use super::corrected::{AggregateCorrection, corrected};
 
 pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     registry.register_udaf(Extreme::Min.function())?;
-    registry.register_udaf(Extreme::Max.function()).map(drop)
+    registry.register_udaf(Extreme::Max.function())?;
+    Ok(())
 }
 
 /// A call of the corrected `min`, for plans that are not made from SQL.
@@ -39,10 +43,11 @@ impl Extreme {
         corrected(builtin, self)
     }
 
-    fn of_floats<T: ArrowPrimitiveType + Send>(&self) -> Box<dyn GroupsAccumulator>
+    fn float_accumulator<T: ArrowPrimitiveType + Send>(&self) -> Box<dyn GroupsAccumulator>
     where
         T::Native: From<f32> + Into<f64>,
     {
+        // Each group starts at the opposite end of the order, which for `min` is NaN.
         if *self == Self::Max {
             let keep = |max: &mut T::Native, new| *max = greater(*max, new);
             let groups = PrimitiveGroupsAccumulator::<T, _>::new(&T::DATA_TYPE, keep);
@@ -69,11 +74,11 @@ fn is_greater(one: impl Into<f64>, other: impl Into<f64>) -> bool {
     one > other.into() || one.is_nan()
 }
 
-impl Correction for Extreme {
+impl AggregateCorrection for Extreme {
     fn groups_accumulator(&self, args: &AccumulatorArgs<'_>) -> Option<Box<dyn GroupsAccumulator>> {
         match args.return_type() {
-            DataType::Float32 => Some(self.of_floats::<Float32Type>()),
-            DataType::Float64 => Some(self.of_floats::<Float64Type>()),
+            DataType::Float32 => Some(self.float_accumulator::<Float32Type>()),
+            DataType::Float64 => Some(self.float_accumulator::<Float64Type>()),
             _ => None,
         }
     }

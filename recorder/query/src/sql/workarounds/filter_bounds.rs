@@ -1,8 +1,9 @@
 //! Keeps a filter on a computed value from making its column count as constant.
 //!
-//! DataFusion derives the bounds of a filter's columns by inverting its casts and arithmetic, as if no two values had the same result.
-//! From `CAST(time AS DATE) = '2026-03-09'` or `size / 100 = 3` it concludes that the column has one value, and removes all sorts by it.
-//! It gives up on a predicate that has `IS TRUE`, which in a filter changes nothing else.
+//! DataFusion derives the bounds of a filter's columns by inverting its casts and arithmetic, as if
+//! no two values had the same result. From `CAST(time AS DATE) = '2026-03-09'` or `size / 100 = 3`
+//! it concludes that the column has one value, and removes all sorts by it. It gives up on a
+//! predicate that has `IS TRUE`, which in a filter changes nothing else.
 
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{DFSchema, Result};
@@ -10,7 +11,8 @@ use datafusion::logical_expr::utils::{conjunction, split_conjunction};
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan};
 use datafusion::physical_expr::intervals::utils::{is_datatype_supported, is_operator_supported};
 
-/// Each condition is hidden by itself, since the physical optimiser may move it to another filter.
+/// Appends `IS TRUE` to a filter's conditions on computed values. Each is hidden by itself, since
+/// the physical optimiser may move it to another filter.
 pub(super) fn hide_computed_conditions(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let LogicalPlan::Filter(mut filter) = node else { return Ok(Transformed::no(node)) };
     let mut conditions = Vec::new();
@@ -23,6 +25,7 @@ pub(super) fn hide_computed_conditions(node: LogicalPlan) -> Result<Transformed<
             is_changed = true;
         }
     }
+
     if is_changed && let Some(predicate) = conjunction(conditions) {
         filter.predicate = predicate;
     }

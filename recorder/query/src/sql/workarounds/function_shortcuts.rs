@@ -1,8 +1,10 @@
 //! Takes from some functions the simplifications that change their results.
 //!
-//! - `power(x, 0)`, `log(x, 1)` and `log(x, x)` become constants, also for NULL. And `log` is taken to rise with its last argument,
-//!   although it falls if its base is less than 1. `logarithm` wraps that function.
-//! - A comparison of the year with a constant becomes one of the time. For a year that no time can have, such as 9999, it is NULL.
+//! - `power(x, 0)`, `log(x, 1)` and `log(x, x)` become constants, also for NULL. And `log` is taken
+//!   to rise with its last argument, although it falls if its base is less than 1. `logarithm`
+//!   wraps that function.
+//! - A comparison of the year with a constant becomes one of the time. For a year that no time can
+//!   have, such as 9999, it is NULL.
 
 use std::sync::Arc;
 
@@ -17,7 +19,8 @@ use super::corrected_scalar::{ScalarCorrection, corrected_scalar};
 use super::inspect::calls;
 
 pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
-    registry.register_udf(corrected_scalar(power(), Unsimplified)).map(drop)
+    registry.register_udf(corrected_scalar(power(), Unsimplified))?;
+    Ok(())
 }
 
 /// The planner does not look `extract` up by name, so its calls are changed in the plan.
@@ -31,6 +34,7 @@ pub(super) fn guard_date_part(mut expr: Expr) -> Transformed<Expr> {
     }
 }
 
+/// The wrapper alone hides the simplifications, so the computation stays DataFusion's.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Unsimplified;
 

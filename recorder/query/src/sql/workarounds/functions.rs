@@ -1,4 +1,5 @@
-//! Registers the corrections of functions.
+//! Registers the corrections of SQL functions. Most replace DataFusion's function of the same name,
+//! so this must run after those are registered.
 
 use std::sync::Arc;
 
@@ -20,7 +21,7 @@ pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     logarithm::register(registry)?;
     match_count::register(registry)?;
     moments::register(registry)?;
-    // It uses the corrected moments.
+    // This must follow `moments`, whose corrected functions it looks up.
     correlation::register(registry)?;
     percentile_cont::register(registry)?;
     range_keys::register(registry)?;

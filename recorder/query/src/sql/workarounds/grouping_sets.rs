@@ -1,12 +1,12 @@
 //! Computes the keys of `ROLLUP`, `CUBE` and `GROUPING SETS` below the aggregate.
 //!
-//! When a rule of DataFusion rewrites such a key, it keeps the name by giving the whole set an alias. The set then counts as one key,
-//! and the statement fails. No rule rewrites a plain column.
+//! When a rule of DataFusion rewrites such a key, it keeps the name by giving the whole set an
+//! alias. The set then counts as one key, and the statement fails. No rule rewrites a plain column.
 
 use std::sync::Arc;
 
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
-use datafusion::common::{Column, Result};
+use datafusion::common::{Column, DFSchema, Result};
 use datafusion::functions_aggregate::grouping::Grouping;
 use datafusion::logical_expr::utils::grouping_set_to_exprlist;
 use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, Projection};
@@ -16,16 +16,20 @@ use super::inspect::columns_of;
 /// This must come before any other rewrite of the plan's expressions.
 pub(crate) fn compute_set_keys_first(plan: LogicalPlan) -> Result<LogicalPlan> {
     let rewritten = plan.transform_up_with_subqueries(|node| match node {
-        LogicalPlan::Aggregate(aggregate) if has_sets(&aggregate) => with_plain_keys(aggregate),
+        LogicalPlan::Aggregate(aggregate) if has_grouping_sets(&aggregate) => {
+            with_plain_keys(aggregate)
+        }
         other => Ok(Transformed::no(other)),
     });
     rewritten.data()
 }
 
-pub(super) fn has_sets(aggregate: &Aggregate) -> bool {
+pub(super) fn has_grouping_sets(aggregate: &Aggregate) -> bool {
     matches!(aggregate.group_expr[..], [Expr::GroupingSet(_)])
 }
 
+/// Puts a projection below the aggregate that computes its keys, and one above that restores the
+/// names of its columns.
 fn with_plain_keys(aggregate: Aggregate) -> Result<Transformed<LogicalPlan>> {
     let keys = grouping_set_to_exprlist(&aggregate.group_expr)?;
     let computed: Vec<Expr> =
@@ -35,13 +39,14 @@ fn with_plain_keys(aggregate: Aggregate) -> Result<Transformed<LogicalPlan>> {
     }
 
     let mut inputs = columns_of(&aggregate.input);
-    inputs.extend(computed.iter().enumerate().map(|(at, key)| key.clone().alias(key_name(at))));
+    inputs
+        .extend(computed.iter().enumerate().map(|(index, key)| key.clone().alias(key_name(index))));
     let input = LogicalPlan::Projection(Projection::try_new(inputs, aggregate.input)?);
 
-    let sets = aggregate.group_expr.into_iter().map(|set| with_columns(set, &computed));
+    let sets = aggregate.group_expr.into_iter().map(|set| with_key_columns(set, &computed));
     let calls = aggregate.aggr_expr.into_iter().map(|call| {
         // `grouping` finds its arguments among the keys.
-        if is_grouping(&call) { with_columns(call, &computed) } else { Ok(call) }
+        if is_grouping(&call) { with_key_columns(call, &computed) } else { Ok(call) }
     });
     let plain = Aggregate::try_new(
         Arc::new(input),
@@ -49,18 +54,24 @@ fn with_plain_keys(aggregate: Aggregate) -> Result<Transformed<LogicalPlan>> {
         calls.collect::<Result<_>>()?,
     )?;
 
-    let names = plain.schema.iter().zip(aggregate.schema.iter());
-    // A later rule hides this column if the statement calls `grouping`.
-    let visible = names.filter(|((_, field), _)| field.name() != Aggregate::INTERNAL_GROUPING_ID);
-    let outputs = visible.map(|(new, (table, field))| {
-        if new.1.name() == field.name() {
-            Expr::from(new)
-        } else {
-            Expr::from(new).alias_qualified(table.cloned(), field.name())
+    with_original_names(plain, &aggregate.schema).map(Transformed::yes)
+}
+
+fn with_original_names(aggregate: Aggregate, original: &DFSchema) -> Result<LogicalPlan> {
+    let mut outputs = Vec::new();
+    for (column, (table, field)) in aggregate.schema.columns().into_iter().zip(original.iter()) {
+        // A later rule hides this column if the statement calls `grouping`.
+        if column.name == Aggregate::INTERNAL_GROUPING_ID {
+            continue;
         }
-    });
-    let renamed = Projection::try_new(outputs.collect(), Arc::new(LogicalPlan::Aggregate(plain)))?;
-    Ok(Transformed::yes(LogicalPlan::Projection(renamed)))
+        outputs.push(if column.name == *field.name() {
+            Expr::from(column)
+        } else {
+            Expr::from(column).alias_qualified(table.cloned(), field.name())
+        });
+    }
+    let input = Arc::new(LogicalPlan::Aggregate(aggregate));
+    Projection::try_new(outputs, input).map(LogicalPlan::Projection)
 }
 
 fn key_name(number: usize) -> String {
@@ -72,10 +83,10 @@ fn is_grouping(call: &Expr) -> bool {
 }
 
 /// Replaces the computed keys among the direct operands of an expression.
-fn with_columns(expr: Expr, computed: &[Expr]) -> Result<Expr> {
+fn with_key_columns(expr: Expr, computed: &[Expr]) -> Result<Expr> {
     let replaced = expr.map_children(|operand| {
         Ok(match computed.iter().position(|key| *key == operand) {
-            Some(at) => Transformed::yes(Expr::Column(Column::new_unqualified(key_name(at)))),
+            Some(index) => Transformed::yes(Expr::Column(Column::new_unqualified(key_name(index)))),
             None => Transformed::no(operand),
         })
     });

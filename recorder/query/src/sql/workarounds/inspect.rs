@@ -16,6 +16,7 @@ pub(super) fn input_schema(node: &LogicalPlan) -> DFSchemaRef {
     }
 }
 
+/// A reference to each column of a plan, in order.
 pub(crate) fn columns_of(plan: &LogicalPlan) -> Vec<Expr> {
     plan.schema().columns().into_iter().map(Expr::from).collect()
 }
@@ -28,6 +29,8 @@ pub(super) fn has_node(plan: &LogicalPlan, test: impl Fn(&LogicalPlan) -> bool) 
     Ok(search == TreeNodeRecursion::Stop)
 }
 
+/// Whether a call is one of the implementation `F`, under any name. A wrapper of `F` does not
+/// count.
 pub(super) fn calls<F: ScalarUDFImpl>(call: &ScalarFunction) -> bool {
     call.func.inner().is::<F>()
 }

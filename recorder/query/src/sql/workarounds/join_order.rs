@@ -1,7 +1,8 @@
 //! Keeps a hash join from claiming the orders of both its sides.
 //!
-//! DataFusion takes its rows to be sorted by the keys of the probing side, and then by those of the other. But each of several rows that
-//! are equal in the former meets its matches anew. A sort by both keys would be removed.
+//! DataFusion takes its rows to be sorted by the keys of the probing side, and then by those of the
+//! other. But each of several rows that are equal in the former meets its matches anew. A sort by
+//! both keys would be removed.
 
 use std::sync::Arc;
 
@@ -24,13 +25,14 @@ fn forget_one_order(plan: Plan, _: &ConfigOptions) -> Result<Plan> {
         if !may_be_sorted(join.left())? || !may_be_sorted(join.right())? {
             return Ok(Transformed::no(node));
         }
+        // The right side probes, and its order does hold in the result.
         let sides = vec![forget_facts(Arc::clone(join.left())), Arc::clone(join.right())];
         node.with_new_children(sides).map(Transformed::yes)
     });
     corrected.data()
 }
 
-/// The sorts that operators require are added later.
+/// An operator that only requires an order counts too, since its sort is added by a later rule.
 fn may_be_sorted(plan: &Plan) -> Result<bool> {
     plan.exists(|node| Ok(requires_order(node) || node.output_ordering().is_some()))
 }

@@ -10,9 +10,11 @@ use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF};
 use super::corrected_scalar::{ScalarCorrection, corrected_scalar};
 
 pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
-    registry.register_udf(corrected_scalar(log(), ExactPowers)).map(drop)
+    registry.register_udf(corrected_scalar(log(), ExactPowers))?;
+    Ok(())
 }
 
+/// Calls `log10` or `log2` if the base is that constant. Without a base, `log` means base 10.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct ExactPowers;
 

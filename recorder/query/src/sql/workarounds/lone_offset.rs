@@ -1,29 +1,33 @@
 //! Gives an `OFFSET` in a subquery a `LIMIT` that no result reaches.
 //!
-//! DataFusion moves an outer sort below an `OFFSET` without a `LIMIT`, in place of the sort that decides which rows it skips. With a
-//! `LIMIT`, the logical optimiser ties the offset to its own sort.
+//! DataFusion moves an outer sort below an `OFFSET` without a `LIMIT`, in place of the sort that
+//! decides which rows it skips. With a `LIMIT`, the logical optimiser ties the offset to its own
+//! sort.
 
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::logical_expr::{LogicalPlan, lit};
 
-/// An offset can be added to this without overflow.
+/// More rows than any result has, but few enough that an offset can be added without overflow.
 const ALL_ROWS: i64 = i64::MAX / 4;
 
 pub(crate) fn limit_inner_offsets(plan: LogicalPlan) -> Result<LogicalPlan> {
-    below_result(plan).data()
+    limit_all_but_outermost(plan).data()
 }
 
-fn below_result(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+fn limit_all_but_outermost(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     match plan {
-        LogicalPlan::Explain(_) | LogicalPlan::Analyze(_) => plan.map_children(below_result),
-        // Nothing follows the outermost offset. It stays as it is, since a sort below a limit cannot spill.
-        LogicalPlan::Limit(_) => plan.map_children(in_all_nodes),
-        _ => in_all_nodes(plan),
+        LogicalPlan::Explain(_) | LogicalPlan::Analyze(_) => {
+            plan.map_children(limit_all_but_outermost)
+        }
+        // Nothing follows the outermost offset. It stays as it is, since a sort below a limit
+        // cannot spill.
+        LogicalPlan::Limit(_) => plan.map_children(limit_all_offsets),
+        _ => limit_all_offsets(plan),
     }
 }
 
-fn in_all_nodes(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+fn limit_all_offsets(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     plan.transform_down_with_subqueries(|node| Ok(with_limit(node)))
 }
 

@@ -1,4 +1,5 @@
-//! Makes `regexp_count` NULL if an argument is. DataFusion counts no match, which lowers an average.
+//! Makes `regexp_count` NULL if an argument is. DataFusion counts no match, which lowers an
+//! average.
 
 use datafusion::arrow::compute::{is_null, nullif};
 use datafusion::common::Result;
@@ -9,7 +10,8 @@ use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF};
 use super::corrected_scalar::{ScalarCorrection, corrected_scalar};
 
 pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
-    registry.register_udf(corrected_scalar(regexp_count(), NullForNull)).map(drop)
+    registry.register_udf(corrected_scalar(regexp_count(), NullForNull))?;
+    Ok(())
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]

@@ -1,7 +1,21 @@
 //! Corrections of wrong results in DataFusion, one module for each.
 //!
-//! `tests/all/workarounds` runs each fault on plain DataFusion. Such a test fails once a new version has the right result, and the
-//! module that it names can then be deleted.
+//! `tests/all/workarounds` runs each fault on plain DataFusion. Such a test fails once a new
+//! version has the right result, and the module that it names can then be deleted.
+//!
+//! A correction applies at one of these stages of a statement:
+//!
+//! | stage | where its corrections are listed |
+//! |---|---|
+//! | the session's functions | `functions` |
+//! | the syntax tree and the first plan | the engine's planner, which calls the exports below |
+//! | planning, with retries | `repeated_columns`, which calls `false_keys`, then `cast_names` |
+//! | analysis | `analyzer` and `types` |
+//! | the logical optimiser | `optimizer` |
+//! | physical planning and its optimiser | `planner` |
+//!
+//! `corrected`, `corrected_scalar`, `declared`, `guarded_rule`, `inspect` and `physical_rule` are
+//! tools that the corrections share.
 
 mod aggregate_statistics;
 mod analyzer;
@@ -27,6 +41,7 @@ mod function_shortcuts;
 pub(super) mod functions;
 mod grouping_sets;
 mod guarded_division;
+mod guarded_rule;
 mod inspect;
 mod join_keys;
 mod join_order;

@@ -1,5 +1,12 @@
-//! DataFusion's variances and covariances round the mean whenever they merge states, so that equal values get a deviation. Its
-//! statistics of two variables ignore DISTINCT.
+//! Replaces the accumulators of the statistics of one variable ([`Spread`]: variances and
+//! deviations) and of two ([`Relation`]: covariances and `regr_*`).
+//!
+//! DataFusion's accumulators round the mean whenever they merge states, so that equal values get a
+//! deviation. Those of two variables also ignore DISTINCT, which is refused here.
+//!
+//! Each group is summarised by its *moments*: the count, the means, and the sums of squared or
+//! multiplied deviations. Partial states keep DataFusion's columns, since recorders of other
+//! releases merge them.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -12,7 +19,7 @@ use datafusion::execution::registry::FunctionRegistry;
 use datafusion::logical_expr::function::AccumulatorArgs;
 use datafusion::logical_expr::{Accumulator, EmitTo, GroupsAccumulator};
 
-use super::corrected::{Correction, corrected};
+use super::corrected::{AggregateCorrection, corrected};
 use crate::sql::aggregates::{
     CoMoments, Moments, Relation, Spread, Summarise, Summary, counted_rows, floats,
 };
@@ -22,6 +29,7 @@ pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
         registry.register_udaf(corrected(registry.udaf(name)?, spread))?;
     }
     for (name, relation) in Relation::ALL {
+        // `corr` has another state, and is corrected in the module `correlation`.
         if relation != Relation::Correlation {
             registry.register_udaf(corrected(registry.udaf(name)?, relation))?;
         }
@@ -29,31 +37,32 @@ pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     Ok(())
 }
 
-impl Correction for Spread {
+impl AggregateCorrection for Spread {
     fn accumulator(&self, args: &AccumulatorArgs<'_>) -> Result<Option<Box<dyn Accumulator>>> {
-        Ok((!args.is_distinct).then(|| Box::new(Groups::new(*self, 1)) as _))
+        Ok((!args.is_distinct).then(|| Box::new(MomentsAccumulator::new(*self, 1)) as _))
     }
 
     fn groups_accumulator(&self, args: &AccumulatorArgs<'_>) -> Option<Box<dyn GroupsAccumulator>> {
-        (!args.is_distinct).then(|| Box::new(Groups::new(*self, 0)) as _)
+        (!args.is_distinct).then(|| Box::new(MomentsAccumulator::new(*self, 0)) as _)
     }
 }
 
-impl Correction for Relation {
+impl AggregateCorrection for Relation {
     fn accumulator(&self, args: &AccumulatorArgs<'_>) -> Result<Option<Box<dyn Accumulator>>> {
         if args.is_distinct {
             return plan_err!(
                 "corr, covar and regr functions take no DISTINCT: use SELECT DISTINCT in a subquery"
             );
         }
-        Ok(Some(Box::new(Groups::new(*self, 1))))
+        Ok(Some(Box::new(MomentsAccumulator::new(*self, 1))))
     }
 
     fn groups_accumulator(&self, args: &AccumulatorArgs<'_>) -> Option<Box<dyn GroupsAccumulator>> {
-        (!args.is_distinct).then(|| Box::new(Groups::new(*self, 0)) as _)
+        (!args.is_distinct).then(|| Box::new(MomentsAccumulator::new(*self, 0)) as _)
     }
 }
 
+/// Converts rows and DataFusion's partial states to the moments of a statistic.
 trait Statistic: Summarise {
     /// The moments of some rows, none of which is NULL.
     fn of_rows(args: &[Float64Array], rows: Range<usize>) -> Self::Summary;
@@ -63,10 +72,11 @@ trait Statistic: Summarise {
     fn with_count(count: f64) -> Self::Summary;
 
     /// The floats that follow the count in DataFusion's state.
-    fn floats(&self) -> &'static [FloatOf<Self::Summary>];
+    fn state_floats(&self) -> &'static [FloatAccessor<Self::Summary>];
 }
 
-type FloatOf<S> = fn(&mut S) -> &mut f64;
+/// Selects one float of a summary, so that the same list serves to read and to write a state.
+type FloatAccessor<S> = fn(&mut S) -> &mut f64;
 
 impl Statistic for Spread {
     fn of_rows(args: &[Float64Array], rows: Range<usize>) -> Moments {
@@ -81,13 +91,14 @@ impl Statistic for Spread {
         Moments { count, ..Moments::default() }
     }
 
-    fn floats(&self) -> &'static [FloatOf<Moments>] {
-        &[|it| &mut it.mean, |it| &mut it.squares]
+    fn state_floats(&self) -> &'static [FloatAccessor<Moments>] {
+        &[|moments| &mut moments.mean, |moments| &mut moments.squares]
     }
 }
 
 impl Statistic for Relation {
     fn of_rows(args: &[Float64Array], rows: Range<usize>) -> CoMoments {
+        // In SQL, `y` is the first argument.
         CoMoments::of_all(&args[1].values()[rows.clone()], &args[0].values()[rows])
     }
 
@@ -100,15 +111,18 @@ impl Statistic for Relation {
         CoMoments { x: moments, y: moments, products: 0.0 }
     }
 
-    fn floats(&self) -> &'static [FloatOf<CoMoments>] {
-        const COVARIANCE: &[FloatOf<CoMoments>] =
-            &[|it| &mut it.y.mean, |it| &mut it.x.mean, |it| &mut it.products];
-        const REGRESSION: &[FloatOf<CoMoments>] = &[
-            |it| &mut it.x.mean,
-            |it| &mut it.y.mean,
-            |it| &mut it.x.squares,
-            |it| &mut it.y.squares,
-            |it| &mut it.products,
+    fn state_floats(&self) -> &'static [FloatAccessor<CoMoments>] {
+        const COVARIANCE: &[FloatAccessor<CoMoments>] = &[
+            |moments| &mut moments.y.mean,
+            |moments| &mut moments.x.mean,
+            |moments| &mut moments.products,
+        ];
+        const REGRESSION: &[FloatAccessor<CoMoments>] = &[
+            |moments| &mut moments.x.mean,
+            |moments| &mut moments.y.mean,
+            |moments| &mut moments.x.squares,
+            |moments| &mut moments.y.squares,
+            |moments| &mut moments.products,
         ];
         match self {
             Self::SampleCovariance | Self::PopulationCovariance => COVARIANCE,
@@ -119,12 +133,12 @@ impl Statistic for Relation {
 
 /// The moments of each group. An [`Accumulator`] has one group.
 #[derive(Debug)]
-struct Groups<A: Statistic> {
+struct MomentsAccumulator<A: Statistic> {
     statistic: A,
     groups: Vec<A::Summary>,
 }
 
-impl<A: Statistic> Groups<A> {
+impl<A: Statistic> MomentsAccumulator<A> {
     fn new(statistic: A, group_count: usize) -> Self {
         Self { statistic, groups: vec![A::Summary::default(); group_count] }
     }
@@ -133,52 +147,55 @@ impl<A: Statistic> Groups<A> {
         self.groups[group] = self.groups[group].merge(summary);
     }
 
-    fn read(&self, states: &[ArrayRef]) -> Vec<A::Summary> {
+    fn read_states(&self, states: &[ArrayRef]) -> Vec<A::Summary> {
         let counts = states[0].as_primitive::<UInt64Type>().iter();
         let mut summaries: Vec<_> =
             counts.map(|count| A::with_count(count.unwrap_or(0) as f64)).collect();
-        for (float, column) in self.statistic.floats().iter().zip(&states[1..]) {
+        for (accessor, column) in self.statistic.state_floats().iter().zip(&states[1..]) {
             let values = column.as_primitive::<Float64Type>().values();
             for (summary, value) in summaries.iter_mut().zip(values) {
-                *float(summary) = *value;
+                *accessor(summary) = *value;
             }
         }
         summaries
     }
 
-    fn write(&self, mut summaries: Vec<A::Summary>) -> Vec<ArrayRef> {
-        let counts = summaries.iter().map(|it| A::count(it) as u64);
+    fn write_states(&self, mut summaries: Vec<A::Summary>) -> Vec<ArrayRef> {
+        let counts = summaries.iter().map(|moments| A::count(moments) as u64);
         let mut states: Vec<ArrayRef> = vec![Arc::new(UInt64Array::from_iter_values(counts))];
-        for float in self.statistic.floats() {
-            let values = summaries.iter_mut().map(|it| *float(it));
+        for accessor in self.statistic.state_floats() {
+            let values = summaries.iter_mut().map(|moments| *accessor(moments));
             states.push(Arc::new(Float64Array::from_iter_values(values)));
         }
         states
     }
 }
 
-/// The ranges of rows that count. None is empty.
-fn stretches(counted: Option<NullBuffer>, row_count: usize) -> Vec<Range<usize>> {
+/// The ranges of consecutive rows that are set in `counted`, or all rows without it. No range is
+/// empty.
+fn counted_ranges(counted: Option<NullBuffer>, row_count: usize) -> Vec<Range<usize>> {
     let counted = counted.unwrap_or_else(|| NullBuffer::new_valid(row_count));
     counted.valid_slices().map(|(start, end)| start..end).collect()
 }
 
-impl<A: Statistic> Accumulator for Groups<A> {
+impl<A: Statistic> Accumulator for MomentsAccumulator<A> {
     fn update_batch(&mut self, args: &[ArrayRef]) -> Result<()> {
         let columns = args.iter().map(floats).collect::<Result<Vec<_>>>()?;
-        for rows in stretches(counted_rows(args, None), args[0].len()) {
+        for rows in counted_ranges(counted_rows(args, None), args[0].len()) {
             self.add(0, A::of_rows(&columns, rows));
         }
         Ok(())
     }
 
     fn merge_batch(&mut self, states: &[ArrayRef]) -> Result<()> {
-        self.read(states).into_iter().for_each(|summary| self.add(0, summary));
+        for summary in self.read_states(states) {
+            self.add(0, summary);
+        }
         Ok(())
     }
 
     fn state(&mut self) -> Result<Vec<ScalarValue>> {
-        let states = self.write(self.groups.clone());
+        let states = self.write_states(self.groups.clone());
         states.iter().map(|column| ScalarValue::try_from_array(column, 0)).collect()
     }
 
@@ -191,7 +208,7 @@ impl<A: Statistic> Accumulator for Groups<A> {
     }
 }
 
-impl<A: Statistic> GroupsAccumulator for Groups<A> {
+impl<A: Statistic> GroupsAccumulator for MomentsAccumulator<A> {
     fn update_batch(
         &mut self,
         args: &[ArrayRef],
@@ -201,7 +218,7 @@ impl<A: Statistic> GroupsAccumulator for Groups<A> {
     ) -> Result<()> {
         self.groups.resize(group_count, A::Summary::default());
         let columns = args.iter().map(floats).collect::<Result<Vec<_>>>()?;
-        for rows in stretches(counted_rows(args, filter), groups.len()) {
+        for rows in counted_ranges(counted_rows(args, filter), groups.len()) {
             let mut start = rows.start;
             // The rows of a series come together, so a group usually has many in a row.
             for run in groups[rows].chunk_by(|one, other| one == other) {
@@ -220,7 +237,7 @@ impl<A: Statistic> GroupsAccumulator for Groups<A> {
         group_count: usize,
     ) -> Result<()> {
         self.groups.resize(group_count, A::Summary::default());
-        for (summary, group) in self.read(states).into_iter().zip(groups) {
+        for (summary, group) in self.read_states(states).into_iter().zip(groups) {
             self.add(*group, summary);
         }
         Ok(())
@@ -228,7 +245,7 @@ impl<A: Statistic> GroupsAccumulator for Groups<A> {
 
     fn state(&mut self, emit: EmitTo) -> Result<Vec<ArrayRef>> {
         let summaries = emit.take_needed(&mut self.groups);
-        Ok(self.write(summaries))
+        Ok(self.write_states(summaries))
     }
 
     fn evaluate(&mut self, emit: EmitTo) -> Result<ArrayRef> {

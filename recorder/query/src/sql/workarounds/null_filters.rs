@@ -1,6 +1,7 @@
 //! Makes the `FILTER` of an ordered aggregate false where it is NULL.
 //!
-//! With `GROUP BY`, DataFusion's `first_value` and `last_value` read the bit that happens to lie under the NULL.
+//! With `GROUP BY`, DataFusion's `first_value` and `last_value` read the bit that happens to lie
+//! under the NULL.
 
 use datafusion::common::Result;
 use datafusion::common::tree_node::Transformed;
@@ -8,6 +9,7 @@ use datafusion::logical_expr::{Expr, LogicalPlan};
 
 use crate::sql::hidden::rewrite_expressions;
 
+/// Appends `IS TRUE` to the filter of each call that has an `ORDER BY`.
 pub(super) fn reject_null(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     if !matches!(&node, LogicalPlan::Aggregate(aggregate) if !aggregate.group_expr.is_empty()) {
         return Ok(Transformed::no(node));

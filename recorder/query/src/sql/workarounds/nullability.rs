@@ -1,7 +1,7 @@
 //! Turns off DataFusion's check that the input of an aggregate has the schema of the logical plan.
 //!
-//! Its logical and physical expressions disagree on what can be NULL, for example on `x IS TRUE`. Execution follows the physical
-//! schema, so only the check fails.
+//! Its logical and physical expressions disagree on what can be NULL, for example on `x IS TRUE`.
+//! Execution follows the physical schema, so only the check fails.
 
 use datafusion::prelude::SessionConfig;
 

@@ -1,8 +1,12 @@
 //! Keeps DataFusion from replacing an operator with a simpler one that has another result.
 //!
-//! - `n # n` becomes 0 and `text ~ '.*'` false, also for NULL.
+//! - `n # n` (exclusive or) becomes 0 and `text ~ '.*'` false, also for NULL.
 //! - `price % 1` becomes 0 if the decimal cannot be NULL.
-//! - A regular expression without special characters becomes a pattern of `LIKE`, in which a backslash is special.
+//! - A regular expression without special characters becomes a pattern of `LIKE`, in which a
+//!   backslash is special.
+//!
+//! Before the optimiser runs, the operands are disguised: they get a form with the same value that
+//! these simplifications do not recognize.
 
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, Result};
@@ -17,6 +21,7 @@ use crate::sql::hidden::{has_expression, rewrite_expressions};
 use crate::sql::temporal::literals::text_of;
 
 const ANY_TEXT: &str = ".*";
+/// This changes no match, but keeps a regular expression from being taken for plain text.
 const EMPTY_GROUP: &str = "()";
 
 /// The ways in which a regular expression can match a backslash.
@@ -28,7 +33,7 @@ pub(super) fn keep_operators(node: LogicalPlan) -> Result<Transformed<LogicalPla
     }
     let schema = input_schema(&node);
     rewrite_expressions(node, |mut expr| {
-        let is_changed = is_at_risk(&expr) && protect(&mut expr, &schema);
+        let is_changed = is_at_risk(&expr) && disguise_operands(&mut expr, &schema);
         Ok(Transformed::new_transformed(expr, is_changed))
     })
 }
@@ -43,14 +48,14 @@ fn is_at_risk(expr: &Expr) -> bool {
             RegexMatch | RegexIMatch | RegexNotMatch | RegexNotIMatch => true,
             _ => false,
         },
-        // It is simplified to an operator first.
+        // `regexp_like` is simplified to an operator first.
         Expr::ScalarFunction(call) => calls::<RegexpLikeFunc>(call),
         _ => false,
     }
 }
 
-/// Returns whether the expression has changed.
-fn protect(expr: &mut Expr, schema: &DFSchema) -> bool {
+/// Disguises the operands of an expression that [`is_at_risk`]. Returns whether it has changed.
+fn disguise_operands(expr: &mut Expr, schema: &DFSchema) -> bool {
     match expr {
         Expr::BinaryExpr(BinaryExpr { left, op: Operator::BitwiseXor, right }) => {
             // Each function returns its one argument, and the two make the operands look different.
@@ -66,16 +71,16 @@ fn protect(expr: &mut Expr, schema: &DFSchema) -> bool {
             }
             is_decimal
         }
-        Expr::BinaryExpr(regex_match) => protect_pattern(&mut regex_match.right, schema),
+        Expr::BinaryExpr(regex_match) => disguise_pattern(&mut regex_match.right, schema),
         Expr::ScalarFunction(call) => match &mut call.args[..] {
-            [_, pattern] => protect_pattern(pattern, schema),
-            [_, pattern, flags] if text_of(flags).is_some() => protect_pattern(pattern, schema),
+            [_, pattern] => disguise_pattern(pattern, schema),
+            [_, pattern, flags] if text_of(flags).is_some() => disguise_pattern(pattern, schema),
             [_, pattern, flags] => {
-                // Flags that are NULL would count as none.
-                let cases =
-                    vec![(flags.clone().is_not_null().into(), std::mem::take(pattern).into())];
+                // Flags that are NULL would count as none, so they make the pattern NULL.
+                let has_flags = flags.clone().is_not_null();
+                let cases = vec![(has_flags.into(), std::mem::take(pattern).into())];
                 *pattern = Expr::Case(Case::new(None, cases, None));
-                protect_pattern(pattern, schema);
+                disguise_pattern(pattern, schema);
                 true
             }
             _ => false,
@@ -84,9 +89,11 @@ fn protect(expr: &mut Expr, schema: &DFSchema) -> bool {
     }
 }
 
-/// Replaces a regular expression with one that matches the same texts.
-fn protect_pattern(pattern: &mut Expr, schema: &DFSchema) -> bool {
-    let Some(value) = pattern.as_literal() else { return protect_computed(pattern, schema) };
+/// Replaces a regular expression with one that matches the same texts. Returns whether it did.
+fn disguise_pattern(pattern: &mut Expr, schema: &DFSchema) -> bool {
+    let Some(value) = pattern.as_literal() else {
+        return disguise_computed_pattern(pattern, schema);
+    };
     let Some(Some(text)) = value.try_as_str() else { return false };
     let may_match_backslash = BACKSLASHES.iter().any(|escape| text.contains(escape));
     if text == ANY_TEXT {
@@ -99,8 +106,9 @@ fn protect_pattern(pattern: &mut Expr, schema: &DFSchema) -> bool {
     true
 }
 
-/// The optimiser may find that a computed pattern is a constant. With a group at its end, it simplifies none.
-fn protect_computed(pattern: &mut Expr, schema: &DFSchema) -> bool {
+/// The optimiser may find that a computed pattern is a constant. With a group at its end, it
+/// simplifies none.
+fn disguise_computed_pattern(pattern: &mut Expr, schema: &DFSchema) -> bool {
     let is_text = pattern.get_type(schema).is_ok_and(|ty| ty.is_string());
     if is_text {
         *pattern = binary_expr(std::mem::take(pattern), Operator::StringConcat, lit(EMPTY_GROUP));

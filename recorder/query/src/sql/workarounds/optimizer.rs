@@ -1,10 +1,13 @@
-//! Applies the corrections of DataFusion's logical optimiser, each in place of the rule that it guards.
+//! Lists the rules of DataFusion's logical optimiser that need a guard.
+//!
+//! A guard sees each plan before its rule does, and may skip the rule or change its input. The
+//! module of each guard describes the fault.
 
 use std::sync::Arc;
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::LogicalPlan;
+use datafusion::optimizer::Optimizer;
 use datafusion::optimizer::common_subexpr_eliminate::CommonSubexprEliminate;
 use datafusion::optimizer::eliminate_cross_join::EliminateCrossJoin;
 use datafusion::optimizer::eliminate_duplicated_expr::EliminateDuplicatedExpr;
@@ -14,33 +17,13 @@ use datafusion::optimizer::optimize_projections::OptimizeProjections;
 use datafusion::optimizer::push_down_filter::PushDownFilter;
 use datafusion::optimizer::replace_distinct_aggregate::ReplaceDistinctWithAggregate;
 use datafusion::optimizer::single_distinct_to_groupby::SingleDistinctToGroupBy;
-use datafusion::optimizer::{ApplyOrder, Optimizer, OptimizerConfig, OptimizerRule};
 
+use super::guarded_rule::{GuardDecision, SharedRule, guard};
 use super::inspect::has_node;
 use super::{
     constant_groups, constant_join_keys, equal_calls, false_keys, null_safe_joins, pruned_columns,
     pushed_filters, widened_sums,
 };
-use crate::sql::limits::Cancellation;
-
-type SharedRule = Arc<dyn OptimizerRule + Send + Sync>;
-
-/// What a guard decides about the plan that its rule is to rewrite.
-pub(super) enum Decision {
-    Apply,
-    Skip,
-    /// The rule rewrites this plan in place of the given one.
-    ApplyTo(Box<LogicalPlan>),
-    Replace(Box<LogicalPlan>),
-}
-
-impl Decision {
-    pub(super) fn skip_if(is_unsafe: bool) -> Self {
-        if is_unsafe { Self::Skip } else { Self::Apply }
-    }
-}
-
-type Guard = fn(&LogicalPlan) -> Result<Decision>;
 
 /// DataFusion's optimiser rules, with guards around the faulty ones.
 pub(crate) fn optimizer_rules() -> Vec<SharedRule> {
@@ -55,9 +38,10 @@ pub(crate) fn optimizer_rules() -> Vec<SharedRule> {
         guard(CommonSubexprEliminate::new(), equal_calls::keep_equal_calls),
         guard(SingleDistinctToGroupBy::new(), widened_sums::keep_single_step),
     ];
+
     let mut rules = Optimizer::new().rules;
     for rule in &mut rules {
-        // A logical rule cannot be downcast, so it is compared with an instance of its type.
+        // A logical rule cannot be downcast, so it is recognized by its name.
         if let Some(ours) = guarded.iter().find(|ours| ours.name() == rule.name()) {
             *rule = Arc::clone(ours);
         }
@@ -65,44 +49,10 @@ pub(crate) fn optimizer_rules() -> Vec<SharedRule> {
     rules
 }
 
-fn keep_join_order(plan: &LogicalPlan) -> Result<Decision> {
+/// The rule that reorders joins has two faults, and is skipped for either.
+fn keep_join_order(plan: &LogicalPlan) -> Result<GuardDecision> {
     if has_node(plan, constant_join_keys::has_constant_key)? {
-        return Ok(Decision::Skip);
+        return Ok(GuardDecision::Skip);
     }
     null_safe_joins::keep_join_order(plan)
-}
-
-fn guard(rule: impl OptimizerRule + Send + Sync + 'static, guard: Guard) -> SharedRule {
-    Arc::new(GuardedRule { rule: Arc::new(rule), guard })
-}
-
-#[derive(Debug)]
-struct GuardedRule {
-    rule: SharedRule,
-    guard: Guard,
-}
-
-impl OptimizerRule for GuardedRule {
-    fn name(&self) -> &str {
-        self.rule.name()
-    }
-
-    fn apply_order(&self) -> Option<ApplyOrder> {
-        self.rule.apply_order()
-    }
-
-    fn rewrite(
-        &self,
-        plan: LogicalPlan,
-        config: &dyn OptimizerConfig,
-    ) -> Result<Transformed<LogicalPlan>> {
-        // On thousands of columns the rules take seconds, and they never yield.
-        Cancellation::check()?;
-        match (self.guard)(&plan)? {
-            Decision::Apply => self.rule.rewrite(plan, config),
-            Decision::ApplyTo(other) => self.rule.rewrite(*other, config),
-            Decision::Skip => Ok(Transformed::no(plan)),
-            Decision::Replace(other) => Ok(Transformed::yes(*other)),
-        }
-    }
 }

@@ -1,8 +1,9 @@
 //! Leaves the filters of a physical plan where the logical optimiser has put them.
 //!
-//! DataFusion's physical rule finds a filter's columns in the inputs of a join by name. So it takes `a.price = b.price` above an outer
-//! join for a condition on one side. It also has the fault of `constant_groups`. Our scans take their filters from the logical plan,
-//! and gain nothing from the rule.
+//! DataFusion's physical rule finds a filter's columns in the inputs of a join by name. So it takes
+//! `a.price = b.price` above an outer join for a condition on one side. It also moves a condition
+//! without columns below an aggregate, which may then still return a row (see `constant_groups`).
+//! Our scans take their filters from the logical plan, and gain nothing from the rule.
 
 use std::any::Any;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! Makes a rule of the physical optimiser from a function, and answers what several such functions ask about a plan.
+//! Makes a rule of the physical optimiser from a function, and answers what several such functions
+//! ask about a plan.
 
 use std::sync::Arc;
 
@@ -24,6 +25,7 @@ impl PhysicalRule {
         Self { name, rewrite, keeps_schema: true }
     }
 
+    /// Turns off DataFusion's check that the plan has the same schema after the rule.
     pub(super) const fn changing_schema(self) -> Self {
         Self { keeps_schema: false, ..self }
     }

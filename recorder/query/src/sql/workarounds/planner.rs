@@ -1,4 +1,8 @@
-//! Applies the corrections that must come after the logical optimiser, which would undo them or be hindered by them.
+//! Applies the corrections that must come after the logical optimiser, which would undo them or be
+//! hindered by them.
+//!
+//! [`CorrectingPlanner`] rewrites the optimised logical plan just before it becomes a physical one.
+//! [`physical_rules`] then optimise that. The module of each correction describes the fault.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -58,7 +62,8 @@ fn replace<Theirs: Any>(rules: &mut [SharedRule], ours: PhysicalRule) {
 pub(crate) struct CorrectingPlanner;
 
 impl QueryPlanner for CorrectingPlanner {
-    /// Not an `async fn`, for which rustc takes seconds to prove that the plan is `Send`.
+    /// This spells out the signature that `async_trait` generates. It is no `async fn`, for which
+    /// rustc takes seconds to prove that the plan is `Send`.
     fn create_physical_plan<'planner: 'future, 'plan: 'future, 'state: 'future, 'future>(
         &'planner self,
         plan: &'plan LogicalPlan,
@@ -68,13 +73,14 @@ impl QueryPlanner for CorrectingPlanner {
     }
 }
 
-/// With a single lifetime, rustc can reuse its proofs.
+/// This is a function of its own because, with a single lifetime, rustc can reuse its proofs.
 fn plan_corrected<'a>(
     plan: &'a LogicalPlan,
     state: &'a SessionState,
 ) -> BoxFuture<'a, Result<Arc<dyn ExecutionPlan>>> {
     Box::pin(async move {
         let plan = correct(plan.clone())?;
+        // The extension plans the operators that compute time-series totals.
         let planner =
             DefaultPhysicalPlanner::with_extension_planners(vec![Arc::new(OperatorPlanner)]);
         planner.create_physical_plan(&plan, state).await

@@ -1,8 +1,10 @@
-//! Guards the rule that removes the columns which nothing reads.
+//! Guards the optimiser rule `OptimizeProjections`, which removes the columns that nothing reads.
 //!
 //! - In a recursive query, it removes the columns that only the recursion reads.
-//! - Of two projections with the same text it drops one, so `SELECT x + 1 AS x FROM (SELECT x + 1 AS x …)` adds once.
-//! - It removes keys of `GROUP BY`, as `false_keys` explains.
+//! - Of two projections with the same text it drops one, so
+//!   `SELECT x + 1 AS x FROM (SELECT x + 1 AS x …)` adds once.
+//! - It removes keys of `GROUP BY` that it wrongly takes to follow from a unique one (see
+//!   `false_keys`).
 
 use std::sync::Arc;
 
@@ -11,11 +13,12 @@ use datafusion::common::{Result, TableReference};
 use datafusion::logical_expr::{LogicalPlan, Projection, SubqueryAlias};
 
 use super::false_keys;
+use super::guarded_rule::GuardDecision;
 use super::inspect::{columns_of, has_node};
-use super::optimizer::Decision;
 use super::types::project_as;
 
-/// The rule leaves a recursive query alone if it reads a subquery of another name, so its first rows become one.
+/// Wraps the first rows of a recursive query in an alias, during analysis. The rule leaves a
+/// recursive query alone if it reads a subquery of another name.
 pub(super) fn keep_recursion_whole(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let LogicalPlan::RecursiveQuery(mut query) = node else { return Ok(Transformed::no(node)) };
     let name = format!("first rows of {}", query.name);
@@ -27,10 +30,10 @@ pub(super) fn keep_recursion_whole(node: LogicalPlan) -> Result<Transformed<Logi
     Ok(Transformed::yes(LogicalPlan::RecursiveQuery(query)))
 }
 
-/// The rule gets the whole plan at once.
-pub(super) fn guard_plan(plan: &LogicalPlan) -> Result<Decision> {
+/// Prepares a plan against the other two faults. The rule gets the whole plan at once.
+pub(super) fn guard_plan(plan: &LogicalPlan) -> Result<GuardDecision> {
     if !has_node(plan, |node| false_keys::groups_unique_rows(node) || repeats_its_input(node))? {
-        return Ok(Decision::Apply);
+        return Ok(GuardDecision::Apply);
     }
     let corrected = plan.clone().transform_up_with_subqueries(|node| {
         let is_repeated = repeats_its_input(&node);
@@ -41,16 +44,18 @@ pub(super) fn guard_plan(plan: &LogicalPlan) -> Result<Decision> {
         };
         Ok(Transformed::yes(corrected))
     });
-    Ok(Decision::ApplyTo(Box::new(corrected.data()?)))
+    Ok(GuardDecision::ApplyTo(Box::new(corrected.data()?)))
 }
 
+/// Whether a projection computes something, and has the same expressions as the one below it.
 fn repeats_its_input(node: &LogicalPlan) -> bool {
     let LogicalPlan::Projection(upper) = node else { return false };
     matches!(&*upper.input, LogicalPlan::Projection(lower) if lower.expr == upper.expr)
         && upper.expr.iter().any(|column| column.try_as_col().is_none())
 }
 
-/// The rule merges a projection with the next one only, which is now one that changes nothing.
+/// Puts a projection that changes nothing between the two equal ones. The rule merges a projection
+/// with the next one only.
 fn set_apart(mut projection: Projection) -> Result<LogicalPlan> {
     let columns = columns_of(&projection.input);
     let unchanged = Projection::try_new(columns, projection.input)?;

@@ -1,7 +1,9 @@
 //! Keeps projections from moving below the operators whose columns DataFusion misreads.
 //!
-//! It assumes that the columns of any join are those of its left input, followed by those of its right one. That is wrong for mark
-//! joins, and for semi and anti joins that return their right side. It also overlooks that a filter may have taken in a projection.
+//! Its physical rule `ProjectionPushdown` assumes that the columns of any join are those of its
+//! left input, followed by those of its right one. That is wrong for mark joins, and for semi and
+//! anti joins that return their right side. It also overlooks that a filter may have taken in a
+//! projection.
 
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{JoinType, Result};
@@ -28,10 +30,11 @@ fn is_misread(node: &Plan) -> bool {
     if let Some(filter) = node.downcast_ref::<FilterExec>() {
         return filter.projection().is_some();
     }
-    let of_hash_join = node.downcast_ref::<HashJoinExec>().map(HashJoinExec::join_type);
-    let of_loop_join = node.downcast_ref::<NestedLoopJoinExec>().map(NestedLoopJoinExec::join_type);
+    let hash_join_type = node.downcast_ref::<HashJoinExec>().map(HashJoinExec::join_type);
+    let loop_join_type =
+        node.downcast_ref::<NestedLoopJoinExec>().map(NestedLoopJoinExec::join_type);
     matches!(
-        of_hash_join.or(of_loop_join),
+        hash_join_type.or(loop_join_type),
         Some(JoinType::RightSemi | JoinType::RightAnti | JoinType::LeftMark | JoinType::RightMark)
     )
 }

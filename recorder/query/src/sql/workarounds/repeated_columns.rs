@@ -1,7 +1,7 @@
 //! Lets a statement select a column twice, as `SELECT sym, *` does.
 //!
-//! DataFusion refuses two columns of one name, and a JSON row could not hold them either. Such a statement is planned again, with a
-//! number after the name of each repetition.
+//! DataFusion refuses two columns of one name, and a JSON row could not hold them either. Such a
+//! statement is planned again, with a number after the name of each repetition.
 
 use std::collections::HashMap;
 use std::ops::ControlFlow;
@@ -18,6 +18,8 @@ use super::false_keys;
 use crate::sql::names;
 use crate::sql::syntax::nodes::take;
 
+/// Plans a statement with all workarounds that may need a second attempt. This is the outermost of
+/// them. Repetitions get names such as `sym_1` only if the statement fails as it is written.
 pub(crate) async fn plan_statement(
     state: &mut SessionState,
     statement: Statement,
@@ -48,7 +50,7 @@ impl VisitorMut for RepetitionNamer {
     fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
         let wildcards: Vec<SelectItem> =
             select.projection.iter().filter(|item| is_wildcard(item)).cloned().collect();
-        let mut seen: HashMap<String, usize> = HashMap::new();
+        let mut occurrences: HashMap<String, usize> = HashMap::new();
         for item in &mut select.projection {
             let (expr, name, is_in_wildcard) = match item {
                 SelectItem::UnnamedExpr(expr) => {
@@ -60,8 +62,11 @@ impl VisitorMut for RepetitionNamer {
                 SelectItem::ExprWithAlias { expr, alias } => (expr, alias.value.clone(), false),
                 _ => continue,
             };
+
+            // A wildcard counts as the first occurrence, wherever it stands, since its columns
+            // cannot be given an alias.
             let written = format!("{expr} AS {name}");
-            let earlier = seen.entry(written).or_insert(usize::from(is_in_wildcard));
+            let earlier = occurrences.entry(written).or_insert(usize::from(is_in_wildcard));
             if *earlier > 0 {
                 let alias = Ident::with_quote('"', format!("{name}_{earlier}"));
                 *item = SelectItem::ExprWithAlias { expr: take(expr), alias };
@@ -84,7 +89,12 @@ fn includes(wildcard: &SelectItem, expr: &Expr) -> bool {
         (
             SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(table), _),
             Expr::CompoundIdentifier(parts),
-        ) => table.0.last().and_then(|part| part.as_ident()) == parts.iter().nth_back(1),
+        ) => {
+            let wildcard_table = table.0.last().and_then(|part| part.as_ident());
+            let column_table = parts.iter().nth_back(1);
+            wildcard_table == column_table
+        }
+
         _ => false,
     }
 }
@@ -92,9 +102,7 @@ fn includes(wildcard: &SelectItem, expr: &Expr) -> bool {
 fn name_of(expr: &Expr) -> String {
     match expr {
         Expr::Identifier(name) => name.value.clone(),
-        Expr::CompoundIdentifier(parts) if !parts.is_empty() => {
-            parts[parts.len() - 1].value.clone()
-        }
+        Expr::CompoundIdentifier(parts) if let Some(name) = parts.last() => name.value.clone(),
         _ => expr.to_string(),
     }
 }

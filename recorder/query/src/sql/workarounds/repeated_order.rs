@@ -1,6 +1,7 @@
 //! Removes repeated keys from the `ORDER BY` of an aggregate, which `DISTINCT ON` also becomes.
 //!
-//! DataFusion's `first_value` and `last_value` drop the repetition from their ordering but not from their arguments, and panic.
+//! DataFusion's `first_value` and `last_value` drop the repetition from their ordering but not from
+//! their arguments, and panic.
 
 use datafusion::common::Result;
 use datafusion::common::tree_node::Transformed;
@@ -19,7 +20,7 @@ pub(super) fn without_repeated_keys(node: LogicalPlan) -> Result<Transformed<Log
     })
 }
 
-/// Returns whether there were any.
+/// Keeps the first of the keys with the same expression. Returns whether it has removed any.
 fn remove_repetitions(order: &mut Vec<SortExpr>) -> bool {
     let count = order.len();
     for key in std::mem::take(order) {

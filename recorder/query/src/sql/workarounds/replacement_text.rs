@@ -1,6 +1,10 @@
 //! Reads the replacement of `regexp_replace` as PostgreSQL does.
 //!
-//! DataFusion hands it to a library for which `$` starts the name of a group, so `'US$5'` loses its price. It does not know `\&` or `\\`.
+//! DataFusion hands it to a library for which `$` starts the name of a group, so `'US$5'` loses its
+//! price. It does not know `\&` or `\\`.
+//!
+//! So each replacement is translated into that library's syntax first: `\1` becomes `${1}`, `\&`
+//! becomes `${0}`, and a plain `$` becomes `$$`.
 
 use datafusion::arrow::array::{AsArray, StringArray};
 use datafusion::arrow::compute::cast;
@@ -12,13 +16,15 @@ use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF};
 
 use super::corrected_scalar::{ScalarCorrection, corrected_scalar};
 
-/// A group that no pattern has adds nothing. It keeps DataFusion from reading a digit after the backslash as a reference.
+/// A literal backslash. The reference after it names a group that no pattern has, and so adds
+/// nothing. It keeps DataFusion from reading a following digit as a reference.
 const BACKSLASH: &str = r"\${-}";
 
 pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     // The registered version limits the size of its result.
     let bounded = registry.udf(regexp_replace().name())?;
-    registry.register_udf(corrected_scalar(bounded, PlainDollars)).map(drop)
+    registry.register_udf(corrected_scalar(bounded, PlainDollars))?;
+    Ok(())
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
@@ -42,12 +48,14 @@ fn translate_all(
     let is_constant =
         matches!((replacements, patterns), (ColumnarValue::Scalar(_), ColumnarValue::Scalar(_)));
     let rows = if is_constant { 1 } else { rows };
+
     let texts = cast(&replacements.to_array(rows)?, &DataType::Utf8)?;
     let patterns = cast(&patterns.to_array(rows)?, &DataType::Utf8)?;
     let pairs = texts.as_string::<i32>().iter().zip(patterns.as_string::<i32>());
     let translated: StringArray = pairs
         .map(|(text, pattern)| Some(translate(text?, pattern.is_some_and(has_groups))))
         .collect();
+
     let translated = cast(&translated, &replacements.data_type())?;
     if is_constant {
         return Ok(ScalarValue::try_from_array(&translated, 0)?.into());
@@ -63,7 +71,10 @@ fn has_groups(pattern: &str) -> bool {
         let captures =
             !after.starts_with('?') || after.starts_with("?P<") || after.starts_with("?<");
         match character {
-            '\\' => _ = rest.next(),
+            '\\' => {
+                // The next character is escaped.
+                rest.next();
+            }
             '(' if captures => return true,
             _ => {}
         }

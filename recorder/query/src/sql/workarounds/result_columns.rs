@@ -1,8 +1,9 @@
 //! Makes `ORDER BY` use the column of the result that it names.
 //!
 //! DataFusion looks such a name up once more among the columns that the result is computed from. In
-//! `SELECT time::date AS day, max(time) AS time … GROUP BY 1 ORDER BY time` it finds the key of the groups, and sorts by `day`. A computed
-//! column without an alias it may not find at all. So the syntax tree gets a parameter in place of the key, and the plan gets the column.
+//! `SELECT time::date AS day, max(time) AS time … GROUP BY 1 ORDER BY time` it finds the key of the
+//! groups, and sorts by `day`. A computed column without an alias it may not find at all. So the
+//! syntax tree gets a parameter in place of the key, and the plan gets the column.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -17,21 +18,24 @@ use datafusion::sql::sqlparser::ast::{
 use crate::sql::macros::name_among;
 use crate::sql::syntax::nodes::{folded, literal};
 
-// No statement can contain these, since the name of a parameter has no space.
+// The parameters, or marks, are named by one of these prefixes and the column's alias or index. No
+// statement can contain them, since the name of a parameter has no space.
 const MARK_OF_NAME: &str = "$result column ";
 const MARK_OF_INDEX: &str = "$result index ";
 
+/// Runs before planning. The plan must then go through [`resolve_result_columns`].
 pub(crate) fn mark_result_columns(statement: &mut Statement) {
     let _ = statement.visit(&mut SortKeyMarker);
 }
 
+/// Replaces each mark in a sort by the column that it stands for.
 pub(crate) fn resolve_result_columns(plan: LogicalPlan) -> Result<LogicalPlan> {
     let resolved = plan.transform_up_with_subqueries(|node| match node {
         LogicalPlan::Sort(ref sort) => {
             let result = Arc::clone(sort.input.schema());
-            node.map_expressions(|key| {
-                let column = marked_column(&key, &result).map(Expr::Column);
-                Ok(column.map_or(Transformed::no(key), Transformed::yes))
+            node.map_expressions(|key| match marked_column(&key, &result) {
+                Some(column) => Ok(Transformed::yes(Expr::Column(column))),
+                None => Ok(Transformed::no(key)),
             })
         }
         other => Ok(Transformed::no(other)),
@@ -68,8 +72,9 @@ impl VisitorMut for SortKeyMarker {
     }
 }
 
+/// Replaces a sort key by a mark, if it names an item of the select list whose column is certain.
 fn mark(key: &mut ast::Expr, items: &[SelectItem]) {
-    let Some(index) = index_of(without_brackets(key), items) else { return };
+    let Some(index) = selected_index(without_brackets(key), items) else { return };
     let mark = match &items[index] {
         SelectItem::ExprWithAlias { alias, .. } => format!("{MARK_OF_NAME}{}", folded(alias)),
         _ if are_single_columns(&items[..=index]) => format!("{MARK_OF_INDEX}{index}"),
@@ -86,14 +91,16 @@ fn without_brackets(mut key: &ast::Expr) -> &ast::Expr {
 }
 
 /// The item of the select list that a key names, by its position, its alias or its expression.
-fn index_of(key: &ast::Expr, items: &[SelectItem]) -> Option<usize> {
+fn selected_index(key: &ast::Expr, items: &[SelectItem]) -> Option<usize> {
     if let Some(Value::Number(digits, _)) = literal(key) {
         let position: usize = digits.parse().ok()?;
         if !are_single_columns(items.get(..position)?) {
             return None;
         }
+        // Positions count from 1.
         return position.checked_sub(1);
     }
+
     items.iter().position(|item| match (key, item) {
         (ast::Expr::Identifier(name), SelectItem::ExprWithAlias { alias, .. }) => {
             folded(name) == folded(alias)

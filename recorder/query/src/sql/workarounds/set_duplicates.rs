@@ -1,7 +1,7 @@
 //! Makes `EXCEPT ALL` and `INTERSECT ALL` count duplicates.
 //!
-//! DataFusion plans them as an anti or semi join, which drops or keeps all copies of a row. Here both sides number their copies, and the
-//! number is one more key of the join.
+//! DataFusion plans them as an anti or semi join, which drops or keeps all copies of a row. Here
+//! both sides number their copies, and the number is one more key of the join.
 
 use std::sync::Arc;
 
@@ -14,12 +14,13 @@ use datafusion::logical_expr::{Distinct, Expr, Join, JoinType, LogicalPlan, Logi
 const LEFT_COPY: &str = "left copy";
 const RIGHT_COPY: &str = "right copy";
 
-/// Takes a node of a plan that is not optimised yet.
+/// The plan must not be optimised yet, or other joins could look like set operations.
 pub(super) fn count_duplicates(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let mut join = match node {
         LogicalPlan::Join(join) if compares_duplicates(&join) => join,
         other => return Ok(Transformed::no(other)),
     };
+
     let columns = join.schema.columns();
     let (left_keys, right_keys) = join.on.iter().cloned().unzip();
     join.left = with_copy_numbers(join.left, left_keys, LEFT_COPY)?;
@@ -27,18 +28,21 @@ pub(super) fn count_duplicates(node: LogicalPlan) -> Result<Transformed<LogicalP
     let left_copy = Column::new_unqualified(LEFT_COPY);
     let right_copy = Column::new_unqualified(RIGHT_COPY);
     join.on.push((left_copy.into(), right_copy.into()));
+
     let joined = LogicalPlan::Join(join).recompute_schema()?;
     let rows = LogicalPlanBuilder::from(joined).project(columns.into_iter().map(Expr::from))?;
     rows.build().map(Transformed::yes)
 }
 
-/// Only set operations make semi and anti joins in which NULL equals NULL. Without `ALL`, their left side is distinct.
+/// Only set operations make semi and anti joins in which NULL equals NULL. Without `ALL`, their
+/// left side is distinct.
 fn compares_duplicates(join: &Join) -> bool {
     matches!(join.join_type, JoinType::LeftSemi | JoinType::LeftAnti)
         && join.null_equality == NullEquality::NullEqualsNull
         && !matches!(*join.left, LogicalPlan::Distinct(Distinct::All(_)))
 }
 
+/// Adds the column `name`, which numbers the rows with equal keys from 1.
 fn with_copy_numbers(
     side: Arc<LogicalPlan>,
     keys: Vec<Expr>,

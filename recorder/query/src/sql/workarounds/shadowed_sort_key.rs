@@ -1,7 +1,8 @@
-//! Sorts by a table's column whose name the result gives to something else, as in `SELECT date_trunc('day', time) AS time … ORDER BY t.time`.
+//! Sorts by a table's column whose name the result gives to something else, as in
+//! `SELECT date_trunc('day', time) AS time … ORDER BY t.time`.
 //!
-//! DataFusion selects the key beside the result, and then refuses the two columns of one name. Here it is selected under another name, and
-//! left out again after the sort.
+//! DataFusion selects the key beside the result, and then refuses the two columns of one name. Here
+//! it is selected under another name, and left out again after the sort.
 
 use std::collections::HashSet;
 use std::ops::ControlFlow;
@@ -27,7 +28,7 @@ impl VisitorMut for SortKeyRenamer<'_> {
     fn post_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
         if let SetExpr::Select(select) = &mut *query.body
             && let Some(OrderByKind::Expressions(keys)) =
-                query.order_by.as_mut().map(|it| &mut it.kind)
+                query.order_by.as_mut().map(|order| &mut order.kind)
             && takes_more_columns(select)
         {
             let mut added = Vec::new();
@@ -40,16 +41,20 @@ impl VisitorMut for SortKeyRenamer<'_> {
                 }
             }
             if !added.is_empty() {
-                let opt_exclude = Some(ExcludeSelectItem::Multiple(added));
-                let rest = SelectItem::Wildcard(WildcardAdditionalOptions {
-                    opt_exclude,
-                    ..Default::default()
-                });
-                query.pipe_operators.insert(0, PipeOperator::Select { exprs: vec![rest] });
+                query.pipe_operators.insert(0, select_all_except(added));
             }
         }
         ControlFlow::Continue(())
     }
+}
+
+/// `|> SELECT * EXCLUDE (columns)`, which the planner applies after the query's `ORDER BY`.
+fn select_all_except(columns: Vec<ObjectName>) -> PipeOperator {
+    let options = WildcardAdditionalOptions {
+        opt_exclude: Some(ExcludeSelectItem::Multiple(columns)),
+        ..Default::default()
+    };
+    PipeOperator::Select { exprs: vec![SelectItem::Wildcard(options)] }
 }
 
 /// With `DISTINCT` or `GROUP BY ALL`, another column would change the rows.
@@ -69,9 +74,16 @@ fn is_shadowed(key: &Expr, select: &Select, state: &SessionState) -> bool {
             aliases.push(&alias.value);
         }
     }
-    let is_alias = |name: &Ident| aliases.iter().any(|it| it.eq_ignore_ascii_case(&name.value));
+    reads_shadowed_column(key, &aliases, state)
+}
+
+/// Whether a key certainly reads only columns of tables, of which one has the name of an alias.
+fn reads_shadowed_column(key: &Expr, aliases: &[&String], state: &SessionState) -> bool {
+    let is_alias =
+        |name: &Ident| aliases.iter().any(|alias| alias.eq_ignore_ascii_case(&name.value));
     let mut has_alias = false;
-    // An aggregate reads the table's columns, whatever the aliases are.
+    // An aggregate reads the table's columns, whatever the aliases are. The visit reaches a call
+    // before its arguments, which are remembered by address: an equal name may also stand outside.
     let mut aggregated_parts: HashSet<*const Expr> = HashSet::new();
     let search = visit_expressions(key, |part| {
         match part {
@@ -84,7 +96,7 @@ fn is_shadowed(key: &Expr, select: &Select, state: &SessionState) -> bool {
             Expr::Identifier(name) if aggregated_parts.contains(&std::ptr::from_ref(part)) => {
                 has_alias |= is_alias(name);
             }
-            // It may name a column of the result, which the select list cannot read.
+            // Any other bare name may be a column of the result, which the select list cannot read.
             Expr::Identifier(_) => return ControlFlow::Break(()),
             Expr::CompoundIdentifier(parts) => has_alias |= parts.last().is_some_and(is_alias),
             _ => {}

@@ -1,5 +1,9 @@
-//! `lag` and `lead` with IGNORE NULLS. DataFusion 54 computes them correctly only backwards and row by row: forwards it returns
-//! wrong values, and on a whole partition without NULLs it panics.
+//! Corrects `lag` and `lead` with IGNORE NULLS. DataFusion 54 computes them correctly only
+//! backwards and row by row: forwards it returns wrong values, and on a whole partition without
+//! NULLs it panics.
+//!
+//! So a call that looks forwards asks for the whole partition, and whole partitions are evaluated
+//! here. All else is left to DataFusion.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -21,19 +25,19 @@ use datafusion::physical_expr::expressions::Literal;
 pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     for (name, is_forward) in [("lag", false), ("lead", true)] {
         let builtin = registry.udwf(name)?;
-        registry.register_udwf(Arc::new(Shift { builtin, is_forward }.into()))?;
+        registry.register_udwf(Arc::new(ShiftFunction { builtin, is_forward }.into()))?;
     }
     Ok(())
 }
 
-/// Wraps DataFusion's function.
+/// Wraps DataFusion's `lag(value, offset, default)`, or its `lead` if `is_forward`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Shift {
+struct ShiftFunction {
     builtin: Arc<WindowUDF>,
     is_forward: bool,
 }
 
-impl WindowUDFImpl for Shift {
+impl WindowUDFImpl for ShiftFunction {
     fn name(&self) -> &str {
         self.builtin.name()
     }
@@ -53,7 +57,9 @@ impl WindowUDFImpl for Shift {
         if !args.ignore_nulls() {
             return self.builtin.partition_evaluator_factory(args);
         }
-        let (exprs, is_reversed) = (args.input_exprs(), args.is_reversed());
+
+        let exprs = args.input_exprs();
+        let is_reversed = args.is_reversed();
         let evaluator = |ignore_nulls| {
             let args =
                 PartitionEvaluatorArgs::new(exprs, args.input_fields(), is_reversed, ignore_nulls);
@@ -61,20 +67,22 @@ impl WindowUDFImpl for Shift {
         };
         // This also checks the arguments.
         let builtin = evaluator(true)?;
-        let literal = |at: usize| Some(exprs.get(at)?.downcast_ref::<Literal>()?.value().clone());
-        let offset: i64 = match literal(1) {
+
+        let offset: i64 = match literal_argument(exprs, 1) {
             None => 1,
             Some(offset) if offset.is_null() => 0,
             Some(offset) => offset.cast_to(&DataType::Int64)?.try_into()?,
         };
         if offset == 0 {
+            // The result is the row's own value, so there is no NULL to skip.
             return evaluator(false);
         }
-        Ok(Box::new(IgnoreNulls {
+        Ok(Box::new(IgnoreNullsEvaluator {
             builtin,
             distance: offset.unsigned_abs().try_into().unwrap_or(usize::MAX),
+            // A reversed window and a negative offset each turn the direction around.
             is_forward: self.is_forward ^ is_reversed ^ (offset < 0),
-            default: literal(2).unwrap_or(ScalarValue::Null),
+            default: literal_argument(exprs, 2).unwrap_or(ScalarValue::Null),
         }))
     }
 
@@ -82,6 +90,8 @@ impl WindowUDFImpl for Shift {
         self.builtin.field(args)
     }
 
+    /// The built-in function would reverse to one without this wrapper. The evaluator learns of the
+    /// reversal from its arguments.
     fn reverse_expr(&self) -> ReversedUDWF {
         ReversedUDWF::Reversed(Arc::new(self.clone().into()))
     }
@@ -91,17 +101,22 @@ impl WindowUDFImpl for Shift {
     }
 }
 
+fn literal_argument(args: &[Arc<dyn PhysicalExpr>], index: usize) -> Option<ScalarValue> {
+    let literal = args.get(index)?.downcast_ref::<Literal>()?;
+    Some(literal.value().clone())
+}
+
 #[derive(Debug)]
-struct IgnoreNulls {
+struct IgnoreNullsEvaluator {
     /// Evaluates row by row, without holding the partition.
     builtin: Box<dyn PartitionEvaluator>,
-    /// In values that are not NULL; at least 1.
+    /// How many values to go, not counting NULL. It is at least 1.
     distance: usize,
     is_forward: bool,
     default: ScalarValue,
 }
 
-impl PartitionEvaluator for IgnoreNulls {
+impl PartitionEvaluator for IgnoreNullsEvaluator {
     fn supports_bounded_execution(&self) -> bool {
         !self.is_forward
     }
@@ -121,19 +136,29 @@ impl PartitionEvaluator for IgnoreNulls {
     fn evaluate_all(&mut self, columns: &[ArrayRef], _: usize) -> Result<ArrayRef> {
         let values = &columns[0];
         let nulls = values.logical_nulls();
-        let is_valid = |row: usize| nulls.as_ref().is_none_or(|it| it.is_valid(row));
-        let valid: Vec<usize> = (0..values.len()).filter(|row| is_valid(*row)).collect();
-        let mut seen = 0_usize;
-        let sources = (0..values.len()).map(|row| {
-            let before = seen;
-            seen += usize::from(is_valid(row));
-            let at = match self.is_forward {
-                true => seen.checked_add(self.distance - 1),
-                false => before.checked_sub(self.distance),
+        let is_valid = |row: usize| nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row));
+        let valid_rows: Vec<usize> = (0..values.len()).filter(|row| is_valid(*row)).collect();
+
+        // `interleave` picks each result by an array and a row in it. These number the arrays.
+        const VALUES: usize = 0;
+        const DEFAULT: usize = 1;
+        let mut sources = Vec::with_capacity(values.len());
+        let mut valid_before = 0_usize;
+        for row in 0..values.len() {
+            // Both counts are also positions in `valid_rows`.
+            let valid_so_far = valid_before + usize::from(is_valid(row));
+            let target = if self.is_forward {
+                valid_so_far.checked_add(self.distance - 1)
+            } else {
+                valid_before.checked_sub(self.distance)
             };
-            at.and_then(|at| valid.get(at)).map_or((1, 0), |row| (0, *row))
-        });
-        let sources: Vec<(usize, usize)> = sources.collect();
+            sources.push(match target.and_then(|position| valid_rows.get(position)) {
+                Some(source_row) => (VALUES, *source_row),
+                None => (DEFAULT, 0),
+            });
+            valid_before = valid_so_far;
+        }
+
         let default = self.default.cast_to(values.data_type())?.to_array()?;
         Ok(interleave(&[values, &default], &sources)?)
     }

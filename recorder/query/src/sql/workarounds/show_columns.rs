@@ -1,5 +1,8 @@
-//! DataFusion makes a query of `SHOW COLUMNS FROM t`, and pastes the table's name into its text. An apostrophe in the name ends the
-//! string there.
+//! Makes `SHOW COLUMNS FROM t` work for a table with an apostrophe in its name.
+//!
+//! DataFusion turns the statement into a query on `information_schema`, and pastes the name into
+//! its text, where the apostrophe ends the string. This file writes the same query with the name
+//! escaped.
 
 use datafusion::sql::sqlparser::ast::{
     ObjectNamePart, ShowStatementIn, ShowStatementOptions, Statement,
@@ -10,7 +13,8 @@ use datafusion::sql::sqlparser::parser::Parser;
 const COLUMNS: &str =
     "table_catalog, table_schema, table_name, column_name, data_type, is_nullable";
 
-/// Replaces `SHOW COLUMNS` by that query if the name has an apostrophe. The name is resolved, and its table exists.
+/// Replaces `SHOW COLUMNS` by that query if the name has an apostrophe. The caller has resolved the
+/// name, so its table exists.
 pub(crate) fn escape_table(statement: &mut Statement) {
     // DataFusion refuses all other options.
     let Statement::ShowColumns {
@@ -32,6 +36,7 @@ pub(crate) fn escape_table(statement: &mut Statement) {
     if !table.value.contains('\'') {
         return;
     }
+
     let columns = if *extended || *full { "*" } else { COLUMNS };
     let table = table.value.replace('\'', "''");
     let sql =

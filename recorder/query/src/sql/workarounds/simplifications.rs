@@ -1,7 +1,11 @@
 //! Hides conditions from those simplifications of DataFusion that change them.
 //!
-//! - It merges two lists after `IN` as sets, although an item may be NULL or a column, and the value may be NULL.
-//! - It turns a `CASE` of truth values into `AND` and `OR`, which also compute the division that the `CASE` was to avoid.
+//! - It merges two lists after `IN` as sets, although an item may be NULL or a column, and the
+//!   value may be NULL.
+//! - It turns a `CASE` of truth values into `AND` and `OR`, which also compute the division that
+//!   the `CASE` was to avoid.
+//!
+//! Before the optimiser runs, such a condition is cast to an integer and back.
 
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::Result;
@@ -21,27 +25,36 @@ pub(super) fn hide_conditions(node: LogicalPlan) -> Result<Transformed<LogicalPl
         if !is_at_risk(&expr) || !is_condition() {
             return Ok(Transformed::no(expr));
         }
-        Ok(Transformed::yes(match expr {
-            Expr::BinaryExpr(BinaryExpr { left, op, right }) => {
-                Expr::BinaryExpr(BinaryExpr::new(left, op, Box::new(hidden(*right))))
-            }
-            Expr::Case(mut case) => {
-                let results = case.when_then_expr.iter_mut().map(|(_, result)| result);
-                for result in results.chain(&mut case.else_expr) {
-                    **result = cast(std::mem::take(&mut **result), DataType::Int8);
-                }
-                cast(Expr::Case(case), DataType::Boolean)
-            }
-            list => hidden(list),
-        }))
+        Ok(Transformed::yes(hide(expr)))
     })
 }
 
+/// Rewrites a condition that [`is_at_risk`].
+fn hide(condition: Expr) -> Expr {
+    match condition {
+        // Two lists are not merged if one of them is hidden.
+        Expr::BinaryExpr(BinaryExpr { left, op, right }) => {
+            Expr::BinaryExpr(BinaryExpr::new(left, op, Box::new(through_integer(*right))))
+        }
+        // A `CASE` of integers stays a `CASE`.
+        Expr::Case(mut case) => {
+            let results = case.when_then_expr.iter_mut().map(|(_, result)| result);
+            for result in results.chain(&mut case.else_expr) {
+                **result = cast(std::mem::take(&mut **result), DataType::Int8);
+            }
+            cast(Expr::Case(case), DataType::Boolean)
+        }
+        list => through_integer(list),
+    }
+}
+
 /// The same value, in a form that every release can compute and no rule looks into.
-fn hidden(condition: Expr) -> Expr {
+fn through_integer(condition: Expr) -> Expr {
     cast(cast(condition, DataType::Int8), DataType::Boolean)
 }
 
+/// Whether an expression is a list that may have NULL, two tests of one value against lists, or a
+/// `CASE` with a result that may fail.
 fn is_at_risk(expr: &Expr) -> bool {
     match expr {
         Expr::InList(test) => test.list.iter().any(may_be_null),
@@ -69,10 +82,11 @@ fn may_be_null(item: &Expr) -> bool {
     }
 }
 
+/// Whether a result divides, or casts a value from the rows.
 fn may_fail(result: &Expr) -> bool {
     let search = result.exists(|part| {
         Ok(match part {
-            Expr::BinaryExpr(it) => matches!(it.op, Operator::Divide | Operator::Modulo),
+            Expr::BinaryExpr(binary) => matches!(binary.op, Operator::Divide | Operator::Modulo),
             Expr::Cast(cast) => cast.expr.any_column_refs(),
             _ => false,
         })
@@ -93,6 +107,7 @@ impl<'e> ListTest<'e> {
             Expr::Not(inner) => {
                 Self::of(inner).map(|test| Self { is_negated: !test.is_negated, ..test })
             }
+            // `x = 1 OR x = 2` will become `x IN (1, 2)`.
             Expr::BinaryExpr(BinaryExpr { op: Operator::Or, right, .. }) => match &**right {
                 Expr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) => {
                     let value = if left.any_column_refs() { left } else { right };

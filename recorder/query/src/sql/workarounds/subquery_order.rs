@@ -1,7 +1,7 @@
 //! Keeps the `ORDER BY` of a statement that has a scalar subquery.
 //!
-//! DataFusion protects the last sort of a plan, but stops looking for it at the operator that runs the subqueries. If the sort's key is not
-//! selected, it then removes the sort as useless.
+//! DataFusion protects the last sort of a plan, but stops looking for it at the operator that runs
+//! the subqueries. If the sort's key is not selected, it then removes the sort as useless.
 
 use std::sync::Arc;
 

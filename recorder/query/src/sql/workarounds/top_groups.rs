@@ -1,6 +1,8 @@
-//! Turns off DataFusion's aggregate for `GROUP BY … ORDER BY … LIMIT`, which does not find a key that is NaN again, and then may panic.
+//! Turns off DataFusion's aggregate for `GROUP BY … ORDER BY … LIMIT`, which does not find a key
+//! that is NaN again, and then may panic.
 //!
-//! That aggregate would also keep our aggregate by runs from applying: measure before you turn it on.
+//! That aggregate would also keep our own faster one (`shortcuts::aggregate`) from applying:
+//! measure before you turn it on.
 
 use datafusion::prelude::SessionConfig;
 

@@ -1,7 +1,8 @@
 //! Sorts again where DataFusion can no longer prove an order that it has planned.
 //!
-//! It shortens a sort whose keys are known to be equal. A later rule may lose that knowledge, and its last check then rejects the plan.
-//! It does so too if it cannot compute the range of a sort key.
+//! It shortens a sort whose keys are known to be equal. A later rule may lose that knowledge, and
+//! its last check then rejects the plan. It does so too if it cannot compute the range of a sort
+//! key.
 
 use std::sync::Arc;
 
@@ -16,6 +17,7 @@ use datafusion::physical_plan::sorts::sort::SortExec;
 
 use super::physical_rule::{PhysicalRule, Plan};
 
+/// This takes the place of DataFusion's last check, `SanityCheckPlan`.
 pub(super) const RULE: PhysicalRule = PhysicalRule::new("RepairAndCheck", repair_and_check);
 
 fn repair_and_check(plan: Plan, config: &ConfigOptions) -> Result<Plan> {
@@ -31,6 +33,8 @@ fn repair_and_check(plan: Plan, config: &ConfigOptions) -> Result<Plan> {
     Ok(repaired.data)
 }
 
+/// Whether an input is not partitioned as its operator requires. The check also fails for that, and
+/// no sort repairs it.
 fn lacks_distribution(node: &Plan) -> bool {
     let mut inputs = node.children().into_iter().zip(node.required_input_distribution());
     inputs.any(|(input, required)| {
@@ -41,10 +45,13 @@ fn lacks_distribution(node: &Plan) -> bool {
 
 fn sort_inputs(node: Plan) -> Result<Transformed<Plan>> {
     let mut requirements = node.required_input_ordering().into_iter();
-    node.map_children(|input| sorted(input, requirements.next().flatten()))
+    node.map_children(|input| sort_unless_proven(input, requirements.next().flatten()))
 }
 
-fn sorted(input: Plan, required: Option<OrderingRequirements>) -> Result<Transformed<Plan>> {
+fn sort_unless_proven(
+    input: Plan,
+    required: Option<OrderingRequirements>,
+) -> Result<Transformed<Plan>> {
     let Some(required) = required.map(OrderingRequirements::into_single) else {
         return Ok(Transformed::no(input));
     };

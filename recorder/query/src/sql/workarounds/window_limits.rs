@@ -1,7 +1,7 @@
 //! Keeps a limit above windows that lie on each other.
 //!
-//! DataFusion sorts only the rows that the limit and the frames reach. But it takes the longest frame, where it must add them: a centred
-//! mean of centred means is wrong in its last rows.
+//! DataFusion sorts only the rows that the limit and the frames reach. But it takes the longest
+//! frame, where it must add them: a centred mean of centred means is wrong in its last rows.
 
 use datafusion::common::Result;
 use datafusion::config::ConfigOptions;
@@ -11,6 +11,7 @@ use datafusion::physical_plan::windows::BoundedWindowAggExec;
 
 use super::physical_rule::{PhysicalRule, Plan, count_nodes};
 
+/// Applies DataFusion's rule only to plans with a single window operator.
 pub(super) const RULE: PhysicalRule = PhysicalRule::new("LimitPastOneWindow", push_limit);
 
 fn push_limit(plan: Plan, config: &ConfigOptions) -> Result<Plan> {

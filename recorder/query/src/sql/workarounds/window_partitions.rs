@@ -1,7 +1,11 @@
 //! Tells a window operator that its input is sorted by the keys of `PARTITION BY`.
 //!
-//! DataFusion proves this when it checks the plan. The operator proves it again when it starts, by a weaker method that fails if a key
-//! equals another column or a constant, or if the range of its values cannot be computed.
+//! DataFusion proves this when it checks the plan. The operator proves it again when it starts, by
+//! a weaker method that fails if a key equals another column or a constant, or if the range of its
+//! values cannot be computed.
+//!
+//! Such an operator is rebuilt on an input that has the keys as further columns, and is declared to
+//! be sorted by them. No rows are sorted for this.
 
 use std::sync::Arc;
 
@@ -18,7 +22,7 @@ use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties, InputOrd
 use super::declared::declare;
 use super::physical_rule::{PhysicalRule, Plan};
 
-/// It must follow all rules that build window operators.
+/// This rule must follow all rules that build window operators.
 pub(crate) const SORTED_PARTITIONS: PhysicalRule =
     PhysicalRule::new("SortedPartitions", declare_all_partitions);
 
@@ -31,19 +35,7 @@ fn declare_partitions(node: Plan) -> Result<Transformed<Plan>> {
     let input = node.children()[0];
     let input_width = input.schema().fields().len();
 
-    // The keys become columns, since even a declared order of an expression may not be found.
-    let mut columns = columns_of(input);
-    let mut keys: Vec<Arc<dyn PhysicalExpr>> = Vec::new();
-    for key in functions[0].partition_by() {
-        let name = format!("partition key {}", keys.len());
-        keys.push(Arc::new(Column::new(&name, columns.len())));
-        columns.push((Arc::clone(key), name));
-    }
-    let with_keys = Arc::new(ProjectionExec::try_new(columns, Arc::clone(input))?);
-    // The operator only looks for the rows at which a key changes, so any direction will do.
-    let order = keys.iter().cloned().map(PhysicalSortExpr::new_default);
-    let facts = EquivalenceProperties::new_with_orderings(with_keys.schema(), [order]);
-    let sorted = declare(with_keys, facts);
+    let (sorted, keys) = with_sorted_key_columns(input, functions[0].partition_by())?;
 
     let functions = functions.iter().map(|function| partitioned_by(function, &keys));
     let functions = functions.collect::<Result<_>>()?;
@@ -52,11 +44,34 @@ fn declare_partitions(node: Plan) -> Result<Transformed<Plan>> {
     } else {
         Arc::new(BoundedWindowAggExec::try_new(functions, sorted, InputOrderMode::Sorted, true)?)
     };
+
     let mut results = columns_of(&window);
     results.drain(input_width..input_width + keys.len());
     let without_keys = Arc::new(ProjectionExec::try_new(results, window)?);
-    // IMPORTANT: the operators above must not learn of that direction, or they could leave out a sort.
+    // IMPORTANT: the operators above must not learn of the made-up direction of the keys, or they
+    // could leave out a sort.
     Ok(Transformed::yes(declare(without_keys, node.equivalence_properties().clone())))
+}
+
+/// Appends the keys to the input as columns, and declares it sorted by them. Returns these columns
+/// too. They are needed because even a declared order of an expression may not be found.
+fn with_sorted_key_columns(
+    input: &Plan,
+    partition_by: &[Arc<dyn PhysicalExpr>],
+) -> Result<(Plan, Vec<Arc<dyn PhysicalExpr>>)> {
+    let mut columns = columns_of(input);
+    let mut keys: Vec<Arc<dyn PhysicalExpr>> = Vec::new();
+    for key in partition_by {
+        let name = format!("partition key {}", keys.len());
+        keys.push(Arc::new(Column::new(&name, columns.len())));
+        columns.push((Arc::clone(key), name));
+    }
+    let with_keys = Arc::new(ProjectionExec::try_new(columns, Arc::clone(input))?);
+
+    // The operator only looks for the rows at which a key changes, so any direction will do.
+    let order = keys.iter().cloned().map(PhysicalSortExpr::new_default);
+    let facts = EquivalenceProperties::new_with_orderings(with_keys.schema(), [order]);
+    Ok((declare(with_keys, facts), keys))
 }
 
 /// The functions of a window operator that would refuse to start.
@@ -78,10 +93,11 @@ fn unproven_functions(node: &Plan) -> Option<&[Arc<dyn WindowExpr>]> {
 fn columns_of(plan: &Plan) -> Vec<(Arc<dyn PhysicalExpr>, String)> {
     let schema = plan.schema();
     let names = schema.fields().iter().map(|field| field.name()).enumerate();
-    names.map(|(at, name)| (Arc::new(Column::new(name, at)) as _, name.clone())).collect()
+    names.map(|(index, name)| (Arc::new(Column::new(name, index)) as _, name.clone())).collect()
 }
 
-/// The aggregates have moved to the frame operator by now, so all functions are of one kind.
+/// A window function with other partition keys. Aggregates have moved to our own operator for
+/// frames by now, so only DataFusion's standard window functions are left.
 fn partitioned_by(
     function: &Arc<dyn WindowExpr>,
     keys: &[Arc<dyn PhysicalExpr>],

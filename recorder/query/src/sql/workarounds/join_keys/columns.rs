@@ -1,4 +1,7 @@
-//! The columns of the relations in `FROM`.
+//! Finds the columns of the relations in `FROM`, before the statement is planned.
+//!
+//! The rewrite of `USING` and `NATURAL` works on the syntax tree, which does not tell what `*`
+//! stands for or which columns two sides share. So each relation is planned on its own first.
 
 use std::collections::HashSet;
 
@@ -18,11 +21,12 @@ use crate::sql::{macros, statement_to_plan};
 #[derive(Clone)]
 pub(super) struct OutputColumn {
     pub name: String,
-    /// Its value is the first of these that is not NULL. Only the key of a full join has several.
+    /// The column's value is the first of these that is not NULL. Only the key of a full join has
+    /// several.
     pub sources: Vec<Column>,
-    /// It is the key of a join, and so stands for a column of each side.
+    /// The column is a key of `USING` or `NATURAL`, and so stands for a column of each side.
     pub is_key: bool,
-    /// It is part of the relation only because the statement names it.
+    /// The table has this column only because the statement names it. `NATURAL` ignores it.
     pub is_hidden: bool,
 }
 
@@ -58,6 +62,7 @@ pub(super) fn normalized(ident: &Ident) -> String {
 /// Finds the columns of a relation by planning `SELECT * FROM` it.
 pub(super) struct RelationColumns<'a> {
     pub state: &'a SessionState,
+    /// The names of the columns that tables have only because the statement names them.
     pub hidden: &'a HashSet<String>,
     /// The common table expressions of each enclosing query, the outermost first.
     pub scopes: Vec<Option<With>>,
@@ -67,16 +72,19 @@ impl RelationColumns<'_> {
     /// Fails if the relation refers to an outer query, or has a mistake.
     pub fn of(&self, relation: &TableFactor) -> Result<Vec<OutputColumn>> {
         let mut query = select_all(relation)?;
+        // Wrap the query in each `WITH` that it can see, from the innermost outwards.
         for with in self.scopes.iter().rev().flatten() {
             let inner = SetExpr::Query(query.clone());
             query.with = Some(with.clone());
             *query.body = inner;
         }
+
         let statement = PlannerStatement::Statement(Box::new(Statement::Query(query)));
         // All tables are registered by now, so planning has nothing to wait for.
         let Some(plan) = statement_to_plan(self.state, statement).now_or_never() else {
             return internal_err!("the columns of {relation} are not known yet");
         };
+
         let is_table = matches!(relation, TableFactor::Table { .. });
         let columns = plan?.schema().columns().into_iter().map(|column| OutputColumn {
             name: column.name.clone(),

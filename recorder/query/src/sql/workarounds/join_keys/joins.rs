@@ -1,4 +1,7 @@
 //! Turns `USING` and `NATURAL` into `ON`, and finds the columns of the joins.
+//!
+//! Such a join merges the two columns of each *key* into one, whose value comes from whichever side
+//! has the row. A *chain* is one comma-separated item of `FROM`: a relation and the joins after it.
 
 use datafusion::common::{Result, plan_err};
 use datafusion::sql::sqlparser::ast::{
@@ -16,42 +19,55 @@ enum JoinKind {
     InnerOrLeft,
     Right,
     Full,
+    /// A semi or anti join that returns rows of its left side.
     OnlyLeft,
+    /// A semi or anti join that returns rows of its right side.
     OnlyRight,
 }
 
-fn parts(operator: &mut JoinOperator) -> Option<(JoinKind, &mut JoinConstraint)> {
+fn kind_and_constraint(operator: &mut JoinOperator) -> Option<(JoinKind, &mut JoinConstraint)> {
     use JoinOperator as Op;
     Some(match operator {
-        Op::Join(it) | Op::Inner(it) | Op::Left(it) | Op::LeftOuter(it) | Op::CrossJoin(it) => {
-            (JoinKind::InnerOrLeft, it)
-        }
-        Op::Right(it) | Op::RightOuter(it) => (JoinKind::Right, it),
-        Op::FullOuter(it) => (JoinKind::Full, it),
-        Op::Semi(it) | Op::LeftSemi(it) | Op::Anti(it) | Op::LeftAnti(it) => {
-            (JoinKind::OnlyLeft, it)
-        }
-        Op::RightSemi(it) | Op::RightAnti(it) => (JoinKind::OnlyRight, it),
+        Op::Join(constraint)
+        | Op::Inner(constraint)
+        | Op::Left(constraint)
+        | Op::LeftOuter(constraint)
+        | Op::CrossJoin(constraint) => (JoinKind::InnerOrLeft, constraint),
+        Op::Right(constraint) | Op::RightOuter(constraint) => (JoinKind::Right, constraint),
+        Op::FullOuter(constraint) => (JoinKind::Full, constraint),
+        Op::Semi(constraint)
+        | Op::LeftSemi(constraint)
+        | Op::Anti(constraint)
+        | Op::LeftAnti(constraint) => (JoinKind::OnlyLeft, constraint),
+        Op::RightSemi(constraint) | Op::RightAnti(constraint) => (JoinKind::OnlyRight, constraint),
         _ => return None,
     })
 }
 
 /// Whether a chain of joins has `USING` or `NATURAL`.
 pub(super) fn has_named_keys(chain: &TableWithJoins) -> bool {
-    has_join(chain, |_| true)
+    has_named_keys_in(chain, |_| true)
 }
 
 /// Whether a chain has `USING` or `NATURAL` in a join whose kind passes a test.
-fn has_join(chain: &TableWithJoins, test: fn(JoinKind) -> bool) -> bool {
-    let is_found = chain.joins.iter().any(|join| {
+fn has_named_keys_in(chain: &TableWithJoins, test: fn(JoinKind) -> bool) -> bool {
+    for join in &chain.joins {
         let mut operator = join.join_operator.clone();
-        matches!(parts(&mut operator), Some((kind, JoinConstraint::Using(_) | JoinConstraint::Natural)) if test(kind))
-    });
+        if let Some((kind, constraint)) = kind_and_constraint(&mut operator)
+            && matches!(constraint, JoinConstraint::Using(_) | JoinConstraint::Natural)
+            && test(kind)
+        {
+            return true;
+        }
+    }
+
     let mut relations = chain.joins.iter().map(|join| &join.relation).chain([&chain.relation]);
-    is_found
-        || relations.any(|relation| {
-            matches!(relation, TableFactor::NestedJoin { table_with_joins, .. } if has_join(table_with_joins, test))
-        })
+    relations.any(|relation| match relation {
+        TableFactor::NestedJoin { table_with_joins, .. } => {
+            has_named_keys_in(table_with_joins, test)
+        }
+        _ => false,
+    })
 }
 
 pub(super) struct RewrittenFrom {
@@ -62,7 +78,8 @@ pub(super) struct RewrittenFrom {
     pub relation_columns: Vec<OutputColumn>,
 }
 
-/// `None` leaves the statement to the planner, which has a better view of its mistakes and outer queries.
+/// Rewrites a copy of `FROM`. If a relation cannot be planned on its own, `None` leaves the
+/// statement to the planner, which has a better view of its mistakes and outer queries.
 pub(super) fn rewrite(
     from: &[TableWithJoins],
     relations: &RelationColumns<'_>,
@@ -70,14 +87,14 @@ pub(super) fn rewrite(
     let mut rewriter = JoinRewriter {
         relations,
         relation_columns: Vec::new(),
-        aliases: 0,
+        alias_count: 0,
         has_unknown_relation: false,
     };
     let mut rewritten = from.to_vec();
     let mut columns = Vec::new();
     for chain in &mut rewritten {
-        match rewriter.chain(chain) {
-            Ok(more) => columns.extend(more),
+        match rewriter.rewrite_chain(chain) {
+            Ok(chain_columns) => columns.extend(chain_columns),
             Err(_) if rewriter.has_unknown_relation && !from.iter().any(needs_right_key) => {
                 return Ok(None);
             }
@@ -91,24 +108,27 @@ pub(super) fn rewrite(
     }))
 }
 
+/// Whether a key may have its value only on the right side. The planner would get that wrong, so
+/// such a chain is never left to it.
 fn needs_right_key(chain: &TableWithJoins) -> bool {
-    has_join(chain, |kind| matches!(kind, JoinKind::Right | JoinKind::Full))
+    has_named_keys_in(chain, |kind| matches!(kind, JoinKind::Right | JoinKind::Full))
 }
 
 struct JoinRewriter<'a> {
     relations: &'a RelationColumns<'a>,
     relation_columns: Vec<OutputColumn>,
     /// The number of subqueries that were given an alias.
-    aliases: usize,
+    alias_count: usize,
+    /// The columns of some relation could not be found.
     has_unknown_relation: bool,
 }
 
 impl JoinRewriter<'_> {
-    fn chain(&mut self, chain: &mut TableWithJoins) -> Result<Vec<OutputColumn>> {
-        let mut left = self.relation(&mut chain.relation)?;
+    fn rewrite_chain(&mut self, chain: &mut TableWithJoins) -> Result<Vec<OutputColumn>> {
+        let mut left = self.rewrite_relation(&mut chain.relation)?;
         for join in &mut chain.joins {
-            let right = self.relation(&mut join.relation)?;
-            left = match parts(&mut join.join_operator) {
+            let right = self.rewrite_relation(&mut join.relation)?;
+            left = match kind_and_constraint(&mut join.join_operator) {
                 Some((kind, constraint)) => join_columns(left, right, kind, constraint)?,
                 None => [left, right].concat(),
             };
@@ -116,10 +136,10 @@ impl JoinRewriter<'_> {
         Ok(left)
     }
 
-    fn relation(&mut self, relation: &mut TableFactor) -> Result<Vec<OutputColumn>> {
+    fn rewrite_relation(&mut self, relation: &mut TableFactor) -> Result<Vec<OutputColumn>> {
         match relation {
             TableFactor::NestedJoin { table_with_joins, alias: None } => {
-                return self.chain(table_with_joins);
+                return self.rewrite_chain(table_with_joins);
             }
             TableFactor::NestedJoin { table_with_joins, .. }
                 if has_named_keys(table_with_joins) =>
@@ -130,12 +150,16 @@ impl JoinRewriter<'_> {
             }
             _ => {}
         }
-        let mut columns =
-            self.relations.of(relation).inspect_err(|_| self.has_unknown_relation = true)?;
+
+        let planned = self.relations.of(relation);
+        self.has_unknown_relation |= planned.is_err();
+        let mut columns = planned?;
+
+        // `ON` must tell the sides apart, so a subquery without a name gets one.
         let lacks_table = columns.iter().any(|column| column.sources[0].relation.is_none());
         if lacks_table && let TableFactor::Derived { alias: alias @ None, .. } = relation {
-            self.aliases += 1;
-            let name = quoted(&format!("subquery {}", self.aliases));
+            self.alias_count += 1;
+            let name = quoted(&format!("subquery {}", self.alias_count));
             *alias = Some(TableAlias { explicit: true, name, columns: Vec::new(), at: None });
             columns = self.relations.of(relation)?;
         }
@@ -144,7 +168,8 @@ impl JoinRewriter<'_> {
     }
 }
 
-/// The columns of a join, whose constraint becomes `ON`. A key has the position of the left side's column.
+/// The columns of a join, whose constraint becomes `ON`. A key has the position of the left side's
+/// column.
 fn join_columns(
     mut left: Vec<OutputColumn>,
     mut right: Vec<OutputColumn>,
@@ -167,20 +192,10 @@ fn join_columns(
 
     let mut conditions = Vec::new();
     for key in &keys {
-        let left_position = position(&left, key, "left")?;
-        let right_position = position(&right, key, "right")?;
-        let merged = &mut left[left_position];
-        conditions.push(binary(merged.value(), BinaryOperator::Eq, right[right_position].value()));
-        merged.is_key = true;
-        match kind {
-            JoinKind::OnlyLeft | JoinKind::OnlyRight => {}
-            JoinKind::InnerOrLeft => drop(right.remove(right_position)),
-            JoinKind::Right => merged.sources = right.remove(right_position).sources,
-            JoinKind::Full => merged.sources.extend(right.remove(right_position).sources),
-        }
+        conditions.push(merge_key(key, &mut left, &mut right, kind)?);
     }
     let condition =
-        conditions.into_iter().reduce(|all, next| binary(all, BinaryOperator::And, next));
+        conditions.into_iter().reduce(|earlier, next| binary(earlier, BinaryOperator::And, next));
     match condition {
         Some(condition) if !is_as_of => *constraint = JoinConstraint::On(condition),
         // Without common columns, an outer join still keeps its rows if the other side has none.
@@ -189,6 +204,7 @@ fn join_columns(
         }
         _ => {}
     }
+
     Ok(match kind {
         JoinKind::OnlyLeft => left,
         JoinKind::OnlyRight => right,
@@ -196,7 +212,33 @@ fn join_columns(
     })
 }
 
-/// A member of a topic has dots in its name.
+/// Merges the right side's column of a key into the left side's. Returns the condition that the two
+/// are equal.
+fn merge_key(
+    key: &str,
+    left: &mut [OutputColumn],
+    right: &mut Vec<OutputColumn>,
+    kind: JoinKind,
+) -> Result<Expr> {
+    let left_position = position(left, key, "left")?;
+    let right_position = position(right, key, "right")?;
+    let merged = &mut left[left_position];
+    let condition = binary(merged.value(), BinaryOperator::Eq, right[right_position].value());
+
+    merged.is_key = true;
+    match kind {
+        JoinKind::OnlyLeft | JoinKind::OnlyRight => {}
+        JoinKind::InnerOrLeft => {
+            right.remove(right_position);
+        }
+        JoinKind::Right => merged.sources = right.remove(right_position).sources,
+        JoinKind::Full => merged.sources.extend(right.remove(right_position).sources),
+    }
+    Ok(condition)
+}
+
+/// The column that `USING` names. A name of several parts is one column, since a nested member of a
+/// topic has dots in its name.
 fn key_name(name: &ObjectName) -> String {
     let parts = name.0.iter().filter_map(|part| part.as_ident()).map(normalized);
     parts.collect::<Vec<_>>().join(".")

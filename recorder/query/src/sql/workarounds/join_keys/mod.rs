@@ -1,8 +1,9 @@
 //! Gives the key of `USING` and `NATURAL` joins the value of whichever side has the row.
 //!
-//! DataFusion takes the left side's column for the key's name, and for `*` that of the table whose name sorts first. In an outer join,
-//! either may be NULL. Its plan no longer tells `time` from `a.time`, so the syntax tree is corrected: the joins get `ON` conditions, and
-//! the key's name and `*` are replaced by what they stand for.
+//! DataFusion takes the left side's column for the key's name, and for `*` that of the table whose
+//! name sorts first. In an outer join, either may be NULL. Its plan no longer tells `time` from
+//! `a.time`, so the syntax tree is corrected: the joins get `ON` conditions, and the key's name and
+//! `*` are replaced by what they stand for.
 
 mod columns;
 mod joins;
@@ -19,7 +20,8 @@ use datafusion::sql::sqlparser::ast::{
 
 use columns::RelationColumns;
 
-/// `hidden` names the hidden columns that the tables have for this statement.
+/// Corrects all queries of a statement. `hidden` names the columns that the tables have only
+/// because this statement names them.
 pub(crate) fn merge_join_keys(
     statement: &mut Statement,
     state: &SessionState,
@@ -40,7 +42,8 @@ struct KeyMerger<'a> {
 impl VisitorMut for KeyMerger<'_> {
     type Break = DataFusionError;
 
-    /// Moves the common table expressions to the scope, each when it is corrected.
+    /// Corrects the common table expressions one by one, and moves each to the scope, where the
+    /// later ones can see it. `post_visit_query` gives them back to the query.
     fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<DataFusionError> {
         let Some(mut with) = query.with.take() else {
             self.relations.scopes.push(None);
@@ -49,7 +52,9 @@ impl VisitorMut for KeyMerger<'_> {
         let tables = std::mem::take(&mut with.cte_tables);
         let depth = self.relations.scopes.len();
         self.relations.scopes.push(Some(with));
+
         for mut table in tables {
+            // A recursive table reads itself. While it is corrected, its first step stands for it.
             if let Some(With { recursive: true, cte_tables, .. }) =
                 &mut self.relations.scopes[depth]
             {
@@ -69,7 +74,10 @@ impl VisitorMut for KeyMerger<'_> {
     fn post_visit_query(&mut self, query: &mut Query) -> ControlFlow<DataFusionError> {
         let result = self.correct(&mut query.body, query.order_by.as_mut());
         query.with = self.relations.scopes.pop().flatten();
-        result.map_or_else(ControlFlow::Break, ControlFlow::Continue)
+        match result {
+            Ok(()) => ControlFlow::Continue(()),
+            Err(error) => ControlFlow::Break(error),
+        }
     }
 }
 

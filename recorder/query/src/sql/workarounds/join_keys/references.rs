@@ -1,48 +1,38 @@
 //! Replaces `*` and the names of join keys by what they stand for.
+//!
+//! Once `a FULL JOIN b USING (time)` has become a join with `ON`, the planner no longer knows that
+//! the two columns `time` are one *key*. So a bare `time` becomes `coalesce(a.time, b.time)`, and
+//! `*` becomes a list of columns that has the key once.
 
 use std::ops::ControlFlow;
 
 use datafusion::common::{Result, plan_err};
 use datafusion::sql::sqlparser::ast::{
-    Distinct, ExcludeSelectItem, Expr, Ident, ObjectName, OrderBy, Query, Select, SelectItem,
-    SelectItemQualifiedWildcardKind, VisitMut, VisitorMut, WildcardAdditionalOptions,
+    Distinct, ExceptSelectItem, ExcludeSelectItem, Expr, Ident, ObjectName, OrderBy, Query, Select,
+    SelectItem, SelectItemQualifiedWildcardKind, VisitMut, VisitorMut, WildcardAdditionalOptions,
 };
 
 use super::columns::{OutputColumn, normalized, quoted};
 use super::joins::RewrittenFrom;
 
+/// Gives a `SELECT` its rewritten `FROM`, and adapts its other clauses to that.
 pub(super) fn replace_in_select(
     select: &mut Select,
     order_by: Option<&mut OrderBy>,
     from: RewrittenFrom,
 ) -> Result<()> {
     let columns = &from.columns[..];
-    // The conditions of its joins are rewritten already, each for the columns that it sees.
+    select.projection = expand_items(std::mem::take(&mut select.projection), &from)?;
+    name_side_keys(&mut select.projection, columns);
+
+    // `FROM` is left out of the replacement. The conditions of its joins are rewritten already,
+    // each for the columns that it sees.
     select.from.clear();
-    let mut items = Vec::new();
-    for item in std::mem::take(&mut select.projection) {
-        match &item {
-            SelectItem::Wildcard(options) => items.extend(expand_wildcard(options, columns)?),
-            SelectItem::QualifiedWildcard(
-                SelectItemQualifiedWildcardKind::ObjectName(table),
-                options,
-            ) if let Some(own) = columns_of_table(table, &from.relation_columns) => {
-                items.extend(expand_wildcard(options, &own)?);
-            }
-            SelectItem::UnnamedExpr(Expr::Identifier(name))
-                if let Some(key) = key_named(name, columns) =>
-            {
-                items.push(select_item(key));
-            }
-            _ => items.push(item),
-        }
-    }
-    name_side_keys(&mut items, columns);
-    select.projection = items;
     replace_keys(select, columns);
     select.from = from.chains;
 
-    // In `ORDER BY`, the names of the result come first. The planner looks up those of `DISTINCT ON` in the tables.
+    // In `ORDER BY`, the names of the result come first. The planner looks up those of
+    // `DISTINCT ON` in the tables.
     let mut unselected = columns.to_vec();
     if !matches!(select.distinct, Some(Distinct::On(_))) {
         unselected
@@ -52,6 +42,29 @@ pub(super) fn replace_in_select(
         replace_keys(order_by, &unselected);
     }
     Ok(())
+}
+
+/// Spells out the wildcards and the bare keys in a select list.
+fn expand_items(written: Vec<SelectItem>, from: &RewrittenFrom) -> Result<Vec<SelectItem>> {
+    let mut items = Vec::new();
+    for item in written {
+        match &item {
+            SelectItem::Wildcard(options) => items.extend(expand_wildcard(options, &from.columns)?),
+            SelectItem::QualifiedWildcard(
+                SelectItemQualifiedWildcardKind::ObjectName(table),
+                options,
+            ) if let Some(columns) = columns_of_table(table, &from.relation_columns) => {
+                items.extend(expand_wildcard(options, &columns)?);
+            }
+            SelectItem::UnnamedExpr(Expr::Identifier(name))
+                if let Some(key) = key_named(name, &from.columns) =>
+            {
+                items.push(select_item(key));
+            }
+            _ => items.push(item),
+        }
+    }
+    Ok(items)
 }
 
 /// Replaces the names of keys in a part of a query, but not in its subqueries.
@@ -106,15 +119,16 @@ fn select_item(column: &OutputColumn) -> SelectItem {
 }
 
 fn has_name(item: &SelectItem, name: &str) -> bool {
-    let own = match item {
+    let item_name = match item {
         SelectItem::ExprWithAlias { alias, .. } => Some(alias),
         SelectItem::UnnamedExpr(Expr::CompoundIdentifier(parts)) => parts.last(),
         _ => None,
     };
-    own.is_some_and(|own| normalized(own) == name)
+    item_name.is_some_and(|item_name| normalized(item_name) == name)
 }
 
-/// Calls a side's key `a.time` if the result also has the join's key, since the planner cannot have both under one name.
+/// Calls a side's key `a.time` if the result also has the join's key, since the planner cannot have
+/// both under one name.
 fn name_side_keys(items: &mut [SelectItem], columns: &[OutputColumn]) {
     for key in columns.iter().filter(|column| column.is_key) {
         let merged = select_item(key);
@@ -126,7 +140,9 @@ fn name_side_keys(items: &mut [SelectItem], columns: &[OutputColumn]) {
         if !is_computed && items.iter().filter(is_side_key).count() < 2 {
             continue;
         }
-        // The planner drops an alias that repeats the name of a plain column.
+
+        // The planner drops an alias that repeats the name of a plain column, so even a key with
+        // one source becomes a call of `coalesce`.
         let expr = key.first_source_with_value();
         items[first] = SelectItem::ExprWithAlias { expr, alias: quoted(&key.name) };
         for item in items.iter_mut() {
@@ -142,11 +158,12 @@ fn name_side_keys(items: &mut [SelectItem], columns: &[OutputColumn]) {
 
 fn columns_of_table(table: &ObjectName, columns: &[OutputColumn]) -> Option<Vec<OutputColumn>> {
     let table = normalized(table.0.last()?.as_ident()?);
-    let mut own = columns.to_vec();
-    own.retain(|column| is_called(column, &[table.clone(), column.name.clone()]));
-    (!own.is_empty()).then_some(own)
+    let mut table_columns = columns.to_vec();
+    table_columns.retain(|column| is_called(column, &[table.clone(), column.name.clone()]));
+    (!table_columns.is_empty()).then_some(table_columns)
 }
 
+/// The items that `*` stands for, after its `EXCLUDE`, `EXCEPT` and `REPLACE`.
 fn expand_wildcard(
     options: &WildcardAdditionalOptions,
     columns: &[OutputColumn],
@@ -165,23 +182,12 @@ fn expand_wildcard(
             "* takes no ILIKE, RENAME or alias beside USING and NATURAL: list the columns"
         );
     };
-    let excluded_names = match opt_exclude {
-        Some(ExcludeSelectItem::Single(name)) => std::slice::from_ref(name),
-        Some(ExcludeSelectItem::Multiple(names)) => names,
-        None => &[],
-    };
-    let mut excluded: Vec<Vec<String>> = Vec::new();
-    for name in excluded_names {
-        excluded.push(name.0.iter().filter_map(|part| part.as_ident()).map(normalized).collect());
-    }
-    if let Some(except) = opt_except {
-        let names = except.additional_elements.iter().chain([&except.first_element]);
-        excluded.extend(names.map(|name| vec![normalized(name)]));
-    }
-    if let Some(unknown) =
-        excluded.iter().find(|path| !columns.iter().any(|it| is_called(it, path)))
-    {
-        return plan_err!("* has no column {} to leave out", unknown.join("."));
+
+    let excluded = excluded_paths(opt_exclude.as_ref(), opt_except.as_ref());
+    for path in &excluded {
+        if !columns.iter().any(|column| is_called(column, path)) {
+            return plan_err!("* has no column {} to leave out", path.join("."));
+        }
     }
 
     let mut items = Vec::new();
@@ -190,14 +196,36 @@ fn expand_wildcard(
             continue;
         }
         let mut replacements = opt_replace.iter().flat_map(|replace| &replace.items);
-        items.push(match replacements.find(|it| normalized(&it.column_name) == column.name) {
-            Some(it) => {
-                SelectItem::ExprWithAlias { expr: it.expr.clone(), alias: quoted(&column.name) }
+        let replacement = replacements.find(|item| normalized(&item.column_name) == column.name);
+        items.push(match replacement {
+            Some(item) => {
+                SelectItem::ExprWithAlias { expr: item.expr.clone(), alias: quoted(&column.name) }
             }
             None => select_item(column),
         });
     }
     Ok(items)
+}
+
+/// The names that a wildcard leaves out, each split at its dots.
+fn excluded_paths(
+    exclude: Option<&ExcludeSelectItem>,
+    except: Option<&ExceptSelectItem>,
+) -> Vec<Vec<String>> {
+    let excluded_names = match exclude {
+        Some(ExcludeSelectItem::Single(name)) => std::slice::from_ref(name),
+        Some(ExcludeSelectItem::Multiple(names)) => names,
+        None => &[],
+    };
+    let mut paths = Vec::new();
+    for name in excluded_names {
+        paths.push(name.0.iter().filter_map(|part| part.as_ident()).map(normalized).collect());
+    }
+    if let Some(except) = except {
+        let names = except.additional_elements.iter().chain([&except.first_element]);
+        paths.extend(names.map(|name| vec![normalized(name)]));
+    }
+    paths
 }
 
 /// Whether a name, with or without its table, means a column.
@@ -206,7 +234,7 @@ fn is_called(column: &OutputColumn, path: &[String]) -> bool {
         [name] => column.name == *name,
         [.., table, name] => {
             let mut tables = column.sources.iter().filter_map(|source| source.relation.as_ref());
-            column.name == *name && tables.any(|own| own.table() == table)
+            column.name == *name && tables.any(|source_table| source_table.table() == table)
         }
         [] => false,
     }

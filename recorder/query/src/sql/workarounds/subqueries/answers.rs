@@ -1,4 +1,9 @@
-//! Reduces the rows that a subquery has for each outer row to what the outer query asks for.
+//! Reduces the rows that a correlated subquery has for each outer row to what the outer query asks
+//! for: a value, the truth of `ANY` or `EXISTS`, or the rows of a `LATERAL` join.
+//!
+//! Each function takes [`DependentRows`], a plan with the subquery's rows beside their outer rows.
+//! It also has *absent* rows, which are not the subquery's and only keep their outer row in the
+//! plan. `input` is the plan of the outer rows, and is replaced by one with further columns.
 
 use datafusion::arrow::array::AsArray;
 use datafusion::arrow::datatypes::{DataType, Int64Type};
@@ -10,15 +15,22 @@ use datafusion::logical_expr::{
     ScalarUDFImpl, Signature, Volatility, binary_expr, lit, when,
 };
 
-use super::columns::{Names, named_as, project, substitute};
-use super::dependent::{Dependent, join_condition};
+use super::columns::{ColumnNamer, named_as, project, substitute};
+use super::dependent::{DependentRows, join_condition};
 use super::membership::three_valued;
+
+/// The `operand op` of `operand op ANY (subquery)`.
+#[derive(Clone)]
+pub(super) struct AnyComparison {
+    pub operand: Expr,
+    pub op: Operator,
+}
 
 /// Adds the value of a scalar subquery to `input`, and returns it.
 pub(super) fn scalar(
-    mut rows: Dependent,
+    mut rows: DependentRows,
     input: &mut LogicalPlan,
-    names: &mut Names,
+    names: &mut ColumnNamer,
 ) -> Result<Expr> {
     let mut outputs = named_as(input.schema(), rows.outer_columns.clone());
     let value = if rows.is_single {
@@ -37,24 +49,28 @@ pub(super) fn scalar(
     Ok(value)
 }
 
-/// Adds the result of `operand op ANY (…)` to `input`, or that of `EXISTS` if there is no comparison, and returns it.
+/// Adds the result of `operand op ANY (…)` to `input`, or that of `EXISTS` if there is no
+/// comparison, and returns it.
 pub(super) fn any(
-    mut rows: Dependent,
-    comparison: Option<(Expr, Operator)>,
+    mut rows: DependentRows,
+    comparison: Option<AnyComparison>,
     input: &mut LogicalPlan,
-    names: &mut Names,
+    names: &mut ColumnNamer,
 ) -> Result<Expr> {
     let holds = match comparison {
-        Some((operand, op)) => {
+        Some(AnyComparison { operand, op }) => {
             let operand = substitute(operand, input.schema(), &rows.outer_columns)?;
             binary_expr(operand, op, rows.columns[0].clone())
         }
         None => lit(true),
     };
+
+    // The two counts become the columns of `rows`.
     let calls = vec![count_where(holds.clone())?, count_where(holds.is_null())?];
     rows.aggregate(Vec::new(), calls, names)?;
     let is_found = rows.columns[0].clone().gt(lit(0_i64));
     let is_unknown = rows.columns[1].clone().gt(lit(0_i64));
+
     let mut outputs = named_as(input.schema(), rows.outer_columns);
     let answer = names.add(&mut outputs, "found", three_valued(is_found, is_unknown)?);
     *input = project(rows.plan, outputs)?;
@@ -66,12 +82,17 @@ fn count_where(condition: Expr) -> Result<Expr> {
 }
 
 /// The rows of an inner or left join with a `LATERAL` subquery.
-pub(super) fn lateral(mut rows: Dependent, join: &Join, names: &mut Names) -> Result<LogicalPlan> {
+pub(super) fn lateral(
+    mut rows: DependentRows,
+    join: &Join,
+    names: &mut ColumnNamer,
+) -> Result<LogicalPlan> {
     rows.materialise(names)?;
     if let Some(condition) = join_condition(join) {
         let both = [&rows.outer_columns[..], &rows.columns[..]].concat();
-        rows.require(Some(substitute(condition, &join.schema, &both)?));
+        rows.require(substitute(condition, &join.schema, &both)?);
     }
+
     let mut values = rows.outer_columns.clone();
     let mut is_kept = rows.is_present.clone();
     if join.join_type == JoinType::Inner {
@@ -80,7 +101,8 @@ pub(super) fn lateral(mut rows: Dependent, join: &Join, names: &mut Names) -> Re
         for column in &rows.columns {
             values.push(when(rows.is_present.clone(), column.clone()).end()?);
         }
-        // An outer row without a match keeps one of its absent rows.
+        // An outer row without a match keeps one of its absent rows. These are numbered last, so
+        // the first row is absent only if all are.
         let is_first =
             if rows.is_single { lit(true) } else { rows.number_rows(names)?.eq(lit(1_u64)) };
         is_kept = is_kept.or(is_first);

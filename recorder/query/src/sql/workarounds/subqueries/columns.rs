@@ -1,4 +1,9 @@
-//! Names and references of the columns that a subquery and its outer query share once they are joined.
+//! Names and references of the columns that a subquery and its outer query share once they are
+//! joined.
+//!
+//! Inside a subquery, a column of the outer query is an *outer reference*, which no operator can
+//! evaluate. After the join it is an ordinary column: [`bind`] converts in that direction, and
+//! [`seen_from_inside`] in the other.
 
 use std::sync::Arc;
 
@@ -10,11 +15,12 @@ use crate::sql::workarounds::inspect::columns_of;
 
 /// Makes up names that no other column of the plan has.
 #[derive(Default)]
-pub(super) struct Names {
+pub(super) struct ColumnNamer {
     used: usize,
 }
 
-impl Names {
+impl ColumnNamer {
+    /// A new name such as `value #3`. The purpose says what the column is for.
     pub fn next(&mut self, purpose: &str) -> String {
         self.used += 1;
         format!("{purpose} #{}", self.used)
@@ -26,7 +32,8 @@ impl Names {
         number.is_some_and(|number| number.parse::<usize>().is_ok())
     }
 
-    /// Adds an expression to the outputs of an operator, and returns the column that will have its value.
+    /// Adds an expression to the outputs of an operator, and returns the column that will have its
+    /// value.
     pub fn add(&mut self, outputs: &mut Vec<Expr>, purpose: &str, expr: Expr) -> Expr {
         let name = self.next(purpose);
         outputs.push(expr.unalias().alias(&name));
@@ -43,7 +50,8 @@ impl Names {
         project(plan.clone(), outputs)
     }
 
-    /// Adds a column to the right side of a left join, and returns the condition that a row of the join has a match.
+    /// Adds a column to the right side of a left join, and returns the condition that a row of the
+    /// join has a match.
     pub fn mark_rows(&mut self, plan: &mut LogicalPlan) -> Result<Expr> {
         let mut outputs = columns_of(plan);
         let marker = self.add(&mut outputs, "matched", lit(true));
@@ -64,6 +72,7 @@ pub(super) fn named_as(schema: &DFSchema, values: impl IntoIterator<Item = Expr>
         .collect()
 }
 
+/// Whether a plan has an outer reference.
 pub(super) fn is_correlated(plan: &LogicalPlan) -> bool {
     match plan {
         LogicalPlan::Subquery(lateral) => is_correlated(&lateral.subquery),
@@ -82,7 +91,8 @@ pub(super) fn substitute(expr: Expr, schema: &DFSchema, values: &[Expr]) -> Resu
     replaced.data()
 }
 
-/// Replaces outer references to the columns of `schema` by the values at their positions. Those to queries further out stay.
+/// Replaces outer references to the columns of `schema` by the values at their positions. Those to
+/// queries further out stay.
 pub(super) fn bind(expr: Expr, schema: &DFSchema, values: &[Expr]) -> Result<Expr> {
     let bound = expr.transform_up(|part| {
         if let Expr::OuterReferenceColumn(_, column) = &part

@@ -1,4 +1,8 @@
-//! Aggregates that depend on the outer row only through equal keys. They are computed once for each key, and not for each outer row.
+//! Aggregates that depend on the outer row only through equal keys. They are computed once for each
+//! key, and not for each outer row.
+//!
+//! `SELECT max(price) FROM trades WHERE sym = outer.sym` becomes
+//! `SELECT sym, max(price) FROM trades GROUP BY sym`, which the caller joins on `sym = outer.sym`.
 
 use std::sync::Arc;
 
@@ -9,7 +13,7 @@ use datafusion::logical_expr::{
     Operator, scalar_subquery,
 };
 
-use super::columns::{Names, substitute};
+use super::columns::{ColumnNamer, substitute};
 use super::selection::Selection;
 
 pub(super) struct GroupedAggregate {
@@ -20,8 +24,12 @@ pub(super) struct GroupedAggregate {
 }
 
 impl GroupedAggregate {
-    pub fn of(aggregate: &Aggregate, names: &mut Names) -> Result<Option<Self>> {
+    /// Returns `None` if the aggregate depends on the outer row in any other way, or has grouping
+    /// sets.
+    pub fn of(aggregate: &Aggregate, names: &mut ColumnNamer) -> Result<Option<Self>> {
         let Some(input) = Selection::of(&aggregate.input, names)? else { return Ok(None) };
+
+        // The inner operand of each correlated condition becomes a further key.
         let mut keys = Vec::new();
         let mut conditions = Vec::new();
         for condition in &input.conditions {
@@ -46,7 +54,7 @@ impl GroupedAggregate {
 
         let mut empty_values = None;
         if aggregate.group_expr.is_empty() {
-            let values = calls.iter().map(|call| of_no_rows(call, &input.rows));
+            let values = calls.iter().map(|call| result_without_rows(call, &input.rows));
             empty_values = Some(values.collect::<Result<_>>()?);
         }
         let rows = LogicalPlan::Aggregate(Aggregate::try_new(Arc::new(input.rows), keys, calls)?);
@@ -54,7 +62,8 @@ impl GroupedAggregate {
     }
 }
 
-/// The inner and the outer operand of an equality, if an outer value can equal the keys of only one group.
+/// The inner and the outer operand of an equality, if an outer value can equal the keys of only one
+/// group.
 fn equal_keys<'a>(condition: &'a Expr, inner: &DFSchema) -> Result<Option<(&'a Expr, &'a Expr)>> {
     let Expr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) = condition else {
         return Ok(None);
@@ -79,8 +88,9 @@ fn compares_exactly(one: &DataType, other: &DataType) -> bool {
     }
 }
 
-/// Only the function itself knows whether it returns NULL or 0.
-fn of_no_rows(call: &Expr, rows: &LogicalPlan) -> Result<Expr> {
+/// A subquery that computes an aggregate function of no rows. Only the function itself knows
+/// whether it returns NULL or 0.
+fn result_without_rows(call: &Expr, rows: &LogicalPlan) -> Result<Expr> {
     let schema = Arc::clone(rows.schema());
     let no_rows = LogicalPlan::EmptyRelation(EmptyRelation { produce_one_row: false, schema });
     let result = LogicalPlanBuilder::from(no_rows).aggregate(Vec::<Expr>::new(), [call.clone()])?;

@@ -1,4 +1,12 @@
-//! `EXISTS`, `IN`, `ANY` and `ALL`, with SQL's logic of NULL.
+//! Turns `EXISTS`, `IN`, `ANY` and `ALL` into joins, with SQL's logic of NULL.
+//!
+//! Each is restated as `[NOT] EXISTS (…)` or `[NOT] operand op ANY (…)`. `ANY` is true if the
+//! comparison is true for some row, else NULL if it is NULL for some row, and else false.
+//!
+//! If the subquery is a [`Selection`], which only filters rows by the outer row, each "for some
+//! row" takes at most one semi, anti or mark join. A *mark join* keeps all its left rows, and adds
+//! a column that tells whether each has a match. Other subqueries go through [`DependentRows`].
+//! Throughout, `input` is the plan of the outer rows, and is replaced by the joined one.
 
 use std::sync::Arc;
 
@@ -13,9 +21,9 @@ use datafusion::logical_expr::{
     SkipType, binary_expr, lit, scalar_subquery, when,
 };
 
-use super::answers;
-use super::columns::{Names, bind, named_as, project, seen_from_inside};
-use super::dependent::Dependent;
+use super::answers::{self, AnyComparison};
+use super::columns::{ColumnNamer, bind, named_as, project, seen_from_inside};
+use super::dependent::DependentRows;
 use super::selection::Selection;
 use crate::sql::workarounds::inspect::columns_of;
 
@@ -25,8 +33,8 @@ const MAX_COPIED_OPERATORS: usize = 5_000;
 /// Whether a subquery has a row, or one for which a comparison is true.
 pub(super) struct MembershipTest {
     subquery: Arc<LogicalPlan>,
-    /// The left operand, and the operator that compares it with the subquery's column.
-    comparison: Option<(Expr, Operator)>,
+    /// `None` for `EXISTS`.
+    comparison: Option<AnyComparison>,
     is_negated: bool,
 }
 
@@ -35,11 +43,13 @@ impl MembershipTest {
         let (subquery, comparison, is_negated) = match expr {
             Expr::Not(inner) => {
                 let test = Self::of(inner)?;
-                return Ok(test.map(|it| Self { is_negated: !it.is_negated, ..it }));
+                return Ok(test.map(|test| Self { is_negated: !test.is_negated, ..test }));
             }
             Expr::Exists(test) => (&test.subquery, None, test.negated),
             Expr::InSubquery(test) => {
-                (&test.subquery, Some((Expr::clone(&test.expr), Operator::Eq)), test.negated)
+                let comparison =
+                    AnyComparison { operand: Expr::clone(&test.expr), op: Operator::Eq };
+                (&test.subquery, Some(comparison), test.negated)
             }
             Expr::SetComparison(test) => {
                 let Some(opposite) = test.op.negate().filter(|op| is_comparison(*op)) else {
@@ -51,7 +61,11 @@ impl MembershipTest {
                 // `x > ALL (…)` is `NOT x <= ANY (…)`.
                 let is_all = test.quantifier == SetQuantifier::All;
                 let op = if is_all { opposite } else { test.op };
-                (&test.subquery, Some((Expr::clone(&test.expr), op)), is_all)
+                (
+                    &test.subquery,
+                    Some(AnyComparison { operand: Expr::clone(&test.expr), op }),
+                    is_all,
+                )
             }
             _ => return Ok(None),
         };
@@ -59,37 +73,44 @@ impl MembershipTest {
     }
 
     pub fn has_subquery_in_operand(&self) -> Result<bool> {
-        let Some((operand, _)) = &self.comparison else { return Ok(false) };
+        let Some(AnyComparison { operand, .. }) = &self.comparison else { return Ok(false) };
         operand.exists(|part| Ok(super::needs_join(part)))
     }
 
     /// Adds what the answer needs to `input`, and returns it: true, false or NULL.
-    pub fn answer(&self, input: &mut LogicalPlan, names: &mut Names) -> Result<Expr> {
+    pub fn answer(&self, input: &mut LogicalPlan, names: &mut ColumnNamer) -> Result<Expr> {
         let answer = match Selection::of(self.relevant_part(), names)? {
             Some(selection) => {
-                let found = has_rows(self.matches(&selection, input)?, input, names)?;
-                match self.meets_null(&selection, input, names)? {
+                let found = has_rows(self.matching_rows(&selection, input)?, input, names)?;
+                match self.unknown_condition(&selection, input, names)? {
                     Some(is_unknown) => three_valued(found, is_unknown)?,
                     None => found,
                 }
             }
             None => {
-                let rows = Dependent::of(input, self.relevant_part(), names)?;
+                let rows = DependentRows::of(input, self.relevant_part(), names)?;
                 answers::any(rows, self.comparison.clone(), input, names)?
             }
         };
         Ok(if self.is_negated { !answer } else { answer })
     }
 
-    /// Removes rows from `input` for which the answer is not true. Returns the condition that the remaining rows must still meet.
-    pub fn keep_rows(&self, input: &mut LogicalPlan, names: &mut Names) -> Result<Option<Expr>> {
+    /// Removes rows from `input` for which the answer is not true. Returns the condition that the
+    /// remaining rows must still meet.
+    pub fn keep_rows(
+        &self,
+        input: &mut LogicalPlan,
+        names: &mut ColumnNamer,
+    ) -> Result<Option<Expr>> {
         let Some(selection) = Selection::of(self.relevant_part(), names)? else {
             return self.answer(input, names).map(Some);
         };
-        let matches = self.matches(&selection, input)?;
+        let matches = self.matching_rows(&selection, input)?;
+        // Without a condition on both sides, there is nothing to join by.
         if !matches.conditions.iter().any(Expr::any_column_refs) {
             return self.answer(input, names).map(Some);
         }
+
         let join_type = if self.is_negated { JoinType::LeftAnti } else { JoinType::LeftSemi };
         let condition = conjunction(matches.conditions).unwrap_or(lit(true));
         let condition = bind(condition, input.schema(), &columns_of(input))?;
@@ -99,10 +120,12 @@ impl MembershipTest {
             [condition],
         )?;
         *input = joined.build()?;
+
+        // The anti join has also kept the rows for which the answer is NULL. A semi join has not.
         if !self.is_negated {
             return Ok(None);
         }
-        Ok(self.meets_null(&selection, input, names)?.map(|is_unknown| !is_unknown))
+        Ok(self.unknown_condition(&selection, input, names)?.map(|is_unknown| !is_unknown))
     }
 
     /// The subquery without those of its last steps that cannot change the answer.
@@ -112,6 +135,7 @@ impl MembershipTest {
             plan = match plan {
                 LogicalPlan::Distinct(Distinct::All(input)) => input,
                 LogicalPlan::Sort(sort) if sort.fetch.is_none() => &sort.input,
+                // A limit that keeps the first row does not change whether there is one.
                 LogicalPlan::Limit(limit)
                     if self.comparison.is_none()
                         && super::is_correlated(plan)
@@ -126,8 +150,10 @@ impl MembershipTest {
     }
 
     /// The rows for which the comparison is true.
-    fn matches(&self, selection: &Selection, input: &LogicalPlan) -> Result<Selection> {
-        let Some((operand, op)) = &self.comparison else { return Ok(selection.clone()) };
+    fn matching_rows(&self, selection: &Selection, input: &LogicalPlan) -> Result<Selection> {
+        let Some(AnyComparison { operand, op }) = &self.comparison else {
+            return Ok(selection.clone());
+        };
         let value = selection.columns[0].clone();
         let mut candidates = selection.clone();
         // `x > ANY (…)` needs only the least value, if that is the same for all outer rows.
@@ -139,23 +165,24 @@ impl MembershipTest {
         {
             let value_type = value.get_type(selection.rows.schema())?;
             if have_one_order(&operand.get_type(input.schema())?, &value_type) {
-                candidates =
-                    candidates.only_extreme(matches!(op, Operator::Gt | Operator::GtEq))?;
+                let needs_least = matches!(op, Operator::Gt | Operator::GtEq);
+                candidates = candidates.only_extreme(needs_least)?;
             }
         }
+
         let operand = seen_from_inside(operand.clone(), input.schema())?;
         candidates.with_condition(binary_expr(operand, *op, value))
     }
 
-    /// The condition that the comparison is NULL for some row, if it can be. Its two causes are searched apart, so that no join needs
-    /// to compare all pairs of rows.
-    fn meets_null(
+    /// The condition that the comparison is NULL for some row, if it can be. Its two causes are
+    /// searched apart, so that no join needs to compare all pairs of rows.
+    fn unknown_condition(
         &self,
         selection: &Selection,
         input: &mut LogicalPlan,
-        names: &mut Names,
+        names: &mut ColumnNamer,
     ) -> Result<Option<Expr>> {
-        let Some((operand, _)) = &self.comparison else { return Ok(None) };
+        let Some(AnyComparison { operand, .. }) = &self.comparison else { return Ok(None) };
         let mut causes = Vec::new();
         if operand.nullable(input.schema())? {
             causes.push(seen_from_inside(operand.clone(), input.schema())?);
@@ -163,6 +190,7 @@ impl MembershipTest {
         if selection.columns[0].nullable(selection.rows.schema())? {
             causes.push(selection.columns[0].clone());
         }
+
         let mut conditions = Vec::new();
         for cause in causes {
             check_size(&selection.rows)?;
@@ -173,7 +201,8 @@ impl MembershipTest {
     }
 }
 
-/// Whether the values of a type keep their order when they are compared with the other type. Numbers as text would not.
+/// Whether the values of a type keep their order when they are compared with the other type.
+/// Numbers as text would not.
 fn have_one_order(one: &DataType, other: &DataType) -> bool {
     one == other || (one.is_numeric() && other.is_numeric())
 }
@@ -190,12 +219,14 @@ pub(super) fn three_valued(is_found: Expr, is_unknown: Expr) -> Result<Expr> {
         .otherwise(lit(false))
 }
 
-/// Adds to `input` what tells whether the selection has a row, and returns that condition. It is never NULL.
+/// Adds to `input` what tells whether the selection has a row, and returns that condition. It is
+/// never NULL.
 pub(super) fn has_rows(
     selection: Selection,
     input: &mut LogicalPlan,
-    names: &mut Names,
+    names: &mut ColumnNamer,
 ) -> Result<Expr> {
+    // Outer references do not count as columns here. A condition with nothing else needs no join.
     let (on_both, on_outer): (Vec<Expr>, Vec<Expr>) =
         selection.conditions.into_iter().partition(Expr::any_column_refs);
     let is_found = match conjunction(on_both) {
@@ -206,19 +237,21 @@ pub(super) fn has_rows(
     Ok(bind(on_outer, input.schema(), &columns_of(input))?.is_true().and(is_found))
 }
 
+/// Adds a column to `input` that tells whether any of `rows` meets the condition, and returns it.
 fn mark_matches(
     rows: LogicalPlan,
     condition: Expr,
     input: &mut LogicalPlan,
-    names: &mut Names,
+    names: &mut ColumnNamer,
 ) -> Result<Expr> {
-    // The join calls its result `mark`, as a column of the input may be called.
+    // The join calls its result `mark`. The input is renamed, since it may have such a column too.
     let outer = names.rename(input)?;
     let outer_columns = columns_of(&outer);
     let condition = bind(condition, input.schema(), &outer_columns)?;
     let alias = TableReference::bare(names.next("subquery"));
     let rows = LogicalPlanBuilder::from(rows).alias(alias.clone())?.build()?;
     let joined = LogicalPlanBuilder::from(outer).join_on(rows, JoinType::LeftMark, [condition])?;
+
     let mut outputs = named_as(input.schema(), outer_columns);
     let mark = Column::new(Some(alias), "mark");
     let is_found = names.add(&mut outputs, "found", mark.into());

@@ -1,11 +1,14 @@
 //! Turns `IN`, `ANY`, `ALL`, `EXISTS`, correlated scalar subqueries and `LATERAL` into joins.
 //!
-//! DataFusion's own rules forget that `NOT IN` may be NULL beside `OR` and in correlated subqueries. They move a correlated condition
-//! past windows, `OFFSET` and casts that merge values, and give an aggregate of no rows no row. Subqueries outside `WHERE`, and those with
-//! `LIMIT` or with an inequality below an aggregate, they leave to fail. None of those rules finds anything to do after this one.
+//! DataFusion's own rules forget that `NOT IN` may be NULL beside `OR` and in correlated
+//! subqueries. They move a correlated condition past windows, `OFFSET` and casts that merge values,
+//! and give an aggregate of no rows no row. Subqueries outside `WHERE`, and those with `LIMIT` or
+//! with an inequality below an aggregate, they leave to fail. None of those rules finds anything to
+//! do after this one.
 //!
-//! A subquery that only selects rows is a [`selection`], and [`membership`] asks about it with semi, anti and mark joins. Any other is
-//! computed for all outer rows at once by [`dependent`], and [`answers`] reduces its rows to a value for each outer row.
+//! A subquery that only selects rows is a [`selection`], and [`membership`] asks about it with
+//! semi, anti and mark joins. Any other is computed for all outer rows at once by [`dependent`],
+//! and [`answers`] reduces its rows to a value for each outer row.
 
 mod answers;
 mod columns;
@@ -23,8 +26,8 @@ use datafusion::logical_expr::{
     Expr, Filter, Join, JoinType, LogicalPlan, LogicalPlanBuilder, SortExpr,
 };
 
-use columns::{Names, is_correlated, project};
-use dependent::Dependent;
+use columns::{ColumnNamer, is_correlated, project};
+use dependent::DependentRows;
 pub(super) use dependent::outer_row_keys;
 use membership::MembershipTest;
 
@@ -33,11 +36,12 @@ use crate::sql::hidden::{has_expression, rewrite_expressions};
 /// Replaces the subqueries of one plan.
 #[derive(Default)]
 pub(super) struct SubqueryJoins {
-    names: Names,
+    names: ColumnNamer,
 }
 
 impl SubqueryJoins {
-    /// Replaces the subqueries of a node. Those of its inputs, and those within its subqueries, must be replaced already.
+    /// Replaces the subqueries of a node. Those of its inputs, and those within its subqueries,
+    /// must be replaced already.
     pub fn replace_in(&mut self, node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
         let has_subquery = has_expression(&node, needs_join)?;
         let replaced = match node {
@@ -58,6 +62,7 @@ impl SubqueryJoins {
         Ok(Transformed::yes(replaced))
     }
 
+    /// Joins the subqueries to the node's only input, and makes its expressions read the answers.
     fn replace_in_expressions(&mut self, node: LogicalPlan) -> Result<LogicalPlan> {
         let columns = node.schema().columns();
         let mut input = node.inputs()[0].clone();
@@ -66,63 +71,70 @@ impl SubqueryJoins {
         }
         let node = rewrite_expressions(node, |expr| self.replace(expr, &mut input))?.data;
         let node = node.map_children(|_| Ok(Transformed::yes(input.clone())))?.data;
-        restore(node.recompute_schema()?, columns)
+        restore_columns(node.recompute_schema()?, columns)
     }
 
+    /// Splits a filter into the conditions that apply before the joins of its subqueries, and
+    /// after.
     fn replace_in_filter(&mut self, filter: Filter) -> Result<LogicalPlan> {
         let columns = filter.input.schema().columns();
-        let mut early = Vec::new();
+        let mut before_joins = Vec::new();
         let mut with_subquery = Vec::new();
-        let mut late = Vec::new();
+        let mut after_joins = Vec::new();
         for condition in split_conjunction_owned(filter.predicate) {
             if condition.exists(|part| Ok(needs_join(part)))? {
                 with_subquery.push(condition);
             } else if condition.contains_outer() {
                 // Above the joins, it can become the condition of this query's own join.
-                late.push(condition);
+                after_joins.push(condition);
             } else {
-                early.push(condition);
+                before_joins.push(condition);
             }
         }
-        let mut input = filtered(Arc::unwrap_or_clone(filter.input), early)?;
+
+        let mut input = filtered(Arc::unwrap_or_clone(filter.input), before_joins)?;
         for condition in with_subquery {
+            // A test that is a whole condition can drop rows with a semi or anti join.
             if let Some(test) = MembershipTest::of(&condition)?
                 && !test.has_subquery_in_operand()?
             {
-                late.extend(test.keep_rows(&mut input, &mut self.names)?);
+                after_joins.extend(test.keep_rows(&mut input, &mut self.names)?);
             } else {
-                late.push(condition.transform_up(|expr| self.replace(expr, &mut input))?.data);
+                after_joins
+                    .push(condition.transform_up(|expr| self.replace(expr, &mut input))?.data);
             }
         }
-        restore(filtered(input, late)?, columns)
+        restore_columns(filtered(input, after_joins)?, columns)
     }
 
     fn replace_in_join(&mut self, mut join: Join) -> Result<LogicalPlan> {
+        // The condition of an inner join means the same in a filter above it.
         if join.join_type == JoinType::Inner
             && let Some(condition) = join.filter.take()
         {
             let joined = self.replace_in(LogicalPlan::Join(join))?.data;
             return self.replace_in_filter(Filter::try_new(condition, Arc::new(joined))?);
         }
+
         let columns = join.schema.columns();
         let mut left = LogicalPlan::clone(&join.left);
         let mut right = LogicalPlan::clone(&join.right);
-        let mut replace_on_one_side = |expr: Expr| match (
-            reads_from(&expr, &left),
-            reads_from(&expr, &right),
-        ) {
-            (true, true) if needs_join(&expr) => plan_err!(
-                "a subquery in ON of an outer join cannot refer to both sides: move it to WHERE, or join its table"
-            ),
-            (true, _) => self.replace(expr, &mut left),
-            (false, _) => self.replace(expr, &mut right),
+        // In any other join, each subquery is joined to the side that it refers to.
+        let mut replace_on_one_side = |expr: Expr| {
+            let reads_left = reads_from(&expr, &left);
+            if reads_left && reads_from(&expr, &right) && needs_join(&expr) {
+                return plan_err!(
+                    "a subquery in ON of an outer join cannot refer to both sides: move it to WHERE, or join its table"
+                );
+            }
+            self.replace(expr, if reads_left { &mut left } else { &mut right })
         };
         if let Some(condition) = join.filter.take() {
             join.filter = Some(condition.transform_up(&mut replace_on_one_side)?.data);
         }
         join.left = Arc::new(left);
         join.right = Arc::new(right);
-        restore(LogicalPlan::Join(join).recompute_schema()?, columns)
+        restore_columns(LogicalPlan::Join(join).recompute_schema()?, columns)
     }
 
     fn replace_lateral(&mut self, join: &Join) -> Result<LogicalPlan> {
@@ -131,17 +143,18 @@ impl SubqueryJoins {
                 "LATERAL takes JOIN, LEFT JOIN or a comma: use EXISTS for a semi or anti join"
             );
         }
-        let rows = Dependent::of(&join.left, &join.right, &mut self.names)?;
+        let rows = DependentRows::of(&join.left, &join.right, &mut self.names)?;
         answers::lateral(rows, join, &mut self.names)
     }
 
-    /// Adds what a subquery needs to the input of its operator, and returns the expression that replaces it.
+    /// Adds what a subquery needs to the input of its operator, and returns the expression that
+    /// replaces it.
     fn replace(&mut self, expr: Expr, input: &mut LogicalPlan) -> Result<Transformed<Expr>> {
         if !needs_join(&expr) {
             return Ok(Transformed::no(expr));
         }
         if let Expr::ScalarSubquery(query) = &expr {
-            let rows = Dependent::of(input, &query.subquery, &mut self.names)?;
+            let rows = DependentRows::of(input, &query.subquery, &mut self.names)?;
             return answers::scalar(rows, input, &mut self.names).map(Transformed::yes);
         }
         match MembershipTest::of(&expr)? {
@@ -151,7 +164,8 @@ impl SubqueryJoins {
     }
 }
 
-/// DataFusion executes a scalar subquery by itself if it does not depend on the outer row.
+/// Whether an expression is a subquery that this module replaces. DataFusion executes a scalar
+/// subquery by itself if it does not depend on the outer row.
 fn needs_join(expr: &Expr) -> bool {
     match expr {
         Expr::Exists(_) | Expr::InSubquery(_) | Expr::SetComparison(_) => true,
@@ -183,7 +197,8 @@ fn reads_from(expr: &Expr, plan: &LogicalPlan) -> bool {
     outer.iter().chain(expr.column_refs()).any(|column| plan.schema().has_column(column))
 }
 
-/// The planner selects the columns that `ORDER BY` needs, but not those that only its subqueries refer to.
+/// Widens the input of a sort. The planner selects the columns that `ORDER BY` needs, but not those
+/// that only its subqueries refer to.
 fn with_outer_columns(input: LogicalPlan, keys: &[SortExpr]) -> Result<LogicalPlan> {
     let LogicalPlan::Projection(projection) = &input else { return Ok(input) };
     let mut outputs = projection.expr.clone();
@@ -231,7 +246,7 @@ fn filtered(plan: LogicalPlan, conditions: Vec<Expr>) -> Result<LogicalPlan> {
 }
 
 /// Removes the columns that were added for subqueries.
-fn restore(plan: LogicalPlan, columns: Vec<Column>) -> Result<LogicalPlan> {
+fn restore_columns(plan: LogicalPlan, columns: Vec<Column>) -> Result<LogicalPlan> {
     if plan.schema().fields().len() == columns.len() {
         return Ok(plan);
     }

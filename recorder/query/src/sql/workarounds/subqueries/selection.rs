@@ -1,24 +1,31 @@
-//! Subqueries that depend on the outer row only in which rows they select, and in what they compute from each.
+//! Subqueries that depend on the outer row only in which rows they select, and in what they compute
+//! from each.
+//!
+//! Such a *selection* is the easy case of a correlated subquery: its rows are read once, and its
+//! conditions on the outer row become those of a join. An uncorrelated subquery is a selection
+//! without conditions.
 
 use datafusion::common::{Column, Result};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder};
 
-use super::columns::{Names, is_correlated, substitute};
+use super::columns::{ColumnNamer, is_correlated, substitute};
 use crate::sql::workarounds::inspect::columns_of;
 
 /// `SELECT columns FROM rows WHERE conditions`.
 #[derive(Clone)]
 pub(super) struct Selection {
-    /// They are the same for all outer rows, and their columns have names of their own.
+    /// The part that is the same for all outer rows. Its columns have unique, made-up names.
     pub rows: LogicalPlan,
-    /// Each has an outer reference.
+    /// The conditions that refer to the outer row. All others are filters within `rows`.
     pub conditions: Vec<Expr>,
     pub columns: Vec<Expr>,
 }
 
 impl Selection {
-    pub fn of(plan: &LogicalPlan, names: &mut Names) -> Result<Option<Self>> {
+    /// Returns `None` if anything but filters, projections and aliases lies above a reference to
+    /// the outer row.
+    pub fn of(plan: &LogicalPlan, names: &mut ColumnNamer) -> Result<Option<Self>> {
         if let LogicalPlan::Subquery(lateral) = plan {
             return Self::of(&lateral.subquery, names);
         }
@@ -26,16 +33,19 @@ impl Selection {
             let rows = names.rename(plan)?;
             return Ok(Some(Self { columns: columns_of(&rows), rows, conditions: Vec::new() }));
         }
+
         let input = match plan {
             LogicalPlan::SubqueryAlias(alias) => return Self::of(&alias.input, names),
             LogicalPlan::Filter(filter) => &filter.input,
             LogicalPlan::Projection(projection) => &projection.input,
             _ => return Ok(None),
         };
-        // Computed columns would be copied to each of their uses, and so grow exponentially with the depth of the query.
+        // Computed columns would be copied to each of their uses, and so grow exponentially with
+        // the depth of the query.
         let Some(mut selection) = Self::of(input, names)?.filter(Self::has_plain_columns) else {
             return Ok(None);
         };
+
         let mut expressions = Vec::new();
         for expr in plan.expressions() {
             expressions.push(substitute(expr, input.schema(), &selection.columns)?);
@@ -54,15 +64,17 @@ impl Selection {
         self.columns.iter().all(|column| matches!(column, Expr::Column(_) | Expr::Literal(..)))
     }
 
-    /// Keeps one row for each combination of the values that the conditions read, which is enough to tell whether there is a row.
+    /// Keeps one row for each combination of the values that the conditions read, which is enough
+    /// to tell whether there is a row.
     pub fn without_duplicates(self) -> Result<Self> {
-        let mut read: Vec<&Column> = self.conditions.iter().flat_map(Expr::column_refs).collect();
-        read.sort();
-        read.dedup();
-        if read.is_empty() {
+        let mut read_columns: Vec<&Column> =
+            self.conditions.iter().flat_map(Expr::column_refs).collect();
+        read_columns.sort();
+        read_columns.dedup();
+        if read_columns.is_empty() {
             return Ok(self);
         }
-        let keys: Vec<Expr> = read.into_iter().cloned().map(Expr::from).collect();
+        let keys: Vec<Expr> = read_columns.into_iter().cloned().map(Expr::from).collect();
         let rows =
             LogicalPlanBuilder::from(self.rows).aggregate(keys, Vec::<Expr>::new())?.build()?;
         Ok(Self { rows, conditions: self.conditions, columns: Vec::new() })

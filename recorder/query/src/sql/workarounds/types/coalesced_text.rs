@@ -1,4 +1,9 @@
-//! Lets `coalesce` read a string as the time or the date that stands beside it, as `CASE` does. DataFusion finds no common type.
+//! Lets `coalesce` read a string as the time or the date that stands beside it, as `CASE` does.
+//! DataFusion finds no common type.
+//!
+//! It fails while it plans the statement, before any rule could add a cast. So a statement that
+//! fails is planned again with a lenient *stand-in* under the name `coalesce`, which [`restore`]
+//! then replaces by the real function and the casts.
 
 use datafusion::arrow::array::ArrayRef;
 use datafusion::arrow::datatypes::DataType;
@@ -12,7 +17,7 @@ use crate::sql::temporal::time_text::complete_literal;
 
 /// Stands for `coalesce` while a statement is planned.
 pub(super) static STAND_IN: Kernel =
-    Kernel::new("coalesce", "at least one value", types, never_computed);
+    Kernel::new("coalesce", "at least one value", call_types, never_computed);
 
 /// Puts `coalesce` in the place of its stand-in.
 pub(super) fn restore(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
@@ -25,20 +30,21 @@ pub(super) fn restore(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>
             *argument = cast(std::mem::take(argument), result_type.clone());
         }
     }
+
     let call = coalesce().call(arguments);
-    // The error about other types is that of the function itself.
+    // The stand-in accepts any types. This lets the real function report those that do not fit.
     call.get_type(schema)?;
     Ok(Transformed::yes(call))
 }
 
-fn types(types: &[DataType]) -> Option<CallTypes> {
+fn call_types(types: &[DataType]) -> Option<CallTypes> {
     let temporal = types.iter().find(|ty| ty.is_temporal());
     let read_as = |ty: &DataType| match temporal {
         Some(temporal) if ty.is_string() => temporal.clone(),
         _ => ty.clone(),
     };
-    let read: Vec<DataType> = types.iter().map(read_as).collect();
-    let common = coalesce().coerce_types(&read).unwrap_or(read);
+    let read_types: Vec<DataType> = types.iter().map(read_as).collect();
+    let common = coalesce().coerce_types(&read_types).unwrap_or(read_types);
     let result = common.first()?.clone();
     Some(CallTypes::new(common, result))
 }

@@ -1,7 +1,8 @@
-//! `round` and `trunc` of decimals.
+//! Corrects `round` and `trunc` of decimals.
 //!
-//! DataFusion takes the scale of `round(price, 1)` from a literal. While its own cast hides that literal, it compares the result at
-//! another scale. `trunc` computes in floats, so `trunc(0.29, 2)` is 0.28.
+//! DataFusion takes the scale of `round(price, 1)` from a literal. While its own cast hides that
+//! literal, it compares the result at another scale. `trunc` computes in floats, so
+//! `trunc(0.29, 2)` is 0.28.
 
 use std::sync::Arc;
 
@@ -22,8 +23,9 @@ use crate::sql::workarounds::inspect::calls;
 
 /// The result is the nearest float, since `trunc` has that type.
 pub(super) static TRUNCATE: Kernel =
-    Kernel::new("decimal_trunc", "a decimal and an integer", types, truncate);
+    Kernel::new("decimal_trunc", "a decimal and an integer", call_types, truncate);
 
+/// Gives `round` a literal that needs no cast, and replaces `trunc` by our own function.
 pub(super) fn correct(mut expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
     let Expr::ScalarFunction(call) = &mut expr else { return Transformed::no(expr) };
     let is_round = calls::<RoundFunc>(call);
@@ -32,6 +34,7 @@ pub(super) fn correct(mut expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
     if !(is_round || calls::<TruncFunc>(call)) || !call.args.first().is_some_and(is_decimal) {
         return Transformed::no(expr);
     }
+
     match &mut call.args[..] {
         [_, digits] if is_round => match constant_digits(digits) {
             Some(constant) => {
@@ -56,7 +59,7 @@ fn constant_digits(digits: &Expr) -> Option<Expr> {
     constant.as_literal().is_some().then_some(constant)
 }
 
-fn types(types: &[DataType]) -> Option<CallTypes> {
+fn call_types(types: &[DataType]) -> Option<CallTypes> {
     let [value @ DataType::Decimal128(_, 0..), digits] = types else { return None };
     let is_valid = digits.is_integer() || digits.is_null();
     is_valid.then(|| CallTypes::new([value.clone(), DataType::Int64], DataType::Float64))
@@ -67,8 +70,10 @@ fn truncate(arrays: &[ArrayRef], _: &DataType) -> Result<ArrayRef> {
     let scale = values.scale().unsigned_abs();
     let digits = arrays[1].as_primitive::<Int64Type>();
     let truncated = binary::<_, _, _, Float64Type>(values, digits, |units, digits| {
-        let dropped = i64::from(scale).saturating_sub(digits).clamp(0, Decimal::MAX_DIGITS.into());
-        Decimal { units: units - units % 10_i128.pow(dropped as u32), scale }.to_f64()
+        let dropped_digits =
+            i64::from(scale).saturating_sub(digits).clamp(0, Decimal::MAX_DIGITS.into());
+        let remainder = units % 10_i128.pow(dropped_digits as u32);
+        Decimal { units: units - remainder, scale }.to_f64()
     });
     Ok(Arc::new(truncated?))
 }

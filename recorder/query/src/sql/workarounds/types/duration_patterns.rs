@@ -1,4 +1,5 @@
-//! `to_char` of a duration with a pattern is refused. DataFusion ignores the pattern, and returns `0 days 1 hours 30 mins …`.
+//! `to_char` of a duration with a pattern is refused. DataFusion ignores the pattern, and returns
+//! `0 days 1 hours 30 mins …`.
 
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::{DFSchema, Result, plan_err};
@@ -9,6 +10,7 @@ use crate::sql::limits::unbounded;
 use crate::sql::temporal::literals::text_of;
 use crate::sql::temporal::patterns::OF_DURATIONS;
 
+/// Fails for any constant pattern but the names of the formats that DataFusion has for durations.
 pub(super) fn check(expr: &Expr, schema: &DFSchema) -> Result<()> {
     if let Expr::ScalarFunction(call) = expr
         && unbounded(&call.func).inner().is::<ToCharFunc>()

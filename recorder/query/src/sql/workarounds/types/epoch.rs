@@ -1,7 +1,7 @@
 //! `extract(epoch FROM time)` is the float that is nearest to the time.
 //!
-//! DataFusion rounds the nanoseconds to a float before it divides them. A time that ends in `.25` then ends in `.2499998`, and its
-//! milliseconds are one too few once they are cast to an integer.
+//! DataFusion rounds the nanoseconds to a float before it divides them. A time that ends in `.25`
+//! then ends in `.2499998`, and its milliseconds are one too few once they are cast to an integer.
 
 use std::sync::Arc;
 
@@ -18,7 +18,8 @@ use crate::sql::temporal::clock::{is_timestamp, timestamp_type, zone_name};
 use crate::sql::temporal::literals::text_of;
 use crate::sql::workarounds::inspect::calls;
 
-pub(super) static SECONDS: Kernel = Kernel::new("epoch_seconds", "a timestamp", types, seconds);
+pub(super) static SECONDS: Kernel =
+    Kernel::new("epoch_seconds", "a timestamp", call_types, seconds);
 
 /// A float holds each integer up to this one.
 const MAX_EXACT_INTEGER: u64 = 1 << 53;
@@ -39,7 +40,7 @@ fn is_epoch(part: &str) -> bool {
     part.trim_matches(['\'', '"']).eq_ignore_ascii_case("epoch")
 }
 
-fn types(types: &[DataType]) -> Option<CallTypes> {
+fn call_types(types: &[DataType]) -> Option<CallTypes> {
     let [time] = types else { return None };
     is_timestamp(time).then(|| CallTypes::new([timestamp_type(zone_name(time))], DataType::Float64))
 }
@@ -53,6 +54,7 @@ fn nearest_seconds(nanoseconds: i64) -> f64 {
     if nanoseconds.unsigned_abs() <= MAX_EXACT_INTEGER {
         return nanoseconds as f64 / SECOND as f64;
     }
+    // The whole seconds and the remaining nanoseconds are each small enough to be exact.
     let fraction = (nanoseconds % SECOND) as f64 / SECOND as f64;
     (nanoseconds / SECOND) as f64 + fraction
 }

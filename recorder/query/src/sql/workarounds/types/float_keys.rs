@@ -1,4 +1,8 @@
-//! Brings the floats that rows are grouped or sorted by into the one form of `float_order`, so that a stored -0.0 is a peer of 0.
+//! Makes a stored -0.0 a peer of 0 where rows are grouped, sorted, partitioned or joined.
+//!
+//! DataFusion compares such keys by their bits. So each float key is wrapped in the function
+//! [`CANONICAL`], which gives every zero and every NaN one form. A *raw* float is one that has not
+//! passed through it.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -69,11 +73,13 @@ pub(super) fn correct_node(
     Ok(Transformed::new_transformed(node, has_changed))
 }
 
-/// It does not matter which zero comes first in the last key.
+/// All sort keys but the last, since a later key must break their ties. It does not matter which
+/// zero comes first in the last key.
 fn keys_with_ties(order: &mut [SortExpr]) -> impl Iterator<Item = &mut Expr> {
     order.iter_mut().rev().skip(1).map(|key| &mut key.expr)
 }
 
+/// Wraps the raw floats among the keys. Returns whether there were any.
 fn correct_keys(keys: Vec<&mut Expr>, schema: &DFSchema) -> bool {
     let mut has_changed = false;
     for key in keys.into_iter().filter(|key| is_raw_float(key, schema)) {
@@ -90,7 +96,8 @@ fn is_raw_float(key: &Expr, schema: &DFSchema) -> bool {
     }
 }
 
-/// The keys of groups stay plain columns, which other rules rely on.
+/// Wraps the columns `keys` in a projection below the node. That way the keys of groups stay plain
+/// columns, which other rules rely on.
 fn with_canonical_input(
     node: LogicalPlan,
     keys: &HashSet<Column>,
@@ -100,7 +107,7 @@ fn with_canonical_input(
         return Ok(Transformed::no(node));
     }
     let mut columns: Vec<Expr> = schema.iter().map(Expr::from).collect();
-    let is_key = |column: &&mut Expr| column.try_as_col().is_some_and(|it| keys.contains(it));
+    let is_key = |column: &&mut Expr| column.try_as_col().is_some_and(|name| keys.contains(name));
     if !correct_keys(columns.iter_mut().filter(is_key).collect(), schema) {
         return Ok(Transformed::no(node));
     }

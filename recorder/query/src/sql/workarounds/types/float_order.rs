@@ -1,8 +1,10 @@
 //! Lets -0.0 equal 0, and makes every NaN the greatest number.
 //!
-//! DataFusion compares, sorts and groups floats by their bits. So `round(-0.2) = 0` is false, and the NaN that x86 computes for
-//! `0.0 / 0.0`, which has its sign bit set, is less than any number. Computed floats are therefore brought into one form. A stored float
-//! keeps its bits, unless it is compared with a value that may be zero, or `float_keys` finds it in a key.
+//! DataFusion compares, sorts and groups floats by their bits. So `round(-0.2) = 0` is false, and
+//! the NaN that x86 computes for `0.0 / 0.0`, which has its sign bit set, is less than any number.
+//! Computed floats are therefore brought into the *canonical* form, in which zero and NaN are
+//! positive. A stored float keeps its bits, unless it is compared with a value that may be zero, or
+//! `float_keys` finds it in a key.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -22,20 +24,25 @@ use crate::sql::kernel::{CallTypes, Kernel};
 use crate::sql::wide;
 use crate::sql::workarounds::inspect::{calls, input_schema};
 
+/// The function that brings a float into the canonical form.
 pub(in crate::sql) static CANONICAL: Kernel =
-    Kernel::new("canonical_float", "a float", types, compute);
+    Kernel::new("canonical_float", "a float", call_types, compute);
 
-/// It runs after coercion, so the operands of an operator have one type.
+/// This runs after coercion, so the operands of an operator have one type.
 pub(super) fn correct(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     // The filters of a scan have been corrected before they were pushed there.
     if matches!(node, LogicalPlan::TableScan(_)) {
         return Ok(Transformed::no(node));
     }
     let schema = input_schema(&node);
+
+    // The call of an aggregate cannot be wrapped in its own node, so its result is wrapped where it
+    // is read.
     let mut aggregated = HashSet::new();
     if let [input] = node.inputs()[..] {
         add_aggregated_floats(input, &mut aggregated);
     }
+
     let corrected = rewrite_expressions(node, |expr| {
         if matches!(&expr, Expr::Column(column) if aggregated.contains(column)) {
             return Ok(Transformed::yes(CANONICAL.call([expr])));
@@ -49,7 +56,8 @@ pub(super) fn correct(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     corrected.transform_data(|node| float_keys::correct_node(node, &schema))
 }
 
-/// Collects the results of the aggregates and window functions that no projection has passed on yet.
+/// Collects the results of the aggregates and window functions that no projection has passed on
+/// yet.
 fn add_aggregated_floats(plan: &LogicalPlan, columns: &mut HashSet<Column>) {
     let result_count = match plan {
         LogicalPlan::Filter(filter) => return add_aggregated_floats(&filter.input, columns),
@@ -77,6 +85,7 @@ pub(super) fn is_canonical(expr: &Expr) -> bool {
     CANONICAL.arguments_of(expr).is_some()
 }
 
+/// Whether an expression makes a new float, as opposed to passing on one of its operands.
 fn computes_float(expr: &Expr, schema: &DFSchema) -> bool {
     match expr {
         // In a long sum the left operand is deep, so its type is not asked for.
@@ -96,7 +105,8 @@ fn computes_float(expr: &Expr, schema: &DFSchema) -> bool {
     }
 }
 
-/// The operands keep their signs, which `atan2` and a division can tell apart.
+/// Wraps a computation, and unwraps its operands, which were visited before it. They keep their
+/// signs, which `atan2` and a division can tell apart.
 fn canonical_result(computed: Expr) -> Result<Expr> {
     let computed = computed.map_children(|operand| Ok(without_canonical(operand)))?.data;
     Ok(canonical(computed))
@@ -118,26 +128,33 @@ fn without_canonical(value: Expr) -> Transformed<Expr> {
 
 fn correct_comparison(mut expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
     let has_changed = match &mut expr {
-        Expr::BinaryExpr(it) if is_comparison(it.op) && has_float_type(&it.right, schema) => {
-            compare(&mut it.left, it.op, &mut it.right)
+        Expr::BinaryExpr(binary)
+            if is_comparison(binary.op) && has_float_type(&binary.right, schema) =>
+        {
+            correct_operands(&mut binary.left, binary.op, &mut binary.right)
         }
-        Expr::Between(it) if has_float_type(&it.expr, schema) => {
-            let has_new_low = compare(&mut it.expr, Operator::GtEq, &mut it.low);
-            compare(&mut it.expr, Operator::LtEq, &mut it.high) || has_new_low
+        Expr::Between(between) if has_float_type(&between.expr, schema) => {
+            let has_new_low = correct_operands(&mut between.expr, Operator::GtEq, &mut between.low);
+            let has_new_high =
+                correct_operands(&mut between.expr, Operator::LtEq, &mut between.high);
+            has_new_low || has_new_high
         }
-        Expr::InList(it) if has_float_type(&it.expr, schema) => {
-            compare_with_each(&mut it.expr, &mut it.list)
+        Expr::InList(in_list) if has_float_type(&in_list.expr, schema) => {
+            correct_equalities(&mut in_list.expr, &mut in_list.list)
         }
-        Expr::Case(it) => match it.expr.as_deref_mut() {
+        Expr::Case(case) => match case.expr.as_deref_mut() {
             Some(subject) if has_float_type(subject, schema) => {
-                let cases = it.when_then_expr.iter_mut().map(|(case, _)| &mut **case);
-                compare_with_each(subject, cases)
+                let candidates =
+                    case.when_then_expr.iter_mut().map(|(candidate, _)| &mut **candidate);
+                correct_equalities(subject, candidates)
             }
             _ => false,
         },
         // `x / nullif(y, 0)` must not divide by -0.0.
         Expr::ScalarFunction(call) if calls::<NullIfFunc>(call) => match &mut call.args[..] {
-            [value, other] if has_float_type(value, schema) => compare(value, Operator::Eq, other),
+            [value, other] if has_float_type(value, schema) => {
+                correct_operands(value, Operator::Eq, other)
+            }
             _ => false,
         },
         Expr::ScalarFunction(call) if calls::<ArrayHas>(call) => match &mut call.args[..] {
@@ -152,24 +169,31 @@ fn correct_comparison(mut expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
     Transformed::new_transformed(expr, has_changed)
 }
 
-fn compare_with_each<'e>(value: &mut Expr, others: impl IntoIterator<Item = &'e mut Expr>) -> bool {
+fn correct_equalities<'e>(
+    value: &mut Expr,
+    others: impl IntoIterator<Item = &'e mut Expr>,
+) -> bool {
     let mut has_changed = false;
     for other in others {
-        has_changed |= compare(value, Operator::Eq, other);
+        has_changed |= correct_operands(value, Operator::Eq, other);
     }
     has_changed
 }
 
-/// Returns whether an operand has changed. Where it can, it leaves a column as it is, so that a scan can still skip blocks.
-fn compare(left: &mut Expr, operator: Operator, right: &mut Expr) -> bool {
+/// Makes `left operator right` treat both zeros alike, and returns whether an operand has changed.
+/// Where it can, it leaves a column as it is, so that a scan can still skip blocks.
+fn correct_operands(left: &mut Expr, operator: Operator, right: &mut Expr) -> bool {
     let Some(constant) = constant_of(right) else {
         if constant_of(left).is_some() {
-            return compare(right, operator.swap().unwrap_or(operator), left);
+            return correct_operands(right, operator.swap().unwrap_or(operator), left);
         }
         make_canonical(left);
         make_canonical(right);
         return true;
     };
+
+    // By their bits, -0.0 comes just before 0.0. So an inequality only needs the zero that puts
+    // both on the same side. Any other constant has both on one side already.
     let Some(zero) = Zeros::of(&constant) else { return false };
     match operator {
         Operator::Lt | Operator::GtEq => *right = lit(zero.negative),
@@ -216,12 +240,12 @@ impl Zeros {
     }
 }
 
-fn types(types: &[DataType]) -> Option<CallTypes> {
+fn call_types(types: &[DataType]) -> Option<CallTypes> {
     let [ty] = types else { return None };
     has_canonical_form(ty).then(|| CallTypes::new(types, ty.clone()))
 }
 
-/// A bundle may have floats among its members.
+/// A bundle, the struct in which a wide table packs many columns, may have floats among them.
 pub(super) fn has_canonical_form(ty: &DataType) -> bool {
     is_float(ty) || wide::is_bundle(ty)
 }

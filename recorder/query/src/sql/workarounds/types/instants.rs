@@ -1,6 +1,7 @@
-//! `now()`, `TIMESTAMPTZ`, `to_timestamp` and `from_unixtime` are instants.
+//! Makes `now()`, `TIMESTAMPTZ`, `to_timestamp` and `from_unixtime` instants: timestamps in UTC.
 //!
-//! DataFusion gives them no zone, so `AT TIME ZONE` would take them for the local clock and move them by hours.
+//! DataFusion gives them no zone, so `AT TIME ZONE` would take them for the local clock and move
+//! them by hours.
 
 use std::sync::Arc;
 
@@ -16,12 +17,14 @@ use datafusion::logical_expr::{
 
 const UTC: &str = "UTC";
 
+/// Sets the session's zone, from which all of these but `from_unixtime` take theirs.
 pub(super) fn use_utc(options: &mut ConfigOptions) {
     options.execution.time_zone = Some(UTC.to_owned());
 }
 
 pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
-    // A recorder that runs a part of another's plan has a session with other options.
+    // A recorder that runs a part of another's plan has a session with other options, so the
+    // functions get their zone here.
     let mut options = ConfigOptions::default();
     use_utc(&mut options);
     let conversions = [
@@ -30,26 +33,31 @@ pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
         datetime::to_timestamp_millis(&options),
         datetime::to_timestamp_micros(&options),
         datetime::to_timestamp_nanos(&options),
-        Arc::new(FromUnixtime(datetime::from_unixtime()).into()),
+        Arc::new(FromUnixtime { builtin: datetime::from_unixtime() }.into()),
     ];
-    conversions.into_iter().try_for_each(|function| registry.register_udf(function).map(drop))
+    for function in conversions {
+        registry.register_udf(function)?;
+    }
+    Ok(())
 }
 
 /// Wraps DataFusion's function, which ignores the session's zone.
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct FromUnixtime(Arc<ScalarUDF>);
+struct FromUnixtime {
+    builtin: Arc<ScalarUDF>,
+}
 
 impl ScalarUDFImpl for FromUnixtime {
     fn name(&self) -> &str {
-        self.0.name()
+        self.builtin.name()
     }
 
     fn signature(&self) -> &Signature {
-        self.0.signature()
+        self.builtin.signature()
     }
 
     fn documentation(&self) -> Option<&Documentation> {
-        self.0.documentation()
+        self.builtin.documentation()
     }
 
     fn return_type(&self, _: &[DataType]) -> Result<DataType> {
@@ -57,7 +65,8 @@ impl ScalarUDFImpl for FromUnixtime {
     }
 
     fn return_field_from_args(&self, args: ReturnFieldArgs<'_>) -> Result<FieldRef> {
-        let field = self.0.return_field_from_args(args)?;
+        let field = self.builtin.return_field_from_args(args)?;
+        // A call that names a zone keeps it.
         if *field.data_type() != DataType::Timestamp(TimeUnit::Second, None) {
             return Ok(field);
         }

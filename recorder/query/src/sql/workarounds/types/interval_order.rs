@@ -1,4 +1,8 @@
-//! Orders intervals by their length. DataFusion compares months, then days, then the rest, so 1 day is more than 25 hours.
+//! Orders intervals by their length. DataFusion compares months, then days, then the rest, so 1 day
+//! is more than 25 hours.
+//!
+//! Where only the order matters, an interval is replaced by its length, the [`KEY`]. Where one of
+//! the intervals is the result, as in `greatest`, they go through [`PACK`] and [`UNPACK`].
 
 use std::sync::Arc;
 
@@ -19,33 +23,34 @@ use datafusion::logical_expr::{
     WindowFrameUnits, cast,
 };
 
-use crate::sql::workarounds::inspect::calls;
-
 use crate::sql::kernel::{CallTypes, Kernel};
 use crate::sql::temporal::span::{self, INTERVAL, WIDE};
+use crate::sql::workarounds::inspect::{calls, columns_of};
 
-/// The length in ns.
+/// The length of an interval in ns, with 30 days to a month and 24 hours to a day.
 pub(super) static KEY: Kernel = Kernel::new(
     "interval_key",
     "an interval",
-    |types| of_intervals(types, 1, WIDE),
-    |arrays, _| Ok(Arc::new(keys(&arrays[0]))),
+    |types| interval_call_types(types, 1, WIDE),
+    |arrays, _| Ok(Arc::new(lengths_of(&arrays[0]))),
 );
 
-/// Bytes that are ordered by the length, and from which [`UNPACK`] restores the interval as it was written.
+/// Bytes that are ordered by the length, and from which [`UNPACK`] restores the interval as it was
+/// written.
 pub(super) static PACK: Kernel = Kernel::new(
     "interval_pack",
     "an interval",
-    |types| of_intervals(types, 1, DataType::Binary),
+    |types| interval_call_types(types, 1, DataType::Binary),
     pack,
 );
 
 pub(super) static UNPACK: Kernel = Kernel::new("interval_unpack", "bytes", unpack_types, unpack);
 
+/// `nullif`, for which intervals of the same length are equal.
 pub(super) static NULL_IF: Kernel = Kernel::new(
     "interval_nullif",
     "two intervals",
-    |types| of_intervals(types, 2, INTERVAL),
+    |types| interval_call_types(types, 2, INTERVAL),
     null_if,
 );
 
@@ -72,46 +77,45 @@ pub(super) fn choose_by_length(call: &ScalarFunction, schema: &DFSchema) -> Opti
 pub(super) fn order_by_length(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     match node {
         LogicalPlan::Sort(mut sort) => {
-            let has_changed = use_keys(sort_keys(&mut sort.expr), sort.input.schema());
+            let has_changed = replace_by_keys(sort_keys(&mut sort.expr), sort.input.schema());
             Ok(Transformed::new_transformed(LogicalPlan::Sort(sort), has_changed))
         }
         LogicalPlan::Distinct(Distinct::On(mut distinct)) => {
             let order = distinct.sort_expr.iter_mut().flat_map(|order| sort_keys(order));
             let has_changed =
-                use_keys(distinct.on_expr.iter_mut().chain(order), distinct.input.schema());
+                replace_by_keys(distinct.on_expr.iter_mut().chain(order), distinct.input.schema());
             Ok(Transformed::new_transformed(
                 LogicalPlan::Distinct(Distinct::On(distinct)),
                 has_changed,
             ))
         }
-        // As an aggregate, it is corrected with the others.
+        // `DISTINCT` becomes an aggregate, whose keys `span_aggregates` corrects next.
         LogicalPlan::Distinct(Distinct::All(input))
             if input.schema().fields().iter().any(|field| *field.data_type() == INTERVAL) =>
         {
-            let columns = input.schema().columns().into_iter().map(Expr::from).collect();
-            Ok(Transformed::yes(LogicalPlan::Aggregate(Aggregate::try_new(
-                input,
-                columns,
-                Vec::new(),
-            )?)))
+            let columns = columns_of(&input);
+            let groups = Aggregate::try_new(input, columns, Vec::new())?;
+            Ok(Transformed::yes(LogicalPlan::Aggregate(groups)))
         }
         other => Ok(Transformed::no(other)),
     }
 }
 
-/// Replaces the intervals that an aggregate or window function sorts or partitions by with their keys.
+/// Replaces the intervals that an aggregate or window function sorts or partitions by with their
+/// keys.
 pub(super) fn order_call(mut expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
     let has_changed = match &mut expr {
         Expr::AggregateFunction(call)
             if !call.params.distinct && !call.func.supports_within_group_clause() =>
         {
-            use_keys(sort_keys(&mut call.params.order_by), schema)
+            replace_by_keys(sort_keys(&mut call.params.order_by), schema)
         }
         Expr::WindowFunction(call) => {
             let params = &mut call.params;
             let has_new_order = !has_distance(&params.window_frame)
-                && use_keys(sort_keys(&mut params.order_by), schema);
-            use_keys(params.partition_by.iter_mut(), schema) || has_new_order
+                && replace_by_keys(sort_keys(&mut params.order_by), schema);
+            let has_new_partitions = replace_by_keys(params.partition_by.iter_mut(), schema);
+            has_new_order || has_new_partitions
         }
         _ => false,
     };
@@ -130,8 +134,8 @@ fn sort_keys(order: &mut [SortExpr]) -> impl Iterator<Item = &mut Expr> {
     order.iter_mut().map(|key| &mut key.expr)
 }
 
-/// Returns whether any of the expressions was an interval.
-fn use_keys<'e>(exprs: impl Iterator<Item = &'e mut Expr>, schema: &DFSchema) -> bool {
+/// Replaces each interval among the expressions by its [`KEY`]. Returns whether there was any.
+fn replace_by_keys<'e>(exprs: impl Iterator<Item = &'e mut Expr>, schema: &DFSchema) -> bool {
     let mut has_changed = false;
     for expr in exprs.filter(|expr| is_interval(expr, schema)) {
         *expr = KEY.call([std::mem::take(expr).unalias()]);
@@ -140,21 +144,25 @@ fn use_keys<'e>(exprs: impl Iterator<Item = &'e mut Expr>, schema: &DFSchema) ->
     has_changed
 }
 
-fn of_intervals(types: &[DataType], count: usize, result: DataType) -> Option<CallTypes> {
+/// The types of a function that takes `count` intervals.
+fn interval_call_types(types: &[DataType], count: usize, result: DataType) -> Option<CallTypes> {
     let is_valid = types.len() == count && types.iter().all(|ty| *ty == INTERVAL);
     is_valid.then(|| CallTypes::new(types, result))
 }
 
-fn keys(intervals: &ArrayRef) -> Decimal128Array {
+fn lengths_of(intervals: &ArrayRef) -> Decimal128Array {
     let lengths: Decimal128Array =
         intervals.as_primitive::<IntervalMonthDayNanoType>().unary(span::length);
     lengths.with_data_type(WIDE)
 }
 
 fn null_if(arrays: &[ArrayRef], _: &DataType) -> Result<ArrayRef> {
-    Ok(nullif(&arrays[0], &eq(&keys(&arrays[0]), &keys(&arrays[1]))?)?)
+    let is_equal = eq(&lengths_of(&arrays[0]), &lengths_of(&arrays[1]))?;
+    Ok(nullif(&arrays[0], &is_equal)?)
 }
 
+/// Writes the length (16 bytes), the months (4) and the days (4), each big-endian. The nanoseconds
+/// follow from these.
 fn pack(arrays: &[ArrayRef], _: &DataType) -> Result<ArrayRef> {
     let bytes = |interval: IntervalMonthDayNano| {
         // With the sign bit flipped, negative lengths come first.

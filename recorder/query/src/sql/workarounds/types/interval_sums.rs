@@ -1,6 +1,8 @@
-//! Lets `sum` and `avg` of intervals pass DataFusion's checks of types, until `span_aggregates` replaces them.
+//! Lets `sum` and `avg` of intervals pass DataFusion's checks of types.
 //!
-//! Shortcuts and rollups recognise the session's own functions, so the stand-in is left only in calls on intervals.
+//! Such a call gets a *stand-in*: a function of the same name that also accepts intervals, but
+//! cannot be computed. `span_aggregates` replaces it later. Shortcuts and rollups recognise the
+//! session's own functions, so the stand-in is left only in calls on intervals.
 
 use std::sync::Arc;
 
@@ -13,17 +15,19 @@ use datafusion::logical_expr::function::AccumulatorArgs;
 use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{
     Accumulator, AggregateUDF, AggregateUDFImpl, Expr, ExprSchemable, LogicalPlan, Signature,
-    TypeSignature, WindowFunctionDefinition,
+    TypeSignature,
 };
 use datafusion::sql::parser::Statement;
 
+use super::aggregate_calls::unary_aggregate_mut;
 use super::coalesced_text;
 use super::interval_order::is_interval;
 use crate::sql::hidden::rewrite_expressions;
 use crate::sql::temporal::span::INTERVAL;
 use crate::sql::workarounds::inspect::input_schema;
 
-/// Plans a statement. The types of arguments are not known before, so only one that fails is planned again with stand-ins.
+/// Plans a statement. The types of arguments are not known before, so only one that fails is
+/// planned again with stand-ins.
 pub(crate) async fn statement_to_plan(
     state: &SessionState,
     statement: Statement,
@@ -31,12 +35,15 @@ pub(crate) async fn statement_to_plan(
     if let Ok(plan) = state.statement_to_plan(statement.clone()).await {
         return Ok(plan);
     }
+
     let mut lenient = state.clone();
     for name in ["sum", "avg"] {
-        lenient.register_udaf(StandIn::wrap(state.udaf(name)?))?;
+        lenient.register_udaf(IntervalStandIn::wrap(state.udaf(name)?))?;
     }
+    // `coalesce` of a time and a string needs the same second attempt.
     lenient.register_udf(Arc::new(coalesced_text::STAND_IN.function()))?;
     let plan = lenient.statement_to_plan(statement).await?;
+
     let restored = plan.transform_up_with_subqueries(|node| {
         let schema = merge_schema(&node.inputs());
         rewrite_expressions(node, |expr| {
@@ -48,7 +55,7 @@ pub(crate) async fn statement_to_plan(
 
 /// Removes the stand-in from a call on other values than intervals.
 fn restore(mut expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
-    if let Some((function, argument)) = aggregate_call(&mut expr)
+    if let Some((function, argument)) = unary_aggregate_mut(&mut expr)
         && let Some(original) = original_of(function).cloned()
         && !is_interval(argument, schema)
     {
@@ -58,21 +65,23 @@ fn restore(mut expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
     Transformed::no(expr)
 }
 
-/// Adds the stand-in where an argument was planned as a duration and has become an interval, as a `CASE` of both does.
+/// Adds the stand-in where an argument was planned as a duration and has become an interval, as a
+/// `CASE` of both does.
 pub(super) fn correct(mut expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
     let has_interval =
-        aggregate_call(&mut expr).is_some_and(|(_, argument)| is_interval(argument, schema));
+        unary_aggregate_mut(&mut expr).is_some_and(|(_, argument)| is_interval(argument, schema));
     if has_interval
         && expr.get_type(schema).is_err()
-        && let Some((function, _)) = aggregate_call(&mut expr)
+        && let Some((function, _)) = unary_aggregate_mut(&mut expr)
     {
-        *function = StandIn::wrap(function.clone());
+        *function = IntervalStandIn::wrap(function.clone());
         return Transformed::yes(expr);
     }
     Transformed::no(expr)
 }
 
-/// Does the same for the calls of a node, whose input may be a union of durations and intervals.
+/// Applies [`correct`] to the calls of a node, whose input may be a union of durations and
+/// intervals.
 pub(crate) fn admit_interval_sums(node: LogicalPlan) -> Result<LogicalPlan> {
     if !matches!(node, LogicalPlan::Aggregate(_) | LogicalPlan::Window(_)) {
         return Ok(node);
@@ -83,30 +92,16 @@ pub(crate) fn admit_interval_sums(node: LogicalPlan) -> Result<LogicalPlan> {
 
 /// The function that a stand-in stands for.
 pub(super) fn original_of(function: &AggregateUDF) -> Option<&Arc<AggregateUDF>> {
-    function.inner().downcast_ref::<StandIn>().map(|stand_in| &stand_in.original)
-}
-
-/// The function and the only argument of an aggregate, over a group or a frame.
-pub(super) fn aggregate_call(expr: &mut Expr) -> Option<(&mut Arc<AggregateUDF>, &mut Expr)> {
-    let (function, arguments) = match expr {
-        Expr::AggregateFunction(call) => (&mut call.func, &mut call.params.args),
-        Expr::WindowFunction(call) => match &mut call.fun {
-            WindowFunctionDefinition::AggregateUDF(function) => (function, &mut call.params.args),
-            WindowFunctionDefinition::WindowUDF(_) => return None,
-        },
-        _ => return None,
-    };
-    let [argument] = &mut arguments[..] else { return None };
-    Some((function, argument))
+    function.inner().downcast_ref::<IntervalStandIn>().map(|stand_in| &stand_in.original)
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct StandIn {
+struct IntervalStandIn {
     original: Arc<AggregateUDF>,
     signature: Signature,
 }
 
-impl StandIn {
+impl IntervalStandIn {
     fn wrap(original: Arc<AggregateUDF>) -> Arc<AggregateUDF> {
         let Signature { type_signature, volatility, .. } = original.signature().clone();
         let signature = Signature::one_of(
@@ -117,7 +112,7 @@ impl StandIn {
     }
 }
 
-impl AggregateUDFImpl for StandIn {
+impl AggregateUDFImpl for IntervalStandIn {
     fn name(&self) -> &str {
         self.original.name()
     }

@@ -1,12 +1,18 @@
-//! Corrections of how DataFusion casts, compares and adds times, spans and decimals. `temporal` explains the terms.
+//! Corrections of how DataFusion casts, compares and adds times, spans and decimals. A *span* is a
+//! duration or an interval. *Coercion* is DataFusion's analyzer rule that casts operands to a
+//! common type.
 //!
-//! They apply at three stages. What decides the type of a column is settled while the statement is read, so that clients are told
-//! the right type. [`BeforeCoercion`] then gives operands their types before DataFusion picks others, and [`AfterCoercion`] treats
-//! the operators that order, group and sum.
+//! They apply at three stages. What decides the type of a column is settled while the statement is
+//! read, so that clients are told the right type. [`BeforeCoercion`] then gives operands their
+//! types before DataFusion picks others, and [`AfterCoercion`] treats the operators that order,
+//! group and sum.
 
+mod aggregate_calls;
 mod calendar_addition;
+mod cast_kernels;
 mod casts;
 mod coalesced_text;
+mod common_type;
 mod decimal_rounding;
 mod distinct_mean;
 mod duration_patterns;
@@ -19,6 +25,7 @@ mod interval_sums;
 mod negation;
 mod operands;
 mod span_aggregates;
+mod span_kernels;
 mod span_parts;
 mod time_arithmetic;
 
@@ -48,8 +55,8 @@ use crate::sql::temporal::{patterns, time_text};
 pub(crate) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     let kernels = [
         &calendar_addition::ADD,
-        &casts::CAST,
-        &casts::TRY_CAST,
+        &cast_kernels::CAST,
+        &cast_kernels::TRY_CAST,
         &decimal_rounding::TRUNCATE,
         &distinct_mean::MARK,
         &epoch::SECONDS,
@@ -58,8 +65,8 @@ pub(crate) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
         &interval_order::PACK,
         &interval_order::UNPACK,
         &interval_order::NULL_IF,
-        &span_aggregates::FIELD,
-        &span_aggregates::TOTAL,
+        &span_kernels::FIELD,
+        &span_kernels::TOTAL,
         &span_parts::SECONDS,
         &time_arithmetic::ADD_TO_TIME_OF_DAY,
     ];
@@ -74,7 +81,8 @@ pub(crate) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
 pub(crate) fn configure(builder: &mut SessionStateBuilder) {
     instants::use_utc(builder.config().get_or_insert_default().options_mut());
     let rules = &mut builder.analyzer().get_or_insert_default().rules;
-    // The rule before it matches the arguments of `grouping` with the keys as they were written.
+    // Our rule goes just before coercion and no earlier: the rule before that matches the arguments
+    // of `grouping` with the keys as they were written.
     let coercion = rules.iter().position(|rule| rule.name() == TypeCoercion::new().name());
     rules.insert(coercion.unwrap_or_default(), Arc::new(BeforeCoercion));
 }
@@ -82,7 +90,7 @@ pub(crate) fn configure(builder: &mut SessionStateBuilder) {
 /// Adds what needs the session's final aggregate functions.
 pub(crate) fn complete(state: &mut SessionState) -> Result<()> {
     let aggregates = SpanAggregates::new(state)?;
-    state.add_analyzer_rule(Arc::new(AfterCoercion(aggregates)));
+    state.add_analyzer_rule(Arc::new(AfterCoercion { aggregates }));
     Ok(())
 }
 
@@ -101,7 +109,8 @@ fn rewrite_nodes(
     rewritten.data()
 }
 
-/// The sides of an as-of join are analysed twice, so this rule and the next must be right on their own results.
+/// The sides of an as-of join are analysed twice, so this rule and [`AfterCoercion`] must also be
+/// right on a plan that they have already rewritten.
 #[derive(Debug)]
 struct BeforeCoercion;
 
@@ -123,7 +132,8 @@ impl AnalyzerRule for BeforeCoercion {
     }
 }
 
-/// An expression that has no type is left for DataFusion to report.
+/// Passes one expression through all corrections. One that has no type is left for DataFusion to
+/// report.
 fn correct(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
     duration_patterns::check(&expr, schema)?;
     operands::align(expr, schema)?
@@ -141,6 +151,7 @@ fn correct(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
         .transform_data(|expr| Ok(interval_order::order_call(expr, schema)))
 }
 
+/// Writes out the short forms of times in the texts that coercion has cast.
 fn complete_coerced_times(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     if !has_expression(&node, time_text::is_cast_of_text)? {
         return Ok(Transformed::no(node));
@@ -148,6 +159,7 @@ fn complete_coerced_times(node: LogicalPlan) -> Result<Transformed<LogicalPlan>>
     rewrite_expressions(node, |expr| Ok(time_text::complete_cast(expr)))
 }
 
+/// Corrects the casts to dates that coercion has added.
 fn correct_coerced_dates(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     if matches!(node, LogicalPlan::TableScan(_)) || !has_expression(&node, casts::is_cast_to_date)?
     {
@@ -164,7 +176,9 @@ fn correct_coerced_dates(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> 
 }
 
 #[derive(Debug)]
-struct AfterCoercion(SpanAggregates);
+struct AfterCoercion {
+    aggregates: SpanAggregates,
+}
 
 impl AnalyzerRule for AfterCoercion {
     fn name(&self) -> &str {
@@ -176,7 +190,7 @@ impl AnalyzerRule for AfterCoercion {
             complete_coerced_times(node)?
                 .transform_data(correct_coerced_dates)?
                 .transform_data(interval_order::order_by_length)?
-                .transform_data(|node| self.0.correct(node))
+                .transform_data(|node| self.aggregates.correct(node))
         })?;
         // The steps above may put a projection on top of the node that they correct.
         rewrite_nodes(plan, float_order::correct)

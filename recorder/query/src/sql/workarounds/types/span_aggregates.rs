@@ -1,39 +1,36 @@
-//! Aggregates of spans, computed from aggregates of numbers and bytes.
+//! Computes aggregates of *spans* (durations and intervals) from aggregates of numbers and bytes.
 //!
-//! DataFusion's `sum` and `avg` of durations wrap around at 292 years, which a billion pauses of ten seconds reach. Its `min`, `max`
-//! and groups of intervals do not go by their length.
+//! DataFusion's `sum` and `avg` of durations wrap around at 292 years, which a billion pauses of
+//! ten seconds reach. Its `min`, `max` and groups of intervals do not go by their length.
+//!
+//! A node with such a call is *split*: a new node aggregates something that DataFusion gets right,
+//! and a projection above it makes the original columns of that.
+//!
+//! - `sum` and `avg` add up each field of the spans as a 128-bit decimal.
+//! - `min` and `max` work on bytes that are ordered by length ([`PACK`] and [`UNPACK`]).
+//! - `count(DISTINCT …)` and `GROUP BY` work on the length ([`KEY`]).
+//! - `avg(DISTINCT …)` of large integers, which carry a [`MARK`], is split like a mean of spans.
 
 use std::sync::Arc;
 
-use datafusion::arrow::array::{
-    Array, ArrayRef, AsArray, DurationNanosecondArray, IntervalMonthDayNanoArray,
-};
-use datafusion::arrow::compute::binary;
-use datafusion::arrow::datatypes::{DataType, Decimal128Type, Int64Type, IntervalMonthDayNanoType};
+use datafusion::arrow::datatypes::DataType;
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, DFSchema, Result, plan_err};
 use datafusion::execution::registry::FunctionRegistry;
 use datafusion::logical_expr::{
-    Aggregate, AggregateUDF, Expr, ExprSchemable, LogicalPlan, Window, WindowFunctionDefinition,
-    cast, lit,
+    Aggregate, AggregateUDF, Expr, ExprSchemable, LogicalPlan, Window, cast, lit,
 };
 
+use super::aggregate_calls::{AggregateCall, unary_aggregate_mut};
 use super::distinct_mean::MARK;
 use super::interval_order::{KEY, PACK, UNPACK, is_interval};
-use super::interval_sums::{aggregate_call, original_of};
+use super::interval_sums::original_of;
 use super::operands::project_as;
-use crate::sql::kernel::{CallTypes, Kernel};
-use crate::sql::temporal::span::{DURATION, Factor, INTERVAL, WIDE, span_type};
+use super::span_kernels::{DAYS, FIELD, MONTHS, NANOSECONDS, TOTAL};
+use crate::sql::temporal::span::{DURATION, INTERVAL, WIDE, span_type};
 
-/// The months (0), days (1) or nanoseconds (2) of an interval.
-pub(super) static FIELD: Kernel =
-    Kernel::new("interval_field", "an interval and a position", field_types, field);
-
-/// A span from a divisor and the sums of its parts: nanoseconds for a duration, and the three fields for an interval.
-pub(super) static TOTAL: Kernel =
-    Kernel::new("span_total", "a count, and one or three sums", total_types, total);
-
-/// The session's functions.
+/// Splits nodes. It holds the session's aggregate functions, to recognize calls and to make new
+/// ones.
 #[derive(Debug)]
 pub(super) struct SpanAggregates {
     sum: Arc<AggregateUDF>,
@@ -46,39 +43,27 @@ pub(super) struct SpanAggregates {
 
 /// The calls of a new node.
 #[derive(Default)]
-struct Calls(Vec<Expr>);
+struct NewCalls {
+    exprs: Vec<Expr>,
+}
 
-impl Calls {
+impl NewCalls {
     /// Adds a call, and returns the column of its result.
     fn add(&mut self, call: Expr) -> Expr {
-        let name = format!("span aggregate {}", self.0.len());
-        self.0.push(call.alias(&name));
+        let name = format!("span aggregate {}", self.exprs.len());
+        self.exprs.push(call.alias(&name));
         Column::new_unqualified(name).into()
     }
 }
 
-/// The function of an aggregate over a group or a frame, its arguments, and whether it has `DISTINCT`.
-pub(super) fn parts_of_call(call: &Expr) -> Option<(&Arc<AggregateUDF>, &[Expr], bool)> {
-    match call {
-        Expr::Alias(alias) => parts_of_call(&alias.expr),
-        Expr::AggregateFunction(it) => Some((&it.func, &it.params.args, it.params.distinct)),
-        Expr::WindowFunction(it) => match &it.fun {
-            WindowFunctionDefinition::AggregateUDF(function) => {
-                Some((function, &it.params.args, it.params.distinct))
-            }
-            WindowFunctionDefinition::WindowUDF(_) => None,
-        },
-        _ => None,
-    }
-}
-
-/// A call of an aggregate function with one argument, over a group or a frame.
+/// A call of an aggregate function whose only argument is a span or a marked integer.
 struct SpanCall<'e> {
     call: &'e Expr,
     function: &'e Arc<AggregateUDF>,
+    /// The plan calls a stand-in for `function`, which accepts intervals but cannot be computed.
     has_stand_in: bool,
     argument: &'e Expr,
-    ty: DataType,
+    argument_type: DataType,
     is_distinct: bool,
 }
 
@@ -87,9 +72,10 @@ impl<'e> SpanCall<'e> {
         if let Expr::Alias(alias) = call {
             return Self::of(&alias.expr, schema);
         }
-        let (function, [argument], is_distinct) = parts_of_call(call)? else { return None };
-        let ty = argument.get_type(schema).ok()?;
-        if span_type(&ty).is_none() && MARK.arguments_of(argument).is_none() {
+        let AggregateCall { function, arguments, is_distinct } = AggregateCall::of(call)?;
+        let [argument] = arguments else { return None };
+        let argument_type = argument.get_type(schema).ok()?;
+        if span_type(&argument_type).is_none() && MARK.arguments_of(argument).is_none() {
             return None;
         }
         let original = original_of(function);
@@ -98,15 +84,15 @@ impl<'e> SpanCall<'e> {
             function: original.unwrap_or(function),
             has_stand_in: original.is_some(),
             argument,
-            ty,
+            argument_type,
             is_distinct,
         })
     }
 
-    /// A call with the same filter and window.
+    /// A call of another function and argument, with the same `DISTINCT`, filter and window.
     fn with(&self, function: &Arc<AggregateUDF>, argument: Expr) -> Expr {
         let mut call = self.call.clone();
-        if let Some((old_function, old_argument)) = aggregate_call(&mut call) {
+        if let Some((old_function, old_argument)) = unary_aggregate_mut(&mut call) {
             *old_function = function.clone();
             *old_argument = argument;
         }
@@ -137,7 +123,8 @@ impl SpanAggregates {
 
     /// Refuses the functions that rank intervals themselves, since they would do so field by field.
     fn check_ranking(&self, calls: &[Expr], schema: &DFSchema) -> Result<()> {
-        for (function, arguments, _) in calls.iter().filter_map(parts_of_call) {
+        for AggregateCall { function, arguments, .. } in calls.iter().filter_map(AggregateCall::of)
+        {
             let ranked = if function.supports_within_group_clause() {
                 arguments.first()
             } else if self.arg_extremes.contains(function) {
@@ -146,7 +133,7 @@ impl SpanAggregates {
                 None
             };
             if ranked.is_some_and(|key| is_interval(key, schema)) {
-                return no_intervals(function);
+                return refuse_intervals(function);
             }
         }
         Ok(())
@@ -164,67 +151,74 @@ impl SpanAggregates {
         }
         let has_interval_key = old.group_expr.iter().any(|key| is_interval(key, schema));
         if !has_interval_key
-            && !old.aggr_expr.iter().any(|call| self.faulty(call, schema).is_some())
+            && !old.aggr_expr.iter().any(|call| self.as_faulty_call(call, schema).is_some())
         {
             return Ok(None);
         }
+
         let mut columns: Vec<Expr> = old.schema.columns().into_iter().map(Expr::from).collect();
-        let mut calls = Calls::default();
+        let mut calls = NewCalls::default();
         let mut keys = old.group_expr.clone();
-        for (at, key) in keys.iter_mut().enumerate().filter(|(_, key)| is_interval(key, schema)) {
+        for (index, key) in keys.iter_mut().enumerate().filter(|(_, key)| is_interval(key, schema))
+        {
             // A group shows one of its intervals as it was written, not the key.
             let interval = std::mem::take(key).unalias();
-            columns[at] =
-                UNPACK.call([calls.add(self.min.call(vec![PACK.call([interval.clone()])]))]);
-            *key = KEY.call([interval]).alias(format!("span key {at}"));
+            let packed = PACK.call([interval.clone()]);
+            let representative = calls.add(self.min.call(vec![packed]));
+            columns[index] = UNPACK.call([representative]);
+            *key = KEY.call([interval]).alias(format!("span key {index}"));
         }
         self.split_all(&old.aggr_expr, schema, &mut columns, &mut calls)?;
-        let new = Aggregate::try_new(old.input.clone(), keys, calls.0)?;
+        let new = Aggregate::try_new(old.input.clone(), keys, calls.exprs)?;
         project_as(columns, &old.schema, LogicalPlan::Aggregate(new).into()).map(Some)
     }
 
     fn correct_window(&self, old: &Window) -> Result<Option<LogicalPlan>> {
         let schema = old.input.schema();
         self.check_ranking(&old.window_expr, schema)?;
-        if !old.window_expr.iter().any(|call| self.faulty(call, schema).is_some()) {
+        if !old.window_expr.iter().any(|call| self.as_faulty_call(call, schema).is_some()) {
             return Ok(None);
         }
+
         let mut columns: Vec<Expr> = old.schema.columns().into_iter().map(Expr::from).collect();
-        let mut calls = Calls::default();
+        let mut calls = NewCalls::default();
         self.split_all(&old.window_expr, schema, &mut columns, &mut calls)?;
-        let new = Window::try_new(calls.0, old.input.clone())?;
+        let new = Window::try_new(calls.exprs, old.input.clone())?;
         project_as(columns, &old.schema, LogicalPlan::Window(new).into()).map(Some)
     }
 
-    fn faulty<'e>(&self, call: &'e Expr, schema: &DFSchema) -> Option<SpanCall<'e>> {
+    /// Returns a call if DataFusion would compute it wrongly or not at all.
+    fn as_faulty_call<'e>(&self, call: &'e Expr, schema: &DFSchema) -> Option<SpanCall<'e>> {
         let call = SpanCall::of(call, schema)?;
         let is_one_of = |functions: [&Arc<AggregateUDF>; 2]| functions.contains(&call.function);
         let counts_distinct = *call.function == self.count && call.is_distinct;
-        let compares_intervals =
-            call.ty == INTERVAL && (is_one_of([&self.min, &self.max]) || counts_distinct);
-        (is_one_of([&self.sum, &self.avg]) || compares_intervals || call.has_stand_in)
-            .then_some(call)
+        let compares_intervals = call.argument_type == INTERVAL
+            && (is_one_of([&self.min, &self.max]) || counts_distinct);
+        let adds_up = is_one_of([&self.sum, &self.avg]);
+        (adds_up || compares_intervals || call.has_stand_in).then_some(call)
     }
 
-    /// Adds what the old calls need to `calls`. Their results are the last of `columns`, and are replaced there.
+    /// Adds what the old calls need to `calls`. Their results are the last of `columns`, and are
+    /// replaced there.
     fn split_all(
         &self,
         old: &[Expr],
         schema: &DFSchema,
         columns: &mut [Expr],
-        calls: &mut Calls,
+        calls: &mut NewCalls,
     ) -> Result<()> {
         let first = columns.len() - old.len();
         for (call, column) in old.iter().zip(&mut columns[first..]) {
-            match self.faulty(call, schema) {
+            match self.as_faulty_call(call, schema) {
                 Some(call) => *column = self.split(&call, calls)?,
-                None => calls.0.push(call.clone()),
+                None => calls.exprs.push(call.clone()),
             }
         }
         Ok(())
     }
 
-    fn split(&self, call: &SpanCall<'_>, calls: &mut Calls) -> Result<Expr> {
+    /// Adds the calls that replace a faulty one, and returns the expression for its result.
+    fn split(&self, call: &SpanCall<'_>, calls: &mut NewCalls) -> Result<Expr> {
         let argument = || call.argument.clone();
         if let Some([integer]) = MARK.arguments_of(call.argument) {
             let sum = calls.add(call.with(&self.sum, cast(integer.clone(), WIDE)));
@@ -235,12 +229,18 @@ impl SpanAggregates {
             return Ok(calls.add(call.with(call.function, KEY.call([argument()]))));
         }
         if *call.function == self.min || *call.function == self.max {
-            return Ok(UNPACK.call([calls.add(call.with(call.function, PACK.call([argument()])))]));
+            let packed = calls.add(call.with(call.function, PACK.call([argument()])));
+            return Ok(UNPACK.call([packed]));
         }
         if *call.function != self.sum && *call.function != self.avg {
-            return no_intervals(call.function);
+            return refuse_intervals(call.function);
         }
-        let parts = match call.ty {
+        self.split_sum_or_mean(call, calls)
+    }
+
+    fn split_sum_or_mean(&self, call: &SpanCall<'_>, calls: &mut NewCalls) -> Result<Expr> {
+        let argument = || call.argument.clone();
+        let parts = match call.argument_type {
             DataType::Duration(_) => vec![cast(cast(argument(), DURATION), DataType::Int64)],
             _ if call.is_distinct => {
                 return plan_err!(
@@ -248,61 +248,26 @@ impl SpanAggregates {
                     call.function.name()
                 );
             }
-            _ => (0..3_i64).map(|at| FIELD.call([argument(), lit(at)])).collect(),
+            _ => Vec::from(
+                [MONTHS, DAYS, NANOSECONDS].map(|field| FIELD.call([argument(), lit(field)])),
+            ),
         };
+
         let is_mean = *call.function == self.avg;
         let divisor =
             if is_mean { calls.add(call.with(&self.count, argument())) } else { lit(1_i64) };
-        let sums = parts.into_iter().map(|part| calls.add(call.with(&self.sum, cast(part, WIDE))));
-        let total = TOTAL.call([divisor].into_iter().chain(sums).collect::<Vec<_>>());
-        Ok(cast(total, call.ty.clone()))
+        let mut arguments = vec![divisor];
+        for part in parts {
+            arguments.push(calls.add(call.with(&self.sum, cast(part, WIDE))));
+        }
+        let total = TOTAL.call(arguments);
+        Ok(cast(total, call.argument_type.clone()))
     }
 }
 
-fn no_intervals<T>(function: &AggregateUDF) -> Result<T> {
+fn refuse_intervals<T>(function: &AggregateUDF) -> Result<T> {
     plan_err!(
         "{} does not take intervals\n  hint: extract(epoch FROM …) converts one to seconds",
         function.name()
     )
-}
-
-fn field_types(types: &[DataType]) -> Option<CallTypes> {
-    (types == [INTERVAL, DataType::Int64]).then(|| CallTypes::new(types, DataType::Int64))
-}
-
-fn field(arrays: &[ArrayRef], _: &DataType) -> Result<ArrayRef> {
-    let intervals = arrays[0].as_primitive::<IntervalMonthDayNanoType>();
-    let positions = arrays[1].as_primitive::<Int64Type>();
-    let fields = binary::<_, _, _, Int64Type>(intervals, positions, |interval, at| match at {
-        0 => interval.months.into(),
-        1 => interval.days.into(),
-        _ => interval.nanoseconds,
-    });
-    Ok(Arc::new(fields?))
-}
-
-fn total_types(types: &[DataType]) -> Option<CallTypes> {
-    if types == [DataType::Int64, WIDE] {
-        return Some(CallTypes::new(types, DURATION));
-    }
-    (types == [DataType::Int64, WIDE, WIDE, WIDE]).then(|| CallTypes::new(types, INTERVAL))
-}
-
-fn total(arrays: &[ArrayRef], result: &DataType) -> Result<ArrayRef> {
-    let sum = |at: usize, row: usize| arrays[at].as_primitive::<Decimal128Type>().value(row);
-    // The sums of a row are all NULL or none.
-    let divisors = arrays[0].as_primitive::<Int64Type>().iter().enumerate();
-    let rows = divisors.map(|(row, by)| {
-        let factor = Factor::Integers { times: 1, by: by? };
-        arrays[1].is_valid(row).then_some((row, factor))
-    });
-    if *result == DURATION {
-        let totals =
-            rows.map(|it| it.map(|(row, factor)| factor.of_duration(sum(1, row))).transpose());
-        return Ok(Arc::new(totals.collect::<Result<DurationNanosecondArray>>()?));
-    }
-    let totals = rows.map(|it| {
-        it.map(|(row, factor)| factor.of_parts(sum(1, row), sum(2, row), sum(3, row))).transpose()
-    });
-    Ok(Arc::new(totals.collect::<Result<IntervalMonthDayNanoArray>>()?))
 }

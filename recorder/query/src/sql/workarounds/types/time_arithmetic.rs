@@ -1,7 +1,12 @@
 //! Gives the operands of `+` and `-` types in which nothing of a time is lost.
 //!
-//! In DataFusion a date plus hours is a date, a timestamp in seconds drops the fraction of the other operand, a date is subtracted
-//! from a local time in UTC, and a time of day plus an interval is an interval.
+//! In DataFusion a date plus hours is a date, a timestamp in seconds drops the fraction of the
+//! other operand, a date is subtracted from a local time in UTC, and a time of day plus an interval
+//! is an interval.
+//!
+//! This decides the type of a result, so it runs while the statement is planned. A time of day gets
+//! a function of our own for adding a *span* (a duration or an interval). Other operands are only
+//! cast, and DataFusion then plans the operator as usual.
 
 use std::sync::Arc;
 
@@ -22,7 +27,7 @@ use crate::sql::temporal::{constant_interval, negated};
 const TIME_OF_DAY: DataType = DataType::Time64(TimeUnit::Nanosecond);
 
 pub(super) static ADD_TO_TIME_OF_DAY: Kernel =
-    Kernel::new("time_of_day_add", "a time of day and a span", types, add).written_as("+");
+    Kernel::new("time_of_day_add", "a time of day and a span", call_types, add).written_as("+");
 
 #[derive(Debug)]
 pub(super) struct TimeArithmetic;
@@ -55,6 +60,7 @@ impl ExprPlanner for TimeArithmetic {
         if is_sum && ADD_TO_TIME_OF_DAY.accepts(&[right_type.clone(), left_type.clone()]) {
             return Ok(PlannerResult::Planned(ADD_TO_TIME_OF_DAY.call([right, left])));
         }
+
         let new_left_type = operand_type(&left_type, &right, &right_type);
         let new_right_type = operand_type(&right_type, &left, &left_type);
         let left = if new_left_type == left_type { left } else { cast(left, new_left_type) };
@@ -63,28 +69,31 @@ impl ExprPlanner for TimeArithmetic {
     }
 }
 
-/// The type in which an operand meets the other one.
-fn operand_type(own: &DataType, other: &Expr, other_type: &DataType) -> DataType {
+/// The type to which an operand of `own_type` is cast before it meets the `other` one.
+fn operand_type(own_type: &DataType, other: &Expr, other_type: &DataType) -> DataType {
     // In UTC, DataFusion's own choice is right.
-    if *other_type == time_type() && (*own == CLOCK_TIME || *own == DataType::Date32) {
-        return own.clone();
+    if *other_type == time_type() && (*own_type == CLOCK_TIME || *own_type == DataType::Date32) {
+        return own_type.clone();
     }
-    if is_timestamp(own) || (is_date(own) && is_timestamp(other_type)) {
-        return timestamp_type(zone_name(own).or(zone_name(other_type)));
+    if is_timestamp(own_type) || (is_date(own_type) && is_timestamp(other_type)) {
+        // This type has nanoseconds. An operand without a zone is read in that of the other.
+        return timestamp_type(zone_name(own_type).or(zone_name(other_type)));
     }
-    if is_date(own) && span_type(other_type).is_some() {
-        // A date stays one beside constant days and months, where it has the value of PostgreSQL's timestamp.
-        let has_whole_days = constant_interval(other).is_some_and(|it| it.nanoseconds == 0);
-        return if has_whole_days { own.clone() } else { CLOCK_TIME };
+    if is_date(own_type) && span_type(other_type).is_some() {
+        // A date stays one beside constant days and months, where it has the value of PostgreSQL's
+        // timestamp.
+        let has_whole_days =
+            constant_interval(other).is_some_and(|interval| interval.nanoseconds == 0);
+        return if has_whole_days { own_type.clone() } else { CLOCK_TIME };
     }
-    match (own, other_type) {
+    match (own_type, other_type) {
         (DataType::Duration(_), DataType::Interval(_)) => INTERVAL,
         (DataType::Duration(_), _) => DURATION,
-        _ => own.clone(),
+        _ => own_type.clone(),
     }
 }
 
-fn types(types: &[DataType]) -> Option<CallTypes> {
+fn call_types(types: &[DataType]) -> Option<CallTypes> {
     let [DataType::Time32(_) | DataType::Time64(_), span] = types else { return None };
     Some(CallTypes::new([TIME_OF_DAY, span_type(span)?], TIME_OF_DAY))
 }
