@@ -362,7 +362,8 @@ fn enclosing_times(range: &TimeRange, context: &PlanContext<'_>) -> Range<i64> {
     start..end.saturating_add(range.includes_end().into())
 }
 
-/// Whether rollups keep the readings of such a field. They keep none of lists and times.
+/// Whether rollups have a trace of such a field that a total can use. They keep lists and times
+/// only as plain text, without their type.
 fn has_trace(field: &Field) -> bool {
     list_type(field).is_none() && !field.data_type().is_temporal()
 }
