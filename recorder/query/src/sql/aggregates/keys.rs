@@ -1,4 +1,7 @@
 //! Values of any type in a form that compares quickly.
+//!
+//! Functions that rank or deduplicate values work on these keys, and so need no code for each Arrow
+//! type. An *ordinal* is an integer that sorts as its value does.
 
 use datafusion::arrow::array::{Array, ArrayRef, AsArray};
 use datafusion::arrow::compute::cast;
@@ -11,7 +14,9 @@ use super::summary::floats;
 /// Orders the values of one column as SQL does. NaN is greater than any number.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Key {
+    /// The ordinal of a number, a time or a boolean.
     Number(i128),
+    /// Any other value, in Arrow's row format, whose bytes sort as the values do.
     Bytes(Box<[u8]>),
 }
 
@@ -35,7 +40,8 @@ pub fn keys(values: &ArrayRef) -> Result<Vec<Key>> {
     Ok(rows.iter().map(|row| Key::Bytes(row.data().into())).collect())
 }
 
-/// Integers in the order of the values: except for floats, those that Arrow stores. `None` for strings and nested types.
+/// The ordinal of each value, or `None` for a type without ordinals, such as strings and nested
+/// types. Except for floats, it is the integer that Arrow stores.
 pub fn ordinals(values: &ArrayRef) -> Result<Option<Vec<i128>>> {
     use DataType::{Boolean, Date32, Date64, Decimal128, Duration, Timestamp, UInt64};
     let ty = values.data_type();
@@ -44,8 +50,7 @@ pub fn ordinals(values: &ArrayRef) -> Result<Option<Vec<i128>>> {
         Decimal128(..) => values.as_primitive::<Decimal128Type>().values().to_vec(),
         UInt64 => widen(values.as_primitive::<UInt64Type>().values()),
         _ if ty.is_floating() => {
-            // Arithmetic yields NaNs of either sign.
-            let ordinal = |it: &f64| float_ordinal(if it.is_nan() { f64::NAN } else { *it });
+            let ordinal = |value: &f64| float_ordinal(with_positive_nan(*value));
             floats(values)?.values().iter().map(ordinal).collect()
         }
         _ if is_time || ty.is_integer() || *ty == Boolean => {
@@ -59,8 +64,14 @@ fn widen<T: Copy + Into<i128>>(values: &[T]) -> Vec<i128> {
     values.iter().map(|value| (*value).into()).collect()
 }
 
+/// Arithmetic yields NaNs of either sign, and a negative one would sort before all numbers.
+pub(super) fn with_positive_nan(value: f64) -> f64 {
+    if value.is_nan() { f64::NAN } else { value }
+}
+
 /// An integer in the order of [`f64::total_cmp`], by which rows are sorted.
 pub fn float_ordinal(value: f64) -> i128 {
     let bits = value.to_bits() as i64;
+    // The bits of a negative float grow with its magnitude, so all but the sign are inverted.
     i128::from(if bits < 0 { bits ^ i64::MAX } else { bits })
 }

@@ -1,4 +1,8 @@
 //! The arithmetic of aggregates, which groups, window frames and lists share.
+//!
+//! Sums and statistics keep a [`Summary`] of fixed size that can be merged (`sums`, `moments`),
+//! also over a moving range of rows (`sliding`). Percentiles and the mode need the values
+//! themselves in order (`ordered_set`, `quantile`, `keys`).
 
 mod keys;
 mod moments;

@@ -1,7 +1,7 @@
 //! Variance, covariance, correlation and regression.
 //!
-//! They are kept as means and sums of squared deviations, since sums of squares lose all digits for values such as times. NULL and
-//! NaN are returned where PostgreSQL returns them.
+//! They are kept as means and sums of squared deviations, since sums of squares lose all digits for
+//! values such as times. NULL and NaN are returned where PostgreSQL returns them.
 
 use std::sync::Arc;
 
@@ -10,6 +10,7 @@ use datafusion::common::Result;
 
 use super::summary::{Summarise, Summary, floats};
 
+/// The summary of one variable.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Moments {
     pub count: f64,
@@ -19,28 +20,31 @@ pub struct Moments {
 }
 
 impl Moments {
-    fn of(value: f64) -> Self {
+    fn single(value: f64) -> Self {
         let squares = if value.is_finite() { 0.0 } else { f64::NAN };
         Self { count: 1.0, mean: value, squares }
     }
 
-    /// Two passes over many values need no division for each, and can be vectorised. There is at least one value.
+    /// Summarises at least one value. Unlike merging them one by one, two passes need no division
+    /// for each value, and can be vectorised.
     pub fn of_all(values: &[f64]) -> Self {
         let first = values[0];
         if values.len() == 1 {
-            return Self::of(first);
+            return Self::single(first);
         }
         let count = values.len() as f64;
+        // Adding up the distances from the first value keeps the mean of equal values exact.
         let mean = first + sum_of_pairs(values, values, |value, _| value - first) / count;
         if !mean.is_finite() {
-            return values.iter().copied().map(Self::of).fold(Self::default(), Self::merge);
+            return values.iter().copied().map(Self::single).fold(Self::default(), Self::merge);
         }
         let squares = sum_of_pairs(values, values, |value, _| (value - mean) * (value - mean));
         Self { count, mean, squares }
     }
 
-    /// How much the product of the distances between two parts' means adds to a sum of products.
-    fn between(self, other: Self, product: f64) -> f64 {
+    /// The term that merging two summaries adds to their sums of squares or products, because their
+    /// means differ. `product` is the square or the product of these differences.
+    fn merge_term(self, other: Self, product: f64) -> f64 {
         product * (self.count * other.count) / (self.count + other.count)
     }
 }
@@ -61,7 +65,7 @@ impl Summary for Moments {
             // The distance has overflowed, or has made NaN of an infinite mean.
             mean = self.mean * (self.count / count) + other.mean * (other.count / count);
         }
-        let squares = self.squares + other.squares + self.between(other, distance * distance);
+        let squares = self.squares + other.squares + self.merge_term(other, distance * distance);
         Self { count, mean, squares }
     }
 }
@@ -76,7 +80,7 @@ pub enum Spread {
 }
 
 impl Spread {
-    /// The SQL functions.
+    /// Each statistic with the name of its SQL function.
     pub const ALL: [(&str, Self); 4] = [
         ("var", Self::SampleVariance),
         ("var_pop", Self::PopulationVariance),
@@ -84,7 +88,7 @@ impl Spread {
         ("stddev_pop", Self::PopulationDeviation),
     ];
 
-    fn of(self, moments: &Moments) -> Option<f64> {
+    fn evaluate(self, moments: &Moments) -> Option<f64> {
         let Moments { count, squares, .. } = *moments;
         match self {
             Self::SampleVariance => quotient(squares, count - 1.0),
@@ -99,14 +103,17 @@ impl Summarise for Spread {
     type Summary = Moments;
 
     fn summarise_values(&self, args: &[ArrayRef]) -> Result<Vec<Moments>> {
-        Ok(floats(&args[0])?.values().iter().copied().map(Moments::of).collect())
+        Ok(floats(&args[0])?.values().iter().copied().map(Moments::single).collect())
     }
 
     fn results(&self, summaries: &[Moments]) -> Result<ArrayRef> {
-        Ok(Arc::new(summaries.iter().map(|it| self.of(it)).collect::<Float64Array>()))
+        Ok(Arc::new(
+            summaries.iter().map(|moments| self.evaluate(moments)).collect::<Float64Array>(),
+        ))
     }
 }
 
+/// The summary of two variables, over the rows that have both.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct CoMoments {
     pub x: Moments,
@@ -116,15 +123,15 @@ pub struct CoMoments {
 }
 
 impl CoMoments {
-    fn of(x: f64, y: f64) -> Self {
+    fn single(x: f64, y: f64) -> Self {
         let products = if x.is_finite() && y.is_finite() { 0.0 } else { f64::NAN };
-        Self { x: Moments::of(x), y: Moments::of(y), products }
+        Self { x: Moments::single(x), y: Moments::single(y), products }
     }
 
-    /// There is at least one pair.
+    /// Summarises at least one pair.
     pub fn of_all(xs: &[f64], ys: &[f64]) -> Self {
         if let ([x], [y]) = (xs, ys) {
-            return Self::of(*x, *y);
+            return Self::single(*x, *y);
         }
         let x = Moments::of_all(xs);
         let y = Moments::of_all(ys);
@@ -148,6 +155,7 @@ impl CoMoments {
         }
     }
 
+    /// The coefficient of determination, R².
     fn determination(&self) -> Option<f64> {
         self.slope().map(|slope| match quotient(self.products, self.y.squares) {
             Some(inverse_slope) => slope * inverse_slope,
@@ -166,7 +174,7 @@ impl Summary for CoMoments {
             return other;
         }
         let distances = (other.x.mean - self.x.mean) * (other.y.mean - self.y.mean);
-        let products = self.products + other.products + self.x.between(other.x, distances);
+        let products = self.products + other.products + self.x.merge_term(other.x, distances);
         Self { x: self.x.merge(other.x), y: self.y.merge(other.y), products }
     }
 }
@@ -189,7 +197,7 @@ pub enum Relation {
 }
 
 impl Relation {
-    /// The SQL functions.
+    /// Each statistic with the name of its SQL function.
     pub const ALL: [(&str, Self); 12] = [
         ("corr", Self::Correlation),
         ("covar_samp", Self::SampleCovariance),
@@ -205,7 +213,7 @@ impl Relation {
         ("regr_sxy", Self::Products),
     ];
 
-    fn of(self, moments: &CoMoments) -> Option<f64> {
+    fn evaluate(self, moments: &CoMoments) -> Option<f64> {
         let CoMoments { x, y, products } = *moments;
         if x.count == 0.0 {
             return None;
@@ -233,19 +241,22 @@ impl Summarise for Relation {
     fn summarise_values(&self, args: &[ArrayRef]) -> Result<Vec<CoMoments>> {
         let ys = floats(&args[0])?;
         let xs = floats(&args[1])?;
-        Ok(xs.values().iter().zip(ys.values()).map(|(x, y)| CoMoments::of(*x, *y)).collect())
+        Ok(xs.values().iter().zip(ys.values()).map(|(x, y)| CoMoments::single(*x, *y)).collect())
     }
 
     fn results(&self, summaries: &[CoMoments]) -> Result<ArrayRef> {
         if *self == Self::Count {
-            let counts = summaries.iter().map(|it| it.x.count as u64);
+            let counts = summaries.iter().map(|moments| moments.x.count as u64);
             return Ok(Arc::new(UInt64Array::from_iter_values(counts)));
         }
-        Ok(Arc::new(summaries.iter().map(|it| self.of(it)).collect::<Float64Array>()))
+        Ok(Arc::new(
+            summaries.iter().map(|moments| self.evaluate(moments)).collect::<Float64Array>(),
+        ))
     }
 }
 
-/// Adds a term for each pair. Several sums side by side do not wait for each other.
+/// Adds up a term for each pair. It keeps several partial sums, so that an addition need not wait
+/// for the one before.
 fn sum_of_pairs(xs: &[f64], ys: &[f64], term: impl Fn(f64, f64) -> f64) -> f64 {
     const LANES: usize = 8;
     let (x_chunks, x_rest) = xs.as_chunks::<LANES>();
@@ -260,7 +271,8 @@ fn sum_of_pairs(xs: &[f64], ys: &[f64], term: impl Fn(f64, f64) -> f64) -> f64 {
     sums.iter().sum::<f64>() + rest
 }
 
-/// `None` if there are too few rows, or if a variable is constant.
+/// Divides by a count or a sum of squares. `None` if that is not positive, which means that there
+/// are too few rows, or that a variable is constant.
 fn quotient(dividend: f64, divisor: f64) -> Option<f64> {
     if divisor <= 0.0 { None } else { Some(dividend / divisor) }
 }

@@ -1,6 +1,8 @@
-//! Aggregates of the sorted values of a group: `percentile_disc`, `mode`, and the results of `percentile_cont`.
+//! Aggregates of the sorted values of a group: `percentile_disc`, `mode`, and the results of
+//! `percentile_cont`.
 //!
-//! Their state is the list of the values. They order it themselves, so that `WITHIN GROUP (ORDER BY …)` needs no sort of the rows.
+//! Their state is the list of the values. They order it themselves, so that
+//! `WITHIN GROUP (ORDER BY …)` needs no sort of the rows.
 
 use std::sync::Arc;
 
@@ -20,7 +22,7 @@ use datafusion::logical_expr::{
     Accumulator, AggregateUDFImpl, EmitTo, GroupsAccumulator, Signature, Volatility,
 };
 
-use super::keys::{Key, keys};
+use super::keys::{Key, keys, with_positive_nan};
 use super::quantile::{Quantile, fraction};
 use super::summary::floats;
 
@@ -43,6 +45,7 @@ enum SetFunction {
     Mode,
 }
 
+/// One of these aggregates as a function of DataFusion.
 #[derive(Debug, PartialEq, Eq, Hash)]
 pub struct OrderedSet {
     function: SetFunction,
@@ -51,7 +54,7 @@ pub struct OrderedSet {
 }
 
 impl OrderedSet {
-    /// It has the arguments and the state of DataFusion's function.
+    /// Our `percentile_cont`, which has the arguments and the state of DataFusion's function.
     pub fn percentile_cont() -> Self {
         let builtin = PercentileCont::new();
         Self {
@@ -61,7 +64,7 @@ impl OrderedSet {
         }
     }
 
-    fn choice(&self, args: &AccumulatorArgs<'_>) -> Result<Choice> {
+    fn choice(&self, args: &AccumulatorArgs<'_>) -> Result<ValueChoice> {
         let quantile = match self.function {
             SetFunction::PercentileCont => {
                 Some(Quantile::Continuous(fraction(self.name(), args.exprs)?))
@@ -72,7 +75,7 @@ impl OrderedSet {
             SetFunction::Mode => None,
         };
         let is_descending = args.order_bys.first().is_some_and(|key| key.options.descending);
-        Ok(Choice { quantile, is_descending })
+        Ok(ValueChoice { quantile, is_descending })
     }
 }
 
@@ -94,17 +97,19 @@ impl AggregateUDFImpl for OrderedSet {
     }
 
     fn coerce_types(&self, types: &[DataType]) -> Result<Vec<DataType>> {
-        let plain = |ty: &DataType| match ty {
+        let value_type = |ty: &DataType| match ty {
             DataType::Dictionary(_, values) => (**values).clone(),
             DataType::Null => DataType::Float64,
             other => other.clone(),
         };
         match (self.function, types) {
-            (SetFunction::Mode, [value]) => Ok(vec![plain(value)]),
+            (SetFunction::Mode, [value]) => Ok(vec![value_type(value)]),
             (SetFunction::Mode, _) => {
                 plan_err!("mode is written mode(value) or mode() WITHIN GROUP (ORDER BY value)")
             }
-            (_, [value, part]) if part.is_numeric() => Ok(vec![plain(value), DataType::Float64]),
+            (_, [value, fraction]) if fraction.is_numeric() => {
+                Ok(vec![value_type(value), DataType::Float64])
+            }
             _ => plan_err!(
                 "{0} is written {0}(value, 0.95) or {0}(0.95) WITHIN GROUP (ORDER BY value)",
                 self.name()
@@ -132,7 +137,7 @@ impl AggregateUDFImpl for OrderedSet {
     }
 
     fn accumulator(&self, args: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {
-        Ok(Box::new(Values {
+        Ok(Box::new(SingleGroupValues {
             choice: self.choice(&args)?,
             is_distinct: args.is_distinct,
             ty: args.return_type().clone(),
@@ -156,21 +161,21 @@ impl AggregateUDFImpl for OrderedSet {
             let args = AccumulatorArgs { ignore_nulls: true, ..args };
             ArrayAgg::default().create_groups_accumulator(args)?
         };
-        Ok(Box::new(GroupValues { choice, lists }))
+        Ok(Box::new(ManyGroupValues { choice, lists }))
     }
 }
 
 /// Which result is taken from a list of values.
 #[derive(Clone, Copy, Debug)]
-struct Choice {
+struct ValueChoice {
     /// `None` chooses the most frequent value.
     quantile: Option<Quantile>,
     is_descending: bool,
 }
 
-impl Choice {
+impl ValueChoice {
     /// The result for each list. No value in them is NULL.
-    fn of_lists(self, lists: &ListArray) -> Result<ArrayRef> {
+    fn evaluate_lists(self, lists: &ListArray) -> Result<ArrayRef> {
         let values = lists.values();
         let ranges = lists.offsets().windows(2).map(|ends| ends[0] as usize..ends[1] as usize);
         if let Some(quantile @ Quantile::Continuous(_)) = self.quantile {
@@ -178,10 +183,12 @@ impl Choice {
             let results = ranges.map(|range| self.interpolated(quantile, &numbers.values()[range]));
             return Ok(cast(&results.collect::<Float64Array>(), values.data_type())?);
         }
+
+        // The other results are among the values, which may have any type.
         let mut rows = Vec::with_capacity(lists.len());
         for range in ranges {
             let keys = keys(&values.slice(range.start, range.len()))?;
-            rows.push(self.chosen(&keys).map(|at| (range.start + at) as u32));
+            rows.push(self.chosen_index(&keys).map(|index| (range.start + index) as u32));
         }
         Ok(take(values, &UInt32Array::from(rows), None)?)
     }
@@ -190,19 +197,21 @@ impl Choice {
         if numbers.is_empty() {
             return None;
         }
-        let unsigned_nan = |it: &f64| if it.is_nan() { f64::NAN } else { *it };
-        let mut numbers: Vec<f64> = numbers.iter().map(unsigned_nan).collect();
+        let mut numbers: Vec<f64> = numbers.iter().copied().map(with_positive_nan).collect();
         let order = |a: &f64, b: &f64| {
             if self.is_descending { b.total_cmp(a) } else { a.total_cmp(b) }
         };
+
         let (rank, weight) = quantile.position(numbers.len());
+        // Only the value at the rank and the next one matter, so a full sort is not needed.
         let (_, low, later) = numbers.select_nth_unstable_by(rank, order);
         let high = later.iter().copied().min_by(order).unwrap_or(*low);
         Some(quantile.interpolate(*low, high, weight))
     }
 
-    /// The index of the chosen value. Of equally frequent values, the first in the order is the mode.
-    fn chosen(self, keys: &[Key]) -> Option<usize> {
+    /// The index of the chosen value. Of equally frequent values, the first in the order is the
+    /// mode.
+    fn chosen_index(self, keys: &[Key]) -> Option<usize> {
         if keys.is_empty() {
             return None;
         }
@@ -212,25 +221,29 @@ impl Choice {
         };
         if let Some(quantile) = self.quantile {
             let (rank, _) = quantile.position(rows.len());
-            return Some(*rows.select_nth_unstable_by(rank, order).1);
+            let (_, row, _) = rows.select_nth_unstable_by(rank, order);
+            return Some(*row);
         }
+
         rows.sort_unstable_by(order);
         let runs = rows.chunk_by(|a, b| keys[*a] == keys[*b]);
+        // `max_by_key` returns the last of equal maxima, so the search runs backwards.
         runs.rev().max_by_key(|run| run.len()).map(|run| run[0])
     }
 }
 
 /// The values of one group, without NULLs.
 #[derive(Debug)]
-struct Values {
-    choice: Choice,
+struct SingleGroupValues {
+    choice: ValueChoice,
     is_distinct: bool,
     ty: DataType,
     parts: Vec<ArrayRef>,
+    /// The size of the values in `parts`.
     bytes: usize,
 }
 
-impl Values {
+impl SingleGroupValues {
     fn add(&mut self, values: &ArrayRef) -> Result<()> {
         let mut values = filter(values, &is_not_null(values)?)?;
         if self.is_distinct {
@@ -259,7 +272,7 @@ fn without_repeats(values: &ArrayRef) -> Result<ArrayRef> {
     Ok(filter(values, &BooleanArray::from(is_new))?)
 }
 
-impl Accumulator for Values {
+impl Accumulator for SingleGroupValues {
     fn update_batch(&mut self, args: &[ArrayRef]) -> Result<()> {
         self.add(&args[0])
     }
@@ -273,7 +286,7 @@ impl Accumulator for Values {
     }
 
     fn evaluate(&mut self) -> Result<ScalarValue> {
-        ScalarValue::try_from_array(&self.choice.of_lists(&self.as_list()?)?, 0)
+        ScalarValue::try_from_array(&self.choice.evaluate_lists(&self.as_list()?)?, 0)
     }
 
     fn size(&self) -> usize {
@@ -282,12 +295,12 @@ impl Accumulator for Values {
 }
 
 /// The values of many groups. One of DataFusion's accumulators collects them.
-struct GroupValues {
-    choice: Choice,
+struct ManyGroupValues {
+    choice: ValueChoice,
     lists: Box<dyn GroupsAccumulator>,
 }
 
-impl GroupsAccumulator for GroupValues {
+impl GroupsAccumulator for ManyGroupValues {
     fn update_batch(
         &mut self,
         args: &[ArrayRef],
@@ -313,7 +326,7 @@ impl GroupsAccumulator for GroupValues {
     }
 
     fn evaluate(&mut self, emit: EmitTo) -> Result<ArrayRef> {
-        self.choice.of_lists(self.lists.state(emit)?[0].as_list())
+        self.choice.evaluate_lists(self.lists.state(emit)?[0].as_list())
     }
 
     fn supports_convert_to_state(&self) -> bool {

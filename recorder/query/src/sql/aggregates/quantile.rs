@@ -1,4 +1,7 @@
 //! Where a quantile lies among sorted values.
+//!
+//! Groups and window frames order their values in different ways. Both ask [`Quantile::position`]
+//! which two values they need, and pass those to [`Quantile::interpolate`].
 
 use std::sync::Arc;
 
@@ -9,14 +12,15 @@ use datafusion::physical_expr::expressions::Literal;
 #[derive(Clone, Copy, Debug)]
 pub enum Quantile {
     Median,
-    /// Interpolated between two values.
+    /// The point at this fraction of the ranks, interpolated between the values around it.
     Continuous(f64),
     /// The first value that has at least this fraction of the values at or before it.
     Discrete(f64),
 }
 
 impl Quantile {
-    /// The rank, from 0, of the value at or just before the quantile, and how far it lies towards the next. `count` is at least 1.
+    /// The rank, from 0, of the value at or just before the quantile, and how far it lies towards
+    /// the next. `count` is at least 1.
     pub fn position(self, count: usize) -> (usize, f64) {
         let last = (count - 1) as f64;
         let position = match self {
@@ -39,12 +43,13 @@ impl Quantile {
         if distance.is_finite() {
             low + distance * weight
         } else {
+            // The distance has overflowed, or one of the values is not finite.
             low * (1.0 - weight) + high * weight
         }
     }
 }
 
-/// The second argument of a percentile function.
+/// Reads the second argument of a percentile function, which must be a constant from 0 to 1.
 pub fn fraction(function: &str, args: &[Arc<dyn PhysicalExpr>]) -> Result<f64> {
     let literal = args.get(1).and_then(|arg| arg.downcast_ref::<Literal>());
     match literal.map(Literal::value) {

@@ -1,12 +1,18 @@
-//! The summary of a queue, by two stacks.
+//! The aggregate of a sliding window, without ever subtracting a row.
+//!
+//! The window is a queue made of two stacks. Items enter on `newer`, which has a running total.
+//! They leave from `older`, where each entry holds the total of itself and the entries below it.
+//! When `older` runs empty, `newer` is turned over to refill it.
 
 use super::summary::Summary;
 
-/// A queue that knows the summary of its items. Each item is merged twice, however long the queue is.
+/// A queue that knows the summary of its items. Each item is merged twice, however long the queue
+/// is.
 #[derive(Debug, Default)]
 pub struct Sliding<S> {
     /// For each of the older items, the summary from it to the newest of them. The oldest is last.
     older: Vec<S>,
+    /// The items that have entered since the last turn, oldest first.
     newer: Vec<S>,
     newer_total: S,
 }
@@ -26,6 +32,7 @@ impl<S: Summary> Sliding<S> {
         self.older.pop();
     }
 
+    /// Moves all items to the empty `older`, and replaces them by their running totals.
     fn turn_over(&mut self) {
         std::mem::swap(&mut self.older, &mut self.newer);
         self.older.reverse();

@@ -1,4 +1,7 @@
 //! Aggregates whose state has a fixed size and can be merged.
+//!
+//! Each row becomes a [`Summary`], the summaries of a group, frame or list are merged, and
+//! [`Summarise::results`] turns the merged ones into SQL values.
 
 use std::fmt::Debug;
 
@@ -10,7 +13,8 @@ use datafusion::common::Result;
 
 /// What an aggregate knows about some rows. The default stands for no rows.
 ///
-/// Rows are never taken out again: a subtraction would keep a NaN for good, and the rounding error of a huge value too.
+/// Rows are never taken out again: a subtraction would keep a NaN for good, and the rounding error
+/// of a huge value too.
 pub trait Summary: Copy + Default + Debug + Send + Sync + 'static {
     fn merge(self, other: Self) -> Self;
 }
@@ -53,7 +57,7 @@ pub fn counted_rows(args: &[ArrayRef], filter: Option<&BooleanArray>) -> Option<
     counted
 }
 
-/// Converts numbers, and durations in their own unit.
+/// Casts numbers to floats. A duration becomes the count of its own unit.
 pub fn floats(values: &ArrayRef) -> Result<Float64Array> {
     let numbers = match values.data_type() {
         DataType::Duration(_) => &cast(values, &DataType::Int64)?,

@@ -1,4 +1,7 @@
-//! `count`, `sum` and `avg`.
+//! `count`, `sum` and `avg` as mergeable summaries, for window frames and the elements of lists.
+//!
+//! [`FloatSum`] and [`IntegerSum`] are the states. [`FloatTotal`] and [`IntegerTotal`] are the
+//! aggregates that make results of them. The sum or mean of no values is NULL.
 
 use std::sync::Arc;
 
@@ -71,8 +74,8 @@ impl Summarise for FloatTotal {
     }
 
     fn results(&self, sums: &[FloatSum]) -> Result<ArrayRef> {
-        let value = |it: &FloatSum| if self.is_mean { it.mean() } else { it.sum };
-        let results: Float64Array = collect(sums, value, |it| it.count > 0);
+        let value = |total: &FloatSum| if self.is_mean { total.mean() } else { total.sum };
+        let results: Float64Array = build_array(sums, value, |total| total.count > 0);
         Ok(Arc::new(results))
     }
 }
@@ -81,7 +84,7 @@ impl Summarise for FloatTotal {
 pub struct IntegerSum {
     sum: i128,
     count: i64,
-    /// Only decimals can be large enough for that.
+    /// Only decimals can be large enough to overflow 128 bits.
     has_overflowed: bool,
 }
 
@@ -93,7 +96,8 @@ impl Summary for IntegerSum {
     }
 }
 
-/// The exact sum of integers, decimals or durations, or the mean of durations. Results of 64 bits wrap.
+/// The exact sum of integers, decimals or durations, or the mean of durations. Results of 64 bits
+/// wrap.
 #[derive(Debug)]
 pub struct IntegerTotal {
     result_type: DataType,
@@ -123,40 +127,45 @@ impl Summarise for IntegerTotal {
         let Some(values) = ordinals(&args[0])? else {
             return internal_err!("{} cannot be added as an integer", args[0].data_type());
         };
-        let alone = |sum| IntegerSum { sum, count: 1, has_overflowed: false };
-        Ok(values.into_iter().map(alone).collect())
+        let of_one_value = |sum| IntegerSum { sum, count: 1, has_overflowed: false };
+        Ok(values.into_iter().map(of_one_value).collect())
     }
 
     fn results(&self, sums: &[IntegerSum]) -> Result<ArrayRef> {
-        if sums.iter().any(|it| it.has_overflowed) {
+        if sums.iter().any(|total| total.has_overflowed) {
             return Err(overflow());
         }
-        let has_value = |it: &IntegerSum| it.count > 0;
+        let has_value = |total: &IntegerSum| total.count > 0;
         Ok(match &self.result_type {
             DataType::Decimal128(..) => {
-                let results: Decimal128Array = collect(sums, |it| self.value(it), has_value);
+                let results: Decimal128Array =
+                    build_array(sums, |total| self.value(total), has_value);
                 Arc::new(results.with_data_type(self.result_type.clone()))
             }
             DataType::UInt64 => {
-                let results: UInt64Array = collect(sums, |it| self.value(it) as u64, has_value);
+                let results: UInt64Array =
+                    build_array(sums, |total| self.value(total) as u64, has_value);
                 Arc::new(results)
             }
             signed => {
-                let results: Int64Array = collect(sums, |it| self.value(it) as i64, has_value);
+                let results: Int64Array =
+                    build_array(sums, |total| self.value(total) as i64, has_value);
                 cast(&results, signed)?
             }
         })
     }
 }
 
-/// Builds the values and their validity in two passes, which is several times as fast as from options.
-fn collect<S, T: ArrowPrimitiveType>(
+/// Builds the values and their validity in two passes, which is several times as fast as from
+/// options.
+fn build_array<S, T: ArrowPrimitiveType>(
     summaries: &[S],
     value: impl Fn(&S) -> T::Native,
     has_value: impl Fn(&S) -> bool,
 ) -> PrimitiveArray<T> {
     let values: Vec<T::Native> = summaries.iter().map(value).collect();
-    let valid = BooleanBuffer::collect_bool(summaries.len(), |at| has_value(&summaries[at]));
-    let nulls = Some(NullBuffer::new(valid)).filter(|nulls| nulls.null_count() > 0);
+    let valid = BooleanBuffer::collect_bool(summaries.len(), |index| has_value(&summaries[index]));
+    let nulls = NullBuffer::new(valid);
+    let nulls = (nulls.null_count() > 0).then_some(nulls);
     PrimitiveArray::new(values.into(), nulls)
 }

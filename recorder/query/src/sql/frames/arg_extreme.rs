@@ -1,4 +1,7 @@
-//! `arg_min` and `arg_max` with OVER. Without it, they are macros.
+//! Declares `arg_min(value, key)` and `arg_max(value, key)` for use with OVER. They return the
+//! value of the row with the least or greatest key.
+//!
+//! Without OVER, `macros` has replaced them before planning. So they never need an accumulator.
 
 use std::sync::Arc;
 

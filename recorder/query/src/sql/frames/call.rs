@@ -1,4 +1,8 @@
 //! Marks the calls that the frame operator evaluates.
+//!
+//! An analyser rule wraps each window function that uses its frame in a [`FrameCall`]. DataFusion
+//! then plans the partitions and sorts as for any aggregate, and `EvaluateFrames` finds the
+//! wrappers in the physical plan.
 
 use std::sync::Arc;
 
@@ -18,17 +22,19 @@ use datafusion::optimizer::AnalyzerRule;
 use datafusion::physical_planner::is_window_frame_bound_valid;
 
 use super::functions::FunctionKind;
-use super::range::zone_of;
 use crate::sql::length;
+use crate::sql::temporal::clock::zone_of;
 
-/// Puts a [`FrameCall`] in the place of each function that uses its frame. It runs after the arguments have got their types.
+/// Puts a [`FrameCall`] in the place of each function that uses its frame. It runs after the
+/// arguments have got their types.
 #[derive(Debug)]
 pub struct FrameCalls {
     kinds: Vec<(WindowFunctionDefinition, FunctionKind)>,
 }
 
 impl FrameCalls {
-    /// The registry must have all functions in their final form, since calls are compared with them.
+    /// The registry must have all functions in their final form, since calls are compared with
+    /// them.
     pub fn new(registry: &dyn FunctionRegistry) -> Result<Self> {
         let mut kinds = Vec::new();
         for (name, kind) in FunctionKind::all() {
@@ -41,13 +47,13 @@ impl FrameCalls {
         Ok(Self { kinds })
     }
 
-    /// `None` for a window function that has no frame.
+    /// `None` for a window function that has no frame, or that is marked already.
     fn kind_of(&self, function: &WindowFunctionDefinition) -> Option<FunctionKind> {
         let known = self.kinds.iter().find(|(known, _)| known == function);
         match (known, function) {
             (Some((_, kind)), _) => Some(*kind),
-            (None, WindowFunctionDefinition::AggregateUDF(it)) => {
-                let is_marked = it.inner().downcast_ref::<FrameCall>().is_some();
+            (None, WindowFunctionDefinition::AggregateUDF(aggregate)) => {
+                let is_marked = aggregate.inner().downcast_ref::<FrameCall>().is_some();
                 (!is_marked).then_some(FunctionKind::Other)
             }
             (None, WindowFunctionDefinition::WindowUDF(_)) => None,
@@ -63,11 +69,13 @@ impl FrameCalls {
         if params.args.is_empty() {
             return plan_err!("{0} needs a value: write {0}(value) OVER (…)", fun.name());
         }
+
         simplify_intervals(params, schema)?;
         let has_filter = params.filter.is_some();
         if let Some(filter) = params.filter.take() {
-            params.args.push(condition(*filter, schema)?);
+            params.args.push(as_condition(*filter, schema)?);
         }
+
         let signature = Signature::variadic_any(Volatility::Immutable);
         let marked = FrameCall { function: fun.clone(), kind, has_filter, number, signature };
         *fun = WindowFunctionDefinition::AggregateUDF(Arc::new(marked.into()));
@@ -97,15 +105,15 @@ impl AnalyzerRule for FrameCalls {
     }
 }
 
-fn condition(filter: Expr, schema: &DFSchema) -> Result<Expr> {
+fn as_condition(filter: Expr, schema: &DFSchema) -> Result<Expr> {
     match filter.get_type(schema)? {
         DataType::Boolean | DataType::Null => filter.cast_to(&DataType::Boolean, schema),
         _ => plan_err!("FILTER needs a condition, such as FILTER (WHERE size > 0)"),
     }
 }
 
-/// Where all days have 24 hours, states them in nanoseconds. Frames are then found without a calendar, and `36 hours` is known to be
-/// longer than `1 day`.
+/// Where all days have 24 hours, states them in nanoseconds. Frames are then found without a
+/// calendar, and `36 hours` is known to be longer than `1 day`.
 fn simplify_intervals(params: &mut WindowFunctionParams, schema: &DFSchema) -> Result<()> {
     let Some(key) = params.order_by.first() else { return Ok(()) };
     let frame = &mut params.window_frame;
@@ -123,6 +131,7 @@ fn simplify_intervals(params: &mut WindowFunctionParams, schema: &DFSchema) -> R
             *offset = ScalarValue::IntervalMonthDayNano(Some(interval));
         }
     }
+
     if has_intervals && !is_window_frame_bound_valid(frame) {
         return plan_err!(
             "a frame must not start after its end: after BETWEEN, write the earlier bound first, and both intervals in the same unit"
@@ -131,21 +140,24 @@ fn simplify_intervals(params: &mut WindowFunctionParams, schema: &DFSchema) -> R
     Ok(())
 }
 
+/// Whether all days have 24 hours in the zone of a type, which holds for a fixed offset.
 fn has_equal_days(key: &DataType) -> Result<bool> {
     Ok(zone_of(key)?.to_fixed_offset().is_ok())
 }
 
 /// A function over a frame.
 ///
-/// DataFusion takes it for an aggregate of which it knows nothing. So it does not assume that the results are sorted, as it wrongly
-/// does for `count`, `min` and `max`.
+/// DataFusion takes it for an aggregate of which it knows nothing. So it does not assume that the
+/// results are sorted, as it wrongly does for `count`, `min` and `max`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct FrameCall {
     pub function: WindowFunctionDefinition,
     pub kind: FunctionKind,
-    /// The last argument is the condition of `FILTER`. DataFusion's physical plan does not show its own.
+    /// The last argument is the condition of `FILTER`. DataFusion's physical plan does not show its
+    /// own.
     pub has_filter: bool,
-    /// No two calls are equal. DataFusion would move those that become so to a projection, which cannot compute them.
+    /// Keeps any two calls from being equal. DataFusion would move equal ones to a projection,
+    /// which cannot compute them.
     number: usize,
     signature: Signature,
 }

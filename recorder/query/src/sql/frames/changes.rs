@@ -1,4 +1,7 @@
 //! Finds where sorted keys change, also from one batch to the next.
+//!
+//! The frame operator uses this for the borders of partitions (`PARTITION BY`), and of peers, which
+//! are rows with equal keys in `ORDER BY`.
 
 use std::sync::Arc;
 
@@ -7,14 +10,9 @@ use datafusion::arrow::compute::{SortOptions, partition};
 use datafusion::common::Result;
 use datafusion::physical_expr::PhysicalExpr;
 
-pub(super) fn evaluate(
-    exprs: &[Arc<dyn PhysicalExpr>],
-    batch: &RecordBatch,
-) -> Result<Vec<ArrayRef>> {
-    exprs.iter().map(|expr| expr.evaluate(batch)?.into_array(batch.num_rows())).collect()
-}
+use crate::sql::shortcuts::pipeline::evaluate_all;
 
-pub(super) struct Changes {
+pub(super) struct KeyChanges {
     keys: Vec<Arc<dyn PhysicalExpr>>,
     /// Rows with equal keys are next to each other in the whole input, not only within a partition.
     are_grouped: bool,
@@ -22,7 +20,7 @@ pub(super) struct Changes {
     last: Option<Vec<ArrayRef>>,
 }
 
-impl Changes {
+impl KeyChanges {
     pub fn of_partitions(keys: Vec<Arc<dyn PhysicalExpr>>) -> Self {
         Self { keys, are_grouped: true, last: None }
     }
@@ -31,9 +29,10 @@ impl Changes {
         Self { keys, are_grouped: false, last: None }
     }
 
-    /// The rows of the next batch whose keys differ from those of the row before. The batch must not be empty.
+    /// The rows of the next batch whose keys differ from those of the row before. The batch must
+    /// not be empty.
     pub fn find(&mut self, batch: &RecordBatch) -> Result<Vec<usize>> {
-        let keys = evaluate(&self.keys, batch)?;
+        let keys = evaluate_all(&self.keys, batch)?;
         let first = row(&keys, 0);
         let last = row(&keys, batch.num_rows() - 1);
         let mut changes = Vec::new();
@@ -42,7 +41,9 @@ impl Changes {
         {
             changes.push(0);
         }
-        let is_constant = keys.is_empty() || self.are_grouped && are_equal(&first, &last)?;
+
+        // If equal keys are adjacent, a batch with equal ends has no change within it.
+        let is_constant = keys.is_empty() || (self.are_grouped && are_equal(&first, &last)?);
         if !is_constant {
             changes.extend(partition(&keys)?.ranges().iter().skip(1).map(|range| range.start));
         }
@@ -51,8 +52,8 @@ impl Changes {
     }
 }
 
-fn row(columns: &[ArrayRef], at: usize) -> Vec<ArrayRef> {
-    columns.iter().map(|column| column.slice(at, 1)).collect()
+fn row(columns: &[ArrayRef], index: usize) -> Vec<ArrayRef> {
+    columns.iter().map(|column| column.slice(index, 1)).collect()
 }
 
 fn are_equal(one: &[ArrayRef], other: &[ArrayRef]) -> Result<bool> {

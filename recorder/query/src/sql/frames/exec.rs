@@ -1,4 +1,8 @@
 //! The operator that evaluates frames, and the rule that puts it into a plan.
+//!
+//! DataFusion has two window operators: a *buffered* one, which collects its whole input, and one
+//! that streams. [`FrameExec`] takes over the marked calls of either, and leaves the other
+//! functions, such as `row_number`, in an operator of the same kind below it.
 
 use std::fmt;
 use std::sync::Arc;
@@ -22,7 +26,8 @@ use super::stream::{FrameStream, FramedColumn};
 
 /// Moves the functions that use a frame from DataFusion's window operators to a [`FrameExec`].
 ///
-/// It must run last: the rules that place sorts, limits and memory guards know only DataFusion's operators.
+/// It must run last: the rules that place sorts, limits and memory guards know only DataFusion's
+/// operators.
 #[derive(Debug)]
 pub struct EvaluateFrames;
 
@@ -55,7 +60,8 @@ impl PhysicalOptimizerRule for EvaluateFrames {
 struct FrameExec {
     input: Arc<dyn ExecutionPlan>,
     columns: Vec<FramedColumn>,
-    /// The guard of the replaced operator reserves memory for the whole input.
+    /// Whether the memory guard below the replaced operator already reserves memory for the whole
+    /// input, as it does for a buffered one.
     is_input_reserved: bool,
     properties: Arc<PlanProperties>,
     metrics: ExecutionPlanMetricsSet,
@@ -64,30 +70,32 @@ struct FrameExec {
 impl FrameExec {
     /// `None` if the node is no window operator, or none of its functions uses a frame.
     fn replacing(node: &Arc<dyn ExecutionPlan>) -> Result<Option<Self>> {
-        let (functions, input, is_buffered) = if let Some(it) = node.downcast_ref::<WindowAggExec>()
-        {
-            (it.window_expr(), it.input(), true)
-        } else if let Some(it) = node.downcast_ref::<BoundedWindowAggExec>()
-            && it.input_order_mode == InputOrderMode::Sorted
-        {
-            (it.window_expr(), it.input(), false)
-        } else {
-            return Ok(None);
-        };
+        let (functions, input, is_buffered) =
+            if let Some(window) = node.downcast_ref::<WindowAggExec>() {
+                (window.window_expr(), window.input(), true)
+            } else if let Some(window) = node.downcast_ref::<BoundedWindowAggExec>()
+                && window.input_order_mode == InputOrderMode::Sorted
+            {
+                (window.window_expr(), window.input(), false)
+            } else {
+                return Ok(None);
+            };
+
+        // The results follow the columns of the input, and each has to keep its index.
         let first_index = input.schema().fields().len();
         let mut columns = Vec::new();
-        let mut others = Vec::new();
-        for (at, function) in functions.iter().enumerate() {
-            match FramedColumn::of(function, first_index + at) {
+        let mut unframed = Vec::new();
+        for (position, function) in functions.iter().enumerate() {
+            match FramedColumn::of(function, first_index + position) {
                 Some(column) => columns.push(column),
-                None => others.push(function.clone()),
+                None => unframed.push(function.clone()),
             }
         }
         if columns.is_empty() {
             return Ok(None);
         }
         Ok(Some(Self {
-            input: with_functions(input.clone(), others, is_buffered)?,
+            input: with_functions(input.clone(), unframed, is_buffered)?,
             columns,
             is_input_reserved: is_buffered,
             properties: node.properties().clone(),
@@ -113,7 +121,7 @@ fn with_functions(
 
 impl DisplayAs for FrameExec {
     fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names: Vec<&str> = self.columns.iter().map(|it| it.function.name()).collect();
+        let names: Vec<&str> = self.columns.iter().map(|column| column.function.name()).collect();
         write!(f, "{}: {}", self.name(), names.join(", "))
     }
 }

@@ -1,11 +1,16 @@
 //! Aggregates over window frames, and `first_value`, `last_value` and `nth_value`.
 //!
-//! DataFusion finds each frame and result through dynamically typed values, and subtracts the rows that leave a frame. That is slow,
-//! is wrong after an empty frame, a NaN or a huge value, and does not work for most aggregates. So [`FrameCalls`] marks these calls
-//! in the logical plan, and [`EvaluateFrames`] gives them an operator of their own.
+//! The *frame* of a row is the set of rows that a window function computes its result from, such as
+//! `ROWS BETWEEN 9 PRECEDING AND CURRENT ROW`.
 //!
-//! The operator numbers the rows of its input through all partitions. A frame is then a range of numbers, and neither of its ends
-//! ever moves back. `bounds` finds these ranges, and `functions` follow them without knowing of partitions or orders.
+//! DataFusion finds each frame and result through dynamically typed values, and subtracts the rows
+//! that leave a frame. That is slow, is wrong after an empty frame, a NaN or a huge value, and does
+//! not work for most aggregates. So [`FrameCalls`] marks these calls in the logical plan, and
+//! [`EvaluateFrames`] gives them an operator of their own.
+//!
+//! The operator numbers the rows of its input through all partitions. A frame is then a range of
+//! numbers, and neither of its ends ever moves back. `bounds` finds these ranges, and `functions`
+//! follow them without knowing of partitions or orders.
 
 mod arg_extreme;
 mod bounds;

@@ -1,28 +1,28 @@
 //! The key of a `RANGE` frame with an offset, as integers that ascend within a partition.
+//!
+//! For `ORDER BY time RANGE INTERVAL '1 hour' PRECEDING`, each row's time is its *position*, and
+//! its frame starts at the position of that time minus an hour. Mapping all types, directions and
+//! NULLs to `i128` lets one search find the frames of any key.
 
 use datafusion::arrow::array::{Array, ArrayRef, RecordBatch};
 use datafusion::arrow::compute::{CastOptions, cast_with_options};
 use datafusion::arrow::datatypes::{DataType, IntervalMonthDayNano, TimeUnit};
-use datafusion::common::{Result, ScalarValue, plan_datafusion_err, plan_err};
+use datafusion::common::{Result, ScalarValue, plan_err};
 use datafusion::logical_expr::WindowFrameBound;
 use datafusion::physical_expr::PhysicalSortExpr;
 use jiff::tz::TimeZone;
 use jiff::{Span, Timestamp};
 
+use crate::sql::SECOND;
 use crate::sql::aggregates::{float_ordinal, floats, ordinals};
-use crate::sql::{SECOND, zone};
-
-/// The zone in which months and days are added to values of a type.
-pub(super) fn zone_of(ty: &DataType) -> Result<TimeZone> {
-    let DataType::Timestamp(_, Some(name)) = ty else { return Ok(TimeZone::UTC) };
-    zone::named(name).ok_or_else(|| plan_datafusion_err!("there is no time zone '{name}'"))
-}
+use crate::sql::temporal::clock::zone_of;
 
 /// What a bound adds to the value of the current row.
-pub(super) enum Offset {
+pub(super) enum BoundOffset {
     /// This offset has the unit of [`RangeKey::integers`].
     Integer(i128),
     Float(f64),
+    /// An interval with months or days, whose length depends on the date and the zone.
     Calendar {
         months: i64,
         days: i64,
@@ -31,10 +31,11 @@ pub(super) enum Offset {
     },
 }
 
-impl Offset {
+impl BoundOffset {
     pub const NONE: Self = Self::Integer(0);
 }
 
+/// The one `ORDER BY` key of such a frame.
 pub(super) struct RangeKey {
     key: PhysicalSortExpr,
     /// The type that values and offsets are converted to.
@@ -60,30 +61,31 @@ impl RangeKey {
         Ok(Self { key, ty })
     }
 
-    pub fn offset(&self, bound: &WindowFrameBound) -> Result<Offset> {
+    pub fn offset(&self, bound: &WindowFrameBound) -> Result<BoundOffset> {
         let (value, is_following) = match bound {
-            WindowFrameBound::CurrentRow => return Ok(Offset::NONE),
+            WindowFrameBound::CurrentRow => return Ok(BoundOffset::NONE),
             WindowFrameBound::Preceding(value) => (value, false),
             WindowFrameBound::Following(value) => (value, true),
         };
+        // In a descending order, the following rows have smaller values.
         let sign: i64 = if is_following == self.key.options.descending { -1 } else { 1 };
         if let ScalarValue::IntervalMonthDayNano(Some(interval)) = value {
             return self.interval(*interval, sign);
         }
         let value = value.cast_to(&self.ty)?.to_array()?;
         Ok(if self.ty.is_floating() {
-            Offset::Float(floats(&value)?.value(0) * sign as f64)
+            BoundOffset::Float(floats(&value)?.value(0) * sign as f64)
         } else {
-            Offset::Integer(self.integers(&value)?[0] * i128::from(sign))
+            BoundOffset::Integer(self.integers(&value)?[0] * i128::from(sign))
         })
     }
 
-    fn interval(&self, interval: IntervalMonthDayNano, sign: i64) -> Result<Offset> {
+    fn interval(&self, interval: IntervalMonthDayNano, sign: i64) -> Result<BoundOffset> {
         let nanoseconds = i128::from(interval.nanoseconds) * i128::from(sign);
         if interval.months == 0 && interval.days == 0 {
-            return Ok(Offset::Integer(nanoseconds));
+            return Ok(BoundOffset::Integer(nanoseconds));
         }
-        Ok(Offset::Calendar {
+        Ok(BoundOffset::Calendar {
             months: i64::from(interval.months) * sign,
             days: i64::from(interval.days) * sign,
             nanoseconds,
@@ -91,14 +93,16 @@ impl RangeKey {
         })
     }
 
+    /// The key of each row, for [`Self::positions`].
     pub fn evaluate(&self, batch: &RecordBatch) -> Result<ArrayRef> {
         let values = self.key.expr.evaluate(batch)?.into_array(batch.num_rows())?;
         let strict = CastOptions { safe: false, ..CastOptions::default() };
         Ok(cast_with_options(&values, &self.ty, &strict)?)
     }
 
-    /// Where each value lies in the order of the rows once the offset is added. A NULL stays among the NULLs.
-    pub fn positions(&self, values: &ArrayRef, offset: &Offset) -> Result<Vec<i128>> {
+    /// Where each value lies in the order of the rows once the offset is added. A NULL stays among
+    /// the NULLs.
+    pub fn positions(&self, values: &ArrayRef, offset: &BoundOffset) -> Result<Vec<i128>> {
         let mut positions = self.shifted(values, offset)?;
         if self.key.options.descending {
             positions.iter_mut().for_each(|position| *position = -*position);
@@ -112,23 +116,25 @@ impl RangeKey {
         Ok(positions)
     }
 
-    fn shifted(&self, values: &ArrayRef, offset: &Offset) -> Result<Vec<i128>> {
+    /// Adds the offset to each value, and returns integers that sort as the sums do.
+    fn shifted(&self, values: &ArrayRef, offset: &BoundOffset) -> Result<Vec<i128>> {
         if self.ty.is_floating() {
             let shifted = |value: &f64| match offset {
-                Offset::Float(offset) if value.is_finite() => float_ordinal(value + offset),
+                BoundOffset::Float(offset) if value.is_finite() => float_ordinal(value + offset),
                 _ => float_ordinal(*value),
             };
             return Ok(floats(values)?.values().iter().map(shifted).collect());
         }
+
         let mut integers = self.integers(values)?;
         match offset {
-            Offset::Integer(0) | Offset::Float(_) => {}
-            Offset::Integer(offset) => {
+            BoundOffset::Integer(0) | BoundOffset::Float(_) => {}
+            BoundOffset::Integer(offset) => {
                 for value in &mut integers {
                     *value = value.saturating_add(*offset).clamp(-FARTHEST, FARTHEST);
                 }
             }
-            Offset::Calendar { months, days, nanoseconds, zone } => {
+            BoundOffset::Calendar { months, days, nanoseconds, zone } => {
                 let beyond = if *months < 0 || *days < 0 { -FARTHEST } else { FARTHEST };
                 for time in &mut integers {
                     let shifted = add_days(*time, *months, *days, zone);

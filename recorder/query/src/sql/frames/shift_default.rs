@@ -1,4 +1,7 @@
 //! `lag` and `lead` with a default that is no constant, such as `lag(price, 1, price)`.
+//!
+//! DataFusion takes only a constant there. So the call is planned as
+//! `CASE WHEN lag(true, 1) IS NULL THEN price ELSE lag(price, 1) END`, under its original name.
 
 use std::sync::Arc;
 
@@ -34,6 +37,7 @@ impl ExprPlanner for ShiftDefault {
         if !default.any_column_refs() {
             return Ok(PlannerResult::Original(call));
         }
+
         // The arguments and the window are copied, so nested calls would grow exponentially.
         let keys = call.order_by.iter().map(|key| &key.expr);
         for operand in [value, offset].into_iter().chain(&call.partition_by).chain(keys) {
@@ -43,8 +47,10 @@ impl ExprPlanner for ShiftDefault {
                 );
             }
         }
+
         let shifted = with_arguments(&call, vec![value.clone(), offset.clone()]);
-        // This is NULL only if there is no such row.
+        // `other_row` is NULL only if no row is at the offset. A NULL value must not get the
+        // default.
         let other_row = match call.null_treatment {
             Some(NullTreatment::IgnoreNulls) => shifted.clone(),
             _ => with_arguments(&call, vec![lit(true), offset.clone()]),
@@ -55,6 +61,7 @@ impl ExprPlanner for ShiftDefault {
     }
 }
 
+/// Whether an expression is a window function, or a subquery, which may contain one.
 fn can_nest(expr: &Expr) -> bool {
     matches!(
         expr,

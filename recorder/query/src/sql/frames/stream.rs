@@ -1,4 +1,8 @@
-//! Holds each batch of the input until the frames of its rows are complete, and then passes it on with the results.
+//! Runs the frame operator on one stream of batches, which is sorted by partition and order.
+//!
+//! A frame may reach into later batches. So each batch is held until the frames of all its rows are
+//! complete, and is then passed on with the results. A [`FrameFinder`] finds the frames of each
+//! distinct window, and a [`FrameEvaluator`] computes each function over them.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -15,17 +19,18 @@ use datafusion::physical_expr::window::{
 use datafusion::physical_plan::metrics::BaselineMetrics;
 use futures::TryStreamExt;
 
-use super::bounds::Bounds;
+use super::bounds::FrameFinder;
 use super::call::FrameCall;
-use super::changes::{Changes, evaluate};
-use super::functions::{Call, Evaluator};
+use super::changes::KeyChanges;
+use super::functions::{FrameEvaluator, WindowCall};
 use crate::sql::batch_bytes;
+use crate::sql::shortcuts::pipeline::evaluate_all;
 
 /// Longer batches are split, so that the positions and states of one stay in the CPU cache.
 const MAX_BATCH_ROWS: usize = 8192;
 
 /// A few batches and short frames need no reservation, as in other operators that stream.
-const FREE_BYTES: usize = 16 << 20;
+const UNRESERVED_BYTES: usize = 16 << 20;
 
 /// A column that the operator computes.
 #[derive(Clone, Debug)]
@@ -56,9 +61,9 @@ impl FramedColumn {
             && self.function.order_by() == other.function.order_by()
     }
 
-    fn evaluator(&self, schema: &SchemaRef) -> Result<Evaluator> {
+    fn evaluator(&self, schema: &SchemaRef) -> Result<FrameEvaluator> {
         let args = self.function.expressions();
-        Evaluator::new(&Call {
+        FrameEvaluator::new(&WindowCall {
             function: &self.call.function,
             kind: self.call.kind,
             args: self.call.without_filter(&args),
@@ -82,27 +87,36 @@ pub fn aggregate_of(function: &dyn WindowExpr) -> Option<&AggregateFunctionExpr>
     }
 }
 
+/// A column with the state of its function.
 struct RunningColumn {
     column: FramedColumn,
-    evaluator: Evaluator,
-    /// Which of the windows has its frames.
+    evaluator: FrameEvaluator,
+    /// An index into [`FrameStream::windows`]. Columns with the same frames share an entry.
     window: usize,
+}
+
+/// A batch that waits for the end of its frames.
+struct HeldBatch {
+    batch: RecordBatch,
+    /// What it counts towards the reservation.
+    bytes: usize,
 }
 
 pub(super) struct FrameStream {
     /// `None` once it has ended.
     input: Option<SendableRecordBatchStream>,
     schema: SchemaRef,
-    partitions: Changes,
-    windows: Vec<Bounds>,
+    partitions: KeyChanges,
+    windows: Vec<FrameFinder>,
     columns: Vec<RunningColumn>,
     /// The part of an input batch that has not been looked at.
     rest: Option<RecordBatch>,
-    /// Batches that wait for the end of their frames, with their bytes.
-    held: VecDeque<(RecordBatch, usize)>,
+    held: VecDeque<HeldBatch>,
     held_bytes: usize,
+    /// How many rows have been returned, which is also the number of the first held row.
     rows_passed: usize,
     reservation: MemoryReservation,
+    /// Whether an operator below reserves memory for the input, so that held batches do not count.
     is_input_reserved: bool,
     metrics: BaselineMetrics,
 }
@@ -122,18 +136,25 @@ impl FrameStream {
         let mut running: Vec<RunningColumn> = Vec::new();
         for column in columns {
             let shared = running.iter().find(|earlier| earlier.column.has_frames_of(column));
-            let window = shared.map_or(windows.len(), |earlier| earlier.window);
-            if window == windows.len() {
-                let frame = column.function.get_window_frame();
-                windows.push(Bounds::new(frame, column.function.order_by(), &input_schema)?);
-            }
+            let window = match shared {
+                Some(earlier) => earlier.window,
+                None => {
+                    let frame = column.function.get_window_frame();
+                    windows.push(FrameFinder::new(
+                        frame,
+                        column.function.order_by(),
+                        &input_schema,
+                    )?);
+                    windows.len() - 1
+                }
+            };
             let evaluator = column.evaluator(&input_schema)?;
             running.push(RunningColumn { column: column.clone(), evaluator, window });
         }
         Ok(Self {
             input: Some(input),
             schema,
-            partitions: Changes::of_partitions(columns[0].function.partition_by().to_vec()),
+            partitions: KeyChanges::of_partitions(columns[0].function.partition_by().to_vec()),
             windows,
             columns: running,
             rest: None,
@@ -158,33 +179,39 @@ impl FrameStream {
             }
             let Some(input) = &mut self.input else { return Ok(None) };
             match input.try_next().await? {
-                Some(batch) => self.rest = Some(batch).filter(|it| it.num_rows() > 0),
+                Some(batch) if batch.num_rows() == 0 => {}
+                Some(batch) => self.rest = Some(batch),
                 None => {
                     self.input = None;
-                    self.windows.iter_mut().for_each(Bounds::finish);
+                    self.windows.iter_mut().for_each(FrameFinder::finish);
                 }
             }
         }
     }
 
+    /// Takes in up to [`MAX_BATCH_ROWS`] rows of a batch, and leaves the others in `rest`.
     fn hold_start_of(&mut self, input: &RecordBatch) -> Result<()> {
         let time = self.metrics.elapsed_compute().clone();
         let _timer = time.timer();
+
         let row_count = input.num_rows().min(MAX_BATCH_ROWS);
         if row_count < input.num_rows() {
             self.rest = Some(input.slice(row_count, input.num_rows() - row_count));
         }
         let batch = input.slice(0, row_count);
+
         let partition_starts = self.partitions.find(&batch)?;
         for window in &mut self.windows {
             window.push(&batch, &partition_starts)?;
         }
         for running in &mut self.columns {
-            running.evaluator.push(evaluate(&running.column.function.expressions(), &batch)?);
+            let args = evaluate_all(&running.column.function.expressions(), &batch)?;
+            running.evaluator.push(args);
         }
+
         let bytes = if self.is_input_reserved { 0 } else { batch_bytes(&batch) };
         self.held_bytes += bytes;
-        self.held.push_back((batch, bytes));
+        self.held.push_back(HeldBatch { batch, bytes });
         self.reserve()
     }
 
@@ -192,17 +219,19 @@ impl FrameStream {
     fn complete_oldest(&mut self) -> Result<Option<RecordBatch>> {
         let time = self.metrics.elapsed_compute().clone();
         let _timer = time.timer();
-        let Some((batch, bytes)) = self.held.front() else { return Ok(None) };
+        let Some(HeldBatch { batch, bytes }) = self.held.front() else { return Ok(None) };
         let end = self.rows_passed + batch.num_rows();
         if !self.windows.iter_mut().all(|window| window.find_until(end)) {
             return Ok(None);
         }
+
         let mut output = batch.columns().to_vec();
         for running in &mut self.columns {
             let results = running.evaluator.evaluate(self.windows[running.window].found())?;
             output.insert(running.column.index, results);
         }
-        self.windows.iter_mut().for_each(Bounds::clear_found);
+
+        self.windows.iter_mut().for_each(FrameFinder::clear_found);
         self.rows_passed = end;
         self.held_bytes -= bytes;
         self.held.pop_front();
@@ -211,8 +240,9 @@ impl FrameStream {
     }
 
     fn reserve(&self) -> Result<()> {
-        let windows: usize = self.windows.iter().map(Bounds::size).sum();
-        let states: usize = self.columns.iter().map(|it| it.evaluator.size()).sum();
-        self.reservation.try_resize((self.held_bytes + windows + states).saturating_sub(FREE_BYTES))
+        let windows: usize = self.windows.iter().map(FrameFinder::size).sum();
+        let states: usize = self.columns.iter().map(|column| column.evaluator.size()).sum();
+        self.reservation
+            .try_resize((self.held_bytes + windows + states).saturating_sub(UNRESERVED_BYTES))
     }
 }

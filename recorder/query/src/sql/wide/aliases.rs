@@ -1,4 +1,8 @@
-//! Sets aside the aliases of a long select list, so that its columns can be bundled. SQLAlchemy and others give each column one.
+//! Sets aside the aliases of a long select list, so that its columns can be bundled. SQLAlchemy and
+//! others give each column one.
+//!
+//! A *bundle* is one struct column that the planner sees in place of many, so its members cannot
+//! have aliases. The statement is planned without them, and the result gets them back by position.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,7 +18,8 @@ use crate::sql::syntax::nodes::folded;
 pub(crate) struct Aliases(HashMap<usize, String>);
 
 impl Aliases {
-    /// Takes the aliases of plain columns from the outermost list, if nothing outside that list mentions either name.
+    /// Takes the aliases of plain columns from the outermost list, if nothing outside that list
+    /// mentions either name.
     pub(super) fn take(query: &mut Query, usage: &ColumnUsage) -> Self {
         let mut aliases = Self::default();
         let SetExpr::Select(select) = &mut *query.body else { return aliases };
@@ -28,34 +33,40 @@ impl Aliases {
         {
             return aliases;
         }
-        let mut listed: HashMap<String, usize> = HashMap::new();
+
+        // A name is not used elsewhere if these items account for all its mentions.
+        let mut mentions_in_list: HashMap<String, usize> = HashMap::new();
         let mut alias_counts: HashMap<String, usize> = HashMap::new();
         for (column, alias) in select.projection.iter().filter_map(renaming) {
             *alias_counts.entry(alias.clone()).or_default() += 1;
-            *listed.entry(column).or_default() += 1;
-            *listed.entry(alias).or_default() += 1;
+            *mentions_in_list.entry(column).or_default() += 1;
+            *mentions_in_list.entry(alias).or_default() += 1;
         }
-        for (at, item) in select.projection.iter_mut().enumerate() {
+        for (position, item) in select.projection.iter_mut().enumerate() {
             if let Some((column, alias)) = renaming(item)
                 && alias_counts[&alias] == 1
-                && [&column, &alias].into_iter().all(|name| usage.mentions_of(name) == listed[name])
+                && [&column, &alias]
+                    .into_iter()
+                    .all(|name| usage.mentions_of(name) == mentions_in_list[name])
                 && let SelectItem::ExprWithAlias { expr, .. } = item
             {
                 *item = SelectItem::UnnamedExpr(expr.clone());
-                aliases.0.insert(at, alias);
+                aliases.0.insert(position, alias);
             }
         }
         aliases
     }
 
-    /// Puts them back into the columns of the result, which has no bundles any more.
+    /// Puts the aliases back into the columns of the result, which has no bundles any more.
     pub fn restore(&self, result: DFSchemaRef) -> Result<DFSchemaRef> {
         if self.0.is_empty() {
             return Ok(result);
         }
-        let columns = result.iter().enumerate().map(|(at, (table, field))| match self.0.get(&at) {
-            Some(alias) => (None, Arc::new(field.as_ref().clone().with_name(alias))),
-            None => (table.cloned(), field.clone()),
+        let columns = result.iter().enumerate().map(|(position, (table, field))| {
+            match self.0.get(&position) {
+                Some(alias) => (None, Arc::new(field.as_ref().clone().with_name(alias))),
+                None => (table.cloned(), field.clone()),
+            }
         });
         DFSchema::new_with_metadata(columns.collect(), result.metadata().clone()).map(Arc::new)
     }

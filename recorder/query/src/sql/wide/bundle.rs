@@ -1,4 +1,8 @@
-//! A struct column that stands for several columns of a table.
+//! A *bundle* is a struct column that stands for several columns of a wide table, its *members*.
+//!
+//! DataFusion plans in quadratic time in the number of columns, so it is shown bundles in place of
+//! the columns that a statement only passes on. This file builds their fields, recognises them by
+//! their type, and restores the fields of their members.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
@@ -6,8 +10,8 @@ use std::sync::Arc;
 use datafusion::arrow::datatypes::{DataType, Field, FieldRef, Fields, Schema};
 use datafusion::common::{DFSchema, Result, internal_err};
 
-/// The first member has the name of its bundle under this key of its metadata. Unlike the metadata of the bundle itself, that is part of
-/// the type, which every operator keeps.
+/// The first member has the name of its bundle under this key of its metadata. Unlike the metadata
+/// of the bundle itself, that is part of the type, which every operator keeps.
 const BUNDLE_MARK: &str = "tidewire:bundle";
 
 #[derive(Clone, Debug)]
@@ -20,18 +24,21 @@ pub(crate) struct Bundle {
 impl Bundle {
     pub(super) fn of(table: &Schema, members: &[usize]) -> Self {
         let mut fields: Vec<FieldRef> =
-            members.iter().map(|at| Arc::clone(&table.fields()[*at])).collect();
+            members.iter().map(|index| Arc::clone(&table.fields()[*index])).collect();
         let name = bundle_name(fields.iter().map(|field| field.name()));
         Arc::make_mut(&mut fields[0]).metadata_mut().insert(BUNDLE_MARK.to_owned(), name.clone());
         Self { members: members.into(), field: Arc::new(Field::new_struct(name, fields, false)) }
     }
 }
 
-/// Two bundles have the same name if all their members do. The planner then numbers the second, as it would each of its members.
+/// Two bundles have the same name if all their members do. The planner then numbers the second, as
+/// it would each of its members.
 pub(super) fn bundle_name<'a>(members: impl ExactSizeIterator<Item = &'a String>) -> String {
     let count = members.len();
     let mut hasher = DefaultHasher::new();
-    members.for_each(|member| member.hash(&mut hasher));
+    for member in members {
+        member.hash(&mut hasher);
+    }
     format!("{count} columns #{:016x}", hasher.finish())
 }
 
@@ -46,7 +53,7 @@ pub(crate) enum ScanColumn {
 impl ScanColumn {
     pub fn field(&self, table: &Schema) -> FieldRef {
         match self {
-            Self::Single(at) => Arc::clone(&table.fields()[*at]),
+            Self::Single(index) => Arc::clone(&table.fields()[*index]),
             Self::Bundle(bundle) => Arc::clone(&bundle.field),
         }
     }
@@ -78,18 +85,19 @@ pub(crate) fn unbundled_schema(schema: &Arc<DFSchema>) -> Result<Arc<DFSchema>> 
     DFSchema::new_with_metadata(columns, schema.metadata().clone()).map(Arc::new)
 }
 
-/// The columns that a column stands for. Fails for a bundle that the statement has given a name of its own.
+/// The columns that a column stands for. Fails for a bundle that the statement has given a name of
+/// its own.
 pub(super) fn unbundled(column: &FieldRef) -> Result<Vec<FieldRef>> {
     let Some(members) = members_of(column.data_type()) else {
         return Ok(vec![Arc::clone(column)]);
     };
     // A subquery that has a name twice appends a number to the second.
-    let Some(number) = column.name().strip_prefix(&members[0].metadata()[BUNDLE_MARK]) else {
+    let Some(suffix) = column.name().strip_prefix(&members[0].metadata()[BUNDLE_MARK]) else {
         return internal_err!("several columns were renamed to {}", column.name());
     };
     let restored = members.iter().map(|member| {
         let mut field = Field::clone(member)
-            .with_name(format!("{}{number}", member.name()))
+            .with_name(format!("{}{suffix}", member.name()))
             .with_nullable(member.is_nullable() || column.is_nullable());
         field.metadata_mut().remove(BUNDLE_MARK);
         Arc::new(field)

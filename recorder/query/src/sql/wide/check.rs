@@ -1,4 +1,8 @@
 //! Checks that a plan with bundles means the same as the plan with all columns.
+//!
+//! A *bundle* is one struct column in place of many columns of a wide table, its *members*. Bundles
+//! are chosen from the words of a statement, which is only a guess. If this check fails, the
+//! statement is planned again without them.
 
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
@@ -11,8 +15,8 @@ use crate::sql::limits::MAX_COMPUTED_COLUMNS;
 /// Whether each operator only passes bundles on, or compares whole rows.
 pub(crate) fn keeps_meaning(plan: &LogicalPlan) -> bool {
     let search = plan.apply_with_subqueries(|node| {
-        let is_right = !compares_bundle_of_subquery(node)? && takes_bundles(node)?;
-        Ok(if is_right { TreeNodeRecursion::Continue } else { TreeNodeRecursion::Stop })
+        let is_safe = !compares_bundle_of_subquery(node)? && accepts_bundles(node)?;
+        Ok(if is_safe { TreeNodeRecursion::Continue } else { TreeNodeRecursion::Stop })
     });
     matches!(search, Ok(TreeNodeRecursion::Continue))
 }
@@ -33,7 +37,8 @@ pub(crate) fn note_on_width(plan: &LogicalPlan) -> Option<String> {
     })
 }
 
-fn takes_bundles(node: &LogicalPlan) -> Result<bool> {
+/// Whether an operator can be given the bundles of its inputs in place of their members.
+fn accepts_bundles(node: &LogicalPlan) -> Result<bool> {
     if let LogicalPlan::DescribeTable(_) = node {
         return Ok(false);
     }
@@ -41,6 +46,7 @@ fn takes_bundles(node: &LogicalPlan) -> Result<bool> {
     if !inputs.iter().any(|input| has_bundle(input.schema().fields())) {
         return Ok(true);
     }
+
     let avoids_bundles = |expr: &Expr| !refers_to_bundle(expr, &inputs);
     let only_passes_on = |expr: &Expr| is_column(expr) || avoids_bundles(expr);
     Ok(match node {
@@ -54,7 +60,8 @@ fn takes_bundles(node: &LogicalPlan) -> Result<bool> {
             have_same_bundles(&inputs)
         }
         LogicalPlan::Distinct(Distinct::On(distinct)) => {
-            // It becomes an aggregate, which can read the ends of each series alone if it has single columns.
+            // `DISTINCT ON` becomes an aggregate, which without bundles needs to read only the ends
+            // of each series. So bundles pay off only if planning would be slow.
             let is_slow_to_plan =
                 unbundled_schema(node.schema())?.fields().len() > MAX_COMPUTED_COLUMNS;
             let order = distinct.sort_expr.iter().flatten().map(|key| &key.expr);
@@ -83,7 +90,8 @@ fn refers_to_bundle(expr: &Expr, inputs: &[&LogicalPlan]) -> bool {
     })
 }
 
-/// The planner would have numbered or refused a member whose name another column has.
+/// Whether the names are still unique without bundles. The planner would have numbered or refused a
+/// member whose name another column has.
 fn has_unique_names(node: &LogicalPlan) -> bool {
     unbundled_schema(node.schema()).is_ok_and(|schema| schema.check_names().is_ok())
 }
@@ -98,7 +106,8 @@ fn bundle_types(plan: &LogicalPlan) -> impl Iterator<Item = (usize, &DataType)> 
     types.enumerate().filter(|(_, data_type)| is_bundle(data_type))
 }
 
-/// Such a subquery has too many columns, but would pass for one with a single column.
+/// Whether a subquery that is used as a value returns a bundle. It has too many columns then, but
+/// would pass for one with a single column.
 fn compares_bundle_of_subquery(node: &LogicalPlan) -> Result<bool> {
     for expr in node.expressions() {
         let is_found = expr.exists(|part| {

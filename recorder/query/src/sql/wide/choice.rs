@@ -1,4 +1,7 @@
-//! Chooses the columns of a statement that can be bundled: those of a `*` that it never names, and those that only select lists do.
+//! Chooses the columns of wide tables that the planner sees as *bundles*, one struct for many.
+//!
+//! Two kinds of column qualify: those of a `*` that the statement never names, and those that it
+//! names only in long select lists.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -23,7 +26,8 @@ impl Bundles {
     }
 }
 
-/// Returns the bundles, the statement to plan with them, and the aliases that it lacks. `None` if there are none. The statement's names must be resolved.
+/// Returns the bundles, the statement to plan with them, and the aliases that it lacks. `None` if
+/// there are no bundles. The statement's names must be resolved.
 pub(crate) fn choose_bundles(
     statement: &Statement,
     tables: &[Arc<dyn TableSource>],
@@ -35,7 +39,9 @@ pub(crate) fn choose_bundles(
     let ast::Statement::Query(query) = names::inner(&mut statement)? else { return None };
     let with_aliases = ColumnUsage::of(query)?;
     let aliases = Aliases::take(query, &with_aliases);
+    // Removing the aliases has changed how often each name is mentioned.
     let usage = ColumnUsage::of(query)?;
+
     let mut by_table = HashMap::new();
     for (table, mut bundles) in tables.iter().zip(bundle_listed(query, tables, &usage)) {
         if usage.has_wildcard && is_wide(&**table) {
@@ -55,10 +61,11 @@ fn is_wide(table: &dyn TableSource) -> bool {
 /// Bundles the runs of columns that only a `*` can select.
 fn bundle_unnamed(table: &dyn TableSource, usage: &ColumnUsage) -> Vec<Bundle> {
     let schema = table.schema();
-    let unnamed = (0..schema.fields().len()).filter(|at| {
-        let field = schema.field(*at);
-        can_be_member(field, table.role_at(*at)) && usage.mentions_of(field.name()) == 0
+    let unnamed = (0..schema.fields().len()).filter(|index| {
+        let field = schema.field(*index);
+        can_be_member(field, table.role_at(*index)) && usage.mentions_of(field.name()) == 0
     });
+    // `ORDER BY 3` counts columns, so that many stay single before the first bundle.
     let members: Vec<usize> = unnamed.skip(usage.last_position).collect();
     let runs = members.chunk_by(|one, next| one + 1 == *next);
     runs.filter(|run| run.len() >= MIN_MEMBERS).map(|run| Bundle::of(&schema, run)).collect()

@@ -1,4 +1,8 @@
-//! Puts the columns of a scan into bundles, and takes those of a result apart. Neither copies a value.
+//! Puts the columns of a scan into bundles, and takes those of a result apart. Neither copies a
+//! value.
+//!
+//! A *bundle* is one struct column that a plan has in place of many columns of a wide table, its
+//! *members*. Neither the store nor the client ever sees one.
 
 use std::sync::Arc;
 
@@ -16,8 +20,9 @@ use super::bundle::{ScanColumn, has_bundle, is_bundle, members_of, unbundled};
 /// How the columns that a scan reads become those that it returns.
 pub(crate) struct Packing {
     pub schema: SchemaRef,
-    /// The columns of the table to read. A bundle has its first member in its place, and the others at the end. So a single column has
-    /// the same index here and in `schema`, which the shortcuts rely on.
+    /// The columns of the table to read. A bundle has its first member in its place, and the others
+    /// at the end. So a single column has the same index here and in `schema`, which the shortcuts
+    /// rely on.
     pub projection: Vec<usize>,
 }
 
@@ -27,7 +32,7 @@ impl Packing {
         let mut other_members = Vec::new();
         for column in columns {
             match column {
-                ScanColumn::Single(at) => projection.push(*at),
+                ScanColumn::Single(index) => projection.push(*index),
                 ScanColumn::Bundle(bundle) => {
                     projection.push(bundle.members[0]);
                     other_members.extend_from_slice(&bundle.members[1..]);
@@ -64,6 +69,7 @@ pub(crate) fn unpack(
     if !has_bundle(planned.fields()) {
         return Ok(stream);
     }
+
     let packed = stream.schema();
     let mut fields = Vec::new();
     for (planned, actual) in planned.fields().iter().zip(packed.fields()) {
@@ -75,6 +81,7 @@ pub(crate) fn unpack(
         }
     }
     let schema = Arc::new(Schema::new_with_metadata(fields, packed.metadata().clone()));
+
     let planned = planned.fields().clone();
     let batch_schema = Arc::clone(&schema);
     let batches = stream.map(move |batch| unpack_batch(&batch?, &planned, &batch_schema));
@@ -101,7 +108,8 @@ fn member_arrays(bundle: &StructArray) -> Result<Vec<ArrayRef>> {
     bundle.columns().iter().map(|member| Ok(nullif(member, &is_missing)?)).collect()
 }
 
-/// Changes the members of a bundle. The result is NULL where all of them are, so that its rows are equal exactly if their members are.
+/// Changes the members of a bundle. The result is NULL where all of them are, so that its rows are
+/// equal exactly if their members are.
 pub(crate) fn map_members(
     bundle: &StructArray,
     change: impl Fn(&ArrayRef) -> ArrayRef,

@@ -1,4 +1,9 @@
-//! Bundles the columns that long select lists name. Two can share a bundle if one follows the other wherever the statement has either.
+//! Replaces the columns that long select lists name by *bundles*: struct columns that the planner
+//! sees in place of many.
+//!
+//! Two columns can share a bundle if one follows the other wherever the statement has either. One
+//! pass counts how often each pair is listed, and a second replaces each *run* of such inseparable
+//! neighbours by the name of its bundle.
 
 use std::collections::{BTreeSet, HashMap};
 use std::ops::ControlFlow;
@@ -25,7 +30,9 @@ pub fn bundle_listed(
     if counter.counts.is_empty() || (usage.has_wildcard && usage.last_position > 0) {
         return vec![Vec::new(); tables.len()];
     }
-    let tables: Vec<IndexedTable<'_>> = tables.iter().map(|it| IndexedTable::of(&**it)).collect();
+
+    let tables: Vec<IndexedTable<'_>> =
+        tables.iter().map(|table| IndexedTable::of(&**table)).collect();
     let mut bundler = ListBundler::default();
     for ((one, next), count) in counter.counts {
         let are_inseparable = usage.mentions_of(&one) == count && usage.mentions_of(&next) == count;
@@ -36,10 +43,12 @@ pub fn bundle_listed(
             bundler.successors.insert(one, next);
         }
     }
+
     let _ = VisitMut::visit(query, &mut bundler);
     tables.iter().map(|table| table.bundles_of(&bundler.runs)).collect()
 }
 
+/// A table with the index of each column by its name.
 struct IndexedTable<'a> {
     table: &'a dyn TableSource,
     columns: HashMap<String, usize>,
@@ -50,7 +59,8 @@ impl<'a> IndexedTable<'a> {
         Self { table, columns: table.columns().into_iter().zip(0..).collect() }
     }
 
-    /// A table has to have both columns or neither, so that the planner finds a bundle wherever it would find its members.
+    /// A table has to have both columns or neither, so that the planner finds a bundle wherever it
+    /// would find its members.
     fn allows_pair(&self, one: &str, next: &str, usage: &ColumnUsage) -> bool {
         match (self.columns.get(one), self.columns.get(next)) {
             (Some(&one), Some(&next)) => {
@@ -67,6 +77,7 @@ impl<'a> IndexedTable<'a> {
         can_be_member(self.table.schema().field(column), self.table.role_at(column))
     }
 
+    /// A bundle for each run whose columns this table has.
     fn bundles_of(&self, runs: &BTreeSet<Vec<String>>) -> Vec<Bundle> {
         let bundles = runs.iter().filter_map(|run| {
             let members = run.iter().map(|name| self.columns.get(name).copied());
@@ -127,6 +138,7 @@ impl Visitor for NeighbourCounter<'_> {
 struct ListBundler {
     /// The column that follows each in its bundle.
     successors: HashMap<String, String>,
+    /// The names of the members of each bundle that has been put into a list.
     runs: BTreeSet<Vec<String>>,
 }
 

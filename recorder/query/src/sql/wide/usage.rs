@@ -1,4 +1,8 @@
 //! Finds how a statement may refer to columns, which decides whether they can be bundled.
+//!
+//! A *bundle* is one struct column in place of many columns of a wide table, its *members*. The
+//! planner cannot find a member by its name or its position, so both kinds of reference are
+//! counted.
 
 use std::collections::HashMap;
 use std::ops::ControlFlow;
@@ -16,11 +20,13 @@ use crate::source::Role;
 use crate::source::lists::list_type;
 use crate::sql::syntax::nodes::literal;
 
-/// With fewer columns, the lookups take less than a millisecond.
+/// From this many columns on, a table or select list gets bundles. With fewer, the planner's
+/// lookups take less than a millisecond.
 pub const MIN_WIDE_COLUMNS: usize = 256;
 pub const MIN_MEMBERS: usize = 2;
 
-/// Later steps of planning look for times, tags and lists, even if the statement does not name them.
+/// Whether a column may go into a bundle. Later steps of planning look for times, tags and lists,
+/// even if the statement does not name them.
 pub fn can_be_member(field: &Field, role: Role) -> bool {
     // A name with these characters may not come back from the statement's text as it is.
     let is_plain_name = !field.name().contains(['"', '\\']);
@@ -30,7 +36,8 @@ pub fn can_be_member(field: &Field, role: Role) -> bool {
 /// How a query may refer to columns.
 #[derive(Default)]
 pub struct ColumnUsage {
-    /// How often it has each word, in lower case. Not all words are names of columns, which does no harm.
+    /// How often it has each word, in lower case. Not all words are names of columns, which does no
+    /// harm.
     mentions: HashMap<String, usize>,
     pub has_wildcard: bool,
     /// The highest position by which it sorts, as in `ORDER BY 3`. No bundle may come before it.
@@ -41,7 +48,11 @@ impl ColumnUsage {
     /// `None` if the query depends on the names of columns that it does not mention.
     pub fn of(query: &Query) -> Option<Self> {
         let mut usage = Self::default();
-        query.visit(&mut usage).continue_value()?;
+        if query.visit(&mut usage).is_break() {
+            return None;
+        }
+
+        // The tokens also have the names that are no expressions, as in USING and EXCLUDE.
         for token in Tokenizer::new(&GenericDialect, &query.to_string()).tokenize().ok()? {
             let Token::Word(word) = token else { continue };
             if word.keyword == Keyword::NATURAL {
@@ -61,7 +72,7 @@ impl Visitor for ColumnUsage {
     type Break = ();
 
     fn pre_visit_query(&mut self, query: &Query) -> ControlFlow<()> {
-        // These have select lists and orders of their own.
+        // Pipe operators have select lists and orders of their own.
         if !query.pipe_operators.is_empty() {
             return ControlFlow::Break(());
         }
@@ -92,5 +103,5 @@ fn position_in(key: &Expr) -> Option<usize> {
         }
         ControlFlow::Continue(())
     });
-    search.continue_value().and(position)
+    if search.is_break() { None } else { position }
 }

@@ -1,4 +1,8 @@
-//! Any aggregate, by its own accumulator. Once a row has left the frame, that starts afresh.
+//! Computes any aggregate over a moving frame, with the aggregate's own accumulator.
+//!
+//! This is the fallback for functions without a faster implementation. Rows that enter the frame
+//! are added. Once a row leaves, most accumulators have to start afresh with the whole frame, so
+//! the *chunks* (batches of arguments) that it covers are kept.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -9,10 +13,12 @@ use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::Accumulator;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 
-use super::evaluator::{Chunk, FrameFunction, check_cancellation, entering};
+use super::evaluator::{Chunk, FrameFunction, entering};
+use crate::sql::limits::Cancellation;
 
 pub(super) struct Accumulated {
     aggregate: AggregateFunctionExpr,
+    /// The frame starts at `UNBOUNDED PRECEDING`, so no row is read twice.
     is_growing: bool,
     /// The accumulator can take rows out exactly, so it need not start afresh.
     can_retract: bool,
@@ -63,9 +69,10 @@ impl Accumulated {
             if start >= end {
                 break;
             }
+
             let offset = start - chunk.first_row;
             let mut args: Vec<_> =
-                chunk.args.iter().map(|it| it.slice(offset, end - start)).collect();
+                chunk.args.iter().map(|arg| arg.slice(offset, end - start)).collect();
             if let Some(passes) = &chunk.filter {
                 let passes = passes.slice(offset, end - start);
                 args = args.iter().map(|arg| filter(arg, &passes)).collect::<Result<_, _>>()?;
@@ -94,8 +101,9 @@ impl FrameFunction for Accumulated {
         if *frame == self.frame {
             return Ok(());
         }
-        check_cancellation()?;
+        Cancellation::check()?;
         self.result = None;
+
         let has_lost_rows = frame.start > self.frame.start;
         if has_lost_rows && (!self.can_retract || frame.start >= self.frame.end) {
             self.accumulator = self.aggregate.create_accumulator()?;
@@ -104,6 +112,7 @@ impl FrameFunction for Accumulated {
         for args in self.arguments(entering(&self.frame, frame))? {
             self.accumulator.update_batch(&args)?;
         }
+        // After a fresh start, this range is empty.
         for args in self.arguments(self.frame.start..frame.start)? {
             self.accumulator.retract_batch(&args)?;
         }
@@ -112,12 +121,14 @@ impl FrameFunction for Accumulated {
     }
 
     fn evaluate(&mut self, frames: &[Range<usize>]) -> Result<ArrayRef> {
+        // Consecutive rows with the same frame share one evaluation.
         let mut results = Vec::new();
         let mut result_of_row = Vec::with_capacity(frames.len());
-        for same in frames.chunk_by(|one, other| one == other) {
-            result_of_row.extend(std::iter::repeat_n(results.len() as u32, same.len()));
-            results.push(self.result_of(&same[0])?);
+        for equal_frames in frames.chunk_by(|one, other| one == other) {
+            result_of_row.extend(std::iter::repeat_n(results.len() as u32, equal_frames.len()));
+            results.push(self.result_of(&equal_frames[0])?);
         }
+
         let results = ScalarValue::iter_to_array(results)?;
         if results.len() == frames.len() {
             return Ok(results);

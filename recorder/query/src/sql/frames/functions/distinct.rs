@@ -1,4 +1,7 @@
 //! `count(DISTINCT …)` over a sliding frame.
+//!
+//! Rows leave the frame in the order in which they entered. So a value is in the frame until the
+//! last row with it has left, and the count is the number of values that still have such a row.
 
 use std::collections::{HashMap, VecDeque};
 use std::ops::Range;
@@ -14,7 +17,7 @@ use crate::sql::aggregates::{Key, counted_rows, keys};
 #[derive(Default)]
 pub(super) struct DistinctCount {
     frame: Range<usize>,
-    /// The values of the frame, in the order of their rows.
+    /// The values of the frame, each with the number of its row, oldest first.
     entries: VecDeque<(Key, usize)>,
     /// The last row of the frame that has each value.
     last_rows: HashMap<Key, usize>,
@@ -29,7 +32,9 @@ impl FrameFunction for DistinctCount {
     }
 
     fn move_to(&mut self, frame: &Range<usize>) -> Result<()> {
-        while let Some((key, row)) = self.entries.front().filter(|(_, row)| *row < frame.start) {
+        while let Some((key, row)) = self.entries.front()
+            && *row < frame.start
+        {
             if self.last_rows.get(key) == Some(row) {
                 self.last_rows.remove(key);
             }

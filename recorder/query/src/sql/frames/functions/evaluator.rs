@@ -1,4 +1,8 @@
 //! Feeds one function the rows that its frames reach.
+//!
+//! Rows are numbered through the whole input, and a frame is a range of these numbers. The
+//! arguments arrive in *chunks*, one for each batch. [`FrameEvaluator`] loads a chunk into the
+//! [`FrameFunction`] only when a frame reaches it, so that rows enter from one chunk at a time.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -7,15 +11,16 @@ use std::sync::Arc;
 use datafusion::arrow::array::{Array, ArrayRef, AsArray, BooleanArray};
 use datafusion::arrow::compute::{cast, concat};
 use datafusion::arrow::datatypes::{DataType, Float64Type, Int64Type};
-use datafusion::common::{Result, exec_err, internal_err};
+use datafusion::common::{Result, internal_err};
 
-use super::Call;
+use super::WindowCall;
 use crate::sql::limits::Cancellation;
 
 /// The arguments of consecutive rows.
 pub(super) struct Chunk {
     pub first_row: usize,
     pub args: Vec<ArrayRef>,
+    /// The condition of `FILTER` for each row.
     pub filter: Option<BooleanArray>,
 }
 
@@ -25,8 +30,10 @@ impl Chunk {
     }
 }
 
-/// A function that follows a frame. Neither end of the frame ever moves back, and only rows of the last chunk enter it.
+/// A function that follows a frame. Neither end of the frame ever moves back, and only rows of the
+/// last chunk enter it.
 pub(super) trait FrameFunction: Send {
+    /// Takes the next chunk. The frame has already moved to the end of the one before.
     fn load(&mut self, chunk: Chunk) -> Result<()>;
 
     /// Moves to a frame whose result is not needed.
@@ -44,21 +51,18 @@ pub(super) fn entering(old: &Range<usize>, new: &Range<usize>) -> Range<usize> {
     old.end.max(new.start)..new.end
 }
 
-pub(super) fn check_cancellation() -> Result<()> {
-    if Cancellation::is_requested() { exec_err!("the query was cancelled") } else { Ok(()) }
-}
-
-pub struct Evaluator {
+pub struct FrameEvaluator {
     function: Box<dyn FrameFunction>,
     has_filter: bool,
     result_type: DataType,
     /// The arguments of the rows that no frame has reached.
     waiting: VecDeque<Vec<ArrayRef>>,
+    /// The number of the first row that the function has not got yet.
     loaded_rows: usize,
 }
 
-impl Evaluator {
-    pub(in crate::sql::frames) fn new(call: &Call<'_>) -> Result<Self> {
+impl FrameEvaluator {
+    pub(in crate::sql::frames) fn new(call: &WindowCall<'_>) -> Result<Self> {
         Ok(Self {
             function: call.implementation()?,
             has_filter: call.has_filter,
@@ -77,8 +81,9 @@ impl Evaluator {
     pub fn evaluate(&mut self, mut frames: &[Range<usize>]) -> Result<ArrayRef> {
         let mut parts = Vec::new();
         while let Some(next) = frames.first() {
-            check_cancellation()?;
+            Cancellation::check()?;
             if next.end > self.loaded_rows || self.loaded_rows == 0 {
+                // The frame's rows in the current chunk must enter before the next replaces it.
                 self.function.move_to(&(next.start.min(self.loaded_rows)..self.loaded_rows))?;
                 self.load_next()?;
                 continue;
@@ -88,7 +93,7 @@ impl Evaluator {
             frames = &frames[count..];
         }
         let parts: Vec<&dyn Array> = parts.iter().map(AsRef::as_ref).collect();
-        convert(concat(&parts)?, &self.result_type)
+        cast_results(concat(&parts)?, &self.result_type)
     }
 
     fn load_next(&mut self) -> Result<()> {
@@ -107,10 +112,11 @@ impl Evaluator {
     }
 }
 
-/// Gives results the type that the function has declared. Statistics of durations, for one, are computed in floats.
-fn convert(mut results: ArrayRef, ty: &DataType) -> Result<ArrayRef> {
+/// Gives results the type that the function has declared. Statistics of durations, for one, are
+/// computed in floats.
+fn cast_results(mut results: ArrayRef, ty: &DataType) -> Result<ArrayRef> {
     if let (Some(floats), DataType::Duration(_)) = (results.as_primitive_opt::<Float64Type>(), ty) {
-        results = Arc::new(floats.unary::<_, Int64Type>(|it| it.round() as i64));
+        results = Arc::new(floats.unary::<_, Int64Type>(|value| value.round() as i64));
     }
     Ok(if results.data_type() == ty { results } else { cast(&results, ty)? })
 }

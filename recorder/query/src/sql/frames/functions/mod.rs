@@ -1,4 +1,14 @@
 //! The ways to compute a function while its frame moves, and which function takes which.
+//!
+//! | implementation | serves |
+//! |---|---|
+//! | [`Summarised`] | counts, sums, means and statistics |
+//! | [`Selected`] | extremes, and the first, last or nth value |
+//! | [`Ranked`] | medians and percentiles |
+//! | [`DistinctCount`] | counts of distinct values |
+//! | [`Accumulated`] | any other aggregate, by its own accumulator |
+//!
+//! A frame is *growing* if it starts at `UNBOUNDED PRECEDING`, and otherwise *sliding*.
 
 mod accumulated;
 mod distinct;
@@ -19,7 +29,7 @@ use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr};
 
 use accumulated::Accumulated;
 use distinct::DistinctCount;
-pub(super) use evaluator::Evaluator;
+pub(super) use evaluator::FrameEvaluator;
 use evaluator::FrameFunction;
 use ranked::Ranked;
 use selected::{Selected, Selection};
@@ -29,13 +39,16 @@ use crate::sql::aggregates::{
     Count, FloatTotal, IntegerTotal, Quantile, Relation, Spread, Summarise, fraction,
 };
 
+/// What a function computes, as far as that decides on its implementation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum FunctionKind {
     Count,
     Total {
         is_mean: bool,
     },
+    /// A statistic of one variable, such as `stddev`.
     Spread(Spread),
+    /// A statistic of two variables, such as `corr`.
     Relation(Relation),
     Extreme {
         is_max: bool,
@@ -63,9 +76,9 @@ pub(super) enum FunctionKind {
 impl FunctionKind {
     /// The SQL functions that are not [`Self::Other`].
     pub fn all() -> impl Iterator<Item = (&'static str, Self)> {
-        let spreads = Spread::ALL.map(|(name, it)| (name, Self::Spread(it)));
-        let relations = Relation::ALL.map(|(name, it)| (name, Self::Relation(it)));
-        let of_time =
+        let spreads = Spread::ALL.map(|(name, statistic)| (name, Self::Spread(statistic)));
+        let relations = Relation::ALL.map(|(name, statistic)| (name, Self::Relation(statistic)));
+        let time_series =
             ["rate", "derivative", "integral", "increase", "time_weighted_avg", "time_in_state"];
         let others = [
             ("count", Self::Count),
@@ -87,13 +100,13 @@ impl FunctionKind {
             ("percentile_disc", Self::PercentileDisc),
             ("approx_distinct", Self::ApproximateDistinct),
         ];
-        let of_time = of_time.map(|name| (name, Self::TimeSeries));
-        others.into_iter().chain(spreads).chain(relations).chain(of_time)
+        let time_series = time_series.map(|name| (name, Self::TimeSeries));
+        others.into_iter().chain(spreads).chain(relations).chain(time_series)
     }
 }
 
 /// A function with its arguments and its window.
-pub(super) struct Call<'a> {
+pub(super) struct WindowCall<'a> {
     pub function: &'a WindowFunctionDefinition,
     pub kind: FunctionKind,
     pub args: &'a [Arc<dyn PhysicalExpr>],
@@ -106,62 +119,65 @@ pub(super) struct Call<'a> {
     pub result_type: &'a DataType,
 }
 
-impl Call<'_> {
+impl WindowCall<'_> {
     /// Whether rows leave the frame only when the partition ends. They need not be kept then.
     fn is_growing(&self) -> bool {
         self.frame.start_bound.is_unbounded()
     }
 
+    /// Chooses the implementation. The order of the arms matters: those before the general one for
+    /// `DISTINCT` handle it, or are not affected by it.
     fn implementation(&self) -> Result<Box<dyn FrameFunction>> {
-        use FunctionKind as Kind;
         let name = self.function.name();
         let is_growing = self.is_growing();
-        // A sketch cannot forget rows, so a sliding frame gets the exact result.
+        // The approximate functions use a sketch, which cannot forget rows. So over a sliding frame
+        // they get the exact result.
         let may_rank = |is_approximate: bool| !(is_approximate && is_growing) && self.can_rank();
         Ok(match self.kind {
-            Kind::Extreme { is_max } | Kind::ArgExtreme { is_max } => {
+            FunctionKind::Extreme { is_max } | FunctionKind::ArgExtreme { is_max } => {
                 let selection = if is_max { Selection::Greatest } else { Selection::Least };
                 Box::new(Selected::new(selection, true, is_growing))
             }
-            Kind::Position { is_from_end } => {
+            FunctionKind::Position { is_from_end } => {
                 let selection = self.position(is_from_end)?;
                 Box::new(Selected::new(selection, self.ignores_nulls, is_growing))
             }
-            Kind::Count if self.is_distinct && self.args.len() == 1 && !is_growing => {
+            FunctionKind::Count if self.is_distinct && self.args.len() == 1 && !is_growing => {
                 Box::new(DistinctCount::default())
             }
-            Kind::ApproximateDistinct if !is_growing => Box::new(DistinctCount::default()),
-            Kind::Relation(_) if self.is_distinct => {
+            FunctionKind::ApproximateDistinct if !is_growing => Box::new(DistinctCount::default()),
+            FunctionKind::Relation(_) if self.is_distinct => {
                 return plan_err!("{name} takes no DISTINCT: use SELECT DISTINCT in a subquery");
             }
             _ if self.is_distinct => self.accumulated()?,
-            Kind::Count => self.summarised(Count),
-            Kind::Total { is_mean } if self.result_type.is_floating() => {
+            FunctionKind::Count => self.summarised(Count),
+            FunctionKind::Total { is_mean } if self.result_type.is_floating() => {
                 self.summarised(FloatTotal { is_mean })
             }
-            Kind::Total { is_mean } => match IntegerTotal::new(self.result_type, is_mean) {
+            FunctionKind::Total { is_mean } => match IntegerTotal::new(self.result_type, is_mean) {
                 Some(total) => self.summarised(total),
                 None => self.accumulated()?,
             },
-            Kind::Spread(spread) => self.summarised(spread),
-            Kind::Relation(relation) => self.summarised(relation),
-            Kind::Median { is_approximate } if may_rank(is_approximate) => {
+            FunctionKind::Spread(spread) => self.summarised(spread),
+            FunctionKind::Relation(relation) => self.summarised(relation),
+            FunctionKind::Median { is_approximate } if may_rank(is_approximate) => {
                 Box::new(Ranked::new(Quantile::Median))
             }
-            Kind::PercentileCont { is_approximate } if may_rank(is_approximate) => {
+            FunctionKind::PercentileCont { is_approximate } if may_rank(is_approximate) => {
                 Box::new(Ranked::new(Quantile::Continuous(fraction(name, self.args)?)))
             }
-            Kind::PercentileDisc if may_rank(false) => {
+            FunctionKind::PercentileDisc if may_rank(false) => {
                 Box::new(Ranked::new(Quantile::Discrete(fraction(name, self.args)?)))
             }
             _ => self.accumulated()?,
         })
     }
 
-    /// Whether [`Ranked`] is the way to a quantile. One selection among all rows of a partition is faster than ranking them.
+    /// Whether [`Ranked`] is the way to a quantile. One selection among all rows of a partition is
+    /// faster than ranking them.
     fn can_rank(&self) -> bool {
         let is_whole_partition = self.is_growing() && self.frame.end_bound.is_unbounded();
-        // It interpolates in floats.
+        // `Ranked` interpolates in floats.
         let loses_digits =
             self.result_type.is_decimal() && self.kind != FunctionKind::PercentileDisc;
         !is_whole_partition && !loses_digits
@@ -173,13 +189,9 @@ impl Call<'_> {
 
     /// `nth_value` counts from the other end if its second argument is negative.
     fn position(&self, is_from_end: bool) -> Result<Selection> {
-        let literal = |arg: &Arc<dyn PhysicalExpr>| {
-            let value = arg.downcast_ref::<Literal>()?.value();
-            value.data_type().is_integer().then(|| value.cast_to(&DataType::Int64).ok())?
-        };
-        let nth = match self.args.get(1).map(literal) {
+        let nth = match self.args.get(1).map(integer_literal) {
             None => 1,
-            Some(Some(ScalarValue::Int64(Some(nth)))) if nth != 0 => nth,
+            Some(Some(nth)) if nth != 0 => nth,
             Some(_) => {
                 return plan_err!(
                     "nth_value needs a constant position from 1 on, such as nth_value(value, 2)"
@@ -187,7 +199,8 @@ impl Call<'_> {
             }
         };
         let count = nth.unsigned_abs() as usize;
-        Ok(if is_from_end == (nth > 0) { Selection::NthLast(count) } else { Selection::Nth(count) })
+        let counts_from_end = if nth > 0 { is_from_end } else { !is_from_end };
+        Ok(if counts_from_end { Selection::NthLast(count) } else { Selection::Nth(count) })
     }
 
     fn accumulated(&self) -> Result<Box<dyn FrameFunction>> {
@@ -203,10 +216,23 @@ impl Call<'_> {
         Ok(Box::new(Accumulated::new(aggregate, self.is_growing(), self.can_retract())?))
     }
 
-    /// Our aggregates over time take out their earliest rows without a trace. Those leave the frame if it is ordered by that time.
+    /// Whether the accumulator can take out the rows that leave the frame. Our time-series
+    /// aggregates can do so exactly for their earliest rows, which are the ones that leave if the
+    /// window is ordered by their time argument.
     fn can_retract(&self) -> bool {
         let (Some(time), Some(key)) = (self.args.get(1), self.order.first()) else { return false };
         let uncast = time.downcast_ref::<CastExpr>().map_or(time, CastExpr::expr);
         self.kind == FunctionKind::TimeSeries && (key.expr.eq(time) || key.expr.eq(uncast))
+    }
+}
+
+fn integer_literal(expr: &Arc<dyn PhysicalExpr>) -> Option<i64> {
+    let value = expr.downcast_ref::<Literal>()?.value();
+    if !value.data_type().is_integer() {
+        return None;
+    }
+    match value.cast_to(&DataType::Int64) {
+        Ok(ScalarValue::Int64(integer)) => integer,
+        _ => None,
     }
 }

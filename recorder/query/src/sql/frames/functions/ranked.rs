@@ -1,4 +1,7 @@
 //! Medians and percentiles, at a cost for each row that grows with the logarithm of the frame.
+//!
+//! The values of the frame are split into two ordered sets, with the border at the quantile. The
+//! result then lies between the greatest value of the lower set and the least of the upper.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
@@ -12,16 +15,20 @@ use super::values::{ChunkKeys, KeptValues};
 use crate::sql::aggregates::{Key, Quantile, counted_rows, floats, keys};
 
 /// A value and its row, which tells equal values apart.
-type Entry = (Key, usize);
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct RankedValue {
+    key: Key,
+    row: usize,
+}
 
 pub(super) struct Ranked {
     quantile: Quantile,
     frame: Range<usize>,
     /// The values of the frame, in the order of their rows.
-    entries: VecDeque<Entry>,
+    entries: VecDeque<RankedValue>,
     /// The same values by size: those up to the quantile, and those after it.
-    lower: BTreeSet<Entry>,
-    upper: BTreeSet<Entry>,
+    lower: BTreeSet<RankedValue>,
+    upper: BTreeSet<RankedValue>,
     keys: ChunkKeys,
     values: KeptValues,
 }
@@ -39,7 +46,8 @@ impl Ranked {
         }
     }
 
-    /// Moves the border between both sets to the quantile, and returns how far that lies beyond the last of the lower values.
+    /// Moves the border between both sets to the quantile, and returns how far that lies beyond the
+    /// last of the lower values.
     fn balance(&mut self) -> f64 {
         if self.entries.is_empty() {
             return 0.0;
@@ -63,7 +71,9 @@ impl FrameFunction for Ranked {
     }
 
     fn move_to(&mut self, frame: &Range<usize>) -> Result<()> {
-        while let Some(entry) = self.entries.front().filter(|(_, row)| *row < frame.start) {
+        while let Some(entry) = self.entries.front()
+            && entry.row < frame.start
+        {
             if !self.lower.remove(entry) {
                 self.upper.remove(entry);
             }
@@ -71,7 +81,7 @@ impl FrameFunction for Ranked {
         }
         for row in entering(&self.frame, frame) {
             let Some(key) = self.keys.take(row) else { continue };
-            let entry = (key, row);
+            let entry = RankedValue { key, row };
             let is_lower = self.lower.last().is_some_and(|last| entry < *last);
             let side = if is_lower { &mut self.lower } else { &mut self.upper };
             side.insert(entry.clone());
@@ -88,9 +98,11 @@ impl FrameFunction for Ranked {
         for frame in frames {
             self.move_to(frame)?;
             weights.push(self.balance());
-            low_rows.push(self.lower.last().map(|(_, row)| *row));
-            high_rows.push(self.upper.first().map(|(_, row)| *row));
+            low_rows.push(self.lower.last().map(|entry| entry.row));
+            high_rows.push(self.upper.first().map(|entry| entry.row));
         }
+
+        // Keys only order the rows. The results are made of the rows' original values.
         let lows = self.values.take(&low_rows)?;
         if matches!(self.quantile, Quantile::Discrete(_)) {
             return Ok(lows);

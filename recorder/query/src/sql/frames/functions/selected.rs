@@ -1,4 +1,7 @@
 //! Functions that return the value of one row: extremes, and the first, last or nth value.
+//!
+//! They keep a queue of *candidates*: the rows of the moving frame that can still become the
+//! result. For an extreme it is a monotonic queue, whose front is the result.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -12,21 +15,29 @@ use crate::sql::aggregates::{Key, counted_rows, keys};
 
 #[derive(Clone, Copy)]
 pub(super) enum Selection {
-    /// By the last argument. Of equal rows, the earliest is selected.
+    /// The row whose last argument is the least. Among equal rows, the earliest is selected.
     Least,
+    /// Like `Least`, for the greatest.
     Greatest,
-    /// Counted from 1.
+    /// The nth row from the start of the frame, counted from 1.
     Nth(usize),
+    /// The nth row from the end of the frame, counted from 1.
     NthLast(usize),
+}
+
+struct Candidate {
+    row: usize,
+    key: Key,
 }
 
 pub(super) struct Selected {
     selection: Selection,
     skips_nulls: bool,
+    /// The frame starts at `UNBOUNDED PRECEDING`, so no row leaves before its partition ends.
     is_growing: bool,
     frame: Range<usize>,
     /// The rows of the frame that can still be selected, in their order.
-    candidates: VecDeque<(usize, Key)>,
+    candidates: VecDeque<Candidate>,
     keys: ChunkKeys,
     values: KeptValues,
 }
@@ -46,16 +57,17 @@ impl Selected {
 
     fn enter(&mut self, row: usize, key: Key) {
         let candidates = &mut self.candidates;
-        // A later row stays in the frame longer, so an earlier one that it beats is never selected again.
+        // A later row stays in the frame longer, so an earlier one that it beats is never selected
+        // again.
         let selected_rank = match self.selection {
             Selection::Least => {
-                while candidates.back().is_some_and(|(_, earlier)| *earlier > key) {
+                while candidates.back().is_some_and(|earlier| earlier.key > key) {
                     candidates.pop_back();
                 }
                 1
             }
             Selection::Greatest => {
-                while candidates.back().is_some_and(|(_, earlier)| *earlier < key) {
+                while candidates.back().is_some_and(|earlier| earlier.key < key) {
                     candidates.pop_back();
                 }
                 1
@@ -68,13 +80,15 @@ impl Selected {
                 nth
             }
         };
+        // In a growing frame no candidate leaves, so one behind the selected would never move up.
         if !self.is_growing || candidates.len() < selected_rank {
-            candidates.push_back((row, key));
+            candidates.push_back(Candidate { row, key });
         }
     }
 
+    /// Moves to a frame, and returns the number of its selected row.
     fn selected_in(&mut self, frame: &Range<usize>) -> Option<usize> {
-        while self.candidates.front().is_some_and(|(row, _)| *row < frame.start) {
+        while self.candidates.front().is_some_and(|candidate| candidate.row < frame.start) {
             self.candidates.pop_front();
         }
         for row in entering(&self.frame, frame) {
@@ -83,12 +97,13 @@ impl Selected {
             }
         }
         self.frame = frame.clone();
+
         let index = match self.selection {
             Selection::Least | Selection::Greatest => 0,
             Selection::Nth(nth) => nth - 1,
             Selection::NthLast(nth) => self.candidates.len().checked_sub(nth)?,
         };
-        self.candidates.get(index).map(|(row, _)| *row)
+        self.candidates.get(index).map(|candidate| candidate.row)
     }
 }
 
@@ -97,13 +112,15 @@ impl FrameFunction for Selected {
         let rows = chunk.rows();
         let keys = match self.selection {
             Selection::Least | Selection::Greatest => keys(&chunk.args[chunk.args.len() - 1])?,
+            // A selection by position never compares its keys.
             Selection::Nth(_) | Selection::NthLast(_) => vec![Key::Number(0); rows.len()],
         };
         let required = if self.skips_nulls { &chunk.args[..] } else { &[] };
         self.keys.load(rows.start, keys, counted_rows(required, chunk.filter.as_ref()));
+
         let has_candidate = |rows: &Range<usize>| {
-            let next = self.candidates.partition_point(|(row, _)| *row < rows.start);
-            self.candidates.get(next).is_some_and(|(row, _)| *row < rows.end)
+            let next = self.candidates.partition_point(|candidate| candidate.row < rows.start);
+            self.candidates.get(next).is_some_and(|candidate| candidate.row < rows.end)
         };
         self.values.load(rows, chunk.args[0].clone(), has_candidate)
     }

@@ -1,4 +1,8 @@
-//! What functions that compare rows keep of their chunks.
+//! Storage for the frame functions that compare rows, such as `min` and `median`.
+//!
+//! They get their arguments in *chunks* of consecutive rows, which are numbered through the whole
+//! input. They compare rows by their [`ChunkKeys`], and then fetch the original values of the
+//! chosen rows from [`KeptValues`].
 
 use std::ops::Range;
 
@@ -14,6 +18,7 @@ use crate::sql::aggregates::Key;
 pub(super) struct ChunkKeys {
     first_row: usize,
     keys: Vec<Key>,
+    /// The rows that the function does not skip for a `FILTER` or a NULL. `None` stands for all.
     counted: Option<NullBuffer>,
     /// The mean bytes of a key, in the chunk with the longest keys so far.
     key_bytes: usize,
@@ -28,9 +33,9 @@ impl ChunkKeys {
     /// Moves out the key of a row that enters the frame. `None` if the row does not count.
     #[inline]
     pub fn take(&mut self, row: usize) -> Option<Key> {
-        let at = row - self.first_row;
-        let counts = self.counted.as_ref().is_none_or(|counted| counted.is_valid(at));
-        counts.then(|| std::mem::replace(&mut self.keys[at], Key::Number(0)))
+        let index = row - self.first_row;
+        let counts = self.counted.as_ref().is_none_or(|counted| counted.is_valid(index));
+        counts.then(|| std::mem::replace(&mut self.keys[index], Key::Number(0)))
     }
 
     /// About the bytes of this many keys, each with its row.
@@ -68,20 +73,23 @@ impl KeptValues {
 
     /// The values of these rows, and NULL for `None`. A chunk must have been loaded.
     pub fn take(&self, rows: &[Option<usize>]) -> Result<ArrayRef> {
-        let mut arrays: Vec<&dyn Array> = self.chunks.iter().map(|it| &*it.values).collect();
+        let mut arrays: Vec<&dyn Array> = self.chunks.iter().map(|chunk| &*chunk.values).collect();
+        // The NULL comes from one more array, after those of the chunks.
         let null = new_null_array(arrays[0].data_type(), 1);
         if rows.contains(&None) {
             arrays.push(&*null);
         }
-        let mut at = 0;
+
+        let mut current = 0;
         let mut locate = |row: usize| {
             // Most results are in the same chunk as the one before.
-            if !self.chunks[at].rows.contains(&row) {
-                at = self.chunks.partition_point(|chunk| chunk.rows.end <= row);
+            if !self.chunks[current].rows.contains(&row) {
+                current = self.chunks.partition_point(|chunk| chunk.rows.end <= row);
             }
-            (at, row - self.chunks[at].rows.start)
+            (current, row - self.chunks[current].rows.start)
         };
-        let places = rows.iter().map(|row| row.map_or((self.chunks.len(), 0), &mut locate));
+        let place_of_null = (self.chunks.len(), 0);
+        let places = rows.iter().map(|row| row.map_or(place_of_null, &mut locate));
         Ok(interleave(&arrays, &places.collect::<Vec<_>>())?)
     }
 
