@@ -1,4 +1,8 @@
 //! Reads from the conditions of an as-of join which rows match.
+//!
+//! There are three kinds of condition: *keys* (`a.pump = b.pump`), one *comparison* of the times
+//! (`a.time >= b.time`), and *tolerances* (`a.time - b.time <= INTERVAL '1 minute'`). The last two
+//! kinds arrive within the call that marks the join.
 
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::{Result, ScalarValue, plan_err};
@@ -8,42 +12,40 @@ use datafusion::logical_expr::{
 };
 
 use super::mark::{USAGE, marked};
-use super::merge::Condition;
+use super::merge::MatchCondition;
 use crate::source::time_type;
 use crate::sql::interval;
 
-/// In each pair, the expression of the left side comes first.
+/// The corresponding expressions of a join's two sides.
+#[derive(Debug)]
+pub(super) struct ExprPair {
+    pub left: Expr,
+    pub right: Expr,
+}
+
+/// The conditions of an as-of join, by kind.
 pub(super) struct MatchRule {
-    pub keys: Vec<(Expr, Expr)>,
-    pub times: (Expr, Expr),
-    pub condition: Condition,
-    /// Tolerances that the merge cannot apply. If the nearest row fails one, so do all that are further away.
+    pub keys: Vec<ExprPair>,
+    pub times: ExprPair,
+    pub condition: MatchCondition,
+    /// Tolerances that the merge cannot apply. If the nearest row fails one, so do all that are
+    /// further away.
     pub checks: Vec<Expr>,
 }
 
 impl MatchRule {
     pub fn of(join: &Join) -> Result<Self> {
-        let mut keys = join.on.clone();
-        let mut time_conditions = Vec::new();
-        for condition in join.filter.iter().flat_map(split_conjunction) {
-            if let Some(marked) = marked(condition) {
-                time_conditions.extend(split_conjunction(marked));
-            } else if let Some(equal) = Operands::of(condition, join)
-                && equal.op == Operator::Eq
-            {
-                keys.push((equal.left, equal.right));
-            } else {
-                return plan_err!("ON of an ASOF JOIN takes equal columns only, not {condition}");
-            }
-        }
+        let (keys, time_conditions) = keys_and_time_conditions(join)?;
 
+        // A condition that is neither a tolerance nor a comparison is kept as `None`, and refused.
         let mut comparisons = Vec::new();
         let mut tolerances = Vec::new();
         for condition in time_conditions {
             if let Some(tolerance) = Tolerance::of(condition, join) {
                 tolerances.push(tolerance);
             } else {
-                comparisons.push(Operands::of(condition, join).filter(Operands::is_inequality));
+                comparisons
+                    .push(JoinOperands::of(condition, join).filter(JoinOperands::is_inequality));
             }
         }
         let [Some(comparison)] = &comparisons[..] else {
@@ -52,12 +54,13 @@ impl MatchRule {
             );
         };
         comparison.require_times(join)?;
-        let condition = Condition {
+
+        let condition = MatchCondition {
             is_forward: matches!(comparison.op_from_left(), Operator::Lt | Operator::LtEq),
             is_strict: matches!(comparison.op, Operator::Lt | Operator::Gt),
-            ..Condition::default()
+            ..MatchCondition::default()
         };
-        let times = (comparison.left.clone(), comparison.right.clone());
+        let times = ExprPair { left: comparison.left.clone(), right: comparison.right.clone() };
         let mut rule = Self { keys, times, condition, checks: Vec::new() };
         for tolerance in tolerances {
             tolerance.difference.require_times(join)?;
@@ -66,17 +69,20 @@ impl MatchRule {
         Ok(rule)
     }
 
+    /// Leaves a tolerance on the matched times to the merge, and turns any other into a check.
     fn add_tolerance(&mut self, tolerance: Tolerance) -> Result<()> {
         let Tolerance { difference, max } = tolerance;
         let is_of_matched_times =
-            difference.left == self.times.0 && difference.right == self.times.1;
+            difference.left == self.times.left && difference.right == self.times.right;
         let grows_with_distance = difference.is_left_first != self.condition.is_forward;
-        // The manual has always given `a.time - b.time` as the distance of the two times, for both directions.
+        // The manual has always given `a.time - b.time` as the distance of the two times, for both
+        // directions.
         if is_of_matched_times && (grows_with_distance || difference.is_left_first) {
             let tightest = self.condition.max_gap.map_or(max, |other| other.min(max));
             self.condition.max_gap = Some(tightest);
             return Ok(());
         }
+
         if !grows_with_distance {
             return plan_err!(
                 "the tolerance of an ASOF JOIN subtracts the earlier time from the later one: swap {} and {}",
@@ -84,13 +90,14 @@ impl MatchRule {
                 difference.right
             );
         }
-        if difference.right.column_refs() != self.times.1.column_refs() {
+        if difference.right.column_refs() != self.times.right.column_refs() {
             return plan_err!(
                 "the tolerance of an ASOF JOIN must be on the time that it matches, {}: test {} in WHERE or CASE",
-                self.times.1,
+                self.times.right,
                 difference.right
             );
         }
+
         let left = cast(difference.left, time_type());
         let right = cast(difference.right, time_type());
         let max = lit(ScalarValue::new_interval_mdn(0, 0, max));
@@ -104,8 +111,26 @@ impl MatchRule {
     }
 }
 
+fn keys_and_time_conditions(join: &Join) -> Result<(Vec<ExprPair>, Vec<&Expr>)> {
+    let mut keys: Vec<_> =
+        join.on.iter().cloned().map(|(left, right)| ExprPair { left, right }).collect();
+    let mut time_conditions = Vec::new();
+    for condition in join.filter.iter().flat_map(split_conjunction) {
+        if let Some(marked) = marked(condition) {
+            time_conditions.extend(split_conjunction(marked));
+        } else if let Some(equal) = JoinOperands::of(condition, join)
+            && equal.op == Operator::Eq
+        {
+            keys.push(ExprPair { left: equal.left, right: equal.right });
+        } else {
+            return plan_err!("ON of an ASOF JOIN takes equal columns only, not {condition}");
+        }
+    }
+    Ok((keys, time_conditions))
+}
+
 /// An operator with one operand from each side of the join.
-struct Operands {
+struct JoinOperands {
     left: Expr,
     right: Expr,
     op: Operator,
@@ -113,14 +138,14 @@ struct Operands {
     is_left_first: bool,
 }
 
-impl Operands {
+impl JoinOperands {
     fn of(expr: &Expr, join: &Join) -> Option<Self> {
         let Expr::BinaryExpr(BinaryExpr { left: first, op, right: second }) = expr else {
             return None;
         };
-        let is_left_first = is_of(first, &join.left);
+        let is_left_first = reads_only(first, &join.left);
         let (left, right) = if is_left_first { (first, second) } else { (second, first) };
-        if !is_of(left, &join.left) || !is_of(right, &join.right) {
+        if !reads_only(left, &join.left) || !reads_only(right, &join.right) {
             return None;
         }
         Some(Self { left: Expr::clone(left), right: Expr::clone(right), op: *op, is_left_first })
@@ -147,7 +172,7 @@ impl Operands {
 
 /// An upper bound on the difference of two times.
 struct Tolerance {
-    difference: Operands,
+    difference: JoinOperands,
     /// The largest difference that is allowed, in ns.
     max: i64,
 }
@@ -160,14 +185,16 @@ impl Tolerance {
             Operator::Gt | Operator::GtEq => (right, left),
             _ => return None,
         };
-        let difference = Operands::of(difference, join).filter(|it| it.op == Operator::Minus)?;
+        let difference =
+            JoinOperands::of(difference, join).filter(|operands| operands.op == Operator::Minus)?;
+        // Times are whole nanoseconds, so `< max` is `<= max - 1`.
         let is_strict = matches!(op, Operator::Lt | Operator::Gt);
         Some(Self { difference, max: interval(bound)?.checked_sub(i64::from(is_strict))? })
     }
 }
 
 /// Whether an expression refers to the columns of this plan alone.
-fn is_of(expr: &Expr, plan: &LogicalPlan) -> bool {
+fn reads_only(expr: &Expr, plan: &LogicalPlan) -> bool {
     let columns = expr.column_refs();
     !columns.is_empty() && columns.into_iter().all(|column| plan.schema().has_column(column))
 }
