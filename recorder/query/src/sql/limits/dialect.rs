@@ -1,7 +1,8 @@
-//! DataFusion's default dialect of SQL, with PostgreSQL's precedence and a limit on the parser's steps.
+//! DataFusion's default dialect of SQL, with PostgreSQL's precedence and a limit on the parser's
+//! steps.
 //!
-//! When `CAST(…)` or `CASE …` fails to parse, the parser reads the same text again as a call or a name. So an error below 40 of them
-//! takes 2⁴⁰ steps.
+//! When `CAST(…)` or `CASE …` fails to parse, the parser reads the same text again as a call or a
+//! name. So an error below 40 of them takes 2⁴⁰ steps.
 
 use std::any::TypeId;
 use std::cell::Cell;
@@ -14,7 +15,8 @@ use datafusion::sql::sqlparser::tokenizer::Token;
 
 use crate::sql::syntax::precedence;
 
-/// Operands that the parser may begin: so many for each byte of the statement, and some more.
+/// A step is an attempt to parse an operand. A statement gets this many for each of its bytes, in
+/// addition to [`MIN_STEPS`].
 const STEPS_PER_BYTE: usize = 2;
 const MIN_STEPS: usize = 10_000;
 
@@ -22,14 +24,14 @@ const MIN_STEPS: usize = 10_000;
 pub(super) struct BoundedDialect {
     steps_left: Cell<usize>,
     /// The next expression is the right side of `IS DISTINCT FROM`.
-    is_operand: Cell<bool>,
+    follows_distinct_from: Cell<bool>,
 }
 
 impl BoundedDialect {
     pub fn for_statement(sql: &str) -> Self {
         Self {
             steps_left: Cell::new(MIN_STEPS + STEPS_PER_BYTE * sql.len()),
-            is_operand: Cell::new(false),
+            follows_distinct_from: Cell::new(false),
         }
     }
 
@@ -38,6 +40,7 @@ impl BoundedDialect {
     }
 }
 
+/// Implements these methods of [`Dialect`] by asking [`GenericDialect`].
 macro_rules! as_generic {
     ($($name:ident)*) => {
         $(fn $name(&self) -> bool {
@@ -71,6 +74,8 @@ impl Dialect for BoundedDialect {
         true
     }
 
+    /// Only notes whether `IS [NOT] DISTINCT FROM` comes next, and leaves the parsing to the
+    /// parser.
     fn parse_infix(
         &self,
         parser: &mut Parser<'_>,
@@ -82,23 +87,25 @@ impl Dialect for BoundedDialect {
             _ => Keyword::NoKeyword,
         };
         if keyword(0) == Keyword::IS {
-            let at = 1 + usize::from(keyword(1) == Keyword::NOT);
-            self.is_operand
-                .set((keyword(at), keyword(at + 1)) == (Keyword::DISTINCT, Keyword::FROM));
+            let next = if keyword(1) == Keyword::NOT { 2 } else { 1 };
+            let is_distinct_from =
+                keyword(next) == Keyword::DISTINCT && keyword(next + 1) == Keyword::FROM;
+            self.follows_distinct_from.set(is_distinct_from);
         }
         None
     }
 
-    /// The parser reads a whole expression after `IS DISTINCT FROM`, and so would take a following `AND` into the operand. It asks
-    /// here for the precedence at which that expression ends.
+    /// The parser reads a whole expression after `IS DISTINCT FROM`, and so would take a following
+    /// `AND` into the operand. It asks here for the precedence at which that expression ends.
     fn prec_unknown(&self) -> u8 {
-        if self.is_operand.take() {
+        if self.follows_distinct_from.take() {
             self.prec_value(Precedence::Is)
         } else {
             GenericDialect.prec_unknown()
         }
     }
 
+    /// The parser also decides by the type of its dialect, so this one poses as the generic one.
     fn dialect(&self) -> TypeId {
         TypeId::of::<GenericDialect>()
     }
@@ -115,7 +122,8 @@ impl Dialect for BoundedDialect {
         GenericDialect.is_identifier_part(c)
     }
 
-    // All that `GenericDialect` overrides in sqlparser 0.62. Compare when DataFusion is upgraded.
+    // These are all that `GenericDialect` overrides in sqlparser 0.62. Compare when DataFusion is
+    // upgraded.
     as_generic! {
         supports_unicode_string_literal supports_partition_by_after_order_by
         supports_array_join_syntax supports_group_by_expr supports_group_by_with_modifier

@@ -1,4 +1,8 @@
 //! Restarts a query with smaller batches if a join meets wide rows before the first output.
+//!
+//! The batch size is fixed for an execution, and the width of rows is known only once they are
+//! read. So the join's memory guard leaves a request in [`Restart`] and fails. [`Restart::follow`]
+//! then discards that result, and executes the plan again.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -11,10 +15,12 @@ use datafusion::physical_plan::execute_stream;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use futures::{StreamExt, TryStreamExt, stream};
 
+/// No restart has been requested, and one is still possible.
 const OPEN: usize = 0;
+/// The execution has returned its first result, so it is too late for a request.
 const CLOSED: usize = usize::MAX;
 
-/// The batch size that an execution has requested.
+/// The batch size that an execution has requested, or else [`OPEN`] or [`CLOSED`].
 #[derive(Debug)]
 pub(crate) struct Restart(AtomicUsize);
 
@@ -26,6 +32,7 @@ impl Restart {
         restart
     }
 
+    /// Returns whether the query will restart. Among several requests, the first sets the size.
     pub(super) fn request(&self, batch_size: usize) -> bool {
         self.0.compare_exchange(OPEN, batch_size, Ordering::AcqRel, Ordering::Acquire)
             != Err(CLOSED)
@@ -44,9 +51,11 @@ impl Restart {
                 let first = rows.next().await;
                 let batch_size = self.0.swap(CLOSED, Ordering::AcqRel);
                 if batch_size == OPEN {
+                    // A stream that has ended must not be polled again.
                     let rest = stream::iter(first.is_some().then_some(rows)).flatten();
                     return Result::<_>::Ok(stream::iter(first).chain(rest));
                 }
+
                 drop(rows);
                 let state = context.state_ref();
                 state.write().config_mut().options_mut().execution.batch_size = batch_size;
@@ -58,6 +67,7 @@ impl Restart {
     }
 }
 
+/// Starts the execution of a logical plan on this recorder alone.
 pub(crate) async fn execute(
     context: &SessionContext,
     plan: &LogicalPlan,
