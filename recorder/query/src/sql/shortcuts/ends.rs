@@ -1,4 +1,8 @@
 //! Reads series from their first or last row inwards, and only as far as a consumer needs.
+//!
+//! This serves queries such as "the last value of each machine". The search reads a short *window*
+//! of time at one end, drops the series of which the consumer has enough, and goes on with ever
+//! longer windows for the others.
 
 use std::ops::RangeInclusive;
 
@@ -6,20 +10,22 @@ use datafusion::common::Result;
 
 use crate::source::{BatchScan, BatchSink, Partition};
 
-/// The first window has about this many rows of a series for each one that is needed, so that most series need no second one.
+/// The first window has about this many rows of a series for each one that is needed, so that most
+/// series need no second one.
 const FIRST_WINDOW_ROWS: u64 = 16;
 
-/// Each window is this many times as long as all before it. A sparse series thus takes few reads, and little is read in vain.
+/// Each window reaches this many times as far from the end as the one before. A sparse series thus
+/// takes few reads, and little is read in vain.
 const WINDOW_GROWTH: i128 = 4;
 
 /// An end of a series.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Side {
+pub(super) enum SeriesEnd {
     First,
     Last,
 }
 
-impl Side {
+impl SeriesEnd {
     /// The end at which an order by time begins.
     pub fn at_start_of_order(is_descending: bool) -> Self {
         if is_descending { Self::Last } else { Self::First }
@@ -39,11 +45,13 @@ pub(super) struct EndSearch<'a> {
     /// The first and last time that is known to have rows.
     first: i128,
     last: i128,
+    /// The length of the first window in nanoseconds.
     first_window: i128,
 }
 
 impl<'a> EndSearch<'a> {
-    /// Plans a search for `rows` rows of each series. `None` if the series are so short that it would read all rows anyway.
+    /// Plans a search for `rows` rows of each series. `None` if the series are so short that it
+    /// would read all rows anyway.
     pub fn new(scan: &'a dyn BatchScan, partition: &'a Partition, rows: u64) -> Option<Self> {
         let blocks = scan.estimate();
         let first = i128::from(blocks.iter().map(|(first, ..)| *first).min()?);
@@ -54,6 +62,8 @@ impl<'a> EndSearch<'a> {
         if window_rows >= all_rows {
             return None;
         }
+
+        // The estimate takes the rows to be spread evenly over time and series.
         let share = window_rows as f64 / all_rows as f64;
         Some(Self {
             scan,
@@ -64,8 +74,9 @@ impl<'a> EndSearch<'a> {
         })
     }
 
-    /// Reads each series from one end until the sink has enough of it. Rows of equal time are always read together.
-    pub fn read(&self, side: Side, columns: &[usize], sink: &mut impl EndSink) -> Result<()> {
+    /// Reads each series from one end until the sink has enough of it. Rows of equal time are
+    /// always read together.
+    pub fn read(&self, side: SeriesEnd, columns: &[usize], sink: &mut impl EndSink) -> Result<()> {
         let mut rest = self.partition.clone();
         let mut length = self.first_window;
         while !rest.series.is_empty() && !sink.is_closed() {
@@ -81,23 +92,24 @@ impl<'a> EndSearch<'a> {
         Ok(())
     }
 
-    /// The part of `times` that is within `length` of an end, and the other part. `None` if the other part has no rows.
+    /// The part of `times` that is within `length` of an end, and the other part. `None` if the
+    /// other part has no rows.
     fn split(
         &self,
         times: &RangeInclusive<i64>,
-        side: Side,
+        side: SeriesEnd,
         length: i128,
     ) -> Option<(RangeInclusive<i64>, RangeInclusive<i64>)> {
         if length > self.last - self.first {
             return None;
         }
-        let (start, end) = (*times.start(), *times.end());
+        let (start, end) = times.clone().into_inner();
         Some(match side {
-            Side::First => {
+            SeriesEnd::First => {
                 let border = (self.first + length) as i64;
                 (start..=border - 1, border..=end)
             }
-            Side::Last => {
+            SeriesEnd::Last => {
                 let border = (self.last - length) as i64;
                 (border + 1..=end, start..=border)
             }
@@ -105,7 +117,7 @@ impl<'a> EndSearch<'a> {
     }
 }
 
-/// A number for each series of a partition, at first 0.
+/// Counts the rows that a consumer has found of each series in a partition, by series number.
 pub(super) struct SeriesCounts(Vec<u64>);
 
 impl SeriesCounts {

@@ -1,7 +1,11 @@
 //! Physical plans that use what the store knows: series, time order and block statistics.
 //!
-//! Each shortcut replaces a finished part of DataFusion's plan by one with the same result, or leaves it as it is. See
-//! `docs/decisions/0025-sql-shortcuts.md`.
+//! Each shortcut replaces a finished part of DataFusion's plan by one with the same result, or
+//! leaves it as it is. See `docs/decisions/0025-sql-shortcuts.md`.
+//!
+//! The store keeps each series in time order, in *blocks* with the count, sum, minimum and maximum
+//! of each column. A *run* is a stretch of a batch with rows of one series. The *ends* of a series
+//! are its earliest and latest rows.
 
 mod aggregate;
 mod ends;
@@ -26,7 +30,8 @@ use datafusion_distributed::NetworkCoalesceExec;
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shortcut {
-    /// Groups by tags and time buckets are looked up once for each run of rows, and `LIKE` searches many rows at once.
+    /// Groups by tags and time buckets are looked up once for each run of rows, and `LIKE` searches
+    /// many rows at once.
     Runs,
     /// Aggregates of whole blocks come from their statistics.
     Statistics,
@@ -38,28 +43,32 @@ pub enum Shortcut {
     Order,
 }
 
-/// Applies all shortcuts but these.
+/// The optimiser rule that applies all shortcuts but the disabled ones.
 #[derive(Debug)]
 pub(crate) struct Shortcuts {
     pub disabled: Vec<Shortcut>,
 }
 
 impl Shortcuts {
-    fn has(&self, shortcut: Shortcut) -> bool {
+    fn is_enabled(&self, shortcut: Shortcut) -> bool {
         !self.disabled.contains(&shortcut)
     }
 
+    /// What takes the place of a node, if a shortcut applies to it.
     fn replace(&self, node: &Arc<dyn ExecutionPlan>) -> Option<Arc<dyn ExecutionPlan>> {
-        if let Some(aggregate) = node.downcast_ref::<AggregateExec>() {
-            return self.has(Shortcut::Runs).then(|| aggregate::by_runs(aggregate, self))?;
+        if let Some(aggregate) = node.downcast_ref::<AggregateExec>()
+            && self.is_enabled(Shortcut::Runs)
+        {
+            return aggregate::by_runs(aggregate, self);
         }
-        if node.is::<FilterExec>() {
-            return self.has(Shortcut::Ends).then(|| ranks::from_ends(node))?;
+        if node.is::<FilterExec>() && self.is_enabled(Shortcut::Ends) {
+            return ranks::from_ends(node);
         }
         let sort = node.downcast_ref::<SortExec>()?;
         match sort.fetch() {
-            Some(_) => self.has(Shortcut::TopK).then(|| order::top_k(sort))?,
-            None => self.has(Shortcut::Order).then(|| order::without_sort(sort))?,
+            Some(_) if self.is_enabled(Shortcut::TopK) => order::top_k(sort),
+            None if self.is_enabled(Shortcut::Order) => order::without_sort(sort),
+            _ => None,
         }
     }
 }
@@ -72,7 +81,7 @@ impl PhysicalOptimizerRule for Shortcuts {
     ) -> Result<Arc<dyn ExecutionPlan>> {
         let mut plan = plan;
         // This comes first, since the other shortcuts take over the conditions of filters.
-        if self.has(Shortcut::Runs) {
+        if self.is_enabled(Shortcut::Runs) {
             plan = replace_local(plan, TreeNodeRecursion::Continue, substring::in_filter)?;
         }
         replace_local(plan, TreeNodeRecursion::Jump, |node| self.replace(node))
@@ -87,7 +96,8 @@ impl PhysicalOptimizerRule for Shortcuts {
     }
 }
 
-/// Replaces nodes that run on this recorder, from the top. `below_replaced` says whether to go on below a new node.
+/// Replaces nodes that run on this recorder, from the top. `below_replaced` says whether to go on
+/// below a new node.
 fn replace_local(
     plan: Arc<dyn ExecutionPlan>,
     below_replaced: TreeNodeRecursion,

@@ -1,4 +1,8 @@
 //! Recognises a scan below filters, projections, repartitions and `unnest`.
+//!
+//! A shortcut has to know what an operator's expressions mean in terms of the stored table. A
+//! [`Pipeline`] collapses the operators in between, and *resolves* an expression on their output
+//! into one on the columns of the scan.
 
 use std::sync::Arc;
 
@@ -27,17 +31,19 @@ pub(super) type Expr = Arc<dyn PhysicalExpr>;
 /// A projected expression is copied to each of its uses, so it must be small.
 const MAX_INLINED_NODES: usize = 32;
 
-/// A plan that computes each of its rows from one row of a scan. Its expressions refer to the scan's columns.
+/// A plan that computes each of its rows from one row of a scan. Its expressions refer to the
+/// scan's columns.
 pub(super) struct Pipeline<'p> {
     pub scan: &'p ScanExec,
-    /// One for each output column.
+    /// The expression of each output column.
     columns: Vec<Expr>,
     pub filter: Option<Expr>,
     /// The keys by whose hash the output is partitioned.
-    pub hash: Option<Vec<Expr>>,
+    pub hash_keys: Option<Vec<Expr>>,
     /// The filter and the projections, from the scan upwards.
     pub steps: Vec<&'p Arc<dyn ExecutionPlan>>,
-    /// Its expressions refer to the elements of these lists as further columns, after those of the scan.
+    /// Its expressions refer to the elements of these lists as further columns, after those of the
+    /// scan.
     pub unnested: Vec<UnnestedList>,
 }
 
@@ -47,66 +53,90 @@ pub(super) struct UnnestedList {
 }
 
 impl<'p> Pipeline<'p> {
+    /// `None` if the plan has an `unnest`, a limit, two filters, or any operator that is not known
+    /// here.
     pub fn of(plan: &'p Arc<dyn ExecutionPlan>) -> Option<Self> {
         Self::with_unnest(plan).filter(|pipeline| pipeline.unnested.is_empty())
     }
 
-    /// The same, also if it has a row for each element of some lists.
+    /// Like [`Self::of`], but the plan may also have a row for each element of some lists.
     pub fn with_unnest(plan: &'p Arc<dyn ExecutionPlan>) -> Option<Self> {
         if let Some(scan) = plan.downcast_ref::<ScanExec>() {
-            let schema = scan.schema();
-            let columns = schema.fields().iter().enumerate();
-            let columns =
-                columns.map(|(at, it)| Arc::new(Column::new(it.name(), at)) as _).collect();
-            let pipeline = Self {
-                scan,
-                columns,
-                filter: None,
-                hash: None,
-                steps: Vec::new(),
-                unnested: Vec::new(),
-            };
-            return scan.is_plain().then_some(pipeline);
+            return scan.is_plain().then(|| Self::of_scan(scan));
         }
         if plan.fetch().is_some() {
             return None;
         }
+
         let input = || Self::with_unnest(plan.children().pop()?);
         if let Some(projection) = plan.downcast_ref::<ProjectionExec>() {
-            let mut own = input()?;
-            let columns = projection.expr().iter();
-            own.columns =
-                columns.map(|it| own.resolve(&it.expr).filter(is_small)).collect::<Option<_>>()?;
-            own.steps.push(plan);
-            Some(own)
+            input()?.add_projection(projection, plan)
         } else if let Some(filter) = plan.downcast_ref::<FilterExec>() {
-            let mut own = input().filter(|own| own.filter.is_none())?;
-            own.filter = Some(own.resolve(filter.predicate())?);
-            if let Some(projection) = filter.projection() {
-                own.columns = projection.iter().map(|at| own.columns[*at].clone()).collect();
-            }
-            own.steps.push(plan);
-            Some(own)
+            input()?.add_filter(filter, plan)
         } else if let Some(repartition) = plan.downcast_ref::<RepartitionExec>() {
-            let mut own = input()?;
-            own.hash = match repartition.partitioning() {
-                Partitioning::Hash(keys, _) => {
-                    Some(keys.iter().map(|key| own.resolve(key)).collect::<Option<_>>()?)
-                }
-                _ => None,
-            };
-            Some(own)
+            input()?.add_repartition(repartition)
         } else if let Some(unnest) = plan.downcast_ref::<UnnestExec>() {
-            input()?.unnest(unnest)
+            input()?.add_unnest(unnest)
         } else if plan.is::<CoalescePartitionsExec>() {
-            Some(Self { hash: None, ..input()? })
+            Some(Self { hash_keys: None, ..input()? })
+        } else if plan.is::<CooperativeExec>() {
+            input()
         } else {
-            plan.is::<CooperativeExec>().then(input)?
+            None
         }
     }
 
+    fn of_scan(scan: &'p ScanExec) -> Self {
+        let mut columns: Vec<Expr> = Vec::new();
+        for (index, field) in scan.schema().fields().iter().enumerate() {
+            columns.push(Arc::new(Column::new(field.name(), index)));
+        }
+        Self {
+            scan,
+            columns,
+            filter: None,
+            hash_keys: None,
+            steps: Vec::new(),
+            unnested: Vec::new(),
+        }
+    }
+
+    fn add_projection(
+        mut self,
+        projection: &ProjectionExec,
+        step: &'p Arc<dyn ExecutionPlan>,
+    ) -> Option<Self> {
+        let columns =
+            projection.expr().iter().map(|output| self.resolve(&output.expr).filter(is_small));
+        self.columns = columns.collect::<Option<_>>()?;
+        self.steps.push(step);
+        Some(self)
+    }
+
+    fn add_filter(mut self, filter: &FilterExec, step: &'p Arc<dyn ExecutionPlan>) -> Option<Self> {
+        if self.filter.is_some() {
+            return None;
+        }
+        self.filter = Some(self.resolve(filter.predicate())?);
+        if let Some(projection) = filter.projection() {
+            self.columns = projection.iter().map(|index| self.columns[*index].clone()).collect();
+        }
+        self.steps.push(step);
+        Some(self)
+    }
+
+    fn add_repartition(mut self, repartition: &RepartitionExec) -> Option<Self> {
+        self.hash_keys = match repartition.partitioning() {
+            Partitioning::Hash(keys, _) => {
+                Some(keys.iter().map(|key| self.resolve(key)).collect::<Option<_>>()?)
+            }
+            _ => None,
+        };
+        Some(self)
+    }
+
     /// Adds an `unnest` of plain lists by one level.
-    fn unnest(mut self, unnest: &UnnestExec) -> Option<Self> {
+    fn add_unnest(mut self, unnest: &UnnestExec) -> Option<Self> {
         let input_schema = unnest.input().schema();
         let is_plain = self.unnested.is_empty()
             && !unnest.options().preserve_nulls
@@ -115,25 +145,29 @@ impl<'p> Pipeline<'p> {
         if !is_plain {
             return None;
         }
+
         for list in unnest.list_column_indices() {
-            let at = list.index_in_input_schema;
-            let DataType::List(element) = input_schema.field(at).data_type() else { return None };
+            let position = list.index_in_input_schema;
+            let DataType::List(element) = input_schema.field(position).data_type() else {
+                return None;
+            };
             let index = self.scan.request.projection.len() + self.unnested.len();
-            // Columns are later found by their names.
+            // Columns are later found by their names, so the scan must not have this one.
             let name = format!("unnest({index})");
             if list.depth != 1 || self.scan.schema().index_of(&name).is_ok() {
                 return None;
             }
             let column: Expr = Arc::new(Column::new(&name, index));
             self.unnested.push(UnnestedList {
-                list: std::mem::replace(&mut self.columns[at], column),
+                list: std::mem::replace(&mut self.columns[position], column),
                 element: Arc::new(Field::new(name, element.data_type().clone(), true)),
             });
         }
         Some(self)
     }
 
-    /// Translates an expression on the output into one on the scan. `None` if it must not be moved or copied.
+    /// Translates an expression on the output into one on the scan. `None` if it must not be moved
+    /// or copied.
     pub fn resolve(&self, expr: &Expr) -> Option<Expr> {
         // The variables of a lambda are numbered after the columns of its input.
         if expr.exists(|node| Ok(node.is_volatile_node() || node.is::<LambdaExpr>())).ok()? {
@@ -154,7 +188,7 @@ impl<'p> Pipeline<'p> {
         columns.filter_map(|column| self.table_column(&column)).collect()
     }
 
-    /// `None` for the elements of a list.
+    /// The index in the table of a column of the scan. `None` for the elements of a list.
     fn table_column(&self, column: &Column) -> Option<usize> {
         self.scan.request.projection.get(column.index()).copied()
     }
@@ -162,7 +196,8 @@ impl<'p> Pipeline<'p> {
     /// Whether each column of a resolved expression has one of these roles.
     pub fn depends_only_on(&self, expr: &Expr, roles: &[Role]) -> bool {
         collect_columns(expr).iter().all(|column| {
-            self.table_column(column).is_some_and(|at| roles.contains(&self.scan.table.role_at(at)))
+            self.table_column(column)
+                .is_some_and(|position| roles.contains(&self.scan.table.role_at(position)))
         })
     }
 
@@ -188,6 +223,21 @@ fn is_small(expr: &Expr) -> bool {
         Ok(TreeNodeRecursion::Continue)
     });
     nodes <= MAX_INLINED_NODES
+}
+
+/// A copy of a plan that has one scan, with another operator in the place of that scan.
+pub(super) fn replace_scan(
+    plan: &Arc<dyn ExecutionPlan>,
+    replacement: Arc<dyn ExecutionPlan>,
+) -> Option<Arc<dyn ExecutionPlan>> {
+    let replaced = plan.clone().transform_up(|node| {
+        Ok(if node.is::<ScanExec>() {
+            Transformed::yes(replacement.clone())
+        } else {
+            Transformed::no(node)
+        })
+    });
+    replaced.data().ok()
 }
 
 pub(crate) fn evaluate_all(exprs: &[Expr], batch: &RecordBatch) -> Result<Vec<ArrayRef>> {

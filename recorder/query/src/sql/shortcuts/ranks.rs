@@ -1,13 +1,17 @@
-//! A filter such as `row_number() OVER (PARTITION BY machine ORDER BY time DESC) = 1` needs only the last rows of each series.
+//! A filter such as `row_number() OVER (PARTITION BY machine ORDER BY time DESC) = 1` needs only
+//! the last rows of each series.
 //!
-//! The scan then leaves out rows that cannot pass. Whatever it sends beyond that sorts later and fails the filter, as before.
+//! The scan then leaves out rows that cannot pass. Whatever it sends beyond that sorts later and
+//! fails the filter, as before.
+//!
+//! Tags identify a series. In a topic, one series may hold several *instances*, which differ in
+//! their key members. A window may be partitioned by either.
 
 use std::fmt;
 use std::sync::Arc;
 
 use datafusion::arrow::array::{ArrayRef, RecordBatch};
 use datafusion::arrow::datatypes::DataType;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::functions_window::rank::rank_udwf;
@@ -26,12 +30,13 @@ use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowUDFExpr};
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties};
 use tokio::sync::mpsc::Sender;
 
-use super::ends::{EndSearch, EndSink, SeriesCounts, Side};
-use super::pipeline::{Expr, Pipeline, passing_rows};
+use super::ends::{EndSearch, EndSink, SeriesCounts, SeriesEnd};
+use super::pipeline::{Expr, Pipeline, passing_rows, replace_scan};
 use crate::source::{BatchSink, BlockSummary, Partition, Role, Run, WantedEnds};
 use crate::sql::ScanExec;
 
-/// The same filter over a scan that reads only one end of each series, if the filter limits a rank by time.
+/// The same filter over a scan that reads only one end of each series, if the filter limits a rank
+/// by time.
 pub(super) fn from_ends(node: &Arc<dyn ExecutionPlan>) -> Option<Arc<dyn ExecutionPlan>> {
     let filter = node.downcast_ref::<FilterExec>()?;
     let mut limits = split_conjunction(filter.predicate()).into_iter().filter_map(upper_limit);
@@ -39,15 +44,7 @@ pub(super) fn from_ends(node: &Arc<dyn ExecutionPlan>) -> Option<Arc<dyn Executi
         let window = window_of(filter.input(), column)?;
         SeriesEndsExec::below(window, rows)
     })?;
-    let ends: Arc<dyn ExecutionPlan> = Arc::new(ends);
-    let replaced = node.clone().transform_up(|node| {
-        Ok(if node.is::<ScanExec>() {
-            Transformed::yes(ends.clone())
-        } else {
-            Transformed::no(node)
-        })
-    });
-    replaced.data().ok()
+    replace_scan(node, Arc::new(ends))
 }
 
 /// The column of a condition such as `n <= 3`, and a number that it does not exceed.
@@ -77,11 +74,13 @@ fn window_of(plan: &Arc<dyn ExecutionPlan>, column: usize) -> Option<&BoundedWin
     window_of(plan.downcast_ref::<RepartitionExec>()?.input(), column)
 }
 
-/// Whether it is `row_number` or `rank`. Their value is more than the number of rows that sort before the row.
+/// Whether it is `row_number` or `rank`. Their value is more than the number of rows that sort
+/// before the row.
 fn is_rank(function: &dyn WindowExpr) -> bool {
     let standard = function.as_any().downcast_ref::<StandardWindowExpr>();
-    let call = standard
-        .and_then(|it| it.get_standard_func_expr().as_any().downcast_ref::<WindowUDFExpr>());
+    let call = standard.and_then(|standard| {
+        standard.get_standard_func_expr().as_any().downcast_ref::<WindowUDFExpr>()
+    });
     call.is_some_and(|call| [row_number_udwf(), rank_udwf()].contains(call.fun()))
 }
 
@@ -95,25 +94,31 @@ fn unsorted(plan: &Arc<dyn ExecutionPlan>) -> &Arc<dyn ExecutionPlan> {
 #[derive(Clone)]
 struct SeriesEndsExec {
     input: ScanExec,
-    /// It only decides which rows count. An operator above applies it.
+    /// The condition below the window. It only decides which rows count here, and an operator above
+    /// still applies it.
     filter: Option<Expr>,
-    side: Side,
+    side: SeriesEnd,
     rows: u64,
-    /// Whether the rows are counted for each instance of a topic. Only the scan knows the instances, so it does the search.
+    /// Whether the rows are counted for each instance of a topic. Only the scan knows the
+    /// instances, so it does the search.
     is_by_instance: bool,
     partitions: Arc<[Partition]>,
 }
 
 impl SeriesEndsExec {
+    /// The scan for a window that needs the ranks up to `rows`. `None` unless its only function is
+    /// a rank by time over whole series or instances.
     fn below(window: &BoundedWindowAggExec, rows: u64) -> Option<Self> {
         let [function] = window.window_expr() else { return None };
         let input = Pipeline::of(unsorted(window.input()))?;
         let order = function.order_by().first()?;
         let keys = function.partition_by().iter().map(|key| input.resolve(key));
         let keys: Vec<Expr> = keys.collect::<Option<_>>()?;
+
         let is_by_instance = !keys.iter().all(|key| input.depends_only_on(key, &[Role::Tag]));
-        let keeps_whole_instances = (keys.iter().chain(&input.filter))
-            .all(|expr| input.depends_only_on(expr, &[Role::Tag, Role::Key]));
+        let mut keys_and_filter = keys.iter().chain(&input.filter);
+        let keeps_whole_instances =
+            keys_and_filter.all(|expr| input.depends_only_on(expr, &[Role::Tag, Role::Key]));
         let applies = is_rank(&**function)
             && input.scan.sharded().is_none()
             && input.is_time(&input.resolve(&order.expr)?)
@@ -121,12 +126,13 @@ impl SeriesEndsExec {
         if !applies {
             return None;
         }
+
         let scan = &*input.scan.scan;
         let count = input.scan.properties().partitioning.partition_count();
         Some(Self {
             input: input.scan.clone(),
             filter: input.filter.clone(),
-            side: Side::at_start_of_order(order.options.descending),
+            side: SeriesEnd::at_start_of_order(order.options.descending),
             rows: rows.max(1),
             is_by_instance,
             partitions: Partition::shares(scan, scan.series(), count).into(),
@@ -159,8 +165,8 @@ impl fmt::Debug for SeriesEndsExec {
 impl DisplayAs for SeriesEndsExec {
     fn fmt_as(&self, format: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let side = match self.side {
-            Side::First => "first",
-            Side::Last => "last",
+            SeriesEnd::First => "first",
+            SeriesEnd::Last => "last",
         };
         write!(f, "{}: {side}={} of ", self.name(), self.rows)?;
         self.input.fmt_as(format, f)
@@ -218,7 +224,8 @@ impl BatchSink for CountingSink<'_> {
 
     fn wanted_ends(&self) -> Option<WantedEnds> {
         let SeriesEndsExec { side, rows, is_by_instance, .. } = *self.plan;
-        let wanted = WantedEnds { first: side == Side::First, last: side == Side::Last, rows };
+        let wanted =
+            WantedEnds { first: side == SeriesEnd::First, last: side == SeriesEnd::Last, rows };
         is_by_instance.then_some(wanted)
     }
 

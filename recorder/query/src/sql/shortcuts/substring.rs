@@ -1,4 +1,8 @@
-//! `LIKE '%word%'` as one search through the bytes of all strings of a batch, which is several times as fast as one for each row.
+//! `LIKE '%word%'` as one search through the bytes of all strings of a batch, which is several
+//! times as fast as one for each row.
+//!
+//! The search looks for the *fragment*, the longest part of the pattern without a wildcard. The
+//! rows that have it are *candidates*, and only those are matched against a more complex pattern.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -46,6 +50,7 @@ pub(super) fn with_searches(expr: &Expr) -> Expr {
 /// A `LIKE` or `ILIKE` of a column that first looks for a fixed part of its pattern.
 #[derive(Debug)]
 struct SubstringSearch {
+    /// The original expression, which confirms candidates and serves as the fallback.
     like: Expr,
     column: Expr,
     is_negated: bool,
@@ -94,7 +99,7 @@ impl SubstringSearch {
         bytes.is_ascii().then(|| rows_with(&self.fragment, &bytes.to_ascii_lowercase(), offsets))
     }
 
-    /// The candidates that match the whole pattern.
+    /// The candidates that match the whole pattern, without regard to `NOT`.
     fn confirmed(&self, candidates: BooleanBuffer, batch: &RecordBatch) -> Result<BooleanBuffer> {
         if self.is_sufficient {
             return Ok(candidates);
@@ -114,6 +119,7 @@ fn rows_with(fragment: &str, bytes: &[u8], offsets: &[i32]) -> BooleanBuffer {
     let end_of = |row: usize| (offsets[row + 1] - offsets[0]) as usize;
     let mut found = BooleanBufferBuilder::new(offsets.len() - 1);
     found.append_n(offsets.len() - 1, false);
+
     let mut row = 0;
     let mut searched = 0;
     while let Some(distance) = finder.find(&bytes[searched..]) {

@@ -1,51 +1,78 @@
 //! Finds the blocks that can have the first or last value of a series.
+//!
+//! If the statistics of a stored block prove that it has a value, the first value of its series is
+//! no later than the block's end, and the last value no earlier than its start. An aggregate of
+//! only first and last values can skip the blocks beyond these bounds.
 
 use std::collections::HashMap;
 
-use super::function::End;
+use super::function::EndFunction;
 use super::plan::Aggregation;
 use crate::source::{BlockSummary, Partition};
 use crate::sql::limits::Cancellation;
-use crate::sql::shortcuts::ends::Side;
+use crate::sql::shortcuts::ends::SeriesEnd;
 
-/// By series: a time at or before which each first value lies, and one at or after which each last value lies.
+/// Tells which blocks an aggregate of first and last values can skip.
 pub(super) struct EndBlocks {
-    times: HashMap<u32, (i64, i64)>,
+    /// The bounds of each series that has a block with a value for all functions.
+    bounds: HashMap<u32, EndBounds>,
     needs_first: bool,
     needs_last: bool,
+}
+
+struct EndBounds {
+    /// Each first value lies at or before this time.
+    first_until: i64,
+    /// Each last value lies at or after this time.
+    last_from: i64,
 }
 
 impl EndBlocks {
     /// `None` if the statistics do not tell which rows count.
     pub fn new(plan: &Aggregation, partition: &Partition) -> Option<Self> {
-        if plan.filter.is_some() || plan.functions.iter().any(|it| it.filter.is_some()) {
+        if plan.filter.is_some() || plan.functions.iter().any(|function| function.filter.is_some())
+        {
             return None;
         }
         let ends = || plan.functions.iter().filter_map(|function| function.end.as_ref());
         if ends().any(|end| end.lists_neighbours) {
             return None;
         }
-        let mut times = HashMap::new();
+
+        let mut bounds = HashMap::new();
         plan.input.scan.summaries(partition, &plan.columns, &mut |block| {
-            let has_value = |end: &End| {
-                let nulls = |at: &usize| block.rows - block.columns[*at].map_or(0, |it| it.count);
-                let has_row =
-                    |columns: &Vec<usize>| columns.iter().map(nulls).sum::<u64>() < block.rows;
-                !end.ignores_nulls || end.columns.as_ref().is_some_and(has_row)
-            };
-            if ends().all(has_value) {
-                let (first, last) = times.entry(block.series).or_insert((block.last, block.first));
-                (*first, *last) = (block.last.min(*first), block.first.max(*last));
+            if ends().all(|end| surely_has_value(block, end)) {
+                let unbounded = EndBounds { first_until: i64::MAX, last_from: i64::MIN };
+                let series = bounds.entry(block.series).or_insert(unbounded);
+                series.first_until = series.first_until.min(block.last);
+                series.last_from = series.last_from.max(block.first);
             }
             !Cancellation::is_requested()
         });
         let needs = |side| ends().any(|end| end.side == side);
-        Some(Self { times, needs_first: needs(Side::First), needs_last: needs(Side::Last) })
+        Some(Self {
+            bounds,
+            needs_first: needs(SeriesEnd::First),
+            needs_last: needs(SeriesEnd::Last),
+        })
     }
 
     pub fn excludes(&self, block: &BlockSummary) -> bool {
-        self.times.get(&block.series).is_some_and(|(first, last)| {
-            !(self.needs_first && block.first <= *first || self.needs_last && block.last >= *last)
-        })
+        let Some(series) = self.bounds.get(&block.series) else { return false };
+        let may_have_first = self.needs_first && block.first <= series.first_until;
+        let may_have_last = self.needs_last && block.last >= series.last_from;
+        !may_have_first && !may_have_last
     }
+}
+
+/// Whether the statistics prove that a block has a row which the function does not skip.
+fn surely_has_value(block: &BlockSummary, end: &EndFunction) -> bool {
+    if !end.ignores_nulls {
+        return true;
+    }
+    let Some(columns) = &end.columns else { return false };
+    // Even if all NULLs are in different rows, a row must be left. A column without statistics may
+    // be NULL throughout.
+    let nulls = |index: &usize| block.rows - block.columns[*index].map_or(0, |column| column.count);
+    columns.iter().map(nulls).sum::<u64>() < block.rows
 }

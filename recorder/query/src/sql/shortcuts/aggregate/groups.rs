@@ -1,6 +1,8 @@
-//! Numbers the groups of an aggregate.
+//! Numbers the groups of an aggregate, from 0 on, in the order in which they occur.
 //!
-//! A run key is constant within a run, and is looked up once for it. A row key depends on fields, and is looked up for each row.
+//! A *run* is a stretch of rows of one series. A *run key*, such as a tag, is constant within it,
+//! and is looked up once for it. A *row key* depends on fields, and is looked up for each row. The
+//! distinct values of each kind get numbers of their own, the *run numbers* and *row numbers*.
 
 use std::iter::repeat_n;
 use std::ops::Range;
@@ -20,17 +22,17 @@ use crate::source::Run;
 /// Keys of one kind, with their places among all keys.
 struct KeyValues {
     places: Vec<usize>,
-    values: Interner,
+    values: KeyInterner,
 }
 
 /// Numbers the distinct values of some keys.
-enum Interner {
+enum KeyInterner {
     /// There is one key, and it is a string.
     Text(Box<TextNumbers>),
     Any(Box<dyn GroupValues>),
 }
 
-impl Interner {
+impl KeyInterner {
     fn new(keys: Schema) -> Result<Self> {
         Ok(match &keys.fields()[..] {
             [key] if *key.data_type() == DataType::Utf8 => Self::Text(Box::default()),
@@ -73,25 +75,25 @@ impl KeyValues {
         if places.is_empty() {
             return Ok(None);
         }
-        let values = Interner::new(schema.project(&places)?)?;
+        let values = KeyInterner::new(schema.project(&places)?)?;
         Ok(Some(Self { places, values }))
     }
 }
 
-pub(super) struct Groups {
+pub(super) struct GroupNumbers {
     of_runs: Option<KeyValues>,
     of_rows: Option<KeyValues>,
     /// With keys of both kinds, a group is a pair of their numbers.
-    pairs: Option<Pairs>,
+    pairs: Option<KeyPairs>,
 }
 
-impl Groups {
+impl GroupNumbers {
     /// `schema` begins with the keys, and `is_row_key` has the kind of each.
     pub fn new(schema: &Schema, is_row_key: &[bool]) -> Result<Self> {
         let (row_keys, run_keys) = (0..is_row_key.len()).partition(|key| is_row_key[*key]);
         let of_runs = KeyValues::new(schema, run_keys)?;
         let of_rows = KeyValues::new(schema, row_keys)?;
-        let pairs = (of_runs.is_some() && of_rows.is_some()).then(Pairs::default);
+        let pairs = (of_runs.is_some() && of_rows.is_some()).then(KeyPairs::default);
         Ok(Self { of_runs, of_rows, pairs })
     }
 
@@ -109,7 +111,7 @@ impl Groups {
 
     pub fn bytes(&self) -> usize {
         let values: usize = self.key_values().map(|keys| keys.values.bytes()).sum();
-        values + self.pairs.as_ref().map_or(0, Pairs::bytes)
+        values + self.pairs.as_ref().map_or(0, KeyPairs::bytes)
     }
 
     /// Numbers the run keys of some runs. Without row keys, these numbers are the groups.
@@ -131,18 +133,23 @@ impl Groups {
         groups.clear();
         let runs = Run::with_rows(runs).map(|(_, rows)| rows).zip(run_numbers);
         let Some(of_rows) = &mut self.of_rows else {
-            runs.for_each(|(rows, number)| groups.extend(repeat_n(*number, rows.len())));
+            for (rows, number) in runs {
+                groups.extend(repeat_n(*number, rows.len()));
+            }
             return Ok(());
         };
+
         of_rows.values.intern(row_keys, groups)?;
         if let Some(pairs) = &mut self.pairs {
             pairs.latest.resize(of_rows.values.len(), LatestPair::NONE);
-            runs.for_each(|(rows, number)| pairs.number(*number as u32, rows, groups));
+            for (rows, number) in runs {
+                pairs.number(*number as u32, rows, groups);
+            }
         }
         Ok(())
     }
 
-    /// The keys of all groups.
+    /// The keys in the order of `GROUP BY`, each with one row for each group.
     pub fn into_columns(self) -> Result<Vec<ArrayRef>> {
         let (run_numbers, row_numbers) =
             self.pairs.map(|pairs| (pairs.run_numbers, pairs.row_numbers)).unzip();
@@ -150,6 +157,7 @@ impl Groups {
         for (keys, numbers) in [(self.of_runs, run_numbers), (self.of_rows, row_numbers)] {
             let Some(keys) = keys else { continue };
             let mut values = keys.values.into_columns()?;
+            // Several pairs can share a value, which is then repeated for each.
             if let Some(numbers) = numbers {
                 values = take_arrays(&values, &UInt32Array::from(numbers), None)?;
             }
@@ -160,13 +168,15 @@ impl Groups {
     }
 }
 
-/// The pairs of a run number and a row number that have occurred. Their order is that of the groups.
+/// The pairs of a run number and a row number that have occurred. Their order is that of the
+/// groups.
 #[derive(Default)]
-struct Pairs {
+struct KeyPairs {
     run_numbers: Vec<u32>,
     row_numbers: Vec<u32>,
     groups: HashMap<(u32, u32), u32>,
-    /// By row number. Most rows of a long run find their group here, without hashing.
+    /// For each row number, the pair in which it last occurred. Most rows of a long run find their
+    /// group here, without hashing.
     latest: Vec<LatestPair>,
 }
 
@@ -180,7 +190,7 @@ impl LatestPair {
     const NONE: Self = Self { run_number: u32::MAX, group: 0 };
 }
 
-impl Pairs {
+impl KeyPairs {
     /// Replaces the row numbers of one run by their groups.
     fn number(&mut self, run_number: u32, rows: Range<usize>, numbers: &mut [usize]) {
         for number in &mut numbers[rows] {

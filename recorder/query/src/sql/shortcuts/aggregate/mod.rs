@@ -1,8 +1,14 @@
 //! A partial aggregate that runs on the scan's threads.
 //!
-//! A scan delivers runs: rows of one series in time order. So tags, keys of topics and time buckets are looked up once for a run,
-//! not for each row. The accumulators and the final aggregate are DataFusion's.
+//! A scan delivers runs: rows of one series in time order. So tags, keys of topics and time buckets
+//! are looked up once for a run, not for each row. The accumulators and the final aggregate are
+//! DataFusion's.
+//!
+//! DataFusion aggregates in two steps: a *partial* aggregate reduces each partition to one state
+//! per group, and a *final* one merges these states. [`RunAggregateExec`] replaces the first step
+//! and all below it. `plan` decides what it needs, and `sink` computes that for one partition.
 
+mod accumulator;
 mod buckets;
 mod ends;
 mod function;
@@ -10,6 +16,7 @@ mod groups;
 mod plan;
 mod run_states;
 mod sink;
+mod statistics;
 mod texts;
 mod unnest;
 
@@ -30,28 +37,35 @@ use crate::source::{BatchScan, Partition};
 
 /// Few series with at least this many rows are split by time, so that all threads have work.
 const MIN_ROWS_TO_SPLIT: u64 = 1 << 16;
+/// A scan has few series if it has fewer than this many for each thread.
 const MIN_SERIES_PER_THREAD: usize = 4;
 
-/// Replaces an aggregate over a scan.
+/// Replaces an aggregate over a scan. Returns `None` if the shortcut does not apply.
 pub(super) fn by_runs(
-    old: &AggregateExec,
+    original: &AggregateExec,
     shortcuts: &Shortcuts,
 ) -> Option<Arc<dyn ExecutionPlan>> {
-    if old.group_expr().has_grouping_set() || old.limit_options().is_some() {
+    if original.group_expr().has_grouping_set() || original.limit_options().is_some() {
         return None;
     }
     let in_mode = |mode, groups, input| {
-        let (functions, filters) = (old.aggr_expr().to_vec(), old.filter_expr().to_vec());
-        AggregateExec::try_new(mode, groups, functions, filters, input, old.input_schema()).ok()
+        let functions = original.aggr_expr().to_vec();
+        let filters = original.filter_expr().to_vec();
+        AggregateExec::try_new(mode, groups, functions, filters, input, original.input_schema())
+            .ok()
     };
-    match old.mode() {
-        AggregateMode::Partial => Some(Arc::new(RunAggregateExec::new(old, shortcuts)?)),
+    match original.mode() {
+        AggregateMode::Partial => Some(Arc::new(RunAggregateExec::new(original, shortcuts)?)),
+        // This does both steps at once, so it is taken apart first.
         AggregateMode::Single => {
-            let partial =
-                in_mode(AggregateMode::Partial, old.group_expr().clone(), old.input().clone())?;
+            let partial = in_mode(
+                AggregateMode::Partial,
+                original.group_expr().clone(),
+                original.input().clone(),
+            )?;
             let partial = Arc::new(RunAggregateExec::new(&partial, shortcuts)?);
-            let new = in_mode(AggregateMode::Final, old.group_expr().as_final(), partial)?;
-            (new.schema() == old.schema()).then(|| Arc::new(new) as _)
+            let new = in_mode(AggregateMode::Final, original.group_expr().as_final(), partial)?;
+            (new.schema() == original.schema()).then(|| Arc::new(new) as _)
         }
         _ => None,
     }
@@ -64,13 +78,14 @@ struct RunAggregateExec {
 }
 
 impl RunAggregateExec {
-    fn new(old: &AggregateExec, shortcuts: &Shortcuts) -> Option<Self> {
-        let plan = Aggregation::new(old, shortcuts)?;
-        let properties = old.properties().clone();
+    fn new(original: &AggregateExec, shortcuts: &Shortcuts) -> Option<Self> {
+        let plan = Aggregation::new(original, shortcuts)?;
+        let properties = original.properties().clone();
         let scan = &*plan.input.scan;
         let count = properties.partitioning.partition_count();
         let partitions = if plan.instance_ends().is_some() && scan.finds_instance_ends() {
-            // Each range of time would have the ends of all instances.
+            // Only the first or last rows of each instance of a topic are needed. A split by time
+            // would have to find them again in each range.
             Partition::shares(scan, scan.series(), count)
         } else {
             split(scan, count)
@@ -79,36 +94,49 @@ impl RunAggregateExec {
     }
 }
 
-/// At least one partition, and at most `count`.
+/// Divides a scan into at least one partition and at most `count`: by series, or by time if it has
+/// few long ones.
 fn split(scan: &dyn BatchScan, count: usize) -> Vec<Partition> {
     let series = scan.series();
     let has_few_series = count > 1 && series.len() < count * MIN_SERIES_PER_THREAD;
-    let mut blocks = if has_few_series { scan.estimate() } else { Vec::new() };
-    let rows: u64 = blocks.iter().map(|(.., rows)| rows).sum();
-    if rows < MIN_ROWS_TO_SPLIT {
-        return Partition::shares(scan, series, count);
+    if has_few_series && let Some(partitions) = split_by_time(scan, count) {
+        return partitions;
+    }
+    Partition::shares(scan, series, count)
+}
+
+/// Cuts the scan's time into ranges with about equally many rows. `None` if it has too few rows.
+fn split_by_time(scan: &dyn BatchScan, count: usize) -> Option<Vec<Partition>> {
+    let mut blocks = scan.estimate();
+    let total_rows: u64 = blocks.iter().map(|(.., rows)| rows).sum();
+    if total_rows < MIN_ROWS_TO_SPLIT {
+        return None;
     }
     blocks.sort_unstable();
+
+    let all_series_in = |times| Partition { times, ..Partition::of(scan, scan.series().to_vec()) };
     let (mut start, end) = scan.times();
-    let (mut partitions, mut before) = (Vec::new(), 0);
-    let part = |times| Partition { times, ..Partition::of(scan, series.to_vec()) };
-    for (first, last, own) in blocks {
-        // Rows are taken to be spread evenly over a block.
-        while let share = rows * (partitions.len() as u64 + 1) / count as u64
-            && share < before + own
-            && partitions.len() + 1 < count
-        {
+    let mut partitions = Vec::new();
+    let mut rows_before = 0;
+    for (first, last, block_rows) in blocks {
+        while partitions.len() + 1 < count {
+            let rows_until_cut = total_rows * (partitions.len() as u64 + 1) / count as u64;
+            if rows_until_cut >= rows_before + block_rows {
+                break;
+            }
+            // The cut is in this block, whose rows are taken to be spread evenly over its time.
+            let rows_into_block = i128::from(rows_until_cut.saturating_sub(rows_before));
             let length = i128::from(last) - i128::from(first);
-            let cut = i128::from(first)
-                + length * i128::from(share.saturating_sub(before)) / i128::from(own.max(1));
+            let cut = i128::from(first) + length * rows_into_block / i128::from(block_rows.max(1));
+            // Blocks may overlap, and may reach beyond the scan's times.
             let cut = (cut as i64).max(start).min(end - 1);
-            partitions.push(part(start..=cut));
+            partitions.push(all_series_in(start..=cut));
             start = start.max(cut + 1);
         }
-        before += own;
+        rows_before += block_rows;
     }
-    partitions.push(part(start..=end));
-    partitions
+    partitions.push(all_series_in(start..=end));
+    Some(partitions)
 }
 
 impl fmt::Debug for RunAggregateExec {
@@ -122,18 +150,21 @@ impl DisplayAs for RunAggregateExec {
         let plan = &self.plan;
         let keys: Vec<String> =
             plan.run_keys.exprs.iter().chain(&plan.row_keys).map(ToString::to_string).collect();
-        let functions: Vec<&str> = plan.functions.iter().map(|it| it.call.name()).collect();
+        let functions: Vec<&str> =
+            plan.functions.iter().map(|function| function.call.name()).collect();
         write!(f, "{}: gby=[{}], aggr=[{}]", self.name(), keys.join(", "), functions.join(", "))?;
-        plan.filter.iter().try_for_each(|filter| write!(f, ", filter={filter}"))?;
+        if let Some(filter) = &plan.filter {
+            write!(f, ", filter={filter}")?;
+        }
         for list in plan.unnesting.iter().flat_map(|unnesting| &unnesting.lists) {
             write!(f, ", unnest={list}")?;
         }
-        let blocks = match () {
-            () if plan.needs_only_ends() => ", blocks=ends",
-            () if plan.uses_statistics() => ", blocks=statistics",
-            () => "",
-        };
-        write!(f, "{blocks}, partitions={} of ", self.partitions.len())?;
+        if plan.needs_only_ends() {
+            write!(f, ", blocks=ends")?;
+        } else if plan.uses_statistics() {
+            write!(f, ", blocks=statistics")?;
+        }
+        write!(f, ", partitions={} of ", self.partitions.len())?;
         plan.input.fmt_as(format, f)
     }
 }
@@ -165,7 +196,8 @@ impl ExecutionPlan for RunAggregateExec {
     ) -> Result<SendableRecordBatchStream> {
         let mut stream = RecordBatchReceiverStreamBuilder::new(self.schema(), 1);
         if let Some(partition) = self.partitions.get(partition).cloned() {
-            let (plan, sender) = (self.plan.clone(), stream.tx());
+            let plan = self.plan.clone();
+            let sender = stream.tx();
             stream.spawn_blocking(move || {
                 AggregateSink::new(&plan, &context, sender)?.run(&partition)
             });

@@ -1,4 +1,10 @@
 //! What an aggregate over a scan needs of each run and each row.
+//!
+//! - A *run* is a stretch of time-ordered rows of one series.
+//! - A *key member* is a column in the payload of a topic that tells its *instances* apart.
+//! - A *run key* is a group key made of tags and key members, or a time bucket. It is evaluated
+//!   once for each run and bucket. Any other group key is a *row key*.
+//! - The *ends* of a series or instance are its first and last rows.
 
 use std::sync::Arc;
 
@@ -9,16 +15,16 @@ use datafusion::physical_plan::aggregates::AggregateExec;
 use tidewire_influxql::calendar::Buckets;
 
 use super::buckets;
-use super::function::Function;
+use super::function::AggregateCall;
 use super::unnest::Unnesting;
 use crate::source::{Role, WantedEnds};
 use crate::sql::ScanExec;
-use crate::sql::shortcuts::ends::Side;
+use crate::sql::shortcuts::ends::SeriesEnd;
 use crate::sql::shortcuts::pipeline::{Expr, Pipeline};
 use crate::sql::shortcuts::{Shortcut, Shortcuts, substring};
 
 /// The index of `time` in every table.
-pub(super) const TIME: usize = 0;
+pub(super) const TIME_COLUMN: usize = 0;
 
 /// What all partitions compute.
 pub(super) struct Aggregation {
@@ -26,14 +32,15 @@ pub(super) struct Aggregation {
     /// The columns of the table that are read for each row.
     pub columns: Vec<usize>,
     pub unnesting: Option<Unnesting>,
-    /// The filter, the row keys and the functions refer to `columns`, or to the result of `unnesting`.
+    /// The filter, the row keys and the functions refer to `columns`, or to the result of
+    /// `unnesting`.
     pub filter: Option<Expr>,
     /// Whether each column that they refer to is needed after the filter.
     pub is_kept: Vec<bool>,
     pub row_keys: Vec<Expr>,
-    pub functions: Vec<Function>,
+    pub functions: Vec<AggregateCall>,
     pub run_keys: RunKeys,
-    /// The kind of each key.
+    /// For each key in the order of `GROUP BY`, whether it is a row key.
     pub is_row_key: Vec<bool>,
     /// The keys, then the states of the functions.
     pub schema: SchemaRef,
@@ -41,14 +48,15 @@ pub(super) struct Aggregation {
 
 /// The keys that are constant within a run and bucket.
 pub(super) struct RunKeys {
-    /// They refer to `columns`.
+    /// The keys, as expressions on `columns`.
     pub exprs: Vec<Expr>,
     /// The columns of the table that are read once for each run.
     pub columns: Vec<usize>,
     /// Those of `columns` that are in the payload.
     pub key_members: Vec<usize>,
     pub schema: SchemaRef,
-    /// Those of each key that depends on time. If there are any, the time is the first column that is read for each row.
+    /// The buckets of each key that depends on time. If there are any, the time is the first column
+    /// that is read for each row.
     pub buckets: Vec<Buckets>,
 }
 
@@ -59,7 +67,7 @@ impl RunKeys {
         let is_key_member = |column: &usize| table.role_at(*column) == Role::Key;
         let schema = Arc::new(table.scan_schema().project(&columns).ok()?);
         Some(Self {
-            exprs: bound(keys, &schema)?,
+            exprs: bind_all(keys, &schema)?,
             key_members: columns.iter().copied().filter(is_key_member).collect(),
             columns,
             schema,
@@ -70,19 +78,19 @@ impl RunKeys {
 
 /// The keys of an aggregate by kind. They still refer to the scan's columns.
 #[derive(Default)]
-struct Keys {
+struct GroupKeys {
     of_runs: Vec<Expr>,
     buckets: Vec<Buckets>,
     of_rows: Vec<Expr>,
     is_row_key: Vec<bool>,
 }
 
-impl Keys {
-    fn of(old: &AggregateExec, input: &Pipeline<'_>) -> Option<Self> {
+impl GroupKeys {
+    fn of(original: &AggregateExec, input: &Pipeline<'_>) -> Option<Self> {
         let mut keys = Self::default();
-        for (key, _) in old.group_expr().expr() {
+        for (key, _) in original.group_expr().expr() {
             let key = input.resolve(key)?;
-            let buckets = buckets::of(&key, input);
+            let buckets = buckets::of_key(&key, input);
             let is_run_key =
                 buckets.is_some() || input.depends_only_on(&key, &[Role::Tag, Role::Key]);
             keys.is_row_key.push(!is_run_key);
@@ -100,56 +108,82 @@ impl Keys {
     }
 }
 
+/// What is read for each row. See the fields of the same names in [`Aggregation`].
+struct RowColumns {
+    columns: Vec<usize>,
+    is_kept: Vec<bool>,
+    unnesting: Option<Unnesting>,
+    /// The schema of the batches that the filter, the row keys and the functions get.
+    schema: SchemaRef,
+}
+
+impl RowColumns {
+    fn new(input: &Pipeline<'_>, keys: &GroupKeys, functions: &[AggregateCall]) -> Option<Self> {
+        let after_filter = functions.iter().flat_map(AggregateCall::exprs).chain(&keys.of_rows);
+        let mut kept = columns_of(input, after_filter);
+        if !keys.buckets.is_empty() {
+            kept = sorted_union(&kept, &[TIME_COLUMN]);
+        }
+        let mut columns = sorted_union(&kept, &columns_of(input, &input.filter));
+        let mut is_kept: Vec<bool> = columns.iter().map(|column| kept.contains(column)).collect();
+        if input.unnested.is_empty() {
+            let schema = Arc::new(input.scan.table.scan_schema().project(&columns).ok()?);
+            return Some(Self { columns, is_kept, unnesting: None, schema });
+        }
+
+        let unnesting = plan_unnesting(input, &mut columns)?;
+        let schema = unnesting.schema.clone();
+        // The elements of the lists come last, and are always kept.
+        is_kept.resize(schema.fields().len(), true);
+        Some(Self { columns, is_kept, unnesting: Some(unnesting), schema })
+    }
+}
+
 impl Aggregation {
-    pub fn new(old: &AggregateExec, shortcuts: &Shortcuts) -> Option<Self> {
-        let input = Pipeline::with_unnest(old.input()).filter(|input| input.hash.is_none())?;
+    /// Plans the replacement of a partial aggregate. `None` if the shortcut does not apply to it.
+    pub fn new(original: &AggregateExec, shortcuts: &Shortcuts) -> Option<Self> {
+        let input =
+            Pipeline::with_unnest(original.input()).filter(|input| input.hash_keys.is_none())?;
         if input.scan.sharded().is_some() {
-            // Its batches have no runs. The workers apply this shortcut.
+            // The batches of a sharded scan have no runs. The workers apply this shortcut.
             return None;
         }
         if input.scan.has_bundles() {
             // This shortcut reads single columns from the table.
             return None;
         }
-        let keys = Keys::of(old, &input)?;
+
+        let keys = GroupKeys::of(original, &input)?;
         let mut functions = Vec::new();
-        for (call, filter) in old.aggr_expr().iter().zip(old.filter_expr()) {
-            functions.push(Function::of(call, filter.as_ref(), &input, &keys.of_runs)?);
+        for (call, filter) in original.aggr_expr().iter().zip(original.filter_expr()) {
+            functions.push(AggregateCall::of(call, filter.as_ref(), &input, &keys.of_runs)?);
         }
 
-        let after_filter = functions.iter().flat_map(Function::exprs).chain(&keys.of_rows);
-        let mut kept = columns_of(&input, after_filter);
-        if !keys.buckets.is_empty() {
-            kept = union(&kept, &[TIME]);
-        }
-        let mut columns = union(&kept, &columns_of(&input, &input.filter));
-        let mut is_kept: Vec<bool> = columns.iter().map(|column| kept.contains(column)).collect();
-        let mut schema = Arc::new(input.scan.table.scan_schema().project(&columns).ok()?);
-        let mut unnesting = None;
-        if !input.unnested.is_empty() {
-            schema = unnesting.insert(plan_unnesting(&input, &mut columns)?).schema.clone();
-            is_kept.resize(schema.fields().len(), true);
-        }
+        let RowColumns { columns, is_kept, schema, unnesting } =
+            RowColumns::new(&input, &keys, &functions)?;
 
-        // Blocks and the ends of runs tell nothing about groups within a run, or about the elements of lists.
+        // Blocks and the ends of runs tell nothing about groups within a run, or about the elements
+        // of lists.
         let has_whole_runs = keys.of_rows.is_empty() && unnesting.is_none();
-        let by_statistics = has_whole_runs && shortcuts.has(Shortcut::Statistics);
-        let by_ends = has_whole_runs && shortcuts.has(Shortcut::Ends);
+        let by_statistics = has_whole_runs && shortcuts.is_enabled(Shortcut::Statistics);
+        let by_ends = has_whole_runs && shortcuts.is_enabled(Shortcut::Ends);
         for function in &mut functions {
-            function.exprs_mut().for_each(|expr| *expr = substring::with_searches(expr));
+            for expr in function.exprs_mut() {
+                *expr = substring::with_searches(expr);
+            }
             function.bind(&schema, by_statistics, by_ends)?;
         }
         Some(Self {
             input: input.scan.clone(),
             columns,
             unnesting,
-            filter: bound(input.filter.clone(), &schema)?.pop(),
+            filter: bind_all(input.filter.clone(), &schema)?.pop(),
             is_kept,
-            row_keys: bound(keys.of_rows, &schema)?,
+            row_keys: bind_all(keys.of_rows, &schema)?,
             functions,
             run_keys: RunKeys::new(keys.of_runs, keys.buckets, &input)?,
             is_row_key: keys.is_row_key,
-            schema: old.schema(),
+            schema: original.schema(),
         })
     }
 
@@ -163,13 +197,13 @@ impl Aggregation {
             && self.unnesting.is_none()
             && self.row_keys.is_empty()
             && self.run_keys.key_members.is_empty()
-            && self.functions.iter().all(|it| it.statistic.is_some())
+            && self.functions.iter().all(|function| function.statistic.is_some())
     }
 
     /// Whether only the first and last rows of each series, or of each instance, matter.
     pub fn needs_only_ends(&self) -> bool {
         !self.functions.is_empty()
-            && self.functions.iter().all(|it| it.end.is_some())
+            && self.functions.iter().all(|function| function.end.is_some())
             && self.run_keys.buckets.is_empty()
             && !self.uses_statistics()
     }
@@ -182,10 +216,12 @@ impl Aggregation {
         if !has_whole_runs || self.run_keys.key_members.is_empty() {
             return None;
         }
-        let mut filters = self.functions.iter().flat_map(|it| &it.filter).chain(&self.filter);
+        let mut filters =
+            self.functions.iter().flat_map(|function| &function.filter).chain(&self.filter);
         if !filters.all(|filter| self.is_constant_in_instance(filter)) {
             return None;
         }
+
         // Without functions, as in `SELECT DISTINCT id`, any one row of an instance will do.
         let mut wanted = WantedEnds { first: false, last: self.functions.is_empty(), rows: 1 };
         for function in &self.functions {
@@ -194,8 +230,8 @@ impl Aggregation {
                 return None;
             }
             wanted.rows = wanted.rows.max(end.rows() as u64);
-            wanted.first |= end.side == Side::First;
-            wanted.last |= end.side == Side::Last;
+            wanted.first |= end.side == SeriesEnd::First;
+            wanted.last |= end.side == SeriesEnd::Last;
         }
         Some(wanted)
     }
@@ -207,22 +243,26 @@ impl Aggregation {
     }
 }
 
-/// `columns` are those that are repeated. The other columns of the lists are added to them.
+/// `columns` are those that are repeated for each element. The further columns that the lists are
+/// computed from are appended to them.
 fn plan_unnesting(input: &Pipeline<'_>, columns: &mut Vec<usize>) -> Option<Unnesting> {
     let table_schema = input.scan.table.scan_schema();
     let repeated = table_schema.project(columns).ok()?;
-    // Long strings could fill the memory when they are repeated. DataFusion's operator has a guard for that.
+    // Long strings could fill the memory when they are repeated. DataFusion's operator has a guard
+    // for that.
     if !repeated.fields().iter().all(|field| field.data_type().is_primitive()) {
         return None;
     }
-    let lists: Vec<Expr> = input.unnested.iter().map(|it| it.list.clone()).collect();
-    let mut more = columns_of(input, &lists);
-    more.retain(|column| !columns.contains(column));
-    columns.extend(more);
-    let elements = input.unnested.iter().map(|it| it.element.clone());
+
+    let lists: Vec<Expr> = input.unnested.iter().map(|unnested| unnested.list.clone()).collect();
+    let mut list_columns = columns_of(input, &lists);
+    list_columns.retain(|column| !columns.contains(column));
+    columns.extend(list_columns);
+
+    let elements = input.unnested.iter().map(|unnested| unnested.element.clone());
     let fields: Vec<_> = repeated.fields().iter().cloned().chain(elements).collect();
     Some(Unnesting {
-        lists: bound(lists, &table_schema.project(columns).ok()?)?,
+        lists: bind_all(lists, &table_schema.project(columns).ok()?)?,
         repeated_columns: repeated.fields().len(),
         schema: Arc::new(Schema::new(fields)),
     })
@@ -230,18 +270,19 @@ fn plan_unnesting(input: &Pipeline<'_>, columns: &mut Vec<usize>) -> Option<Unne
 
 /// The columns of the table that some expressions refer to, ascending.
 fn columns_of<'e>(input: &Pipeline<'_>, exprs: impl IntoIterator<Item = &'e Expr>) -> Vec<usize> {
-    let all: Vec<usize> = exprs.into_iter().flat_map(|expr| input.table_columns(expr)).collect();
-    union(&all, &[])
+    let columns: Vec<usize> =
+        exprs.into_iter().flat_map(|expr| input.table_columns(expr)).collect();
+    sorted_union(&columns, &[])
 }
 
-fn union(some: &[usize], others: &[usize]) -> Vec<usize> {
-    let mut all = [some, others].concat();
-    all.sort_unstable();
-    all.dedup();
-    all
+fn sorted_union(some: &[usize], others: &[usize]) -> Vec<usize> {
+    let mut columns = [some, others].concat();
+    columns.sort_unstable();
+    columns.dedup();
+    columns
 }
 
 /// The same expressions on the columns of another schema.
-fn bound(exprs: impl IntoIterator<Item = Expr>, schema: &Schema) -> Option<Vec<Expr>> {
+fn bind_all(exprs: impl IntoIterator<Item = Expr>, schema: &Schema) -> Option<Vec<Expr>> {
     exprs.into_iter().map(|expr| reassign_expr_columns(expr, schema).ok()).collect()
 }

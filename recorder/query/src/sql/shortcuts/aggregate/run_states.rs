@@ -1,14 +1,15 @@
-//! Reduces each run of a batch to the state of an aggregate function.
+//! Reduces each run of a batch, a stretch of rows of one series and time bucket, to the state of an
+//! aggregate function.
 //!
-//! DataFusion's accumulators add row by row to the state of its group, and each addition waits for the one before. The rows of a run
-//! have one group, so several of them can be added at once.
+//! DataFusion's accumulators add row by row to the state of its group, and each addition waits for
+//! the one before. The rows of a run have one group, so several of them can be added at once.
 
 use std::sync::Arc;
 
 use datafusion::arrow::array::{Array, ArrayRef, AsArray, Float64Array, Int64Array, UInt64Array};
 use datafusion::arrow::datatypes::{DataType, Float64Type, Int64Type};
 
-use super::function::{Part, StateField};
+use super::statistics::{StateField, StatePart};
 use crate::source::Run;
 use crate::sql::workarounds::extremes::{greater, lesser};
 
@@ -18,7 +19,8 @@ const MIN_RUN_ROWS: usize = 32;
 /// This many partial results fill the processor's pipeline.
 const LANES: usize = 8;
 
-/// The fields of the state, each with a row for each run. `None` if the rows must be added one by one.
+/// The fields of the state, each with a row for each run. `None` if the rows must be added one by
+/// one.
 pub(super) fn of_runs(
     state: &[StateField],
     values: &ArrayRef,
@@ -32,18 +34,20 @@ pub(super) fn of_runs(
 
 fn field_of_runs(field: &StateField, values: &ArrayRef, runs: &[Run]) -> Option<ArrayRef> {
     match (field.part, &field.ty) {
-        (Part::Count, DataType::Int64) => {
+        (StatePart::Count, DataType::Int64) => {
             Some(Arc::new(Int64Array::from_iter_values(lengths(runs).map(|rows| rows as i64))))
         }
-        (Part::Count, DataType::UInt64) => {
+        (StatePart::Count, DataType::UInt64) => {
             Some(Arc::new(UInt64Array::from_iter_values(lengths(runs).map(|rows| rows as u64))))
         }
-        (Part::Sum, DataType::Int64) => integers(values, runs, i64::wrapping_add),
-        (Part::Min, DataType::Int64) => integers(values, runs, i64::min),
-        (Part::Max, DataType::Int64) => integers(values, runs, i64::max),
-        (Part::Sum, DataType::Float64) => floats(values, runs, |sum, value| sum + value),
-        (Part::Min, DataType::Float64) => floats(values, runs, lesser),
-        (Part::Max, DataType::Float64) => floats(values, runs, greater),
+        (StatePart::Sum, DataType::Int64) => reduce_integers(values, runs, i64::wrapping_add),
+        (StatePart::Min, DataType::Int64) => reduce_integers(values, runs, i64::min),
+        (StatePart::Max, DataType::Int64) => reduce_integers(values, runs, i64::max),
+        (StatePart::Sum, DataType::Float64) => {
+            reduce_floats(values, runs, |sum, value| sum + value)
+        }
+        (StatePart::Min, DataType::Float64) => reduce_floats(values, runs, lesser),
+        (StatePart::Max, DataType::Float64) => reduce_floats(values, runs, greater),
         _ => None,
     }
 }
@@ -52,7 +56,7 @@ fn lengths(runs: &[Run]) -> impl Iterator<Item = usize> {
     Run::with_rows(runs).map(|(_, rows)| rows.len())
 }
 
-fn integers(
+fn reduce_integers(
     values: &ArrayRef,
     runs: &[Run],
     combine: impl Fn(i64, i64) -> i64,
@@ -61,7 +65,11 @@ fn integers(
     Some(Arc::new(Int64Array::from(reduce_runs(values, runs, combine)?)))
 }
 
-fn floats(values: &ArrayRef, runs: &[Run], combine: impl Fn(f64, f64) -> f64) -> Option<ArrayRef> {
+fn reduce_floats(
+    values: &ArrayRef,
+    runs: &[Run],
+    combine: impl Fn(f64, f64) -> f64,
+) -> Option<ArrayRef> {
     let values = values.as_primitive_opt::<Float64Type>()?.values();
     Some(Arc::new(Float64Array::from(reduce_runs(values, runs, combine)?)))
 }
@@ -70,7 +78,7 @@ fn reduce_runs<T: Copy>(values: &[T], runs: &[Run], combine: impl Fn(T, T) -> T)
     Run::with_rows(runs).map(|(_, rows)| reduce(&values[rows], &combine)).collect()
 }
 
-/// `None` without values.
+/// Combines values in [`LANES`] independent chains. `None` if there are no values.
 fn reduce<T: Copy>(values: &[T], combine: &impl Fn(T, T) -> T) -> Option<T> {
     let (chunks, rest) = values.as_chunks::<LANES>();
     let Some((first, others)) = chunks.split_first() else {

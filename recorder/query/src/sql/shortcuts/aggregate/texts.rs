@@ -1,7 +1,8 @@
-//! Numbers the distinct strings of a field.
+//! Numbers the distinct strings of a column, for `GROUP BY`.
 //!
-//! Most strings that people group by are short. Such a string is hashed and compared as a fixed number of words, so the work for a row
-//! has no branch that depends on its length. That is what makes a general table of strings slow.
+//! Most strings that people group by are short. Such a string is hashed and compared as a fixed
+//! number of words, so the work for a row has no branch that depends on its length. Such branches
+//! are what makes a general table of strings slow.
 
 use std::hash::{BuildHasher, Hasher};
 
@@ -11,6 +12,7 @@ use datafusion::arrow::datatypes::DataType;
 use datafusion::common::Result;
 use hashbrown::{DefaultHashBuilder, HashTable};
 
+/// The size of a [`TextHead`], the fixed-size form of a string.
 const HEAD_BYTES: usize = 32;
 
 /// The last byte of a head holds the length.
@@ -23,14 +25,16 @@ const MASKS: [u8; MAX_SHORT_LENGTH + HEAD_BYTES] = {
     masks
 };
 
-/// The first bytes of a string, padded with zeros, and its length. All strings that do not fit have one length.
+/// The first bytes of a string, padded with zeros, and its length. All longer strings have the
+/// length [`HEAD_BYTES`] here, and have to be compared in full.
 #[derive(Clone, Copy, Default, PartialEq)]
-struct Head([u128; 2]);
+struct TextHead([u128; 2]);
 
-impl Head {
+impl TextHead {
     /// `bytes` begin with the string, and may go on after it.
     #[inline]
     fn of(bytes: &[u8], length: usize) -> Self {
+        // Reading past the string and masking the rest avoids a copy of variable length.
         let words = if bytes.len() >= HEAD_BYTES { words_of(bytes) } else { padded_words(bytes) };
         let masks = words_of(&MASKS[MAX_SHORT_LENGTH - length.min(MAX_SHORT_LENGTH)..]);
         let length_byte = (length.min(HEAD_BYTES) as u128) << (u128::BITS - u8::BITS);
@@ -55,8 +59,8 @@ fn padded_words(bytes: &[u8]) -> [u128; 2] {
 pub(super) struct TextNumbers {
     hasher: DefaultHashBuilder,
     numbers: HashTable<u32>,
-    /// By number, as `texts` is.
-    heads: Vec<Head>,
+    /// `heads` and `texts` are both indexed by the number of a string.
+    heads: Vec<TextHead>,
     texts: LargeStringBuilder,
     null_number: Option<usize>,
 }
@@ -68,7 +72,7 @@ impl TextNumbers {
 
     pub fn bytes(&self) -> usize {
         self.numbers.allocation_size()
-            + self.heads.capacity() * size_of::<Head>()
+            + self.heads.capacity() * size_of::<TextHead>()
             + self.texts.values_slice().len()
             + size_of_val(self.texts.offsets_slice())
     }
@@ -85,9 +89,10 @@ impl TextNumbers {
             }
             let start = ends[0] as usize;
             let text = &bytes[start..ends[1] as usize];
-            let head = Head::of(&bytes[start..], text.len());
+            let head = TextHead::of(&bytes[start..], text.len());
             let hash = hash_of(&self.hasher, head, text);
-            let known = self.numbers.find(hash, |number| self.has(*number as usize, head, text));
+            let known =
+                self.numbers.find(hash, |number| self.is_number_of(*number as usize, head, text));
             numbers.push(match known {
                 Some(number) => *number as usize,
                 None => self.add(hash, head, rows.value(row)),
@@ -95,14 +100,15 @@ impl TextNumbers {
         }
     }
 
+    /// Whether `text`, which has this head, is the string of this number.
     #[inline]
-    fn has(&self, number: usize, head: Head, text: &[u8]) -> bool {
+    fn is_number_of(&self, number: usize, head: TextHead, text: &[u8]) -> bool {
         self.heads[number] == head
             && (text.len() <= MAX_SHORT_LENGTH || text_at(&self.texts, number) == text)
     }
 
     #[inline(never)]
-    fn add(&mut self, hash: u64, head: Head, text: &str) -> usize {
+    fn add(&mut self, hash: u64, head: TextHead, text: &str) -> usize {
         let number = self.len();
         self.heads.push(head);
         self.texts.append_value(text);
@@ -115,7 +121,7 @@ impl TextNumbers {
 
     fn number_of_null(&mut self) -> usize {
         *self.null_number.get_or_insert_with(|| {
-            self.heads.push(Head::default());
+            self.heads.push(TextHead::default());
             self.texts.append_null();
             self.heads.len() - 1
         })
@@ -128,7 +134,7 @@ impl TextNumbers {
 }
 
 #[inline]
-fn hash_of(hasher: &DefaultHashBuilder, head: Head, text: &[u8]) -> u64 {
+fn hash_of(hasher: &DefaultHashBuilder, head: TextHead, text: &[u8]) -> u64 {
     let mut state = hasher.build_hasher();
     state.write_u128(head.0[0]);
     state.write_u128(head.0[1]);
