@@ -1,4 +1,5 @@
-//! Buffers the first 16 MiB of a result, so that a failed query can be retried before the client has seen a row.
+//! Buffers the first 16 MiB of a result, so that a failed query can be retried before the client
+//! has seen a row.
 
 use datafusion::arrow::array::{Array, RecordBatch};
 use datafusion::error::Result;
@@ -12,15 +13,16 @@ const MAX_BUFFERED_BYTES: usize = 16 << 20;
 pub(crate) async fn buffer_start(
     mut result: SendableRecordBatchStream,
 ) -> Result<SendableRecordBatchStream> {
-    let (mut buffered, mut bytes) = (Vec::new(), 0);
+    let mut buffered = Vec::new();
+    let mut bytes = 0;
     while bytes < MAX_BUFFERED_BYTES {
         let Some(batch) = result.next().await.transpose()? else { break };
         bytes += batch_bytes(&batch);
         buffered.push(Ok(batch));
     }
     let schema = result.schema();
-    let all = stream::iter(buffered).chain(result.fuse());
-    Ok(Box::pin(RecordBatchStreamAdapter::new(schema, all)))
+    let batches = stream::iter(buffered).chain(result.fuse());
+    Ok(Box::pin(RecordBatchStreamAdapter::new(schema, batches)))
 }
 
 /// The bytes of a batch's rows. It may be a slice of a larger one.

@@ -1,6 +1,11 @@
-//! Expressions over decimal columns. DataFusion reads `10.01` as a float, and rounds floats when it compares them with decimals.
+//! Expressions over decimal columns. DataFusion reads `10.01` as a float, and rounds floats when it
+//! compares them with decimals.
 //!
-//! Here a number beside a decimal is exact. As in DuckDB, quotients, statistics and whatever involves a float are floats.
+//! Here a number beside a decimal is exact. As in DuckDB, quotients, statistics and whatever
+//! involves a float are floats.
+//!
+//! Three steps achieve this: [`prepare`] on the syntax tree, [`coerce`] on the logical plan, and
+//! [`check_digits`] on the result.
 
 use std::ops::ControlFlow;
 
@@ -17,10 +22,11 @@ use futures::StreamExt;
 use tidewire_table::Decimal;
 
 use super::hidden::rewrite_expressions;
+use super::syntax::nodes;
 use super::workarounds::with_current_schema;
 
 /// Aggregates and window functions whose result is exact.
-const EXACT: [&str; 18] = [
+const EXACT_AGGREGATES: [&str; 18] = [
     "sum",
     "min",
     "max",
@@ -42,10 +48,10 @@ const EXACT: [&str; 18] = [
 ];
 
 /// Functions that return one of their arguments.
-const CHOICES: [&str; 5] = ["coalesce", "nvl", "nullif", "greatest", "least"];
+const CHOOSING_FUNCTIONS: [&str; 5] = ["coalesce", "nvl", "nullif", "greatest", "least"];
 
 /// Functions whose versions for decimals round.
-const INEXACT: [&str; 2] = ["power", "log"];
+const ROUNDING_FUNCTIONS: [&str; 2] = ["power", "log"];
 
 /// The remedy for an overflow.
 pub(super) const CAST_HINT: &str =
@@ -55,30 +61,34 @@ pub(super) fn overflow() -> DataFusionError {
     DataFusionError::Execution(format!("a decimal result has more than 38 digits: {CAST_HINT}"))
 }
 
-/// Fails on decimals of 39 digits. Arrow's arithmetic lets them pass, and its formatter then drops a digit.
+/// Fails on decimals of 39 digits. Arrow's arithmetic lets them pass, and its formatter then drops
+/// a digit.
 pub(crate) fn check_digits(stream: SendableRecordBatchStream) -> SendableRecordBatchStream {
     let schema = stream.schema();
     if !schema.fields().iter().any(|field| field.data_type().is_decimal()) {
         return stream;
     }
-    let check = |batch: Result<RecordBatch>| {
+    let checked = stream.map(|batch| {
         let batch = batch?;
-        let decimals =
-            batch.columns().iter().filter_map(|it| it.as_primitive_opt::<Decimal128Type>());
-        let fits = decimals
-            .flatten()
-            .flatten()
-            .all(|units| Decimal { units, scale: 0 }.fits(Decimal::MAX_DIGITS));
-        if fits { Ok(batch) } else { Err(overflow()) }
-    };
-    Box::pin(RecordBatchStreamAdapter::new(schema, stream.map(check)))
+        if decimals_fit(&batch) { Ok(batch) } else { Err(overflow()) }
+    });
+    Box::pin(RecordBatchStreamAdapter::new(schema, checked))
+}
+
+fn decimals_fit(batch: &RecordBatch) -> bool {
+    let columns =
+        batch.columns().iter().filter_map(|column| column.as_primitive_opt::<Decimal128Type>());
+    let mut values = columns.flat_map(|column| column.iter().flatten());
+    values.all(|units| Decimal { units, scale: 0 }.fits(Decimal::MAX_DIGITS))
 }
 
 /// Where the decimals of a statement come from.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum DecimalOrigin {
+    /// A table that the statement reads has a decimal column.
     Columns,
-    /// Decimals come only from casts. Their quotients and statistics stay decimals, since the statement asks for that type.
+    /// Decimals come only from casts. Their quotients and statistics stay decimals, since the
+    /// statement asks for that type.
     Casts,
 }
 
@@ -124,13 +134,7 @@ fn keep_digits(statement: &mut ast::Statement) {
                 number.digits().max(1).into(),
                 number.scale.into(),
             );
-            *expr = ast::Expr::Cast {
-                kind: ast::CastKind::Cast,
-                expr: ast::Expr::value(ast::Value::SingleQuotedString(number.to_string())).into(),
-                data_type: ast::DataType::Decimal(ty),
-                array: false,
-                format: None,
-            };
+            *expr = nodes::cast(nodes::string(&number.to_string()), ast::DataType::Decimal(ty));
         }
         ControlFlow::Continue(())
     });
@@ -152,74 +156,90 @@ pub(crate) fn coerce(plan: LogicalPlan, origin: DecimalOrigin) -> Result<Logical
     coerced.data()
 }
 
-fn is_in(names: &[&str], name: &str) -> bool {
-    names.contains(&name)
-}
-
 fn is_inexact_call(expr: &Expr) -> bool {
-    matches!(expr, Expr::ScalarFunction(call) if is_in(&INEXACT, call.name()))
+    matches!(expr, Expr::ScalarFunction(call) if ROUNDING_FUNCTIONS.contains(&call.name()))
 }
 
+/// Applies [`to_one_type`] to the operands that an expression combines, compares or chooses from.
 fn align_operands(expr: &mut Expr, schema: &DFSchema) {
     match expr {
-        Expr::BinaryExpr(it) if it.op != Operator::Divide && !it.op.is_logic_operator() => {
-            to_one_type(vec![&mut it.left, &mut it.right], schema)
+        Expr::BinaryExpr(binary)
+            if binary.op != Operator::Divide && !binary.op.is_logic_operator() =>
+        {
+            to_one_type(vec![&mut binary.left, &mut binary.right], schema)
         }
-        Expr::Between(it) => to_one_type(vec![&mut it.expr, &mut it.low, &mut it.high], schema),
-        Expr::InList(it) => {
-            to_one_type([&mut *it.expr].into_iter().chain(&mut it.list).collect(), schema)
+        Expr::Between(between) => {
+            to_one_type(vec![&mut between.expr, &mut between.low, &mut between.high], schema)
         }
-        Expr::Case(it) => {
-            let (conditions, results): (Vec<_>, Vec<_>) =
-                it.when_then_expr.iter_mut().map(|(a, b)| (&mut **a, &mut **b)).unzip();
-            to_one_type(conditions.into_iter().chain(it.expr.as_deref_mut()).collect(), schema);
-            to_one_type(results.into_iter().chain(it.else_expr.as_deref_mut()).collect(), schema);
+        Expr::InList(in_list) => {
+            let mut operands = vec![&mut *in_list.expr];
+            operands.extend(&mut in_list.list);
+            to_one_type(operands, schema)
         }
-        Expr::ScalarFunction(it) if is_in(&CHOICES, it.name()) => {
-            to_one_type(it.args.iter_mut().collect(), schema)
+        Expr::Case(case) => {
+            let mut compared: Vec<&mut Expr> = Vec::new();
+            let mut results: Vec<&mut Expr> = Vec::new();
+            for (when, then) in &mut case.when_then_expr {
+                compared.push(when);
+                results.push(then);
+            }
+            compared.extend(case.expr.as_deref_mut());
+            results.extend(case.else_expr.as_deref_mut());
+            to_one_type(compared, schema);
+            to_one_type(results, schema);
+        }
+        Expr::ScalarFunction(call) if CHOOSING_FUNCTIONS.contains(&call.name()) => {
+            to_one_type(call.args.iter_mut().collect(), schema)
         }
         _ => {}
     }
 }
 
+/// Casts the decimal operands of an expression to floats if its result cannot be exact.
 fn compute_in_floats(expr: &mut Expr, schema: &DFSchema) {
     match expr {
-        Expr::BinaryExpr(it) if it.op == Operator::Divide => {
-            to_floats(vec![&mut it.left, &mut it.right], schema)
+        Expr::BinaryExpr(binary) if binary.op == Operator::Divide => {
+            to_floats(vec![&mut binary.left, &mut binary.right], schema)
         }
-        Expr::ScalarFunction(it) if is_in(&INEXACT, it.name()) => {
-            to_floats(it.args.iter_mut().collect(), schema)
+        Expr::ScalarFunction(call) if ROUNDING_FUNCTIONS.contains(&call.name()) => {
+            to_floats(call.args.iter_mut().collect(), schema)
         }
-        Expr::AggregateFunction(it) if !is_in(&EXACT, it.func.name()) => {
+        Expr::AggregateFunction(call) if !EXACT_AGGREGATES.contains(&call.func.name()) => {
+            let mut operands: Vec<&mut Expr> = call.params.args.iter_mut().collect();
             // `WITHIN GROUP (ORDER BY …)` names the value twice.
-            let keys = it.func.supports_within_group_clause().then_some(&mut it.params.order_by);
-            let keys = keys.into_iter().flatten().map(|key| &mut key.expr);
-            to_floats(it.params.args.iter_mut().chain(keys).collect(), schema);
+            if call.func.supports_within_group_clause() {
+                operands.extend(call.params.order_by.iter_mut().map(|key| &mut key.expr));
+            }
+            to_floats(operands, schema);
         }
-        Expr::WindowFunction(it) if !is_in(&EXACT, it.fun.name()) => {
-            to_floats(it.params.args.iter_mut().collect(), schema)
+        Expr::WindowFunction(call) if !EXACT_AGGREGATES.contains(&call.fun.name()) => {
+            to_floats(call.params.args.iter_mut().collect(), schema)
         }
         _ => {}
     }
 }
 
-/// An expression that has no type is reported by the analyser.
-fn has_type(expr: &Expr, schema: &DFSchema, is_it: fn(&DataType) -> bool) -> bool {
-    expr.get_type(schema).is_ok_and(|ty| is_it(&ty))
+/// Whether the type of an expression passes a test. One without a valid type fails it, and
+/// DataFusion's analyser reports the error later.
+fn has_type(expr: &Expr, schema: &DFSchema, test: fn(&DataType) -> bool) -> bool {
+    expr.get_type(schema).is_ok_and(|ty| test(&ty))
 }
 
 fn to_floats(operands: Vec<&mut Expr>, schema: &DFSchema) {
-    for operand in operands.into_iter().filter(|it| has_type(it, schema, DataType::is_decimal)) {
-        *operand = cast(std::mem::take(operand), DataType::Float64);
+    for operand in operands {
+        if has_type(operand, schema, DataType::is_decimal) {
+            *operand = cast(std::mem::take(operand), DataType::Float64);
+        }
     }
 }
 
-/// Beside a decimal, numbers that are written out become decimals. Other floats make all operands floats.
+/// Beside a decimal, numbers that are written out become decimals. Other floats make all operands
+/// floats.
 fn to_one_type(operands: Vec<&mut Expr>, schema: &DFSchema) {
-    if !operands.iter().any(|it| has_type(it, schema, DataType::is_decimal)) {
+    if !operands.iter().any(|operand| has_type(operand, schema, DataType::is_decimal)) {
         return;
     }
-    if !operands.iter().all(|it| can_be_exact(it, schema)) {
+    if !operands.iter().all(|operand| can_be_exact(operand, schema)) {
         return to_floats(operands, schema);
     }
     operands.into_iter().for_each(make_exact);
@@ -229,19 +249,20 @@ fn keeps_decimals_exact(operator: Operator) -> bool {
     matches!(operator, Operator::Plus | Operator::Minus | Operator::Multiply | Operator::Modulo)
 }
 
-/// Whether the only floats in the value of an expression are numbers that are written out, as in `9.8 + 0.3` or `lots * 0.1`.
+/// Whether the only floats in the value of an expression are numbers that are written out, as in
+/// `9.8 + 0.3` or `lots * 0.1`.
 fn can_be_exact(expr: &Expr, schema: &DFSchema) -> bool {
     match expr {
         Expr::Literal(ScalarValue::Float64(Some(number)), _) => {
             Decimal::from_f64(*number).is_some()
         }
         Expr::Negative(inner) => can_be_exact(inner, schema),
-        Expr::BinaryExpr(it) if keeps_decimals_exact(it.op) => {
-            can_be_exact(&it.left, schema) && can_be_exact(&it.right, schema)
+        Expr::BinaryExpr(binary) if keeps_decimals_exact(binary.op) => {
+            can_be_exact(&binary.left, schema) && can_be_exact(&binary.right, schema)
         }
-        Expr::Case(it) => {
-            let results = it.when_then_expr.iter().map(|(_, result)| result);
-            results.chain(&it.else_expr).all(|result| can_be_exact(result, schema))
+        Expr::Case(case) => {
+            let results = case.when_then_expr.iter().map(|(_, result)| result);
+            results.chain(&case.else_expr).all(|result| can_be_exact(result, schema))
         }
         _ => !has_type(expr, schema, DataType::is_floating),
     }
@@ -256,13 +277,13 @@ fn make_exact(expr: &mut Expr) {
             }
         }
         Expr::Negative(inner) => make_exact(inner),
-        Expr::BinaryExpr(it) if keeps_decimals_exact(it.op) => {
-            make_exact(&mut it.left);
-            make_exact(&mut it.right);
+        Expr::BinaryExpr(binary) if keeps_decimals_exact(binary.op) => {
+            make_exact(&mut binary.left);
+            make_exact(&mut binary.right);
         }
-        Expr::Case(it) => {
-            let results = it.when_then_expr.iter_mut().map(|(_, result)| result);
-            results.chain(&mut it.else_expr).for_each(|result| make_exact(result));
+        Expr::Case(case) => {
+            let results = case.when_then_expr.iter_mut().map(|(_, result)| result);
+            results.chain(&mut case.else_expr).for_each(|result| make_exact(result));
         }
         _ => {}
     }

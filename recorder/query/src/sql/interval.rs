@@ -1,4 +1,6 @@
 //! The lengths of intervals and time units, where they are constant.
+//!
+//! All lengths are in nanoseconds. A day counts as 24 hours, and a month has no constant length.
 
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::Expr;
@@ -7,7 +9,7 @@ use super::temporal::constant_interval;
 
 pub(crate) const SECOND: i64 = 1_000_000_000;
 
-/// The length of a literal interval in ns. Months have no constant length.
+/// The length of an interval that is written out, also below a cast, an alias or an integer factor.
 pub(crate) fn interval(expr: &Expr) -> Option<i64> {
     match expr {
         Expr::Literal(value, _) => length(value),
@@ -17,16 +19,18 @@ pub(crate) fn interval(expr: &Expr) -> Option<i64> {
     }
 }
 
+/// The length of a value. `None` if it is no interval, has months, or does not fit 64 bits.
 pub(crate) fn length(value: &ScalarValue) -> Option<i64> {
-    match value {
-        ScalarValue::IntervalMonthDayNano(Some(it)) if it.months == 0 => {
-            i64::from(it.days).checked_mul(86_400 * SECOND)?.checked_add(it.nanoseconds)
+    let (days, nanoseconds) = match value {
+        ScalarValue::IntervalMonthDayNano(Some(interval)) if interval.months == 0 => {
+            (interval.days, interval.nanoseconds)
         }
-        ScalarValue::IntervalDayTime(Some(it)) => i64::from(it.days)
-            .checked_mul(86_400 * SECOND)?
-            .checked_add(i64::from(it.milliseconds) * 1_000_000),
-        _ => None,
-    }
+        ScalarValue::IntervalDayTime(Some(interval)) => {
+            (interval.days, i64::from(interval.milliseconds) * 1_000_000)
+        }
+        _ => return None,
+    };
+    i64::from(days).checked_mul(86_400 * SECOND)?.checked_add(nanoseconds)
 }
 
 /// The length in ns of a unit of `date_trunc`, if it is constant.

@@ -1,4 +1,7 @@
 //! Scalar functions that consist of a rule for their types and a computation on arrays.
+//!
+//! Such a function is declared as a `static` [`Kernel`], which saves it an implementation of
+//! DataFusion's `ScalarUDFImpl`. The address of that static is the function's identity.
 
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
@@ -26,15 +29,19 @@ impl CallTypes {
     }
 }
 
+/// Gets the types of a call's arguments. Returns `None` if the function does not take them.
 type TypeRule = fn(&[DataType]) -> Option<CallTypes>;
 
-/// Gets arrays of one length and of the types that the [`TypeRule`] asked for, and the type of the result.
+/// Gets arrays of one length and of the types that the [`TypeRule`] asked for, and the type of the
+/// result.
 type Computation = fn(&[ArrayRef], &DataType) -> Result<ArrayRef>;
 
-/// Finds the range of arguments for which a call has a given result, so that a comparison can reach the scan.
+/// Finds the range of arguments for which a call has a given result, so that a comparison can reach
+/// the scan.
 type Preimage = fn(&[Expr], &ScalarValue, &SimplifyContext) -> Result<PreimageResult>;
 
-/// The definition of a function. Other recorders find it by its name, so it must be registered even if only rewrites call it.
+/// The definition of a function. Other recorders find it by its name, so it must be registered even
+/// if only rewrites call it.
 #[derive(Debug)]
 pub(super) struct Kernel {
     name: &'static str,
@@ -81,7 +88,7 @@ impl Kernel {
         std::ptr::eq(function.kernel, self).then_some(&call.args)
     }
 
-    /// As [`Self::arguments_of`], in a physical plan.
+    /// The arguments of an expression in a physical plan, if it calls this function.
     pub fn physical_arguments_of<'e>(
         &'static self,
         expr: &'e Arc<dyn PhysicalExpr>,
@@ -100,6 +107,7 @@ impl Kernel {
     }
 }
 
+/// Adapts a [`Kernel`] to DataFusion.
 #[derive(Debug)]
 struct KernelFunction {
     kernel: &'static Kernel,

@@ -1,4 +1,7 @@
 //! The column names of a result.
+//!
+//! DataFusion names a computed column by its expression, with a table before each column and a type
+//! around each literal. Here these names are shortened to about what the user wrote.
 
 use std::cell::LazyCell;
 use std::collections::{HashMap, HashSet};
@@ -8,59 +11,80 @@ use datafusion::common::DFSchema;
 
 use crate::source::TableSource;
 
-/// User-facing column names: `avg(x)` for the planner's `avg(plant/vibration.x)`. Only ambiguous names keep their table.
+/// User-facing column names: `avg(x)` for the planner's `avg(plant/vibration.x)`. Only ambiguous
+/// names keep their table.
+///
+/// `table_names` are the names and patterns by which the statement reads `tables`.
 pub(crate) fn column_names(
     schema: &DFSchema,
-    topics: &[String],
+    table_names: &[String],
+    tables: &[Arc<dyn TableSource>],
+) -> Vec<String> {
+    let short = short_names(schema, table_names, tables);
+    let mut counts: HashMap<&str, usize> = HashMap::new();
+    for name in &short {
+        *counts.entry(name).or_default() += 1;
+    }
+
+    let mut names = Vec::with_capacity(short.len());
+    for ((relation, field), name) in schema.iter().zip(&short) {
+        let is_ambiguous = counts[name.as_str()] > 1;
+        names.push(match relation {
+            Some(relation) if is_ambiguous => format!("{}.{}", relation.table(), field.name()),
+            _ => name.clone(),
+        });
+    }
+    names
+}
+
+/// The names without the types of literals, and without the table if the statement has only one.
+fn short_names(
+    schema: &DFSchema,
+    table_names: &[String],
     tables: &[Arc<dyn TableSource>],
 ) -> Vec<String> {
     let stored = LazyCell::new(|| stored_columns(tables));
     let mut short = Vec::with_capacity(schema.fields().len());
     for (relation, field) in schema.iter() {
         let name = field.name();
-        let label = match topics {
-            [topic] => plain(&name.replace(&format!("{topic}."), "")),
-            _ => plain(name),
+        let label = match table_names {
+            [table] => without_literal_types(&name.replace(&format!("{table}."), "")),
+            _ => without_literal_types(name),
         };
         // The table `pose` can have a column `pose.position.x`, which is no expression.
-        let is_damaged = label != *name && relation.is_some() && stored.contains(name);
-        short.push(if is_damaged { name.clone() } else { label });
+        let would_rename_stored = label != *name && relation.is_some() && stored.contains(name);
+        short.push(if would_rename_stored { name.clone() } else { label });
     }
-    let mut counts: HashMap<&str, usize> = HashMap::new();
-    short.iter().for_each(|name| *counts.entry(name).or_default() += 1);
-    let mut names = Vec::with_capacity(short.len());
-    for (i, (relation, field)) in schema.iter().enumerate() {
-        let twice = counts[short[i].as_str()] > 1;
-        names.push(match relation {
-            Some(relation) if twice => format!("{}.{}", relation.table(), field.name()),
-            _ => short[i].clone(),
-        });
-    }
-    names
+    short
 }
 
 fn stored_columns(tables: &[Arc<dyn TableSource>]) -> HashSet<String> {
     tables.iter().flat_map(|table| table.columns()).collect()
 }
 
-/// The planner writes the type around every literal: `round(x,Int64(2))` is read as `round(x,2)`.
-pub(super) fn plain(name: &str) -> String {
-    const WRAPPERS: [&str; 6] = ["Utf8(", "Int64(", "Float64(", "Boolean(", "UInt64(", "Int32("];
-    let mut out = String::with_capacity(name.len());
+/// Removes the type that the planner writes around every literal: `round(x,Int64(2))` becomes
+/// `round(x,2)`.
+pub(super) fn without_literal_types(name: &str) -> String {
+    let mut shortened = String::with_capacity(name.len());
     let mut rest = name;
-    while let Some((at, wrapper)) =
-        WRAPPERS.iter().filter_map(|w| Some((rest.find(w)?, *w))).min_by_key(|(at, _)| *at)
-    {
-        let shared = &rest[at + wrapper.len()..];
-        let Some(end) = shared.find(')') else {
+    while let Some((start, wrapper)) = first_literal(rest) {
+        let content = &rest[start + wrapper.len()..];
+        let Some(end) = content.find(')') else {
             break;
         };
-        out.push_str(&rest[..at]);
-        out.push_str(&shared[..end].replace('"', "'"));
-        rest = &shared[end + 1..];
+        shortened.push_str(&rest[..start]);
+        shortened.push_str(&content[..end].replace('"', "'"));
+        rest = &content[end + 1..];
     }
-    out.push_str(rest);
-    out
+    shortened.push_str(rest);
+    shortened
+}
+
+/// Where the first literal of a name starts, and the text that opens it.
+fn first_literal(name: &str) -> Option<(usize, &'static str)> {
+    const WRAPPERS: [&str; 6] = ["Utf8(", "Int64(", "Float64(", "Boolean(", "UInt64(", "Int32("];
+    let literals = WRAPPERS.into_iter().filter_map(|wrapper| Some((name.find(wrapper)?, wrapper)));
+    literals.min_by_key(|(start, _)| *start)
 }
 
 #[cfg(test)]
@@ -69,9 +93,9 @@ mod tests {
 
     #[test]
     fn literals_lose_their_types() {
-        assert_eq!(plain("round(x / Int64(3),Int64(2))"), "round(x / 3,2)");
-        assert_eq!(plain(r#"like(point,Utf8("a%"))"#), "like(point,'a%')");
-        assert_eq!(plain("x"), "x");
-        assert_eq!(plain("Int64("), "Int64(");
+        assert_eq!(without_literal_types("round(x / Int64(3),Int64(2))"), "round(x / 3,2)");
+        assert_eq!(without_literal_types(r#"like(point,Utf8("a%"))"#), "like(point,'a%')");
+        assert_eq!(without_literal_types("x"), "x");
+        assert_eq!(without_literal_types("Int64("), "Int64(");
     }
 }

@@ -1,47 +1,62 @@
-//! Functions that are other functions in a shorter form: `first`, `last`, `arg_min`, `arg_max`, `vwap`, `count_if`, `mod`, `date`, buckets with a time
-//! zone, and aggregates without their time.
+//! Functions that are other functions in a shorter form: `first`, `last`, `arg_min`, `arg_max`,
+//! `vwap`, `count_if`, `mod`, `date`, buckets with a time zone, and aggregates without their time.
 //!
-//! They are expanded in the syntax tree, so that rollups, peers and the shortcuts see only what they know.
+//! They are expanded in the syntax tree, so that rollups, peers and the shortcuts see only what
+//! they know.
 
 use std::ops::ControlFlow;
 
-use datafusion::sql::sqlparser::ast::helpers::attached_token::AttachedToken;
 use datafusion::sql::sqlparser::ast::{
-    BinaryOperator, CaseWhen, CastKind, DataType, ExactNumberInfo, Expr, Function, FunctionArg,
-    FunctionArgExpr, FunctionArgumentClause, FunctionArgumentList, FunctionArguments, Ident,
-    NullTreatment, ObjectName, OrderByExpr, OrderByOptions, Value, WindowType, visit_expressions,
+    BinaryOperator, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause,
+    FunctionArguments, Ident, NullTreatment, ObjectName, OrderByExpr, OrderByOptions, Value,
+    WindowType, visit_expressions,
 };
 
 use super::series::{MAX_GAP, ROLLOVER, SERIES};
+use super::syntax::nodes::{arguments, cast, double, literal, number, only_if, string};
+pub(super) use super::syntax::nodes::{binary, call, name_among, plain_arguments};
 use super::zone;
 
+/// The macros that [`expand_aggregate`] handles.
 const AGGREGATES: [&str; 7] = ["first", "last", "arg_min", "arg_max", "min_by", "max_by", "vwap"];
 const COUNT_IF: [&str; 2] = ["count_if", "countif"];
+/// The macros that stand for an operator or a cast.
 const OPERATORS: [&str; 2] = ["mod", "date"];
+/// The time-series aggregates whose time argument is optional, and which take named options.
 const OVER_TIME: [&str; 5] =
     ["increase", "integral", "time_weighted_avg", "time_in_state", "last_before"];
+/// The functions that round a time down to its bucket. Their third argument is a zone or an origin.
 pub(super) const BUCKETS: [&str; 4] =
     ["time_bucket", "date_bin", "time_bucket_gapfill", "date_bin_gapfill"];
 
-/// A call without any clause.
-pub(super) fn call(name: &str, args: impl IntoIterator<Item = Expr>) -> Function {
-    Function {
-        name: ObjectName::from(vec![Ident::new(name)]),
-        uses_odbc_syntax: false,
-        parameters: FunctionArguments::None,
-        args: arguments(args, Vec::new()),
-        filter: None,
-        null_treatment: None,
-        over: None,
-        within_group: Vec::new(),
-    }
+/// Why a call cannot be expanded. The names are those of the function that was called.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum MacroError {
+    #[error("{0} is written {forms}", forms = valid_forms(.0))]
+    Usage(&'static str),
+    #[error("{0} cannot contain another of {names}: use a subquery in FROM", names = AGGREGATES.join(", "))]
+    Nested(&'static str),
+    #[error(
+        "{function} has no option {option}: those of totals are {MAX_GAP}, {ROLLOVER} and {SERIES}"
+    )]
+    UnknownOption { function: &'static str, option: String },
+    #[error("with OVER, {0} takes no {SERIES}: write PARTITION BY")]
+    SeriesWithOver(&'static str),
+    #[error("{SERIES} takes columns, as in {SERIES} => (site, meter), or NULL for a single series")]
+    ConstantSeries,
 }
 
-/// Which of these names a function has.
-pub(super) fn name_among(call: &Function, names: &[&'static str]) -> Option<&'static str> {
-    let [part] = &call.name.0[..] else { return None };
-    let own = &part.as_ident()?.value;
-    names.iter().copied().find(|name| own.eq_ignore_ascii_case(name))
+fn valid_forms(name: &str) -> String {
+    match name {
+        "count_if" | "countif" => format!("{name}(condition)"),
+        "mod" => format!("{name}(dividend, divisor)"),
+        "date" => format!("{name}(time)"),
+        "vwap" => format!("{name}(price, size)"),
+        "first" | "last" => {
+            format!("{name}(value), {name}(value, time) or {name}(value) OVER (… ORDER BY time)")
+        }
+        _ => format!("{name}(value, key)"),
+    }
 }
 
 pub(super) fn is_operator(call: &Function) -> bool {
@@ -52,8 +67,8 @@ pub(super) fn is_aggregate(call: &Function) -> bool {
     name_among(call, &AGGREGATES).or(name_among(call, &COUNT_IF)).is_some()
 }
 
-/// Expands a call. `Ok(None)` if it is none of these functions.
-pub(super) fn expand(call: &Function) -> Result<Option<Expr>, String> {
+/// Returns what takes the place of a call, or `None` if the call stays as it is.
+pub(super) fn expand(call: &Function) -> Result<Option<Expr>, MacroError> {
     if name_among(call, &BUCKETS).is_some() {
         return Ok(in_zone(call));
     }
@@ -61,100 +76,120 @@ pub(super) fn expand(call: &Function) -> Result<Option<Expr>, String> {
         return with_time_and_options(name, call);
     }
     if let Some(name) = name_among(call, &COUNT_IF) {
-        let usage = || format!("{name} is written {name}(condition)");
-        return count_if(call).ok_or_else(usage).map(Some);
+        return count_if(call).ok_or(MacroError::Usage(name)).map(Some);
     }
     if let Some(name) = name_among(call, &OPERATORS) {
-        let arguments = if name == "mod" { "dividend, divisor" } else { "time" };
-        let usage = || format!("{name} is written {name}({arguments})");
-        return as_operator(name, call).ok_or_else(usage).map(Some);
+        return as_operator(name, call).ok_or(MacroError::Usage(name)).map(Some);
     }
-    if let Some(end) = end_of_order(call) {
-        return Ok(Some(end));
+    if let Some(expanded) = end_of_order(call) {
+        return Ok(Some(expanded));
     }
-    let Some(name) = name_among(call, &AGGREGATES) else { return Ok(None) };
-    let usage = || match name {
-        "vwap" => "vwap is written vwap(price, size)".to_owned(),
-        "first" | "last" => format!(
-            "{name} is written {name}(value), {name}(value, time) or {name}(value) OVER (… ORDER BY time)"
-        ),
-        _ => format!("{name} is written {name}(value, key)"),
-    };
-    let args = plain_arguments(call).ok_or_else(usage)?;
+    match name_among(call, &AGGREGATES) {
+        Some(name) => expand_aggregate(name, call),
+        None => Ok(None),
+    }
+}
+
+fn expand_aggregate(name: &'static str, call: &Function) -> Result<Option<Expr>, MacroError> {
+    let args = plain_arguments(call).ok_or(MacroError::Usage(name))?;
     // Some arguments are copied, so nested calls would grow exponentially.
-    let is_nested = |expr: &Expr| match expr {
-        Expr::Function(inner) if name_among(inner, &AGGREGATES).is_some() => ControlFlow::Break(()),
-        _ => ControlFlow::Continue(()),
-    };
-    if visit_expressions(&call.args, is_nested).is_break()
-        || visit_expressions(&call.filter, is_nested).is_break()
-        || visit_expressions(&call.over, is_nested).is_break()
-    {
-        return Err(format!(
-            "{name} cannot contain another of {}: use a subquery in FROM",
-            AGGREGATES.join(", ")
-        ));
+    if contains_aggregate_macro(call) {
+        return Err(MacroError::Nested(name));
     }
-    let end =
-        if matches!(name, "first" | "arg_min" | "min_by") { "first_value" } else { "last_value" };
-    let like_call = |name: &str, args| Function {
-        args,
-        name: ObjectName::from(vec![Ident::new(name)]),
-        ..call.clone()
-    };
-    let value_by = |value: &Expr, order: Option<Expr>| {
-        let options = OrderByOptions { asc: None, nulls_first: None };
-        let order = order.map(|expr| {
-            FunctionArgumentClause::OrderBy(vec![OrderByExpr { expr, options, with_fill: None }])
-        });
-        let null_treatment = call.null_treatment.or(Some(NullTreatment::IgnoreNulls));
-        Function {
-            null_treatment,
-            ..like_call(end, arguments([value.clone()], order.into_iter().collect()))
-        }
-    };
-    Ok(Some(match (name, &args[..], &call.over) {
+
+    let expanded = match (name, &args[..], &call.over) {
         ("first" | "last", _, Some(WindowType::WindowSpec(window)))
             if window.order_by.is_empty() && window.window_name.is_none() =>
         {
-            return Err(usage());
+            return Err(MacroError::Usage(name));
         }
-        ("first" | "last", [value], Some(_)) => match &call.filter {
-            // Only aggregates have FILTER, but these skip NULL anyway.
-            Some(filter) if call.null_treatment != Some(NullTreatment::RespectNulls) => {
-                Expr::Function(Function { filter: None, ..value_by(&only_if(filter, value), None) })
-            }
-            _ => Expr::Function(value_by(value, None)),
-        },
-        ("first" | "last", [value], None) => {
-            Expr::Function(value_by(value, Some(Expr::Identifier("time".into()))))
-        }
-        ("vwap", [price, size], _) => {
-            let sum = |arg| Expr::Function(like_call("sum", arguments([arg], Vec::new())));
-            let (price, size) = (double(price), double(size));
-            let turnover = binary(price.clone(), BinaryOperator::Multiply, size.clone());
-            // The size of a row without a price does not count.
-            let has_price = Expr::IsNotNull(price.into());
-            let volume = binary(size, BinaryOperator::Multiply, double(&has_price));
-            let volume =
-                self::call("nullif", [sum(volume), Expr::value(Value::Number("0".into(), false))]);
-            binary(sum(turnover), BinaryOperator::Divide, Expr::Function(volume))
-        }
-        // The frame operator computes these.
+        ("first" | "last", [value], Some(_)) => end_of_frame(name, call, value),
+        ("first" | "last", [value], None) => end_by_key(name, call, value, &time_column()),
+        ("vwap", [price, size], _) => volume_weighted_price(call, price, size),
+        // With OVER these are real functions, which `frames` computes.
         ("arg_min" | "arg_max" | "min_by" | "max_by", [_, _], Some(_)) => return Ok(None),
-        (_, [value, key], None) => {
-            let has_key = Expr::IsNotNull(Expr::Nested((*key).clone().into()).into());
-            // The filter would keep rollups and shortcuts from applying, and no table's time is NULL.
-            let is_time = matches!(name, "first" | "last")
-                && matches!(key, Expr::Identifier(it) if it.value == "time");
-            let filters =
-                call.filter.as_deref().cloned().into_iter().chain((!is_time).then_some(has_key));
-            let filter =
-                filters.reduce(|one, other| binary(one, BinaryOperator::And, other)).map(Box::new);
-            Expr::Function(Function { filter, ..value_by(value, Some((*key).clone())) })
-        }
-        _ => return Err(usage()),
-    }))
+        (_, [value, key], None) => end_by_key(name, call, value, key),
+        _ => return Err(MacroError::Usage(name)),
+    };
+    Ok(Some(expanded))
+}
+
+fn contains_aggregate_macro(call: &Function) -> bool {
+    let stop_at_macro = |expr: &Expr| match expr {
+        Expr::Function(inner) if name_among(inner, &AGGREGATES).is_some() => ControlFlow::Break(()),
+        _ => ControlFlow::Continue(()),
+    };
+    visit_expressions(&call.args, stop_at_macro).is_break()
+        || visit_expressions(&call.filter, stop_at_macro).is_break()
+        || visit_expressions(&call.over, stop_at_macro).is_break()
+}
+
+/// `first(value) OVER (…)` is `first_value(value) IGNORE NULLS OVER (…)`.
+fn end_of_frame(name: &str, call: &Function, value: &Expr) -> Expr {
+    let mut expanded = first_or_last_value(name, call, arguments([value.clone()], Vec::new()));
+    // Only aggregates have FILTER. A call that skips NULL can get NULL for the other rows instead.
+    if call.null_treatment != Some(NullTreatment::RespectNulls)
+        && let Some(filter) = expanded.filter.take()
+    {
+        expanded.args = arguments([only_if(*filter, value.clone())], Vec::new());
+    }
+    Expr::Function(expanded)
+}
+
+/// `arg_min(value, key)` is `first_value(value ORDER BY key)` of the rows that have a key.
+fn end_by_key(name: &str, call: &Function, value: &Expr, key: &Expr) -> Expr {
+    let options = OrderByOptions { asc: None, nulls_first: None };
+    let order = vec![OrderByExpr { expr: key.clone(), options, with_fill: None }];
+    let args = arguments([value.clone()], vec![FunctionArgumentClause::OrderBy(order)]);
+    let mut expanded = first_or_last_value(name, call, args);
+
+    // No table's time is NULL, and a filter would keep rollups and shortcuts from applying.
+    let is_by_time = matches!(name, "first" | "last")
+        && matches!(key, Expr::Identifier(column) if column.value == "time");
+    if !is_by_time {
+        add_filter(&mut expanded, Expr::IsNotNull(Expr::Nested(key.clone().into()).into()));
+    }
+    Expr::Function(expanded)
+}
+
+/// The call of `first_value` or `last_value` that the macro `name` stands for. It skips NULL unless
+/// the statement says `RESPECT NULLS`.
+fn first_or_last_value(name: &str, call: &Function, args: FunctionArguments) -> Function {
+    let takes_first = matches!(name, "first" | "arg_min" | "min_by");
+    let function = if takes_first { "first_value" } else { "last_value" };
+    let null_treatment = call.null_treatment.or(Some(NullTreatment::IgnoreNulls));
+    Function { null_treatment, ..with_clauses_of(call, function, args) }
+}
+
+/// `vwap(price, size)` is `sum(price * size) / sum(size)` in floats, or NULL without any volume.
+fn volume_weighted_price(vwap: &Function, price: &Expr, size: &Expr) -> Expr {
+    let sum = |term| Expr::Function(with_clauses_of(vwap, "sum", arguments([term], Vec::new())));
+    let price = double(price.clone());
+    let size = double(size.clone());
+    let turnover = sum(binary(price.clone(), BinaryOperator::Multiply, size.clone()));
+
+    // The size of a row without a price does not count.
+    let has_price = double(Expr::IsNotNull(price.into()));
+    let volume = sum(binary(size, BinaryOperator::Multiply, has_price));
+    let divisor = Expr::Function(call("nullif", [volume, number(0)]));
+    binary(turnover, BinaryOperator::Divide, divisor)
+}
+
+/// A call of another function that keeps `FILTER`, `OVER` and the other clauses of `call`.
+fn with_clauses_of(call: &Function, function: &str, args: FunctionArguments) -> Function {
+    Function { name: ObjectName::from(vec![Ident::new(function)]), args, ..call.clone() }
+}
+
+fn add_filter(call: &mut Function, condition: Expr) {
+    let filter = match call.filter.take() {
+        Some(filter) => binary(*filter, BinaryOperator::And, condition),
+        None => condition,
+    };
+    call.filter = Some(filter.into());
+}
+
+fn time_column() -> Expr {
+    Expr::Identifier("time".into())
 }
 
 /// `mod(a, b)` is `a % b`, and `date(time)` is a cast.
@@ -171,12 +206,13 @@ fn as_operator(name: &str, call: &Function) -> Option<Expr> {
         ("mod", [dividend, divisor]) => {
             Some(binary((*dividend).clone(), BinaryOperator::Modulo, (*divisor).clone()))
         }
-        ("date", [time]) => Some(cast(time, DataType::Date)),
+        ("date", [time]) => Some(cast((*time).clone(), DataType::Date)),
         _ => None,
     }
 }
 
-/// `first(value ORDER BY key)`, as DuckDB has it, is `first_value`. It skips NULL as the other forms of `first` do.
+/// `first(value ORDER BY key)`, as DuckDB has it, is `first_value`. It skips NULL as the other
+/// forms of `first` do.
 fn end_of_order(call: &Function) -> Option<Expr> {
     let name = name_among(call, &["first", "last"])?;
     let FunctionArguments::List(list) = &call.args else { return None };
@@ -184,34 +220,27 @@ fn end_of_order(call: &Function) -> Option<Expr> {
     if !has_order || list.args.len() != 1 || call.over.is_some() {
         return None;
     }
-    Some(Expr::Function(Function {
-        name: ObjectName::from(vec![Ident::new(format!("{name}_value"))]),
-        null_treatment: call.null_treatment.or(Some(NullTreatment::IgnoreNulls)),
-        ..call.clone()
-    }))
+    Some(Expr::Function(first_or_last_value(name, call, call.args.clone())))
 }
 
 /// `count_if(condition)` is `count(1) FILTER (WHERE condition)`.
 fn count_if(call: &Function) -> Option<Expr> {
     let [condition] = plain_arguments(call)?[..] else { return None };
-    let filter = match &call.filter {
-        Some(filter) => binary((**filter).clone(), BinaryOperator::And, condition.clone()),
-        None => condition.clone(),
-    };
-    Some(Expr::Function(Function {
-        name: ObjectName::from(vec![Ident::new("count")]),
-        args: arguments([Expr::value(Value::Number("1".into(), false))], Vec::new()),
-        filter: Some(filter.into()),
-        ..call.clone()
-    }))
+    let mut count = with_clauses_of(call, "count", arguments([number(1)], Vec::new()));
+    add_filter(&mut count, condition.clone());
+    Some(Expr::Function(count))
 }
 
 pub(super) fn has_named_options(call: &Function) -> bool {
     name_among(call, &OVER_TIME).is_some() && plain_arguments(call).is_none()
 }
 
-/// Adds the column `time` to a time-series aggregate that names no time. A named option becomes its name and its value.
-fn with_time_and_options(function: &str, call: &Function) -> Result<Option<Expr>, String> {
+/// Adds the column `time` to a time-series aggregate that names no time, and passes its options by
+/// position: `increase(x, rollover => 9)` becomes `increase(x, time, 'rollover', 9)`.
+fn with_time_and_options(
+    function: &'static str,
+    call: &Function,
+) -> Result<Option<Expr>, MacroError> {
     let FunctionArguments::List(list) = &call.args else { return Ok(None) };
     let mut args = Vec::new();
     let mut options = Vec::new();
@@ -232,26 +261,18 @@ fn with_time_and_options(function: &str, call: &Function) -> Result<Option<Expr>
     if list.duplicate_treatment.is_some() || !list.clauses.is_empty() {
         return Ok(None);
     }
-    if call.over.is_none() && matches!(args[..], [_] | [_, Expr::Interval(_) | Expr::Value(_), ..])
-    {
-        args.insert(1, Expr::Identifier("time".into()));
+
+    // The time is the second argument. A constant in its place is already the next one.
+    let lacks_time = matches!(args[..], [_] | [_, Expr::Interval(_) | Expr::Value(_), ..]);
+    if call.over.is_none() && lacks_time {
+        args.insert(1, time_column());
     }
+
+    // `series` has to come last, since all further arguments belong to it.
     options.sort_by_key(|(name, _)| name == SERIES);
     for (name, value) in options {
-        if ![MAX_GAP, ROLLOVER, SERIES].contains(&&*name) {
-            return Err(format!(
-                "{function} has no option {name}: those of totals are {MAX_GAP}, {ROLLOVER} and {SERIES}"
-            ));
-        }
-        if name == SERIES && call.over.is_some() {
-            return Err(format!("with OVER, {function} takes no {SERIES}: write PARTITION BY"));
-        }
-        if name == SERIES && matches!(value, Expr::Value(it) if it.value != Value::Null) {
-            return Err(format!(
-                "{SERIES} takes columns, as in {SERIES} => (site, meter), or NULL for a single series"
-            ));
-        }
-        args.push(Expr::value(Value::SingleQuotedString(name)));
+        check_option(function, call, &name, value)?;
+        args.push(string(&name));
         match value {
             Expr::Tuple(columns) => args.extend(columns.iter().cloned()),
             _ => args.push(value.clone()),
@@ -260,12 +281,28 @@ fn with_time_and_options(function: &str, call: &Function) -> Result<Option<Expr>
     Ok(Some(Expr::Function(Function { args: arguments(args, Vec::new()), ..call.clone() })))
 }
 
-/// `time_bucket(length, time, 'Europe/Berlin', …)`, as TimescaleDB and DuckDB have it, becomes `time AT TIME ZONE …`.
+fn check_option(
+    function: &'static str,
+    call: &Function,
+    option: &str,
+    value: &Expr,
+) -> Result<(), MacroError> {
+    let is_constant = literal(value).is_some_and(|value| *value != Value::Null);
+    match option {
+        SERIES if call.over.is_some() => Err(MacroError::SeriesWithOver(function)),
+        SERIES if is_constant => Err(MacroError::ConstantSeries),
+        MAX_GAP | ROLLOVER | SERIES => Ok(()),
+        _ => Err(MacroError::UnknownOption { function, option: option.to_owned() }),
+    }
+}
+
+/// `time_bucket(length, time, 'Europe/Berlin', …)`, as TimescaleDB and DuckDB have it, becomes
+/// `time AT TIME ZONE …`.
 fn in_zone(call: &Function) -> Option<Expr> {
     let args = plain_arguments(call)?;
     let [length, time, zone @ Expr::Value(value), more @ ..] = &args[..] else { return None };
     let Value::SingleQuotedString(name) = &value.value else { return None };
-    // An origin begins with a digit.
+    // The text may also be the origin of the buckets, which begins with a digit.
     if !name.starts_with(char::is_alphabetic) && zone::named(name).is_none() {
         return None;
     }
@@ -273,52 +310,4 @@ fn in_zone(call: &Function) -> Option<Expr> {
         Expr::AtTimeZone { timestamp: (*time).clone().into(), time_zone: (*zone).clone().into() };
     let args = [(*length).clone(), time].into_iter().chain(more.iter().copied().cloned());
     Some(Expr::Function(Function { args: arguments(args, Vec::new()), ..call.clone() }))
-}
-
-pub(super) fn plain_arguments(call: &Function) -> Option<Vec<&Expr>> {
-    let FunctionArguments::List(list) = &call.args else { return None };
-    let args = list.args.iter().map(|arg| match arg {
-        FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(expr),
-        _ => None,
-    });
-    (list.clauses.is_empty() && list.duplicate_treatment.is_none()).then(|| args.collect())?
-}
-
-fn arguments(
-    args: impl IntoIterator<Item = Expr>,
-    clauses: Vec<FunctionArgumentClause>,
-) -> FunctionArguments {
-    let args =
-        args.into_iter().map(|arg| FunctionArg::Unnamed(FunctionArgExpr::Expr(arg))).collect();
-    FunctionArguments::List(FunctionArgumentList { duplicate_treatment: None, args, clauses })
-}
-
-/// `CASE WHEN condition THEN value END`.
-fn only_if(condition: &Expr, value: &Expr) -> Expr {
-    Expr::Case {
-        case_token: AttachedToken::empty(),
-        end_token: AttachedToken::empty(),
-        operand: None,
-        conditions: vec![CaseWhen { condition: condition.clone(), result: value.clone() }],
-        else_result: None,
-    }
-}
-
-fn double(expr: &Expr) -> Expr {
-    cast(expr, DataType::Double(ExactNumberInfo::None))
-}
-
-fn cast(expr: &Expr, data_type: DataType) -> Expr {
-    Expr::Cast {
-        kind: CastKind::Cast,
-        expr: expr.clone().into(),
-        data_type,
-        array: false,
-        format: None,
-    }
-}
-
-pub(super) fn binary(one: Expr, op: BinaryOperator, other: Expr) -> Expr {
-    let nested = |expr: Expr| Box::new(Expr::Nested(expr.into()));
-    Expr::BinaryOp { left: nested(one), op, right: nested(other) }
 }

@@ -1,7 +1,10 @@
 //! The memory limit of queries, and the directory that they spill to.
+//!
+//! The queries of an engine share one memory pool. A sort or a grouping that exceeds its share
+//! *spills* rows to temporary files. A killed process leaves its directory behind as an *orphan*,
+//! which the next process removes.
 
 use std::fs::{self, DirEntry, File};
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -13,21 +16,26 @@ use tempfile::TempDir;
 
 use crate::error::QueryError;
 
-/// Enough for every statement on a short recording.
+/// The default limit is at least this, which is enough for every statement on a short recording.
 const MIN_MEMORY_BYTES: usize = 64 << 20;
 
 /// The prefix of a spill directory's name.
 const SPILL_PREFIX: &str = "tidewire-query-";
+
+/// Before a new directory is locked, another process may remove it as an orphan. So its creation is
+/// tried several times.
+const CREATION_ATTEMPTS: usize = 10;
 
 /// The memory pool and spill directory that the queries of one engine share.
 pub(crate) struct MemoryBudget {
     pub(crate) bytes: usize,
     pub(crate) runtime: Arc<RuntimeEnv>,
     /// `None` if no directory is writable. Then a query that needs to spill fails.
-    files: Option<SpillDirectory>,
+    spill: Option<SpillDirectory>,
 }
 
-/// The directory is locked as long as its process lives, so that the next process can recognise orphans.
+/// The directory is locked as long as its process lives, so that the next process can recognise
+/// orphans.
 struct SpillDirectory {
     dir: TempDir,
     _lock: File,
@@ -35,9 +43,9 @@ struct SpillDirectory {
 
 impl MemoryBudget {
     pub(crate) fn new(bytes: usize) -> Result<Self, QueryError> {
-        let files = SpillDirectory::new(&spill_directory());
-        let mode = match &files {
-            Some(files) => DiskManagerMode::Directories(vec![files.dir.path().to_owned()]),
+        let spill = SpillDirectory::new(&spill_directory());
+        let mode = match &spill {
+            Some(spill) => DiskManagerMode::Directories(vec![spill.dir.path().to_owned()]),
             None => DiskManagerMode::Disabled,
         };
         let runtime = RuntimeEnvBuilder::new()
@@ -45,18 +53,18 @@ impl MemoryBudget {
             .with_disk_manager_builder(DiskManagerBuilder::default().with_mode(mode))
             .build_arc()
             .map_err(|error| QueryError::Plan(error.to_string()))?;
-        Ok(Self { bytes, runtime, files })
+        Ok(Self { bytes, runtime, spill })
     }
 
     /// A reservation that cannot spill.
-    pub(crate) fn reserve(&self, what: &str) -> MemoryReservation {
-        MemoryConsumer::new(what).register(&self.runtime.memory_pool)
+    pub(crate) fn reserve(&self, consumer: &str) -> MemoryReservation {
+        MemoryConsumer::new(consumer).register(&self.runtime.memory_pool)
     }
 
     pub(crate) fn remove_files(&self) {
-        if let Some(files) = &self.files {
+        if let Some(spill) = &self.spill {
             // What cannot be removed now, the next process removes.
-            let _ = fs::remove_dir_all(files.dir.path());
+            let _ = fs::remove_dir_all(spill.dir.path());
         }
     }
 }
@@ -64,23 +72,25 @@ impl MemoryBudget {
 impl SpillDirectory {
     fn new(parent: &Path) -> Option<Self> {
         remove_orphans(parent);
-        // Before the new directory is locked, another process may remove it as an orphan.
-        (0..10).find_map(|_| {
-            let dir = tempfile::Builder::new().prefix(SPILL_PREFIX).tempdir_in(parent).ok()?;
-            let lock = File::open(dir.path()).ok()?;
-            flock(&lock, FlockOperation::NonBlockingLockExclusive).ok()?;
-            dir.path().exists().then_some(Self { dir, _lock: lock })
-        })
+        (0..CREATION_ATTEMPTS).find_map(|_| Self::create_locked(parent))
+    }
+
+    fn create_locked(parent: &Path) -> Option<Self> {
+        let dir = tempfile::Builder::new().prefix(SPILL_PREFIX).tempdir_in(parent).ok()?;
+        let lock = File::open(dir.path()).ok()?;
+        flock(&lock, FlockOperation::NonBlockingLockExclusive).ok()?;
+        dir.path().exists().then_some(Self { dir, _lock: lock })
     }
 }
 
 /// Removes the spill directories of killed processes.
 fn remove_orphans(parent: &Path) {
-    for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
-        if !begins(&entry, SPILL_PREFIX) || !is_ours(&entry.path()) {
+    let Ok(entries) = fs::read_dir(parent) else { return };
+    for entry in entries.flatten() {
+        if !name_starts_with(&entry, SPILL_PREFIX) || !has_only_spill_files(&entry.path()) {
             continue;
         }
-        // Those of other users cannot be opened.
+        // The directories of other users cannot be opened.
         let Ok(dir) = File::open(entry.path()) else { continue };
         if flock(&dir, FlockOperation::NonBlockingLockExclusive).is_ok() {
             let _ = fs::remove_dir_all(entry.path());
@@ -89,20 +99,21 @@ fn remove_orphans(parent: &Path) {
 }
 
 /// Whether a directory has only DataFusion's files. Any other belongs to a user.
-fn is_ours(dir: &Path) -> bool {
-    let ours = |entry: io::Result<DirEntry>| entry.is_ok_and(|e| begins(&e, "datafusion-"));
-    fs::read_dir(dir).is_ok_and(|mut inside| inside.all(ours))
+fn has_only_spill_files(dir: &Path) -> bool {
+    let Ok(mut entries) = fs::read_dir(dir) else { return false };
+    entries.all(|entry| entry.is_ok_and(|entry| name_starts_with(&entry, "datafusion-")))
 }
 
-fn begins(entry: &DirEntry, with: &str) -> bool {
-    entry.file_name().to_string_lossy().starts_with(with)
+fn name_starts_with(entry: &DirEntry, prefix: &str) -> bool {
+    entry.file_name().to_string_lossy().starts_with(prefix)
 }
 
-/// `TMPDIR`, or else `/var/tmp`: `/tmp` is in memory on many systems.
+/// Where queries put their temporary files: in `TMPDIR`, or else in `/var/tmp`, since `/tmp` is in
+/// memory on many systems.
 pub fn spill_directory() -> PathBuf {
-    let large = PathBuf::from("/var/tmp");
-    if std::env::var_os("TMPDIR").is_none() && large.is_dir() {
-        large
+    let on_disk = PathBuf::from("/var/tmp");
+    if std::env::var_os("TMPDIR").is_none() && on_disk.is_dir() {
+        on_disk
     } else {
         std::env::temp_dir()
     }
@@ -110,24 +121,34 @@ pub fn spill_directory() -> PathBuf {
 
 /// Half of the available memory, within the limits of the cgroup.
 pub(crate) fn default_memory() -> usize {
-    let read = |path: &Path| fs::read_to_string(path).unwrap_or_default();
-    let free = available(&read(Path::new("/proc/meminfo")));
-    let groups = Path::new("/sys/fs/cgroup");
-    let own = read(Path::new("/proc/self/cgroup"));
-    let own = own.lines().find_map(|line| line.strip_prefix("0::/")).unwrap_or_default();
-    let own = groups.join(own);
-    let limits = own.ancestors().take_while(|dir| dir.starts_with(groups));
-    let limits = limits.map(|dir| dir.join("memory.max"));
-    let limits = limits.chain([groups.join("memory/memory.limit_in_bytes")]);
+    let free = available_bytes(&read_or_empty("/proc/meminfo"));
+    let usable = free.unwrap_or(usize::MAX).min(cgroup_limit().unwrap_or(usize::MAX));
+    (usable / 2).max(MIN_MEMORY_BYTES)
+}
+
+/// The tightest memory limit of this process's cgroup and of those above it.
+fn cgroup_limit() -> Option<usize> {
+    let root = Path::new("/sys/fs/cgroup");
+    let memberships = read_or_empty("/proc/self/cgroup");
+    let group = memberships.lines().find_map(|line| line.strip_prefix("0::/"));
+    let group = root.join(group.unwrap_or_default());
+
+    let groups = group.ancestors().take_while(|dir| dir.starts_with(root));
+    let v2_files = groups.map(|dir| dir.join("memory.max"));
+    let v1_file = root.join("memory/memory.limit_in_bytes");
     // A group without a limit says `max`, or has no such file.
-    let limits = limits.filter_map(|file| read(&file).trim().parse::<usize>().ok());
-    (limits.chain(free).min().unwrap_or(usize::MAX) / 2).max(MIN_MEMORY_BYTES)
+    v2_files.chain([v1_file]).filter_map(|file| read_or_empty(file).trim().parse().ok()).min()
+}
+
+fn read_or_empty(path: impl AsRef<Path>) -> String {
+    fs::read_to_string(path).unwrap_or_default()
 }
 
 /// What `/proc/meminfo` says a new program can have.
-fn available(meminfo: &str) -> Option<usize> {
+fn available_bytes(meminfo: &str) -> Option<usize> {
     let line = meminfo.lines().find_map(|line| line.strip_prefix("MemAvailable:"))?;
-    Some(line.trim().strip_suffix(" kB")?.parse::<usize>().ok()? << 10)
+    let kibibytes: usize = line.trim().strip_suffix(" kB")?.parse().ok()?;
+    Some(kibibytes << 10)
 }
 
 #[cfg(test)]
@@ -155,8 +176,8 @@ mod tests {
 
     #[test]
     fn the_default_follows_the_available_memory() {
-        assert_eq!(available("MemTotal: 9 kB\nMemAvailable:   24 kB\n"), Some(24 << 10));
-        let all = available(&fs::read_to_string("/proc/meminfo").unwrap()).unwrap();
+        assert_eq!(available_bytes("MemTotal: 9 kB\nMemAvailable:   24 kB\n"), Some(24 << 10));
+        let all = available_bytes(&fs::read_to_string("/proc/meminfo").unwrap()).unwrap();
         assert!(
             default_memory() >= MIN_MEMORY_BYTES && default_memory() <= all.max(MIN_MEMORY_BYTES),
             "{} of {all}",

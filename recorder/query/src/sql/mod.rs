@@ -1,4 +1,19 @@
-//! SQL on DataFusion: the table provider and its scan node, our functions and syntax, and the limits of a statement.
+//! SQL on DataFusion: the table provider and its scan node, our functions and syntax, and the
+//! limits of a statement.
+//!
+//! The engine takes a statement through these stages:
+//!
+//! | stage | modules |
+//! |---|---|
+//! | parse the text | `limits`, `syntax::tokens` |
+//! | rewrite the syntax tree | `rewrite`, `macros`, `temporal`, `names`, `wide`, `syntax` |
+//! | rewrite the logical plan | `decimals`, `series`, `lists`, `events`, `asof` |
+//! | rewrite the physical plan | `shortcuts`, `limits`, `frames` |
+//! | read the tables | `provider`, `scan` |
+//!
+//! `session` installs our functions and rules in DataFusion, and `workarounds` corrects its faults
+//! along the way. In these modules, "the planner" is DataFusion's translation of a syntax tree into
+//! a logical plan.
 
 mod aggregates;
 mod anomaly;
@@ -11,6 +26,7 @@ mod forecast;
 mod frames;
 mod functions;
 mod hidden;
+mod hop;
 mod interval;
 mod kernel;
 mod labels;
@@ -19,6 +35,7 @@ pub(crate) mod lists;
 mod macros;
 mod memory;
 pub(crate) mod names;
+mod order_time;
 mod parameters;
 pub(crate) mod pattern;
 mod provider;
@@ -27,6 +44,7 @@ mod robot;
 mod scan;
 pub(crate) mod series;
 mod session;
+mod session_window;
 mod shortcuts;
 mod show_tables;
 mod signs;
@@ -39,7 +57,8 @@ pub(crate) mod workarounds;
 pub(crate) mod zone;
 
 pub(crate) use buffer::{batch_bytes, buffer_start};
-pub(crate) use functions::{HOP, SESSION, is_session, register as register_functions};
+pub(crate) use functions::register as register_functions;
+pub(crate) use hop::HOP;
 pub(crate) use interval::{SECOND, interval, length, unit};
 pub(crate) use labels::column_names;
 pub use memory::spill_directory;
@@ -49,6 +68,7 @@ pub use parameters::{bind_parameters, parameter_names};
 pub(crate) use provider::Provider;
 pub(crate) use scan::{ScanExec, properties};
 pub(crate) use session::Sessions;
+pub(crate) use session_window::{SESSION, is_session};
 pub use shortcuts::Shortcut;
 pub(crate) use shortcuts::Shortcuts;
 pub(crate) use show_tables::{show_databases, show_tables};

@@ -1,30 +1,33 @@
 //! Parameters of statements: `?`, `$1` and `$name`.
 //!
-//! Values are bound as literals in the text. So a prepared statement needs no state, any release can run it, and constants reach scans
-//! and rollups as if they had been typed.
+//! Values are bound as literals in the text. So a prepared statement needs no state, any release
+//! can run it, and constants reach scans and rollups as if they had been typed.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::fmt::Write;
 use std::ops::Range;
+use std::str::CharIndices;
 
 use datafusion::arrow::array::{Array, AsArray, RecordBatch};
 use datafusion::arrow::compute::{CastOptions, cast_with_options};
-use datafusion::arrow::datatypes::{DataType, TimeUnit};
+use datafusion::arrow::datatypes::{DataType, IntervalMonthDayNano, Schema, TimeUnit};
 use datafusion::arrow::util::display::array_value_to_string;
-use datafusion::common::{Result as Planned, ScalarValue, plan_err};
+use datafusion::common::{Result, ScalarValue, plan_err};
 use datafusion::sql::sqlparser::dialect::GenericDialect;
 use datafusion::sql::sqlparser::tokenizer::{Location, Token, Tokenizer};
 
 use crate::error::QueryError;
 use crate::source::time_type;
 
-/// `$1000000000` must not allocate that many names.
+/// The highest number of a parameter. `$1000000000` must not allocate that many names.
 const MAX_PARAMETERS: usize = 1 << 16;
 
-/// The statement's own limit is lower. This one stops a long value that is used many times.
+/// Stops a long value that is used many times from filling the memory. The parser's limit on the
+/// length of a statement is lower, but applies only afterwards.
 const MAX_BOUND_BYTES: usize = 16 << 20;
 
-/// The names of a statement's parameters: numbers from 1 on, or names in the order of their first use.
+/// The names of a statement's parameters: numbers from 1 on, or names in the order of their first
+/// use.
 ///
 /// ```
 /// assert_eq!(tidewire_query::parameter_names("SELECT ?, '?', ?")?, ["1", "2"]);
@@ -38,112 +41,179 @@ pub fn parameter_names(sql: &str) -> Result<Vec<String>, QueryError> {
     Ok(Placeholders::of(sql)?.names)
 }
 
-/// The statement with the values of one row in place of its parameters. Names match columns by name, and numbers by position.
+/// The statement with the values of one row in place of its parameters. Names match columns by
+/// name, and numbers by position.
 ///
 /// # Errors
 /// A value is missing, unused, or of a type that SQL has no literal for.
 pub fn bind_parameters(sql: &str, values: &RecordBatch) -> Result<String, QueryError> {
-    let (all, schema) = (Placeholders::of(sql)?, values.schema());
-    let (wanted, given) = (all.names.len(), values.num_columns());
+    let placeholders = Placeholders::of(sql)?;
+    let wanted = placeholders.names.len();
+    let given = values.num_columns();
     if given > 0 && values.num_rows() != 1 {
         let rows = values.num_rows();
         return Err(QueryError::Plan(format!("a query takes one row of parameters, not {rows}")));
     }
-    let by_name =
-        |name: &str| schema.index_of(name).or_else(|_| schema.index_of(&format!("${name}"))).ok();
-    // Drivers that know no names send numbers or nothing.
-    let has_names = schema.fields().iter().any(|it| it.name().contains(char::is_alphabetic));
-    let has_names = has_names && all.names.first().is_some_and(|name| name != "1");
-    if !has_names && wanted != given {
-        let what = format!("the statement has {wanted} parameters, and {given} values were given");
-        return Err(QueryError::Plan(what));
+
+    // Drivers that know no names send numbers or nothing in their place.
+    let schema = values.schema();
+    let values_have_names =
+        schema.fields().iter().any(|field| field.name().contains(char::is_alphabetic));
+    let binds_by_name = values_have_names && placeholders.are_named();
+    if !binds_by_name && wanted != given {
+        let message =
+            format!("the statement has {wanted} parameters, and {given} values were given");
+        return Err(QueryError::Plan(message));
     }
-    let literals = all.names.iter().enumerate().map(|(at, name)| {
-        let at = if has_names { by_name(name) } else { Some(at) };
-        let at =
-            at.ok_or_else(|| QueryError::Plan(format!("the parameter ${name} has no value")))?;
-        literal(values.column(at), 0).map_err(|error| {
+
+    let mut literals = Vec::new();
+    for (position, name) in placeholders.names.iter().enumerate() {
+        let column = if binds_by_name { column_named(&schema, name)? } else { position };
+        let text = literal(values.column(column), 0).map_err(|error| {
             QueryError::Plan(format!("the parameter ${name} cannot be bound: {}", error.message()))
-        })
-    });
-    all.replace(sql, &literals.collect::<Result<Vec<_>, _>>()?)
+        })?;
+        literals.push(text);
+    }
+    placeholders.replace(sql, &literals)
+}
+
+/// The index of the column that is named as a parameter is, with or without its `$`.
+fn column_named(values: &Schema, name: &str) -> Result<usize, QueryError> {
+    let column = values.index_of(name).or_else(|_| values.index_of(&format!("${name}")));
+    column.map_err(|_| QueryError::Plan(format!("the parameter ${name} has no value")))
 }
 
 /// The statement with `$1`, `$2`, … for its `?`.
 pub(crate) fn numbered(sql: &str) -> Result<String, QueryError> {
-    let all = Placeholders::of(sql)?;
-    all.replace(sql, &Vec::from_iter(all.names.iter().map(|name| format!("${name}"))))
+    let placeholders = Placeholders::of(sql)?;
+    let texts: Vec<String> = placeholders.names.iter().map(|name| format!("${name}")).collect();
+    placeholders.replace(sql, &texts)
 }
 
-#[derive(Default)]
+/// The parameters of a statement, and the places where it uses them.
 struct Placeholders {
     names: Vec<String>,
-    /// The bytes of each, and the index of its name.
-    places: Vec<(Range<usize>, usize)>,
+    places: Vec<Placeholder>,
+}
+
+/// One use of a parameter.
+struct Placeholder {
+    bytes: Range<usize>,
+    /// An index into [`Placeholders::names`].
+    parameter: usize,
+}
+
+enum PlaceholderStyle<'a> {
+    /// `?`
+    Anonymous,
+    /// `$1`
+    Numbered(usize),
+    /// `$name`
+    Named(&'a str),
+}
+
+impl<'a> PlaceholderStyle<'a> {
+    fn parse(text: &'a str) -> Result<Self, QueryError> {
+        let name = &text[1..];
+        if text == "?" {
+            Ok(Self::Anonymous)
+        } else if let Ok(number @ 1..=MAX_PARAMETERS) = name.parse() {
+            Ok(Self::Numbered(number))
+        } else if name.starts_with(|first: char| first.is_alphabetic() || first == '_') {
+            Ok(Self::Named(name))
+        } else {
+            Err(QueryError::Plan(format!("{text} is not a parameter: write ?, $1 or $name")))
+        }
+    }
+}
+
+/// Converts the tokenizer's lines and columns to byte offsets, in one pass over the text.
+struct TextCursor<'a> {
+    rest: CharIndices<'a>,
+    location: Location,
+}
+
+impl TextCursor<'_> {
+    /// Moves forward to a location, and returns its byte offset.
+    fn advance_to(&mut self, target: Location) -> usize {
+        while self.location < target
+            && let Some((_, character)) = self.rest.next()
+        {
+            if character == '\n' {
+                self.location = Location::new(self.location.line + 1, 1);
+            } else {
+                self.location.column += 1;
+            }
+        }
+        self.rest.offset()
+    }
 }
 
 impl Placeholders {
     fn of(sql: &str) -> Result<Self, QueryError> {
-        // The parser reports a text that has no tokens.
+        // If the text cannot be tokenized, the parser reports that later.
         let tokens =
             Tokenizer::new(&GenericDialect, sql).tokenize_with_location().unwrap_or_default();
-        let (mut all, mut styles, mut named) = (Self::default(), [false; 3], HashMap::new());
-        let (mut chars, mut at) = (sql.char_indices().peekable(), Location::new(1, 1));
+        let mut cursor = TextCursor { rest: sql.char_indices(), location: Location::new(1, 1) };
+        let mut names = Vec::new();
+        let mut places = Vec::new();
+        let mut index_by_name = HashMap::new();
+        let mut styles = HashSet::new();
+
         for token in &tokens {
             let Token::Placeholder(text) = &token.token else { continue };
-            while at < token.span.start
-                && let Some((_, c)) = chars.next()
-            {
-                at = if c == '\n' {
-                    Location::new(at.line + 1, 1)
-                } else {
-                    Location::new(at.line, at.column + 1)
-                };
-            }
-            let (style, index) = match (&text[1..], text[1..].parse::<usize>()) {
-                ("", _) if text == "?" => (0, all.places.len()),
-                (_, Ok(number @ 1..=MAX_PARAMETERS)) => (1, number - 1),
-                (name, _) if name.starts_with(|c: char| c.is_alphabetic() || c == '_') => {
-                    let index = *named.entry(name).or_insert(all.names.len());
-                    all.names.extend((index == all.names.len()).then(|| name.to_owned()));
-                    (2, index)
-                }
-                _ => {
-                    return Err(QueryError::Plan(format!(
-                        "{text} is not a parameter: write ?, $1 or $name"
-                    )));
+            let style = PlaceholderStyle::parse(text)?;
+            styles.insert(std::mem::discriminant(&style));
+            let parameter = match style {
+                PlaceholderStyle::Anonymous => places.len(),
+                PlaceholderStyle::Numbered(number) => number - 1,
+                PlaceholderStyle::Named(name) => {
+                    let index = *index_by_name.entry(name).or_insert(names.len());
+                    if index == names.len() {
+                        names.push(name.to_owned());
+                    }
+                    index
                 }
             };
-            styles[style] = true;
-            all.names.extend((all.names.len()..=index).map(|at| (at + 1).to_string()));
-            let start = chars.peek().map_or(sql.len(), |(start, _)| *start);
-            all.places.push((start..start + text.len(), index));
+            // A statement with `$3` also has the parameters 1 and 2, even if it does not use them.
+            names.extend((names.len()..=parameter).map(|index| (index + 1).to_string()));
+
+            let start = cursor.advance_to(token.span.start);
+            places.push(Placeholder { bytes: start..start + text.len(), parameter });
         }
-        match styles.iter().filter(|is_used| **is_used).count() {
-            0 | 1 => Ok(all),
-            _ => Err(QueryError::Plan(
+
+        if styles.len() > 1 {
+            return Err(QueryError::Plan(
                 "the statement mixes kinds of parameters: use only one of ?, $1 and $name".into(),
-            )),
+            ));
         }
+        Ok(Self { names, places })
     }
 
+    fn are_named(&self) -> bool {
+        self.names.first().is_some_and(|name| name != "1")
+    }
+
+    /// The statement with a text in each place. `texts` has one for each parameter.
     fn replace(&self, sql: &str, texts: &[String]) -> Result<String, QueryError> {
-        let (mut out, mut done) = (String::new(), 0);
-        for (place, index) in &self.places {
+        let mut replaced = String::new();
+        let mut copied_until = 0;
+        for Placeholder { bytes, parameter } in &self.places {
             // The spaces keep a value apart from the tokens around it.
-            let _ = write!(out, "{} {} ", &sql[done..place.start], texts[*index]);
-            done = place.end;
-            if out.len() > MAX_BOUND_BYTES {
+            let _ = write!(replaced, "{} {} ", &sql[copied_until..bytes.start], texts[*parameter]);
+            copied_until = bytes.end;
+            if replaced.len() > MAX_BOUND_BYTES {
                 return Err(QueryError::Plan(
                     "the statement is too long with its parameters".into(),
                 ));
             }
         }
-        Ok(out + &sql[done..])
+        Ok(replaced + &sql[copied_until..])
     }
 }
 
-fn literal(values: &dyn Array, row: usize) -> Planned<String> {
+/// The SQL text of one value of an array.
+fn literal(values: &dyn Array, row: usize) -> Result<String> {
     let quoted = |text: &str| format!("'{}'", text.replace('\'', "''"));
     let as_type = |ty: &DataType| {
         let exact = CastOptions { safe: false, ..CastOptions::default() };
@@ -154,7 +224,8 @@ fn literal(values: &dyn Array, row: usize) -> Planned<String> {
         _ if value.is_null() => "NULL".into(),
         DataType::Dictionary(_, ty) => return literal(&as_type(ty)?.to_array()?, 0),
         ty if ty.is_integer() || *ty == DataType::Boolean => value.to_string(),
-        // With a decimal point, so that a quotient is no integer.
+        // These have a decimal point, so that a quotient is no integer. Other decimals become
+        // floats, which get one.
         DataType::Decimal128(_, 1..) => array_value_to_string(values, row)?,
         ty if ty.is_floating() || ty.is_decimal() => match as_type(&DataType::Float64)? {
             ScalarValue::Float64(Some(number)) if number.is_finite() => format!("{number:?}"),
@@ -180,15 +251,13 @@ fn literal(values: &dyn Array, row: usize) -> Planned<String> {
             )
         }
         _ => match value {
-            ScalarValue::IntervalMonthDayNano(Some(it)) => {
-                format!(
-                    "INTERVAL '{} months {} days {} nanoseconds'",
-                    it.months, it.days, it.nanoseconds
-                )
+            ScalarValue::IntervalMonthDayNano(Some(interval)) => {
+                let IntervalMonthDayNano { months, days, nanoseconds } = interval;
+                format!("INTERVAL '{months} months {days} days {nanoseconds} nanoseconds'")
             }
-            ScalarValue::List(list) => elements(&list.value(0))?,
-            ScalarValue::LargeList(list) => elements(&list.value(0))?,
-            ScalarValue::FixedSizeList(list) => elements(&list.value(0))?,
+            ScalarValue::List(list) => list_literal(&list.value(0))?,
+            ScalarValue::LargeList(list) => list_literal(&list.value(0))?,
+            ScalarValue::FixedSizeList(list) => list_literal(&list.value(0))?,
             other => {
                 return plan_err!(
                     "{} is not a number, string, time, duration or list",
@@ -199,7 +268,7 @@ fn literal(values: &dyn Array, row: usize) -> Planned<String> {
     })
 }
 
-fn elements(list: &dyn Array) -> Planned<String> {
-    let all = (0..list.len()).map(|row| literal(list, row)).collect::<Planned<Vec<_>>>()?;
-    Ok(format!("make_array({})", all.join(", ")))
+fn list_literal(list: &dyn Array) -> Result<String> {
+    let elements = (0..list.len()).map(|row| literal(list, row)).collect::<Result<Vec<_>>>()?;
+    Ok(format!("make_array({})", elements.join(", ")))
 }

@@ -1,7 +1,7 @@
 //! A pattern as a table name: `"/*/battery"` has the rows of all topics that it matches.
 //!
-//! The table is a view with one `UNION ALL` branch for each topic. DataFusion pushes filters and projections into the branches, and
-//! drops those that a condition on the column `topic` excludes.
+//! The table is a view with one `UNION ALL` branch for each topic. DataFusion pushes filters and
+//! projections into the branches, and drops those that a condition on the column `topic` excludes.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -24,13 +24,13 @@ use crate::source::{Catalog, TableId, TableSource};
 /// The column with the name of a row's topic.
 const TOPIC_COLUMN: &str = "topic";
 
-/// That column follows `time`, which is the first of every table.
+/// The topic column follows `time`, which is the first column of every table.
 const TOPIC_POSITION: usize = 1;
 
 /// The topics that a pattern matches. They have the same type and columns.
 pub(crate) struct PatternTable {
     pub pattern: String,
-    /// Never empty.
+    /// There is at least one topic.
     topics: Vec<Arc<dyn TableSource>>,
 }
 
@@ -73,11 +73,8 @@ impl PatternTable {
     ) -> Result<Arc<dyn TableProvider>> {
         let mut branches = Vec::with_capacity(self.topics.len());
         for topic in &self.topics {
-            branches.push(Arc::new(self.branch(Provider::bundled(
-                topic.clone(),
-                hidden,
-                bundles,
-            ))?));
+            let provider = Provider::bundled(topic.clone(), hidden, bundles);
+            branches.push(Arc::new(self.branch(provider)?));
         }
         let plan = match &branches[..] {
             [only] => LogicalPlan::clone(only),
@@ -86,6 +83,7 @@ impl PatternTable {
         Ok(Arc::new(ViewTable::new(plan, None)))
     }
 
+    /// The scan of one topic, with its name as a constant column.
     fn branch(&self, provider: Provider) -> Result<LogicalPlan> {
         let topic = provider.table.clone();
         let schema = provider.schema();
@@ -96,6 +94,7 @@ impl PatternTable {
             columns.push(if name == *field.name() { column } else { column.alias(name) });
         }
         columns.insert(TOPIC_POSITION, lit(self.label(topic.name())).alias(TOPIC_COLUMN));
+
         let name = TableReference::bare(topic.name());
         LogicalPlanBuilder::scan(name, provider_as_source(Arc::new(provider)), None)?
             .project(columns)?
@@ -140,15 +139,17 @@ impl PatternTable {
                 "\"{one_label}\" is {one_type}, and \"{other_label}\" is {other_type}"
             ));
         }
+
         // Two definitions can have one name, such as before and after an upgrade of some robots.
         let one_columns = described_columns(one);
         let other_columns = described_columns(other);
         let count = one_columns.len().max(other_columns.len());
-        let at = (0..count).find(|at| one_columns.get(*at) != other_columns.get(*at))?;
+        let position = (0..count)
+            .find(|position| one_columns.get(*position) != other_columns.get(*position))?;
         Some(format!(
             "\"{one_label}\" has {} where \"{other_label}\" has {}",
-            one_columns.get(at).map_or("no column", String::as_str),
-            other_columns.get(at).map_or("no column", String::as_str),
+            one_columns.get(position).map_or("no column", String::as_str),
+            other_columns.get(position).map_or("no column", String::as_str),
         ))
     }
 }

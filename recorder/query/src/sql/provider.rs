@@ -1,4 +1,10 @@
 //! A [`TableSource`] as a DataFusion table.
+//!
+//! Each statement gets its own [`Provider`] for a table, since the columns depend on the statement.
+//! *Hidden* columns, such as arrival numbers, are there only if it needs them. In a wide table, a
+//! *bundle* is one struct column in place of many columns that it only passes on.
+//!
+//! A *share* is the part of a sharded table that one replica group holds.
 
 use std::collections::HashSet;
 use std::fmt;
@@ -20,9 +26,9 @@ use crate::source::{ScanRequest, TableSource};
 
 pub(crate) struct Provider {
     pub table: Arc<dyn TableSource>,
-    /// The hidden columns that it has too, if the table has them.
+    /// The hidden columns to provide. Names that the table lacks are ignored.
     hidden: HashSet<String>,
-    /// It has these in place of their members.
+    /// These take the place of their members.
     bundles: Vec<Bundle>,
     /// Most tables of a session are never read, so this is computed on demand.
     layout: OnceLock<ProvidedColumns>,
@@ -38,23 +44,27 @@ impl Provider {
         Self { table, hidden: hidden.clone(), bundles: Vec::new(), layout: OnceLock::new() }
     }
 
-    pub fn bundled(table: Arc<dyn TableSource>, hidden: &HashSet<String>, all: &Bundles) -> Self {
-        let bundles = all.of(&*table);
+    pub fn bundled(
+        table: Arc<dyn TableSource>,
+        hidden: &HashSet<String>,
+        bundles: &Bundles,
+    ) -> Self {
+        let bundles = bundles.of(&*table);
         Self { bundles, ..Self::new(table, hidden) }
     }
 
-    /// The same columns of a share of its table.
+    /// A provider of the same columns that reads only a share of the table.
     pub fn of_share(&self, share: Arc<dyn TableSource>) -> Self {
         Self { bundles: self.bundles.clone(), ..Self::new(share, &self.hidden) }
     }
 
-    /// The columns of its table or a share of it, each by itself.
+    /// A provider without bundles, for the same table or a share of it.
     pub fn unbundled(&self, share: Arc<dyn TableSource>) -> Self {
         Self::new(share, &self.hidden)
     }
 
-    /// The same with one more hidden column.
-    pub fn with(&self, hidden: &str) -> Self {
+    /// A provider of the same table with one more hidden column.
+    pub fn with_hidden(&self, hidden: &str) -> Self {
         let mut wider = self.of_share(self.table.clone());
         wider.hidden.insert(hidden.to_owned());
         wider
@@ -73,22 +83,29 @@ impl Provider {
     }
 
     fn layout(&self) -> &ProvidedColumns {
-        self.layout.get_or_init(|| {
-            let visible = self.table.schema().fields().len();
-            let all = self.table.scan_schema();
-            let mut places = Vec::with_capacity(all.fields().len());
-            for (at, field) in all.fields().iter().enumerate() {
-                let is_wanted = at < visible || self.hidden.contains(field.name());
-                places.push(is_wanted.then_some(ScanColumn::Single(at)));
+        self.layout.get_or_init(|| self.choose_columns())
+    }
+
+    fn choose_columns(&self) -> ProvidedColumns {
+        let visible_count = self.table.schema().fields().len();
+        let scan_schema = self.table.scan_schema();
+        let mut places = Vec::with_capacity(scan_schema.fields().len());
+        for (index, field) in scan_schema.fields().iter().enumerate() {
+            let is_wanted = index < visible_count || self.hidden.contains(field.name());
+            places.push(is_wanted.then_some(ScanColumn::Single(index)));
+        }
+
+        // A bundle stands where its first member was.
+        for bundle in &self.bundles {
+            for member in bundle.members.iter() {
+                places[*member] = None;
             }
-            for bundle in &self.bundles {
-                bundle.members.iter().for_each(|member| places[*member] = None);
-                places[bundle.members[0]] = Some(ScanColumn::Bundle(bundle.clone()));
-            }
-            let columns: Vec<ScanColumn> = places.into_iter().flatten().collect();
-            let schema = Packing::of(&Vec::from_iter(&columns), &all).schema;
-            ProvidedColumns { columns, schema }
-        })
+            places[bundle.members[0]] = Some(ScanColumn::Bundle(bundle.clone()));
+        }
+
+        let columns: Vec<ScanColumn> = places.into_iter().flatten().collect();
+        let schema = Packing::of(&Vec::from_iter(&columns), &scan_schema).schema;
+        ProvidedColumns { columns, schema }
     }
 }
 
@@ -114,7 +131,8 @@ impl TableProvider for Provider {
         Ok(filters.iter().map(|filter| self.table.push_down(filter)).collect())
     }
 
-    /// Not an `async fn`, for which rustc takes seconds to prove that the expressions are `Send`.
+    /// This is not an `async fn`, for which rustc takes seconds to prove that the expressions are
+    /// `Send`.
     fn scan<
         'table: 'future,
         'session: 'future,
@@ -128,10 +146,10 @@ impl TableProvider for Provider {
         filters: &'filters [Expr],
         limit: Option<usize>,
     ) -> BoxFuture<'future, Result<Arc<dyn ExecutionPlan>>> {
-        let all = &self.layout().columns;
+        let provided = &self.layout().columns;
         let columns: Vec<&ScanColumn> = match projection {
-            Some(projection) => projection.iter().map(|at| &all[*at]).collect(),
-            None => all.iter().collect(),
+            Some(projection) => projection.iter().map(|index| &provided[*index]).collect(),
+            None => provided.iter().collect(),
         };
         let Packing { schema, projection } = Packing::of(&columns, &self.table.scan_schema());
         let request = ScanRequest {
@@ -144,7 +162,8 @@ impl TableProvider for Provider {
     }
 }
 
-/// Whether a filter that names no column is false or NULL. The optimiser can reduce a filter to that after the table has accepted it.
+/// Whether a filter that names no column is false or NULL. The optimiser can reduce a filter to
+/// that after the table has accepted it.
 fn rejects_all_rows(session: &dyn Session, filters: &[Expr]) -> Result<bool> {
     let one_row = RecordBatchOptions::new().with_row_count(Some(1));
     let row = RecordBatch::try_new_with_options(Arc::new(Schema::empty()), Vec::new(), &one_row)?;

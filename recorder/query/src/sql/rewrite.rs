@@ -1,4 +1,7 @@
-//! Rewrites syntax that DataFusion lacks: `ASOF JOIN`, `FROM` without `SELECT`, `locf` without OVER, lateral `unnest`, and the functions of [`macros`].
+//! Translates syntax that DataFusion lacks into syntax that it has, before names are resolved.
+//!
+//! That covers `ASOF JOIN`, `FROM` without `SELECT`, `locf` without OVER, lateral `unnest`, and the
+//! functions of [`macros`].
 
 use std::ops::ControlFlow;
 
@@ -11,43 +14,47 @@ use crate::error::QueryError;
 use crate::sql::series::FILL_FUNCTIONS;
 use crate::sql::{lists, macros, syntax};
 
-/// Rewrites a statement in place. Fails for an `ASOF JOIN` without a valid condition.
+/// Rewrites a statement in place. Fails for an `ASOF JOIN` without a valid condition, and for a
+/// wrong call of a macro.
 pub(crate) fn translate(statement: &mut Statement) -> Result<(), QueryError> {
-    match statement.visit(&mut Rewriter) {
-        ControlFlow::Break(why) => Err(QueryError::Plan(why)),
+    match statement.visit(&mut SyntaxRewriter) {
+        ControlFlow::Break(error) => Err(QueryError::Plan(error.to_string())),
         ControlFlow::Continue(()) => Ok(()),
     }
 }
 
-struct Rewriter;
+/// The error is boxed because each of the many generated functions of a visitor passes it on.
+type RewriteError = Box<dyn std::error::Error>;
 
-impl VisitorMut for Rewriter {
-    type Break = String;
+struct SyntaxRewriter;
 
-    fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<String> {
+impl VisitorMut for SyntaxRewriter {
+    type Break = RewriteError;
+
+    fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<RewriteError> {
         lists::lateral_unnest(query);
         rewrite_selects(&mut query.body)
     }
 
-    fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<String> {
+    fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<RewriteError> {
         match factor {
             TableFactor::NestedJoin { table_with_joins, .. } => rewrite_joins(table_with_joins),
             _ => ControlFlow::Continue(()),
         }
     }
 
-    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<String> {
+    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<RewriteError> {
         if let Expr::Function(call) = expr {
             match macros::expand(call) {
                 Ok(Some(expanded)) => *expr = expanded,
                 Ok(None) => {}
-                Err(why) => return ControlFlow::Break(why),
+                Err(error) => return ControlFlow::Break(error.into()),
             }
         }
         if let Expr::Function(call) = expr
             && is_fill_call(call)
         {
-            // `series::fill` adds the order.
+            // The planner takes it only as a window function. `series::fill` adds the order later.
             call.over = Some(WindowType::WindowSpec(WindowSpec {
                 window_name: None,
                 partition_by: Vec::new(),
@@ -64,14 +71,14 @@ fn is_fill_call(call: &Function) -> bool {
     call.over.is_none() && macros::name_among(call, &FILL_FUNCTIONS).is_some()
 }
 
-fn rewrite_selects(body: &mut SetExpr) -> ControlFlow<String> {
+fn rewrite_selects(body: &mut SetExpr) -> ControlFlow<RewriteError> {
     match body {
         SetExpr::Select(select) => {
             if select.flavor == SelectFlavor::FromFirstNoSelect {
                 select.flavor = SelectFlavor::FromFirst;
                 select.projection.push(SelectItem::Wildcard(WildcardAdditionalOptions::default()));
             }
-            select.projection.iter_mut().for_each(named);
+            select.projection.iter_mut().for_each(keep_written_name);
             select.from.iter_mut().try_for_each(rewrite_joins)
         }
         SetExpr::SetOperation { left, right, .. } => {
@@ -82,15 +89,16 @@ fn rewrite_selects(body: &mut SetExpr) -> ControlFlow<String> {
     }
 }
 
-fn rewrite_joins(tables: &mut TableWithJoins) -> ControlFlow<String> {
+fn rewrite_joins(tables: &mut TableWithJoins) -> ControlFlow<RewriteError> {
     match tables.joins.iter_mut().try_for_each(syntax::asof::translate) {
         Ok(()) => ControlFlow::Continue(()),
-        Err(why) => ControlFlow::Break(why),
+        Err(error) => ControlFlow::Break(error.into()),
     }
 }
 
-/// Names such a column as it was written.
-fn named(item: &mut SelectItem) {
+/// Gives a call that is about to be rewritten its text as an alias. Otherwise the result's column
+/// would be named after the rewritten call.
+fn keep_written_name(item: &mut SelectItem) {
     if let SelectItem::UnnamedExpr(expr) = item
         && let Expr::Function(call) = &*expr
         && (is_fill_call(call)

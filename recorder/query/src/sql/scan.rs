@@ -1,4 +1,10 @@
 //! The plan node that reads a table.
+//!
+//! [`ScanExec`] is the leaf of a physical plan. It divides the table's series into *partitions*,
+//! and reads each on a blocking thread. Optimiser rules may then give it an order, or tell it which
+//! rows can be among the first of a sort ([`TopK`]).
+//!
+//! Of a wide table it may return *bundles*: struct columns that each hold many stored columns.
 
 use std::any::Any;
 use std::fmt;
@@ -28,7 +34,7 @@ use crate::source::{
 
 /// Batches that a partition reads ahead of its consumer.
 const PREFETCH_BATCHES: usize = 2;
-/// Each takes a thread and a connection.
+/// Each partition of a sharded table takes a thread and a connection.
 const MAX_SHARD_PARTITIONS: usize = 64;
 
 #[derive(Clone)]
@@ -36,7 +42,7 @@ pub(crate) struct ScanExec {
     pub table: Arc<dyn TableSource>,
     pub request: ScanRequest,
     pub scan: Arc<dyn BatchScan>,
-    /// The plan may have more, which are empty.
+    /// `properties` may declare more partitions than these. The further ones are empty.
     partitions: Arc<[Partition]>,
     top_k: Option<TopK>,
     properties: Arc<PlanProperties>,
@@ -52,7 +58,8 @@ impl ScanExec {
         Self::with_schema(table, session, request, &schema)
     }
 
-    /// The request's projection and the schema are those of a [`Packing`].
+    /// Plans a scan that may return bundles. The request's projection and `schema` must come from
+    /// one [`Packing`].
     pub fn with_schema(
         table: Arc<dyn TableSource>,
         session: &dyn Session,
@@ -61,12 +68,12 @@ impl ScanExec {
     ) -> Result<Self> {
         let scan: Arc<dyn BatchScan> = table.scan(session, &request)?.into();
         // The groups of a cluster read at once, however few threads this recorder has.
-        let max = if (&*scan as &dyn Any).is::<ShardScan>() {
+        let max_partitions = if (&*scan as &dyn Any).is::<ShardScan>() {
             MAX_SHARD_PARTITIONS.max(request.max_partitions)
         } else {
             request.max_partitions
         };
-        let partitions: Arc<[_]> = Partition::shares(&*scan, scan.series(), max).into();
+        let partitions: Arc<[_]> = Partition::shares(&*scan, scan.series(), max_partitions).into();
         let properties = properties(schema, partitions.len());
         Ok(Self { table, request, scan, partitions, top_k: None, properties })
     }
@@ -88,12 +95,12 @@ impl ScanExec {
             && self.properties.output_ordering().is_none()
     }
 
-    /// May leave out rows that are not among the first of a sort.
+    /// A copy that may leave out rows that are not among the first of a sort.
     pub fn with_top_k(&self, top_k: TopK) -> Self {
         Self { top_k: Some(top_k), ..self.clone() }
     }
 
-    /// Reads these partitions, and declares how they are split and ordered.
+    /// A copy that reads these partitions, and declares how they are split and ordered.
     pub fn with_order(
         &self,
         partitions: Vec<Partition>,
@@ -111,7 +118,7 @@ impl ScanExec {
         Self { properties: properties(&self.schema(), partitions), ..self }
     }
 
-    /// Its scan, if it reads from the groups of a cluster.
+    /// The underlying scan, if it reads from the replica groups of a cluster.
     pub fn sharded(&self) -> Option<&ShardScan> {
         (&*self.scan as &dyn Any).downcast_ref()
     }
@@ -126,8 +133,12 @@ impl ScanExec {
     ) -> Result<()> {
         let Some(mut partition) = self.partitions.get(partition).cloned() else { return Ok(()) };
         let columns = &self.request.projection;
-        let threshold = self.top_k.and_then(|it| it.threshold(&*self.scan, &partition, columns));
-        threshold.iter().for_each(|threshold| threshold.narrow(&mut partition));
+        let threshold =
+            self.top_k.and_then(|top_k| top_k.threshold(&*self.scan, &partition, columns));
+        if let Some(threshold) = &threshold {
+            threshold.narrow(&mut partition);
+        }
+
         let send = &mut |batch| send(self.packed(batch)?);
         let sink = &mut ChannelSink { batch_rows, send, is_closed, threshold };
         match self.sharded() {
@@ -156,14 +167,20 @@ impl fmt::Debug for ScanExec {
 impl DisplayAs for ScanExec {
     fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let schema = self.schema();
-        let columns: Vec<&str> = schema.fields().iter().map(|it| it.name().as_str()).collect();
+        let columns: Vec<&str> =
+            schema.fields().iter().map(|field| field.name().as_str()).collect();
         write!(f, "{}: \"{}\" columns=[{}]", self.name(), self.table.name(), columns.join(", "))?;
         self.scan.explain(f)?;
-        self.top_k
-            .iter()
-            .try_for_each(|it| write!(f, " top={} by {}", it.rows, columns[it.column]))?;
-        self.properties.output_ordering().iter().try_for_each(|it| write!(f, " order=[{it}]"))?;
-        self.request.limit.map_or(Ok(()), |limit| write!(f, " limit={limit}"))
+        if let Some(top_k) = &self.top_k {
+            write!(f, " top={} by {}", top_k.rows, columns[top_k.column])?;
+        }
+        if let Some(order) = self.properties.output_ordering() {
+            write!(f, " order=[{order}]")?;
+        }
+        if let Some(limit) = self.request.limit {
+            write!(f, " limit={limit}")?;
+        }
+        Ok(())
     }
 }
 
@@ -195,7 +212,8 @@ impl ExecutionPlan for ScanExec {
         let mut stream = RecordBatchReceiverStreamBuilder::new(self.schema(), PREFETCH_BATCHES);
         if partition < self.partitions.len() {
             let scan = self.clone();
-            let (batch_rows, sender) = (context.session_config().batch_size(), stream.tx());
+            let batch_rows = context.session_config().batch_size();
+            let sender = stream.tx();
             // Reading and decoding block, so they must not run on an async worker.
             stream.spawn_blocking(move || {
                 let send = &mut |batch| Ok(sender.blocking_send(Ok(batch)).is_ok());
@@ -209,6 +227,7 @@ impl ExecutionPlan for ScanExec {
     fn partition_statistics(&self, partition: Option<usize>) -> Result<Arc<Statistics>> {
         let schema = self.schema();
         let mut statistics = Statistics::new_unknown(&schema);
+        // The extent describes all rows of the scan, and so says nothing about a part of them.
         let is_whole = partition.is_none() || self.properties.partitioning.partition_count() == 1;
         if is_whole
             && self.request.limit.is_none()
@@ -217,12 +236,12 @@ impl ExecutionPlan for ScanExec {
         {
             statistics.num_rows =
                 rows.map_or(Precision::Absent, |rows| Precision::Exact(rows as usize));
-            for (at, column) in statistics.column_statistics.iter_mut().enumerate() {
-                if !schema.field(at).is_nullable() {
+            for (index, column) in statistics.column_statistics.iter_mut().enumerate() {
+                if !schema.field(index).is_nullable() {
                     column.null_count = Precision::Exact(0);
                 }
-                if let (Role::Time, Some((first, last))) =
-                    (self.table.role_at(self.request.projection[at]), times)
+                if self.table.role_at(self.request.projection[index]) == Role::Time
+                    && let Some((first, last)) = times
                 {
                     column.min_value = Precision::Exact(time_literal(first));
                     column.max_value = Precision::Exact(time_literal(last));
@@ -233,7 +252,7 @@ impl ExecutionPlan for ScanExec {
     }
 }
 
-/// Passes batches to the next operator.
+/// Passes batches to the next operator, and declines the blocks that a top-k threshold excludes.
 struct ChannelSink<'a> {
     batch_rows: usize,
     send: &'a mut dyn FnMut(RecordBatch) -> Result<bool>,

@@ -1,4 +1,7 @@
 //! `sign` of numbers and spans, and `abs` of spans.
+//!
+//! A *span* is a duration or an interval. An interval has the sign of its whole length, in which a
+//! month counts as 30 days.
 
 use std::sync::Arc;
 
@@ -22,13 +25,14 @@ use super::temporal::span::{self, span_type};
 
 pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     let signature = Signature::user_defined(Volatility::Immutable);
-    registry.register_udf(Arc::new(Abs { of_numbers: abs(), signature }.into()))?;
+    registry.register_udf(Arc::new(AbsWithSpans { builtin: abs(), signature }.into()))?;
     registry.register_udf(Arc::new(SIGN.function())).map(drop)
 }
 
 static SIGN: Kernel = Kernel::new("sign", "a number, a duration or an interval", sign_types, sign);
 
-/// As in PostgreSQL, the sign of an integer is a float, so that `sum(sign(x)) / count(*)` has a fraction.
+/// As in PostgreSQL, the sign of an integer is a float, so that `sum(sign(x)) / count(*)` has a
+/// fraction.
 fn sign_types(types: &[DataType]) -> Option<CallTypes> {
     match types {
         [DataType::Decimal128(..)] => Some(CallTypes::new(types, DataType::Decimal128(1, 0))),
@@ -50,21 +54,21 @@ fn sign(arrays: &[ArrayRef], result: &DataType) -> Result<ArrayRef> {
         let sign = |number: f64| f64::from(i8::from(number > 0.0) - i8::from(number < 0.0));
         return Ok(Arc::new(floats.unary::<_, Float64Type>(sign)));
     }
-    let signs =
-        span::intervals(&arrays[0])?.unary::<_, Float64Type>(|it| span::length(it).signum() as f64);
+    let signs = span::intervals(&arrays[0])?
+        .unary::<_, Float64Type>(|interval| span::length(interval).signum() as f64);
     Ok(Arc::new(signs))
 }
 
-/// Is DataFusion's function, unless the argument is a span.
+/// Replaces DataFusion's `abs`, and passes a call on to it unless the argument is a span.
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct Abs {
-    of_numbers: Arc<ScalarUDF>,
+struct AbsWithSpans {
+    builtin: Arc<ScalarUDF>,
     signature: Signature,
 }
 
-impl ScalarUDFImpl for Abs {
+impl ScalarUDFImpl for AbsWithSpans {
     fn name(&self) -> &str {
-        self.of_numbers.name()
+        self.builtin.name()
     }
 
     fn signature(&self) -> &Signature {
@@ -72,7 +76,7 @@ impl ScalarUDFImpl for Abs {
     }
 
     fn documentation(&self) -> Option<&Documentation> {
-        self.of_numbers.documentation()
+        self.builtin.documentation()
     }
 
     fn coerce_types(&self, types: &[DataType]) -> Result<Vec<DataType>> {
@@ -83,31 +87,31 @@ impl ScalarUDFImpl for Abs {
         }
         let fields: Vec<_> =
             types.iter().map(|ty| Field::new("", ty.clone(), true).into()).collect();
-        let coerced = fields_with_udf(&fields, &*self.of_numbers)?;
+        let coerced = fields_with_udf(&fields, &*self.builtin)?;
         Ok(coerced.iter().map(|field| field.data_type().clone()).collect())
     }
 
     fn return_type(&self, types: &[DataType]) -> Result<DataType> {
-        self.of_numbers.return_type(types)
+        self.builtin.return_type(types)
     }
 
     fn simplify(&self, args: Vec<Expr>, context: &SimplifyContext) -> Result<ExprSimplifyResult> {
         Ok(match span_type(&context.get_data_type(&args[0])?) {
             Some(_) => ExprSimplifyResult::Original(args),
-            None => ExprSimplifyResult::Simplified(self.of_numbers.call(args)),
+            None => ExprSimplifyResult::Simplified(self.builtin.call(args)),
         })
     }
 
     fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
         match span_type(call.return_type()) {
             Some(_) => make_scalar_function(abs_of_spans, Vec::new())(&call.args),
-            None => self.of_numbers.invoke_with_args(call),
+            None => self.builtin.invoke_with_args(call),
         }
     }
 }
 
 fn abs_of_spans(arrays: &[ArrayRef]) -> Result<ArrayRef> {
     let intervals = span::intervals(&arrays[0])?;
-    let is_negative = BooleanArray::from_unary(&intervals, |it| span::length(it) < 0);
+    let is_negative = BooleanArray::from_unary(&intervals, |interval| span::length(interval) < 0);
     Ok(zip(&is_negative, &neg(&arrays[0])?, &arrays[0])?)
 }

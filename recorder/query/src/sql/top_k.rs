@@ -1,4 +1,9 @@
 //! Finds the blocks that can have one of the first rows of a sort.
+//!
+//! For `ORDER BY x LIMIT k`, the count, minimum and maximum of each stored block prove a
+//! [`Threshold`] that at least `k` rows reach. The scan then skips the blocks that lie wholly
+//! beyond it. The sort itself stays in the plan. [`Top`] is the form in which other recorders get
+//! the request.
 
 use std::cmp::Ordering;
 
@@ -11,10 +16,11 @@ use crate::source::{BatchScan, BlockSummary, Number, Partition};
 /// A sort with a limit, by its first key.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TopK {
-    /// Among the columns that are read.
+    /// The index of the key among the columns that are read.
     pub column: usize,
     pub is_time: bool,
     pub options: SortOptions,
+    /// The limit.
     pub rows: u64,
 }
 
@@ -43,14 +49,16 @@ impl From<Top> for TopK {
 }
 
 impl TopK {
-    /// `None` if the blocks with statistics have too few values.
+    /// Finds the threshold of a partition. `None` if the blocks with statistics have too few
+    /// values.
     pub(super) fn threshold(
         self,
         scan: &dyn BatchScan,
         partition: &Partition,
         columns: &[usize],
     ) -> Option<Threshold> {
-        // One row of a block has its best value, and all others reach its worst.
+        // Each entry is a value, and a number of rows that are known to sort no later. One row of a
+        // block has its best value, and all others reach at least its worst.
         let mut reached = Vec::new();
         scan.summaries(partition, &columns[self.column..=self.column], &mut |block| {
             if let Some(column) = block.columns[0].filter(|column| column.count > 0)
@@ -60,13 +68,16 @@ impl TopK {
             }
             !Cancellation::is_requested()
         });
-        reached.sort_unstable_by(|a, b| self.compare(a.0, b.0));
+
+        reached.sort_unstable_by(|(one, _), (other, _)| self.compare(*one, *other));
         let mut rows = 0;
-        let (value, _) = reached.into_iter().find(|(_, count)| {
+        for (value, count) in reached {
             rows += count;
-            rows >= self.rows
-        })?;
-        Some(Threshold { sort: self, value })
+            if rows >= self.rows {
+                return Some(Threshold { sort: self, value });
+            }
+        }
+        None
     }
 
     fn best_first(&self, (min, max): (Number, Number)) -> (Number, Number) {
@@ -82,16 +93,20 @@ impl TopK {
 impl Threshold {
     /// Narrows a partition's times, if the sort is by time.
     pub(super) fn narrow(&self, partition: &mut Partition) {
-        if let (true, Number::Integer(time)) = (self.sort.is_time, self.value) {
+        if self.sort.is_time
+            && let Number::Integer(time) = self.value
+        {
             let (first, last) = partition.times.clone().into_inner();
             let time = time as i64;
             partition.times = if self.sort.options.descending { time..=last } else { first..=time };
         }
     }
 
+    /// Whether the statistics prove that all rows of a block sort after the threshold.
     pub(super) fn excludes(&self, block: &BlockSummary) -> bool {
         let Some(column) = block.columns[self.sort.column] else { return false };
-        if self.sort.options.nulls_first && column.count < block.rows {
+        let has_nulls = column.count < block.rows;
+        if self.sort.options.nulls_first && has_nulls {
             return false;
         }
         let best = column.range.map(|range| self.sort.best_first(range).0);

@@ -1,4 +1,7 @@
 //! Time zones by name.
+//!
+//! Two libraries read the names: Arrow, for the zone in a timestamp type, and jiff, for calendar
+//! arithmetic. A statement may also use an abbreviation, or write a name in any case.
 
 use std::ops::ControlFlow;
 
@@ -10,7 +13,8 @@ use jiff::tz::TimeZone;
 use super::temporal::literals::quoted;
 use crate::error::QueryError;
 
-/// Abbreviations that are no names of zones, with PostgreSQL's offsets. They do not follow daylight saving.
+/// Abbreviations that the time zone database lacks, with PostgreSQL's offsets. They do not follow
+/// daylight saving.
 const ABBREVIATIONS: [(&str, &str); 20] = [
     ("Z", "UTC"),
     ("EDT", "-04:00"),
@@ -34,7 +38,8 @@ const ABBREVIATIONS: [(&str, &str); 20] = [
     ("NZDT", "+13:00"),
 ];
 
-/// Spells the zones of `AT TIME ZONE` as Arrow does. Rejects an unknown zone, for which the planner would silently use UTC.
+/// Spells the zones of `AT TIME ZONE` as Arrow does. Rejects an unknown zone, for which the planner
+/// would silently use UTC.
 pub(super) fn resolve(statement: &mut Statement) -> Result<(), QueryError> {
     let problem = visit_expressions_mut(statement, |expr| {
         let Expr::AtTimeZone { time_zone, .. } = expr else { return ControlFlow::Continue(()) };

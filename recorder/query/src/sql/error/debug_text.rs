@@ -1,6 +1,9 @@
 //! Removes the debug text of Rust values, which many of DataFusion's messages contain.
+//!
+//! For example, `cannot use Column(Column { name: "x" }) here` becomes `cannot use … here`.
 
-/// Replaces each struct, with the variants and lists around it, by an ellipsis. Options lose their `Some`.
+/// Replaces each struct, with the variants and lists around it, by an ellipsis. Options lose their
+/// `Some`.
 pub(super) fn remove(message: &str) -> String {
     let message = with_plain_intervals(message);
     let mut kept = String::new();
@@ -16,7 +19,8 @@ pub(super) fn remove(message: &str) -> String {
     without_options(&kept)
 }
 
-/// An interval is displayed as `IntervalMonthDayNano("IntervalMonthDayNano { months: 0, days: 1, nanoseconds: 0 }")`.
+/// Writes intervals as in SQL. DataFusion displays `INTERVAL '1 days'` as
+/// `IntervalMonthDayNano("IntervalMonthDayNano { months: 0, days: 1, nanoseconds: 0 }")`.
 fn with_plain_intervals(message: &str) -> String {
     let mut pieces = message.split("IntervalMonthDayNano(\"IntervalMonthDayNano { ");
     let mut kept = pieces.next().unwrap_or_default().to_owned();
@@ -35,19 +39,26 @@ fn is_word_character(character: char) -> bool {
     character.is_ascii_alphanumeric() || character == '_'
 }
 
-/// Where the first `Name { field: ` has the space before its brace. A quoted value of the user's is no debug text.
+/// Where the first `Name { field: ` has the space before its brace. A quoted value of the user's is
+/// no debug text.
 fn find_struct(text: &str) -> Option<usize> {
-    text.match_indices(" { ").map(|(at, _)| at).find(|at| {
-        let before_name = text[..*at].trim_end_matches(is_word_character);
-        let has_name = text[before_name.len()..].starts_with(|it: char| it.is_ascii_uppercase());
-        let after_field = text[at + " { ".len()..].trim_start_matches(is_word_character);
+    text.match_indices(" { ").map(|(offset, _)| offset).find(|offset| {
+        let before_name = text[..*offset].trim_end_matches(is_word_character);
+        let has_name =
+            text[before_name.len()..].starts_with(|character: char| character.is_ascii_uppercase());
+        let after_field = text[offset + " { ".len()..].trim_start_matches(is_word_character);
         has_name && after_field.starts_with(": ") && !before_name.ends_with(['\'', '"'])
     })
 }
 
-/// Goes back over the struct's name, and over each `Variant(` or `[` that has it as its first element.
+/// Goes back over the struct's name, and over each `Variant(` or `[` that has it as its first
+/// element.
 fn value_start(before_brace: &str) -> usize {
-    before_brace.trim_end_matches(|it| is_word_character(it) || it == '(' || it == '[').len()
+    before_brace
+        .trim_end_matches(|character| {
+            is_word_character(character) || character == '(' || character == '['
+        })
+        .len()
 }
 
 /// The bytes up to the bracket that closes the first one. Brackets in strings do not count.
@@ -55,12 +66,15 @@ fn value_length(value: &str) -> usize {
     let mut depth = 0_usize;
     let mut is_in_string = false;
     let mut characters = value.char_indices();
-    while let Some((at, character)) = characters.next() {
+    while let Some((offset, character)) = characters.next() {
         match character {
-            '\\' if is_in_string => _ = characters.next(),
+            '\\' if is_in_string => {
+                // The escaped character cannot end the string.
+                characters.next();
+            }
             '"' => is_in_string = !is_in_string,
             '(' | '[' | '{' if !is_in_string => depth += 1,
-            ')' | ']' | '}' if !is_in_string && depth <= 1 => return at + 1,
+            ')' | ']' | '}' if !is_in_string && depth <= 1 => return offset + 1,
             ')' | ']' | '}' if !is_in_string => depth -= 1,
             _ => {}
         }
@@ -68,6 +82,7 @@ fn value_length(value: &str) -> usize {
     value.len()
 }
 
+/// Replaces `Some(x)` by `x`, and drops a `None` that is the last of several values in brackets.
 fn without_options(message: &str) -> String {
     let mut kept = String::new();
     let mut rest = message;

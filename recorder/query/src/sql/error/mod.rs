@@ -1,13 +1,21 @@
 //! Translates DataFusion's errors into ones that a user can act on.
+//!
+//! An error is first stripped of its wrappers. Our own errors, which travel through DataFusion as
+//! `External`, get their type back. Syntax errors get a position, and unknown columns a suggestion.
+//! `wording` rewrites the text of the rest.
 
 mod debug_text;
 mod wording;
 
+use std::error::Error;
 use std::io::ErrorKind;
+use std::sync::Arc;
 
+use datafusion::arrow::error::ArrowError;
 use datafusion::common::SchemaError;
 use datafusion::error::DataFusionError;
 use datafusion::sql::sqlparser::parser::ParserError;
+use datafusion::sql::sqlparser::tokenizer::Location;
 use tidewire_idl::nearest;
 use tidewire_store::StoreError;
 
@@ -15,48 +23,54 @@ use super::{asof, memory};
 use crate::error::{QueryError, quote_hint};
 
 impl QueryError {
+    /// The statement, the names of the visible tables and the memory limit in bytes serve for
+    /// hints.
     pub(crate) fn from_datafusion(
         error: DataFusionError,
         sql: &str,
-        topics: &[String],
-        memory: usize,
+        tables: &[String],
+        memory_limit: usize,
     ) -> Self {
-        match unwrap(error) {
+        match root_cause(error) {
             // The exhausted resource is memory, unless it is the limit on spill files.
             DataFusionError::ResourcesExhausted(what) if what.contains("disk space") => {
-                Self::Plan(no_disk(&what))
+                Self::Plan(out_of_disk_message(&what))
             }
-            DataFusionError::ResourcesExhausted(_) => Self::Plan(no_memory(memory)),
+            DataFusionError::ResourcesExhausted(_) => {
+                Self::Plan(out_of_memory_message(memory_limit))
+            }
             DataFusionError::IoError(error) if error.kind() == ErrorKind::StorageFull => {
-                Self::Plan(no_disk(&error.to_string()))
+                Self::Plan(out_of_disk_message(&error.to_string()))
             }
-            DataFusionError::SQL(error, _) => syntax(&error, sql, topics),
-            DataFusionError::SchemaError(error, _) => schema(*error),
-            DataFusionError::External(error) => match error.downcast::<QueryError>() {
-                Ok(error) => with_quote_hint(*error, sql, topics),
-                Err(error) => match error.downcast::<StoreError>() {
-                    // This is temporary.
-                    Ok(source)
-                        if matches!(
-                            *source,
-                            StoreError::Unlent { .. } | StoreError::GroupUnavailable { .. }
-                        ) =>
-                    {
-                        Self::of_cluster(*source)
-                    }
-                    Ok(source) if matches!(*source, StoreError::Io { .. }) => {
-                        Self::unreadable(*source)
-                    }
-                    Ok(error) => Self::Plan(error.to_string()),
-                    Err(error) => Self::Plan(error.to_string()),
-                },
-            },
+            DataFusionError::SQL(error, _) => syntax_error(&error, sql, tables),
+            DataFusionError::SchemaError(error, _) => schema_error(*error),
+            DataFusionError::External(error) => external_error(error, sql, tables),
             other => Self::Plan(wording::readable(&other.strip_backtrace())),
         }
     }
 }
 
-fn no_memory(limit: usize) -> String {
+/// Recovers an error that our own code has passed through DataFusion.
+fn external_error(error: Box<dyn Error + Send + Sync>, sql: &str, tables: &[String]) -> QueryError {
+    let error = match error.downcast::<QueryError>() {
+        Ok(error) => return with_quote_hint(*error, sql, tables),
+        Err(other) => other,
+    };
+    let error = match error.downcast::<StoreError>() {
+        Ok(error) => *error,
+        Err(other) => return QueryError::Plan(other.to_string()),
+    };
+    match error {
+        // These are temporary states of a cluster, and no fault of the statement.
+        StoreError::Unlent { .. } | StoreError::GroupUnavailable { .. } => {
+            QueryError::of_cluster(error)
+        }
+        StoreError::Io { .. } => QueryError::unreadable(error),
+        _ => QueryError::Plan(error.to_string()),
+    }
+}
+
+fn out_of_memory_message(limit: usize) -> String {
     format!(
         "the statement needs more than the {} MiB of memory it may take\n  hint: select fewer \
          columns or a shorter time, group in SQL, or allow more (`--memory`); rows that need no \
@@ -65,7 +79,7 @@ fn no_memory(limit: usize) -> String {
     )
 }
 
-fn no_disk(what: &str) -> String {
+fn out_of_disk_message(what: &str) -> String {
     format!(
         "no space for the statement's temporary files in {}: {what}\n  hint: free some space there \
          or set TMPDIR to a folder on a larger disk",
@@ -74,80 +88,95 @@ fn no_disk(what: &str) -> String {
 }
 
 /// Strips context and diagnostics from an error.
-fn unwrap(error: DataFusionError) -> DataFusionError {
+fn root_cause(error: DataFusionError) -> DataFusionError {
     match error {
         DataFusionError::Context(_, inner) | DataFusionError::Diagnostic(_, inner) => {
-            unwrap(*inner)
+            root_cause(*inner)
         }
-        DataFusionError::Collection(mut errors) if !errors.is_empty() => unwrap(errors.remove(0)),
+        DataFusionError::Collection(mut errors) if !errors.is_empty() => {
+            root_cause(errors.remove(0))
+        }
         DataFusionError::ArrowError(inner, _) => match *inner {
-            datafusion::arrow::error::ArrowError::ExternalError(error) => {
-                match error.downcast::<DataFusionError>() {
-                    Ok(error) => unwrap(*error),
-                    Err(error) => DataFusionError::External(error),
-                }
-            }
+            ArrowError::ExternalError(error) => match error.downcast::<DataFusionError>() {
+                Ok(error) => root_cause(*error),
+                Err(error) => DataFusionError::External(error),
+            },
             other => DataFusionError::ArrowError(Box::new(other), None),
         },
-        DataFusionError::Shared(inner) => match std::sync::Arc::try_unwrap(inner) {
-            Ok(inner) => unwrap(inner),
-            Err(shared) => match shared.find_root() {
-                DataFusionError::ResourcesExhausted(what) => {
-                    DataFusionError::ResourcesExhausted(what.clone())
-                }
-                DataFusionError::External(error) => match error.downcast_ref() {
-                    Some(StoreError::GroupUnavailable { group, what }) => {
-                        let (group, what) = (group.clone(), what.clone());
-                        DataFusionError::External(
-                            StoreError::GroupUnavailable { group, what }.into(),
-                        )
-                    }
-                    Some(StoreError::Io { path, doing, source }) => {
-                        let source = std::io::Error::new(source.kind(), source.to_string());
-                        let copy = StoreError::Io { path: path.clone(), doing, source };
-                        DataFusionError::External(copy.into())
-                    }
-                    _ => DataFusionError::Execution(error.to_string()),
-                },
-                root => DataFusionError::Execution(root.to_string()),
-            },
+        DataFusionError::Shared(inner) => match Arc::try_unwrap(inner) {
+            Ok(inner) => root_cause(inner),
+            Err(shared) => copy_of(shared.find_root()),
         },
         other => other,
     }
 }
 
-/// A name such as `plant/2nd` without its quotes is the likelier cause of a syntax error than what our own hint says.
-fn with_quote_hint(mut error: QueryError, sql: &str, topics: &[String]) -> QueryError {
+/// Copies an error that has other owners, since errors cannot be cloned. An exhausted resource and
+/// some errors of the store keep their type, and the others only their text.
+fn copy_of(error: &DataFusionError) -> DataFusionError {
+    match error {
+        DataFusionError::ResourcesExhausted(what) => {
+            DataFusionError::ResourcesExhausted(what.clone())
+        }
+        DataFusionError::External(error) => {
+            match error.downcast_ref().and_then(copy_of_store_error) {
+                Some(copy) => DataFusionError::External(copy.into()),
+                None => DataFusionError::Execution(error.to_string()),
+            }
+        }
+        other => DataFusionError::Execution(other.to_string()),
+    }
+}
+
+fn copy_of_store_error(error: &StoreError) -> Option<StoreError> {
+    match error {
+        StoreError::GroupUnavailable { group, what } => {
+            Some(StoreError::GroupUnavailable { group: group.clone(), what: what.clone() })
+        }
+        StoreError::Io { path, doing, source } => {
+            let source = std::io::Error::new(source.kind(), source.to_string());
+            Some(StoreError::Io { path: path.clone(), doing, source })
+        }
+        _ => None,
+    }
+}
+
+/// A name such as `plant/2nd` without its quotes is the likelier cause of a syntax error than what
+/// our own hint says.
+fn with_quote_hint(mut error: QueryError, sql: &str, tables: &[String]) -> QueryError {
     if let QueryError::Syntax { hint, .. } = &mut error {
-        *hint = quote_hint(sql, topics).or(hint.take());
+        *hint = quote_hint(sql, tables).or(hint.take());
     }
     error
 }
 
-fn syntax(error: &ParserError, sql: &str, topics: &[String]) -> QueryError {
+fn syntax_error(error: &ParserError, sql: &str, tables: &[String]) -> QueryError {
     let text = match error {
         ParserError::TokenizerError(text) | ParserError::ParserError(text) => text.clone(),
         ParserError::RecursionLimitExceeded => "the statement is nested too deeply".into(),
     };
-    let (message, line, column) = match text.rfind(" at Line: ") {
-        Some(at) => {
-            let mut numbers = text[at..]
-                .split(|c: char| !c.is_ascii_digit())
-                .filter_map(|digits| digits.parse::<u64>().ok());
-            let line = numbers.next().unwrap_or(0);
-            (text[..at].to_owned(), line, numbers.next().unwrap_or(0))
-        }
-        None => (text.clone(), 0, 0),
-    };
-    // The parser prints the debug text of this token.
+    let (message, Location { line, column }) = split_location(&text);
+    // The parser's own message would show the token as Rust's debug text.
     let message = if message.starts_with("No infix parser for token") {
         format!("the operator {} is not supported", word_at(sql, line, column))
     } else {
-        message
+        message.to_owned()
     };
-    let asof = || message.contains("MATCH_CONDITION").then(|| asof::USAGE.to_owned());
-    let hint = quote_hint(sql, topics).or_else(asof);
+    let asof_hint = || message.contains("MATCH_CONDITION").then(|| asof::USAGE.to_owned());
+    let hint = quote_hint(sql, tables).or_else(asof_hint);
     QueryError::Syntax { message, line, column, hint }
+}
+
+/// The parser reports a position only as text: `… at Line: 1, Column: 8`. Without that, line and
+/// column are 0.
+fn split_location(text: &str) -> (&str, Location) {
+    let (message, position) = text.rsplit_once(" at Line: ").unwrap_or((text, ""));
+    let mut numbers = position
+        .split(|character: char| !character.is_ascii_digit())
+        .filter_map(|digits| digits.parse().ok());
+    let line = numbers.next().unwrap_or(0);
+    let column = numbers.next().unwrap_or(0);
+    (message, Location { line, column })
 }
 
 /// The letters or the signs that begin at a position, which counts from 1.
@@ -155,14 +184,14 @@ fn word_at(sql: &str, line: u64, column: u64) -> String {
     let line = sql.split('\n').nth(line.saturating_sub(1) as usize).unwrap_or_default();
     let mut rest = line.chars().skip(column.saturating_sub(1) as usize).peekable();
     let is_word = rest.peek().is_some_and(|first| first.is_alphanumeric());
-    rest.take_while(|it| !it.is_whitespace() && it.is_alphanumeric() == is_word).collect()
+    rest.take_while(|next| !next.is_whitespace() && next.is_alphanumeric() == is_word).collect()
 }
 
-fn schema(error: SchemaError) -> QueryError {
+fn schema_error(error: SchemaError) -> QueryError {
     match error {
         SchemaError::FieldNotFound { field, valid_fields } => {
             let mut known: Vec<String> =
-                valid_fields.iter().map(|c| debug_text::remove(&c.name)).collect();
+                valid_fields.iter().map(|column| debug_text::remove(&column.name)).collect();
             known.dedup();
             // `a.b` of an unknown relation `a` may well be meant as the flat column "a.b".
             let name = match &field.relation {

@@ -1,9 +1,12 @@
 //! Rewords DataFusion's messages, which are written for its own developers.
+//!
+//! DataFusion has no types for these errors, so they are recognised by their text. A message that
+//! matches nothing here only loses its prefixes, its tail and any debug text of Rust values.
 
 use super::debug_text;
 use crate::sql::{decimals, labels};
 
-/// They name the layer that failed, which means nothing to a user.
+/// These prefixes name the layer that failed, which means nothing to a user.
 const PREFIXES: [&str; 13] = [
     "Error during planning: ",
     "Execution error: ",
@@ -24,7 +27,8 @@ const PREFIXES: [&str; 13] = [
 const TAILS: [&str; 3] =
     ["\n\nbacktrace", "\nThis issue was likely caused", ". No function matches the given name"];
 
-/// How DataFusion's own complaints about arguments begin. A function that wraps one of DataFusion's passes them on.
+/// How DataFusion's own complaints about arguments begin. A function that wraps one of DataFusion's
+/// passes them on.
 const GENERIC_STARTS: [&str; 4] = ["Fail", "Function '", "The function '", "'"];
 
 /// How a message about an expression that is still in the plan when it is to be executed begins.
@@ -40,7 +44,7 @@ const COMPUTED_LIMIT: &str = "LIMIT and OFFSET take a constant\n  hint: for a co
 const SERIES_ARGUMENTS: &str = "generate_series and range in FROM take constants: integers, or two times and an interval such as INTERVAL '1 day'\n  \
      hint: for computed ends, write SELECT unnest(generate_series(min(time), max(time), INTERVAL '1 day')) FROM …";
 
-/// By the kind of expression after [`LEFT_IN_PLAN`].
+/// Our message for each kind of expression that may follow [`LEFT_IN_PLAN`].
 const MISPLACED: [(&str, &str); 8] = [
     (
         "WindowFunction",
@@ -60,7 +64,7 @@ const MISPLACED: [(&str, &str); 8] = [
     ("Unnest", MISPLACED_UNNEST),
 ];
 
-/// By how DataFusion's message begins.
+/// The starts of DataFusion's messages, each with the message that replaces the whole.
 const REPLACEMENTS: [(&str, &str); 17] = [
     ("Argument #1 must be an INTEGER", SERIES_ARGUMENTS),
     ("Argument #2 must be an INTEGER", SERIES_ARGUMENTS),
@@ -97,6 +101,7 @@ const REPLACEMENTS: [(&str, &str); 17] = [
     ("Divide by zero", "Divide by zero\n  hint: x / nullif(y, 0) is NULL where y is 0"),
 ];
 
+/// The message for the user, with a hint if one is known.
 pub(super) fn readable(message: &str) -> String {
     let message = reworded(message);
     match hint(&message) {
@@ -106,13 +111,14 @@ pub(super) fn readable(message: &str) -> String {
 }
 
 fn reworded(message: &str) -> String {
-    if let Some(own) = own_message_of_function(message) {
-        return cleaned(own);
+    if let Some(complaint) = own_message_of_function(message) {
+        return cleaned(complaint);
     }
     if let Some(reworded) = wrong_arguments(message) {
         return reworded;
     }
-    let core = without_frame(message);
+
+    let core = without_boilerplate(message);
     if let Some(expression) = core.strip_prefix(LEFT_IN_PLAN) {
         let known = MISPLACED.iter().find(|(kind, _)| expression.starts_with(kind));
         let unknown = "an expression is not supported in this part of the statement";
@@ -121,13 +127,14 @@ fn reworded(message: &str) -> String {
     if let Some((_, text)) = REPLACEMENTS.iter().find(|(start, _)| core.starts_with(start)) {
         return (*text).to_owned();
     }
+
     if let Some(types) = core.strip_prefix("could not cast array of type ")
         && let Some((found, wanted)) = types.split_once(" to ")
     {
         let place = if wanted.contains("Boolean") { "as a condition" } else { "here" };
         return format!("a value of type {} cannot be used {place}", cleaned(found));
     }
-    // The explanation stands between two lines of tildes.
+    // The explanation of an invalid regular expression stands between two lines of tildes.
     if let Some((_, framed)) = core.split_once("did not compile: Syntax(") {
         let lines = framed.lines().filter(|line| !matches!(line.trim_matches('~'), "" | ")"));
         return lines.collect::<Vec<_>>().join("\n");
@@ -142,20 +149,23 @@ fn reworded(message: &str) -> String {
     cleaned(core)
 }
 
-/// DataFusion wraps a function's own message in one about its signature. Those of its own functions say less than the types do.
+/// What a function itself says about its arguments, which DataFusion wraps in a message about the
+/// signature. `None` for the generic complaints of DataFusion's functions, which say less than the
+/// types of the arguments do.
 fn own_message_of_function(message: &str) -> Option<&str> {
-    let (_, own) = message.split_once("user-defined coercion failed with: ")?;
-    let starts_generic = GENERIC_STARTS.iter().any(|start| without_frame(own).starts_with(start));
-    let is_generic = starts_generic || own.contains("Internal error");
-    if is_generic { None } else { Some(own) }
+    let (_, complaint) = message.split_once("user-defined coercion failed with: ")?;
+    let starts_generic =
+        GENERIC_STARTS.iter().any(|start| without_boilerplate(complaint).starts_with(start));
+    let is_generic = starts_generic || complaint.contains("Internal error");
+    if is_generic { None } else { Some(complaint) }
 }
 
 /// Words a call that matches no signature of its function.
 fn wrong_arguments(message: &str) -> Option<String> {
     let (name, types) = mismatched_call(message)?;
-    let reason = without_frame(message);
+    let reason = without_boilerplate(message);
     let wants_numbers = ["Numeric", "Decimal", "Float"].iter().any(|kind| reason.contains(kind));
-    let is_one_string = types.is_some_and(|it| it.contains("Utf8") && !it.contains(", "));
+    let is_one_string = types.is_some_and(|types| types.contains("Utf8") && !types.contains(", "));
     let hint = if is_one_string && wants_numbers {
         "sum, avg and similar functions take numbers; CAST(column AS DOUBLE) converts strings to numbers".to_owned()
     } else {
@@ -163,6 +173,7 @@ fn wrong_arguments(message: &str) -> Option<String> {
             "SHOW FUNCTIONS LIKE '{name}' shows how it is called, and DESCRIBE what each column holds"
         )
     };
+
     let problem = match types {
         None => "does not take these arguments".to_owned(),
         Some("") => "needs arguments".to_owned(),
@@ -171,7 +182,8 @@ fn wrong_arguments(message: &str) -> Option<String> {
     Some(format!("{name} {problem}\n  hint: {hint}"))
 }
 
-/// The function and the types of its arguments. The planner names both, but the analyser only lists why each signature failed.
+/// The function and the types of its arguments. The planner names both, but the analyser only lists
+/// why each signature failed.
 fn mismatched_call(message: &str) -> Option<(&str, Option<&str>)> {
     if let Some(call) = between(message, "name and argument types '", ")'. You might need") {
         let (name, types) = call.split_once('(')?;
@@ -189,16 +201,22 @@ fn between<'a>(text: &'a str, before: &str, after: &str) -> Option<&'a str> {
     Some(rest.split_once(after)?.0)
 }
 
-fn without_frame(message: &str) -> &str {
+/// Removes the [`PREFIXES`] and [`TAILS`].
+fn without_boilerplate(message: &str) -> &str {
     let mut core = message;
     while let Some(rest) = PREFIXES.iter().find_map(|prefix| core.strip_prefix(prefix)) {
         core = rest;
     }
-    TAILS.iter().fold(core, |core, tail| core.split(tail).next().unwrap_or(core))
+    for tail in TAILS {
+        if let Some((before, _)) = core.split_once(tail) {
+            core = before;
+        }
+    }
+    core
 }
 
 fn cleaned(message: &str) -> String {
-    labels::plain(&debug_text::remove(without_frame(message)))
+    labels::without_literal_types(&debug_text::remove(without_boilerplate(message)))
 }
 
 fn hint(message: &str) -> Option<&'static str> {

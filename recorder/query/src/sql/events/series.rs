@@ -1,7 +1,9 @@
-//! Time-series aggregates over events.
+//! Feeds time-series aggregates, such as `increase`, the rows of an event table in order of
+//! arrival.
 //!
-//! They sort their rows by time themselves, and keep those of one time as they came. But the rows of a group come from several threads or
-//! recorders. So the rows are first collected with their arrival numbers, and passed on in order at the end.
+//! These aggregates sort their rows by time themselves, and keep those of one time as they came.
+//! But the rows of a group come from several threads or recorders. So the rows are first collected
+//! with their hidden arrival numbers, and passed on in order at the end.
 
 use std::sync::Arc;
 
@@ -21,7 +23,7 @@ use datafusion::logical_expr::{Accumulator, AggregateUDF, AggregateUDFImpl, Expr
 use crate::source::time_type;
 use crate::sql::series::SeriesAggregate;
 
-/// Other recorders find the functions of a plan by their names.
+/// Registers the wrappers, since other recorders find the functions of a plan by their names.
 pub(crate) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     for function in SeriesAggregate::all() {
         registry.register_udaf(InArrivalOrder::udf(function))?;
@@ -34,6 +36,7 @@ pub(super) fn time_of(call: &AggregateFunction) -> Option<&Expr> {
     if call.func.inner().is::<SeriesAggregate>() { call.params.args.get(1) } else { None }
 }
 
+/// Wraps the function of a call, and gives it the column of arrival numbers.
 pub(super) fn pass_arrival(call: &mut AggregateFunction, arrival: Column) {
     call.func = InArrivalOrder::udf(Arc::clone(&call.func));
     call.params.args.push(arrival.into());
@@ -106,6 +109,7 @@ struct Event {
     arrival: i64,
 }
 
+/// Collects the rows of a group. `inner` sees them only when the result is evaluated.
 #[derive(Debug)]
 struct EventBuffer {
     inner: Box<dyn Accumulator>,
@@ -120,7 +124,7 @@ impl EventBuffer {
             values.as_primitive::<Float64Type>().iter().zip(times.as_primitive::<Int64Type>());
         for ((value, time), arrival) in rows.zip(arrivals.as_primitive::<Int64Type>()) {
             if let (Some(value), Some(time)) = (value, time) {
-                // Only one branch of a union may be an event table.
+                // The number is NULL for rows from a branch of a union that is no event table.
                 self.events.push(Event { value, time, arrival: arrival.unwrap_or_default() });
             }
         }
@@ -140,7 +144,7 @@ impl Accumulator for EventBuffer {
     fn merge_batch(&mut self, states: &[ArrayRef]) -> Result<()> {
         for row in 0..states[0].len() {
             let [values, times, arrivals] =
-                [0, 1, 2].map(|at| states[at].as_list::<i32>().value(row));
+                [0, 1, 2].map(|field| states[field].as_list::<i32>().value(row));
             self.extend(&values, &times, &arrivals)?;
         }
         Ok(())

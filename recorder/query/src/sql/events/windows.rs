@@ -1,7 +1,9 @@
-//! Window functions over events.
+//! Makes window functions see rows of equal time in an event table in the order of their hidden
+//! arrival numbers.
 //!
-//! Where it changes nothing else, the arrival number is one more key of a window. In a `RANGE` or `GROUPS` frame it would separate the
-//! rows of one time, which are peers. Such a function keeps its keys, and runs on the output of a window that has sorted by both.
+//! Where it changes nothing else, the arrival number is one more key of a window. In a `RANGE` or
+//! `GROUPS` frame it would separate the rows of one time, which are peers. Such a function keeps
+//! its keys, and runs on the output of a `row_number` window that has sorted by both.
 
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, DFSchema, Result};
@@ -12,7 +14,7 @@ use datafusion::functions_window::row_number::row_number_udwf;
 use datafusion::logical_expr::expr::WindowFunction;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{
-    Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, Window, WindowFrameBound,
+    Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, SortExpr, Window, WindowFrameBound,
     WindowFrameUnits, WindowFunctionDefinition, lit, when,
 };
 
@@ -22,17 +24,26 @@ use crate::sql::series::SeriesAggregate;
 /// How a window function gets the order of arrival.
 #[derive(PartialEq)]
 enum TieOrder {
-    /// Its result does not depend on the order of peers.
+    /// The result does not depend on the order of peers.
     Irrelevant,
+    /// The arrival number becomes the last key of the function's `ORDER BY`.
     ByKey,
+    /// The function keeps its keys, and gets an input that is already in order of arrival.
     ByInput,
 }
 
-pub(super) fn order_ties(window: Window, added: &mut usize) -> Result<Transformed<LogicalPlan>> {
-    let position = Column::new_unqualified(format!("position after arrival {added}"));
-    *added += 1;
-    let mut arrivals = arrivals_of(&window.input, "arrival", added);
-    // DataFusion sorts the input of an operator for its first function, so those with more keys need an operator of their own.
+/// Rewrites a window operator, and keeps its columns. `added_columns` counts the columns that were
+/// added to the statement, to give them unique names.
+pub(super) fn order_ties(
+    window: Window,
+    added_columns: &mut usize,
+) -> Result<Transformed<LogicalPlan>> {
+    let position = Column::new_unqualified(format!("position after arrival {added_columns}"));
+    *added_columns += 1;
+    let mut arrivals = arrivals_of(&window.input, "arrival", added_columns);
+
+    // DataFusion sorts the input of an operator for its first function, so those with more keys
+    // need an operator of their own.
     let mut with_arrival_key = Vec::new();
     let mut others = Vec::new();
     let mut numbering = None;
@@ -53,15 +64,8 @@ pub(super) fn order_ties(window: Window, added: &mut usize) -> Result<Transforme
             call.params.order_by.extend(more_keys);
             with_arrival_key.push(name.restore(Expr::WindowFunction(call)));
         } else {
-            let mut number = WindowFunction::new(row_number_udwf(), Vec::new());
-            number.params.partition_by = call.params.partition_by.clone();
-            number.params.order_by = [call.params.order_by.clone(), more_keys].concat();
-            numbering = Some(Expr::from(number).alias(&position.name));
-            // The optimiser would remove a window whose result nothing reads. Each call gets a condition of its own, since a
-            // shared one would be computed below that window.
-            let beyond_all_rows = u64::MAX - 1 - others.len() as u64;
-            let is_numbered = Expr::from(position.clone()).lt(lit(beyond_all_rows));
-            call.params.args[0] = when(is_numbered, call.params.args[0].clone()).end()?;
+            numbering = Some(row_number(&call, more_keys).alias(&position.name));
+            make_dependent(&mut call, &position, others.len())?;
             others.push(name.restore(Expr::WindowFunction(call)));
         }
     }
@@ -69,6 +73,7 @@ pub(super) fn order_ties(window: Window, added: &mut usize) -> Result<Transforme
     if with_arrival_key.is_empty() {
         return Ok(Transformed::no(LogicalPlan::Window(window)));
     }
+
     let mut plan = LogicalPlanBuilder::from(arrivals.into_input()).window(with_arrival_key)?;
     if !others.is_empty() {
         plan = plan.window(others)?;
@@ -77,10 +82,29 @@ pub(super) fn order_ties(window: Window, added: &mut usize) -> Result<Transforme
     plan.project(columns)?.build().map(Transformed::yes)
 }
 
+/// `row_number()` over the window of a call, with more keys in its order.
+fn row_number(call: &WindowFunction, more_keys: Vec<SortExpr>) -> Expr {
+    let mut number = WindowFunction::new(row_number_udwf(), Vec::new());
+    number.params.partition_by = call.params.partition_by.clone();
+    number.params.order_by = [call.params.order_by.clone(), more_keys].concat();
+    Expr::from(number)
+}
+
+/// Makes a call read the row number `position`, in a condition that is always true. The optimiser
+/// would remove a window whose result nothing reads.
+fn make_dependent(call: &mut WindowFunction, position: &Column, call_index: usize) -> Result<()> {
+    // Each call gets a condition of its own, since a shared one would be computed below that
+    // window.
+    let beyond_all_rows = u64::MAX - 1 - call_index as u64;
+    let is_numbered = Expr::from(position.clone()).lt(lit(beyond_all_rows));
+    call.params.args[0] = when(is_numbered, call.params.args[0].clone()).end()?;
+    Ok(())
+}
+
 fn tie_order(call: &WindowFunction, schema: &DFSchema) -> TieOrder {
     let frame = &call.params.window_frame;
-    let is_whole = frame.start_bound.is_unbounded() && frame.end_bound.is_unbounded();
-    let is_default =
+    let is_whole_partition = frame.start_bound.is_unbounded() && frame.end_bound.is_unbounded();
+    let is_default_frame =
         frame.start_bound.is_unbounded() && frame.end_bound == WindowFrameBound::CurrentRow;
     match &call.fun {
         WindowFunctionDefinition::WindowUDF(function)
@@ -88,10 +112,10 @@ fn tie_order(call: &WindowFunction, schema: &DFSchema) -> TieOrder {
         {
             TieOrder::Irrelevant
         }
-        _ if frame.units == WindowFrameUnits::Rows || is_whole => TieOrder::ByKey,
+        _ if frame.units == WindowFrameUnits::Rows || is_whole_partition => TieOrder::ByKey,
         // These go from row to row, and have no use for a frame.
         WindowFunctionDefinition::WindowUDF(function)
-            if is_default && !function.inner().is::<NthValue>() =>
+            if is_default_frame && !function.inner().is::<NthValue>() =>
         {
             TieOrder::ByKey
         }

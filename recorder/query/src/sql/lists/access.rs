@@ -1,4 +1,8 @@
-//! Subscripts of a topic's lists, and members of their elements.
+//! Plans subscripts and members, as in `transforms[0].header.stamp.sec`.
+//!
+//! A sequence of a topic is a column of JSON text with its list type in the metadata, so it is
+//! first converted by `to_list`. Its subscripts count from 0, which the function [`element`]
+//! implements. Other lists are left to DataFusion, which counts from 1.
 
 use std::sync::{Arc, LazyLock};
 
@@ -18,7 +22,7 @@ use super::convert::{TO_LIST, ToList, to_list};
 use crate::source::lists::{NANOSECONDS, SECONDS, counts_from_zero, list_type};
 use crate::sql::SECOND;
 
-/// Must come before DataFusion's planners.
+/// This planner must be registered before DataFusion's, which would take every subscript.
 #[derive(Debug)]
 pub(crate) struct ListAccess;
 
@@ -38,16 +42,18 @@ impl ExprPlanner for ListAccess {
             let expr = ScalarUDF::from(ToList::implicit()).call(vec![access.expr]);
             return Ok(PlannerResult::Original(RawFieldAccessExpr { expr, ..access }));
         }
-        let is_ours = list_type(&field).is_some() || is_from_topic(&access.expr, schema);
+
+        let is_topic_list = list_type(&field).is_some() || is_from_topic(&access.expr, schema);
         Ok(PlannerResult::Planned(match &access.field_access {
-            GetFieldAccess::ListIndex { key } if is_ours => {
+            GetFieldAccess::ListIndex { key } if is_topic_list => {
                 if matches!(&**key, Expr::ScalarFunction(call) if call.name() == "array_position") {
                     return plan_err!(
                         "array_position counts from 1, and this subscript from 0: write lookup(names, values, 'name')"
                     );
                 }
-                let is_ready = counts_from_zero(field.data_type());
-                let list = if is_ready { access.expr } else { to_list().call(vec![access.expr]) };
+                let is_converted = counts_from_zero(field.data_type());
+                let list =
+                    if is_converted { access.expr } else { to_list().call(vec![access.expr]) };
                 element().call(vec![list, (**key).clone()])
             }
             GetFieldAccess::ListIndex { .. } if field.data_type().is_string() => {
@@ -55,7 +61,7 @@ impl ExprPlanner for ListAccess {
                     "text has no elements\n  hint: for a sequence, apply to_list to the column itself, before other functions"
                 );
             }
-            GetFieldAccess::ListRange { .. } if is_ours => {
+            GetFieldAccess::ListRange { .. } if is_topic_list => {
                 return plan_err!(
                     "the list of a topic takes one subscript: write array_slice(list, first, last), which counts from 1"
                 );
@@ -63,7 +69,8 @@ impl ExprPlanner for ListAccess {
             GetFieldAccess::NamedStructField { name }
                 if let Some(Some(name)) = name.try_as_str() =>
             {
-                member(access.expr, &field, name).0
+                let (value, _) = member(access.expr, &field, name);
+                value
             }
             _ => return Ok(PlannerResult::Original(access)),
         }))
@@ -75,9 +82,12 @@ impl ExprPlanner for ListAccess {
         qualifier: Option<&TableReference>,
         names: &[String],
     ) -> Result<PlannerResult<Vec<Expr>>> {
-        let root = (Expr::Column(Column::from((qualifier, field))), field.clone());
-        let last = names.iter().fold(root, |(expr, field), name| member(expr, &field, name));
-        Ok(PlannerResult::Planned(last.0))
+        let mut expr = Expr::Column(Column::from((qualifier, field)));
+        let mut field = field.clone();
+        for name in names {
+            (expr, field) = member(expr, &field, name);
+        }
+        Ok(PlannerResult::Planned(expr))
     }
 }
 
@@ -87,26 +97,28 @@ fn is_from_topic(list: &Expr, schema: &DFSchema) -> bool {
         (Ok(ty), _) if counts_from_zero(&ty) => true,
         (Ok(DataType::List(_)), Expr::Cast(cast)) => is_from_topic(&cast.expr, schema),
         (Ok(DataType::List(_)), Expr::Case(case)) => {
-            let mut results = case.when_then_expr.iter().map(|it| &it.1).chain(&case.else_expr);
-            results.any(|it| is_from_topic(it, schema))
+            let mut results =
+                case.when_then_expr.iter().map(|(_, then)| then).chain(&case.else_expr);
+            results.any(|operand| is_from_topic(operand, schema))
         }
         // This is what `||` becomes.
         (Ok(DataType::List(_)), Expr::ScalarFunction(call))
             if ["array_concat", "array_append", "array_prepend"].contains(&call.name()) =>
         {
-            call.args.iter().any(|it| is_from_topic(it, schema))
+            call.args.iter().any(|operand| is_from_topic(operand, schema))
         }
         _ => false,
     }
 }
 
-/// A member of a struct in any case, or a part of what was ROS 2's `Time` or `Duration`. Also returns its field, if it is known.
+/// Reads a member of a struct, ignoring case if need be, or a part of what was ROS 2's `Time` or
+/// `Duration`. Also returns the member's field, which has the type `Null` if it is not known.
 fn member(expr: Expr, field: &Field, name: &str) -> (Expr, Field) {
     let unknown = Field::new(name, DataType::Null, true);
     match field.data_type() {
         DataType::Struct(fields) => {
-            let other_case = || fields.iter().find(|it| it.name().eq_ignore_ascii_case(name));
-            match fields.iter().find(|it| it.name() == name).or_else(other_case) {
+            let other_case = || fields.iter().find(|child| child.name().eq_ignore_ascii_case(name));
+            match fields.iter().find(|child| child.name() == name).or_else(other_case) {
                 Some(found) => (get_field(expr, found.name().as_str()), (**found).clone()),
                 None => (get_field(expr, name), unknown),
             }
@@ -114,29 +126,37 @@ fn member(expr: Expr, field: &Field, name: &str) -> (Expr, Field) {
         DataType::Timestamp(..) | DataType::Duration(_)
             if [SECONDS, NANOSECONDS].contains(&name) =>
         {
-            let total = cast_to(expr, DataType::Int64);
-            let rest = (total.clone() % lit(SECOND) + lit(SECOND)) % lit(SECOND);
-            (if name == SECONDS { (total - rest) / lit(SECOND) } else { rest }, unknown)
+            (time_part(expr, name), unknown)
         }
         ty if list_type(field).is_some() || counts_from_zero(ty) => {
-            // This call reports the error. DataFusion would discard one that is returned here.
+            // A list has no members, and this call reports that error. DataFusion would discard one
+            // that is returned here.
             (element().call(vec![as_list(expr, field), lit(name)]), unknown)
         }
         _ => (get_field(expr, name), unknown),
     }
 }
 
-/// `list[index]`, from 0. A negative index counts from the end, and one outside the list gives NULL.
+/// The member `sec` or `nanosec` of a time or duration. As in ROS 2, `nanosec` is never negative.
+fn time_part(time: Expr, name: &str) -> Expr {
+    let total = cast_to(time, DataType::Int64);
+    let nanoseconds = (total.clone() % lit(SECOND) + lit(SECOND)) % lit(SECOND);
+    if name == SECONDS { (total - nanoseconds) / lit(SECOND) } else { nanoseconds }
+}
+
+/// `list[index]`, from 0. A negative index counts from the end, and one outside the list gives
+/// NULL.
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct Element(Signature);
+struct ElementFromZero(Signature);
 
 pub(super) fn element() -> Arc<ScalarUDF> {
-    static FUNCTION: LazyLock<Arc<ScalarUDF>> =
-        LazyLock::new(|| Arc::new(Element(Signature::any(2, Volatility::Immutable)).into()));
+    static FUNCTION: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
+        Arc::new(ElementFromZero(Signature::any(2, Volatility::Immutable)).into())
+    });
     FUNCTION.clone()
 }
 
-impl ScalarUDFImpl for Element {
+impl ScalarUDFImpl for ElementFromZero {
     fn name(&self) -> &str {
         "element from 0"
     }
@@ -145,6 +165,7 @@ impl ScalarUDFImpl for Element {
         &self.0
     }
 
+    /// Names the column as it was written, `list[index]`, without the `to_list` that was added.
     fn schema_name(&self, args: &[Expr]) -> Result<String> {
         let names: Vec<String> = args
             .iter()
@@ -176,11 +197,18 @@ impl ScalarUDFImpl for Element {
 
     fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
         let args = ColumnarValue::values_to_arrays(&call.args)?;
-        let (lists, indices) = (args[0].as_list::<i32>(), cast(&args[1], &DataType::Int64)?);
+        let lists = args[0].as_list::<i32>();
+        let indices = cast(&args[1], &DataType::Int64)?;
+
+        // The lists of all rows share one array of elements, and a place is an index into it.
         let rows = lists.offsets().windows(2).zip(indices.as_primitive::<Int64Type>()).enumerate();
         let places = rows.map(|(row, (ends, index))| {
-            let (start, end) = (i64::from(ends[0]), i64::from(ends[1]));
-            let index = index.filter(|_| args[0].is_valid(row))?;
+            let index = index?;
+            if !args[0].is_valid(row) {
+                return None;
+            }
+            let start = i64::from(ends[0]);
+            let end = i64::from(ends[1]);
             let place = index.checked_add(if index < 0 { end } else { start })?;
             (start..end).contains(&place).then_some(place as u32)
         });

@@ -1,4 +1,7 @@
-//! DataFusion's list functions, for the text of sequences.
+//! Lets DataFusion's list functions take the sequences of a topic, which are columns of JSON text.
+//!
+//! While a statement is planned, a [`ListFunction`] stands in for each of them and accepts such
+//! text. Afterwards it is expanded to the real function, with `to_list` around those arguments.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -17,7 +20,8 @@ use super::convert::{from_zero, to_list};
 use crate::source::lists::{counts_from_zero, list_type};
 use crate::sql::robot::LOOKUP;
 
-/// The functions, by the positions of their list arguments. Their other arguments may well be text.
+/// The positions of list arguments, each with the names of the functions that have them there.
+/// Other arguments may well be text.
 const FUNCTIONS: [(Range<usize>, &str); 5] = [
     (
         0..1,
@@ -28,6 +32,7 @@ const FUNCTIONS: [(Range<usize>, &str); 5] = [
     ),
     (1..2, "array_prepend"),
     (0..2, LOOKUP),
+    // This converts no argument, but its result has to count from 0 if its arguments do.
     (0..0, "coalesce"),
     (
         0..usize::MAX,
@@ -37,23 +42,23 @@ const FUNCTIONS: [(Range<usize>, &str); 5] = [
 ];
 
 pub(super) fn wrap(registry: &mut dyn FunctionRegistry) -> Result<()> {
-    for (lists, names) in FUNCTIONS {
+    for (positions, names) in FUNCTIONS {
         for name in names.split(' ') {
             let inner = registry.udf(name)?;
             let signature = Signature::user_defined(inner.signature().volatility);
-            registry.register_udf(Arc::new(
-                ListFunction { inner, lists: lists.clone(), signature }.into(),
-            ))?;
+            let stand_in = ListFunction { inner, list_positions: positions.clone(), signature };
+            registry.register_udf(Arc::new(stand_in.into()))?;
         }
     }
     Ok(())
 }
 
-/// Stands for a list function while a statement is planned. The list that it returns for a topic's list counts from 0, too.
+/// Stands for a list function while a statement is planned. The list that it returns for a topic's
+/// list counts from 0, too.
 #[derive(Debug, PartialEq, Eq, Hash)]
 pub(super) struct ListFunction {
     inner: Arc<ScalarUDF>,
-    lists: Range<usize>,
+    list_positions: Range<usize>,
     signature: Signature,
 }
 
@@ -68,15 +73,21 @@ pub(crate) fn original(function: &ScalarUDF) -> &ScalarUDF {
 impl ListFunction {
     /// The call that it stands for.
     pub fn expand(&self, mut args: Vec<Expr>, schema: &DFSchema) -> Result<Expr> {
-        for (_, arg) in args.iter_mut().enumerate().filter(|(at, _)| self.lists.contains(at)) {
+        for arg in self.list_arguments(&mut args) {
             let (_, field) = arg.to_field(schema)?;
             *arg = as_list(std::mem::take(arg), &field);
         }
-        let is_ours =
+
+        let has_topic_list =
             args.iter().any(|arg| arg.get_type(schema).is_ok_and(|ty| counts_from_zero(&ty)));
         let call = self.inner.call(args);
-        let is_list = is_ours && from_zero(&call.get_type(schema)?).is_some();
-        Ok(if is_list { to_list().call(vec![call]) } else { call })
+        // Applied to a list, `to_list` only makes its subscripts count from 0.
+        let returns_topic_list = has_topic_list && from_zero(&call.get_type(schema)?).is_some();
+        Ok(if returns_topic_list { to_list().call(vec![call]) } else { call })
+    }
+
+    fn list_arguments<'a, T>(&self, args: &'a mut [T]) -> impl Iterator<Item = &'a mut T> {
+        args.iter_mut().take(self.list_positions.end).skip(self.list_positions.start)
     }
 }
 
@@ -107,17 +118,18 @@ impl ScalarUDFImpl for ListFunction {
 
     fn return_field_from_args(&self, args: ReturnFieldArgs<'_>) -> Result<FieldRef> {
         let mut fields = args.arg_fields.to_vec();
-        for (_, field) in fields.iter_mut().enumerate().filter(|(at, _)| self.lists.contains(at)) {
+        for field in self.list_arguments(&mut fields) {
             if let Some(ty) = list_type(field) {
                 *field = Field::new(field.name(), ty, true).into();
             }
         }
-        let is_ours = fields.iter().any(|field| counts_from_zero(field.data_type()));
+
+        let has_topic_list = fields.iter().any(|field| counts_from_zero(field.data_type()));
         let arg_fields = &fields_with_udf(&fields, &*self.inner)?;
         let field = self.inner.return_field_from_args(ReturnFieldArgs { arg_fields, ..args })?;
-        Ok(match from_zero(field.data_type()).filter(|_| is_ours) {
-            Some(ty) => Field::new(field.name(), ty, true).into(),
-            None => field,
+        Ok(match from_zero(field.data_type()) {
+            Some(ty) if has_topic_list => Field::new(field.name(), ty, true).into(),
+            _ => field,
         })
     }
 

@@ -1,4 +1,7 @@
 //! `to_list`: the JSON text of a sequence as a list.
+//!
+//! The type of the list is in the metadata of the text's column. Applied to a value that is a list
+//! already, the function gives it the type whose subscripts count from 0.
 
 use std::sync::{Arc, LazyLock};
 
@@ -16,7 +19,8 @@ use crate::source::lists_from_json;
 
 pub(crate) const TO_LIST: &str = "to_list";
 
-/// Is [`TO_LIST`] for the text of a sequence, and leaves other values as they are.
+/// The variant of [`TO_LIST`] that rewrites insert. It converts the text of a sequence, leaves
+/// other values as they are, and does not show in the name of a column.
 pub(super) const IF_SEQUENCE: &str = "list if sequence";
 
 #[derive(Debug, PartialEq, Eq, Hash)]
@@ -32,17 +36,19 @@ pub(super) fn to_list() -> Arc<ScalarUDF> {
 }
 
 impl ToList {
+    /// The function [`IF_SEQUENCE`].
     pub fn implicit() -> Self {
         Self { name: IF_SEQUENCE, signature: Signature::any(1, Volatility::Immutable) }
     }
 }
 
-/// An expression with this field as a list, if it is the text of a sequence.
+/// Wraps an expression in `to_list` if its `field` says that it is the text of a sequence.
 pub(super) fn as_list(expr: Expr, field: &Field) -> Expr {
     if list_type(field).is_some() { to_list().call(vec![expr]) } else { expr }
 }
 
-/// The same list, with subscripts that count from 0.
+/// The type of the same list with subscripts that count from 0, at any depth. `None` for a type
+/// that is no list.
 pub(super) fn from_zero(ty: &DataType) -> Option<DataType> {
     let (DataType::List(item) | DataType::LargeList(item) | DataType::FixedSizeList(item, _)) = ty
     else {
@@ -73,7 +79,8 @@ impl ScalarUDFImpl for ToList {
         let field = &args.arg_fields[0];
         let ty = match list_type(field) {
             None if self.name == IF_SEQUENCE => return Ok(field.clone()),
-            ty => ty.or_else(|| from_zero(field.data_type())),
+            None => from_zero(field.data_type()),
+            Some(ty) => Some(ty),
         };
         match ty {
             Some(ty) => Ok(Field::new(self.name, ty, true).into()),
@@ -85,10 +92,12 @@ impl ScalarUDFImpl for ToList {
     }
 
     fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        let (values, ty) = (call.args[0].to_array(call.number_rows)?, call.return_type());
-        Ok(ColumnarValue::Array(match values.data_type().is_string() {
-            true => lists_from_json(cast(&values, &DataType::Utf8)?.as_string(), ty)?,
-            false => cast(&values, ty)?,
-        }))
+        let values = call.args[0].to_array(call.number_rows)?;
+        let lists = if values.data_type().is_string() {
+            lists_from_json(cast(&values, &DataType::Utf8)?.as_string(), call.return_type())?
+        } else {
+            cast(&values, call.return_type())?
+        };
+        Ok(ColumnarValue::Array(lists))
     }
 }

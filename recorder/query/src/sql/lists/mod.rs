@@ -1,11 +1,16 @@
-//! Sequences and arrays as lists.
+//! The sequences and arrays of a topic's messages as SQL lists.
 //!
-//! Their columns are JSON text. Where a statement needs a list, [`TO_LIST`] is put around the text, and [`plan`] lets the scan produce
-//! the list in place of that call. See `docs/decisions/0026-lists-in-sql.md`.
+//! Their columns are JSON text. Where a statement needs a list, [`TO_LIST`] is put around the text,
+//! and [`plan`] lets the scan produce the list in place of that call. See
+//! `docs/decisions/0026-lists-in-sql.md`.
+//!
+//! The subscripts of a topic's list count from 0, as in IDL, while those of DataFusion's own lists
+//! count from 1. The Arrow type of a list tells which kind it is.
 
 mod access;
 mod builtin;
 mod convert;
+mod lateral;
 mod pushdown;
 mod syntax;
 mod totals;
@@ -19,8 +24,9 @@ pub(crate) use access::ListAccess;
 pub(crate) use builtin::original;
 pub(crate) use convert::TO_LIST;
 use convert::as_list;
+pub(crate) use lateral::lateral_unnest;
 pub(crate) use pushdown::{plan, with_lists};
-pub(crate) use syntax::{lateral_unnest, wants_lists, wrap_operands};
+pub(crate) use syntax::{wants_lists, wrap_operands};
 
 /// Registers the functions that plans may have.
 pub(crate) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
@@ -29,7 +35,8 @@ pub(crate) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     registry.register_udf(access::element()).map(drop)
 }
 
-/// Makes the list functions take the JSON text of a sequence. [`plan`] removes what this adds to a plan.
+/// Makes the list functions take the JSON text of a sequence. [`plan`] removes what this adds to a
+/// plan.
 pub(crate) fn accept_text(registry: &mut dyn FunctionRegistry) -> Result<()> {
     registry.register_udf(Arc::new(convert::ToList::implicit().into()))?;
     builtin::wrap(registry)

@@ -1,4 +1,8 @@
 //! Lets scans produce lists, so that no JSON text is written and parsed.
+//!
+//! A sequence is a column of JSON text, and the scan has a hidden column with the same values as
+//! lists. This pass over the logical plan reads that column in place of `to_list(column)`. Where
+//! the text cannot be traced to a scan, as after `UNION`, the call stays and parses it.
 
 use datafusion::arrow::datatypes::Field;
 use datafusion::common::tree_node::{Transformed, TransformedResult};
@@ -25,15 +29,17 @@ pub(crate) fn with_lists(plan: LogicalPlan) -> Result<LogicalPlan> {
     Projection::try_new(columns.collect(), plan.into()).map(LogicalPlan::Projection)
 }
 
-/// Expands what stands for list functions, and moves each `to_list` of a column into its scan. Schemas stay as they are.
+/// Expands what stands for list functions, and moves each `to_list` of a column into its scan.
+/// Schemas stay as they are.
 pub(crate) fn plan(plan: LogicalPlan) -> Result<LogicalPlan> {
-    let mut added = 0;
+    let mut added_columns = 0;
     plan.transform_up_with_subqueries(|node| {
-        push_down(expand(node)?, &mut added).map(Transformed::yes)
+        push_down(expand(node)?, &mut added_columns).map(Transformed::yes)
     })
     .data()
 }
 
+/// Replaces the stand-ins that let the planner accept text by real calls of `to_list`.
 fn expand(node: LogicalPlan) -> Result<LogicalPlan> {
     let schema: DFSchema = merge_schema(&node.inputs());
     let expanded = rewrite_expressions(node, |expr| {
@@ -52,13 +58,13 @@ fn expand(node: LogicalPlan) -> Result<LogicalPlan> {
     expanded.data()
 }
 
-fn push_down(node: LogicalPlan, added: &mut usize) -> Result<LogicalPlan> {
+fn push_down(node: LogicalPlan, added_columns: &mut usize) -> Result<LogicalPlan> {
     use LogicalPlan::{Aggregate, Filter, Projection, Sort, Window};
     if !matches!(node, Projection(_) | Aggregate(_) | Filter(_) | Sort(_) | Window(_)) {
         return Ok(node);
     }
     let columns = node.schema().columns();
-    let mut lists = HiddenColumns::new(node.inputs()[0], list_column, ("list", added));
+    let mut lists = HiddenColumns::new(node.inputs()[0], list_column, ("list", added_columns));
     let node = rewrite_expressions(node, |expr| {
         let Expr::ScalarFunction(call) = &expr else { return Ok(Transformed::no(expr)) };
         let (TO_LIST, [Expr::Column(text)]) = (call.name(), &call.args[..]) else {
@@ -69,12 +75,12 @@ fn push_down(node: LogicalPlan, added: &mut usize) -> Result<LogicalPlan> {
             None => Transformed::no(expr),
         })
     })?;
-    lists.below(node.data, columns)
+    lists.attach_to(node.data, columns)
 }
 
 /// The hidden column with the lists of a column of text.
 fn list_column(table: &dyn TableSource, text: &Field) -> Option<String> {
-    column_of(text)
-        .map(|list| list.name().clone())
-        .filter(|name| table.schema().index_of(name).is_err())
+    let list = column_of(text)?;
+    let is_name_taken = table.schema().index_of(list.name()).is_ok();
+    if is_name_taken { None } else { Some(list.name().clone()) }
 }

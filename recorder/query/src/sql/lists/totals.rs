@@ -1,4 +1,6 @@
 //! `array_sum` and `array_avg`, which treat the elements of a list as `sum` and `avg` treat rows.
+//!
+//! NULL elements are skipped, and a list without any value gives NULL.
 
 use std::sync::Arc;
 
@@ -72,23 +74,27 @@ impl ScalarUDFImpl for ListTotal {
     fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
         let lists = call.args[0].to_array(call.number_rows)?;
         let totals = match IntegerTotal::new(call.return_type(), self.is_mean) {
-            Some(exact) => of_each_list(&exact, lists.as_list())?,
-            None => of_each_list(&FloatTotal { is_mean: self.is_mean }, lists.as_list())?,
+            Some(exact) => aggregate_each_list(&exact, lists.as_list())?,
+            None => aggregate_each_list(&FloatTotal { is_mean: self.is_mean }, lists.as_list())?,
         };
         Ok(ColumnarValue::Array(totals))
     }
 }
 
-fn of_each_list<A: Summarise>(aggregate: &A, lists: &ListArray) -> Result<ArrayRef> {
-    // The lists may be a slice of many more.
+fn aggregate_each_list<A: Summarise>(aggregate: &A, lists: &ListArray) -> Result<ArrayRef> {
+    // The lists may be a slice of many more, so only their own elements are summarised.
     let offsets = lists.offsets();
     let first = offsets[0] as usize;
     let elements = lists.values().slice(first, offsets[lists.len()] as usize - first);
-    let elements = summarise_rows(aggregate, &[elements], None)?;
+    let summaries = summarise_rows(aggregate, &[elements], None)?;
+
     let total = |row: usize| {
-        let own = &elements[offsets[row] as usize - first..offsets[row + 1] as usize - first];
-        let own = if lists.is_valid(row) { own } else { &[] };
-        own.iter().copied().fold(A::Summary::default(), Summary::merge)
+        if lists.is_null(row) {
+            return A::Summary::default();
+        }
+        let start = offsets[row] as usize - first;
+        let end = offsets[row + 1] as usize - first;
+        summaries[start..end].iter().copied().fold(A::Summary::default(), Summary::merge)
     };
     aggregate.results(&(0..lists.len()).map(total).collect::<Vec<_>>())
 }

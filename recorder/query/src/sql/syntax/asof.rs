@@ -1,10 +1,13 @@
-//! The forms of `ASOF JOIN`. Each becomes a join whose condition passes the comparison of the times to the function [`ASOF`].
+//! The forms of `ASOF JOIN`. Each becomes a join whose condition passes the comparison of the times
+//! to the function [`ASOF`].
 //!
 //! | form | rows without a match |
 //! |---|---|
 //! | `ASOF JOIN b MATCH_CONDITION (a.time >= b.time) ON a.k = b.k`, as in Snowflake | kept |
 //! | `ASOF JOIN b ON a.k = b.k AND a.time >= b.time` or `USING (k, time)`, as in DuckDB | dropped |
 //! | `ASOF LEFT JOIN b` with any of these conditions | kept |
+//!
+//! That call *marks* the join, which `sql::asof` later replaces in the logical plan.
 
 use datafusion::execution::SessionState;
 use datafusion::execution::registry::FunctionRegistry;
@@ -13,16 +16,29 @@ use datafusion::sql::sqlparser::ast::{
     BinaryOperator, Expr, Ident, Join, JoinConstraint, JoinOperator, ObjectName, Value,
 };
 
-use super::nodes::{folded, literal, take};
+use super::nodes::{binary, call, folded, literal, take};
 use crate::sql::asof::{ASOF, USAGE};
-use crate::sql::macros;
 
-/// The parser requires `MATCH_CONDITION`, so `tokens` gives DuckDB's forms one of these as a placeholder. No statement can contain them.
+/// The parser requires `MATCH_CONDITION`, so `tokens` gives DuckDB's forms one of these as a
+/// placeholder. No statement can contain them.
 pub(super) const INNER_MARK: &str = "$asof inner";
 pub(super) const LEFT_MARK: &str = "$asof left";
 
+#[derive(Debug, thiserror::Error)]
+pub(in crate::sql) enum AsOfSyntaxError {
+    #[error(
+        "ASOF JOIN needs a comparison of the times: write ON a.pump = b.pump AND a.time >= b.time, or {}",
+        USAGE.trim_start_matches("write ")
+    )]
+    NoTimes,
+    #[error("USING needs the names of both tables in MATCH_CONDITION: (a.time >= b.time)")]
+    UnqualifiedTimes,
+    #[error("ASOF JOIN cannot be NATURAL")]
+    Natural,
+}
+
 /// Translates a join if it is an as-of join. Fails if it has no valid condition.
-pub(in crate::sql) fn translate(join: &mut Join) -> Result<(), String> {
+pub(in crate::sql) fn translate(join: &mut Join) -> Result<(), AsOfSyntaxError> {
     remove_repeated_keys(&mut join.join_operator);
     let JoinOperator::AsOf { match_condition, constraint } = &mut join.join_operator else {
         return Ok(());
@@ -41,30 +57,27 @@ pub(in crate::sql) fn translate(join: &mut Join) -> Result<(), String> {
 }
 
 /// Marks the comparison of the times in DuckDB's forms.
-fn mark_times(constraint: JoinConstraint) -> Result<JoinConstraint, String> {
-    let no_times = || {
-        format!(
-            "ASOF JOIN needs a comparison of the times: write ON a.pump = b.pump AND a.time >= b.time, or {}",
-            USAGE.trim_start_matches("write ")
-        )
-    };
+fn mark_times(constraint: JoinConstraint) -> Result<JoinConstraint, AsOfSyntaxError> {
     match constraint {
         JoinConstraint::On(condition) => {
             let (keys, times): (Vec<Expr>, Vec<Expr>) =
                 conjuncts(condition).into_iter().partition(is_equality);
-            let times = times.into_iter().reduce(both).ok_or_else(no_times)?;
+            let times = times.into_iter().reduce(both).ok_or(AsOfSyntaxError::NoTimes)?;
             Ok(JoinConstraint::On(keys.into_iter().fold(marked(times), both)))
         }
-        // Only the planner knows the tables of these columns. A repeated last one tells `has_time_in_using` that it is the time.
+        // Only the planner knows the tables of these columns. A repeated last one tells
+        // `has_time_in_using` that it is the time.
         JoinConstraint::Using(mut columns) => {
-            columns.push(columns.last().ok_or_else(no_times)?.clone());
+            let time = columns.last().ok_or(AsOfSyntaxError::NoTimes)?.clone();
+            columns.push(time);
             Ok(JoinConstraint::Using(columns))
         }
-        JoinConstraint::Natural | JoinConstraint::None => Err(no_times()),
+        JoinConstraint::Natural | JoinConstraint::None => Err(AsOfSyntaxError::NoTimes),
     }
 }
 
-/// A column that the statement itself repeats in `USING` changes nothing, and must not be taken for the mark.
+/// A column that the statement itself repeats in `USING` changes nothing, and must not be taken for
+/// the mark.
 fn remove_repeated_keys(operator: &mut JoinOperator) {
     let (JoinOperator::Join(constraint)
     | JoinOperator::Inner(constraint)
@@ -74,7 +87,7 @@ fn remove_repeated_keys(operator: &mut JoinOperator) {
         return;
     };
     if let JoinConstraint::Using(columns) = constraint {
-        columns.dedup_by_key(|column| column.0.last().and_then(|it| it.as_ident()).map(folded));
+        columns.dedup_by_key(|column| column.0.last().and_then(|part| part.as_ident()).map(folded));
     }
 }
 
@@ -93,29 +106,32 @@ pub(super) fn compare_last_key(
     let repeated = join.on.split_off(join.on.len() - 2);
     let (left_time, right_time) = repeated[0].clone();
     let times = state.udf(ASOF)?.call(vec![left_time.gt_eq(right_time)]);
-    join.filter = Some(join.filter.take().into_iter().fold(times, logical::Expr::and));
+    join.filter = Some(match join.filter.take() {
+        Some(filter) => times.and(filter),
+        None => times,
+    });
     Ok(join)
 }
 
 /// The whole condition of the form with `MATCH_CONDITION`.
-fn with_keys(times: Expr, constraint: JoinConstraint) -> Result<JoinConstraint, String> {
+fn with_keys(times: Expr, constraint: JoinConstraint) -> Result<JoinConstraint, AsOfSyntaxError> {
     let keys = match constraint {
-        JoinConstraint::On(keys) => Some(keys),
-        JoinConstraint::Using(columns) => Some(equal_columns(&times, &columns).ok_or(
-            "USING needs the names of both tables in MATCH_CONDITION: (a.time >= b.time)",
-        )?),
-        JoinConstraint::None => None,
-        JoinConstraint::Natural => return Err("ASOF JOIN cannot be NATURAL".into()),
+        JoinConstraint::On(keys) => keys,
+        JoinConstraint::Using(columns) => {
+            equal_columns(&times, &columns).ok_or(AsOfSyntaxError::UnqualifiedTimes)?
+        }
+        JoinConstraint::None => return Ok(JoinConstraint::On(marked(times))),
+        JoinConstraint::Natural => return Err(AsOfSyntaxError::Natural),
     };
-    Ok(JoinConstraint::On(keys.into_iter().fold(marked(times), both)))
+    Ok(JoinConstraint::On(both(marked(times), keys)))
 }
 
 fn marked(times: Expr) -> Expr {
-    Expr::Function(macros::call(ASOF, [times]))
+    Expr::Function(call(ASOF, [times]))
 }
 
 fn both(one: Expr, other: Expr) -> Expr {
-    macros::binary(one, BinaryOperator::And, other)
+    binary(one, BinaryOperator::And, other)
 }
 
 fn is_equality(condition: &Expr) -> bool {
@@ -125,11 +141,13 @@ fn is_equality(condition: &Expr) -> bool {
 /// The conditions that `AND` joins, without their brackets.
 fn conjuncts(condition: Expr) -> Vec<Expr> {
     let mut found = Vec::new();
-    let mut open = vec![condition];
-    while let Some(next) = open.pop() {
+    let mut unvisited = vec![condition];
+    while let Some(next) = unvisited.pop() {
         match next {
-            Expr::Nested(inner) => open.push(*inner),
-            Expr::BinaryOp { left, op: BinaryOperator::And, right } => open.extend([*right, *left]),
+            Expr::Nested(inner) => unvisited.push(*inner),
+            Expr::BinaryOp { left, op: BinaryOperator::And, right } => {
+                unvisited.extend([*right, *left])
+            }
             other => found.push(other),
         }
     }

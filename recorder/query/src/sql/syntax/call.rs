@@ -1,4 +1,8 @@
-//! The clauses of a call. The planner drops those that do not fit the function's kind.
+//! Checks the clauses of a call, such as `DISTINCT`, `FILTER`, `OVER` and `IGNORE NULLS`.
+//!
+//! The planner silently drops those that do not fit the function's kind: scalar, aggregate or
+//! window function. Here they are refused. The patterns name every field of the syntax tree, so
+//! that a new one fails to compile.
 
 use datafusion::common::Result;
 use datafusion::execution::SessionState;
@@ -18,7 +22,8 @@ use crate::error::QueryError;
 /// The planner has these built in, so no registry lists them.
 const BUILT_IN_SCALARS: [&str; 2] = ["unnest", "make_map"];
 
-/// The aggregates that execute `DISTINCT`, refuse it themselves, or cannot tell repeated values from single ones. Others ignore it.
+/// The aggregates that execute `DISTINCT`, refuse it themselves, or cannot tell repeated values
+/// from single ones. Others ignore it.
 const TAKE_DISTINCT: &str = "count sum avg mean min max median approx_median approx_distinct percentile_cont quantile_cont \
                              percentile_disc quantile_disc mode variance \
                              array_agg string_agg bit_and bit_or bit_xor bool_and bool_or first_value last_value \
@@ -33,7 +38,7 @@ const RANK_ROWS: [&str; 6] =
 
 /// The clauses that only some kinds of function take.
 #[derive(Default)]
-struct Modifiers {
+struct CallModifiers {
     is_distinct: bool,
     has_order: bool,
     has_within_group: bool,
@@ -59,12 +64,13 @@ pub(super) fn check(call: &Function, state: &SessionState, findings: &mut Findin
         return refuse(format_args!("{name}(…)(…)"), remedy);
     }
     check_sort_keys(within_group)?;
-    let mut modifiers = Modifiers {
+
+    let mut modifiers = CallModifiers {
         has_within_group: !within_group.is_empty(),
         has_filter: filter.is_some(),
         has_over: over.is_some(),
         nulls: *null_treatment,
-        ..Modifiers::default()
+        ..CallModifiers::default()
     };
     match args {
         FunctionArguments::None => {}
@@ -76,8 +82,12 @@ pub(super) fn check(call: &Function, state: &SessionState, findings: &mut Findin
                 Some(DuplicateTreatment::Distinct) => true,
                 Some(DuplicateTreatment::All) | None => false,
             };
-            clauses.iter().try_for_each(|clause| modifiers.add(clause, &name))?;
-            args.iter().try_for_each(|it| check_argument(it, &name, &modifiers, findings))?;
+            for clause in clauses {
+                modifiers.add(clause, &name)?;
+            }
+            for argument in args {
+                check_argument(argument, &name, &modifiers, findings)?;
+            }
         }
     }
     modifiers.check(&name, state)
@@ -92,10 +102,11 @@ fn function_name(name: &ObjectName) -> String {
     }
 }
 
+/// Refuses `*` as an argument, except in a plain `count`.
 fn check_argument(
     argument: &FunctionArg,
     name: &str,
-    modifiers: &Modifiers,
+    modifiers: &CallModifiers,
     findings: &mut Findings,
 ) -> Checked {
     let value = match argument {
@@ -119,7 +130,8 @@ fn check_argument(
     refuse_if(modifiers.is_distinct, "count(DISTINCT *)", remedy)
 }
 
-impl Modifiers {
+impl CallModifiers {
+    /// Notes a clause within the brackets of a call, or refuses it.
     fn add(&mut self, clause: &FunctionArgumentClause, name: &str) -> Checked {
         let (keywords, remedy) = match clause {
             FunctionArgumentClause::IgnoreOrRespectNulls(nulls) => {
@@ -148,6 +160,7 @@ impl Modifiers {
         if is_scalar {
             return self.check_scalar(name);
         }
+
         let aggregate = state.aggregate_functions().get(name);
         if aggregate.is_none() && !state.window_functions().contains_key(name) {
             return Ok(());
@@ -160,8 +173,11 @@ impl Modifiers {
         if aggregate.is_none() && self.has_filter {
             return refuse_filter(name);
         }
+
         // The planner would take the key of the order for the value.
-        if self.has_order && aggregate.is_some_and(|it| it.supports_within_group_clause()) {
+        if self.has_order
+            && aggregate.is_some_and(|function| function.supports_within_group_clause())
+        {
             let remedy = format!("write {name}(0.5) WITHIN GROUP (ORDER BY x)");
             return refuse(format_args!("ORDER BY in {name}(…)"), &remedy);
         }
@@ -169,12 +185,18 @@ impl Modifiers {
             let remedy = "remove repeated rows in a subquery with SELECT DISTINCT";
             return refuse(format_args!("DISTINCT in {name}(…)"), remedy);
         }
+
         let handles_nulls = PICK_A_ROW.contains(&name)
             || aggregate.is_some_and(|function| function.supports_null_handling_clause());
         // Without OVER, the planner checks this itself.
         if handles_nulls || !self.has_over {
             return Ok(());
         }
+        self.check_null_treatment(name)
+    }
+
+    /// Checks `IGNORE NULLS` or `RESPECT NULLS` on a window call that would not execute it.
+    fn check_null_treatment(&self, name: &str) -> Checked {
         match self.nulls {
             None => Ok(()),
             // All other functions of a value skip NULL anyway.
@@ -210,7 +232,8 @@ fn refuse_filter<T>(window_function: &str) -> Checked<T> {
     refuse(format_args!("FILTER on {window_function}(…) OVER"), remedy)
 }
 
-/// Refuses the clauses that only an aggregate executes. Some names stand for an aggregate or not, depending on the call's frame.
+/// Refuses the clauses that only an aggregate executes. Some names stand for an aggregate or not,
+/// depending on the call's frame.
 #[derive(Debug)]
 pub(super) struct WindowModifiers;
 

@@ -1,4 +1,8 @@
-//! Expressions other than calls, and literals.
+//! Passes, translates or refuses each kind of expression and literal. Calls are checked in `call`.
+//!
+//! The patterns name every variant and field of the syntax tree, so that a new one fails to
+//! compile. `field: _` says that the planner executes the field. A `let` that binds nothing serves
+//! the same purpose for a nested node.
 
 use datafusion::sql::sqlparser::ast::{
     AccessExpr, Array, BinaryOperator, CaseWhen, CastKind, CeilFloorKind, DateTimeField,
@@ -6,10 +10,9 @@ use datafusion::sql::sqlparser::ast::{
     UnaryOperator, Value, ValueWithSpan,
 };
 
-use super::nodes::{literal, number, take};
+use super::nodes::{binary, literal, number, take};
 use super::refusal::{Checked, LEAVE_OUT, refuse, refuse_if};
 use super::{operator, text_pattern, types};
-use crate::sql::macros::binary;
 
 /// Checks one node. The visitor goes on with its operands, also those of a translation.
 pub(super) fn check(expr: &mut Expr) -> Checked {
@@ -108,7 +111,7 @@ fn translate(expr: &mut Expr) -> Checked<Option<Expr>> {
             refuse_if(!has_range, "substring without a start", "write substring(text, 2, 3)")?
         }
         Expr::Trim { trim_where: _, trim_what: _, expr: _, trim_characters } => refuse_if(
-            trim_characters.as_ref().is_some_and(|all| all.len() > 1),
+            trim_characters.as_ref().is_some_and(|arguments| arguments.len() > 1),
             "trim with more than two arguments",
             "put all the characters in one string",
         )?,
@@ -136,12 +139,12 @@ fn translate(expr: &mut Expr) -> Checked<Option<Expr>> {
 
 fn check_access(access: &AccessExpr) -> Checked {
     match access {
-        AccessExpr::Dot(member) => refuse_if(
-            !matches!(literal(member), Some(Value::SingleQuotedString(_)))
-                && !matches!(member, Expr::Identifier(_)),
-            "a call or a number after a dot",
-            "write f(x) for a function, and list[1] for an element",
-        ),
+        AccessExpr::Dot(member) => {
+            let is_name = matches!(literal(member), Some(Value::SingleQuotedString(_)))
+                || matches!(member, Expr::Identifier(_));
+            let remedy = "write f(x) for a function, and list[1] for an element";
+            refuse_if(!is_name, "a call or a number after a dot", remedy)
+        }
         AccessExpr::Subscript(Subscript::Index { index: _ }) => Ok(()),
         AccessExpr::Subscript(Subscript::Slice { lower_bound, upper_bound, stride: _ }) => {
             let has_ends = lower_bound.is_some() && upper_bound.is_some();
@@ -180,6 +183,7 @@ fn translate_interval(interval: &mut Interval) -> Checked<Option<Expr>> {
     )?;
     let has_precision = leading_precision.is_some() || fractional_seconds_precision.is_some();
     refuse_if(has_precision, "INTERVAL with a precision", usage)?;
+
     if is_interval_constant(value) {
         return Ok(None);
     }
@@ -202,6 +206,7 @@ fn is_interval_constant(value: &Expr) -> bool {
     )
 }
 
+/// Turns the other spellings of a string into a plain one, and refuses `B'…'`.
 pub(super) fn check_value(literal: &mut ValueWithSpan) -> Checked {
     let ValueWithSpan { value, span: _ } = literal;
     let text = match value {

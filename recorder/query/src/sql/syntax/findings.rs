@@ -1,4 +1,5 @@
-//! What can only be judged with the whole statement, or with its plan.
+//! What the syntax check notes on its way, because it can only be judged with the whole statement
+//! or with its plan.
 
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{Result, plan_err};
@@ -11,6 +12,7 @@ use super::{marks, subquery_order};
 pub(crate) struct Findings {
     /// The columns of `* REPLACE (… AS column)`. The planner skips one that does not exist.
     pub(super) replaced_columns: Vec<String>,
+    /// The statement has `count(table.*)`, which is refused together with an outer join.
     pub(super) counts_rows_of_table: bool,
     pub(super) has_outer_join: bool,
 }
@@ -20,7 +22,9 @@ impl Findings {
     pub fn complete(&self, plan: LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
         // The plan of `DESCRIBE SELECT …` has only the result's columns.
         if !matches!(plan, LogicalPlan::DescribeTable(_)) {
-            self.replaced_columns.iter().try_for_each(|name| require_replaced(&plan, name))?;
+            for name in &self.replaced_columns {
+                require_replaced(&plan, name)?;
+            }
         }
         let completed = plan.transform_up_with_subqueries(|node| {
             marks::replace(node, state)?.transform_data(subquery_order::drop_unseen)
@@ -29,6 +33,7 @@ impl Findings {
     }
 }
 
+/// Fails unless some node of the plan has a column of this name.
 fn require_replaced(plan: &LogicalPlan, column: &str) -> Result<()> {
     let search = plan.apply_with_subqueries(|node| {
         let is_found = node.schema().has_column_with_unqualified_name(column);

@@ -1,4 +1,5 @@
-//! `0x1f` is an integer, as in PostgreSQL. Earlier releases read it as bytes, and `payload = 0x1f` still compares bytes.
+//! `0x1f` is an integer, as in PostgreSQL. Earlier releases read it as bytes, and `payload = 0x1f`
+//! still compares bytes.
 //!
 //! So after `=` or `<>` the literal stays bytes until the planner knows the type of the other side.
 
@@ -23,7 +24,10 @@ impl ExprPlanner for ComparedBytes {
             && operation.left.get_type(schema).is_ok_and(|left| left.is_numeric())
         {
             let integer = bytes.iter().fold(0_u64, |high, byte| (high << 8) | u64::from(*byte));
-            operation.right = i64::try_from(integer).map_or_else(|_| lit(integer), lit);
+            operation.right = match i64::try_from(integer) {
+                Ok(signed) => lit(signed),
+                Err(_) => lit(integer),
+            };
         }
         Ok(PlannerResult::Original(operation))
     }

@@ -1,4 +1,8 @@
-//! Translations that need the columns. The syntax tree gets a mark that no statement can contain, and the plan gets the result.
+//! Finishes the translations that need to know the columns: `ORDER BY ALL`, and
+//! `ASOF JOIN … USING`.
+//!
+//! The syntax tree gets a *mark* that no statement can contain. The planner carries it into the
+//! logical plan, where it is replaced.
 
 use std::sync::Arc;
 
@@ -10,7 +14,7 @@ use datafusion::sql::sqlparser::ast;
 
 use super::asof;
 
-/// The name of a parameter cannot have a space.
+/// The mark of `ORDER BY ALL` is a parameter. The name of a real one cannot have a space.
 const ALL_COLUMNS: &str = "$all columns";
 
 /// The sort key of `ORDER BY ALL`.
@@ -32,7 +36,8 @@ pub(super) fn replace(node: LogicalPlan, state: &SessionState) -> Result<Transfo
 }
 
 fn is_by_all_columns(sort: &Sort) -> bool {
-    matches!(&sort.expr[..], [key] if matches!(&key.expr, Expr::Placeholder(it) if it.id == ALL_COLUMNS))
+    let [key] = &sort.expr[..] else { return false };
+    matches!(&key.expr, Expr::Placeholder(parameter) if parameter.id == ALL_COLUMNS)
 }
 
 fn sort_by_all_columns(sort: Sort) -> LogicalPlan {

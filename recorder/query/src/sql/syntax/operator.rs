@@ -1,13 +1,13 @@
-//! Binary and unary operators.
+//! Passes, translates or refuses each binary and unary operator that the parser knows.
+//!
+//! The matches have no `_` arm, so that a new operator fails to compile until it is decided on. An
+//! arm that yields a text refuses its operators, with that text as the hint.
 
-use datafusion::sql::sqlparser::ast::{
-    BinaryOperator, CastKind, DataType, ExactNumberInfo, Expr, UnaryOperator,
-};
+use datafusion::sql::sqlparser::ast::{BinaryOperator, Expr, UnaryOperator};
 
-use super::nodes::take;
+use super::nodes::{call, double, take};
 use super::refusal::{Checked, refuse};
 use super::rows;
-use crate::sql::macros::call;
 
 pub(super) const READ_MEMBERS: &str = "read members and elements as a.b and a[0]";
 const FIND_FUNCTION: &str = "SHOW FUNCTIONS lists the functions that may replace it";
@@ -54,16 +54,19 @@ pub(super) fn translate_binary(
         | Op::PGBitwiseXor
         | Op::PGBitwiseShiftLeft
         | Op::PGBitwiseShiftRight => {
-            // PostgreSQL reads `a | b << 8` from left to right, and C shifts first. So neither reading is safe.
+            // PostgreSQL reads `a | b << 8` from left to right, and C shifts first. So neither
+            // reading is safe.
             if matches!(left, Expr::BinaryOp { left: _, op: Op::BitwiseOr, right: _ }) {
                 let remedy = format!("write a | (b {op} c) or (a | b) {op} c");
                 return refuse(format_args!("a | b {op} c without brackets"), &remedy);
             }
             return Ok(None);
         }
-        // This is the parser's name of `^`. The power of two integers is a float too, so that `2 ^ -1` is a half.
+        // This is the parser's name of `^`. The power of two integers is a float too, so that
+        // `2 ^ -1` is a half.
         Op::BitwiseXor | Op::PGExp => {
-            return Ok(Some(Expr::Function(call("power", [double(left), double(right)]))));
+            let operands = [double(take(left)), double(take(right))];
+            return Ok(Some(Expr::Function(call("power", operands))));
         }
         Op::PGStartsWith => {
             return Ok(Some(Expr::Function(call("starts_with", [take(left), take(right)]))));
@@ -122,14 +125,4 @@ pub(super) fn check_unary(op: UnaryOperator) -> Checked {
         }
     };
     refuse(format_args!("the operator {op} with one operand"), remedy)
-}
-
-fn double(operand: &mut Expr) -> Expr {
-    Expr::Cast {
-        kind: CastKind::Cast,
-        expr: Box::new(take(operand)),
-        data_type: DataType::Double(ExactNumberInfo::None),
-        array: false,
-        format: None,
-    }
 }

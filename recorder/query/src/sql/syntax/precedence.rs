@@ -1,15 +1,19 @@
 //! How tightly operators bind: as in PostgreSQL, where the parser's default differs.
 //!
-//! One exception keeps more statements valid: `~` and `@>` bind like `LIKE`, so that `a ~ b || c` matches with the joined pattern.
+//! One exception keeps more statements valid: `~` and `@>` bind like `LIKE`, so that `a ~ b || c`
+//! matches with the joined pattern.
+//!
+//! A higher number binds tighter. The parser gets these numbers through our dialect.
 
 use datafusion::sql::sqlparser::ast::{Expr, UnaryOperator};
 use datafusion::sql::sqlparser::dialect::Precedence;
 use datafusion::sql::sqlparser::parser::{Parser, ParserError};
 use datafusion::sql::sqlparser::tokenizer::Token;
 
+/// The precedence of `^`.
 const POWER: u8 = 100;
 
-/// `||` and the operators on bits.
+/// The precedence of `||` and of the operators on bits.
 const OTHER_OPERATORS: u8 = 70;
 
 pub(in crate::sql) fn of_class(class: Precedence) -> u8 {
@@ -51,7 +55,9 @@ pub(in crate::sql) fn of_token(token: &Token) -> Option<u8> {
         // The parser would take them for aliases. As operators, it reports them.
         Token::Word(word)
             if word.quote_style.is_none()
-                && ["isnull", "notnull"].iter().any(|it| word.value.eq_ignore_ascii_case(it)) =>
+                && ["isnull", "notnull"]
+                    .iter()
+                    .any(|name| word.value.eq_ignore_ascii_case(name)) =>
         {
             Some(of_class(Precedence::Is))
         }

@@ -1,4 +1,8 @@
-//! What surrounds a `SELECT`: `WITH`, set operations, `ORDER BY`, limits and pipe operators.
+//! Passes, translates or refuses what surrounds a `SELECT`: `WITH`, set operations, `ORDER BY`,
+//! limits and pipe operators.
+//!
+//! The patterns name every variant and field of the syntax tree, so that a new one fails to
+//! compile. `field: _` says that the planner executes the field, or that it is only spelling.
 
 use datafusion::sql::sqlparser::ast::{
     Cte, Distinct, Expr, ExprWithAlias, ExprWithAliasAndOrderBy, Fetch, LimitClause, Offset,
@@ -26,8 +30,11 @@ pub(super) fn check(query: &mut Query, is_outermost: bool, findings: &mut Findin
         format_clause,
         pipe_operators,
     } = query;
+
     if let Some(With { with_token: _, recursive, cte_tables }) = with {
-        cte_tables.iter_mut().try_for_each(|table| check_common_table(table, *recursive))?;
+        for table in cte_tables {
+            check_common_table(table, *recursive)?;
+        }
     }
     check_body(body)?;
     if let Some(order_by) = order_by {
@@ -39,6 +46,7 @@ pub(super) fn check(query: &mut Query, is_outermost: bool, findings: &mut Findin
     if let Some(fetch) = fetch.take() {
         fetch_to_limit(fetch, limit_clause)?;
     }
+
     if let Some(lock) = locks.first() {
         let remedy = "leave it out: a statement reads a snapshot, and needs no locks";
         return refuse(format_args!("FOR {}", lock.lock_type), remedy);
@@ -48,7 +56,7 @@ pub(super) fn check(query: &mut Query, is_outermost: bool, findings: &mut Findin
         return refuse(clause, choose_format);
     }
     refuse_if(format_clause.is_some(), "FORMAT", choose_format)?;
-    // `lists::wants_lists` reads those of the statement.
+    // `lists::wants_lists` reads the settings of the outermost query.
     refuse_if(
         settings.is_some() && !is_outermost,
         "SETTINGS in a subquery",
@@ -65,7 +73,8 @@ fn check_common_table(table: &mut Cte, is_recursive: bool) -> Checked {
     if is_recursive { check_recursive(query, alias) } else { Ok(()) }
 }
 
-/// Of a `UNION` in `WITH RECURSIVE`, the planner reads only the two sides.
+/// The planner reads only the two sides of a `UNION` in `WITH RECURSIVE`, so any clause around them
+/// is refused.
 fn check_recursive(query: &mut Query, alias: &TableAlias) -> Checked {
     let SetExpr::SetOperation { op: SetOperator::Union, set_quantifier, left, right: _ } =
         &mut *query.body
@@ -77,6 +86,7 @@ fn check_recursive(query: &mut Query, alias: &TableAlias) -> Checked {
         SetQuantifier::ByName | SetQuantifier::AllByName | SetQuantifier::DistinctByName => true,
     };
     refuse_if(is_by_name, "UNION BY NAME in a recursive query", "list the columns in one order")?;
+
     let move_out = "move it to the query that reads the result, and end the recursion with WHERE";
     let is_limited = query.limit_clause.is_some() || query.fetch.is_some();
     refuse_if(is_limited, "LIMIT in a recursive query", move_out)?;
@@ -87,7 +97,8 @@ fn check_recursive(query: &mut Query, alias: &TableAlias) -> Checked {
     Ok(())
 }
 
-/// The recursive side sees the names of the first side's columns, and not those of `WITH RECURSIVE t(n)`.
+/// Gives the first side's columns the names of `WITH RECURSIVE t(n)`, since the planner shows the
+/// recursive side only the names of the first.
 fn name_first_columns(first_side: &mut SetExpr, alias: &TableAlias) {
     let SetExpr::Select(select) = first_side else { return };
     if select.projection.len() != alias.columns.len() {
@@ -132,12 +143,12 @@ fn check_set_operator(operator: SetOperator, quantifier: SetQuantifier) -> Check
     }
 }
 
-const FILL_GAPS: &str =
+const FILL_GAPS_REMEDY: &str =
     "group by time_bucket_gapfill(INTERVAL '1 minute', time), and fill with locf or interpolate";
 
 fn check_order_by(order_by: &mut OrderBy, body: &SetExpr) -> Checked {
     let OrderBy { kind, interpolate } = order_by;
-    refuse_if(interpolate.is_some(), "INTERPOLATE after ORDER BY", FILL_GAPS)?;
+    refuse_if(interpolate.is_some(), "INTERPOLATE after ORDER BY", FILL_GAPS_REMEDY)?;
     let distinct_on = match body {
         SetExpr::Select(select) if matches!(select.distinct, Some(Distinct::On(_))) => Some(select),
         _ => None,
@@ -146,12 +157,14 @@ fn check_order_by(order_by: &mut OrderBy, body: &SetExpr) -> Checked {
         OrderByKind::Expressions(keys) => {
             if let Some(select) = distinct_on {
                 let mut columns = SelectList::new(&select.projection);
-                keys.iter_mut()
-                    .try_for_each(|key| columns.replace_alias_or_position(&mut key.expr))?;
+                for key in keys.iter_mut() {
+                    columns.replace_alias_or_position(&mut key.expr)?;
+                }
             }
             check_sort_keys(keys)
         }
-        // The planner would drop it after a set operation, and refuses computed columns.
+        // The planner would drop `ORDER BY ALL` after a set operation, and refuses it for computed
+        // columns. So a mark takes its place until the columns are known.
         OrderByKind::All(options) => {
             refuse_if(distinct_on.is_some(), "ORDER BY ALL with DISTINCT ON", "name the columns")?;
             let key =
@@ -163,10 +176,10 @@ fn check_order_by(order_by: &mut OrderBy, body: &SetExpr) -> Checked {
 }
 
 pub(super) fn check_sort_keys(keys: &[OrderByExpr]) -> Checked {
-    for OrderByExpr { expr: _, options: OrderByOptions { asc: _, nulls_first: _ }, with_fill } in
-        keys
-    {
-        refuse_if(with_fill.is_some(), "WITH FILL", FILL_GAPS)?;
+    for key in keys {
+        let OrderByExpr { expr: _, options, with_fill } = key;
+        let OrderByOptions { asc: _, nulls_first: _ } = options;
+        refuse_if(with_fill.is_some(), "WITH FILL", FILL_GAPS_REMEDY)?;
     }
     Ok(())
 }
@@ -192,10 +205,12 @@ fn is_minus_one(limit: &Expr) -> bool {
     matches!(literal(expr), Some(Value::Number(digits, _)) if digits == "1")
 }
 
+/// Turns `FETCH FIRST n ROWS ONLY` into `LIMIT n`.
 fn fetch_to_limit(fetch: Fetch, clause: &mut Option<LimitClause>) -> Checked {
     let Fetch { with_ties, percent, quantity } = fetch;
     refuse_if(with_ties, "FETCH … WITH TIES", "write QUALIFY rank() OVER (ORDER BY …) <= 3")?;
     refuse_if(percent, "FETCH … PERCENT", "write QUALIFY cume_dist() OVER (ORDER BY …) <= 0.1")?;
+
     let unlimited = LimitClause::LimitOffset { limit: None, offset: None, limit_by: Vec::new() };
     let LimitClause::LimitOffset { limit: limit @ None, offset: _, limit_by: _ } =
         clause.get_or_insert(unlimited)

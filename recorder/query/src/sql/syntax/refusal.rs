@@ -1,4 +1,4 @@
-//! The one wording of a refusal.
+//! The error for syntax that is not supported. It always names the construct and a remedy.
 
 use std::fmt::Display;
 
@@ -6,6 +6,7 @@ use datafusion::error::DataFusionError;
 
 use crate::error::QueryError;
 
+/// The result of checking a part of a statement.
 pub(super) type Checked<T = ()> = Result<T, QueryError>;
 
 pub(super) fn refuse<T>(construct: impl Display, remedy: &str) -> Checked<T> {

@@ -1,4 +1,7 @@
 //! `TABLESAMPLE`: keeps each row of a table with the same probability.
+//!
+//! It is planned as the filter `random() < share` above the table. Forms that such a filter cannot
+//! honour, such as a seed or a number of rows, are refused.
 
 use datafusion::common::Result;
 use datafusion::common::tree_node::TreeNode;
@@ -15,7 +18,7 @@ use datafusion::sql::sqlparser::ast::{
 use super::nodes::literal;
 use super::refusal::{Checked, external, refuse, refuse_if};
 
-pub(super) const OF_TABLES: &str = "sample the tables that it reads";
+pub(super) const SAMPLE_TABLES_REMEDY: &str = "sample the tables that it reads";
 const USAGE: &str = "write TABLESAMPLE BERNOULLI (10) for about 10 % of the rows";
 
 #[derive(Debug)]
@@ -32,9 +35,10 @@ impl RelationPlanner for SamplePlanner {
         };
         let share = share_of_rows(&sample).map_err(external)?;
         let table = context.plan(relation)?;
-        // The optimiser would move the filter below a grouping or a join, where it samples other rows.
+        // The optimiser would move the filter below a grouping or a join, where it samples other
+        // rows.
         let combines_rows = table.exists(|node| Ok(!passes_rows(node)))?;
-        refuse_if(combines_rows, "TABLESAMPLE of a query that combines rows", OF_TABLES)
+        refuse_if(combines_rows, "TABLESAMPLE of a query that combines rows", SAMPLE_TABLES_REMEDY)
             .map_err(external)?;
         let sampled = LogicalPlanBuilder::from(table).filter(random().lt(lit(share)))?.build()?;
         Ok(RelationPlanning::Planned(Box::new(PlannedRelation::new(sampled, None))))
@@ -48,6 +52,7 @@ fn take_sample(relation: &mut TableFactor) -> Option<Box<TableSample>> {
     Some(sample)
 }
 
+/// Whether each output row of a node comes from one input row.
 fn passes_rows(node: &LogicalPlan) -> bool {
     matches!(
         node,
@@ -70,6 +75,7 @@ fn share_of_rows(sample: &TableSample) -> Checked<f64> {
     let Some(TableSampleQuantity { parenthesized: _, value, unit }) = quantity else {
         return refuse("TABLESAMPLE without a percentage", USAGE);
     };
+
     match (unit, method) {
         (Some(TableSampleUnit::Rows), _) => {
             return refuse("TABLESAMPLE with ROWS", "write ORDER BY random() LIMIT 100");
@@ -88,6 +94,7 @@ fn share_of_rows(sample: &TableSample) -> Checked<f64> {
             ),
         ) => {}
     }
+
     match number(value).filter(|percent| (0.0..=100.0).contains(percent)) {
         Some(percent) => Ok(percent / 100.0),
         None => refuse("TABLESAMPLE with anything but a number from 0 to 100", USAGE),

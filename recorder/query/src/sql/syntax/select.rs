@@ -1,4 +1,7 @@
-//! The clauses of one `SELECT`.
+//! Passes, translates or refuses the clauses of one `SELECT`.
+//!
+//! The patterns name every variant and field of the syntax tree, so that a new one fails to
+//! compile. `field: _` says that the planner executes the field, or that it is only spelling.
 
 use datafusion::sql::sqlparser::ast::{
     BinaryOperator, Distinct, Expr, GroupByExpr, GroupByWithModifier, ReplaceSelectElement, Select,
@@ -6,17 +9,16 @@ use datafusion::sql::sqlparser::ast::{
 };
 
 use super::findings::Findings;
-use super::nodes::take;
+use super::nodes::{binary, take};
 use super::refusal::{Checked, LEAVE_OUT, refuse, refuse_if};
 use super::select_list::SelectList;
 use super::{table, types};
 use crate::error::QueryError;
-use crate::sql::macros::binary;
 
 pub(super) fn check(select: &mut Select, findings: &mut Findings) -> Checked {
     let Select {
         select_token: _,
-        // They are comments.
+        // Hints are comments, and may be ignored.
         optimizer_hints: _,
         distinct,
         select_modifiers,
@@ -35,7 +37,7 @@ pub(super) fn check(select: &mut Select, findings: &mut Findings) -> Checked {
         distribute_by,
         sort_by,
         having: _,
-        // `NamedWindows` has taken them.
+        // The visitor has moved these into `NamedWindows`.
         named_window: _,
         qualify: _,
         window_before_qualify: _,
@@ -56,19 +58,28 @@ pub(super) fn check(select: &mut Select, findings: &mut Findings) -> Checked {
     refuse_if(!sort_by.is_empty(), "SORT BY", "write ORDER BY")?;
     refuse_if(value_table_mode.is_some(), "SELECT AS STRUCT or AS VALUE", "call named_struct")?;
 
-    projection.iter_mut().try_for_each(|item| check_item(item, findings))?;
-    from.iter_mut().try_for_each(|tables| table::check_joins(tables, findings))?;
+    for item in projection.iter_mut() {
+        check_item(item, findings)?;
+    }
+    for tables in from {
+        table::check_joins(tables, findings)?;
+    }
+
+    // `PREWHERE` selects rows as `WHERE` does.
     if let Some(first) = prewhere.take() {
         *selection = Some(match selection.take() {
             Some(second) => binary(first, BinaryOperator::And, second),
             None => first,
         });
     }
+
     let mut columns = SelectList::new(projection);
     match distinct {
         None | Some(Distinct::All | Distinct::Distinct) => {}
         Some(Distinct::On(keys)) => {
-            keys.iter_mut().try_for_each(|key| columns.replace_alias_or_position(key))?;
+            for key in keys {
+                columns.replace_alias_or_position(key)?;
+            }
         }
     }
     check_group_by(group_by, &mut columns)
@@ -128,26 +139,37 @@ fn check_group_by(group_by: &mut GroupByExpr, columns: &mut SelectList<'_>) -> C
         }
     };
     for modifier in std::mem::take(modifiers) {
-        let grouping: fn(Vec<Vec<Expr>>) -> Expr = match modifier {
-            GroupByWithModifier::Rollup => Expr::Rollup,
-            GroupByWithModifier::Cube => Expr::Cube,
-            GroupByWithModifier::Totals => {
-                return refuse("WITH TOTALS", "write GROUP BY GROUPING SETS ((a, b), ())");
-            }
-            GroupByWithModifier::GroupingSets(_) => {
-                let remedy = "write GROUP BY GROUPING SETS ((a, b), (a))";
-                return refuse("GROUPING SETS after columns without a comma", remedy);
-            }
-        };
-        refuse_if(
-            keys.iter_mut().any(|key| grouping_sets(key).is_some()),
-            "WITH ROLLUP or WITH CUBE after other grouping sets",
-            "list the sets in GROUPING SETS",
-        )?;
-        *keys = vec![grouping(keys.drain(..).map(|key| vec![key]).collect())];
+        apply_modifier(keys, modifier)?;
     }
-    let mut in_sets = keys.iter_mut().filter_map(grouping_sets).flatten().flatten();
-    in_sets.try_for_each(|key| columns.replace_position(key))
+    // Within grouping sets, the planner would take a position for a constant.
+    for sets in keys.iter_mut().filter_map(grouping_sets) {
+        for key in sets.iter_mut().flatten() {
+            columns.replace_position(key)?;
+        }
+    }
+    Ok(())
+}
+
+/// Turns `GROUP BY a, b WITH ROLLUP` into `GROUP BY ROLLUP (a, b)`, and likewise for `CUBE`.
+fn apply_modifier(keys: &mut Vec<Expr>, modifier: GroupByWithModifier) -> Checked {
+    let grouping: fn(Vec<Vec<Expr>>) -> Expr = match modifier {
+        GroupByWithModifier::Rollup => Expr::Rollup,
+        GroupByWithModifier::Cube => Expr::Cube,
+        GroupByWithModifier::Totals => {
+            return refuse("WITH TOTALS", "write GROUP BY GROUPING SETS ((a, b), ())");
+        }
+        GroupByWithModifier::GroupingSets(_) => {
+            let remedy = "write GROUP BY GROUPING SETS ((a, b), (a))";
+            return refuse("GROUPING SETS after columns without a comma", remedy);
+        }
+    };
+    refuse_if(
+        keys.iter_mut().any(|key| grouping_sets(key).is_some()),
+        "WITH ROLLUP or WITH CUBE after other grouping sets",
+        "list the sets in GROUPING SETS",
+    )?;
+    *keys = vec![grouping(keys.drain(..).map(|key| vec![key]).collect())];
+    Ok(())
 }
 
 fn grouping_sets(key: &mut Expr) -> Option<&mut Vec<Vec<Expr>>> {

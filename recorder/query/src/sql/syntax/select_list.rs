@@ -1,4 +1,7 @@
-//! Keys that name a column of the select list where the planner does not look there: in `DISTINCT ON`, its `ORDER BY`, and `ROLLUP`.
+//! Resolves keys that name a column of the select list by its alias or its position.
+//!
+//! The planner does not look there for the keys of `DISTINCT ON`, of its `ORDER BY`, and of
+//! `ROLLUP`. So each such key is replaced by a copy of its column's expression.
 
 use datafusion::sql::sqlparser::ast::{Expr, SelectItem, Value};
 
@@ -6,7 +9,8 @@ use super::nodes::{folded, literal};
 use super::refusal::{Checked, refuse};
 use crate::error::QueryError;
 
-/// Each such key is replaced by a copy of its column's expression.
+/// The copies are made after the size of the statement has been checked, so their number is
+/// limited.
 const MAX_COPIES: usize = 64;
 
 pub(super) struct SelectList<'a> {
@@ -28,13 +32,17 @@ impl<'a> SelectList<'a> {
             }
             _ => None,
         });
-        column.map_or(Ok(()), |column| self.copy(column, key))
+        match column {
+            Some(column) => self.copy(column, key),
+            None => Ok(()),
+        }
     }
 
     /// The planner would take a position for a constant.
     pub fn replace_position(&mut self, key: &mut Expr) -> Checked {
         let Some(Value::Number(digits, _)) = literal(key) else { return Ok(()) };
         let index = digits.parse::<usize>().ok().and_then(|position| position.checked_sub(1));
+        // How many columns a `*` has is not known yet, so positions after it cannot be resolved.
         let mut before_wildcards = self.items.iter().map_while(expression);
         let Some(column) = index.and_then(|index| before_wildcards.nth(index)) else {
             return Err(QueryError::Plan(format!(

@@ -1,4 +1,6 @@
-//! The options of `SHOW`, `DESCRIBE` and `EXPLAIN`.
+//! Refuses the options of `SHOW`, `DESCRIBE` and `EXPLAIN` that would be ignored.
+//!
+//! The patterns name every field of these statements, so that a new one fails to compile.
 
 use datafusion::sql::parser::{ExplainStatement, Statement};
 use datafusion::sql::sqlparser::ast::{
@@ -7,7 +9,8 @@ use datafusion::sql::sqlparser::ast::{
 
 use super::refusal::{Checked, LEAVE_OUT, refuse, refuse_if};
 
-/// Checks the statement's own options. The engine refuses the kinds of statement that are not named here, since they write.
+/// Checks the statement's own options. The engine refuses the kinds of statement that are not named
+/// here, since they write.
 pub(crate) fn check(statement: &mut Statement) -> Checked {
     match statement {
         Statement::Statement(statement) => check_options(statement),
@@ -19,6 +22,11 @@ pub(crate) fn check(statement: &mut Statement) -> Checked {
 }
 
 fn check_options(statement: &mut SqlStatement) -> Checked {
+    check_show(statement)?;
+    check_describe(statement)
+}
+
+fn check_show(statement: &mut SqlStatement) -> Checked {
     // All that is known of a table is always shown, as FULL and EXTENDED ask.
     if let SqlStatement::ShowTables {
         terse,
@@ -48,6 +56,10 @@ fn check_options(statement: &mut SqlStatement) -> Checked {
     if let SqlStatement::ShowFunctions { filter: Some(filter) } = statement {
         return check_function_filter(filter);
     }
+    Ok(())
+}
+
+fn check_describe(statement: &SqlStatement) -> Checked {
     if let SqlStatement::ExplainTable {
         describe_alias: _,
         hive_format: Some(format),
@@ -80,6 +92,7 @@ fn check_options(statement: &mut SqlStatement) -> Checked {
     Ok(())
 }
 
+/// Refuses the clauses that would select among the rows of a `SHOW`.
 fn refuse_selection(options: &ShowStatementOptions, verb: &str, remedy: &str) -> Checked {
     let ShowStatementOptions { show_in: _, starts_with, limit, limit_from, filter_position } =
         options;
@@ -97,7 +110,8 @@ fn refuse_selection(options: &ShowStatementOptions, verb: &str, remedy: &str) ->
 
 fn check_function_filter(filter: &mut ShowStatementFilter) -> Checked {
     match filter {
-        // The planner pastes the pattern into the text of another statement.
+        // The planner pastes the pattern into the text of another statement, so its quotes must be
+        // escaped.
         ShowStatementFilter::Like(pattern) => {
             *pattern = pattern.replace('\'', "''");
             Ok(())

@@ -1,8 +1,9 @@
 //! `ORDER BY` in a subquery or common table expression.
 //!
-//! DataFusion would drop every one that has no `LIMIT`, even in `SELECT * FROM (… ORDER BY x) LIMIT 3`, so our sessions switch that off.
-//! Here it is dropped only below an operator that does not pass the order on, since a sort in between hides a scan from rollups and
-//! shortcuts. An aggregate such as `array_agg` takes an `ORDER BY` of its own.
+//! DataFusion would drop every one that has no `LIMIT`, even in
+//! `SELECT * FROM (… ORDER BY x) LIMIT 3`, so our sessions switch that off. Here it is dropped only
+//! below an operator that does not pass the order on, since a sort in between hides a scan from
+//! rollups and shortcuts. An aggregate such as `array_agg` takes an `ORDER BY` of its own.
 
 use std::sync::Arc;
 
@@ -23,7 +24,7 @@ pub(super) fn drop_unseen(node: LogicalPlan) -> Result<Transformed<LogicalPlan>>
     if reorders { node.map_children(without_sort) } else { Ok(Transformed::no(node)) }
 }
 
-/// `row_number() OVER ()` is an example of such a call.
+/// Whether a window call sees the order of its input, as `row_number() OVER ()` does.
 fn takes_rows_as_they_come(call: &Expr) -> bool {
     match call {
         Expr::Alias(alias) => takes_rows_as_they_come(&alias.expr),
@@ -34,6 +35,7 @@ fn takes_rows_as_they_come(call: &Expr) -> bool {
     }
 }
 
+/// Removes the topmost sort without a limit, also below operators that do not depend on the order.
 fn without_sort(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     match node {
         LogicalPlan::Sort(Sort { input, fetch: None, expr: _ }) => {

@@ -1,4 +1,7 @@
-//! The tables and joins of `FROM`.
+//! Passes, translates or refuses the tables and joins of `FROM`.
+//!
+//! The patterns name every variant and field of the syntax tree, so that a new one fails to
+//! compile. `field: _` says that the planner executes the field, or that it is only spelling.
 
 use datafusion::sql::sqlparser::ast::{
     FunctionArg, FunctionArgExpr, Join, JoinConstraint, JoinOperator, TableAlias,
@@ -12,7 +15,7 @@ pub(super) const UNNEST_REMEDY: &str = "write FROM t, unnest(list) AS element";
 pub(super) const PIVOT_REMEDY: &str =
     "write an aggregate for each column, such as avg(x) FILTER (WHERE point = 'a') AS a";
 pub(super) const UNPIVOT_REMEDY: &str = "write a SELECT for each column, joined by UNION ALL";
-const NUMBER_ROWS: &str = "select unnest(list) beside unnest(generate_series(1, array_length(list))) to number the elements";
+const NUMBERING_REMEDY: &str = "select unnest(list) beside unnest(generate_series(1, array_length(list))) to number the elements";
 
 pub(super) fn check(factor: &mut TableFactor, findings: &mut Findings) -> Checked {
     let alias = match factor {
@@ -36,18 +39,22 @@ pub(super) fn check(factor: &mut TableFactor, findings: &mut Findings) -> Checke
             refuse_if(!with_hints.is_empty(), "WITH (…) after a table", LEAVE_OUT)?;
             refuse_if(!index_hints.is_empty(), "an index hint", LEAVE_OUT)?;
             refuse_if(version.is_some(), "reading an earlier version of a table", LEAVE_OUT)?;
-            refuse_if(*with_ordinality, "WITH ORDINALITY", NUMBER_ROWS)?;
+            refuse_if(*with_ordinality, "WITH ORDINALITY", NUMBERING_REMEDY)?;
             refuse_if(!partitions.is_empty(), "PARTITION after a table", "select rows with WHERE")?;
             refuse_if(json_path.is_some(), "a path after a table", UNNEST_REMEDY)?;
             alias
         }
         TableFactor::Derived { lateral: _, subquery: _, alias, sample } => {
-            refuse_if(sample.is_some(), "TABLESAMPLE of a subquery", super::sample::OF_TABLES)?;
+            refuse_if(
+                sample.is_some(),
+                "TABLESAMPLE of a subquery",
+                super::sample::SAMPLE_TABLES_REMEDY,
+            )?;
             alias
         }
         TableFactor::Function { lateral: _, name: _, args, with_ordinality, alias } => {
             check_arguments(args)?;
-            refuse_if(*with_ordinality, "WITH ORDINALITY", NUMBER_ROWS)?;
+            refuse_if(*with_ordinality, "WITH ORDINALITY", NUMBERING_REMEDY)?;
             alias
         }
         TableFactor::UNNEST {
@@ -57,8 +64,8 @@ pub(super) fn check(factor: &mut TableFactor, findings: &mut Findings) -> Checke
             with_offset_alias: _,
             with_ordinality,
         } => {
-            refuse_if(*with_offset, "WITH OFFSET", NUMBER_ROWS)?;
-            refuse_if(*with_ordinality, "WITH ORDINALITY", NUMBER_ROWS)?;
+            refuse_if(*with_offset, "WITH OFFSET", NUMBERING_REMEDY)?;
+            refuse_if(*with_ordinality, "WITH ORDINALITY", NUMBERING_REMEDY)?;
             alias
         }
         TableFactor::NestedJoin { table_with_joins, alias } => {
@@ -84,7 +91,7 @@ pub(super) fn check(factor: &mut TableFactor, findings: &mut Findings) -> Checke
 
 pub(super) fn check_alias(alias: &TableAlias) -> Checked {
     let TableAlias { explicit: _, name: _, columns, at } = alias;
-    refuse_if(at.is_some(), "AT after an alias", NUMBER_ROWS)?;
+    refuse_if(at.is_some(), "AT after an alias", NUMBERING_REMEDY)?;
     for TableAliasColumnDef { name: _, data_type } in columns {
         refuse_if(data_type.is_some(), "a type in the alias of a column", "CAST the column")?;
     }
@@ -93,7 +100,8 @@ pub(super) fn check_alias(alias: &TableAlias) -> Checked {
 
 /// The planner would take named arguments by their position.
 fn check_arguments(arguments: &[FunctionArg]) -> Checked {
-    let is_plain = |it: &FunctionArg| matches!(it, FunctionArg::Unnamed(FunctionArgExpr::Expr(_)));
+    let is_plain =
+        |argument: &FunctionArg| matches!(argument, FunctionArg::Unnamed(FunctionArgExpr::Expr(_)));
     refuse_if(
         !arguments.iter().all(is_plain),
         "a named argument or * in a table function",
@@ -141,7 +149,7 @@ pub(super) fn check_join(join: &mut Join, findings: &mut Findings) -> Checked {
         }
         JoinOperator::CrossApply => refuse("CROSS APPLY", "write CROSS JOIN LATERAL"),
         JoinOperator::OuterApply => refuse("OUTER APPLY", "write LEFT JOIN LATERAL … ON true"),
-        // `rewrite` has translated all others.
+        // `rewrite` has translated the as-of joins of `FROM`, so this one is in a pipe.
         JoinOperator::AsOf { match_condition: _, constraint: _ } => {
             refuse("|> ASOF JOIN", "write the join in FROM")
         }
@@ -152,6 +160,7 @@ pub(super) fn check_join(join: &mut Join, findings: &mut Findings) -> Checked {
     }
 }
 
+/// Accepts every constraint that exists today, and fails to compile when there is a new one.
 fn check_constraint(constraint: &JoinConstraint) -> Checked {
     match constraint {
         // Without a condition, all rows match.

@@ -1,4 +1,5 @@
-//! The patterns of `LIKE … ESCAPE` and `SIMILAR TO`.
+//! Translates the patterns of `LIKE … ESCAPE` and `SIMILAR TO` into those that DataFusion executes.
+//! That happens in the syntax tree, so a pattern has to be a constant.
 
 use datafusion::sql::sqlparser::ast::{BinaryOperator, Expr, Value, ValueWithSpan};
 
@@ -8,19 +9,22 @@ use crate::error::QueryError;
 
 const BACKSLASH: char = '\\';
 
-/// Rewrites a pattern of `LIKE` for the backslash, the only escape character that DataFusion executes.
+/// Rewrites a pattern of `LIKE` for the backslash, the only escape character that DataFusion
+/// executes.
 pub(super) fn escape_with_backslash(
     pattern: &mut Expr,
     escape_clause: &mut Option<ValueWithSpan>,
 ) -> Checked {
     let escape = escape_character(escape_clause.as_ref())?;
-    // A statement with parameters is planned only for its columns, and is read again once they are bound.
+    // A statement with parameters is planned only for its columns, and is read again once they are
+    // bound.
     if escape == Some(BACKSLASH) || has_parameter(pattern) {
         return Ok(());
     }
     let Some(text) = constant_text(pattern) else {
         return refuse("ESCAPE with a pattern that is no constant", "escape with a backslash");
     };
+
     let mut rewritten = String::new();
     for character in characters(&text, escape)? {
         match character {
@@ -36,8 +40,8 @@ pub(super) fn escape_with_backslash(
     Ok(())
 }
 
-/// The regular expression of a pattern of `SIMILAR TO`. DataFusion would take the pattern itself for one, in which `%` is no wildcard
-/// and a part of the text is enough for a match.
+/// The regular expression of a pattern of `SIMILAR TO`. DataFusion would take the pattern itself
+/// for one, in which `%` is no wildcard and a part of the text is enough for a match.
 pub(super) fn similar_to_regex(
     pattern: &Expr,
     escape_clause: Option<&ValueWithSpan>,
@@ -48,7 +52,10 @@ pub(super) fn similar_to_regex(
     let Some(text) = constant_text(pattern) else {
         return refuse("SIMILAR TO with a pattern that is no constant", "write text ~ regex");
     };
+
+    // The pattern must match the whole text, and with `(?s)` its wildcards match line breaks too.
     let mut regex = String::from("(?s)^(?:");
+    // Within a class such as `[a-z_]`, wildcards are plain characters.
     let mut is_in_class = false;
     for character in characters(&text, escape_character(escape_clause)?)? {
         match character {
@@ -75,12 +82,13 @@ enum PatternCharacter {
     Escaped(char),
 }
 
+/// Splits a pattern into its characters, and notes which of them followed the escape character.
 fn characters(pattern: &str, escape: Option<char>) -> Checked<Vec<PatternCharacter>> {
-    let mut all = Vec::new();
+    let mut parsed = Vec::new();
     let mut rest = pattern.chars();
     while let Some(character) = rest.next() {
         if Some(character) != escape {
-            all.push(PatternCharacter::Bare(character));
+            parsed.push(PatternCharacter::Bare(character));
             continue;
         }
         let Some(escaped) = rest.next() else {
@@ -88,12 +96,12 @@ fn characters(pattern: &str, escape: Option<char>) -> Checked<Vec<PatternCharact
                 "a pattern ends with its escape character\n  hint: write {character}{character} for the character itself"
             )));
         };
-        all.push(PatternCharacter::Escaped(escaped));
+        parsed.push(PatternCharacter::Escaped(escaped));
     }
-    Ok(all)
+    Ok(parsed)
 }
 
-/// Without the clause it is the backslash, and after `ESCAPE ''` there is none.
+/// Without the clause, the escape character is the backslash, and after `ESCAPE ''` there is none.
 fn escape_character(clause: Option<&ValueWithSpan>) -> Checked<Option<char>> {
     let Some(clause) = clause else { return Ok(Some(BACKSLASH)) };
     if let Value::SingleQuotedString(text) = &clause.value

@@ -1,18 +1,21 @@
-//! The modifiers of data types, as in `VARCHAR(8)` and `FLOAT(53)`.
+//! Executes or refuses the modifiers of data types that the planner would ignore, as in
+//! `VARCHAR(8)` and `FLOAT(53)`.
+//!
+//! The match lists every type that the parser knows, so that a new one fails to compile.
 
 use datafusion::sql::sqlparser::ast::{
     ArrayElemTypeDef, CharLengthUnits, CharacterLength, DataType, ExactNumberInfo, Expr, Ident,
     StructField,
 };
 
-use super::nodes::number;
+use super::nodes::{call, number};
 use super::refusal::{Checked, LEAVE_OUT, refuse, refuse_if};
-use crate::sql::macros::call;
 
 /// The bits of the mantissa of a 32-bit float.
 const MAX_REAL_PRECISION: u64 = 24;
 
-/// Checks a type, and removes the length of a string type, which the planner would ignore. The caller must [`truncate`] to it.
+/// Checks a type, and removes the length of a string type, which the planner would ignore. The
+/// caller must [`truncate`] to it.
 pub(super) fn take_length(data_type: &mut DataType) -> Checked<Option<u64>> {
     use DataType as Type;
     match data_type {
@@ -21,7 +24,7 @@ pub(super) fn take_length(data_type: &mut DataType) -> Checked<Option<u64>> {
         | Type::CharacterVarying(length)
         | Type::CharVarying(length)
         | Type::Varchar(length) => {
-            let length = characters(*length)?;
+            let length = length_in_characters(*length)?;
             *data_type = Type::Varchar(None);
             return Ok(length);
         }
@@ -53,7 +56,8 @@ pub(super) fn take_length(data_type: &mut DataType) -> Checked<Option<u64>> {
                 check_nested(field_type)?;
             }
         }
-        // The planner executes a precision or refuses it by name. The number after an integer type is only a width for display.
+        // The planner executes a precision or refuses it by name. The number after an integer type
+        // is only a width for display.
         Type::TinyInt(_)
         | Type::TinyIntUnsigned(_)
         | Type::Int2(_)
@@ -164,7 +168,7 @@ pub(super) fn take_length(data_type: &mut DataType) -> Checked<Option<u64>> {
     Ok(None)
 }
 
-fn characters(length: Option<CharacterLength>) -> Checked<Option<u64>> {
+fn length_in_characters(length: Option<CharacterLength>) -> Checked<Option<u64>> {
     match length {
         None | Some(CharacterLength::Max) => Ok(None),
         Some(CharacterLength::IntegerLength { length, unit }) => match unit {
@@ -183,12 +187,17 @@ pub(super) fn truncate(text: Expr, length: u64) -> Expr {
     Expr::Function(call("left", [text, number(length)]))
 }
 
-/// The column of `CAST(column AS VARCHAR(8))`. A result has its name, as it has after any other cast.
+/// The column of `CAST(column AS VARCHAR(8))`. A result has its name, as it has after any other
+/// cast.
 pub(super) fn truncated_column(expr: &Expr) -> Option<Ident> {
     let Expr::Cast { expr: operand, data_type, .. } = expr else { return None };
-    take_length(&mut data_type.clone()).ok()??;
-    if let Expr::CompoundIdentifier(parts) = &**operand {
-        return parts.last().cloned();
+    let has_length = matches!(take_length(&mut data_type.clone()), Ok(Some(_)));
+    if !has_length {
+        return None;
     }
-    if let Expr::Identifier(column) = &**operand { Some(column.clone()) } else { None }
+    match &**operand {
+        Expr::Identifier(column) => Some(column.clone()),
+        Expr::CompoundIdentifier(parts) => parts.last().cloned(),
+        _ => None,
+    }
 }

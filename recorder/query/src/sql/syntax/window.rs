@@ -1,6 +1,8 @@
 //! Named windows, with PostgreSQL's rules.
 //!
-//! The planner knows only `OVER w` in the select list. It drops the `w` of `OVER (w ORDER BY time)`, and elsewhere the whole `OVER`.
+//! The planner knows only `OVER w` in the select list. It drops the `w` of
+//! `OVER (w ORDER BY time)`, and elsewhere the whole `OVER`. So each use of a name is replaced by
+//! the window's full definition.
 
 use std::collections::HashMap;
 
@@ -14,7 +16,7 @@ use super::query::check_sort_keys;
 use super::refusal::Checked;
 use crate::error::QueryError;
 
-/// Windows that build on each other. A circle of them has no end.
+/// The most windows that may build on each other. The limit also ends a cycle of them.
 const MAX_CHAIN: usize = 32;
 
 /// The `WINDOW` clause of one `SELECT`.
@@ -39,6 +41,7 @@ impl NamedWindows {
             }
             names.push(name);
         }
+        // A faulty definition is an error even if no call uses it.
         for name in &names {
             windows.named(name, 0)?;
         }
@@ -52,7 +55,9 @@ impl NamedWindows {
             WindowType::WindowSpec(spec) => self.extended(spec, 0)?,
         };
         check_sort_keys(window.order_by)?;
-        window.frame.into_iter().for_each(check_frame);
+        if let Some(frame) = window.frame {
+            check_frame(frame);
+        }
         *over = WindowType::WindowSpec(WindowSpec {
             window_name: None,
             partition_by: window.partition_by.to_vec(),
@@ -62,6 +67,7 @@ impl NamedWindows {
         Ok(())
     }
 
+    /// Resolves the window of a name. `chain` counts the definitions that have led to it.
     fn named(&self, name: &Ident, chain: usize) -> Checked<ResolvedWindow<'_>> {
         if chain == MAX_CHAIN {
             let name = &name.value;
@@ -79,16 +85,18 @@ impl NamedWindows {
         }
     }
 
+    /// Resolves a specification, which may build on a named window: `(w ORDER BY time)`.
     fn extended<'a>(&'a self, spec: &'a WindowSpec, chain: usize) -> Checked<ResolvedWindow<'a>> {
         let WindowSpec { window_name, partition_by, order_by, window_frame } = spec;
-        let own = ResolvedWindow { partition_by, order_by, frame: window_frame.as_ref() };
-        let Some(name) = window_name else { return Ok(own) };
+        let written = ResolvedWindow { partition_by, order_by, frame: window_frame.as_ref() };
+        let Some(name) = window_name else { return Ok(written) };
+
         let base = self.named(name, chain)?;
         let name = &name.value;
-        if !own.partition_by.is_empty() {
+        if !written.partition_by.is_empty() {
             return invalid(format!("cannot override PARTITION BY clause of window \"{name}\""));
         }
-        if !own.order_by.is_empty() && !base.order_by.is_empty() {
+        if !written.order_by.is_empty() && !base.order_by.is_empty() {
             return invalid(format!("cannot override ORDER BY clause of window \"{name}\""));
         }
         if base.frame.is_some() {
@@ -98,13 +106,14 @@ impl NamedWindows {
         }
         Ok(ResolvedWindow {
             partition_by: base.partition_by,
-            order_by: if own.order_by.is_empty() { base.order_by } else { own.order_by },
-            frame: own.frame,
+            order_by: if written.order_by.is_empty() { base.order_by } else { written.order_by },
+            frame: written.frame,
         })
     }
 }
 
-/// The planner executes all that a frame has today, or says what is wrong with it. This fails to compile when it gets more.
+/// The planner executes all that a frame has today, or says what is wrong with it. This fails to
+/// compile when it gets more.
 fn check_frame(frame: &WindowFrame) {
     let WindowFrame { units, start_bound, end_bound: _ } = frame;
     let (WindowFrameUnits::Rows | WindowFrameUnits::Range | WindowFrameUnits::Groups) = units;
@@ -113,6 +122,6 @@ fn check_frame(frame: &WindowFrame) {
     | WindowFrameBound::Following(_)) = start_bound;
 }
 
-fn invalid<T>(why: String) -> Checked<T> {
-    Err(QueryError::Plan(why))
+fn invalid<T>(message: String) -> Checked<T> {
+    Err(QueryError::Plan(message))
 }

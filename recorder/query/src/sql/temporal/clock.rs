@@ -1,4 +1,8 @@
-//! Between instants and the clock of a zone. Both count nanoseconds from 1970.
+//! Converts between instants and the clock of a time zone, and tells their Arrow types apart.
+//!
+//! An *instant* is a point in time, and its type is a timestamp with a zone. A *clock time* is what
+//! a wall clock shows, and its type has no zone. Both count nanoseconds from 1970, a clock time as
+//! if it were in UTC. Around a change of daylight saving, a clock time has no instant, or two.
 
 use std::sync::Arc;
 
@@ -52,7 +56,8 @@ pub fn reads_local_clock(cast: &Cast) -> bool {
     is_from_local && matches!(cast.field.data_type(), DataType::Timestamp(_, None))
 }
 
-/// The zone whose clock shows values of a type. That of UTC never changes, so it also serves for clock times.
+/// The zone whose clock shows values of a type. That of UTC never changes, so it also serves for
+/// clock times.
 pub fn zone_of(ty: &DataType) -> Result<TimeZone> {
     let Some(name) = zone_name(ty) else { return Ok(TimeZone::UTC) };
     zone::named(name).ok_or_else(|| plan_datafusion_err!("there is no time zone '{name}'"))
@@ -62,6 +67,7 @@ fn out_of_range() -> DataFusionError {
     exec_datafusion_err!("a time is out of range: timestamps reach from 1678 to 2261")
 }
 
+/// The date and time of day of a clock time.
 pub fn civil(clock: i64) -> DateTime {
     // Every `i64` is a valid timestamp.
     Offset::UTC.to_datetime(Timestamp::from_nanosecond(clock.into()).unwrap_or_default())
@@ -72,7 +78,8 @@ pub fn is_unambiguous(zone: &TimeZone, clock: i64) -> bool {
     !zone.to_ambiguous_timestamp(civil(clock)).is_ambiguous()
 }
 
-/// The instant of a clock time. As in PostgreSQL, a skipped time has the offset before the change, and a repeated one that after it.
+/// The instant of a clock time. As in PostgreSQL, a skipped time has the offset before the change,
+/// and a repeated one that after it.
 pub fn instant(zone: &TimeZone, clock: DateTime) -> Result<i64> {
     let (AmbiguousOffset::Unambiguous { offset }
     | AmbiguousOffset::Gap { before: offset, .. }
@@ -81,7 +88,8 @@ pub fn instant(zone: &TimeZone, clock: DateTime) -> Result<i64> {
     i64::try_from(instant.as_nanosecond()).map_err(|_| out_of_range())
 }
 
-/// Months and days move the date and keep the time on the clock. The rest of the interval is elapsed time.
+/// Adds an interval to an instant. Months and days move the date and keep the time on the clock.
+/// The rest of the interval is elapsed time.
 pub fn add(zone: &TimeZone, mut time: i64, interval: IntervalMonthDayNano) -> Result<i64> {
     if interval.months != 0 {
         time = move_date(zone, time, Span::new().try_months(interval.months))?;

@@ -1,4 +1,7 @@
 //! `date_diff('day', start, end)`, as in DuckDB: how many borders of a unit lie between two times.
+//!
+//! From 23:59 to 00:01 is thus one day. The borders are those on the clock of the times' zone, or
+//! of UTC if their zones differ.
 
 use std::sync::Arc;
 
@@ -27,15 +30,7 @@ fn types(types: &[DataType]) -> Option<CallTypes> {
     if !unit.is_string() && !unit.is_null() {
         return None;
     }
-    let is_time_of_day = |ty: &DataType| matches!(ty, DataType::Time32(_) | DataType::Time64(_));
-    let common = if is_time_of_day(start) || is_time_of_day(end) {
-        DataType::Time64(TimeUnit::Nanosecond)
-    } else {
-        match (zone_name(start), zone_name(end)) {
-            (Some(one), Some(other)) if one != other => time_type(),
-            (one, other) => timestamp_type(one.or(other)),
-        }
-    };
+    let common = common_type(start, end);
     let fits = |ty: &DataType| {
         let is_of_kind = if is_time_of_day(&common) {
             is_time_of_day(ty)
@@ -48,22 +43,40 @@ fn types(types: &[DataType]) -> Option<CallTypes> {
     is_valid.then(|| CallTypes::new([DataType::Utf8, common.clone(), common], DataType::Int64))
 }
 
+/// The type to which both times are cast.
+fn common_type(start: &DataType, end: &DataType) -> DataType {
+    if is_time_of_day(start) || is_time_of_day(end) {
+        return DataType::Time64(TimeUnit::Nanosecond);
+    }
+    match (zone_name(start), zone_name(end)) {
+        (Some(one), Some(other)) if one != other => time_type(),
+        (one, other) => timestamp_type(one.or(other)),
+    }
+}
+
+fn is_time_of_day(ty: &DataType) -> bool {
+    matches!(ty, DataType::Time32(_) | DataType::Time64(_))
+}
+
 fn compute(arrays: &[ArrayRef], _: &DataType) -> Result<ArrayRef> {
     let zone = clock::zone_of(arrays[1].data_type())?;
     let starts = nanoseconds(&arrays[1])?;
     let ends = nanoseconds(&arrays[2])?;
     let mut differences = Int64Builder::with_capacity(starts.len());
-    // The unit is nearly always the same for all rows.
-    let mut current = ("day", Unit::Days(1));
+
+    // The unit is nearly always the same for all rows, so it is parsed only when it changes.
+    let mut unit_name = "day";
+    let mut unit = DiffUnit::Days(1);
     for ((name, start), end) in arrays[0].as_string::<i32>().iter().zip(&starts).zip(&ends) {
         let (Some(name), Some(start), Some(end)) = (name, start, end) else {
             differences.append_null();
             continue;
         };
-        if name != current.0 {
-            current = (name, Unit::named(name)?);
+        if name != unit_name {
+            unit = DiffUnit::named(name)?;
+            unit_name = name;
         }
-        differences.append_value(current.1.between(&zone, start, end)?);
+        differences.append_value(unit.borders_between(&zone, start, end)?);
     }
     Ok(Arc::new(differences.finish()))
 }
@@ -73,14 +86,14 @@ fn nanoseconds(times: &ArrayRef) -> Result<Int64Array> {
 }
 
 #[derive(Clone, Copy)]
-enum Unit {
+enum DiffUnit {
     Nanoseconds(i64),
     Days(i64),
     Months(i64),
     IsoYear,
 }
 
-impl Unit {
+impl DiffUnit {
     fn named(name: &str) -> Result<Self> {
         Ok(match name.to_lowercase().as_str() {
             "nanosecond" | "nanoseconds" | "ns" => Self::Nanoseconds(1),
@@ -109,7 +122,7 @@ impl Unit {
         })
     }
 
-    fn between(self, zone: &TimeZone, start: i64, end: i64) -> Result<i64> {
+    fn borders_between(self, zone: &TimeZone, start: i64, end: i64) -> Result<i64> {
         let local_start = to_local(zone, start);
         let local_end = to_local(zone, end);
         Ok(match self {

@@ -1,4 +1,7 @@
-//! The text of intervals and times, and PostgreSQL's other ways to name a zone.
+//! Reads the spellings of intervals, times and zones that PostgreSQL has and DataFusion lacks.
+//!
+//! [`prepare`] rewrites them in the syntax tree: `INTERVAL '02:30:00'`, for one, gets the text with
+//! units that DataFusion reads. [`parse_interval`] also serves for text whose type is known later.
 
 use std::ops::ControlFlow;
 
@@ -14,9 +17,11 @@ use datafusion::sql::sqlparser::ast::{self, Statement, UnaryOperator, Value};
 use super::span::{Factor, narrow};
 use super::time_text;
 use crate::error::QueryError;
-use crate::sql::{SECOND, macros, zone};
+use crate::sql::syntax::nodes;
+use crate::sql::{SECOND, zone};
 
-/// Brings times, intervals and zones into the forms that DataFusion reads right. Fails for an unknown zone.
+/// Brings times, intervals and zones into the forms that DataFusion reads right. Fails for an
+/// unknown zone.
 pub(crate) fn prepare(statement: &mut Statement) -> Result<(), QueryError> {
     let _: ControlFlow<()> = ast::visit_expressions_mut(statement, |expr| {
         quote_interval_count(expr);
@@ -38,15 +43,17 @@ pub fn is_clock_text(expr: &Expr) -> bool {
     let Some(text) = text_of(expr) else { return false };
     let second_in =
         |zone: &str| Some(string_to_datetime(&zone.parse::<Tz>().ok()?, text).ok()?.timestamp());
+    // Only a time without an offset depends on the zone in which it is read.
     second_in("+00:00") != second_in("+01:00")
 }
 
-/// Reads `1 day 2 hours`, `1 day 02:00:00`, `2 hours ago` and `P1DT2H`. A number without a unit counts seconds.
+/// Reads `1 day 2 hours`, `1 day 02:00:00`, `2 hours ago` and `P1DT2H`. A number without a unit
+/// counts seconds.
 pub fn parse_interval(text: &str) -> Result<IntervalMonthDayNano> {
     let text = text.trim();
     let interval = match text.strip_suffix(" ago") {
-        Some(past) => with_clock(past).and_then(opposite),
-        None => with_clock(text).or_else(|| iso_8601(text)),
+        Some(past) => parse_with_clock(past).and_then(opposite),
+        None => parse_with_clock(text).or_else(|| parse_iso_8601(text)),
     };
     interval.ok_or_else(|| {
         plan_datafusion_err!(
@@ -60,28 +67,32 @@ fn opposite(interval: IntervalMonthDayNano) -> Option<IntervalMonthDayNano> {
 }
 
 /// Reads numbers with units, which is all that DataFusion does.
-fn with_units(text: &str) -> Option<IntervalMonthDayNano> {
+fn parse_with_units(text: &str) -> Option<IntervalMonthDayNano> {
     // Arrow allows only single spaces.
     let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
     parse_interval_month_day_nano_config(&text, IntervalParseConfig::new(IntervalUnit::Second)).ok()
 }
 
 /// Reads numbers with units, which a time such as `-02:30` or `02:30:15.5` may follow.
-fn with_clock(text: &str) -> Option<IntervalMonthDayNano> {
+fn parse_with_clock(text: &str) -> Option<IntervalMonthDayNano> {
     let (start, clock) = text.rsplit_once(' ').unwrap_or(("", text));
-    let Some((hours, rest)) = clock.split_once(':') else { return with_units(text) };
+    let Some((hours, rest)) = clock.split_once(':') else { return parse_with_units(text) };
     let (minutes, seconds) = rest.split_once(':').unwrap_or((rest, "0"));
+
+    // The sign of the hours applies to the whole time.
     let sign = if hours.starts_with('-') { "-" } else { "" };
     let hours = hours.trim_start_matches('+');
     // A bare number before the time counts days.
-    let days = if start.ends_with(|it: char| it.is_ascii_digit()) { "days" } else { "" };
-    minutes.parse::<u8>().ok().filter(|minutes| *minutes < 60)?;
-    with_units(&format!(
+    let days = if start.ends_with(|last: char| last.is_ascii_digit()) { "days" } else { "" };
+    if minutes.parse::<u8>().ok()? >= 60 {
+        return None;
+    }
+    parse_with_units(&format!(
         "{start} {days} {hours} hours {sign}{minutes} minutes {sign}{seconds} seconds"
     ))
 }
 
-fn iso_8601(text: &str) -> Option<IntervalMonthDayNano> {
+fn parse_iso_8601(text: &str) -> Option<IntervalMonthDayNano> {
     let span = jiff::fmt::temporal::SpanParser::new().parse_span(text).ok()?;
     let months = i32::from(span.get_years()) * 12 + span.get_months();
     let days = span.get_weeks() * 7 + span.get_days();
@@ -103,9 +114,10 @@ fn quote_interval_count(expr: &mut ast::Expr) {
     }
 }
 
+/// Rewrites the text of an interval that DataFusion cannot read, and moves a minus into it.
 fn respell_interval(expr: &mut ast::Expr) {
     if let Some(text) = interval_text(expr)
-        && with_units(text).is_none()
+        && parse_with_units(text).is_none()
         && let Ok(interval) = parse_interval(text)
     {
         *text = spelled(interval);
@@ -113,7 +125,7 @@ fn respell_interval(expr: &mut ast::Expr) {
     // DataFusion would put the sign before the text, where it applies only to the first number.
     if let ast::Expr::UnaryOp { op: UnaryOperator::Minus, expr: operand } = expr
         && let Some(text) = interval_text(operand)
-        && let Some(interval) = with_units(text).and_then(opposite)
+        && let Some(interval) = parse_with_units(text).and_then(opposite)
     {
         *text = spelled(interval);
         *expr = (**operand).clone();
@@ -144,14 +156,15 @@ fn spelled(interval: IntervalMonthDayNano) -> String {
     format!("{months} months {days} days {nanoseconds} nanoseconds")
 }
 
-/// `timezone(zone, time)` and `date_trunc(unit, time, zone)` are other forms of `time AT TIME ZONE zone`.
+/// `timezone(zone, time)` and `date_trunc(unit, time, zone)` are other forms of
+/// `time AT TIME ZONE zone`.
 fn expand_zone_argument(expr: &mut ast::Expr) {
     let ast::Expr::Function(call) = &*expr else { return };
-    let Some(name) = macros::name_among(call, &["timezone", "date_trunc"]) else { return };
+    let Some(name) = nodes::name_among(call, &["timezone", "date_trunc"]) else { return };
     if call.over.is_some() || call.filter.is_some() || !call.within_group.is_empty() {
         return;
     }
-    let Some(arguments) = macros::plain_arguments(call) else { return };
+    let Some(arguments) = nodes::plain_arguments(call) else { return };
     let in_zone = |time: &ast::Expr, zone: &ast::Expr| ast::Expr::AtTimeZone {
         timestamp: time.clone().into(),
         time_zone: zone.clone().into(),
@@ -159,7 +172,7 @@ fn expand_zone_argument(expr: &mut ast::Expr) {
     *expr = match (name, &arguments[..]) {
         ("timezone", [zone, time]) => in_zone(time, zone),
         ("date_trunc", [unit, time, zone]) => {
-            ast::Expr::Function(macros::call(name, [(*unit).clone(), in_zone(time, zone)]))
+            ast::Expr::Function(nodes::call(name, [(*unit).clone(), in_zone(time, zone)]))
         }
         _ => return,
     };

@@ -1,8 +1,11 @@
 //! Operators, functions and literals for times that DataFusion lacks.
 //!
-//! - An *instant* is a timestamp with a zone. The zone is UTC, or the *local* one that `AT TIME ZONE` shows it in.
-//! - A *clock time* is a timestamp without a zone, a date, or their text. Beside an instant, it is read on that instant's clock.
-//! - A *span* is a duration, which is the difference of two timestamps, or an interval, which may have days and months.
+//! - An *instant* is a timestamp with a zone. The zone is UTC, or the *local* one that
+//!   `AT TIME ZONE` shows it in.
+//! - A *clock time* is a timestamp without a zone, a date, or their text. Beside an instant, it is
+//!   read on that instant's clock.
+//! - A *span* is a duration, which is the difference of two timestamps, or an interval, which may
+//!   have days and months.
 //!
 //! Where DataFusion has a result, but not PostgreSQL's, the correction is in `workarounds::types`.
 

@@ -1,6 +1,8 @@
-//! Products and quotients of spans, and text as an operand of times.
+//! `*` and `/` for *spans*, which are durations and intervals, and text as an operand of `+` and
+//! `-` beside a time.
 //!
-//! They are planned while the statement is read, since DataFusion rejects an operator as soon as it needs its type.
+//! They are planned while the statement is read, since DataFusion rejects an operator as soon as it
+//! needs its type.
 
 use std::sync::Arc;
 
@@ -67,8 +69,8 @@ impl ExprPlanner for SpanOperators {
             BinaryOperator::Multiply => &MULTIPLY,
             BinaryOperator::Divide => &DIVIDE,
             BinaryOperator::Plus | BinaryOperator::Minus => {
-                type_text(&mut expr.right, &expr.left, schema);
-                type_text(&mut expr.left, &expr.right, schema);
+                cast_text_operand(&mut expr.right, &expr.left, schema);
+                cast_text_operand(&mut expr.left, &expr.right, schema);
                 return Ok(PlannerResult::Original(expr));
             }
             _ => return Ok(PlannerResult::Original(expr)),
@@ -87,7 +89,7 @@ impl ExprPlanner for SpanOperators {
 }
 
 /// Reads the text in `time + '1 hour'` as an interval, and that in `time - '2026-03-09'` as a time.
-fn type_text(operand: &mut Expr, other: &Expr, schema: &DFSchema) {
+fn cast_text_operand(operand: &mut Expr, other: &Expr, schema: &DFSchema) {
     let Some(text) = text_of(operand) else { return };
     let Ok(other) = other.get_type(schema) else { return };
     let is_interval = parse_interval(text).is_ok();
@@ -99,6 +101,7 @@ fn type_text(operand: &mut Expr, other: &Expr, schema: &DFSchema) {
     }
 }
 
+/// The type in which a number scales a span. Integers stay integers, which keeps every nanosecond.
 fn factor_type(ty: &DataType) -> Option<DataType> {
     if ty.is_integer() || ty.is_null() {
         return Some(DataType::Int64);
@@ -125,9 +128,10 @@ fn quotient_types(types: &[DataType]) -> Option<CallTypes> {
 }
 
 fn multiply(arrays: &[ArrayRef], result: &DataType) -> Result<ArrayRef> {
-    let span_at = usize::from(arrays[0].data_type() != result);
-    let spans = &arrays[span_at];
-    let numbers = &arrays[1 - span_at];
+    // The span may be either operand, and has the type of the result.
+    let is_span_first = arrays[0].data_type() == result;
+    let (spans, numbers) =
+        if is_span_first { (&arrays[0], &arrays[1]) } else { (&arrays[1], &arrays[0]) };
     match numbers.as_primitive_opt::<Int64Type>() {
         Some(integers) => scale(spans, integers, |times| Factor::Integers { times, by: 1 }),
         None => scale(spans, numbers.as_primitive::<Float64Type>(), |times| Factor::Floats {
@@ -156,6 +160,7 @@ fn ratio(dividend: IntervalMonthDayNano, divisor: IntervalMonthDayNano) -> Resul
     }
 }
 
+/// Applies to each span the factor that `factor` makes of the number in its row.
 fn scale<T: ArrowPrimitiveType>(
     spans: &ArrayRef,
     numbers: &PrimitiveArray<T>,

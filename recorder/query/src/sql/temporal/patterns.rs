@@ -1,4 +1,8 @@
-//! PostgreSQL's patterns for `to_char`, such as `YYYY-MM-DD HH24:MI`. DataFusion knows only those of `strftime`.
+//! PostgreSQL's patterns for `to_char`, such as `YYYY-MM-DD HH24:MI`. DataFusion knows only those
+//! of `strftime`.
+//!
+//! So the pattern of each call is wrapped in the function `strftime_format`, which translates it. A
+//! pattern with a `%` counts as one of `strftime` already.
 
 use std::sync::Arc;
 
@@ -19,8 +23,9 @@ pub(super) static STRFTIME_FORMAT: Kernel =
 /// The formats of durations, which have no `%` either.
 pub const OF_DURATIONS: [&str; 2] = ["pretty", "ISO8601"];
 
-/// These may be in any case. One that begins another comes after it.
-const NUMBERS: [(&str, &str); 15] = [
+/// PostgreSQL's numeric fields, with their specifiers for `strftime`. They may be in any case. The
+/// first match wins, so a field that begins another comes after it.
+const NUMERIC_FIELDS: [(&str, &str); 15] = [
     ("YYYY", "%Y"),
     ("YY", "%y"),
     ("IYYY", "%G"),
@@ -38,8 +43,8 @@ const NUMBERS: [(&str, &str); 15] = [
     ("US", "%6f"),
 ];
 
-/// The case of these is that of their result.
-const NAMES: [(&str, &str); 8] = [
+/// The fields that give words. Their case is that of their result, so it has to match.
+const WORD_FIELDS: [(&str, &str); 8] = [
     ("FMMonth", "%B"),
     ("FMDay", "%A"),
     ("Mon", "%b"),
@@ -54,7 +59,8 @@ fn is_postgres_pattern(text: &str) -> bool {
     !text.contains('%') && !OF_DURATIONS.contains(&text)
 }
 
-/// Has the pattern of a call translated, which DataFusion would return as it is. The optimiser does that once for a constant.
+/// Wraps the pattern of a call of `to_char`, which would return a PostgreSQL pattern as it is. For
+/// a constant, the optimiser evaluates the wrapper once.
 pub fn translate(mut expr: Expr) -> Transformed<Expr> {
     if let Expr::ScalarFunction(call) = &mut expr
         && unbounded(&call.func).inner().is::<ToCharFunc>()
@@ -112,6 +118,7 @@ fn strftime_format(pattern: &str) -> Result<String, QueryError> {
     Ok(format)
 }
 
+/// The field with which a text begins, and its specifier.
 fn leading_field(text: &str) -> Option<(&'static str, &'static str)> {
     let begins_with = |field: &str| {
         text.get(..field.len()).is_some_and(|start| start.eq_ignore_ascii_case(field))
@@ -120,6 +127,6 @@ fn leading_field(text: &str) -> Option<(&'static str, &'static str)> {
     if begins_with("SSSS") {
         return None;
     }
-    let number = NUMBERS.into_iter().find(|(field, _)| begins_with(field));
-    number.or_else(|| NAMES.into_iter().find(|(field, _)| text.starts_with(field)))
+    let number = NUMERIC_FIELDS.into_iter().find(|(field, _)| begins_with(field));
+    number.or_else(|| WORD_FIELDS.into_iter().find(|(field, _)| text.starts_with(field)))
 }

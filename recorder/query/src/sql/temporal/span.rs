@@ -1,4 +1,7 @@
-//! Arithmetic on durations and intervals. Where a length is needed, a day has 24 hours and a month 30 days.
+//! Arithmetic on *spans*, which are durations and intervals.
+//!
+//! A duration is a number of nanoseconds. An interval has months, days and nanoseconds as separate
+//! parts. Where a length is needed, a day has 24 hours and a month 30 days.
 
 use datafusion::arrow::array::{ArrayRef, AsArray, IntervalMonthDayNanoArray};
 use datafusion::arrow::compute::cast;
@@ -43,7 +46,8 @@ pub fn length(interval: Interval) -> i128 {
     months + days + i128::from(interval.nanoseconds)
 }
 
-/// An array of spans as intervals. A duration gets whole days, as the difference of two timestamps has them in PostgreSQL.
+/// An array of spans as intervals. A duration gets whole days, as the difference of two timestamps
+/// has them in PostgreSQL.
 pub fn intervals(spans: &ArrayRef) -> Result<IntervalMonthDayNanoArray> {
     if !matches!(spans.data_type(), DataType::Duration(_)) {
         return Ok(cast(spans, &INTERVAL)?.as_primitive().clone());
@@ -59,7 +63,7 @@ pub fn in_kernel(error: DataFusionError) -> ArrowError {
     ArrowError::ExternalError(Box::new(error))
 }
 
-/// What a span is multiplied and divided by. Integers keep every nanosecond.
+/// A span is multiplied by `times` and divided by `by`. Integers keep every nanosecond.
 #[derive(Clone, Copy)]
 pub enum Factor {
     Integers { times: i64, by: i64 },
@@ -76,7 +80,9 @@ impl Factor {
             Self::Integers { times, by } => {
                 let product = value.checked_mul(times.into()).ok_or_else(out_of_range)?;
                 let by = i128::from(by);
-                Ok(product / by + product % by * 2 / by)
+                // This is ±1 if the remainder is at least half the divisor, and otherwise 0.
+                let rounding = product % by * 2 / by;
+                Ok(product / by + rounding)
             }
             Self::Floats { times, by } => {
                 let product = (value as f64 * times / by).round();
@@ -98,21 +104,26 @@ impl Factor {
         self.of_parts(interval.months.into(), interval.days.into(), interval.nanoseconds.into())
     }
 
-    /// The fraction of a month becomes days, and that of a day becomes time. Nothing is carried the other way.
+    /// Scales the parts of an interval. The fraction of a month becomes days, and that of a day
+    /// becomes time. Nothing is carried the other way.
     pub fn of_parts(self, months: i128, days: i128, nanoseconds: i128) -> Result<Interval> {
-        // In nanoseconds, the error of a float could leave the product just short of a whole day.
+        // Months and days are scaled in microseconds. In nanoseconds, the error of a float could
+        // leave the product just short of a whole day.
         const MICROSECOND: i128 = 1000;
         const DAY_US: i128 = DAY as i128 / MICROSECOND;
         const MONTH_US: i128 = MONTH as i128 / MICROSECOND;
-        let of_months = self.apply(months.checked_mul(MONTH_US).ok_or_else(out_of_range)?)?;
-        let of_days = self.apply(days.checked_mul(DAY_US).ok_or_else(out_of_range)?)?;
-        let fractions = of_months % DAY_US + of_days % DAY_US;
-        let whole_days = of_months % MONTH_US / DAY_US + of_days / DAY_US + fractions / DAY_US;
-        let time = self.apply(nanoseconds)?.saturating_add(fractions % DAY_US * MICROSECOND);
-        Ok(Interval::new(narrow(of_months / MONTH_US)?, narrow(whole_days)?, narrow(time)?))
+        let months_us = self.apply(months.checked_mul(MONTH_US).ok_or_else(out_of_range)?)?;
+        let days_us = self.apply(days.checked_mul(DAY_US).ok_or_else(out_of_range)?)?;
+
+        let day_fractions_us = months_us % DAY_US + days_us % DAY_US;
+        let whole_days =
+            months_us % MONTH_US / DAY_US + days_us / DAY_US + day_fractions_us / DAY_US;
+        let time = self.apply(nanoseconds)?.saturating_add(day_fractions_us % DAY_US * MICROSECOND);
+        Ok(Interval::new(narrow(months_us / MONTH_US)?, narrow(whole_days)?, narrow(time)?))
     }
 }
 
+/// Converts to a smaller integer, or fails with [`out_of_range`].
 pub fn narrow<T: TryFrom<i128>>(value: i128) -> Result<T> {
     T::try_from(value).map_err(|_| out_of_range())
 }

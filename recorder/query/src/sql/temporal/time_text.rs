@@ -1,6 +1,8 @@
-//! Times as people write them: `2026-03-09 9:30`, `2026/3/9`, `20260309` and `2026-03-09 09:30 EDT`.
+//! Times as people write them: `2026-03-09 9:30`, `2026/3/9`, `20260309` and
+//! `2026-03-09 09:30 EDT`.
 //!
-//! Arrow reads only the complete form, so the others are written out where a statement takes their text for a time.
+//! Arrow reads only the *complete* form, such as `2026-03-09 09:30:00`, so the others are written
+//! out where a statement takes their text for a time.
 
 use std::borrow::Cow;
 
@@ -27,10 +29,11 @@ pub fn complete_literal(expr: &mut Expr) -> bool {
 
 /// Whether an expression casts a string literal to a timestamp.
 pub fn is_cast_of_text(expr: &Expr) -> bool {
-    matches!(expr, Expr::Cast(cast) if is_timestamp(cast.field.data_type()) && text_of(&cast.expr).is_some())
+    let Expr::Cast(cast) = expr else { return false };
+    is_timestamp(cast.field.data_type()) && text_of(&cast.expr).is_some()
 }
 
-/// Completes the string in such a cast, which a rewrite or a coercion has added.
+/// Completes the string in a cast to a timestamp, which a rewrite or a coercion has added.
 pub fn complete_cast(mut expr: Expr) -> Transformed<Expr> {
     let is_time = is_cast_of_text(&expr);
     let has_changed = match &mut expr {
@@ -47,7 +50,8 @@ pub(super) fn complete_in_syntax(expr: &mut ast::Expr) {
     {
         *text = complete;
     }
-    // The arguments of a table function are computed before any cast is corrected.
+    // A time that is cast to a date is shortened here already, since the arguments of a table
+    // function are computed before any cast is corrected.
     if let Some(text) = date_text(expr).filter(|text| text.contains(':'))
         && let Some(date) = date_of(text)
     {
@@ -55,6 +59,7 @@ pub(super) fn complete_in_syntax(expr: &mut ast::Expr) {
     }
 }
 
+/// The string of `DATE '…'`, or of a cast to a date.
 fn date_text(expr: &mut ast::Expr) -> Option<&mut String> {
     match expr {
         ast::Expr::TypedString(TypedString {
@@ -67,7 +72,8 @@ fn date_text(expr: &mut ast::Expr) -> Option<&mut String> {
     }
 }
 
-/// The day that is written in a time, or in a short form of a date. Arrow would take the day in UTC. `None` if the text can stay.
+/// The day that is written in a time, or in a short form of a date. Arrow would take the day in
+/// UTC. `None` if the text can stay.
 pub fn date_of(text: &str) -> Option<String> {
     let trimmed = text.trim();
     let Some((date, _)) = trimmed.split_once([' ', 'T']) else {
@@ -77,12 +83,12 @@ pub fn date_of(text: &str) -> Option<String> {
     if is_time { complete_date(date) } else { None }
 }
 
-/// Texts that Arrow casts to the days that are written in these.
+/// Applies [`date_of`] to a column, before Arrow casts it to dates.
 pub fn dates_of(texts: &StringArray) -> StringArray {
     rewritten(texts, date_of)
 }
 
-/// Texts that Arrow casts to the times that these stand for.
+/// Completes the times of a column, before Arrow casts it to timestamps.
 pub fn completed_times(texts: &StringArray) -> StringArray {
     rewritten(texts, completed)
 }
@@ -94,6 +100,7 @@ fn rewritten(texts: &StringArray, rewrite: fn(&str) -> Option<String>) -> String
         .collect()
 }
 
+/// The string in an expression that takes it for a timestamp.
 fn time_text(expr: &mut ast::Expr) -> Option<&mut String> {
     match expr {
         ast::Expr::TypedString(TypedString {
@@ -108,6 +115,7 @@ fn time_text(expr: &mut ast::Expr) -> Option<&mut String> {
     }
 }
 
+/// The string in `date_bin(length, time, 'origin')` and its like.
 fn origin_of_buckets(call: &mut ast::Function) -> Option<&mut String> {
     macros::name_among(call, &macros::BUCKETS)?;
     let FunctionArguments::List(list) = &mut call.args else { return None };
@@ -150,7 +158,7 @@ fn complete_date(date: &str) -> Option<String> {
 
 /// Completes a time of day, which a zone may follow.
 fn complete_clock(text: &str) -> Option<String> {
-    let clock_end = text.find(|it: char| !matches!(it, '0'..='9' | ':' | '.'));
+    let clock_end = text.find(|next: char| !matches!(next, '0'..='9' | ':' | '.'));
     let (clock, suffix) = text.split_at(clock_end.unwrap_or(text.len()));
     let (hour, rest) = clock.split_once(':')?;
     let (minute, second) = rest.split_once(':').unwrap_or((rest, "00"));

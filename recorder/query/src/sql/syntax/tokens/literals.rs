@@ -1,4 +1,8 @@
-//! Numbers, strings, and the other spellings of operators.
+//! Translates the tokens of numbers and of some operators, and refuses likely typing errors.
+//!
+//! `1_000`, `0x1f`, `0o17` and `0b101` become plain integers, `**` becomes `^`, and `#` becomes
+//! `XOR`. `5k` and `'a' 'b'` are errors, since the parser would take their second half for an
+//! alias.
 
 use datafusion::sql::sqlparser::keywords::{Keyword, RESERVED_FOR_TABLE_ALIAS};
 use datafusion::sql::sqlparser::tokenizer::{Span, Token, TokenWithSpan};
@@ -6,10 +10,11 @@ use datafusion::sql::sqlparser::tokenizer::{Span, Token, TokenWithSpan};
 use super::words::{keyword, syntax_error};
 use crate::sql::syntax::refusal::Checked;
 
-/// Those of an integer of 64 bits. A longer literal is bytes.
+/// An integer of 64 bits has this many hexadecimal digits. A longer literal is bytes.
 const MAX_HEX_DIGITS: usize = 16;
 
-/// With those that begin a clause, these may follow a number without a space, since they cannot be taken for its alias.
+/// These keywords, and those that begin a clause, may follow a number without a space, since they
+/// cannot be taken for its alias.
 const AFTER_OPERANDS: [Keyword; 14] = [
     Keyword::AND,
     Keyword::OR,
@@ -37,6 +42,7 @@ pub(super) fn translate(tokens: Vec<TokenWithSpan>) -> Checked<Vec<TokenWithSpan
         let token = match token {
             Token::Number(digits, is_long) => match suffix {
                 None => Token::Number(without_separators(&digits, span)?, is_long),
+                // `0b101` arrives as the number `0` and the word `b101`.
                 Some(suffix) => {
                     let long_mark = if is_long { "L" } else { "" };
                     let integer = prefixed_integer(&format!("{digits}{long_mark}{suffix}"), span)?;
@@ -44,7 +50,8 @@ pub(super) fn translate(tokens: Vec<TokenWithSpan>) -> Checked<Vec<TokenWithSpan
                     integer
                 }
             },
-            // The tokenizer does not tell `0x1f`, an integer, from `X'1f'`, bytes. Only their widths differ.
+            // The tokenizer does not tell `0x1f`, an integer, from `X'1f'`, bytes. Only their
+            // widths differ.
             Token::HexStringLiteral(digits) if width(span) == digits.len() + "0x".len() => {
                 let may_be_bytes = suffix.is_none() && !digits.is_empty() && !digits.contains('_');
                 let is_too_long = digits.len() > MAX_HEX_DIGITS;
@@ -55,7 +62,9 @@ pub(super) fn translate(tokens: Vec<TokenWithSpan>) -> Checked<Vec<TokenWithSpan
                 }
             }
             Token::SingleQuotedString(_)
-                if next.is_some_and(|it| matches!(it.token, Token::SingleQuotedString(_))) =>
+                if next.is_some_and(|neighbour| {
+                    matches!(neighbour.token, Token::SingleQuotedString(_))
+                }) =>
             {
                 let hint =
                     "separate them with a comma, join them with ||, or write AS before an alias";
@@ -73,7 +82,8 @@ pub(super) fn translate(tokens: Vec<TokenWithSpan>) -> Checked<Vec<TokenWithSpan
     Ok(translated)
 }
 
-/// The letters directly after a number, which the parser would take for an alias: it reads `5k` as `5 AS k`.
+/// The letters directly after a number, which the parser would take for an alias: it reads `5k` as
+/// `5 AS k`.
 fn suffix<'a>(next: &'a TokenWithSpan, before_number: Option<&TokenWithSpan>) -> Option<&'a str> {
     let Token::Word(word) = &next.token else { return None };
     // `min` is a keyword, but no unit.
@@ -86,14 +96,17 @@ fn suffix<'a>(next: &'a TokenWithSpan, before_number: Option<&TokenWithSpan>) ->
     if is_separate { None } else { Some(&word.value) }
 }
 
-/// Whether the literal between these tokens is the whole right side of `=` or `<>`. Then `hexadecimal` decides on its type.
+/// Whether the literal between these tokens is the whole right side of `=` or `<>`. Then
+/// `hexadecimal` decides on its type.
 fn is_compared(before: Option<&TokenWithSpan>, after: Option<&TokenWithSpan>) -> bool {
-    let ends_operand = after.is_none_or(|it| match &it.token {
+    let ends_operand = after.is_none_or(|neighbour| match &neighbour.token {
         Token::Word(word) => word.keyword != Keyword::XOR,
         other => matches!(other, Token::RParen | Token::Comma | Token::SemiColon),
     });
     ends_operand
-        && before.is_some_and(|it| matches!(it.token, Token::Eq | Token::DoubleEq | Token::Neq))
+        && before.is_some_and(|neighbour| {
+            matches!(neighbour.token, Token::Eq | Token::DoubleEq | Token::Neq)
+        })
 }
 
 fn width(span: Span) -> usize {
@@ -103,9 +116,9 @@ fn width(span: Span) -> usize {
 /// `1000` for `1_000`.
 fn without_separators(number: &str, span: Span) -> Checked<String> {
     let is_digit = |character: char| character.is_ascii_digit();
-    let are_between_digits = number
-        .match_indices('_')
-        .all(|(at, _)| number[..at].ends_with(is_digit) && number[at + 1..].starts_with(is_digit));
+    let are_between_digits = number.match_indices('_').all(|(offset, _)| {
+        number[..offset].ends_with(is_digit) && number[offset + 1..].starts_with(is_digit)
+    });
     if are_between_digits { Ok(number.replace('_', "")) } else { not_a_number(number, span) }
 }
 

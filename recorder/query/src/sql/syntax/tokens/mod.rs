@@ -1,4 +1,5 @@
-//! Translates what the parser would misread or reject, before it sees the tokens. Their positions stay, for its errors.
+//! Translates what the parser would misread or reject, before it sees the tokens. Their positions
+//! stay, for its errors.
 
 mod from_first;
 mod joins;
@@ -11,8 +12,11 @@ use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 use super::refusal::Checked;
 
 pub(in crate::sql) fn translate(mut tokens: Vec<TokenWithSpan>) -> Checked<Vec<TokenWithSpan>> {
-    tokens.retain(|it| !matches!(it.token, Token::Whitespace(_)));
-    let tokens = literals::translate(sharp::separate(tokens))?;
+    // The passes look at neighbouring tokens. Where a space matters, they compare positions.
+    tokens.retain(|spanned| !matches!(spanned.token, Token::Whitespace(_)));
+    // This comes before `literals`, which turns the separated `#` into XOR.
+    let tokens = sharp::separate(tokens);
+    let tokens = literals::translate(tokens)?;
     let tokens = joins::translate(tokens)?;
     Ok(from_first::add_select(tokens))
 }

@@ -1,11 +1,13 @@
-//! `#` without a space after it. The tokenizer takes it for the start of a name, so `n #3` would select `n` under the alias `#3`.
+//! Finds the operator `#` (XOR) without a space after it. The tokenizer takes it for the start of a
+//! name, so `n #3` would select `n` under the alias `#3`.
 
 use datafusion::sql::sqlparser::keywords::{Keyword, RESERVED_FOR_TABLE_ALIAS};
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use super::words::precedes_name;
 
-/// With those that begin a clause, these are followed by an operand, which may be a column such as `#count`.
+/// These keywords, and those that begin a clause, are followed by an operand, which may be a column
+/// such as `#count`.
 const BEFORE_OPERANDS: [Keyword; 18] = [
     Keyword::AND,
     Keyword::OR,
@@ -27,14 +29,17 @@ const BEFORE_OPERANDS: [Keyword; 18] = [
     Keyword::ZONE,
 ];
 
+/// Splits a word such as `#3` into operator and operand, if it follows another operand.
 pub(super) fn separate(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     let mut separated: Vec<TokenWithSpan> = Vec::with_capacity(tokens.len());
     for TokenWithSpan { token, span } in tokens {
-        match right_operand(&token).filter(|_| separated.last().is_some_and(ends_operand)) {
-            Some(operand) => {
-                separated.extend([Token::Sharp, operand].map(|token| TokenWithSpan { token, span }))
-            }
-            None => separated.push(TokenWithSpan { token, span }),
+        if let Some(operand) = right_operand(&token)
+            && separated.last().is_some_and(ends_operand)
+        {
+            separated.push(TokenWithSpan { token: Token::Sharp, span });
+            separated.push(TokenWithSpan { token: operand, span });
+        } else {
+            separated.push(TokenWithSpan { token, span });
         }
     }
     separated
@@ -43,9 +48,12 @@ pub(super) fn separate(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
 /// What follows `#` in a word without quotes.
 fn right_operand(token: &Token) -> Option<Token> {
     let Token::Word(word) = token else { return None };
-    let operand = word.value.strip_prefix('#').filter(|_| word.quote_style.is_none())?;
+    let operand = word.value.strip_prefix('#')?;
+    if word.quote_style.is_some() || operand.is_empty() {
+        return None;
+    }
     if operand.bytes().all(|byte| byte.is_ascii_digit()) {
-        return (!operand.is_empty()).then(|| Token::Number(operand.to_owned(), false));
+        return Some(Token::Number(operand.to_owned(), false));
     }
     Some(Token::make_word(operand, None))
 }
