@@ -1,323 +1,74 @@
-//! Resolves paths to columns.
+//! Rewrites each *path*, such as `accel.x` or `position[0]`, into what the planner understands.
+//!
+//! A path to a column becomes one quoted name. A path to a whole *member*, which is a struct or
+//! array that is spread over columns, becomes an expression that puts it together. `lookup` decides
+//! which is meant, and this pass keeps track of where in the statement the path stands.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::ops::ControlFlow;
 
-use datafusion::arrow::datatypes::Schema;
 use datafusion::sql::sqlparser::ast::{
-    AccessExpr, Expr, Ident, Query, Select, SelectItem, SetExpr, Statement, VisitMut, VisitorMut,
-    visit_expressions,
+    Expr, Ident, Query, Select, SetExpr, Statement, VisitMut, VisitorMut,
 };
-use tidewire_qos::names::is_called;
 
-use super::path::{Step, path, split_at_subscript, written};
-use super::{TableColumns, Tables, alike, contains, members};
-use crate::source::lists::list_type;
-use crate::sql::macros::{name_among, plain_arguments};
+use super::lookup::{ColumnKind, PathContext, PathLookup, PathTarget, ResolvedPath, addresses};
+use super::path::{quoted, split_at_subscript};
+use super::scope::UsedTables;
+use super::{members, select_items};
 
-/// Columns that one statement may get from [`members::whole`].
+/// The most references to columns that one statement may get from [`members::whole`].
 const MAX_EXPANDED_COLUMNS: usize = 50_000;
 
-/// Longer paths are not searched for a member that a subquery has selected.
-const MAX_PATH_STEPS: usize = 32;
-
 /// Resolves the paths of a statement, and returns the hidden columns that it names.
-pub(super) fn resolve(statement: &mut Statement, tables: &Tables<'_>) -> HashSet<String> {
-    let mut columns = Columns::new(tables);
-    let _ = statement.visit(&mut NameItems(&mut columns));
-    let _ = statement.visit(&mut columns);
-    columns.hidden
+pub(super) fn resolve(statement: &mut Statement, tables: &UsedTables<'_>) -> HashSet<String> {
+    let mut lookup = PathLookup::new(tables);
+    select_items::name_as_written(statement, &mut lookup);
+
+    let mut rewriter = PathRewriter {
+        lookup,
+        contexts: Vec::new(),
+        after_grouping: HashSet::new(),
+        hidden: HashSet::new(),
+        expanded_columns: 0,
+    };
+    let _ = statement.visit(&mut rewriter);
+    rewriter.hidden
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
-    Plain,
-    /// JSON text that can be a list.
-    List,
-    Hidden,
-}
-
-struct Columns<'a> {
-    tables: &'a Tables<'a>,
-    columns: HashMap<&'a str, Kind>,
-    /// The structs and arrays that are spread over columns, by their paths in lower case.
-    members: HashMap<String, &'a str>,
-    /// The select items that are named as they were written, so that outer queries find them by the same path. Each has the number of the
-    /// first `SELECT` that has it.
-    named: HashMap<String, usize>,
-    /// Numbers each `SELECT`, the inner ones first. The addresses are only compared.
-    selects: HashMap<*const Select, usize>,
-    /// The aliases of unnested lists, in lower case.
-    elements: HashSet<String>,
-    /// One for each open query and `SELECT`.
-    frames: Vec<Frame>,
-    /// The expressions in `GROUP BY`, `HAVING` and `QUALIFY`, where aliases are in scope. They are only compared.
+struct PathRewriter<'a> {
+    lookup: PathLookup<'a>,
+    /// The context of each open query and `SELECT`, the innermost last.
+    contexts: Vec<PathContext>,
+    /// The expressions in `GROUP BY`, `HAVING`, `QUALIFY` and `DISTINCT ON`, where aliases are in
+    /// scope. The addresses are only compared.
     after_grouping: HashSet<*const Expr>,
+    /// The hidden columns that have been named so far.
     hidden: HashSet<String>,
-    expanded: usize,
+    expanded_columns: usize,
 }
 
-#[derive(Clone, Copy, Default)]
-struct Frame {
-    /// It reads only tables.
-    is_direct: bool,
-    /// Aliases of columns are in scope.
-    has_aliases: bool,
-    select: usize,
-}
-
-/// What a path refers to, and its qualifier.
-enum Target<'a> {
-    Column(Option<Ident>, String),
-    Member(Option<Ident>, &'a str, &'a Schema),
-    /// A part of a whole member that a subquery has selected.
-    Part(Option<Ident>, String, Vec<AccessExpr>),
-}
-
-impl<'a> Columns<'a> {
-    fn new(tables: &'a Tables<'a>) -> Self {
-        let (mut columns, mut members) = (HashMap::new(), HashMap::new());
-        for (_, TableColumns { visible, all }) in &tables.columns {
-            for field in &all.fields()[visible.fields().len()..] {
-                columns.entry(field.name().as_str()).or_insert(Kind::Hidden);
-            }
-            for field in visible.fields() {
-                let name = field.name().as_str();
-                let kind = columns.entry(name).or_insert(Kind::Plain);
-                if list_type(field).is_some() {
-                    *kind = Kind::List;
-                }
-                let outer = name.match_indices(['.', '[']).map(|(at, _)| &name[..at]);
-                members.extend(outer.map(|member| (member.to_lowercase(), member)));
-            }
-        }
-        Self {
-            tables,
-            columns,
-            members,
-            named: HashMap::new(),
-            selects: HashMap::new(),
-            elements: HashSet::new(),
-            frames: Vec::new(),
-            after_grouping: HashSet::new(),
-            hidden: HashSet::new(),
-            expanded: 0,
-        }
-    }
-
-    fn frame(&self, select: &Select) -> Frame {
-        let is_direct = self.tables.is_direct(select);
-        let select = self.selects.get(&std::ptr::from_ref(select)).copied().unwrap_or(usize::MAX);
-        Frame { is_direct, has_aliases: !is_direct, select }
-    }
-
-    fn target(&self, expr: &Expr) -> Option<Target<'a>> {
-        let path = path(expr)?;
-        let Frame { is_direct, has_aliases, select } =
-            self.frames.last().copied().unwrap_or_default();
-        let is_named =
-            |name: &String| !is_direct && self.named.get(name).is_some_and(|it| *it < select);
-        let has_aliases = has_aliases || self.after_grouping.contains(&std::ptr::from_ref(expr));
-        let find = |qualifier: Option<Ident>, table: Option<&'a TableColumns>, path: &[Step]| {
-            let name = written(path);
-            let is_exact = path.iter().any(|step| step.quoted);
-            if !is_named(&name) {
-                let mut outer = (1..path.len().min(MAX_PATH_STEPS))
-                    .map(|end| (written(&path[..end]), &path[end..]));
-                if let Some((member, rest)) = outer.rfind(|(member, _)| is_named(member)) {
-                    return Some(Target::Part(
-                        qualifier,
-                        member,
-                        rest.iter().map(Step::access).collect(),
-                    ));
-                }
-            }
-            if let Some(column) = self.column(&name, is_exact) {
-                return Some(Target::Column(qualifier, column.to_owned()));
-            }
-            if is_named(&name) {
-                return Some(Target::Column(qualifier, name));
-            }
-            let folded = name.to_lowercase();
-            if has_aliases && self.tables.scope.columns.contains(&folded) {
-                return None;
-            }
-            let member =
-                *self.members.get(&folded).filter(|member| !is_exact || **member == name)?;
-            let mut candidates =
-                table.into_iter().chain(self.tables.columns.iter().map(|it| &it.1));
-            let table = candidates.find(|table| members::has(&table.visible, member))?;
-            Some(Target::Member(qualifier, member, &table.visible))
-        };
-        let [first, rest @ ..] = &path[..] else { return None };
-        let scope = self.tables.scope;
-        if rest.is_empty() {
-            find(None, None, &path)
-        } else if contains(&scope.aliases, first) || contains(&scope.common_tables, first) {
-            let qualifier =
-                if first.quoted { quoted(&first.text) } else { Ident::new(&first.text) };
-            let table = scope.aliased.get(&first.text.to_lowercase()).and_then(|it| self.table(it));
-            find(Some(qualifier), table.map(|it| &it.1), rest)
-        } else {
-            let table = self.table(&first.text);
-            let qualified =
-                table.and_then(|(name, table)| find(Some(quoted(name)), Some(table), rest));
-            qualified.or_else(|| find(None, None, &path))
-        }
-    }
-
-    fn table(&self, name: &str) -> Option<&'a (String, TableColumns)> {
-        let all = &self.tables.columns;
-        let exact = all.iter().find(|(own, _)| own == name);
-        exact
-            .or_else(|| all.iter().find(|(own, _)| is_called(own, name)))
-            .or_else(|| all.iter().find(|(own, _)| alike(own, name)))
-    }
-
-    /// The column of this name, or else the only one that differs in case alone.
-    fn column(&self, name: &str, is_exact: bool) -> Option<&'a str> {
-        if let Some((column, _)) = self.columns.get_key_value(name) {
-            return Some(column);
-        }
-        let mut found = self.columns.keys().filter(|column| !is_exact && alike(column, name));
-        found.next().filter(|_| found.next().is_none()).copied()
-    }
-
-    /// Whether a path is a sequence, or a whole member.
-    fn is_list(&self, expr: &Expr) -> bool {
-        match self.target(expr) {
-            Some(Target::Column(_, name)) => self.columns.get(&*name) == Some(&Kind::List),
-            other => other.is_some(),
-        }
-    }
-
-    /// Whether an expression becomes a call that was not written: a whole member, or an element of a list.
-    fn is_rewritten(&self, expr: &Expr) -> bool {
-        match (self.target(expr), expr) {
-            (Some(Target::Member(..) | Target::Part(..)), _) => true,
-            (None, Expr::CompoundFieldAccess { .. }) => {
-                let mut expr = expr.clone();
-                split_at_subscript(&mut expr);
-                matches!(&expr, Expr::CompoundFieldAccess { root, .. } if self.is_list(root))
-            }
-            _ => false,
-        }
-    }
-
-    /// Names the select items that would be rewritten as they were written. Returns the new names.
-    fn name_items(&self, select: &mut Select) -> Vec<String> {
-        let mut names = Vec::new();
-        let own_name = |item: &SelectItem| match item {
-            SelectItem::ExprWithAlias { alias, .. } => Some(alias.value.clone()),
-            SelectItem::UnnamedExpr(expr) => path(expr).map(|path| written(&path)),
-            _ => None,
-        };
-        let mut taken: HashSet<String> = select.projection.iter().filter_map(own_name).collect();
-        for item in &mut select.projection {
-            let SelectItem::UnnamedExpr(expr) = &*item else { continue };
-            // A member of an element is named as a member of a topic is.
-            if let Some([element, member @ ..]) = path(expr).as_deref()
-                && !member.is_empty()
-                && self.elements.contains(&element.text.to_lowercase())
-            {
-                let short = written(member);
-                let name = if short.starts_with('[') || taken.contains(&short) {
-                    expr.to_string()
-                } else {
-                    short
-                };
-                *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias: quoted(&name) };
-                taken.insert(name.clone());
-                names.push(name);
-                continue;
-            }
-            // The parts of a path are no paths of their own.
-            let mut parts = HashSet::new();
-            let search = visit_expressions(expr, |expr| {
-                let is_part = parts.contains(&std::ptr::from_ref(expr));
-                if !is_part && self.is_rewritten(expr) {
-                    return ControlFlow::Break(());
-                }
-                if !is_part && path(expr).is_some() {
-                    parts.extend(addresses(expr));
-                }
-                ControlFlow::Continue(())
-            });
-            // The `unnest` of a struct has several columns.
-            if search.is_break() && !expr.to_string().to_lowercase().starts_with("unnest(") {
-                let name = path(expr).map_or_else(|| expr.to_string(), |path| written(&path));
-                *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias: quoted(&name) };
-                names.push(name);
-            }
-        }
-        names
-    }
-}
-
-fn quoted(name: &str) -> Ident {
-    Ident::with_quote('"', name)
-}
-
-fn addresses(node: &impl datafusion::sql::sqlparser::ast::Visit) -> Vec<*const Expr> {
-    let mut all = Vec::new();
-    let _ = visit_expressions(node, |expr| {
-        all.push(std::ptr::from_ref(expr));
-        ControlFlow::<()>::Continue(())
-    });
-    all
-}
-
-/// Names select items, from the innermost query outwards, before their paths are resolved.
-struct NameItems<'c, 'a>(&'c mut Columns<'a>);
-
-impl VisitorMut for NameItems<'_, '_> {
-    type Break = ();
-
-    fn post_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
-        let columns = &mut *self.0;
-        let number = columns.selects.len();
-        columns.selects.insert(select, number);
-        columns.frames = vec![columns.frame(select)];
-        for name in columns.name_items(select) {
-            columns.named.entry(name).or_insert(number);
-        }
-        for item in &select.projection {
-            if let SelectItem::ExprWithAlias { expr: Expr::Function(call), alias } = item
-                && name_among(call, &["unnest"]).is_some()
-                && let Some([list]) = plain_arguments(call).as_deref()
-                && (columns.is_list(list)
-                    || path(list)
-                        .is_some_and(|it| columns.elements.contains(&it[0].text.to_lowercase())))
-            {
-                columns.elements.insert(alias.value.to_lowercase());
-            }
-        }
-        columns.frames.clear();
-        ControlFlow::Continue(())
-    }
-}
-
-impl VisitorMut for Columns<'_> {
+impl VisitorMut for PathRewriter<'_> {
     type Break = ();
 
     fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
-        let frame = match &*query.body {
-            SetExpr::Select(select) => self.frame(select),
-            _ => Frame { select: usize::MAX, ..Frame::default() },
+        let context = match &*query.body {
+            SetExpr::Select(select) => self.lookup.context_of(select),
+            _ => PathContext { select_number: usize::MAX, ..PathContext::default() },
         };
-        self.frames.push(Frame { has_aliases: true, ..frame });
+        // This context applies to `ORDER BY`, which sees the aliases of its `SELECT`.
+        self.contexts.push(PathContext { sees_aliases: true, ..context });
         ControlFlow::Continue(())
     }
 
     fn post_visit_query(&mut self, _: &mut Query) -> ControlFlow<()> {
-        self.frames.pop();
+        self.contexts.pop();
         ControlFlow::Continue(())
     }
 
     fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
-        let frame = self.frame(select);
-        self.frames.push(frame);
-        if frame.is_direct {
+        let context = self.lookup.context_of(select);
+        self.contexts.push(context);
+        if context.reads_only_tables {
             self.after_grouping.extend(addresses(&select.group_by));
             self.after_grouping.extend(addresses(&select.having));
             self.after_grouping.extend(addresses(&select.qualify));
@@ -327,38 +78,45 @@ impl VisitorMut for Columns<'_> {
     }
 
     fn post_visit_select(&mut self, _: &mut Select) -> ControlFlow<()> {
-        self.frames.pop();
+        self.contexts.pop();
         ControlFlow::Continue(())
     }
 
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
-        let column = |qualifier: &Option<Ident>, name: &str| match qualifier {
-            Some(qualifier) => Expr::CompoundIdentifier(vec![qualifier.clone(), quoted(name)]),
-            None => Expr::Identifier(quoted(name)),
+        let mut context = self.contexts.last().copied().unwrap_or_default();
+        context.sees_aliases |= self.after_grouping.contains(&std::ptr::from_ref(expr));
+        let Some(ResolvedPath { qualifier, target }) = self.lookup.resolve(expr, context) else {
+            // The part before a subscript may still be a column. The visitor comes to it next.
+            split_at_subscript(expr);
+            return ControlFlow::Continue(());
         };
-        match self.target(expr) {
-            Some(Target::Column(qualifier, name)) => {
-                *expr = column(&qualifier, &name);
-                if self.columns.get(&*name) == Some(&Kind::Hidden) {
+
+        match target {
+            PathTarget::Column(name) => {
+                *expr = column_reference(qualifier, &name);
+                if self.lookup.kind_of(&name) == Some(ColumnKind::Hidden) {
                     self.hidden.insert(name);
                 }
             }
-            Some(Target::Member(qualifier, member, schema))
-                if self.expanded < MAX_EXPANDED_COLUMNS =>
-            {
-                *expr = members::whole(schema, member, &mut |name| {
-                    self.expanded += 1;
-                    column(&qualifier, name)
+            PathTarget::Member { name, table } if self.expanded_columns < MAX_EXPANDED_COLUMNS => {
+                *expr = members::whole(table, name, &mut |column| {
+                    self.expanded_columns += 1;
+                    column_reference(qualifier.clone(), column)
                 });
             }
-            Some(Target::Part(qualifier, member, access_chain)) => {
-                *expr = Expr::CompoundFieldAccess {
-                    root: column(&qualifier, &member).into(),
-                    access_chain,
-                };
+            PathTarget::Member { .. } => split_at_subscript(expr),
+            PathTarget::Part { column, access_chain } => {
+                let root = column_reference(qualifier, &column).into();
+                *expr = Expr::CompoundFieldAccess { root, access_chain };
             }
-            _ => split_at_subscript(expr),
         }
         ControlFlow::Continue(())
+    }
+}
+
+fn column_reference(qualifier: Option<Ident>, name: &str) -> Expr {
+    match qualifier {
+        Some(qualifier) => Expr::CompoundIdentifier(vec![qualifier, quoted(name)]),
+        None => Expr::Identifier(quoted(name)),
     }
 }

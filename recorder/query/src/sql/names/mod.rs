@@ -1,102 +1,127 @@
-//! Resolves names in the syntax tree. Topics and members are case-sensitive and contain dots and brackets, while SQL folds case and
-//! reads dots as qualification. This pass makes `SELECT accel.x, position[0] FROM Pump` work unquoted.
+//! Resolves names in the syntax tree. Topics and members are case-sensitive and contain dots and
+//! brackets, while SQL folds case and reads dots as qualification. This pass makes
+//! `SELECT accel.x, position[0] FROM Pump` work unquoted.
+//!
+//! [`resolve`] handles the tables first, then the `qualifiers` before columns, the `columns`
+//! themselves, and the `wildcards`. It leaves a name that it does not know to the planner.
 
 mod columns;
+mod lookup;
 mod members;
 mod path;
 mod qualifiers;
 mod schemas;
+mod scope;
+mod select_items;
 mod tables;
 mod wildcards;
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::ops::ControlFlow;
 
-use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::catalog::information_schema::INFORMATION_SCHEMA;
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast::{
-    Ident, ObjectName, ObjectNamePart, Query, Select, SelectItem, Statement as SqlStatement,
-    TableFactor, TableWithJoins, VisitMut, VisitorMut, visit_relations_mut,
+    Ident, ObjectName, ObjectNamePart, Statement as SqlStatement, VisitMut, visit_relations_mut,
 };
 use tidewire_qos::fnmatch::has_wildcard;
 
-use path::Step;
+use path::{alike, idents, joined};
 pub(crate) use schemas::{CATALOG, SCHEMA, listed_schema, unqualify_functions};
+pub(crate) use scope::TableColumns;
+use scope::{DeclaredNames, UsedTable, UsedTables};
 use tables::find_table;
 
-/// The columns of a table.
-pub(crate) struct TableColumns {
-    pub visible: SchemaRef,
-    /// The visible ones, then the hidden ones.
-    pub all: SchemaRef,
-}
-
+/// What [`resolve`] has found out about a statement.
 #[derive(Default)]
 pub(crate) struct Resolved {
     /// The tables that the statement reads.
     pub used: Vec<String>,
     /// The hidden columns that it names.
     pub hidden: HashSet<String>,
-    /// For the user.
+    /// Remarks for the user, such as that a table is recorded in another case.
     pub notes: Vec<String>,
 }
 
-/// Rewrites `statement` in place; what it resolves becomes quoted, the rest stays as it is. `schema` is the [`listed_schema`].
+/// Rewrites `statement` in place; what it resolves becomes quoted, the rest stays as it is.
+/// `schema` is the [`listed_schema`].
 pub(crate) fn resolve(
     statement: &mut Statement,
-    topics: &[String],
+    known_tables: &[String],
     schema: &str,
     columns_of: impl Fn(&str) -> Option<TableColumns>,
 ) -> Resolved {
     let Some(sql) = inner(statement) else { return Resolved::default() };
-    let mut scope = Scope::default();
-    let _ = sql.visit(&mut scope);
-    let (mut used, mut notes, mut reads_catalog) = (Vec::new(), Vec::new(), false);
-    let _: ControlFlow<()> = visit_relations_mut(sql, |name| {
-        if scope.is_common_table(name) {
-            return ControlFlow::Continue(());
-        }
-        let parts = idents(name);
-        if let Some(view) = schemas::information_view(&parts) {
-            reads_catalog = true;
-            *name = ObjectName::from(view.to_vec());
-        } else if let Some(topic) = find_table(&parts, topics, &mut notes) {
-            *name = ObjectName::from(vec![Ident::with_quote('"', topic)]);
-            // A qualified name never means a common table expression.
-            if parts.len() > 1 && scope.common_tables.iter().any(|own| alike(own, topic)) {
-                name.0.insert(0, ObjectNamePart::Identifier(Ident::new(schema)));
-            }
-            if !used.contains(topic) {
-                used.push(topic.clone());
-            }
-        }
-        ControlFlow::Continue(())
-    });
-    // The aliases now stand for the resolved names.
-    let _ = sql.visit(&mut scope);
+    let mut declared = DeclaredNames::default();
+    let _ = sql.visit(&mut declared);
+    let FoundTables { used, notes, reads_catalog } =
+        resolve_tables(sql, known_tables, schema, &declared);
+    // A second visit makes the aliases stand for the resolved names.
+    let _ = sql.visit(&mut declared);
     if reads_catalog {
         schemas::compare_with_listed(sql, schema);
     }
-    let tables = used.iter().filter_map(|name| Some((name.clone(), columns_of(name)?)));
-    let tables = Tables { columns: tables.collect(), scope: &scope };
+
+    let stored = used
+        .iter()
+        .filter_map(|name| Some(UsedTable { name: name.clone(), columns: columns_of(name)? }));
+    let tables = UsedTables { stored: stored.collect(), declared: &declared };
     qualifiers::shorten(sql, &tables, &used);
     let hidden = columns::resolve(sql, &tables);
     wildcards::exclude(sql, &tables, &hidden);
     Resolved { used, hidden, notes }
 }
 
+#[derive(Default)]
+struct FoundTables {
+    used: Vec<String>,
+    notes: Vec<String>,
+    /// The statement reads a view of `information_schema`.
+    reads_catalog: bool,
+}
+
+/// Replaces each name of a table by its exact name in quotes.
+fn resolve_tables(
+    sql: &mut SqlStatement,
+    known_tables: &[String],
+    schema: &str,
+    declared: &DeclaredNames,
+) -> FoundTables {
+    let mut found = FoundTables::default();
+    let _: ControlFlow<()> = visit_relations_mut(sql, |name| {
+        if declared.is_common_table(name) {
+            return ControlFlow::Continue(());
+        }
+        let parts = idents(name);
+        if let Some(view) = schemas::information_view(&parts) {
+            found.reads_catalog = true;
+            *name = ObjectName::from(view.to_vec());
+        } else if let Some(table) = find_table(&parts, known_tables, &mut found.notes) {
+            *name = ObjectName::from(vec![Ident::with_quote('"', table)]);
+            // A qualified name never means a common table expression.
+            if parts.len() > 1 && declared.common_tables.iter().any(|common| alike(common, table)) {
+                name.0.insert(0, ObjectNamePart::Identifier(Ident::new(schema)));
+            }
+            if !found.used.contains(table) {
+                found.used.push(table.clone());
+            }
+        }
+        ControlFlow::Continue(())
+    });
+    found
+}
+
 /// The table names of a statement that have wildcards, and are not the name of a table.
 pub(crate) fn patterns(statement: &mut Statement, tables: &[String]) -> Vec<String> {
     let Some(sql) = inner(statement) else { return Vec::new() };
-    let mut scope = Scope::default();
-    let _ = sql.visit(&mut scope);
+    let mut declared = DeclaredNames::default();
+    let _ = sql.visit(&mut declared);
     let mut patterns = Vec::new();
     let _: ControlFlow<()> = visit_relations_mut(sql, |name| {
         let parts = idents(name);
         if let [ident] = schemas::without_schema(&parts).unwrap_or(&parts)
             && has_wildcard(&ident.value)
-            && !scope.is_common_table(name)
+            && !declared.is_common_table(name)
             && find_table(&parts, tables, &mut Vec::new()).is_none()
             && !patterns.contains(&ident.value)
         {
@@ -120,55 +145,16 @@ pub(crate) fn mentioned(statement: &mut Statement, tables: &[String]) -> Option<
             return ControlFlow::Break(());
         }
         mentioned.extend(table.cloned());
-        // The name of a common table expression is not resolved, but outside of its query the planner takes it for a table's.
+        // The name of a common table expression is not resolved, but outside of its query the
+        // planner takes it for a table's.
         mentioned.push(joined(&parts).to_lowercase());
         ControlFlow::Continue(())
     });
     visited.is_continue().then_some(mentioned)
 }
 
-/// The tables that a statement reads.
-struct Tables<'a> {
-    columns: Vec<(String, TableColumns)>,
-    scope: &'a Scope,
-}
-
-impl Tables<'_> {
-    /// The columns of a relation in `FROM`, if it is a table.
-    fn of(&self, relation: &TableFactor) -> Option<&TableColumns> {
-        let TableFactor::Table { name, args: None, .. } = relation else { return None };
-        match &idents(name)[..] {
-            [table] if !self.scope.is_common_table(name) => self.named(&table.value),
-            [schema, table] if schemas::is_schema(&schema.value) => self.named(&table.value),
-            _ => None,
-        }
-    }
-
-    fn named(&self, name: &str) -> Option<&TableColumns> {
-        self.columns.iter().find(|(own, _)| own == name).map(|(_, columns)| columns)
-    }
-
-    /// Whether a `SELECT` reads tables, and no subquery.
-    fn is_direct(&self, select: &Select) -> bool {
-        !select.from.is_empty() && relations(&select.from).iter().all(|it| self.of(it).is_some())
-    }
-}
-
-/// The relations of a `FROM`, also those in brackets.
-fn relations(from: &[TableWithJoins]) -> Vec<&TableFactor> {
-    let all = from.iter().flat_map(|it| {
-        std::iter::once(&it.relation).chain(it.joins.iter().map(|join| &join.relation))
-    });
-    let within = all.flat_map(|relation| match relation {
-        TableFactor::NestedJoin { table_with_joins, alias: None } => {
-            relations(std::slice::from_ref(table_with_joins))
-        }
-        other => vec![other],
-    });
-    within.collect()
-}
-
-/// The SQL statement, through any EXPLAIN of the planner's own.
+/// The syntax tree within DataFusion's statement, also below `EXPLAIN`. `None` for the statements
+/// that only DataFusion has.
 pub(crate) fn inner(statement: &mut Statement) -> Option<&mut SqlStatement> {
     match statement {
         Statement::Statement(sql) => Some(sql),
@@ -177,95 +163,9 @@ pub(crate) fn inner(statement: &mut Statement) -> Option<&mut SqlStatement> {
     }
 }
 
-fn idents(name: &ObjectName) -> Vec<Ident> {
-    name.0.iter().filter_map(ObjectNamePart::as_ident).cloned().collect()
-}
-
-/// The parts of a name with dots between them, and without quotes.
-fn joined(name: &[Ident]) -> String {
-    Vec::from_iter(name.iter().map(|part| part.value.as_str())).join(".")
-}
-
-/// Names that the statement itself gives: aliases and common table expressions.
-#[derive(Default)]
-struct Scope {
-    aliases: HashSet<String>,
-    common_tables: HashSet<String>,
-    /// What each alias of a table stands for, as it was written. The keys are in lower case.
-    aliased: HashMap<String, String>,
-    /// The aliases of columns, in lower case.
-    columns: HashSet<String>,
-}
-
-impl Scope {
-    fn is_common_table(&self, name: &ObjectName) -> bool {
-        let [part] = name.0.as_slice() else {
-            return false;
-        };
-        part.as_ident().is_some_and(|ident| contains(&self.common_tables, &Step::ident(ident)))
-    }
-}
-
-/// Whether two names differ in case alone, in any script.
-fn alike(a: &str, b: &str) -> bool {
-    if a.is_ascii() && b.is_ascii() {
-        return a.eq_ignore_ascii_case(b);
-    }
-    a.to_lowercase() == b.to_lowercase()
-}
-
-/// Whether a name given in the statement is meant, with SQL's folding of case.
-fn contains(names: &HashSet<String>, step: &Step) -> bool {
-    names.iter().any(|name| match step.quoted {
-        true => *name == step.text,
-        false => alike(name, &step.text),
-    })
-}
-
-impl VisitorMut for Scope {
-    type Break = ();
-
-    fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
-        for cte in query.with.iter().flat_map(|with| &with.cte_tables) {
-            self.common_tables.insert(cte.alias.name.value.clone());
-            self.columns.extend(cte.alias.columns.iter().map(|it| it.name.value.to_lowercase()));
-        }
-        ControlFlow::Continue(())
-    }
-
-    fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
-        for item in &select.projection {
-            if let SelectItem::ExprWithAlias { alias, .. } = item {
-                self.columns.insert(alias.value.to_lowercase());
-            }
-        }
-        ControlFlow::Continue(())
-    }
-
-    fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<()> {
-        if let TableFactor::Table { alias: Some(alias), .. }
-        | TableFactor::Derived { alias: Some(alias), .. }
-        | TableFactor::TableFunction { alias: Some(alias), .. }
-        | TableFactor::NestedJoin { alias: Some(alias), .. } = factor
-        {
-            self.aliases.insert(alias.name.value.clone());
-        }
-        if let TableFactor::Table { alias: Some(alias), .. }
-        | TableFactor::Derived { alias: Some(alias), .. }
-        | TableFactor::UNNEST { alias: Some(alias), .. } = factor
-        {
-            self.columns.extend(alias.columns.iter().map(|it| it.name.value.to_lowercase()));
-        }
-        if let TableFactor::Table { name, alias: Some(alias), .. } = factor {
-            self.aliased.insert(alias.name.value.to_lowercase(), joined(&idents(name)));
-        }
-        ControlFlow::Continue(())
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use datafusion::arrow::datatypes::{DataType, Field, Schema};
+    use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef};
     use datafusion::sql::parser::DFParser;
 
     use super::*;

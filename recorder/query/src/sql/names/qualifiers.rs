@@ -1,27 +1,31 @@
-//! Makes one identifier of the table before a column: `"pump".flow` of `recording.topics.pump.flow`, and `"telegraf.cpu".*` of
-//! `telegraf.cpu.*`.
+//! Shortens the table before a column, its *qualifier*, to one quoted identifier.
+//!
+//! `recording.topics.pump.flow` becomes `"pump".flow`, and `telegraf.cpu.*` becomes
+//! `"telegraf.cpu".*`. Both tables and columns may have dots in their names, so each way to split a
+//! path is tried.
 
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
-    AccessExpr, Expr, Ident, ObjectName, Select, SelectItem, SelectItemQualifiedWildcardKind,
-    Statement, VisitMut, VisitorMut,
+    Expr, Ident, ObjectName, Select, SelectItem, SelectItemQualifiedWildcardKind, Statement,
+    VisitMut, VisitorMut,
 };
 
-use super::path::Step;
+use super::path::{PathStep, idents, joined, names_before_subscript, quoted};
+use super::scope::{TableColumns, UsedTables};
 use super::tables::find_table;
-use super::{TableColumns, Tables, contains, idents, joined};
 
-/// Each length of a qualifier costs a look-up. Catalog, schema, database and retention policy leave four parts for the table.
+/// Each length of a qualifier costs a look-up. Catalog, schema, database and retention policy leave
+/// four parts for the table.
 const MAX_QUALIFIER_PARTS: usize = 8;
 
 /// `used` has the names of `tables`.
-pub(super) fn shorten(statement: &mut Statement, tables: &Tables<'_>, used: &[String]) {
-    let _ = statement.visit(&mut Qualifiers { tables, used });
+pub(super) fn shorten(statement: &mut Statement, tables: &UsedTables<'_>, used: &[String]) {
+    let _ = statement.visit(&mut QualifierShortener { tables, used });
 }
 
-struct Qualifiers<'a> {
-    tables: &'a Tables<'a>,
+struct QualifierShortener<'a> {
+    tables: &'a UsedTables<'a>,
     used: &'a [String],
 }
 
@@ -31,24 +35,23 @@ struct Qualifier {
     table: Ident,
 }
 
-impl Qualifiers<'_> {
+impl QualifierShortener<'_> {
     fn table(&self, name: &[Ident]) -> Option<&String> {
         find_table(name, self.used, &mut Vec::new())
     }
 
     fn is_alias(&self, name: &Ident) -> bool {
-        let scope = self.tables.scope;
-        let name = Step::ident(name);
-        contains(&scope.aliases, &name) || contains(&scope.common_tables, &name)
+        self.tables.declared.has_relation(&PathStep::ident(name))
     }
 
-    /// The qualifier of a path, if it has several parts.
+    /// The longest qualifier of several parts whose table has the rest of the path as a column.
+    /// `None` also if the path is a column without it.
     fn long_qualifier(&self, path: &[Ident]) -> Option<Qualifier> {
         let mut lengths = (2..path.len().min(MAX_QUALIFIER_PARTS + 1)).rev();
         let qualifier = lengths.find_map(|parts| {
             let table = self.table(&path[..parts])?;
             let is_meant = has_column(self.tables.named(table)?, &path[parts..]);
-            is_meant.then(|| Qualifier { parts, table: Ident::with_quote('"', table) })
+            is_meant.then(|| Qualifier { parts, table: quoted(table) })
         })?;
         if self.is_column_as_written(path) { None } else { Some(qualifier) }
     }
@@ -56,9 +59,9 @@ impl Qualifiers<'_> {
     /// Whether a path is a column with dots in its name, alone or after a qualifier of one part.
     fn is_column_as_written(&self, path: &[Ident]) -> bool {
         let is_qualified = self.is_alias(&path[0]) || self.table(&path[..1]).is_some();
-        self.tables.columns.iter().any(|(_, table)| {
-            has_column(table, path) || is_qualified && has_column(table, &path[1..])
-        })
+        let mut tables = self.tables.stored.iter().map(|table| &table.columns);
+        tables
+            .any(|table| has_column(table, path) || (is_qualified && has_column(table, &path[1..])))
     }
 
     fn shorten_wildcard(&self, qualifier: &mut ObjectName) {
@@ -67,7 +70,7 @@ impl Qualifiers<'_> {
             return;
         }
         if let Some(table) = self.table(&name) {
-            *qualifier = ObjectName::from(vec![Ident::with_quote('"', table)]);
+            *qualifier = ObjectName::from(vec![quoted(table)]);
         }
     }
 }
@@ -82,7 +85,7 @@ fn has_column(table: &TableColumns, path: &[Ident]) -> bool {
     })
 }
 
-impl VisitorMut for Qualifiers<'_> {
+impl VisitorMut for QualifierShortener<'_> {
     type Break = ();
 
     fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
@@ -118,12 +121,4 @@ impl VisitorMut for Qualifiers<'_> {
         }
         ControlFlow::Continue(())
     }
-}
-
-fn names_before_subscript(first: &Ident, access_chain: &[AccessExpr]) -> Vec<Ident> {
-    let rest = access_chain.iter().map_while(|access| match access {
-        AccessExpr::Dot(Expr::Identifier(name)) => Some(name),
-        _ => None,
-    });
-    std::iter::once(first).chain(rest).cloned().collect()
 }

@@ -1,4 +1,9 @@
-//! The catalog and the schema under which `information_schema` and Flight SQL list all tables and functions.
+//! The catalog and the schema under which `information_schema` and Flight SQL list all tables and
+//! functions.
+//!
+//! There is only one of each, but tools write them before names, as in `recording.topics.pump`.
+//! This file chooses the name of the schema in listings, and accepts any of its names in a
+//! statement.
 
 use std::collections::HashSet;
 use std::ops::ControlFlow;
@@ -8,8 +13,7 @@ use datafusion::sql::sqlparser::ast::{
     BinaryOperator, Expr, Ident, ObjectName, Statement, Value, visit_expressions_mut,
 };
 
-use super::path::path;
-use super::{alike, idents};
+use super::path::{alike, idents, path};
 use crate::source::ReadScope;
 
 pub(crate) const CATALOG: &str = "recording";
@@ -17,7 +21,8 @@ pub(crate) const CATALOG: &str = "recording";
 /// The usual name of the schema.
 pub(crate) const SCHEMA: &str = "topics";
 
-/// Another name of it. Grafana's query builder gives a time filter only to the tables that are listed here.
+/// Another name of the schema. Grafana's query builder gives a time filter only to the tables that
+/// are listed here.
 const INFLUXDB_SCHEMA: &str = "iox";
 
 /// The columns of `information_schema` that hold the name of a schema.
@@ -26,8 +31,9 @@ const SCHEMA_COLUMNS: [&str; 4] =
 
 /// The name of the schema in listings.
 ///
-/// `topics.pump` means the table `pump` of a database `topics`, if there is one. A tool that joins the listed schema and the listed
-/// table `pump` would then read the wrong table, so the schema gets underscores until no table is in the way.
+/// `topics.pump` means the table `pump` of a database `topics`, if there is one. A tool that joins
+/// the listed schema and the listed table `pump` would then read the wrong table, so the schema
+/// gets underscores until no table is in the way.
 pub(crate) fn listed_schema(tables: &[String], scope: &ReadScope) -> String {
     if scope.has_influxdb_schema() {
         return INFLUXDB_SCHEMA.to_owned();
@@ -84,7 +90,7 @@ pub(super) fn information_view(name: &[Ident]) -> Option<&[Ident]> {
     is_view.then_some(name)
 }
 
-/// Makes `abs(x)` of `topics.abs(x)`. It must precede the passes that look for calls by name.
+/// Turns `topics.abs(x)` into `abs(x)`. It must precede the passes that look for calls by name.
 pub(crate) fn unqualify_functions(statement: &mut Statement) {
     let _: ControlFlow<()> = visit_expressions_mut(statement, |expr| {
         if let Expr::Function(call) = expr
@@ -97,7 +103,8 @@ pub(crate) fn unqualify_functions(statement: &mut Statement) {
     });
 }
 
-/// Makes `table_schema = 'iox'` and `table_schema IN ('topics')` select the schema, by whichever name it is listed.
+/// Makes `table_schema = 'iox'` and `table_schema IN ('topics')` select the schema, by whichever
+/// name it is listed.
 pub(super) fn compare_with_listed(statement: &mut Statement, listed: &str) {
     let _: ControlFlow<()> = visit_expressions_mut(statement, |expr| {
         match expr {

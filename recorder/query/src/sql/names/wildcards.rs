@@ -1,4 +1,7 @@
 //! Keeps the hidden columns that a statement names out of its `*`.
+//!
+//! A table gets a hidden column once the statement names it anywhere. To the planner it is then a
+//! column like any other, so each `*` over that table gets an `EXCLUDE` for it.
 
 use std::collections::HashSet;
 use std::ops::ControlFlow;
@@ -8,51 +11,81 @@ use datafusion::sql::sqlparser::ast::{
     Statement, TableFactor, VisitMut, VisitorMut, WildcardAdditionalOptions,
 };
 
-use super::{Tables, alike, relations};
+use super::path::alike;
+use super::scope::{UsedTables, relations};
 
-pub(super) fn exclude(statement: &mut Statement, tables: &Tables<'_>, hidden: &HashSet<String>) {
+pub(super) fn exclude(
+    statement: &mut Statement,
+    tables: &UsedTables<'_>,
+    hidden: &HashSet<String>,
+) {
     if !hidden.is_empty() {
-        let _ = statement.visit(&mut Wildcards { tables, hidden });
+        let _ = statement.visit(&mut HiddenExcluder { tables, hidden });
     }
 }
 
-struct Wildcards<'a> {
-    tables: &'a Tables<'a>,
+struct HiddenExcluder<'a> {
+    tables: &'a UsedTables<'a>,
     hidden: &'a HashSet<String>,
 }
 
-impl VisitorMut for Wildcards<'_> {
+/// A relation in `FROM`, with those of its hidden columns that the statement names.
+struct WildcardSource {
+    qualifier: Option<Ident>,
+    hidden: Vec<String>,
+}
+
+impl WildcardSource {
+    fn is_named(&self, table: &ObjectName) -> bool {
+        let Some(qualifier) = &self.qualifier else { return false };
+        let table = table.0.last().and_then(|part| part.as_ident());
+        table.is_some_and(|table| alike(&qualifier.value, &table.value))
+    }
+
+    /// `qualifier.*` without the hidden columns.
+    fn wildcard(&self, mut options: WildcardAdditionalOptions) -> SelectItem {
+        add_exclusions(&mut options, &self.hidden);
+        let table = ObjectName::from(Vec::from_iter(self.qualifier.clone()));
+        SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(table), options)
+    }
+}
+
+impl VisitorMut for HiddenExcluder<'_> {
     type Break = ();
 
     fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
-        let relations = relations(&select.from).into_iter();
-        let relations: Vec<_> = relations.map(|it| (name(it), self.hidden_of(it))).collect();
-        let with_hidden = || relations.iter().filter(|(_, hidden)| !hidden.is_empty());
+        let mut sources = Vec::new();
+        for relation in relations(&select.from) {
+            sources.push(WildcardSource {
+                qualifier: qualifier_of(relation),
+                hidden: self.hidden_of(relation),
+            });
+        }
+        let with_hidden: Vec<_> =
+            sources.iter().filter(|source| !source.hidden.is_empty()).collect();
+        // EXCLUDE cannot name a column that two tables have, so `*` then becomes `a.*, b.*`.
+        let splits_wildcard =
+            with_hidden.len() > 1 && sources.iter().all(|source| source.qualifier.is_some());
+
         let mut items = Vec::new();
         for mut item in std::mem::take(&mut select.projection) {
             match &mut item {
-                // EXCLUDE cannot name a column that two tables have.
-                SelectItem::Wildcard(options)
-                    if with_hidden().count() > 1 && relations.iter().all(|it| it.0.is_some()) =>
-                {
-                    items.extend(relations.iter().map(|(name, hidden)| {
-                        let (name, mut options) = (Vec::from_iter(name.clone()), options.clone());
-                        add(&mut options, hidden);
-                        let name = SelectItemQualifiedWildcardKind::ObjectName(name.into());
-                        SelectItem::QualifiedWildcard(name, options)
-                    }));
+                SelectItem::Wildcard(options) if splits_wildcard => {
+                    items.extend(sources.iter().map(|source| source.wildcard(options.clone())));
                     continue;
                 }
-                SelectItem::Wildcard(options) => with_hidden().for_each(|it| add(options, &it.1)),
+                SelectItem::Wildcard(options) => {
+                    for source in &with_hidden {
+                        add_exclusions(options, &source.hidden);
+                    }
+                }
                 SelectItem::QualifiedWildcard(
                     SelectItemQualifiedWildcardKind::ObjectName(table),
                     options,
                 ) => {
-                    let table = table.0.last().and_then(|part| part.as_ident());
-                    let is_meant = |name: &Option<Ident>| {
-                        name.as_ref().zip(table).is_some_and(|(a, b)| alike(&a.value, &b.value))
-                    };
-                    with_hidden().filter(|it| is_meant(&it.0)).for_each(|it| add(options, &it.1));
+                    for source in with_hidden.iter().filter(|source| source.is_named(table)) {
+                        add_exclusions(options, &source.hidden);
+                    }
                 }
                 _ => {}
             }
@@ -63,16 +96,16 @@ impl VisitorMut for Wildcards<'_> {
     }
 }
 
-impl Wildcards<'_> {
+impl HiddenExcluder<'_> {
     fn hidden_of(&self, relation: &TableFactor) -> Vec<String> {
         let Some(table) = self.tables.of(relation) else { return Vec::new() };
-        let own = table.all.fields()[table.visible.fields().len()..].iter().map(|it| it.name());
-        own.filter(|name| self.hidden.contains(*name)).cloned().collect()
+        let names = table.hidden().iter().map(|field| field.name());
+        names.filter(|name| self.hidden.contains(*name)).cloned().collect()
     }
 }
 
 /// What qualifies the columns of a relation.
-fn name(relation: &TableFactor) -> Option<Ident> {
+fn qualifier_of(relation: &TableFactor) -> Option<Ident> {
     match relation {
         TableFactor::Table { alias: Some(alias), .. }
         | TableFactor::Derived { alias: Some(alias), .. } => Some(alias.name.clone()),
@@ -81,17 +114,17 @@ fn name(relation: &TableFactor) -> Option<Ident> {
     }
 }
 
-fn add(options: &mut WildcardAdditionalOptions, columns: &[String]) {
-    let mut all = match options.opt_exclude.take() {
+fn add_exclusions(options: &mut WildcardAdditionalOptions, columns: &[String]) {
+    let mut excluded = match options.opt_exclude.take() {
         Some(ExcludeSelectItem::Single(name)) => vec![name],
         Some(ExcludeSelectItem::Multiple(names)) => names,
         None => Vec::new(),
     };
     for column in columns {
         let name = ObjectName::from(vec![Ident::new(column)]);
-        if !all.contains(&name) {
-            all.push(name);
+        if !excluded.contains(&name) {
+            excluded.push(name);
         }
     }
-    options.opt_exclude = (!all.is_empty()).then_some(ExcludeSelectItem::Multiple(all));
+    options.opt_exclude = (!excluded.is_empty()).then_some(ExcludeSelectItem::Multiple(excluded));
 }
