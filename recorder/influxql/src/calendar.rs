@@ -1,4 +1,5 @@
-//! Time buckets by the wall clock of a time zone, for InfluxQL, Flux and SQL. Times are nanoseconds since the Unix epoch.
+//! Time buckets by the wall clock of a time zone, for InfluxQL, Flux and SQL. Times are nanoseconds
+//! since the Unix epoch.
 //!
 //! A *local* time is what the zone's clocks show, written as if it were UTC.
 
@@ -8,8 +9,8 @@ use jiff::{Span, Timestamp};
 
 const SECOND: i64 = 1_000_000_000;
 
-/// Buckets up to this length keep it when the clocks change, so a repeated hour has buckets of its own. Longer ones begin at the
-/// same local times on every day.
+/// Buckets up to this length keep it when the clocks change, so a repeated hour has buckets of its
+/// own. Longer ones begin at the same local times on every day.
 pub const MAX_FIXED_LENGTH: i64 = 3600 * SECOND;
 
 /// The length of a bucket. It is positive.
@@ -42,10 +43,14 @@ pub struct Buckets {
 impl Buckets {
     /// One of the buckets begins at the local time `origin`. Without a zone, that is UTC.
     pub fn new(length: Length, origin: i64, zone: Option<TimeZone>) -> Self {
-        Self { length, origin, zone: zone.filter(|zone| *zone != TimeZone::UTC) }
+        // UTC has no clock changes, so it takes the fast path without a zone.
+        let zone = zone.filter(|zone| *zone != TimeZone::UTC);
+
+        Self { length, origin, zone }
     }
 
-    /// The bucket that contains a time: its inclusive start and exclusive end. Both saturate at the limits of `i64`.
+    /// The bucket that contains a time: its inclusive start and exclusive end. Both saturate at the
+    /// limits of `i64`.
     #[inline]
     pub fn around(&self, time: i64) -> (i64, i64) {
         match &self.zone {
@@ -55,45 +60,32 @@ impl Buckets {
     }
 
     fn around_in(&self, zone: &TimeZone, time: i64) -> (i64, i64) {
-        let local = self.around_local(to_local(zone, time).min(i64::MAX - 1));
+        let local_bucket = self.around_local(to_local(zone, time).min(i64::MAX - 1));
         if let Length::Nanoseconds(length @ ..=MAX_FIXED_LENGTH) = self.length {
-            let ahead = to_local(zone, time) - time;
-            let instant =
-                |local: i64| if is_limit(local) { local } else { local.saturating_sub(ahead) };
-            let (mut start, mut end) = (instant(local.0), instant(local.1));
-            // A clock change that is no multiple of the length ends a bucket, because the later ones are aligned differently.
-            let offset = |time| i64::from(zone.to_offset(timestamp(time)).seconds()) * SECOND;
-            let is_shifted = |other| (offset(other) - offset(time)) % length != 0;
-            let at = |time: i64| timestamp(time).checked_add(jiff::SignedDuration::from_nanos(1));
-            if is_shifted(start)
-                && let Some(change) = at(time).ok().and_then(|at| zone.preceding(at).next())
-            {
-                start = nanoseconds(change.timestamp());
-            }
-            if is_shifted(end)
-                && let Some(change) = zone.following(timestamp(time)).next()
-            {
-                end = nanoseconds(change.timestamp());
-            }
-            return (start, end);
+            return fixed_length_bucket(zone, time, local_bucket, length);
         }
-        let (mut start, mut end, mut next) =
-            (to_utc(zone, local.0), to_utc(zone, local.1), local.1);
-        // A bucket that begins in a repeated hour has also the second pass through all of that hour.
-        while end <= time && next < i64::MAX {
-            next = self.around_local(next).1;
-            (start, end) = (end, to_utc(zone, next));
+
+        let (local_start, mut local_end) = local_bucket;
+        let mut start = to_utc(zone, local_start);
+        let mut end = to_utc(zone, local_end);
+        // A bucket that begins in a repeated hour has also the second pass through all of that
+        // hour. So `time` can belong to a later bucket than its local time suggests.
+        while end <= time && local_end < i64::MAX {
+            local_end = self.around_local(local_end).1;
+            start = end;
+            end = to_utc(zone, local_end);
         }
         (start, end)
     }
 
+    /// The bucket that contains a local time, with its bounds in local time.
     #[inline]
     fn around_local(&self, time: i64) -> (i64, i64) {
         match self.length {
             Length::Nanoseconds(length) => {
-                let past =
+                let since_start =
                     (time.rem_euclid(length) - self.origin.rem_euclid(length)).rem_euclid(length);
-                (time.saturating_sub(past), time.saturating_add(length - past))
+                (time.saturating_sub(since_start), time.saturating_add(length - since_start))
             }
             Length::Months(length) => self.months_around(length.into(), time),
         }
@@ -101,21 +93,80 @@ impl Buckets {
 
     fn months_around(&self, length: i64, time: i64) -> (i64, i64) {
         let origin = civil(self.origin);
-        let number = |it: DateTime| i64::from(it.year()) * 12 + i64::from(it.month());
-        let start = |months: i64| {
-            let start = Span::new().try_months(months).and_then(|span| origin.checked_add(span));
-            let start = start.and_then(|start| Offset::UTC.to_timestamp(start));
-            start.map_or(if months < 0 { i64::MIN } else { i64::MAX }, nanoseconds)
-        };
-        let months = (number(civil(time)) - number(origin)).div_euclid(length) * length;
-        let months = if start(months) > time { months - length } else { months };
-        (start(months), start(months + length))
+        let elapsed_months = month_number(civil(time)) - month_number(origin);
+        let mut months = elapsed_months.div_euclid(length) * length;
+        // The origin may lie later in its month than `time` does in its own.
+        if add_months(origin, months) > time {
+            months -= length;
+        }
+        (add_months(origin, months), add_months(origin, months + length))
+    }
+}
+
+/// Converts the local bounds of the short bucket around `time` to instants. Both take the
+/// zone's offset at `time`, so that the bucket keeps its `length`.
+fn fixed_length_bucket(
+    zone: &TimeZone,
+    time: i64,
+    (local_start, local_end): (i64, i64),
+    length: i64,
+) -> (i64, i64) {
+    let offset = to_local(zone, time) - time;
+    let to_instant =
+        |local: i64| if is_limit(local) { local } else { local.saturating_sub(offset) };
+    let mut start = to_instant(local_start);
+    let mut end = to_instant(local_end);
+
+    // A clock change that is no multiple of the length ends a bucket, because the later
+    // ones are aligned differently.
+    let is_misaligned = |bound| (offset_at(zone, bound) - offset_at(zone, time)) % length != 0;
+    if is_misaligned(start)
+        && let Some(change) = clock_change_at_or_before(zone, time)
+    {
+        start = change;
+    }
+    if is_misaligned(end)
+        && let Some(change) = clock_change_after(zone, time)
+    {
+        end = change;
+    }
+    (start, end)
+}
+
+fn clock_change_at_or_before(zone: &TimeZone, time: i64) -> Option<i64> {
+    let just_after = timestamp(time).checked_add(jiff::SignedDuration::from_nanos(1)).ok()?;
+    let change = zone.preceding(just_after).next()?;
+    Some(nanoseconds(change.timestamp()))
+}
+
+fn clock_change_after(zone: &TimeZone, time: i64) -> Option<i64> {
+    let change = zone.following(timestamp(time)).next()?;
+    Some(nanoseconds(change.timestamp()))
+}
+
+/// How many nanoseconds the zone's clocks are ahead of UTC at an instant.
+fn offset_at(zone: &TimeZone, time: i64) -> i64 {
+    i64::from(zone.to_offset(timestamp(time)).seconds()) * SECOND
+}
+
+/// Numbers the months consecutively across years.
+fn month_number(date: DateTime) -> i64 {
+    i64::from(date.year()) * 12 + i64::from(date.month())
+}
+
+/// The local time some months after `origin`. It saturates at the limits of `i64`.
+fn add_months(origin: DateTime, months: i64) -> i64 {
+    let date = Span::new().try_months(months).and_then(|span| origin.checked_add(span));
+    match date.and_then(|date| Offset::UTC.to_timestamp(date)) {
+        Ok(time) => nanoseconds(time),
+        Err(_) if months < 0 => i64::MIN,
+        Err(_) => i64::MAX,
     }
 }
 
 /// The local time at an instant.
 pub fn to_local(zone: &TimeZone, time: i64) -> i64 {
-    time.saturating_add(i64::from(zone.to_offset(timestamp(time)).seconds()) * SECOND)
+    time.saturating_add(offset_at(zone, time))
 }
 
 /// The first instant at which the clocks show a local time, or skip it.
@@ -123,14 +174,14 @@ pub fn to_utc(zone: &TimeZone, local: i64) -> i64 {
     if is_limit(local) {
         return local;
     }
-    let with = |offset: Offset| local.saturating_sub(i64::from(offset.seconds()) * SECOND);
+    let instant_with = |offset: Offset| local.saturating_sub(i64::from(offset.seconds()) * SECOND);
     match zone.to_ambiguous_timestamp(civil(local)).offset() {
         AmbiguousOffset::Unambiguous { offset } | AmbiguousOffset::Fold { before: offset, .. } => {
-            with(offset)
+            instant_with(offset)
         }
         AmbiguousOffset::Gap { before, after } => {
-            let change = zone.following(timestamp(with(after))).next();
-            change.map_or(with(before), |change| nanoseconds(change.timestamp()))
+            // The clocks skip this time. With the later offset, it falls shortly before the change.
+            clock_change_after(zone, instant_with(after)).unwrap_or(instant_with(before))
         }
     }
 }

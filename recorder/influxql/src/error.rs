@@ -14,11 +14,11 @@ use crate::source::SourceError;
 /// );
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("line {line}, column {column}: {message}{}", remedy(help))]
+#[error("line {line}, column {column}: {message}{}", help_suffix(help))]
 pub struct ParseError {
-    /// From 1.
+    /// The line of the error, counted from 1.
     pub line: usize,
-    /// From 1, in characters.
+    /// The position in that line, counted in characters from 1.
     pub column: usize,
     pub message: String,
     pub help: Option<String>,
@@ -67,14 +67,14 @@ impl QueryError {
     }
 }
 
-fn remedy(help: &Option<String>) -> String {
+fn help_suffix(help: &Option<String>) -> String {
     help.as_ref().map_or(String::new(), |help| format!("; {help}"))
 }
 
 /// A syntax error before its span is converted to a line and column.
 #[derive(Clone, Debug)]
 pub(crate) struct SyntaxError {
-    /// Bytes of the text.
+    /// The offending bytes of the query's text.
     pub span: Range<usize>,
     pub message: String,
     pub help: Option<String>,
@@ -93,7 +93,7 @@ impl SyntaxError {
     /// Converts the span to a line and column.
     pub fn locate(self, text: &str) -> ParseError {
         let before = &text[..text.floor_char_boundary(self.span.start)];
-        let line_start = before.rfind('\n').map_or(0, |at| at + 1);
+        let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
         ParseError {
             line: before.matches('\n').count() + 1,
             column: before[line_start..].chars().count() + 1,

@@ -2,10 +2,14 @@
 //!
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
-//! The caller supplies the data through the traits [`Source`] and [`Table`]. [`parse()`] turns a query into
-//! [statements](statement), [`run()`] executes one of them, and [`result::json`] writes results as InfluxDB does.
-//! Statements that change something are parsed for the caller to carry out; [`affected`] finds what a `DELETE` selects.
-//! Start reading at `source`, then `plan` and `run/select`.
+//! The caller supplies the data through the traits [`Source`] and [`Table`]. [`parse()`] turns a
+//! query into [statements](statement), [`run()`] executes one of them, and [`result::json`] writes
+//! results as InfluxDB does. Statements that change something are parsed for the caller to carry
+//! out; [`affected`] finds what a `DELETE` selects.
+//!
+//! A `SELECT` passes through the modules `parse` (text to syntax tree), `plan` (checks, names and
+//! types) and `run` (rows). `formula` evaluates the expressions of single rows. Start reading at
+//! `source`, then `plan` and `run/select`.
 //!
 //! ```
 //! use tidewire_influxql::result::{Epoch, json};
@@ -71,20 +75,21 @@
 //!
 //! Results are the same, with these exceptions, where they are what a user would expect:
 //!
-//! - Numbers: dividing by 0 gives null. Integers that overflow 64 bits become floats, `abs()` makes them positive, and
-//!   dividing them in a subquery does not truncate.
-//! - Time order: with `ORDER BY time DESC`, `fill(previous)` still takes the earlier value, `integral()` is the same as
-//!   without, and the rows of `top()` and `bottom()` descend as well.
-//! - `OFFSET` and `SOFFSET` work alone. `LIMIT` and `fill()` in a subquery apply to each of its series.
+//! - Numbers: dividing by 0 gives null. Integers that overflow 64 bits become floats, `abs()` makes
+//!   them positive, and dividing them in a subquery does not truncate.
+//! - Time order: with `ORDER BY time DESC`, `fill(previous)` still takes the earlier value,
+//!   `integral()` is the same as without, and the rows of `top()` and `bottom()` descend as well.
+//! - `OFFSET` and `SOFFSET` work alone. `LIMIT` and `fill()` in a subquery apply to each of its
+//!   series.
 //! - `SLIMIT` counts the groups that have rows in the time range.
-//! - `integral()` has the same timestamp as other functions, and a first window with too few rows for `percentile()`
-//!   does not end the result.
+//! - `integral()` has the same timestamp as other functions, and a first window with too few rows
+//!   for `percentile()` does not end the result.
 //! - Scalar functions are allowed in `WHERE`, and `SHOW MEASUREMENTS` accepts a time range.
 //!
 //! These are errors: a time beside an `OR`, and a retention policy that does not exist.
 //!
-//! Among rows of equal value, InfluxDB leaves unspecified which one `percentile()` selects, and which of equally
-//! frequent values `mode()` returns. Here early rows are preferred.
+//! Among rows of equal value, InfluxDB leaves unspecified which one `percentile()` selects, and
+//! which of equally frequent values `mode()` returns. Here early rows are preferred.
 //!
 //! There are no `INTO`, `sample()`, `holt_winters()` and `CARDINALITY`, no statements about the
 //! server, and a statement reads one database.

@@ -1,4 +1,11 @@
 //! A quantile sketch with logarithmic bins: percentiles to within one percent, in little memory.
+//!
+//! Rollups keep a sketch of each window, so that percentiles outlive the rows. Bin 0 counts the
+//! zeros. A positive number falls into the bin `ceil(log(number) / log(GROWTH)) + BIN_OFFSET`, and
+//! a negative one into the mirror image of that, so bins are ordered like their numbers.
+//!
+//! The text form, which rollups store, has two varints for each bin in ascending order: its
+//! distance from the previous bin, and its count. The first distance counts from `-INFINITY_BIN`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,14 +19,21 @@ const GROWTH: f64 = (1.0 + ERROR) / (1.0 - ERROR);
 /// Makes the bin of the smallest positive number positive.
 const BIN_OFFSET: i32 = 37_300;
 
+/// This lies above the bins of all finite numbers.
 const INFINITY_BIN: i32 = 73_000;
 
-/// Varint digits of 5 bits each, the lowest first; those from the 33rd on mean that another one follows.
+/// The digits of a varint, which has its lowest digit first. The second half of the alphabet has
+/// the same values as the first, and means that another digit follows.
 const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
-/// A histogram of numbers with logarithmic bins. Two sketches can be merged, and then equal one of all their numbers.
+const DIGIT_BITS: u32 = 5;
+const RADIX: u64 = 1 << DIGIT_BITS;
+
+/// A histogram of numbers with logarithmic bins. Two sketches can be merged, and then equal one of
+/// all their numbers.
 ///
-/// A percentile has a relative error of at most [`ERROR`]. The minimum and the maximum are exact. NaN is ignored.
+/// A percentile has a relative error of at most [`ERROR`]. The minimum and the maximum are exact.
+/// NaN is ignored.
 ///
 /// ```
 /// use tidewire_influxql::Sketch;
@@ -35,7 +49,7 @@ const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz
 /// ```
 #[derive(Clone, Debug, PartialEq)]
 pub struct Sketch {
-    /// The count of each bin. Bins ascend with their numbers; that of 0 is 0.
+    /// The count of each bin that is not empty.
     bins: BTreeMap<i32, u64>,
     count: u64,
     min: f64,
@@ -51,23 +65,28 @@ impl Default for Sketch {
 impl Sketch {
     pub fn add(&mut self, number: f64) {
         if !number.is_nan() {
-            self.put(bin(number), 1);
-            self.reach(number, number);
+            self.add_to_bin(bin_of(number), 1);
+            self.widen_extremes(number, number);
         }
     }
 
     /// Adds all numbers of another sketch.
     pub fn merge(&mut self, other: &Self) {
-        other.bins.iter().for_each(|(bin, count)| self.put(*bin, *count));
-        self.reach(other.min, other.max);
+        for (bin, count) in &other.bins {
+            self.add_to_bin(*bin, *count);
+        }
+        self.widen_extremes(other.min, other.max);
     }
 
-    /// Merges a sketch in its text form, given its minimum and maximum. If it is invalid, returns false.
+    /// Merges a sketch in its text form, given its minimum and maximum. If it is invalid, returns
+    /// false.
     pub fn merge_text(&mut self, text: &str, min: f64, max: f64) -> bool {
-        let Some(bins) = read(text) else { return false };
+        let Some(bins) = parse_bins(text) else { return false };
         if !bins.is_empty() {
-            bins.into_iter().for_each(|(bin, count)| self.put(bin, count));
-            self.reach(min, max);
+            for (bin, count) in bins {
+                self.add_to_bin(bin, count);
+            }
+            self.widen_extremes(min, max);
         }
         true
     }
@@ -81,124 +100,163 @@ impl Sketch {
         (self.count > 0).then_some((self.min, self.max))
     }
 
-    /// The number of a rank, counted from 0.
+    /// The number that would be at `index` if all numbers were sorted.
     pub fn at(&self, index: u64) -> Option<f64> {
-        if index == 0 || index.saturating_add(1) >= self.count {
-            let end = if index == 0 { self.min } else { self.max };
-            return (index < self.count).then_some(end);
+        if index >= self.count {
+            return None;
         }
-        let mut before = 0_u64;
-        let bin = self.bins.iter().find_map(|(bin, count)| {
-            before = before.saturating_add(*count);
-            (before > index).then_some(*bin)
-        });
-        bin.map(|bin| middle(bin).max(self.min).min(self.max))
+        if index == 0 {
+            return Some(self.min);
+        }
+        if index == self.count - 1 {
+            return Some(self.max);
+        }
+
+        let mut cumulative_count = 0_u64;
+        for (bin, count) in &self.bins {
+            cumulative_count = cumulative_count.saturating_add(*count);
+            if cumulative_count > index {
+                return Some(representative(*bin).max(self.min).min(self.max));
+            }
+        }
+        None
     }
 
     /// The quantile for a fraction, interpolated linearly: the median for 0.5.
-    pub fn percentile(&self, part: f64) -> Option<f64> {
-        let index = part.clamp(0.0, 1.0) * self.count.checked_sub(1)? as f64;
-        let (below, above) = (self.at(index.floor() as u64)?, self.at(index.ceil() as u64)?);
-        let between = index.fract();
-        Some(if below == above { below } else { below * (1.0 - between) + above * between })
+    pub fn percentile(&self, fraction: f64) -> Option<f64> {
+        let index = fraction.clamp(0.0, 1.0) * self.count.checked_sub(1)? as f64;
+        let below = self.at(index.floor() as u64)?;
+        let above = self.at(index.ceil() as u64)?;
+        let weight = index.fract();
+        Some(if below == above { below } else { below * (1.0 - weight) + above * weight })
     }
 
-    /// Its approximate size in memory, in bytes.
+    /// The approximate size of the sketch in memory, in bytes.
     pub fn size(&self) -> usize {
         size_of::<Self>() + self.bins.len() * 2 * size_of::<(i32, u64)>()
     }
 
-    fn put(&mut self, bin: i32, count: u64) {
-        let own = self.bins.entry(bin).or_default();
-        *own = own.saturating_add(count);
+    fn add_to_bin(&mut self, bin: i32, count: u64) {
+        let bin_count = self.bins.entry(bin).or_default();
+        *bin_count = bin_count.saturating_add(count);
         self.count = self.count.saturating_add(count);
     }
 
-    fn reach(&mut self, min: f64, max: f64) {
+    fn widen_extremes(&mut self, min: f64, max: f64) {
         self.min = self.min.min(min);
         self.max = self.max.max(max);
     }
 }
 
-/// Faster than adding them one by one.
+/// This is faster than adding the numbers one by one, because it looks up each bin only once.
 impl Extend<f64> for Sketch {
     fn extend<I: IntoIterator<Item = f64>>(&mut self, numbers: I) {
-        let numbers = numbers.into_iter().filter(|number| !number.is_nan());
-        let mut bins: Vec<i32> = numbers
-            .map(|number| {
-                self.reach(number, number);
-                bin(number)
-            })
-            .collect();
+        let mut bins = Vec::new();
+        for number in numbers.into_iter().filter(|number| !number.is_nan()) {
+            self.widen_extremes(number, number);
+            bins.push(bin_of(number));
+        }
+
         bins.sort_unstable();
-        bins.chunk_by(i32::eq).for_each(|same| self.put(same[0], same.len() as u64));
+        for run in bins.chunk_by(i32::eq) {
+            self.add_to_bin(run[0], run.len() as u64);
+        }
     }
 }
 
 /// The bin that a number is in.
-fn bin(number: f64) -> i32 {
-    let far = match number.abs() {
+fn bin_of(number: f64) -> i32 {
+    let positive_bin = match number.abs() {
         0.0 => return 0,
         f64::INFINITY => INFINITY_BIN,
-        size => (size.ln() / GROWTH.ln()).ceil() as i32 + BIN_OFFSET,
+        magnitude => (magnitude.ln() / GROWTH.ln()).ceil() as i32 + BIN_OFFSET,
     };
-    if number < 0.0 { -far } else { far }
+    if number < 0.0 { -positive_bin } else { positive_bin }
 }
 
 /// The representative value of a bin.
-fn middle(bin: i32) -> f64 {
-    let size = match bin.abs() {
+fn representative(bin: i32) -> f64 {
+    let magnitude = match bin.abs() {
         0 => return 0.0,
         INFINITY_BIN.. => f64::INFINITY,
-        far => (f64::from(far - BIN_OFFSET) * GROWTH.ln() + (1.0 - ERROR).ln()).exp(),
+        positive_bin => {
+            (f64::from(positive_bin - BIN_OFFSET) * GROWTH.ln() + (1.0 - ERROR).ln()).exp()
+        }
     };
-    if bin < 0 { -size } else { size }
+    if bin < 0 { -magnitude } else { magnitude }
 }
 
-/// Bins from the lowest on: the distance of each from the previous one, and its count.
+/// Writes the text form, which [`Sketch::merge_text`] reads. It lacks the minimum and the maximum.
 impl fmt::Display for Sketch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut before = -INFINITY_BIN;
+        let mut previous_bin = -INFINITY_BIN;
         for (bin, count) in &self.bins {
-            for mut rest in [bin.abs_diff(before).into(), *count] {
-                while rest >= 32 {
-                    write!(f, "{}", char::from(DIGITS[rest as usize % 32 + 32]))?;
-                    rest /= 32;
-                }
-                write!(f, "{}", char::from(DIGITS[rest as usize]))?;
-            }
-            before = *bin;
+            write_varint(f, bin.abs_diff(previous_bin).into())?;
+            write_varint(f, *count)?;
+            previous_bin = *bin;
         }
         Ok(())
     }
 }
 
-fn read(text: &str) -> Option<Vec<(i32, u64)>> {
-    let (mut numbers, mut number, mut shift) = (Vec::new(), 0_u64, 0);
+fn write_varint(f: &mut fmt::Formatter<'_>, mut number: u64) -> fmt::Result {
+    while number >= RADIX {
+        let continued_digit = number % RADIX + RADIX;
+        write!(f, "{}", char::from(DIGITS[continued_digit as usize]))?;
+        number /= RADIX;
+    }
+    write!(f, "{}", char::from(DIGITS[number as usize]))
+}
+
+/// Parses the text form into bins and their counts. Returns `None` if it is invalid.
+fn parse_bins(text: &str) -> Option<Vec<(i32, u64)>> {
+    let numbers = parse_varints(text)?;
+    let (pairs, unpaired) = numbers.as_chunks::<2>();
+    if !unpaired.is_empty() {
+        return None;
+    }
+
+    let mut bins = Vec::with_capacity(pairs.len());
+    let mut bin = -INFINITY_BIN;
+    for &[distance, count] in pairs {
+        bin = bin.checked_add(i32::try_from(distance).ok()?)?;
+        if bin > INFINITY_BIN || count == 0 {
+            return None;
+        }
+        bins.push((bin, count));
+    }
+    Some(bins)
+}
+
+fn parse_varints(text: &str) -> Option<Vec<u64>> {
+    let mut numbers = Vec::new();
+    let mut number = 0_u64;
+    let mut shift = 0;
     for byte in text.bytes() {
-        let digit = match byte {
-            b'A'..=b'Z' => byte - b'A',
-            b'a'..=b'z' => byte - b'a' + 26,
-            b'0'..=b'9' => byte - b'0' + 52,
-            b'+' => 62,
-            b'/' => 63,
-            _ => return None,
-        };
-        // 13 digits hold every `u64`.
-        number |= u64::from(digit % 32).checked_shl(shift).filter(|_| shift <= 60)?;
-        shift += 5;
-        if digit < 32 {
-            numbers.push(std::mem::take(&mut number));
+        let digit = u64::from(digit_index(byte)?);
+        // 13 digits hold every `u64`, and the shift of a 14th fails.
+        number |= (digit % RADIX).checked_shl(shift)?;
+        shift += DIGIT_BITS;
+        if digit < RADIX {
+            numbers.push(number);
+            number = 0;
             shift = 0;
         }
     }
-    let mut bin = -INFINITY_BIN;
-    let (pairs, rest) = numbers.as_chunks::<2>();
-    let bins = pairs.iter().map(|[far, count]| {
-        bin = bin.checked_add(i32::try_from(*far).ok()?)?;
-        (bin <= INFINITY_BIN && *count > 0).then_some((bin, *count))
-    });
-    (rest.is_empty() && shift == 0).then(|| bins.collect())?
+    let is_last_complete = shift == 0;
+    is_last_complete.then_some(numbers)
+}
+
+/// The position of a byte in [`DIGITS`].
+fn digit_index(byte: u8) -> Option<u8> {
+    match byte {
+        b'A'..=b'Z' => Some(byte - b'A'),
+        b'a'..=b'z' => Some(byte - b'a' + 26),
+        b'0'..=b'9' => Some(byte - b'0' + 52),
+        b'+' => Some(62),
+        b'/' => Some(63),
+        _ => None,
+    }
 }
 
 #[cfg(test)]

@@ -1,7 +1,12 @@
 //! What the caller provides: databases as tables of columns.
 //!
-//! A [`Source`] is one consistent view of one database, a [`Table`] one measurement of it. A statement requests only
-//! what it needs: some series, some fields, a time range.
+//! A [`Source`] is one consistent view of one database, a [`Table`] one measurement of it. A
+//! statement requests only what it needs: some series, some fields, a time range.
+//!
+//! A *series* has the rows with one combination of tag values. A table delivers them in [`Chunk`]s.
+//! Where it knows the statistics of many rows without reading them, it may deliver a [`Summary`] in
+//! their place. Rows have *expired* if retention has deleted them, so that only the summaries of a
+//! rollup are left.
 
 use std::ops::{ControlFlow, Range, RangeInclusive};
 
@@ -40,8 +45,9 @@ pub trait Table: Sync {
     /// The fields, ascending by name.
     fn fields(&self) -> &[Field];
 
-    /// Called before any method about series: the statement reads only this time range. A table that has to read to
-    /// know its series can do so now, and leave out those without rows in it.
+    /// Announces that the statement reads only this time range. The executor calls it before any
+    /// method about series. A table that has to read to know its series can do so now, and leave
+    /// out those without rows in the range.
     fn prepare(&self, _times: &RangeInclusive<i64>) -> Result<(), SourceError> {
         Ok(())
     }
@@ -57,23 +63,24 @@ pub trait Table: Sync {
     /// A series' value of a tag, the latter by its index in [`Table::tags`]. Empty if it has none.
     fn tag(&self, series: usize, tag: usize) -> &str;
 
-    /// The series that have this value of a tag, ascending, if the table has an index. Some may have no rows. Without
-    /// an index, every series of [`Table::alive`] is checked.
+    /// The series that have this value of a tag, ascending, if the table has an index. Some may
+    /// have no rows. Without an index, every series of [`Table::alive`] is checked.
     fn series_with(&self, _tag: usize, _value: &str) -> Option<Vec<usize>> {
         None
     }
 
-    /// Reads rows of some series, one series after the other in any order, and passes them on in chunks. `Break` skips
-    /// the rest of the current series only.
+    /// Reads rows of some series, one series after the other in any order, and passes them on in
+    /// chunks. `Break` skips the rest of the current series only.
     fn scan(&self, scan: &Scan<'_>, take: &mut Take<'_>) -> Result<(), SourceError>;
 
-    /// Called before a [`Table::scan`] for functions that need every row, so that a table can warn of expired rows.
+    /// Announces a [`Table::scan`] for functions that need every row, so that the table can warn if
+    /// the result will miss expired rows.
     fn miss(&self, _scan: &Scan<'_>) -> Result<(), SourceError> {
         Ok(())
     }
 
-    /// As [`Table::scan`], for functions that can use summaries: a summary may replace rows that lie `together` in one
-    /// window. Where rows have expired, it may replace any.
+    /// Scans for functions that can use summaries. A summary may replace rows if `together` says
+    /// that their time range lies in one window. Where rows have expired, it may replace any.
     fn scan_summed(
         &self,
         scan: &Scan<'_>,
@@ -83,7 +90,8 @@ pub trait Table: Sync {
         self.scan(scan, &mut |series, chunk| take(series, Piece::Rows(chunk)))
     }
 
-    /// [`Table::scan_summed`] with the windows as a value, which a table can send to another process.
+    /// [`Table::scan_summed`] with the windows as a value, which a table can send to another
+    /// process.
     fn scan_windows(
         &self,
         scan: &Scan<'_>,
@@ -95,12 +103,17 @@ pub trait Table: Sync {
             Windows::One | Windows::Extremes => self.scan_summed(scan, &|_| true, take),
             Windows::Every { length, offset, zone } => {
                 let buckets = Buckets::new(Length::Nanoseconds(*length), *offset, zone.clone());
-                self.scan_summed(scan, &|it| buckets.around(*it.start()).1 > *it.end(), take)
+                let is_in_one_window = |times: &RangeInclusive<i64>| {
+                    let (_, window_end) = buckets.around(*times.start());
+                    *times.end() < window_end
+                };
+                self.scan_summed(scan, &is_in_one_window, take)
             }
         }
     }
 
-    /// The summary of a field in a range, without reading its rows. `None` if there is none, or a scan is as fast.
+    /// The summary of a field in a range, without reading its rows. `None` if there is none, or a
+    /// scan is as fast.
     fn summary(
         &self,
         _series: usize,
@@ -116,28 +129,28 @@ pub trait Table: Sync {
 pub enum Windows {
     /// Rows are needed wherever they exist.
     None,
-    /// One for all time.
+    /// One window covers all time.
     One,
-    /// As `One`, but the consumer requests the rows of a summary that may have the minimum or the maximum. With any other windows
-    /// it requests none.
+    /// One window covers all time, and the consumer requests the rows of each summary that may have
+    /// the minimum or the maximum. With any other windows it requests none.
     Extremes,
-    /// Those of `GROUP BY time(length, offset)`, in nanoseconds.
+    /// The windows of `GROUP BY time(length, offset)`, in nanoseconds.
     Every { length: i64, offset: i64, zone: Option<TimeZone> },
 }
 
 /// Receives the number of a series and some of its rows.
 pub type Take<'a> = dyn FnMut(usize, &Chunk<'_>) -> ControlFlow<()> + 'a;
 
-/// Receives the number of a series and a piece of it. After rows, `Break` means the same as for [`Take`]; after a
-/// summary it requests the rows that the summary stands for.
+/// Receives the number of a series and a piece of it. After rows, `Break` means the same as for
+/// [`Take`]; after a summary it requests the rows that the summary stands for.
 pub type TakePiece<'a> = dyn FnMut(usize, Piece<'_>) -> ControlFlow<()> + 'a;
 
 /// Some rows of one series, or their summaries.
 #[derive(Clone, Copy, Debug)]
 pub enum Piece<'a> {
     Rows(&'a Chunk<'a>),
-    /// One for each of [`Scan::fields`]. [`Summary::first`] and [`Summary::last`] are used only where nothing lies
-    /// together, and times may be any that is not after theirs.
+    /// One summary for each of [`Scan::fields`]. [`Summary::first`] and [`Summary::last`] are used
+    /// only with [`Windows::None`]. The time of a value may be earlier than that of its row.
     Summaries(&'a [Summary]),
 }
 
@@ -155,6 +168,7 @@ impl Field {
     }
 }
 
+/// What a statement wants to read of a table.
 #[derive(Clone, Debug)]
 pub struct Scan<'a> {
     /// Numbers of series, ascending.
@@ -165,7 +179,8 @@ pub struct Scan<'a> {
     pub times: RangeInclusive<i64>,
     /// The latest chunk of a series comes first. The rows of a chunk are ascending all the same.
     pub newest_first: bool,
-    /// A hint: this many rows of each series are enough, counting those with a value in some field. More are allowed.
+    /// A hint: this many rows of each series are enough, counting those with a value in some field.
+    /// More are allowed.
     pub enough: Option<usize>,
     /// Whether summaries need a [`Summary::sketch`].
     pub sketches: bool,
@@ -174,7 +189,8 @@ pub struct Scan<'a> {
 /// Rows of one series: columns of the same length. Rows without any value are allowed.
 #[derive(Clone, Copy, Debug)]
 pub struct Chunk<'a> {
-    /// Nanoseconds since the Unix epoch, ascending. Only events share a time, and are then in order of arrival.
+    /// Nanoseconds since the Unix epoch, ascending. Only events share a time, and are then in order
+    /// of arrival.
     pub times: &'a [i64],
     /// One for each of [`Scan::fields`].
     pub columns: &'a [Column<'a>],
@@ -189,6 +205,7 @@ pub struct Column<'a> {
     pub valid: Option<&'a [bool]>,
 }
 
+/// The values of a column, one for each row. Those of rows without a value are arbitrary.
 #[derive(Clone, Copy, Debug)]
 pub enum Cells<'a> {
     /// No row has a value.
@@ -263,13 +280,10 @@ impl Column<'_> {
     pub(crate) fn count(&self, range: Range<usize>) -> usize {
         match (self.cells, self.valid) {
             (Cells::Nothing, _) => 0,
-            // Without an early exit, the loop is vectorised.
-            (Cells::Float(cells), None)
-                if !cells[range.clone()].iter().fold(false, |any, cell| any | cell.is_nan()) =>
-            {
-                range.len()
+            (Cells::Float(cells), None) if !contains_nan(&cells[range.clone()]) => range.len(),
+            (Cells::Float(cells), None) => {
+                cells[range].iter().filter(|cell| !cell.is_nan()).count()
             }
-            (Cells::Float(cells), None) => cells[range].iter().filter(|c| !c.is_nan()).count(),
             (Cells::Float(cells), Some(valid)) => {
                 let cells = cells[range.clone()].iter().zip(&valid[range]);
                 cells.map(|(cell, valid)| usize::from(*valid && !cell.is_nan())).sum()
@@ -279,6 +293,7 @@ impl Column<'_> {
         }
     }
 
+    /// The value of a row, or null if it has none.
     #[doc(hidden)]
     pub fn get(&self, row: usize) -> Value {
         if !self.has(row) {
@@ -293,4 +308,10 @@ impl Column<'_> {
             Cells::Boolean(cells) => Value::Boolean(cells[row]),
         }
     }
+}
+
+#[inline]
+fn contains_nan(cells: &[f64]) -> bool {
+    // Without the early exit of `any`, the loop is vectorised.
+    cells.iter().fold(false, |has_nan, cell| has_nan | cell.is_nan())
 }

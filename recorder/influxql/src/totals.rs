@@ -1,11 +1,14 @@
 //! The statistics that a rollup keeps of one field in one window.
+//!
+//! The executor does not use them itself. They are here because they consume its [`Column`]s.
 
 use std::cmp::Ordering;
 use std::ops::Range;
 
 use crate::{Cells, Column, Sketch, Value};
 
-/// Count, sum, extremes, ends and sketch of some values. The sum does not depend on how they are split into chunks.
+/// The count, sum, extremes, first and last value, and sketch of some values. The sum does not
+/// depend on how they are split into chunks.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Totals {
@@ -31,40 +34,59 @@ impl Totals {
     /// Adds some rows of a chunk.
     pub fn add(&mut self, column: &Column<'_>, times: &[i64], rows: Range<usize>) {
         let present: Vec<usize> = rows.clone().filter(|row| column.has(*row)).collect();
-        let valid =
-            column.valid.map_or(rows.len(), |valid| valid[rows].iter().filter(|it| **it).count());
-        self.has_nan |= matches!(column.cells, Cells::Float(_)) && valid > present.len();
+        let valid_count = match column.valid {
+            Some(valid) => valid[rows].iter().filter(|is_valid| **is_valid).count(),
+            None => rows.len(),
+        };
+        // A valid float that has no value is NaN.
+        self.has_nan |= matches!(column.cells, Cells::Float(_)) && valid_count > present.len();
         let (Some(&first), Some(&last)) = (present.first(), present.last()) else { return };
+
         let rows = || present.iter().copied();
         let extremes = match column.cells {
             Cells::Float(cells) => {
-                rows().for_each(|row| self.float += cells[row]);
+                // A subtotal of the chunk would make the rounding depend on where chunks end.
+                for row in rows() {
+                    self.float += cells[row];
+                }
                 self.sketch.extend(rows().map(|row| cells[row]));
-                Some(extremes(cells, &present))
+                Some(extreme_rows(cells, &present))
             }
             Cells::Integer(cells) => {
                 self.whole += rows().map(|row| i128::from(cells[row])).sum::<i128>();
                 self.sketch.extend(rows().map(|row| cells[row] as f64));
-                Some(extremes(cells, &present))
+                Some(extreme_rows(cells, &present))
             }
             Cells::Unsigned(cells) => {
                 self.whole += rows().map(|row| i128::from(cells[row])).sum::<i128>();
                 self.sketch.extend(rows().map(|row| cells[row] as f64));
-                Some(extremes(cells, &present))
+                Some(extreme_rows(cells, &present))
             }
-            Cells::Boolean(cells) => Some(extremes(cells, &present)),
+            Cells::Boolean(cells) => Some(extreme_rows(cells, &present)),
             Cells::String(_) | Cells::Nothing => None,
         };
-        let [min, max] = extremes.map(|rows| rows.map(|row| column.get(row))).unwrap_or_default();
-        let [first, last] = [first, last].map(|row| (times[row], column.get(row)));
-        self.merge(Self { count: present.len() as u64, min, max, first, last, ..Self::default() });
+        let (min, max) = match extremes {
+            Some((min_row, max_row)) => (column.get(min_row), column.get(max_row)),
+            None => (Value::Null, Value::Null),
+        };
+
+        // The sums and the sketch are already up to date.
+        self.merge(Self {
+            count: present.len() as u64,
+            min,
+            max,
+            first: (times[first], column.get(first)),
+            last: (times[last], column.get(last)),
+            ..Self::default()
+        });
     }
 
-    /// Adds those of other values.
+    /// Adds the totals of other values, except their `has_nan`.
     pub fn merge(&mut self, other: Self) {
         if other.count == 0 {
             return;
         }
+
         if self.min.is_null() || Self::order(&other.min, &self.min) == Some(Ordering::Less) {
             self.min = other.min;
         }
@@ -77,6 +99,7 @@ impl Totals {
         if self.count == 0 || other.last.0 > self.last.0 {
             self.last = other.last;
         }
+
         self.sketch.merge(&other.sketch);
         self.count += other.count;
         self.float += other.float;
@@ -94,12 +117,17 @@ impl Totals {
     }
 }
 
-/// Of some rows, those with the minimum and the maximum.
-fn extremes<T: PartialOrd>(cells: &[T], rows: &[usize]) -> [usize; 2] {
-    rows.iter().fold([rows[0]; 2], |[min, max], &row| {
-        [
-            if cells[row] < cells[min] { row } else { min },
-            if cells[row] > cells[max] { row } else { max },
-        ]
-    })
+/// The row with the minimum and the row with the maximum. `rows` must not be empty.
+fn extreme_rows<T: PartialOrd>(cells: &[T], rows: &[usize]) -> (usize, usize) {
+    let mut min_row = rows[0];
+    let mut max_row = rows[0];
+    for &row in rows {
+        if cells[row] < cells[min_row] {
+            min_row = row;
+        }
+        if cells[row] > cells[max_row] {
+            max_row = row;
+        }
+    }
+    (min_row, max_row)
 }

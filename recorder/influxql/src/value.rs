@@ -19,7 +19,7 @@ pub enum FieldType {
 }
 
 impl FieldType {
-    /// As `SHOW FIELD KEYS` and casts spell it.
+    /// The name of the type in `SHOW FIELD KEYS` and in casts.
     pub fn name(self) -> &'static str {
         match self {
             Self::Float => "float",
@@ -59,7 +59,7 @@ pub enum Value {
 }
 
 impl Value {
-    /// As a floating point number, if it is any number.
+    /// Converts any number to a float. Returns `None` for other values.
     pub fn as_f64(&self) -> Option<f64> {
         match *self {
             Self::Float(value) => Some(value),
@@ -73,7 +73,8 @@ impl Value {
         matches!(self, Self::Null)
     }
 
-    /// Casts as `::integer` does: numbers become other numbers, truncated towards zero.
+    /// Casts as `::integer` does: numbers become other numbers, truncated towards zero. Returns
+    /// `None` for any other change of type, and for null.
     pub(crate) fn cast(&self, to: FieldType) -> Option<Self> {
         Some(match (self, to) {
             (Self::Float(_), FieldType::Float)

@@ -1,55 +1,80 @@
-//! Binary operators.
+//! Applies the binary operators of InfluxQL to two values of any type.
 
 use crate::statement::Op;
 use crate::value::Value;
 
-/// Applies an operator. A comparison with null is false; arithmetic with null gives null, and so does dividing by 0.
-/// Integers that overflow 64 bits become floats.
-pub(crate) fn binary(op: Op, left: &Value, right: &Value, whole: bool) -> Value {
+/// What dividing two integers gives.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum IntegerDivision {
+    /// `7 / 2` is 3, as in WHERE.
+    Truncate,
+    /// `7 / 2` is 3.5, as in the columns of a SELECT.
+    ToFloat,
+}
+
+/// Applies an operator. A comparison with null is false; arithmetic with null gives null, and so
+/// does dividing by 0. Integers that overflow 64 bits become floats.
+pub(crate) fn apply_operator(
+    op: Op,
+    left: &Value,
+    right: &Value,
+    division: IntegerDivision,
+) -> Value {
     if op.is_condition() {
-        return Value::Boolean(condition(op, left, right));
+        return Value::Boolean(condition_holds(op, left, right));
     }
     match (left, right) {
-        (Value::Boolean(a), b) | (b, Value::Boolean(a)) => logic(op, *a, b),
+        (Value::Boolean(a), b) | (b, Value::Boolean(a)) => apply_to_booleans(op, *a, b),
         (Value::Float(_), _) | (_, Value::Float(_)) => match (left.as_f64(), right.as_f64()) {
-            (Some(a), Some(b)) => float(op, a, b),
+            (Some(a), Some(b)) => apply_to_floats(op, a, b),
             _ => Value::Null,
         },
-        _ => match (integer(left), integer(right)) {
+        _ => match (as_integer(left), as_integer(right)) {
             (Some(_), Some(0)) if matches!(op, Op::Divide | Op::Remainder) => Value::Null,
-            (Some(a), Some(b)) if op == Op::Divide && !whole => Value::Float(a as f64 / b as f64),
-            (Some(a), Some(b)) => fit(integers(op, a, b), unsigned(left) || unsigned(right)),
+            (Some(a), Some(b)) if op == Op::Divide && division == IntegerDivision::ToFloat => {
+                Value::Float(a as f64 / b as f64)
+            }
+            (Some(a), Some(b)) => {
+                integer_value(apply_to_integers(op, a, b), is_unsigned(left) || is_unsigned(right))
+            }
             _ => Value::Null,
         },
     }
 }
 
-fn condition(op: Op, left: &Value, right: &Value) -> bool {
-    let is = |value: &Value| matches!(value, Value::Boolean(true));
-    match op {
-        Op::And => return is(left) && is(right),
-        Op::Or => return is(left) || is(right),
-        _ => {}
-    }
-    let order = match (left, right) {
-        (Value::Text(a), Value::Text(b)) if matches!(op, Op::Equal | Op::NotEqual) => {
-            Some(a.cmp(b))
-        }
-        (Value::Boolean(a), Value::Boolean(b)) if matches!(op, Op::Equal | Op::NotEqual) => {
-            Some(a.cmp(b))
-        }
-        _ => match (integer(left), integer(right)) {
-            (Some(a), Some(b)) => Some(a.cmp(&b)),
-            _ => match (left.as_f64(), right.as_f64()) {
-                (Some(a), Some(b)) => return op.holds(a.partial_cmp(&b)),
-                _ => None,
-            },
-        },
-    };
-    order.is_some_and(|order| op.holds(Some(order)))
+/// Computes `left - right` by the rules of [`apply_operator`].
+pub(crate) fn subtract(left: &Value, right: &Value) -> Value {
+    apply_operator(Op::Subtract, left, right, IntegerDivision::Truncate)
 }
 
-fn logic(op: Op, a: bool, b: &Value) -> Value {
+/// Evaluates AND, OR or a comparison. Any other operator gives false.
+pub(crate) fn condition_holds(op: Op, left: &Value, right: &Value) -> bool {
+    let is_true = |value: &Value| matches!(value, Value::Boolean(true));
+    match (op, left, right) {
+        (Op::And, ..) => is_true(left) && is_true(right),
+        (Op::Or, ..) => is_true(left) || is_true(right),
+        // Strings and booleans can be equal, but have no order.
+        (Op::Equal | Op::NotEqual, Value::Text(a), Value::Text(b)) => op.holds(Some(a.cmp(b))),
+        (Op::Equal | Op::NotEqual, Value::Boolean(a), Value::Boolean(b)) => {
+            op.holds(Some(a.cmp(b)))
+        }
+        _ => compare_numbers(op, left, right),
+    }
+}
+
+/// If one side is no number, every comparison is false, even `!=`.
+fn compare_numbers(op: Op, left: &Value, right: &Value) -> bool {
+    // Large integers would lose digits as floats.
+    if let (Some(a), Some(b)) = (as_integer(left), as_integer(right)) {
+        return op.holds(Some(a.cmp(&b)));
+    }
+    match (left.as_f64(), right.as_f64()) {
+        (Some(a), Some(b)) => op.holds(a.partial_cmp(&b)),
+        _ => false,
+    }
+}
+
+fn apply_to_booleans(op: Op, a: bool, b: &Value) -> Value {
     let Value::Boolean(b) = *b else { return Value::Null };
     match op {
         Op::BitAnd => Value::Boolean(a & b),
@@ -59,7 +84,7 @@ fn logic(op: Op, a: bool, b: &Value) -> Value {
     }
 }
 
-fn float(op: Op, a: f64, b: f64) -> Value {
+fn apply_to_floats(op: Op, a: f64, b: f64) -> Value {
     let value = match op {
         Op::Add => a + b,
         Op::Subtract => a - b,
@@ -71,7 +96,7 @@ fn float(op: Op, a: f64, b: f64) -> Value {
     Value::Float(value)
 }
 
-fn integer(value: &Value) -> Option<i128> {
+fn as_integer(value: &Value) -> Option<i128> {
     match value {
         Value::Integer(value) => Some(i128::from(*value)),
         Value::Unsigned(value) => Some(i128::from(*value)),
@@ -79,12 +104,13 @@ fn integer(value: &Value) -> Option<i128> {
     }
 }
 
-fn unsigned(value: &Value) -> bool {
+fn is_unsigned(value: &Value) -> bool {
     matches!(value, Value::Unsigned(_))
 }
 
-/// Numbers of 64 bits cannot overflow 128.
-fn integers(op: Op, a: i128, b: i128) -> i128 {
+/// The operands have 64 bits, so only the product of two large unsigned ones can overflow. The
+/// caller rules out conditions and a divisor of 0.
+fn apply_to_integers(op: Op, a: i128, b: i128) -> i128 {
     match op {
         Op::Add => a + b,
         Op::Subtract => a - b,
@@ -97,10 +123,10 @@ fn integers(op: Op, a: i128, b: i128) -> i128 {
     }
 }
 
-/// An integer in the type that holds it.
-pub(crate) fn fit(value: i128, unsigned: bool) -> Value {
+/// Converts an integer to a 64-bit type that holds it, or else to a float.
+pub(crate) fn integer_value(value: i128, prefer_unsigned: bool) -> Value {
     match (i64::try_from(value), u64::try_from(value)) {
-        (_, Ok(value)) if unsigned => Value::Unsigned(value),
+        (_, Ok(value)) if prefer_unsigned => Value::Unsigned(value),
         (Ok(value), _) => Value::Integer(value),
         (_, Ok(value)) => Value::Unsigned(value),
         _ => Value::Float(value as f64),

@@ -1,9 +1,9 @@
-//! Scalar functions.
+//! Scalar functions, such as `abs()` and `pow()`. Unlike aggregates, they need only one row.
 
 use crate::value::Value;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Math {
+pub(crate) enum ScalarFunction {
     Abs,
     Acos,
     Asin,
@@ -24,7 +24,7 @@ pub(crate) enum Math {
     Tan,
 }
 
-impl Math {
+impl ScalarFunction {
     pub const ALL: [(&'static str, Self); 18] = [
         ("abs", Self::Abs),
         ("acos", Self::Acos),
@@ -47,7 +47,7 @@ impl Math {
     ];
 
     pub fn named(name: &str) -> Option<Self> {
-        Self::ALL.iter().find(|(known, _)| *known == name).map(|(_, math)| *math)
+        Self::ALL.iter().find(|(known, _)| *known == name).map(|(_, function)| *function)
     }
 
     pub fn arity(self) -> usize {
@@ -59,18 +59,21 @@ impl Math {
         matches!(self, Self::Abs | Self::Ceil | Self::Floor | Self::Round)
     }
 
-    pub fn value(self, first: &Value, second: Option<&Value>) -> Value {
+    /// Applies the function. `second` is for those with two arguments. The result is null if an
+    /// argument is no number.
+    pub fn apply(self, first: &Value, second: Option<&Value>) -> Value {
         match first {
-            Value::Integer(value) if self.keeps_type() => {
-                return match (self, value.checked_abs()) {
-                    (Self::Abs, Some(value)) => Value::Integer(value),
-                    (Self::Abs, None) => Value::Unsigned(value.unsigned_abs()),
-                    _ => first.clone(),
+            Value::Integer(value) if self == Self::Abs => {
+                return match value.checked_abs() {
+                    Some(magnitude) => Value::Integer(magnitude),
+                    None => Value::Unsigned(value.unsigned_abs()),
                 };
             }
-            Value::Unsigned(_) if self.keeps_type() => return first.clone(),
+            // Rounding changes no integer, and `abs()` no unsigned one.
+            Value::Integer(_) | Value::Unsigned(_) if self.keeps_type() => return first.clone(),
             _ => {}
         }
+
         let Some(x) = first.as_f64() else { return Value::Null };
         let y = match second.map(Value::as_f64) {
             Some(Some(y)) => y,

@@ -1,4 +1,6 @@
-//! Compiled expressions, evaluated row by row.
+//! Formulas: expressions that are compiled once and evaluated row by row.
+//!
+//! The caller passes the inputs of a row as a list of values. A *slot* is an index into that list.
 
 mod binary;
 mod math;
@@ -7,49 +9,53 @@ mod standalone;
 use crate::statement::{Expr, Literal, Name, Op, Pattern};
 use crate::value::Value;
 
-pub(crate) use binary::{binary, fit};
-pub(crate) use math::Math;
+pub(crate) use binary::{
+    IntegerDivision, apply_operator, condition_holds, integer_value, subtract,
+};
+pub(crate) use math::ScalarFunction;
 pub use standalone::Calculation;
 
-/// An expression whose names are resolved to indices into a list of values.
+/// An expression whose names are resolved to slots.
 #[derive(Clone, Debug)]
 pub(crate) enum Formula {
     Slot(usize),
     Value(Value),
+    /// A pattern has a meaning only on the right of `=~` and `!~`.
     Pattern(Pattern),
     Binary(Op, Box<Formula>, Box<Formula>),
-    Math(Math, Vec<Formula>),
+    Call(ScalarFunction, Vec<Formula>),
 }
 
 impl Formula {
-    /// Compiles an expression without aggregates. `index` resolves a name to its index.
-    pub fn of(expr: &Expr, index: &mut dyn FnMut(&Name) -> usize) -> Self {
+    /// Compiles an expression without aggregates. `slot_of` resolves a name to its slot.
+    pub fn compile(expr: &Expr, slot_of: &mut dyn FnMut(&Name) -> usize) -> Self {
         match expr {
-            Expr::Name(name) => Self::Slot(index(name)),
+            Expr::Name(name) => Self::Slot(slot_of(name)),
             Expr::Binary(op, left, right) => {
-                let left = Box::new(Self::of(left, index));
-                Self::Binary(*op, left, Box::new(Self::of(right, index)))
+                let left = Box::new(Self::compile(left, slot_of));
+                Self::Binary(*op, left, Box::new(Self::compile(right, slot_of)))
             }
-            Expr::Call(name, args) => match Math::named(name) {
-                Some(math) => {
-                    Self::Math(math, args.iter().map(|arg| Self::of(arg, index)).collect())
-                }
+            Expr::Call(name, args) => match ScalarFunction::named(name) {
+                Some(function) => Self::Call(
+                    function,
+                    args.iter().map(|arg| Self::compile(arg, slot_of)).collect(),
+                ),
                 None => Self::Value(Value::Null),
             },
             Expr::Pattern(pattern) => Self::Pattern(pattern.clone()),
-            Expr::Literal(value) => Self::Value(literal(value)),
+            Expr::Literal(value) => Self::Value(literal_value(value)),
             Expr::Star(_) => Self::Value(Value::Null),
         }
     }
 
-    /// Evaluates it. With `whole`, dividing integers gives an integer, as in WHERE.
-    pub fn value(&self, values: &[Value], whole: bool) -> Value {
+    /// Evaluates the formula for one row, which has a value for each slot.
+    pub fn evaluate(&self, values: &[Value], division: IntegerDivision) -> Value {
         match self {
-            Self::Slot(at) => values[*at].clone(),
+            Self::Slot(slot) => values[*slot].clone(),
             Self::Value(value) => value.clone(),
             Self::Pattern(_) => Value::Null,
             Self::Binary(op @ (Op::Matches | Op::NotMatches), text, pattern) => {
-                match (text.value(values, whole), &**pattern) {
+                match (text.evaluate(values, division), &**pattern) {
                     (Value::Text(text), Self::Pattern(pattern)) => {
                         Value::Boolean(pattern.is_match(&text) == (*op == Op::Matches))
                     }
@@ -57,27 +63,29 @@ impl Formula {
                 }
             }
             Self::Binary(op, left, right) => {
-                binary(*op, &left.value(values, whole), &right.value(values, whole), whole)
+                let left = left.evaluate(values, division);
+                let right = right.evaluate(values, division);
+                apply_operator(*op, &left, &right, division)
             }
-            Self::Math(math, args) => {
-                let first = args[0].value(values, whole);
-                let second = args.get(1).map(|arg| arg.value(values, whole));
-                math.value(&first, second.as_ref())
+            Self::Call(function, args) => {
+                let first = args[0].evaluate(values, division);
+                let second = args.get(1).map(|arg| arg.evaluate(values, division));
+                function.apply(&first, second.as_ref())
             }
         }
     }
 
-    /// The index that it reads, if it does nothing else.
-    pub fn place(&self) -> Option<usize> {
+    /// The slot that the formula reads, if it does nothing else.
+    pub fn as_slot(&self) -> Option<usize> {
         match self {
-            Self::Slot(at) => Some(*at),
+            Self::Slot(slot) => Some(*slot),
             _ => None,
         }
     }
 }
 
 /// A literal as a value. Durations become null: they have no arithmetic here.
-pub(crate) fn literal(literal: &Literal) -> Value {
+pub(crate) fn literal_value(literal: &Literal) -> Value {
     match literal {
         Literal::Integer(value) => Value::Integer(*value),
         Literal::Unsigned(value) => Value::Unsigned(*value),

@@ -1,8 +1,11 @@
-//! Standalone expressions, outside a statement.
+//! Expressions outside a statement, for other crates that let users compute with the fields of a
+//! row.
 
-use super::{Formula, Math};
+use indexmap::IndexSet;
+
+use super::{Formula, IntegerDivision, ScalarFunction};
 use crate::error::ParseError;
-use crate::parse::expression;
+use crate::parse::parse_expression;
 use crate::statement::Expr;
 use crate::value::Value;
 
@@ -28,24 +31,21 @@ impl Calculation {
     /// # Errors
     /// The syntax error, with its position and a remedy.
     pub fn parse(text: &str) -> Result<Self, ParseError> {
-        let expr = expression(text)?;
-        let mut invalid = None;
-        expr.walk(&mut |part| invalid = invalid.take().or_else(|| unsupported(part)));
-        if let Some((word, message)) = invalid {
-            let column = text.to_ascii_lowercase().find(&word).unwrap_or(0);
-            let column = text.get(..column).map_or(0, |before| before.chars().count()) + 1;
-            let known: Vec<&str> = Math::ALL.iter().map(|(name, _)| *name).collect();
-            let help = Some(format!("there are {}", known.join(", ")));
-            return Err(ParseError { line: 1, column, message, help });
-        }
-        let mut names: Vec<String> = Vec::new();
-        let formula = Formula::of(&expr, &mut |name| {
-            names.iter().position(|known| *known == name.name).unwrap_or_else(|| {
-                names.push(name.name.clone());
-                names.len() - 1
-            })
+        let expr = parse_expression(text)?;
+        let mut first_unsupported = None;
+        expr.walk(&mut |part| {
+            if first_unsupported.is_none() {
+                first_unsupported = UnsupportedPart::detect(part);
+            }
         });
-        Ok(Self { formula, names })
+        if let Some(part) = first_unsupported {
+            return Err(part.locate(text));
+        }
+
+        // Each name gets a slot at its first mention.
+        let mut names = IndexSet::new();
+        let formula = Formula::compile(&expr, &mut |name| names.insert_full(name.name.clone()).0);
+        Ok(Self { formula, names: Vec::from_iter(names) })
     }
 
     /// The fields and tags that it reads.
@@ -53,23 +53,42 @@ impl Calculation {
         &self.names
     }
 
-    /// Evaluates it on their values, which come in the order of the names.
+    /// Evaluates the expression. `values` has a value for each of the [names](Self::names).
     pub fn value(&self, values: &[Value]) -> Value {
-        self.formula.value(values, false)
+        self.formula.evaluate(values, IntegerDivision::ToFloat)
     }
 }
 
-/// The first part that needs more than one row or is invalid, and the reason.
-fn unsupported(expr: &Expr) -> Option<(String, String)> {
-    match expr {
-        Expr::Star(_) => Some(("*".into(), "`*` is not a value".into())),
-        Expr::Call(name, args) => match Math::named(name).map(Math::arity) {
-            None => Some((name.clone(), format!("there is no function {name}() for one row"))),
-            Some(wants) if wants != args.len() => {
-                Some((name.clone(), format!("{name}() takes {wants} arguments")))
+/// A part of an expression that needs more than one row, or is invalid.
+struct UnsupportedPart {
+    /// The `*`, or the name of the function in lower case.
+    word: String,
+    message: String,
+}
+
+impl UnsupportedPart {
+    /// Checks the root of `expr` alone.
+    fn detect(expr: &Expr) -> Option<Self> {
+        match expr {
+            Expr::Star(_) => Some(Self { word: "*".into(), message: "`*` is not a value".into() }),
+            Expr::Call(name, args) => {
+                let message = match ScalarFunction::named(name).map(ScalarFunction::arity) {
+                    Some(arity) if arity == args.len() => return None,
+                    Some(arity) => format!("{name}() takes {arity} arguments"),
+                    None => format!("there is no function {name}() for one row"),
+                };
+                Some(Self { word: name.clone(), message })
             }
-            Some(_) => None,
-        },
-        _ => None,
+            _ => None,
+        }
+    }
+
+    /// The syntax tree has no positions, so the error points at the word's first occurrence.
+    fn locate(self, text: &str) -> ParseError {
+        let offset = text.to_ascii_lowercase().find(&self.word).unwrap_or(0);
+        let column = text.get(..offset).map_or(0, |before| before.chars().count()) + 1;
+        let functions: Vec<&str> = ScalarFunction::ALL.iter().map(|(name, _)| *name).collect();
+        let help = Some(format!("there are {}", functions.join(", ")));
+        ParseError { line: 1, column, message: self.message, help }
     }
 }

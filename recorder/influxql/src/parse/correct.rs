@@ -1,4 +1,5 @@
-//! `ALTER TABLE` and `UPDATE`, as PostgreSQL writes them.
+//! Parses `ALTER TABLE` and `UPDATE`, which correct stored rows. InfluxDB has neither, so their
+//! syntax is that of PostgreSQL.
 
 use crate::error::SyntaxError;
 use crate::parse::Parser;
@@ -11,7 +12,7 @@ impl Parser<'_> {
         let table = self.corrected_table()?;
         let alteration = if self.accept("RENAME")? {
             self.rename()?
-        } else if self.is("DROP") {
+        } else if self.is_next("DROP") {
             self.drop_columns()?
         } else {
             return Err(self.expected("`DROP COLUMN`, `RENAME COLUMN` or `RENAME TO`"));
@@ -19,6 +20,7 @@ impl Parser<'_> {
         Ok(Statement::AlterTable { table, if_exists, alteration })
     }
 
+    /// Parses what follows RENAME: `TO table` or `[COLUMN] field TO name`.
     fn rename(&mut self) -> Result<Alteration, SyntaxError> {
         if self.accept("TO")? {
             return self.name("the new name").map(Alteration::RenameTo);
@@ -29,17 +31,15 @@ impl Parser<'_> {
         Ok(Alteration::RenameColumn { from, to: self.name("the new name")? })
     }
 
+    /// Parses a list of `DROP [COLUMN] [IF EXISTS] field`.
     fn drop_columns(&mut self) -> Result<Alteration, SyntaxError> {
-        let mut columns = Vec::new();
-        loop {
-            self.expect("DROP")?;
-            self.accept("COLUMN")?;
-            let if_exists = self.if_exists()?;
-            columns.push((self.name("a field")?, if_exists));
-            if !self.accept(",")? {
-                return Ok(Alteration::DropColumns(columns));
-            }
-        }
+        let columns = self.comma_separated(|parser| {
+            parser.expect("DROP")?;
+            parser.accept("COLUMN")?;
+            let if_exists = parser.if_exists()?;
+            Ok((parser.name("a field")?, if_exists))
+        })?;
+        Ok(Alteration::DropColumns(columns))
     }
 
     fn if_exists(&mut self) -> Result<bool, SyntaxError> {
@@ -56,18 +56,20 @@ impl Parser<'_> {
         self.expect("SET")?;
         let tag = self.name("a tag")?;
         self.expect("=")?;
+
         let span = self.span.clone();
         let Expr::Literal(Literal::Text(value)) = self.expr()? else {
             return Err(SyntaxError::new(span, "UPDATE sets a tag to a string").help(
                 "write SET host = 'new'; to change a field, write its row again with the same tags and time",
             ));
         };
-        if self.is(",") {
+        if self.is_next(",") {
             return Err(self.expected("`WHERE`").help("set one tag in each statement"));
         }
         Ok(Statement::Update { table, tag, value, condition: self.condition()? })
     }
 
+    /// Parses the name of the one table that a statement corrects.
     fn corrected_table(&mut self) -> Result<Measurement, SyntaxError> {
         let span = self.span.clone();
         let table = self.measurement()?;

@@ -1,4 +1,5 @@
-//! `CREATE`, `ALTER`, `DROP` and `DELETE`.
+//! Parses the statements about databases and retention policies, and those that delete: `CREATE`,
+//! `ALTER`, `DROP` and `DELETE`.
 
 use crate::error::SyntaxError;
 use crate::parse::Parser;
@@ -9,33 +10,33 @@ impl Parser<'_> {
     /// Parses what follows CREATE.
     pub(super) fn create(&mut self) -> Result<Statement, SyntaxError> {
         if self.accept("DATABASE")? {
-            let name = self.name("a database")?;
-            let policy = if self.accept("WITH")? {
-                let policy = self.policy(String::new())?;
-                if policy == NewPolicy::default() {
-                    return Err(self.expected("`DURATION`, `REPLICATION`, `SHARD` or `NAME`"));
-                }
-                Some(policy)
-            } else {
-                None
-            };
-            return Ok(Statement::CreateDatabase { name, policy });
+            return self.create_database();
         }
-        if !self.is("RETENTION") {
+        if !self.accept("RETENTION")? {
             return Err(self.expected("`DATABASE` or `RETENTION POLICY`"));
         }
-        self.next()?;
-        self.expect("POLICY")?;
-        let name = self.name("a retention policy")?;
-        self.expect("ON")?;
-        let database = self.name("a database")?;
-        if !self.is("DURATION") {
+
+        let (name, database) = self.policy_on_database()?;
+        if !self.is_next("DURATION") {
             return Err(self.expected("`DURATION`"));
         }
-        Ok(Statement::CreatePolicy { database, policy: self.policy(name)? })
+        Ok(Statement::CreatePolicy { database, policy: self.policy_clauses(name)? })
     }
 
-    /// Parses what follows ALTER. Its clauses come in any order.
+    fn create_database(&mut self) -> Result<Statement, SyntaxError> {
+        let name = self.name("a database")?;
+        if !self.accept("WITH")? {
+            return Ok(Statement::CreateDatabase { name, policy: None });
+        }
+
+        let policy = self.policy_clauses(String::new())?;
+        if policy == NewPolicy::default() {
+            return Err(self.expected("`DURATION`, `REPLICATION`, `SHARD` or `NAME`"));
+        }
+        Ok(Statement::CreateDatabase { name, policy: Some(policy) })
+    }
+
+    /// Parses what follows ALTER.
     pub(super) fn alter(&mut self) -> Result<Statement, SyntaxError> {
         if self.accept("TABLE")? {
             return self.alter_table();
@@ -43,34 +44,45 @@ impl Parser<'_> {
         if !self.accept("RETENTION")? {
             return Err(self.expected("`TABLE` or `RETENTION POLICY`"));
         }
-        self.expect("POLICY")?;
-        let name = self.name("a retention policy")?;
-        self.expect("ON")?;
-        let database = self.name("a database")?;
-        let is_clause = |parser: &Self| {
-            ["DURATION", "REPLICATION", "SHARD", "DEFAULT"].iter().any(|it| parser.is(it))
-        };
-        if !is_clause(self) {
+
+        let (name, database) = self.policy_on_database()?;
+        if !self.is_at_policy_clause() {
             return Err(self.expected("`DURATION`, `REPLICATION`, `SHARD` or `DEFAULT`"));
         }
+
+        // The clauses come in any order here, so each round takes those that are in the usual one.
         let mut policy = NewPolicy { name, ..NewPolicy::default() };
-        while is_clause(self) {
-            let more = self.policy(policy.name.clone())?;
-            policy.duration = more.duration.or(policy.duration);
-            policy.shard_duration = more.shard_duration.or(policy.shard_duration);
-            policy.default |= more.default;
+        while self.is_at_policy_clause() {
+            let clauses = self.policy_clauses(policy.name.clone())?;
+            policy.duration = clauses.duration.or(policy.duration);
+            policy.shard_duration = clauses.shard_duration.or(policy.shard_duration);
+            policy.default |= clauses.default;
         }
         Ok(Statement::AlterPolicy { database, policy })
     }
 
-    /// `DURATION … REPLICATION … SHARD DURATION … NAME … DEFAULT`
-    fn policy(&mut self, name: String) -> Result<NewPolicy, SyntaxError> {
+    /// Parses `POLICY name ON database`, and returns both names in that order.
+    fn policy_on_database(&mut self) -> Result<(String, String), SyntaxError> {
+        self.expect("POLICY")?;
+        let name = self.name("a retention policy")?;
+        self.expect("ON")?;
+        let database = self.name("a database")?;
+        Ok((name, database))
+    }
+
+    fn is_at_policy_clause(&self) -> bool {
+        ["DURATION", "REPLICATION", "SHARD", "DEFAULT"].iter().any(|keyword| self.is_next(keyword))
+    }
+
+    /// Parses `DURATION … REPLICATION … SHARD DURATION … NAME … DEFAULT`, in this order and each
+    /// optional. `NAME` is accepted only if `name` is empty.
+    fn policy_clauses(&mut self, name: String) -> Result<NewPolicy, SyntaxError> {
         let mut policy = NewPolicy { name, ..NewPolicy::default() };
         if self.accept("DURATION")? {
             policy.duration = Some(self.retention()?);
         }
         // The replication factor is ignored.
-        self.count("REPLICATION")?;
+        self.count_clause("REPLICATION")?;
         if self.accept("SHARD")? {
             self.expect("DURATION")?;
             policy.shard_duration = Some(self.retention()?);
@@ -82,7 +94,7 @@ impl Parser<'_> {
         Ok(policy)
     }
 
-    /// A duration; `INF` is 0.
+    /// Parses a duration into nanoseconds. `INF`, which means for ever, is 0.
     fn retention(&mut self) -> Result<i64, SyntaxError> {
         if self.accept("INF")? {
             return Ok(0);
@@ -90,7 +102,7 @@ impl Parser<'_> {
         let (Token::Duration(ns) | Token::Value(Literal::Duration(ns))) = self.token else {
             return Err(self.expected("a duration").help("write 30d, or INF for ever"));
         };
-        self.next()?;
+        self.advance()?;
         Ok(ns)
     }
 
@@ -106,18 +118,16 @@ impl Parser<'_> {
             return self.delete().map(Statement::DropSeries);
         }
         if self.accept("RETENTION")? {
-            self.expect("POLICY")?;
-            let name = self.name("a retention policy")?;
-            self.expect("ON")?;
-            return Ok(Statement::DropPolicy { database: self.name("a database")?, name });
+            let (name, database) = self.policy_on_database()?;
+            return Ok(Statement::DropPolicy { database, name });
         }
         Err(self.expected("`DATABASE`, `MEASUREMENT`, `SERIES` or `RETENTION POLICY`"))
     }
 
-    /// `FROM … WHERE …`, at least one of them.
+    /// Parses `FROM … WHERE …` after DELETE or DROP SERIES. One of the two may be missing.
     pub(super) fn delete(&mut self) -> Result<Delete, SyntaxError> {
         let span = self.span.clone();
-        if !self.is("FROM") && !self.is("WHERE") {
+        if !self.is_next("FROM") && !self.is_next("WHERE") {
             return Err(self.expected("`FROM` or `WHERE`"));
         }
         let from = self.measurements()?;

@@ -1,15 +1,18 @@
-//! Durations such as `1h30m`.
+//! Parses durations such as `1h30m`, in statements and in their parameters.
 
 use tidewire_text::duration::sum_terms;
 
-/// Nanoseconds, if it is valid and does not overflow.
+/// Returns the duration in nanoseconds, or `None` if it is invalid or overflows.
 pub(crate) fn parse(text: &str) -> Option<i64> {
-    sum_terms(text, |sum: i64, count, name| sum.checked_add(count.checked_mul(unit(name)?)?))
+    sum_terms(text, |sum: i64, count, name| {
+        sum.checked_add(count.checked_mul(unit_nanoseconds(name)?)?)
+    })
 }
 
-fn unit(name: &str) -> Option<i64> {
+fn unit_nanoseconds(name: &str) -> Option<i64> {
     Some(match name {
         "ns" => 1,
+        // The micro sign and the Greek letter mu look alike, but are two characters.
         "u" | "µ" | "μ" | "us" | "µs" | "μs" => 1_000,
         "ms" => 1_000_000,
         "s" => 1_000_000_000,

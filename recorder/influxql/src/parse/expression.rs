@@ -1,4 +1,6 @@
-//! Expressions.
+//! Parses expressions by recursive descent, with one step for each level of operator precedence.
+//!
+//! The planner and the executor recurse over the tree, so its height is limited here.
 
 use crate::error::SyntaxError;
 use crate::parse::Parser;
@@ -6,7 +8,7 @@ use crate::parse::lexer::Token;
 use crate::statement::{Expr, Literal, Name, Op, Type};
 use crate::value::FieldType;
 
-/// The operators of each level, longer ones first where one begins like another.
+/// The operators by level of precedence, the weakest first.
 const OPERATORS: [&[Op]; 5] = [
     &[Op::Or],
     &[Op::And],
@@ -23,62 +25,82 @@ const OPERATORS: [&[Op]; 5] = [
     &[Op::Add, Op::Subtract, Op::BitOr, Op::BitXor],
     &[Op::Multiply, Op::Divide, Op::Remainder, Op::BitAnd],
 ];
-/// Consecutive operators of one level, apart from AND and OR.
-const MAX_CHAIN: usize = 200;
+
+/// The first levels of [`OPERATORS`] are OR and AND, whose operands may be grouped in any way.
+const ASSOCIATIVE_LEVELS: usize = 2;
+
+/// The limit on consecutive operators of any other level. Each makes the tree one node higher.
+const MAX_CHAIN_LENGTH: usize = 200;
+
+/// A higher tree could overflow the stack. A chain of ANDs or ORs is balanced, and counts little.
+const MAX_TREE_HEIGHT: usize = 250;
 
 /// Whether a tree is higher than `levels`. This recurses no deeper than that.
-fn is_higher(expr: &Expr, levels: usize) -> bool {
+fn is_higher_than(expr: &Expr, levels: usize) -> bool {
     let Some(below) = levels.checked_sub(1) else { return true };
     match expr {
-        Expr::Binary(_, left, right) => is_higher(left, below) || is_higher(right, below),
-        Expr::Call(_, arguments) => arguments.iter().any(|argument| is_higher(argument, below)),
+        Expr::Binary(_, left, right) => is_higher_than(left, below) || is_higher_than(right, below),
+        Expr::Call(_, arguments) => {
+            arguments.iter().any(|argument| is_higher_than(argument, below))
+        }
         _ => false,
     }
 }
 
 impl Parser<'_> {
     pub(super) fn expr(&mut self) -> Result<Expr, SyntaxError> {
-        let expr = self.deeper(|parser| parser.level(0))?;
-        if is_higher(&expr, super::MAX_HEIGHT) {
-            let message = format!("more than {} nested operators", super::MAX_HEIGHT);
+        let expr = self.nested(|parser| parser.operator_chain(0))?;
+        if is_higher_than(&expr, MAX_TREE_HEIGHT) {
+            let message = format!("more than {MAX_TREE_HEIGHT} nested operators");
             return Err(SyntaxError::new(self.span.clone(), message));
         }
         Ok(expr)
     }
 
-    /// Operands joined by the left-associative operators of a level.
-    fn level(&mut self, level: usize) -> Result<Expr, SyntaxError> {
+    /// Parses a column, a key of GROUP BY or an argument. These may be regular expressions.
+    #[inline]
+    pub(super) fn pattern_or_expr(&mut self) -> Result<Expr, SyntaxError> {
+        match self.pattern()? {
+            Some(pattern) => Ok(Expr::Pattern(pattern)),
+            None => self.expr(),
+        }
+    }
+
+    /// Parses operands that the operators of one level join. The operands have the higher levels.
+    fn operator_chain(&mut self, level: usize) -> Result<Expr, SyntaxError> {
         let Some(operators) = OPERATORS.get(level) else { return self.operand() };
-        let first = self.level(level + 1)?;
-        if level < 2 {
+        let first = self.operator_chain(level + 1)?;
+        if level < ASSOCIATIVE_LEVELS {
             // AND and OR may come by the thousand: a balanced tree keeps the depth small.
             let mut operands = vec![first];
             while self.accept(operators[0].symbol())? {
-                operands.push(self.level(level + 1)?);
+                operands.push(self.operator_chain(level + 1)?);
             }
-            return Ok(balanced(operators[0], operands));
+            return Ok(balanced_tree(operators[0], operands));
         }
+
         let mut left = first;
-        for _ in 0..MAX_CHAIN {
+        for _ in 0..MAX_CHAIN_LENGTH {
             let Some(op) = self.operator(operators) else { return Ok(left) };
-            self.next()?;
+            self.advance()?;
             let right = if matches!(op, Op::Matches | Op::NotMatches) {
                 self.pattern()?.map(Expr::Pattern).ok_or_else(|| {
                     self.expected("a regular expression").help("write it between slashes: /^a.*/")
                 })?
             } else {
-                self.level(level + 1)?
+                self.operator_chain(level + 1)?
             };
             left = Expr::Binary(op, Box::new(left), Box::new(right));
         }
         Err(SyntaxError::new(self.span.clone(), "too many operators in a row"))
     }
 
+    /// The one of `operators` that comes next, without consuming it.
     fn operator(&self, operators: &[Op]) -> Option<Op> {
-        if self.is("<>") && operators.contains(&Op::NotEqual) {
+        if self.is_next("<>") && operators.contains(&Op::NotEqual) {
             return Some(Op::NotEqual);
         }
-        operators.iter().copied().find(|op| self.is(op.symbol()))
+        operators.iter().copied().find(|op| self.is_next(op.symbol()))
     }
 
     fn operand(&mut self) -> Result<Expr, SyntaxError> {
@@ -90,16 +112,19 @@ impl Parser<'_> {
         if self.accept("*")? {
             return Ok(Expr::Star(self.star_kind()?));
         }
-        if self.is("-") || self.is("+") {
-            return self.deeper(Self::signed);
+        if self.is_next("-") || self.is_next("+") {
+            return self.nested(Self::signed_operand);
         }
         if self.accept("DISTINCT")? {
             if self.accept("(")? {
                 return self.call("distinct".into());
             }
+
+            // `DISTINCT field` is another spelling of `distinct(field)`.
             let name = self.name("a field")?;
-            return Ok(Expr::Call("distinct".into(), vec![self.reference(name)?]));
+            return Ok(Expr::Call("distinct".into(), vec![self.rest_of_name(name)?]));
         }
+
         let literal = match &self.token {
             Token::Integer(value) => match i64::try_from(*value) {
                 Ok(value) => Literal::Integer(value),
@@ -111,18 +136,18 @@ impl Parser<'_> {
             Token::Value(literal) => literal.clone(),
             Token::Word(word) if word.eq_ignore_ascii_case("true") => Literal::Boolean(true),
             Token::Word(word) if word.eq_ignore_ascii_case("false") => Literal::Boolean(false),
-            Token::Word(_) | Token::Quoted(_) => return self.named(),
+            Token::Word(_) | Token::Quoted(_) => return self.call_or_name(),
             _ => return Err(self.expected("a field, a function or a value")),
         };
-        self.next()?;
+        self.advance()?;
         Ok(Expr::Literal(literal))
     }
 
     /// A sign and its operand.
-    fn signed(&mut self) -> Result<Expr, SyntaxError> {
-        let negative = self.is("-");
+    fn signed_operand(&mut self) -> Result<Expr, SyntaxError> {
+        let negative = self.is_next("-");
         let span = self.span.clone();
-        self.next()?;
+        self.advance()?;
         let operand = self.operand()?;
         if !negative {
             return Ok(operand);
@@ -135,7 +160,8 @@ impl Parser<'_> {
             Expr::Literal(Literal::Duration(ns)) => {
                 Expr::Literal(Literal::Duration(ns.wrapping_neg()))
             }
-            Expr::Literal(Literal::Unsigned(value)) if value == 1 << 63 => {
+            // Without its sign, the least integer is too large for an `i64`.
+            Expr::Literal(Literal::Unsigned(value)) if value == i64::MIN.unsigned_abs() => {
                 Expr::Literal(Literal::Integer(i64::MIN))
             }
             Expr::Literal(_) => {
@@ -143,23 +169,24 @@ impl Parser<'_> {
                     .help("integers go down to -9223372036854775808"));
             }
             operand => {
-                let minus = Expr::Literal(Literal::Integer(-1));
-                Expr::Binary(Op::Multiply, Box::new(minus), Box::new(operand))
+                // The syntax tree has no unary operators.
+                let minus_one = Expr::Literal(Literal::Integer(-1));
+                Expr::Binary(Op::Multiply, Box::new(minus_one), Box::new(operand))
             }
         })
     }
 
     /// A function, a field or a tag.
-    fn named(&mut self) -> Result<Expr, SyntaxError> {
+    fn call_or_name(&mut self) -> Result<Expr, SyntaxError> {
         let name = self.name("a field, a function or a value")?;
         if self.accept("(")? {
             return self.call(name.to_ascii_lowercase());
         }
-        self.reference(name)
+        self.rest_of_name(name)
     }
 
-    /// The rest of a name: `"a"."b"::type`
-    fn reference(&mut self, mut name: String) -> Result<Expr, SyntaxError> {
+    /// Parses the rest of a name whose first part was consumed: `"a"."b"::type`.
+    fn rest_of_name(&mut self, mut name: String) -> Result<Expr, SyntaxError> {
         while self.accept(".")? {
             name.push('.');
             name.push_str(&self.name("a name")?);
@@ -167,6 +194,7 @@ impl Parser<'_> {
         if !self.accept("::")? {
             return Ok(Expr::Name(Name { name, kind: None }));
         }
+
         const TYPES: [FieldType; 5] = [
             FieldType::Float,
             FieldType::Integer,
@@ -174,20 +202,21 @@ impl Parser<'_> {
             FieldType::String,
             FieldType::Boolean,
         ];
-        let kind = match TYPES.into_iter().find(|kind| self.is(kind.name())) {
+        let kind = match TYPES.into_iter().find(|kind| self.is_next(kind.name())) {
             Some(kind) => Type::As(kind),
-            None if self.is("tag") => Type::Tag,
-            None if self.is("field") => Type::Field,
+            None if self.is_next("tag") => Type::Tag,
+            None if self.is_next("field") => Type::Field,
             None => {
                 let syntax_error = self.expected("a type");
                 let help = "there are tag, field, float, integer, unsigned, string and boolean";
                 return Err(syntax_error.help(help));
             }
         };
-        self.next()?;
+        self.advance()?;
         Ok(Expr::Name(Name { name, kind: Some(kind) }))
     }
 
+    /// Parses the `::tag` or `::field` that may follow a `*`.
     fn star_kind(&mut self) -> Result<Option<Type>, SyntaxError> {
         if !self.accept("::")? {
             return Ok(None);
@@ -208,10 +237,7 @@ impl Parser<'_> {
             return Ok(Expr::Call(name, args));
         }
         loop {
-            args.push(match self.pattern()? {
-                Some(pattern) => Expr::Pattern(pattern),
-                None => self.expr()?,
-            });
+            args.push(self.pattern_or_expr()?);
             if self.accept(")")? {
                 return Ok(Expr::Call(name, args));
             }
@@ -222,12 +248,13 @@ impl Parser<'_> {
     }
 }
 
-fn balanced(op: Op, mut operands: Vec<Expr>) -> Expr {
+/// Joins operands into a tree of logarithmic height, by pairing neighbours round after round.
+fn balanced_tree(op: Op, mut operands: Vec<Expr>) -> Expr {
     while operands.len() > 1 {
-        let mut pairs = operands.into_iter();
+        let mut unpaired = operands.into_iter();
         let mut joined = Vec::new();
-        while let Some(left) = pairs.next() {
-            joined.push(match pairs.next() {
+        while let Some(left) = unpaired.next() {
+            joined.push(match unpaired.next() {
                 Some(right) => Expr::Binary(op, Box::new(left), Box::new(right)),
                 None => left,
             });

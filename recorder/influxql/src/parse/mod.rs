@@ -1,4 +1,7 @@
-//! A recursive-descent parser: from a query to [`Statement`]s.
+//! A recursive-descent parser: from the text of a query to [`Statement`]s.
+//!
+//! This file has the entry points and the [`Parser`] with its operations on tokens. The files
+//! beside it add a method for each rule of the grammar, named after what it parses.
 
 mod correct;
 mod ddl;
@@ -18,11 +21,12 @@ use lexer::Token;
 
 pub use parameters::Parameters;
 
+/// This limits the text of a query, the JSON of its parameters, and the text that these add to it.
 const MAX_QUERY_BYTES: usize = 1 << 20;
-/// Of nested parentheses, calls and subqueries.
-const MAX_DEPTH: usize = 50;
-/// Of an expression tree. A chain of ANDs or ORs is balanced, and counts little.
-const MAX_HEIGHT: usize = 250;
+
+/// The parser recurses for each parenthesis, call and subquery, so deeper nesting could overflow
+/// the stack.
+const MAX_NESTING_DEPTH: usize = 50;
 
 /// Parses statements, separated by `;`. One error rejects all of them.
 ///
@@ -43,14 +47,15 @@ pub fn parse(text: &str) -> Result<Vec<Statement>, ParseError> {
 /// # Errors
 /// The syntax error, with its position and a remedy.
 pub fn parse_with(text: &str, parameters: &Parameters) -> Result<Vec<Statement>, ParseError> {
-    read(text, parameters).map_err(|syntax_error| syntax_error.locate(text))
+    parse_statements(text, parameters).map_err(|syntax_error| syntax_error.locate(text))
 }
 
-fn read(text: &str, parameters: &Parameters) -> Result<Vec<Statement>, SyntaxError> {
+fn parse_statements(text: &str, parameters: &Parameters) -> Result<Vec<Statement>, SyntaxError> {
     if text.len() > MAX_QUERY_BYTES {
         let message = format!("{} bytes are too long, {MAX_QUERY_BYTES} are allowed", text.len());
         return Err(SyntaxError::new(MAX_QUERY_BYTES..MAX_QUERY_BYTES, message));
     }
+
     let mut parser = Parser::new(text, parameters);
     parser.read_from(0)?;
     let mut statements = Vec::new();
@@ -60,10 +65,11 @@ fn read(text: &str, parameters: &Parameters) -> Result<Vec<Statement>, SyntaxErr
             break;
         }
         statements.push(parser.statement()?);
-        if parser.token != Token::End && !parser.is(";") {
+        if parser.token != Token::End && !parser.is_next(";") {
             return Err(parser.expected("`;` or the end"));
         }
     }
+
     if statements.is_empty() {
         return Err(SyntaxError::new(0..0, "there is no statement")
             .help("write one, such as SHOW MEASUREMENTS"));
@@ -71,35 +77,49 @@ fn read(text: &str, parameters: &Parameters) -> Result<Vec<Statement>, SyntaxErr
     Ok(statements)
 }
 
-pub(crate) fn expression(text: &str) -> Result<Expr, ParseError> {
+/// Parses a text that consists of one expression.
+pub(crate) fn parse_expression(text: &str) -> Result<Expr, ParseError> {
     let parameters = Parameters::default();
     let mut parser = Parser::new(text, &parameters);
-    let mut read = || {
-        parser.read_from(0)?;
-        let expr = parser.expr()?;
-        match parser.token {
-            Token::End => Ok(expr),
-            _ => Err(parser.expected("an operator or the end")),
-        }
-    };
-    read().map_err(|syntax_error: SyntaxError| syntax_error.locate(text))
+    parser.sole_expression().map_err(|syntax_error| syntax_error.locate(text))
 }
 
+/// A position in a query, with one token of lookahead.
 struct Parser<'a> {
     text: &'a str,
     parameters: &'a Parameters,
+    /// The next token, which has not been consumed yet.
     token: Token,
+    /// Where `token` is in `text`.
     span: Range<usize>,
+    /// How many parentheses, calls and subqueries are open.
     depth: usize,
     /// Bytes that parameters have added to the query.
-    expanded: usize,
-    patterns: pattern::Budget,
+    parameter_bytes: usize,
+    pattern_budget: pattern::PatternBudget,
 }
 
 impl<'a> Parser<'a> {
     fn new(text: &'a str, parameters: &'a Parameters) -> Self {
-        let patterns = pattern::Budget::default();
-        Self { text, parameters, token: Token::End, span: 0..0, depth: 0, expanded: 0, patterns }
+        let pattern_budget = pattern::PatternBudget::default();
+        Self {
+            text,
+            parameters,
+            token: Token::End,
+            span: 0..0,
+            depth: 0,
+            parameter_bytes: 0,
+            pattern_budget,
+        }
+    }
+
+    fn sole_expression(&mut self) -> Result<Expr, SyntaxError> {
+        self.read_from(0)?;
+        let expr = self.expr()?;
+        match self.token {
+            Token::End => Ok(expr),
+            _ => Err(self.expected("an operator or the end")),
+        }
     }
 
     fn statement(&mut self) -> Result<Statement, SyntaxError> {
@@ -128,19 +148,22 @@ impl<'a> Parser<'a> {
         Err(syntax_error.help("there are SELECT, SHOW, CREATE, ALTER, DROP, DELETE and UPDATE"))
     }
 
-    fn read_from(&mut self, at: usize) -> Result<(), SyntaxError> {
-        (self.token, self.span) = lexer::token(self.text, at)?;
+    /// Makes the token at a byte offset the next one. A parameter is replaced with its value.
+    fn read_from(&mut self, offset: usize) -> Result<(), SyntaxError> {
+        (self.token, self.span) = lexer::token(self.text, offset)?;
         if let Token::Parameter(name) = &self.token {
             let Some(value) = self.parameters.get(name) else {
                 return Err(SyntaxError::new(self.span.clone(), format!("`${name}` has no value"))
                     .help("give the query's parameters with it"));
             };
+
+            // Each mention copies the value, so a short query could otherwise take a lot of memory.
             if let Token::Value(Literal::Text(text)) = value {
-                self.expanded += text.len();
+                self.parameter_bytes += text.len();
             } else if let Token::Quoted(name) = value {
-                self.expanded += name.len();
+                self.parameter_bytes += name.len();
             }
-            if self.expanded > MAX_QUERY_BYTES {
+            if self.parameter_bytes > MAX_QUERY_BYTES {
                 let message =
                     format!("with its parameters the query has more than {MAX_QUERY_BYTES} bytes");
                 return Err(SyntaxError::new(self.span.clone(), message));
@@ -150,12 +173,12 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    fn next(&mut self) -> Result<(), SyntaxError> {
+    fn advance(&mut self) -> Result<(), SyntaxError> {
         self.read_from(self.span.end)
     }
 
     /// Whether this punctuation or keyword comes next.
-    fn is(&self, wanted: &str) -> bool {
+    fn is_next(&self, wanted: &str) -> bool {
         match &self.token {
             Token::Punct(mark) => *mark == wanted,
             Token::Word(word) => word.eq_ignore_ascii_case(wanted),
@@ -165,23 +188,34 @@ impl<'a> Parser<'a> {
 
     /// Consumes this punctuation or keyword if it comes next.
     fn accept(&mut self, wanted: &str) -> Result<bool, SyntaxError> {
-        let found = self.is(wanted);
+        let found = self.is_next(wanted);
         if found {
-            self.next()?;
+            self.advance()?;
         }
         Ok(found)
     }
 
+    /// Consumes this punctuation or keyword, and fails if something else comes next.
     fn expect(&mut self, wanted: &str) -> Result<(), SyntaxError> {
-        match self.accept(wanted)? {
-            true => Ok(()),
-            false => Err(self.expected(&format!("`{wanted}`"))),
-        }
+        if self.accept(wanted)? { Ok(()) } else { Err(self.expected(&format!("`{wanted}`"))) }
     }
 
+    /// The error that the next token is not `what` the grammar requires.
     fn expected(&self, what: &str) -> SyntaxError {
         let found = self.token.describe();
         SyntaxError::new(self.span.clone(), format!("expected {what}, found {found}"))
+    }
+
+    /// Parses one or more items with commas between them.
+    fn comma_separated<T>(
+        &mut self,
+        parse_item: impl Fn(&mut Self) -> Result<T, SyntaxError>,
+    ) -> Result<Vec<T>, SyntaxError> {
+        let mut items = vec![parse_item(self)?];
+        while self.accept(",")? {
+            items.push(parse_item(self)?);
+        }
+        Ok(items)
     }
 
     /// An identifier; `what` describes it in errors.
@@ -194,7 +228,7 @@ impl<'a> Parser<'a> {
             }
             Token::Word(name) | Token::Quoted(name) => {
                 let name = name.clone();
-                self.next()?;
+                self.advance()?;
                 Ok(name)
             }
             Token::Text(_) => Err(self.expected(what).help("names are written in double quotes")),
@@ -206,23 +240,25 @@ impl<'a> Parser<'a> {
     fn pattern(&mut self) -> Result<Option<Pattern>, SyntaxError> {
         if let Token::Pattern(pattern) = &self.token {
             let pattern = pattern.clone();
-            self.next()?;
+            self.advance()?;
             return Ok(Some(pattern));
         }
-        if !self.is("/") {
+        if !self.is_next("/") {
             return Ok(None);
         }
+
+        // The lexer took the slash for a division, so the text is read again from there.
         let start = self.span.start;
         let (body, length) = lexer::pattern(self.text, start)?;
-        let pattern = self.patterns.compile(&body).map_err(|reason| {
+        let pattern = self.pattern_budget.compile(&body).map_err(|reason| {
             SyntaxError::new(start..start + length, format!("invalid regular expression: {reason}"))
         })?;
         self.read_from(start + length)?;
         Ok(Some(pattern))
     }
 
-    /// `LIMIT 5` and the like; 0 if it is absent.
-    fn count(&mut self, keyword: &str) -> Result<usize, SyntaxError> {
+    /// Parses a keyword with a number, such as `LIMIT 5`. Returns 0 if the keyword is absent.
+    fn count_clause(&mut self, keyword: &str) -> Result<usize, SyntaxError> {
         if !self.accept(keyword)? {
             return Ok(0);
         }
@@ -232,21 +268,21 @@ impl<'a> Parser<'a> {
             _ => None,
         };
         let Some(value) = value else { return Err(self.expected("an integer")) };
-        self.next()?;
+        self.advance()?;
         Ok(value)
     }
 
     /// Parses with the nesting depth increased by one.
-    fn deeper<T>(
+    fn nested<T>(
         &mut self,
-        read: impl FnOnce(&mut Self) -> Result<T, SyntaxError>,
+        parse_rule: impl FnOnce(&mut Self) -> Result<T, SyntaxError>,
     ) -> Result<T, SyntaxError> {
-        if self.depth == MAX_DEPTH {
-            let message = format!("more than {MAX_DEPTH} nested brackets");
+        if self.depth == MAX_NESTING_DEPTH {
+            let message = format!("more than {MAX_NESTING_DEPTH} nested brackets");
             return Err(SyntaxError::new(self.span.clone(), message));
         }
         self.depth += 1;
-        let result = read(self);
+        let result = parse_rule(self);
         self.depth -= 1;
         result
     }
@@ -261,5 +297,9 @@ fn is_keyword(word: &str) -> bool {
         privileges queries query read replication resample retention revoke select series set shard \
         shards show slimit soffset stats subscription subscriptions tag to true user users values \
         where with write ";
-    word.len() < 16 && KEYWORDS.contains(&format!(" {} ", word.to_ascii_lowercase()))
+    const MAX_KEYWORD_BYTES: usize = 15;
+
+    // Each keyword stands between two spaces, so a part of one does not match.
+    word.len() <= MAX_KEYWORD_BYTES
+        && KEYWORDS.contains(&format!(" {} ", word.to_ascii_lowercase()))
 }

@@ -10,31 +10,68 @@ use regex::RegexBuilder;
 
 use crate::statement::Pattern;
 
+/// The limit on the memory of one compiled pattern.
 const MAX_COMPILED_BYTES: usize = 4 << 20;
 
-/// All compiled patterns of a query together.
+/// The limit on the memory of all compiled patterns of a query together.
 const MAX_TOTAL_BYTES: usize = 64 << 20;
 
-/// Memory that the patterns of one query have taken.
-#[derive(Default)]
-pub(super) struct Budget(usize);
+/// The crate `regex` does not tell the size of a pattern, only whether it fits into a limit. So a
+/// pattern is charged the first of these limits that it fits into, or else the maximum.
+const SIZE_CLASSES: [usize; 2] = [4 << 10, 128 << 10];
 
-impl Budget {
-    /// As [`compile`]. A pattern counts with the smallest of a few size limits that it fits into.
-    pub fn compile(&mut self, text: &str) -> Result<Pattern, String> {
-        let mut limits = [4 << 10, 128 << 10].into_iter();
-        let small = limits.find_map(|limit| Some((compile_within(text, limit).ok()?, limit)));
-        let (pattern, bytes) = match small {
-            Some(small) => small,
-            None => (compile(text)?, MAX_COMPILED_BYTES),
-        };
-        self.0 += bytes;
-        match self.0 > MAX_TOTAL_BYTES {
-            true => {
-                Err("all of them together are too large: join them into one, or send fewer".into())
-            }
-            false => Ok(pattern),
+/// Even the smallest pattern may use this much as a cache while it matches.
+const MIN_CACHE_BYTES: usize = 64 << 10;
+
+/// How far to look past a brace for the bounds of a repetition.
+const MAX_REPETITION_CHARS: usize = 12;
+
+/// Why a regular expression is rejected.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum PatternError {
+    #[error("it is too large")]
+    TooLarge,
+    #[error("all of them together are too large: join them into one, or send fewer")]
+    OverBudget,
+    #[error("{0}")]
+    Syntax(String),
+}
+
+impl From<regex::Error> for PatternError {
+    fn from(error: regex::Error) -> Self {
+        if let regex::Error::CompiledTooBig(_) = error {
+            return Self::TooLarge;
         }
+        // The last line has the reason; those before it draw the pattern.
+        let message = error.to_string();
+        let reason = message.lines().last().unwrap_or_default();
+        Self::Syntax(reason.trim_start_matches("error: ").to_owned())
+    }
+}
+
+/// Limits the memory that the patterns of one query take.
+#[derive(Default)]
+pub(super) struct PatternBudget {
+    used_bytes: usize,
+}
+
+impl PatternBudget {
+    /// Compiles a pattern, and charges its size class to the budget.
+    pub fn compile(&mut self, text: &str) -> Result<Pattern, PatternError> {
+        for limit in SIZE_CLASSES {
+            if let Ok(pattern) = compile_within(text, limit) {
+                self.charge(limit)?;
+                return Ok(pattern);
+            }
+        }
+        let pattern = compile(text)?;
+        self.charge(MAX_COMPILED_BYTES)?;
+        Ok(pattern)
+    }
+
+    fn charge(&mut self, bytes: usize) -> Result<(), PatternError> {
+        self.used_bytes += bytes;
+        if self.used_bytes > MAX_TOTAL_BYTES { Err(PatternError::OverBudget) } else { Ok(()) }
     }
 }
 
@@ -43,31 +80,20 @@ impl FromStr for Pattern {
 
     /// Parses what stands between the slashes. The error is a message for the user.
     fn from_str(text: &str) -> Result<Self, String> {
-        compile(text)
+        compile(text).map_err(|error| error.to_string())
     }
 }
 
-pub(crate) fn compile(text: &str) -> Result<Pattern, String> {
+fn compile(text: &str) -> Result<Pattern, PatternError> {
     compile_within(text, MAX_COMPILED_BYTES)
 }
 
-fn compile_within(text: &str, bytes: usize) -> Result<Pattern, String> {
-    match RegexBuilder::new(&translate(text))
+fn compile_within(text: &str, bytes: usize) -> Result<Pattern, PatternError> {
+    let regex = RegexBuilder::new(&translate(text))
         .size_limit(bytes)
-        .dfa_size_limit(bytes.max(64 << 10))
-        .build()
-    {
-        Ok(regex) => Ok(Pattern::new(text.to_owned(), regex)),
-        Err(regex::Error::CompiledTooBig(_)) => Err("it is too large".into()),
-        // The last line has the reason; those before it draw the pattern.
-        Err(error) => Err(error
-            .to_string()
-            .lines()
-            .last()
-            .unwrap_or_default()
-            .trim_start_matches("error: ")
-            .to_owned()),
-    }
+        .dfa_size_limit(bytes.max(MIN_CACHE_BYTES))
+        .build()?;
+    Ok(Pattern::new(text.to_owned(), regex))
 }
 
 fn translate(text: &str) -> String {
@@ -75,21 +101,23 @@ fn translate(text: &str) -> String {
     let mut chars = text.chars().peekable();
     while let Some(c) = chars.next() {
         match c {
-            '\\' => escape(&mut chars, false, &mut out),
-            '[' => class(&mut chars, &mut out),
-            '{' if !repeats(chars.clone()) => out.push_str("\\{"),
+            '\\' => translate_escape(&mut chars, false, &mut out),
+            '[' => translate_class(&mut chars, &mut out),
+            '{' if !is_repetition(chars.clone()) => out.push_str("\\{"),
             c => out.push(c),
         }
     }
     out
 }
 
-/// What follows a backslash.
-fn escape(chars: &mut Peekable<Chars<'_>>, in_class: bool, out: &mut String) {
+/// Translates what follows a backslash.
+fn translate_escape(chars: &mut Peekable<Chars<'_>>, in_class: bool, out: &mut String) {
     let Some(c) = chars.next() else {
         out.push('\\');
         return;
     };
+
+    // In Go these classes and `\b` know only ASCII, and in Rust all of Unicode.
     let set = match c.to_ascii_lowercase() {
         'd' => "0-9",
         'w' => "0-9A-Za-z_",
@@ -101,24 +129,29 @@ fn escape(chars: &mut Peekable<Chars<'_>>, in_class: bool, out: &mut String) {
         'd' | 'w' | 's' => out.extend(["[", set, "]"]),
         'D' | 'W' | 'S' => out.extend(["[^", set, "]"]),
         'b' if !in_class => out.push_str(r"(?-u:\b)"),
+        // Rust would take `\<` and `\>` for the boundaries of a word.
         '<' | '>' => out.push(c),
+        // All up to `\E` or the end is literal text.
         'Q' if !in_class => {
             let rest: String = chars.clone().collect();
             let body = rest.split("\\E").next().unwrap_or_default();
             out.push_str(&regex::escape(body));
-            let skipped = body.chars().count() + if rest.len() > body.len() { 2 } else { 0 };
+            let terminator = if rest.len() > body.len() { "\\E" } else { "" };
+            let skipped = body.chars().count() + terminator.len();
             chars.by_ref().take(skipped).for_each(drop);
         }
         c => out.extend(['\\', c]),
     }
 }
 
-/// What follows an opening bracket, up to the closing one.
-fn class(chars: &mut Peekable<Chars<'_>>, out: &mut String) {
+/// Translates what follows an opening bracket, up to the closing one.
+fn translate_class(chars: &mut Peekable<Chars<'_>>, out: &mut String) {
     out.push('[');
     if chars.next_if_eq(&'^').is_some() {
         out.push('^');
     }
+
+    // A closing bracket at the very start is a member of the class.
     if chars.next_if_eq(&']').is_some() {
         out.push_str("\\]");
     }
@@ -128,9 +161,9 @@ fn class(chars: &mut Peekable<Chars<'_>>, out: &mut String) {
                 out.push(']');
                 return;
             }
-            '\\' => escape(chars, true, out),
+            '\\' => translate_escape(chars, true, out),
             '[' if chars.peek() == Some(&':') => {
-                // [:alpha:]
+                // The bracket that ends a named class such as `[:alpha:]` does not end this one.
                 out.push('[');
                 for c in chars.by_ref() {
                     out.push(c);
@@ -139,6 +172,7 @@ fn class(chars: &mut Peekable<Chars<'_>>, out: &mut String) {
                     }
                 }
             }
+            // Rust has nested classes and set operators, where Go has plain characters.
             '[' | '&' | '~' => out.extend(['\\', c]),
             c => out.push(c),
         }
@@ -146,11 +180,11 @@ fn class(chars: &mut Peekable<Chars<'_>>, out: &mut String) {
 }
 
 /// Whether a brace that was just passed begins `{2}`, `{2,}` or `{2,3}`.
-fn repeats(chars: Peekable<Chars<'_>>) -> bool {
-    let body: String = chars.take_while(|c| *c != '}').take(12).collect();
+fn is_repetition(chars: Peekable<Chars<'_>>) -> bool {
+    let body: String = chars.take_while(|c| *c != '}').take(MAX_REPETITION_CHARS).collect();
     let (from, to) = body.split_once(',').unwrap_or((&body, "0"));
-    let number = |text: &str| text.chars().all(|c| c.is_ascii_digit());
-    !from.is_empty() && number(from) && number(to)
+    let is_number = |text: &str| text.chars().all(|c| c.is_ascii_digit());
+    !from.is_empty() && is_number(from) && is_number(to)
 }
 
 #[cfg(test)]

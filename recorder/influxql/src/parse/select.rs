@@ -1,4 +1,4 @@
-//! `SELECT`, clause by clause.
+//! Parses `SELECT`, clause by clause. Other statements share its `FROM`, `WHERE` and `ORDER BY`.
 
 use jiff::tz::TimeZone;
 
@@ -12,43 +12,36 @@ use crate::statement::{
 impl Parser<'_> {
     /// Parses what follows SELECT.
     pub(super) fn select(&mut self) -> Result<Select, SyntaxError> {
-        let mut selected = vec![self.selected()?];
-        while self.accept(",")? {
-            selected.push(self.selected()?);
-        }
-        if self.is("INTO") {
+        let selected = self.comma_separated(Self::selected_column)?;
+        if self.is_next("INTO") {
             return Err(SyntaxError::new(self.span.clone(), "SELECT … INTO is not supported")
                 .help("write the result's points back yourself"));
         }
-        if !self.is("FROM") {
+        if !self.is_next("FROM") {
             return Err(self.expected("`FROM`").help("write SELECT … FROM measurement"));
         }
-        self.next()?;
-        let mut from = vec![self.origin()?];
-        while self.accept(",")? {
-            from.push(self.origin()?);
-        }
+        self.advance()?;
+        let from = self.comma_separated(Self::origin)?;
+
+        // The clauses are parsed in the order in which these fields are written.
         Ok(Select {
             selected,
             from,
             condition: self.condition()?,
-            group: self.group()?,
+            group: self.group_by()?,
             fill: self.fill()?,
             order: self.order()?,
-            limit: self.count("LIMIT")?,
-            offset: self.count("OFFSET")?,
-            slimit: self.count("SLIMIT")?,
-            soffset: self.count("SOFFSET")?,
+            limit: self.count_clause("LIMIT")?,
+            offset: self.count_clause("OFFSET")?,
+            slimit: self.count_clause("SLIMIT")?,
+            soffset: self.count_clause("SOFFSET")?,
             zone: self.zone()?,
         })
     }
 
-    fn selected(&mut self) -> Result<Selected, SyntaxError> {
+    fn selected_column(&mut self) -> Result<Selected, SyntaxError> {
         let span = self.span.clone();
-        let expr = match self.pattern()? {
-            Some(pattern) => Expr::Pattern(pattern),
-            None => self.expr()?,
-        };
+        let expr = self.pattern_or_expr()?;
         if expr.any(|expr| matches!(expr, Expr::Binary(op, ..) if op.is_condition())) {
             return Err(SyntaxError::new(span, format!("`{expr}` is a condition, not a column"))
                 .help("conditions belong after WHERE"));
@@ -57,10 +50,11 @@ impl Parser<'_> {
         Ok(Selected { expr, alias })
     }
 
+    /// Parses one item of FROM: a subquery in parentheses, or a measurement.
     fn origin(&mut self) -> Result<Origin, SyntaxError> {
         if self.accept("(")? {
             self.expect("SELECT")?;
-            let select = self.deeper(Self::select)?;
+            let select = self.nested(Self::select)?;
             self.expect(")")?;
             return Ok(Origin::Select(Box::new(select)));
         }
@@ -71,61 +65,46 @@ impl Parser<'_> {
     /// `database..measurement`; the last part may be a regular expression.
     pub(super) fn measurement(&mut self) -> Result<Measurement, SyntaxError> {
         let span = self.span.clone();
-        let mut before: Vec<String> = Vec::new();
+        let mut qualifiers: Vec<String> = Vec::new();
         let which = loop {
             if let Some(pattern) = self.pattern()? {
                 break Which::Pattern(pattern);
             }
-            // database..measurement
-            let part = match self.is(".") && before.len() == 1 {
-                true => String::new(),
-                false => self.name("a measurement")?,
-            };
+            let is_policy_omitted = self.is_next(".") && qualifiers.len() == 1;
+            let part = if is_policy_omitted { String::new() } else { self.name("a measurement")? };
             if !self.accept(".")? {
                 break Which::Name(part);
             }
-            before.push(part);
+            qualifiers.push(part);
         };
-        if before.len() > 2 {
+        if qualifiers.len() > 2 {
             return Err(SyntaxError::new(span, "too many parts in the name of a measurement")
                 .help("write database.policy.measurement; a name with a dot needs double quotes"));
         }
-        let mut before = before.into_iter().rev().map(|part| Some(part).filter(|p| !p.is_empty()));
-        let policy = before.next().flatten();
-        Ok(Measurement { database: before.next().flatten(), policy, which })
+
+        let policy = qualifiers.pop().filter(|name| !name.is_empty());
+        let database = qualifiers.pop().filter(|name| !name.is_empty());
+        Ok(Measurement { database, policy, which })
     }
 
     /// The measurements after an optional FROM.
     pub(super) fn measurements(&mut self) -> Result<Vec<Measurement>, SyntaxError> {
-        let mut from = Vec::new();
-        if self.accept("FROM")? {
-            from.push(self.measurement()?);
-            while self.accept(",")? {
-                from.push(self.measurement()?);
-            }
+        if !self.accept("FROM")? {
+            return Ok(Vec::new());
         }
-        Ok(from)
+        self.comma_separated(Self::measurement)
     }
 
     pub(super) fn condition(&mut self) -> Result<Option<Expr>, SyntaxError> {
         if self.accept("WHERE")? { self.expr().map(Some) } else { Ok(None) }
     }
 
-    fn group(&mut self) -> Result<Vec<Expr>, SyntaxError> {
-        let mut group = Vec::new();
-        if self.accept("GROUP")? {
-            self.expect("BY")?;
-            loop {
-                group.push(match self.pattern()? {
-                    Some(pattern) => Expr::Pattern(pattern),
-                    None => self.expr()?,
-                });
-                if !self.accept(",")? {
-                    break;
-                }
-            }
+    fn group_by(&mut self) -> Result<Vec<Expr>, SyntaxError> {
+        if !self.accept("GROUP")? {
+            return Ok(Vec::new());
         }
-        Ok(group)
+        self.expect("BY")?;
+        self.comma_separated(Self::pattern_or_expr)
     }
 
     fn fill(&mut self) -> Result<Fill, SyntaxError> {
@@ -151,13 +130,13 @@ impl Parser<'_> {
         Ok(fill)
     }
 
-    /// `ORDER BY time`; nothing else can be ordered by.
+    /// Parses `ORDER BY [time] [ASC | DESC]`. Rows cannot be ordered by anything else.
     pub(super) fn order(&mut self) -> Result<Option<Order>, SyntaxError> {
         if !self.accept("ORDER")? {
             return Ok(None);
         }
         self.expect("BY")?;
-        if !self.is("ASC") && !self.is("DESC") {
+        if !self.is_next("ASC") && !self.is_next("DESC") {
             let span = self.span.clone();
             if self.name("`time`")? != "time" {
                 return Err(SyntaxError::new(span, "rows can only be ordered by time")
@@ -171,6 +150,7 @@ impl Parser<'_> {
         Ok(Some(Order::Ascending))
     }
 
+    /// Parses `tz('name')`, if it comes next.
     fn zone(&mut self) -> Result<Option<TimeZone>, SyntaxError> {
         if !self.accept("tz")? {
             return Ok(None);
@@ -191,7 +171,7 @@ impl Parser<'_> {
                 "write a name such as 'Europe/Berlin'; this machine's are in /usr/share/zoneinfo",
             ));
         };
-        self.next()?;
+        self.advance()?;
         self.expect(")")?;
         Ok(Some(zone))
     }

@@ -1,7 +1,8 @@
-//! `SHOW`.
+//! Parses `SHOW`: first what to list, and then the clauses that this listing allows.
 
 use crate::error::SyntaxError;
 use crate::parse::Parser;
+use crate::parse::lexer::Token;
 use crate::statement::{Keys, Listing, Measurement, Show};
 
 impl Parser<'_> {
@@ -11,28 +12,29 @@ impl Parser<'_> {
         let database = if self.accept("ON")? { Some(self.name("a database")?) } else { None };
         let mut show =
             Show { what, database, from: Vec::new(), condition: None, limit: 0, offset: 0 };
+
         match &mut show.what {
             Listing::Databases | Listing::Policies => return Ok(show),
             Listing::Measurements => {
                 if self.accept("WITH")? {
                     self.expect("MEASUREMENT")?;
-                    show.from = vec![self.like()?];
+                    show.from = vec![self.with_measurement()?];
                 }
             }
-            what => {
+            Listing::TagValues(keys) => {
                 show.from = self.measurements()?;
-                if let Listing::TagValues(keys) = what {
-                    *keys = self.keys()?;
-                }
+                *keys = self.with_key()?;
             }
+            _ => show.from = self.measurements()?,
         }
         if show.what != Listing::FieldKeys {
             show.condition = self.condition()?;
         }
-        // Listings are always in the order of their names.
+
+        // ORDER BY is accepted and ignored: listings are always in the order of their names.
         self.order()?;
-        show.limit = self.count("LIMIT")?;
-        show.offset = self.count("OFFSET")?;
+        show.limit = self.count_clause("LIMIT")?;
+        show.offset = self.count_clause("OFFSET")?;
         Ok(show)
     }
 
@@ -58,10 +60,12 @@ impl Parser<'_> {
                 return Ok(Listing::TagKeys);
             }
             self.expect("VALUES")?;
+
+            // The keys come after FROM, so `show` fills them in.
             return Ok(Listing::TagValues(Keys::In(Vec::new())));
         }
         if self.accept("SERIES")? {
-            if self.is("CARDINALITY") || self.is("EXACT") {
+            if self.is_next("CARDINALITY") || self.is_next("EXACT") {
                 return Err(self.expected("`FROM`").help("count the rows of SHOW SERIES"));
             }
             return Ok(Listing::Series);
@@ -69,10 +73,10 @@ impl Parser<'_> {
         Err(self.expected("what to show").help(HELP))
     }
 
-    /// `= name` or `=~ /…/`
-    fn like(&mut self) -> Result<Measurement, SyntaxError> {
+    /// Parses what follows WITH MEASUREMENT: `= name` or `=~ /…/`.
+    fn with_measurement(&mut self) -> Result<Measurement, SyntaxError> {
         if self.accept("=~")? {
-            if !self.is("/") && !matches!(self.token, crate::parse::lexer::Token::Pattern(_)) {
+            if !self.is_next("/") && !matches!(self.token, Token::Pattern(_)) {
                 return Err(self.expected("a regular expression"));
             }
         } else {
@@ -81,19 +85,17 @@ impl Parser<'_> {
         self.measurement()
     }
 
-    /// `WITH KEY …`
-    fn keys(&mut self) -> Result<Keys, SyntaxError> {
-        if !self.is("WITH") {
+    /// Parses `WITH KEY …`, which selects the tags of SHOW TAG VALUES.
+    fn with_key(&mut self) -> Result<Keys, SyntaxError> {
+        if !self.is_next("WITH") {
             return Err(self.expected("`WITH KEY`").help("write SHOW TAG VALUES … WITH KEY = tag"));
         }
-        self.next()?;
+        self.advance()?;
         self.expect("KEY")?;
+
         if self.accept("IN")? {
             self.expect("(")?;
-            let mut keys = vec![self.name("a tag")?];
-            while self.accept(",")? {
-                keys.push(self.name("a tag")?);
-            }
+            let keys = self.comma_separated(|parser| parser.name("a tag"))?;
             self.expect(")")?;
             return Ok(Keys::In(keys));
         }
@@ -103,13 +105,14 @@ impl Parser<'_> {
         if self.accept("!=")? || self.accept("<>")? {
             return self.name("a tag").map(Keys::Not);
         }
-        let like = self.is("=~");
-        if !like && !self.is("!~") {
+
+        let must_match = self.is_next("=~");
+        if !must_match && !self.is_next("!~") {
             return Err(self.expected("`=`, `!=`, `=~`, `!~` or `IN`"));
         }
-        self.next()?;
+        self.advance()?;
         match self.pattern()? {
-            Some(pattern) if like => Ok(Keys::Like(pattern)),
+            Some(pattern) if must_match => Ok(Keys::Like(pattern)),
             Some(pattern) => Ok(Keys::Unlike(pattern)),
             None => Err(self.expected("a regular expression")),
         }

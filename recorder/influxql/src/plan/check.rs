@@ -1,43 +1,62 @@
-//! Semantic checks: which functions and columns can be combined, and with which arguments.
+//! Checks the columns of a `SELECT` before its names are resolved: which functions and columns can
+//! be combined, and with which arguments. Later steps rely on the argument counts checked here.
+//!
+//! An *aggregate* such as `mean()` computes a value from the rows of a window. A *selector* such as
+//! `max()` picks one of these rows, so other fields and tags can be selected with it. A
+//! *transformation* such as `derivative()` computes a value from a row and those before it. A
+//! *wildcard* is `*` or a regular expression.
+
+use std::ops::RangeInclusive;
 
 use crate::error::QueryError;
-use crate::formula::Math;
+use crate::formula::ScalarFunction;
 use crate::statement::{Expr, Fill, Literal, Selected};
 
-/// What is known of a statement before its columns are checked.
+/// The other clauses of a statement, as far as they restrict its columns.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Context {
-    /// There is a `time(…)` in GROUP BY.
-    pub windows: bool,
-    /// It is inherited from the outer query.
-    pub inherited: bool,
+pub(crate) struct SelectClauses {
+    /// The statement's own GROUP BY or that of an outer query has a `time(…)`.
+    pub has_windows: bool,
+    /// The statement's own GROUP BY has a `time(…)`.
+    pub has_own_windows: bool,
     pub fill: Fill,
     pub limit: usize,
 }
 
+/// What the columns checked so far consist of.
 #[derive(Debug, Default)]
 struct ColumnUsage {
-    calls: usize,
-    /// Fields and tags beside functions.
-    names: bool,
-    /// A function that is not a selector.
-    aggregate: bool,
-    distinct: bool,
-    /// `top` or `bottom`
-    best: Option<String>,
+    /// The number of aggregates, selectors and transformations.
+    call_count: usize,
+    /// A field or tag stands outside of these functions.
+    has_bare_names: bool,
+    /// Some function does not pick a single row.
+    has_aggregate: bool,
+    /// A `distinct()` stands outside of `count()` and transformations.
+    has_outer_distinct: bool,
+    /// The name of the function, if there is a `top()` or `bottom()`.
+    top_or_bottom: Option<String>,
 }
 
-type Checked = Result<(), QueryError>;
+/// Where an expression stands in its column.
+#[derive(Clone, Copy, Default)]
+struct ExprPosition {
+    /// It is inside an operand of a binary operator, where a wildcard cannot be expanded.
+    in_calculation: bool,
+    in_transformation: bool,
+}
 
-fn invalid(message: impl Into<String>, help: impl Into<String>) -> Checked {
+type CheckResult = Result<(), QueryError>;
+
+fn invalid(message: impl Into<String>, help: impl Into<String>) -> CheckResult {
     Err(QueryError::new(message, help))
 }
 
 /// Rejects columns that cannot be combined.
-pub(crate) fn columns(selected: &[Selected], context: Context) -> Checked {
-    let mut found = ColumnUsage::default();
+pub(crate) fn check_columns(selected: &[Selected], clauses: SelectClauses) -> CheckResult {
+    let mut usage = ColumnUsage::default();
     for column in selected {
-        found.column(&column.expr, context, true)?;
+        usage.check_expr(&column.expr, clauses, ExprPosition::default())?;
     }
     if selected.is_empty() {
         return invalid(
@@ -45,47 +64,63 @@ pub(crate) fn columns(selected: &[Selected], context: Context) -> Checked {
             "select at least one field: time is always included",
         );
     }
-    if let (Some(best), true) = (&found.best, found.calls > 1) {
-        return invalid(
-            format!("{best}() cannot be combined with other functions"),
-            "send two queries, or put one of them into a subquery",
-        );
-    }
-    if found.calls == 0 {
-        if matches!(context.fill, Fill::None | Fill::Linear) {
-            return invalid("this fill() needs a function", "leave it out, or write mean(field)");
-        }
-        if context.windows && !context.inherited {
-            return invalid(
-                "GROUP BY time(…) needs a function",
-                "write mean(field) or another one",
-            );
-        }
-    }
-    if found.distinct && (found.calls != 1 || found.names) {
-        return invalid("distinct() cannot be combined with other columns", "select it alone");
-    }
-    if found.names && found.aggregate {
-        return invalid(
-            "fields and tags cannot be combined with aggregate functions",
-            "give each field a function, or group by the tag",
-        );
-    }
-    if found.names && found.calls > 1 {
-        return invalid(
-            "fields and tags can be combined with one function only: they come from the row it selects",
-            "select each function in a query of its own",
-        );
-    }
-    Ok(())
+    usage.check_combination(clauses)
 }
 
 impl ColumnUsage {
-    fn column(&mut self, expr: &Expr, context: Context, several: bool) -> Checked {
+    fn check_combination(&self, clauses: SelectClauses) -> CheckResult {
+        if let Some(name) = &self.top_or_bottom
+            && self.call_count > 1
+        {
+            return invalid(
+                format!("{name}() cannot be combined with other functions"),
+                "send two queries, or put one of them into a subquery",
+            );
+        }
+        if self.call_count == 0 {
+            if matches!(clauses.fill, Fill::None | Fill::Linear) {
+                return invalid(
+                    "this fill() needs a function",
+                    "leave it out, or write mean(field)",
+                );
+            }
+            if clauses.has_own_windows {
+                return invalid(
+                    "GROUP BY time(…) needs a function",
+                    "write mean(field) or another one",
+                );
+            }
+        }
+        if self.has_outer_distinct && (self.call_count != 1 || self.has_bare_names) {
+            return invalid("distinct() cannot be combined with other columns", "select it alone");
+        }
+        if self.has_bare_names && self.has_aggregate {
+            return invalid(
+                "fields and tags cannot be combined with aggregate functions",
+                "give each field a function, or group by the tag",
+            );
+        }
+        if self.has_bare_names && self.call_count > 1 {
+            return invalid(
+                "fields and tags can be combined with one function only: they come from the row it selects",
+                "select each function in a query of its own",
+            );
+        }
+        Ok(())
+    }
+
+    fn check_expr(
+        &mut self,
+        expr: &Expr,
+        clauses: SelectClauses,
+        position: ExprPosition,
+    ) -> CheckResult {
         match expr {
-            Expr::Name(_) => self.names = true,
-            Expr::Star(_) | Expr::Pattern(_) if several => self.names = true,
-            Expr::Star(_) | Expr::Pattern(_) => return no_pattern(expr),
+            Expr::Name(_) => self.has_bare_names = true,
+            Expr::Star(_) | Expr::Pattern(_) if !position.in_calculation => {
+                self.has_bare_names = true
+            }
+            Expr::Star(_) | Expr::Pattern(_) => return reject_wildcard(expr),
             Expr::Literal(_) => {
                 return invalid(
                     format!("the column `{expr}` has no field"),
@@ -93,153 +128,166 @@ impl ColumnUsage {
                 );
             }
             Expr::Binary(_, left, right) => {
+                let position = ExprPosition { in_calculation: true, ..position };
                 for side in [left, right] {
                     if !matches!(**side, Expr::Literal(_)) {
-                        self.column(side, context, false)?;
+                        self.check_expr(side, clauses, position)?;
                     }
                 }
             }
-            Expr::Call(name, args) => match Math::named(name) {
-                Some(math) => {
-                    arity(name, args, math.arity(), math.arity())?;
+            Expr::Call(name, args) => match ScalarFunction::named(name) {
+                Some(function) => {
+                    check_arity(name, args, function.arity()..=function.arity())?;
                     for arg in args {
                         if !matches!(arg, Expr::Literal(_)) {
-                            self.column(arg, context, several)?;
+                            self.check_expr(arg, clauses, position)?;
                         }
                     }
                 }
-                None => return self.call(name, args, context, several, false),
+                None => return self.check_call(name, args, clauses, position),
             },
         }
         Ok(())
     }
 
-    fn call(
+    /// Checks an aggregate, a selector or a transformation.
+    fn check_call(
         &mut self,
         name: &str,
         args: &[Expr],
-        context: Context,
-        several: bool,
-        nested: bool,
-    ) -> Checked {
-        self.calls += 1;
+        clauses: SelectClauses,
+        position: ExprPosition,
+    ) -> CheckResult {
+        self.call_count += 1;
         match name {
             "min" | "max" | "first" | "last" => {
-                arity(name, args, 1, 1)?;
-                self.field(name, &args[0], several)
+                check_arity(name, args, 1..=1)?;
+                self.check_field(name, &args[0], position)
             }
             "count" | "sum" | "mean" | "median" | "mode" | "stddev" | "sketch" | "spread" => {
-                self.aggregate = true;
-                arity(name, args, 1, 1)?;
+                self.has_aggregate = true;
+                check_arity(name, args, 1..=1)?;
                 match &args[0] {
                     Expr::Call(inner, args) if name == "count" && inner == "distinct" => {
-                        distinct(args)
+                        check_distinct(args)
                     }
-                    field => self.field(name, field, several),
+                    field => self.check_field(name, field, position),
                 }
             }
             "percentile" => {
-                arity(name, args, 2, 2)?;
+                check_arity(name, args, 2..=2)?;
                 if !matches!(args[1], Expr::Literal(Literal::Integer(_) | Literal::Float(_))) {
                     return invalid("percentile() expects a number", "write percentile(field, 95)");
                 }
-                self.field(name, &args[0], several)
+                self.check_field(name, &args[0], position)
             }
             "distinct" => {
-                self.aggregate = true;
-                self.distinct |= !nested;
-                distinct(args)
+                self.has_aggregate = true;
+                self.has_outer_distinct |= !position.in_transformation;
+                check_distinct(args)
             }
-            "top" | "bottom" => self.best(name, args, context),
+            "top" | "bottom" => self.check_top_or_bottom(name, args, clauses),
             "integral" => {
-                self.aggregate = true;
-                arity(name, args, 1, 2)?;
-                unit(name, args)?;
-                self.field(name, &args[0], several)
+                self.has_aggregate = true;
+                check_arity(name, args, 1..=2)?;
+                check_unit(name, args)?;
+                self.check_field(name, &args[0], position)
             }
             "moving_average" => {
-                arity(name, args, 2, 2)?;
-                match args[1] {
-                    Expr::Literal(Literal::Integer(2..)) => {}
-                    _ => {
-                        return invalid(
-                            "moving_average() expects the number of rows, at least 2",
-                            "write moving_average(field, 5)",
-                        );
-                    }
+                check_arity(name, args, 2..=2)?;
+                if !matches!(args[1], Expr::Literal(Literal::Integer(2..))) {
+                    return invalid(
+                        "moving_average() expects the number of rows, at least 2",
+                        "write moving_average(field, 5)",
+                    );
                 }
-                self.stream(name, args, context, several)
+                self.check_transformation(name, args, clauses, position)
             }
             "derivative" | "non_negative_derivative" | "elapsed" => {
-                arity(name, args, 1, 2)?;
-                unit(name, args)?;
-                self.stream(name, args, context, several)
+                check_arity(name, args, 1..=2)?;
+                check_unit(name, args)?;
+                self.check_transformation(name, args, clauses, position)
             }
             "difference" | "non_negative_difference" | "cumulative_sum" => {
-                arity(name, args, 1, 1)?;
-                self.stream(name, args, context, several)
+                check_arity(name, args, 1..=1)?;
+                self.check_transformation(name, args, clauses, position)
             }
-            _ => unknown(name),
+            _ => reject_unknown_function(name),
         }
     }
 
-    /// Checks a transformation: a function of one row and those before it.
-    fn stream(&mut self, name: &str, args: &[Expr], context: Context, several: bool) -> Checked {
-        self.aggregate = true;
+    /// Checks the input of a transformation: a function of each window, or else a plain field.
+    fn check_transformation(
+        &mut self,
+        name: &str,
+        args: &[Expr],
+        clauses: SelectClauses,
+        position: ExprPosition,
+    ) -> CheckResult {
+        self.has_aggregate = true;
         match &args[0] {
-            Expr::Call(inner, args) if Math::named(inner).is_none() => {
-                if !context.windows {
+            Expr::Call(inner, args) if ScalarFunction::named(inner).is_none() => {
+                if !clauses.has_windows {
                     return invalid(
                         format!("{name}({inner}()) needs windows"),
                         "add GROUP BY time(…), or leave out the inner function",
                     );
                 }
-                self.call(inner, args, context, several, true)
+                let position = ExprPosition { in_transformation: true, ..position };
+                self.check_call(inner, args, clauses, position)
             }
             field => {
-                if context.windows && !context.inherited {
+                if clauses.has_own_windows {
                     return invalid(
                         format!("with GROUP BY time(…) {name}() expects a function inside"),
                         format!("write {name}(mean(field))"),
                     );
                 }
-                self.field(name, field, several)
+                self.check_field(name, field, position)
             }
         }
     }
 
-    fn best(&mut self, name: &str, args: &[Expr], context: Context) -> Checked {
-        if self.best.is_some() {
-            self.calls += 1;
+    fn check_top_or_bottom(
+        &mut self,
+        name: &str,
+        args: &[Expr],
+        clauses: SelectClauses,
+    ) -> CheckResult {
+        if self.top_or_bottom.is_some() {
+            self.call_count += 1;
         }
-        self.best = Some(name.to_owned());
+        self.top_or_bottom = Some(name.to_owned());
+
         let help = format!("write {name}(field, 3) or {name}(field, tag, 3)");
         let count = match args.last() {
             Some(Expr::Literal(Literal::Integer(count @ 1..))) if args.len() > 1 => *count,
             _ => return invalid(format!("{name}() expects the number of rows at its end"), help),
         };
-        if context.limit > 0 && count as usize > context.limit {
+        if clauses.limit > 0 && count as usize > clauses.limit {
             return invalid(
-                format!("{name}() gives {count} rows, LIMIT only lets {} through", context.limit),
+                format!("{name}() gives {count} rows, LIMIT only lets {} through", clauses.limit),
                 "make both the same",
             );
         }
-        self.names |= args.len() > 2;
+
+        // The tags between the field and the count become columns of their own.
+        self.has_bare_names |= args.len() > 2;
         match args[..args.len() - 1].iter().find(|arg| arg.as_name().is_none()) {
             Some(arg) => invalid(format!("{name}() expects fields and tags, not `{arg}`"), help),
             None => Ok(()),
         }
     }
 
-    /// A field, or several by `*` or a pattern.
-    fn field(&mut self, function: &str, arg: &Expr, several: bool) -> Checked {
+    /// Checks the argument that a function reads: a field, or a wildcard for several.
+    fn check_field(&mut self, function: &str, arg: &Expr, position: ExprPosition) -> CheckResult {
         match arg {
             Expr::Name(_) => Ok(()),
-            Expr::Star(_) | Expr::Pattern(_) if several => {
-                self.aggregate = true;
+            Expr::Star(_) | Expr::Pattern(_) if !position.in_calculation => {
+                self.has_aggregate = true;
                 Ok(())
             }
-            Expr::Star(_) | Expr::Pattern(_) => no_pattern(arg),
+            Expr::Star(_) | Expr::Pattern(_) => reject_wildcard(arg),
             _ => invalid(
                 format!("{function}() expects a field, not `{arg}`"),
                 "calculate in a subquery: SELECT mean(x) FROM (SELECT a + b AS x FROM …)",
@@ -248,22 +296,23 @@ impl ColumnUsage {
     }
 }
 
-fn no_pattern(expr: &Expr) -> Checked {
+fn reject_wildcard(expr: &Expr) -> CheckResult {
     invalid(format!("`{expr}` cannot be used in a calculation"), "name the fields one by one")
 }
 
-fn distinct(args: &[Expr]) -> Checked {
-    arity("distinct", args, 1, 1)?;
+fn check_distinct(args: &[Expr]) -> CheckResult {
+    check_arity("distinct", args, 1..=1)?;
     match &args[0] {
         Expr::Name(_) => Ok(()),
         arg => invalid(format!("distinct() expects a field, not `{arg}`"), "write distinct(field)"),
     }
 }
 
-fn arity(name: &str, args: &[Expr], min: usize, max: usize) -> Checked {
-    if (min..=max).contains(&args.len()) {
+fn check_arity(name: &str, args: &[Expr], allowed: RangeInclusive<usize>) -> CheckResult {
+    if allowed.contains(&args.len()) {
         return Ok(());
     }
+    let (min, max) = allowed.into_inner();
     let wanted = if min == max { min.to_string() } else { format!("{min} or {max}") };
     let plural = if max == 1 { "" } else { "s" };
     invalid(
@@ -273,7 +322,7 @@ fn arity(name: &str, args: &[Expr], min: usize, max: usize) -> Checked {
 }
 
 /// Checks the duration that may be the second argument.
-fn unit(name: &str, args: &[Expr]) -> Checked {
+fn check_unit(name: &str, args: &[Expr]) -> CheckResult {
     match args.get(1) {
         None | Some(Expr::Literal(Literal::Duration(1..))) => Ok(()),
         Some(other) => invalid(
@@ -283,6 +332,7 @@ fn unit(name: &str, args: &[Expr]) -> Checked {
     }
 }
 
+/// The functions that an error suggests, besides the scalar ones.
 const FUNCTIONS: [&str; 23] = [
     "bottom",
     "count",
@@ -309,8 +359,8 @@ const FUNCTIONS: [&str; 23] = [
     "top",
 ];
 
-fn unknown(name: &str) -> Checked {
-    let known = FUNCTIONS.iter().copied().chain(Math::ALL.iter().map(|(name, _)| *name));
+fn reject_unknown_function(name: &str) -> CheckResult {
+    let known = FUNCTIONS.iter().copied().chain(ScalarFunction::ALL.iter().map(|(name, _)| *name));
     let help = match tidewire_text::suggest::nearest(name, known) {
         Some(near) => format!("did you mean {near}()?"),
         None => format!("there are {} and those of one value, such as abs", FUNCTIONS.join(", ")),

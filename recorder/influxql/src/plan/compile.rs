@@ -1,74 +1,97 @@
-//! Compiles columns to function nodes and formulas.
+//! Compiles the checked and typed columns of a `SELECT`.
+//!
+//! A column such as `2 * max(v) + w` is split into its *calls* of functions that need several rows
+//! (`max(v)`), its *bare names* outside of these (`w`), and a formula that combines their values.
+//! All formulas read one list of *slots*, which has the calls and then the bare names.
 
 use indexmap::{IndexMap, IndexSet};
 
 use crate::error::QueryError;
-use crate::formula::{Formula, Math, literal};
-use crate::plan::expand::{kind_of, names, result, takes};
-use crate::plan::input::Kind;
-use crate::plan::node::{Aggregate, Leaf, Node, fold, stream};
-use crate::plan::{Column, Read};
-use crate::run::window::Grid;
+use crate::formula::{Formula, ScalarFunction, literal_value};
+use crate::plan::aliases::column_names;
+use crate::plan::input::ColumnKind;
+use crate::plan::node::{Aggregate, CallLeaf, CallNode, Transform};
+use crate::plan::types::{function_accepts, infer_kind, resolved_kind};
+use crate::plan::{ColumnRead, OutputColumn};
+use crate::run::window::WindowGrid;
 use crate::statement::{Expr, Name, Selected};
 use crate::value::{FieldType, Value};
 
-/// See [`Query`](crate::plan::Query) for the fields.
+/// The fields of a [`SelectPlan`](crate::plan::SelectPlan) that follow from its columns.
 #[derive(Default)]
-pub(crate) struct Compiled {
-    pub reads: IndexSet<Read>,
-    pub direct: Vec<usize>,
-    pub leaves: Vec<Leaf>,
-    pub calls: Vec<Node>,
-    pub kinds: Vec<Option<FieldType>>,
-    pub columns: Vec<Column>,
+pub(crate) struct CompiledColumns {
+    /// The fields and tags to read, each once.
+    pub reads: IndexSet<ColumnRead>,
+    /// The bare names, as indices into `reads`.
+    pub bare_reads: Vec<usize>,
+    /// The innermost part of each call, which consumes the rows.
+    pub leaves: Vec<CallLeaf>,
+    pub calls: Vec<CallNode>,
+    pub slot_types: Vec<Option<FieldType>>,
+    pub columns: Vec<OutputColumn>,
 }
 
-/// The functions and the names outside of them, each once.
-#[derive(Default)]
-struct Symbols<'a> {
-    calls: IndexMap<String, &'a Expr>,
-    names: IndexSet<&'a Name>,
-}
+pub(crate) fn compile_columns(
+    selected: &[Selected],
+    grid: Option<&WindowGrid>,
+) -> Result<CompiledColumns, QueryError> {
+    let mut slots = SlotTable::default();
+    for column in selected {
+        slots.collect(&column.expr);
+    }
 
-/// Compiles checked and typed columns.
-pub(crate) fn columns(selected: &[Selected], grid: Option<&Grid>) -> Result<Compiled, QueryError> {
-    let mut symbols = Symbols::default();
-    selected.iter().for_each(|column| symbols.collect(&column.expr));
-    let mut out = Compiled::default();
-    for name in &symbols.names {
-        let read = read(&mut out.reads, name);
-        out.direct.push(read);
+    let mut compiled = CompiledColumns::default();
+    for name in &slots.bare_names {
+        let read = register_read(&mut compiled.reads, name);
+        compiled.bare_reads.push(read);
     }
-    for call in symbols.calls.values() {
-        let node = out.node(call, 0, grid, &symbols.names)?;
-        out.calls.push(node);
-        out.kinds.push(result(call)?.map(|kind| kind.field_type()));
+    for call in slots.calls.values() {
+        let node = compiled.compile_call(call, 0, grid, &slots.bare_names)?;
+        compiled.calls.push(node);
+        compiled.slot_types.push(infer_kind(call)?.map(ColumnKind::field_type));
     }
+    for name in &slots.bare_names {
+        compiled.slot_types.push(resolved_kind(name).map(ColumnKind::field_type));
+    }
+
     // One window before the range is enough for all but a moving average.
-    let lookback = out.calls.iter().map(Node::max_lookback).max().unwrap_or(0);
-    out.leaves.iter_mut().for_each(|leaf| leaf.back = leaf.back.min(lookback));
-    out.kinds.extend(symbols.names.iter().map(|name| kind_of(name).map(|kind| kind.field_type())));
-    for (column, name) in selected.iter().zip(names(selected)) {
-        let kind = result(&column.expr)?;
-        out.columns.push(Column { name, formula: symbols.formula(&column.expr), kind });
+    let max_lookback = compiled.calls.iter().map(CallNode::max_lookback).max().unwrap_or(0);
+    for leaf in &mut compiled.leaves {
+        leaf.lookback = leaf.lookback.min(max_lookback);
     }
-    Ok(out)
+
+    for (column, name) in selected.iter().zip(column_names(selected)) {
+        let kind = infer_kind(&column.expr)?;
+        compiled.columns.push(OutputColumn { name, formula: slots.formula(&column.expr), kind });
+    }
+    Ok(compiled)
 }
 
-/// The index of a name among the reads.
-pub(crate) fn read(reads: &mut IndexSet<Read>, name: &Name) -> usize {
-    let read = Read { name: name.name.clone(), kind: kind_of(name) };
-    reads.insert_full(read).0
+/// Adds a typed name to `reads` unless it is there, and returns its index.
+pub(crate) fn register_read(reads: &mut IndexSet<ColumnRead>, name: &Name) -> usize {
+    let read = ColumnRead { name: name.name.clone(), kind: resolved_kind(name) };
+    let (index, _) = reads.insert_full(read);
+    index
 }
 
-impl<'a> Symbols<'a> {
+/// Assigns a slot to each distinct call and bare name.
+#[derive(Default)]
+struct SlotTable<'a> {
+    /// The key is the text of the call, so that equal calls are computed once.
+    calls: IndexMap<String, &'a Expr>,
+    bare_names: IndexSet<&'a Name>,
+}
+
+impl<'a> SlotTable<'a> {
     fn collect(&mut self, expr: &'a Expr) {
         match expr {
             Expr::Name(name) => {
-                self.names.insert(name);
+                self.bare_names.insert(name);
             }
-            Expr::Call(name, args) if Math::named(name).is_some() => {
-                args.iter().for_each(|arg| self.collect(arg));
+            Expr::Call(name, args) if ScalarFunction::named(name).is_some() => {
+                for arg in args {
+                    self.collect(arg);
+                }
             }
             Expr::Call(..) => {
                 self.calls.entry(expr.to_string()).or_insert(expr);
@@ -81,87 +104,99 @@ impl<'a> Symbols<'a> {
         }
     }
 
+    /// The formula of a column. All columns must have been collected, so every lookup succeeds.
     fn formula(&self, expr: &Expr) -> Formula {
         match expr {
             Expr::Name(name) => {
-                let index = self.names.get_index_of(name);
+                let index = self.bare_names.get_index_of(name);
                 Formula::Slot(self.calls.len() + index.unwrap_or(0))
             }
-            Expr::Call(name, args) => match Math::named(name) {
-                Some(math) => Formula::Math(math, args.iter().map(|a| self.formula(a)).collect()),
+            Expr::Call(name, args) => match ScalarFunction::named(name) {
+                Some(function) => {
+                    Formula::Call(function, args.iter().map(|arg| self.formula(arg)).collect())
+                }
                 None => {
-                    let text = expr.to_string();
-                    let index = self.calls.get_index_of(&text);
+                    let index = self.calls.get_index_of(&expr.to_string());
                     Formula::Slot(index.unwrap_or(0))
                 }
             },
             Expr::Binary(op, left, right) => {
                 Formula::Binary(*op, Box::new(self.formula(left)), Box::new(self.formula(right)))
             }
-            Expr::Literal(value) => Formula::Value(literal(value)),
+            Expr::Literal(literal) => Formula::Value(literal_value(literal)),
             Expr::Star(_) | Expr::Pattern(_) => Formula::Value(Value::Null),
         }
     }
 }
 
-impl Compiled {
-    /// Compiles a function call; `back` is how many windows before the range it needs.
-    fn node(
+impl CompiledColumns {
+    /// `lookback` is how many windows before the time range the functions around `call` need.
+    fn compile_call(
         &mut self,
         call: &Expr,
-        back: usize,
-        grid: Option<&Grid>,
-        names: &IndexSet<&Name>,
-    ) -> Result<Node, QueryError> {
-        let unfit = || {
+        lookback: usize,
+        grid: Option<&WindowGrid>,
+        bare_names: &IndexSet<&Name>,
+    ) -> Result<CallNode, QueryError> {
+        let unsupported = || {
             QueryError::new(format!("`{call}` cannot be calculated"), "calculate it in a subquery")
         };
-        let Expr::Call(name, args) = call else { return Err(unfit()) };
-        let index = |tag: &Name| names.get_index_of(tag).unwrap_or(0);
-        if let Some(fold) = fold(name, args, index) {
-            // count(distinct(field)) is one step.
+        let Expr::Call(name, args) = call else { return Err(unsupported()) };
+
+        let bare_index = |tag: &Name| bare_names.get_index_of(tag).unwrap_or(0);
+        if let Some(aggregate) = Aggregate::from_call(name, args, bare_index) {
+            // `count(distinct(field))` is one aggregate.
             let field = match &args[0] {
-                Expr::Call(_, args) => args.first(),
+                Expr::Call(_, inner_args) => inner_args.first(),
                 field => Some(field),
             };
-            let field = field.and_then(Expr::as_name).ok_or_else(unfit)?;
-            return self.leaf(name, field, Some(fold), back);
+            let field = field.and_then(Expr::as_name).ok_or_else(unsupported)?;
+            return self.add_leaf(name, field, Some(aggregate), lookback);
         }
-        let stream = stream(name, args, grid.map(Grid::every)).ok_or_else(unfit)?;
-        let extra = usize::from(grid.is_some() && stream.looks_back());
-        let inner = match &args[0] {
-            Expr::Name(field) => self.leaf(name, field, None, back + extra)?,
+
+        let interval = grid.map(WindowGrid::interval);
+        let transform = Transform::from_call(name, args, interval).ok_or_else(unsupported)?;
+        let needs_previous_window = grid.is_some() && transform.looks_back();
+        let lookback = lookback + usize::from(needs_previous_window);
+        let input = match &args[0] {
+            Expr::Name(field) => self.add_leaf(name, field, None, lookback)?,
             inner => {
-                fits(name, &inner.to_string(), result(inner)?)?;
-                self.node(inner, back + extra, grid, names)?
+                check_argument_type(name, &inner.to_string(), infer_kind(inner)?)?;
+                self.compile_call(inner, lookback, grid, bare_names)?
             }
         };
-        Ok(Node::Transform(stream, Box::new(inner)))
+        Ok(CallNode::Transform(transform, Box::new(input)))
     }
 
-    fn leaf(
+    fn add_leaf(
         &mut self,
         function: &str,
         field: &Name,
-        fold: Option<Aggregate>,
-        back: usize,
-    ) -> Result<Node, QueryError> {
-        if fold != Some(Aggregate::CountDistinct) {
-            fits(function, &field.to_string(), kind_of(field))?;
+        aggregate: Option<Aggregate>,
+        lookback: usize,
+    ) -> Result<CallNode, QueryError> {
+        if aggregate != Some(Aggregate::CountDistinct) {
+            check_argument_type(function, &field.to_string(), resolved_kind(field))?;
         }
-        let read = read(&mut self.reads, field);
-        self.leaves.push(Leaf { read, fold, back });
-        Ok(Node::Leaf(self.leaves.len() - 1))
+        let read = register_read(&mut self.reads, field);
+        self.leaves.push(CallLeaf { read, aggregate, lookback });
+        Ok(CallNode::Leaf(self.leaves.len() - 1))
     }
 }
 
-/// Rejects a function whose input type it does not support.
-fn fits(function: &str, of: &str, kind: Option<Kind>) -> Result<(), QueryError> {
+/// Rejects a field whose type a function does not support. Tags and unknown names pass.
+fn check_argument_type(
+    function: &str,
+    argument: &str,
+    kind: Option<ColumnKind>,
+) -> Result<(), QueryError> {
     match kind {
-        Some(kind @ Kind::Field(field)) if !takes(function, kind) => Err(QueryError::new(
-            format!("{function}() expects numbers, and {of} is a {field}"),
-            "count(), distinct(), first(), last() and mode() take any field",
-        )),
+        Some(kind @ ColumnKind::Field(field_type)) if !function_accepts(function, kind) => {
+            Err(QueryError::new(
+                format!("{function}() expects numbers, and {argument} is a {field_type}"),
+                "count(), distinct(), first(), last() and mode() take any field",
+            ))
+        }
         _ => Ok(()),
     }
 }

@@ -1,29 +1,33 @@
-//! `GROUP BY`: tags and windows.
+//! Plans `GROUP BY`: separates its `time(…)`, which defines the windows, from its tags.
 
 use crate::error::QueryError;
-use crate::plan::constant::{Clock, fold, time};
-use crate::plan::input::{self, Input};
-use crate::run::window::Grid;
+use crate::plan::constant::{QueryClock, fold_constants, parse_time};
+use crate::plan::input::{Input, all_tags};
+use crate::run::window::WindowGrid;
 use crate::statement::{Expr, Literal};
 
 #[derive(Debug, Default)]
 pub(crate) struct Grouping {
-    pub grid: Option<Grid>,
-    /// Names, patterns and `*`.
+    /// The windows of `time(…)`, if there is one.
+    pub grid: Option<WindowGrid>,
+    /// Names, patterns and `*`. They are resolved later, when the inputs are open.
     tags: Vec<Expr>,
 }
 
-pub(crate) fn read(group: &[Expr], clock: Clock<'_>) -> Result<Grouping, QueryError> {
+pub(crate) fn plan_grouping(
+    group_by: &[Expr],
+    clock: QueryClock<'_>,
+) -> Result<Grouping, QueryError> {
     let mut grouping = Grouping::default();
-    for by in group {
-        match by {
-            Expr::Name(_) if by.is_time() => {
+    for key in group_by {
+        match key {
+            Expr::Name(_) if key.is_time() => {
                 return Err(QueryError::new(
                     "`time` in GROUP BY needs an interval",
                     "write time(5m)",
                 ));
             }
-            Expr::Name(_) | Expr::Star(_) | Expr::Pattern(_) => grouping.tags.push(by.clone()),
+            Expr::Name(_) | Expr::Star(_) | Expr::Pattern(_) => grouping.tags.push(key.clone()),
             Expr::Call(name, args) if name == "time" => {
                 if grouping.grid.is_some() {
                     return Err(QueryError::new(
@@ -31,7 +35,7 @@ pub(crate) fn read(group: &[Expr], clock: Clock<'_>) -> Result<Grouping, QueryEr
                         "leave one of them out",
                     ));
                 }
-                grouping.grid = Some(grid(args, clock)?);
+                grouping.grid = Some(window_grid(args, clock)?);
             }
             other => {
                 return Err(QueryError::new(
@@ -44,43 +48,40 @@ pub(crate) fn read(group: &[Expr], clock: Clock<'_>) -> Result<Grouping, QueryEr
     Ok(grouping)
 }
 
-/// The arguments of `time(…)`: a duration and perhaps an offset.
-fn grid(args: &[Expr], clock: Clock<'_>) -> Result<Grid, QueryError> {
-    let args: Vec<Expr> = args.iter().map(|arg| fold(arg, clock)).collect();
-    let (every, offset) = match &args[..] {
-        [Expr::Literal(Literal::Duration(every @ 1..))] => (*every, Some(0)),
-        [Expr::Literal(Literal::Duration(every @ 1..)), Expr::Literal(offset)] => {
-            let offset = match offset {
-                Literal::Duration(ns) | Literal::Time(ns) => Some(*ns),
-                Literal::Text(text) => time(text, clock.zone),
-                _ => None,
-            };
-            (*every, offset)
-        }
-        _ => (0, None),
-    };
-    match offset {
-        Some(offset) => Ok(Grid::new(every, offset, clock.zone.cloned())),
-        None => Err(QueryError::new(
+/// The windows of `time(interval)` or `time(interval, offset)`.
+fn window_grid(args: &[Expr], clock: QueryClock<'_>) -> Result<WindowGrid, QueryError> {
+    let invalid = || {
+        QueryError::new(
             "time() in GROUP BY expects a duration and an optional offset",
             "write time(5m) or time(1d, 6h)",
-        )),
-    }
+        )
+    };
+    let args: Vec<Expr> = args.iter().map(|arg| fold_constants(arg, clock)).collect();
+    let [Expr::Literal(Literal::Duration(interval @ 1..)), rest @ ..] = &args[..] else {
+        return Err(invalid());
+    };
+
+    // The offset may also be a time at which one of the windows begins.
+    let offset = match rest {
+        [] => 0,
+        [Expr::Literal(Literal::Duration(ns) | Literal::Time(ns))] => *ns,
+        [Expr::Literal(Literal::Text(text))] => parse_time(text, clock.zone).ok_or_else(invalid)?,
+        _ => return Err(invalid()),
+    };
+    Ok(WindowGrid::new(*interval, offset, clock.zone.cloned()))
 }
 
 impl Grouping {
     /// The selected tags, ascending.
-    pub fn tags(&self, inputs: &[Input<'_>]) -> Vec<String> {
+    pub fn resolve_tags(&self, inputs: &[Input<'_>]) -> Vec<String> {
         let mut tags = Vec::new();
-        for by in &self.tags {
-            match by {
+        for key in &self.tags {
+            match key {
                 Expr::Name(name) => tags.push(name.name.clone()),
                 Expr::Pattern(pattern) => {
-                    tags.extend(
-                        input::tags(inputs).into_iter().filter(|tag| pattern.is_match(tag)),
-                    );
+                    tags.extend(all_tags(inputs).into_iter().filter(|tag| pattern.is_match(tag)));
                 }
-                _ => tags.extend(input::tags(inputs)),
+                _ => tags.extend(all_tags(inputs)),
             }
         }
         tags.sort_unstable();

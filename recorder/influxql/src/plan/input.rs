@@ -1,21 +1,22 @@
-//! The inputs of a query, measurements and subqueries, and name resolution in them.
+//! Opens what a `SELECT` reads, measurements and subqueries, and resolves names in these inputs.
 
 use std::collections::BTreeMap;
 
 use crate::error::QueryError;
-use crate::plan::Query;
+use crate::plan::SelectPlan;
 use crate::source::{Source, Table};
 use crate::statement::{Measurement, Name, Type, Which};
 use crate::value::FieldType;
 
-/// What a name refers to. If inputs differ, the least one wins.
+/// What a name refers to. If the inputs disagree, the least kind wins: a field before a tag, and a
+/// float before an integer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) enum Kind {
+pub(crate) enum ColumnKind {
     Field(FieldType),
     Tag,
 }
 
-impl Kind {
+impl ColumnKind {
     pub fn field_type(self) -> FieldType {
         match self {
             Self::Field(kind) => kind,
@@ -24,79 +25,93 @@ impl Kind {
     }
 }
 
+/// One measurement or subquery of FROM.
 pub(crate) enum Input<'s> {
     Table { name: String, table: Box<dyn Table + 's> },
-    Query(Box<Query<'s>>),
+    Subquery(Box<SelectPlan<'s>>),
 }
 
 impl Input<'_> {
-    /// Resolves a name; fields take precedence over tags.
-    fn kind(&self, name: &str) -> Option<Kind> {
+    /// Resolves a name. A field takes precedence over a tag.
+    fn kind_of(&self, name: &str) -> Option<ColumnKind> {
+        if let Some(kind) = self.kind_of_field(name) {
+            return Some(kind);
+        }
+        self.tags().iter().any(|tag| tag == name).then_some(ColumnKind::Tag)
+    }
+
+    /// The fields of a subquery are its columns, including those that select a tag.
+    fn kind_of_field(&self, name: &str) -> Option<ColumnKind> {
         match self {
             Self::Table { table, .. } => {
                 let fields = table.fields();
-                let field = fields.binary_search_by(|field| field.name.as_str().cmp(name)).ok();
-                let tag = || table.tags().iter().any(|tag| tag == name).then_some(Kind::Tag);
-                field.map(|at| Kind::Field(fields[at].kind)).or_else(tag)
+                let index = fields.binary_search_by(|field| field.name.as_str().cmp(name)).ok()?;
+                Some(ColumnKind::Field(fields[index].kind))
             }
-            Self::Query(query) => {
-                let column = query.columns.iter().find(|column| column.name == name);
-                let tag = || query.by.iter().any(|tag| tag == name).then_some(Kind::Tag);
-                column.and_then(|column| column.kind).or_else(tag)
-            }
+            Self::Subquery(plan) => plan.columns.iter().find(|column| column.name == name)?.kind,
         }
     }
 
-    fn fields(&self, visit: &mut impl FnMut(&str, Kind)) {
+    fn visit_fields(&self, visit: &mut impl FnMut(&str, ColumnKind)) {
         match self {
             Self::Table { table, .. } => {
-                table.fields().iter().for_each(|f| visit(&f.name, Kind::Field(f.kind)));
+                for field in table.fields() {
+                    visit(&field.name, ColumnKind::Field(field.kind));
+                }
             }
-            Self::Query(query) => {
-                let known = |kind: Option<Kind>| kind.unwrap_or(Kind::Tag);
-                query.columns.iter().for_each(|c| visit(&c.name, known(c.kind)));
+            Self::Subquery(plan) => {
+                for column in &plan.columns {
+                    visit(&column.name, column.kind.unwrap_or(ColumnKind::Tag));
+                }
             }
         }
     }
 
-    /// The tags that an outer query can group by: those of stored rows, through all subqueries.
-    pub fn grouping(&self, tags: &mut Vec<String>) {
+    /// Adds the tags that an outer query can group by: those of stored rows, through all
+    /// subqueries.
+    pub fn collect_stored_tags(&self, tags: &mut Vec<String>) {
         match self {
             Self::Table { table, .. } => tags.extend_from_slice(table.tags()),
-            Self::Query(query) => query.inputs.iter().for_each(|input| input.grouping(tags)),
+            Self::Subquery(plan) => {
+                for input in &plan.inputs {
+                    input.collect_stored_tags(tags);
+                }
+            }
         }
     }
 
     fn tags(&self) -> &[String] {
         match self {
             Self::Table { table, .. } => table.tags(),
-            Self::Query(query) => &query.by,
+            Self::Subquery(plan) => &plan.group_tags,
         }
     }
 }
 
 /// Resolves a name in some inputs; `None` if none has it.
-pub(crate) fn kind(inputs: &[Input<'_>], name: &Name) -> Option<Kind> {
+pub(crate) fn resolve_name(inputs: &[Input<'_>], name: &Name) -> Option<ColumnKind> {
     match name.kind {
-        Some(Type::Tag) => Some(Kind::Tag),
-        Some(Type::As(kind)) => Some(Kind::Field(kind)),
-        Some(Type::Field) => found(inputs, &name.name).filter(|kind| *kind != Kind::Tag),
-        None => found(inputs, &name.name),
+        Some(Type::Tag) => Some(ColumnKind::Tag),
+        Some(Type::As(kind)) => Some(ColumnKind::Field(kind)),
+        Some(Type::Field) => {
+            prevailing_kind(inputs, &name.name).filter(|kind| *kind != ColumnKind::Tag)
+        }
+        None => prevailing_kind(inputs, &name.name),
     }
 }
 
-fn found(inputs: &[Input<'_>], name: &str) -> Option<Kind> {
-    inputs.iter().filter_map(|input| input.kind(name)).min()
+fn prevailing_kind(inputs: &[Input<'_>], name: &str) -> Option<ColumnKind> {
+    inputs.iter().filter_map(|input| input.kind_of(name)).min()
 }
 
 /// All fields of some inputs, by name.
-pub(crate) fn fields(inputs: &[Input<'_>]) -> BTreeMap<String, Kind> {
+pub(crate) fn all_fields(inputs: &[Input<'_>]) -> BTreeMap<String, ColumnKind> {
     let mut fields = BTreeMap::new();
     for input in inputs {
-        input.fields(&mut |name, kind| {
+        input.visit_fields(&mut |name, kind| {
             fields
                 .entry(name.to_owned())
-                .and_modify(|known: &mut Kind| *known = kind.min(*known))
+                .and_modify(|known: &mut ColumnKind| *known = kind.min(*known))
                 .or_insert(kind);
         });
     }
@@ -104,29 +119,23 @@ pub(crate) fn fields(inputs: &[Input<'_>]) -> BTreeMap<String, Kind> {
 }
 
 /// All tags of some inputs, ascending.
-pub(crate) fn tags(inputs: &[Input<'_>]) -> Vec<String> {
+pub(crate) fn all_tags(inputs: &[Input<'_>]) -> Vec<String> {
     let mut tags: Vec<String> = inputs.iter().flat_map(Input::tags).cloned().collect();
     tags.sort_unstable();
     tags.dedup();
     tags
 }
 
-/// Opens the selected measurements.
-pub(crate) fn open<'s>(
+/// Opens the measurements that a name or pattern selects. An unknown name selects none.
+pub(crate) fn open_measurements<'s>(
     source: &'s dyn Source,
     wanted: &Measurement,
 ) -> Result<Vec<Input<'s>>, QueryError> {
     let policy = wanted.policy.as_deref();
     if let Some(policy) = policy {
-        let known = source.policies().map_err(QueryError::Read)?;
-        if !known.iter().any(|known| known.name == policy) {
-            let names: Vec<&str> = known.iter().map(|known| known.name.as_str()).collect();
-            return Err(QueryError::new(
-                format!("there is no retention policy `{policy}`"),
-                format!("there are: {}", names.join(", ")),
-            ));
-        }
+        require_policy(source, policy)?;
     }
+
     let names = match &wanted.which {
         Which::Name(name) => vec![name.clone()],
         Which::Pattern(pattern) => {
@@ -135,6 +144,7 @@ pub(crate) fn open<'s>(
             names
         }
     };
+
     let mut tables = Vec::with_capacity(names.len());
     for name in names {
         if let Some(table) = source.table(policy, &name).map_err(QueryError::Read)? {
@@ -142,4 +152,16 @@ pub(crate) fn open<'s>(
         }
     }
     Ok(tables)
+}
+
+fn require_policy(source: &dyn Source, name: &str) -> Result<(), QueryError> {
+    let policies = source.policies().map_err(QueryError::Read)?;
+    if policies.iter().any(|policy| policy.name == name) {
+        return Ok(());
+    }
+    let names: Vec<&str> = policies.iter().map(|policy| policy.name.as_str()).collect();
+    Err(QueryError::new(
+        format!("there is no retention policy `{name}`"),
+        format!("there are: {}", names.join(", ")),
+    ))
 }

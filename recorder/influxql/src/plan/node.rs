@@ -1,9 +1,10 @@
-//! Plan nodes for functions of several rows.
+//! The functions of a plan that need several rows.
+//!
+//! A call is a chain of [`Transform`]s that ends in a [`CallLeaf`], which consumes the rows. For
+//! example, `derivative(mean(v))` is the transformation `Derivative` over a leaf that reads `v`
+//! with the [`Aggregate`] `Mean`. In `derivative(v)`, the leaf has no aggregate.
 
-use crate::formula::Math;
-use crate::plan::input::Kind;
 use crate::statement::{Expr, Literal, Name};
-use crate::value::FieldType;
 
 /// An aggregate or selector over the rows of a window.
 #[derive(Clone, Debug, PartialEq)]
@@ -24,15 +25,53 @@ pub(crate) enum Aggregate {
     Spread,
     Stddev,
     Sum,
-    /// `top()` or `bottom()`. With tags, only the best row per tag value competes; `by` indexes the direct reads.
+    /// `top()` if `greatest` is set, else `bottom()`.
     TopN {
         greatest: bool,
         count: usize,
-        by: Vec<usize>,
+        /// The tags of `top(field, tag, 3)`, as indices into the plan's `bare_reads`. Only the best
+        /// row for each of their values competes.
+        partition_by: Vec<usize>,
     },
 }
 
 impl Aggregate {
+    /// The aggregate that a call names, if any. `bare_index` resolves a tag to its index in the
+    /// plan's `bare_reads`.
+    pub fn from_call(
+        name: &str,
+        args: &[Expr],
+        bare_index: impl Fn(&Name) -> usize,
+    ) -> Option<Self> {
+        Some(match name {
+            "count" if matches!(args.first(), Some(Expr::Call(..))) => Self::CountDistinct,
+            "count" => Self::Count,
+            "distinct" => Self::Distinct,
+            "first" => Self::First,
+            "last" => Self::Last,
+            "max" => Self::Max,
+            "mean" => Self::Mean,
+            "median" => Self::Median,
+            "min" => Self::Min,
+            "mode" => Self::Mode,
+            "percentile" => match args.get(1) {
+                Some(Expr::Literal(Literal::Float(value))) => Self::Percentile(*value),
+                Some(Expr::Literal(Literal::Integer(value))) => Self::Percentile(*value as f64),
+                _ => return None,
+            },
+            "sketch" => Self::Sketch,
+            "spread" => Self::Spread,
+            "stddev" => Self::Stddev,
+            "sum" => Self::Sum,
+            "top" | "bottom" => {
+                let count = count_argument(args.last()).unwrap_or(1);
+                let partition_by = args.iter().skip(1).filter_map(Expr::as_name).map(bare_index);
+                Self::TopN { greatest: name == "top", count, partition_by: partition_by.collect() }
+            }
+            _ => return None,
+        })
+    }
+
     /// Whether it selects rows, whose other columns can then be selected with it.
     pub fn is_selector(&self) -> bool {
         matches!(
@@ -52,17 +91,17 @@ impl Aggregate {
     }
 }
 
-/// A transformation of rows in time order.
+/// A transformation of rows in time order. Each `unit` is in nanoseconds.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Transform {
     CumulativeSum,
-    /// Per `unit`, which defaults to the window, or else to a second.
+    /// The change per `unit`, which defaults to the window, or else to a second.
     Derivative {
         unit: i64,
-        positive: bool,
+        non_negative: bool,
     },
     Difference {
-        positive: bool,
+        non_negative: bool,
     },
     Elapsed {
         unit: i64,
@@ -70,10 +109,33 @@ pub(crate) enum Transform {
     Integral {
         unit: i64,
     },
+    /// The mean of this many consecutive rows.
     MovingAverage(usize),
 }
 
 impl Transform {
+    /// The transformation that a call names, if any. `interval` is the length of a window, if the
+    /// query has windows.
+    pub fn from_call(name: &str, args: &[Expr], interval: Option<i64>) -> Option<Self> {
+        const SECOND: i64 = 1_000_000_000;
+        let unit = match args.get(1) {
+            Some(Expr::Literal(Literal::Duration(ns))) => Some(*ns),
+            _ => None,
+        };
+        let non_negative = name.starts_with("non_negative");
+        Some(match name {
+            "cumulative_sum" => Self::CumulativeSum,
+            "derivative" | "non_negative_derivative" => {
+                Self::Derivative { unit: unit.or(interval).unwrap_or(SECOND), non_negative }
+            }
+            "difference" | "non_negative_difference" => Self::Difference { non_negative },
+            "elapsed" => Self::Elapsed { unit: unit.unwrap_or(1) },
+            "integral" => Self::Integral { unit: unit.unwrap_or(SECOND) },
+            "moving_average" => Self::MovingAverage(count_argument(args.get(1))?),
+            _ => return None,
+        })
+    }
+
     /// Whether the first row of a range needs the previous window.
     pub fn looks_back(self) -> bool {
         !matches!(self, Self::CumulativeSum | Self::Integral { .. })
@@ -82,13 +144,13 @@ impl Transform {
 
 /// A function with its input.
 #[derive(Clone, Debug)]
-pub(crate) enum Node {
-    /// An index into the leaves.
+pub(crate) enum CallNode {
+    /// An index into the plan's `leaves`.
     Leaf(usize),
-    Transform(Transform, Box<Node>),
+    Transform(Transform, Box<CallNode>),
 }
 
-impl Node {
+impl CallNode {
     /// How many windows before the range it can use.
     pub fn max_lookback(&self) -> usize {
         match self {
@@ -99,89 +161,27 @@ impl Node {
     }
 }
 
-/// The innermost function, or all rows if there is none.
+/// The innermost part of a call.
 #[derive(Clone, Debug)]
-pub(crate) struct Leaf {
-    /// The index of what it reads.
+pub(crate) struct CallLeaf {
+    /// The field, as an index into the plan's `reads`.
     pub read: usize,
-    pub fold: Option<Aggregate>,
-    /// How many windows before the range it needs.
-    pub back: usize,
+    /// Without an aggregate, the leaf passes all rows on.
+    pub aggregate: Option<Aggregate>,
+    /// How many windows before the time range the transformations above it need.
+    pub lookback: usize,
 }
 
-/// An aggregate by its name. `index` resolves a tag to its index among the direct reads.
-pub(crate) fn fold(name: &str, args: &[Expr], index: impl Fn(&Name) -> usize) -> Option<Aggregate> {
-    Some(match name {
-        "count" if matches!(args.first(), Some(Expr::Call(..))) => Aggregate::CountDistinct,
-        "count" => Aggregate::Count,
-        "distinct" => Aggregate::Distinct,
-        "first" => Aggregate::First,
-        "last" => Aggregate::Last,
-        "max" => Aggregate::Max,
-        "mean" => Aggregate::Mean,
-        "median" => Aggregate::Median,
-        "min" => Aggregate::Min,
-        "mode" => Aggregate::Mode,
-        "percentile" => match args.get(1) {
-            Some(Expr::Literal(Literal::Float(value))) => Aggregate::Percentile(*value),
-            Some(Expr::Literal(Literal::Integer(value))) => Aggregate::Percentile(*value as f64),
-            _ => return None,
-        },
-        "sketch" => Aggregate::Sketch,
-        "spread" => Aggregate::Spread,
-        "stddev" => Aggregate::Stddev,
-        "sum" => Aggregate::Sum,
-        "top" | "bottom" => {
-            let count = whole(args.last()).unwrap_or(1);
-            let by = args.iter().skip(1).filter_map(Expr::as_name).map(index);
-            Aggregate::TopN { greatest: name == "top", count, by: by.collect() }
-        }
-        _ => return None,
-    })
-}
-
-/// A transformation by its name. `every` is the length of a window, if there are any.
-pub(crate) fn stream(name: &str, args: &[Expr], every: Option<i64>) -> Option<Transform> {
-    const SECOND: i64 = 1_000_000_000;
-    let unit = match args.get(1) {
-        Some(Expr::Literal(Literal::Duration(ns))) => Some(*ns),
-        _ => None,
-    };
-    let positive = name.starts_with("non_negative");
-    Some(match name {
-        "cumulative_sum" => Transform::CumulativeSum,
-        "derivative" | "non_negative_derivative" => {
-            Transform::Derivative { unit: unit.or(every).unwrap_or(SECOND), positive }
-        }
-        "difference" | "non_negative_difference" => Transform::Difference { positive },
-        "elapsed" => Transform::Elapsed { unit: unit.unwrap_or(1) },
-        "integral" => Transform::Integral { unit: unit.unwrap_or(SECOND) },
-        "moving_average" => Transform::MovingAverage(whole(args.get(1))?),
-        _ => return None,
-    })
-}
-
-fn whole(arg: Option<&Expr>) -> Option<usize> {
-    match arg {
-        Some(Expr::Literal(Literal::Integer(value))) => usize::try_from(*value).ok(),
-        _ => None,
+impl CallLeaf {
+    /// Whether the leaf has an aggregate that passes a test.
+    pub fn has_aggregate(&self, test: impl FnOnce(&Aggregate) -> bool) -> bool {
+        self.aggregate.as_ref().is_some_and(test)
     }
 }
 
-/// The result type of a function, from that of its first argument.
-pub(crate) fn result(name: &str, of: Option<Kind>) -> Option<Kind> {
-    let float = Some(Kind::Field(FieldType::Float));
-    match name {
-        "count" | "elapsed" => Some(Kind::Field(FieldType::Integer)),
-        "sketch" => Some(Kind::Field(FieldType::String)),
-        "mean"
-        | "median"
-        | "stddev"
-        | "integral"
-        | "derivative"
-        | "non_negative_derivative"
-        | "moving_average" => float,
-        _ if Math::named(name).is_some_and(|math| !math.keeps_type()) => float,
-        _ => of,
+fn count_argument(arg: Option<&Expr>) -> Option<usize> {
+    match arg {
+        Some(Expr::Literal(Literal::Integer(value))) => usize::try_from(*value).ok(),
+        _ => None,
     }
 }

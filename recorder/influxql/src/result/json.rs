@@ -1,4 +1,6 @@
-//! InfluxDB v1's JSON.
+//! Writes results in the JSON of InfluxDB 1, as one document or in chunks.
+//!
+//! The text is written straight into a buffer, and floats get the digits that InfluxDB gives them.
 
 use std::fmt::Display;
 use std::io::Write;
@@ -8,6 +10,9 @@ use serde::Serialize;
 use crate::error::QueryError;
 use crate::result::{Epoch, QueryResult, Series};
 use crate::value::Value;
+
+/// The buffer of a document starts with room for a small result.
+const INITIAL_CAPACITY: usize = 256;
 
 /// Writes the results of a query's statements. One that failed has its own error.
 ///
@@ -23,24 +28,21 @@ use crate::value::Value;
 /// # Ok::<(), std::string::FromUtf8Error>(())
 /// ```
 pub fn json(results: &[Result<QueryResult, QueryError>], epoch: Epoch) -> Vec<u8> {
-    let mut out = Vec::with_capacity(256);
+    let mut out = Vec::with_capacity(INITIAL_CAPACITY);
     out.extend(b"{\"results\":[");
-    for (number, result) in results.iter().enumerate() {
-        comma(number, &mut out);
+    for (statement_id, result) in results.iter().enumerate() {
+        comma_unless_first(statement_id, &mut out);
         out.extend(b"{\"statement_id\":");
-        serialize(&number, &mut out);
+        serialize(&statement_id, &mut out);
         match result {
-            Err(error) => {
-                out.extend(b",\"error\":");
-                quoted(&error.to_string(), &mut out);
-            }
-            Ok(result) if result.series.is_empty() => warn(result, &mut out),
+            Err(error) => write_error(error, &mut out),
+            Ok(result) if result.series.is_empty() => write_warnings(result, &mut out),
             Ok(result) => {
-                warn(result, &mut out);
+                write_warnings(result, &mut out);
                 out.extend(b",\"series\":[");
                 for (index, series) in result.series.iter().enumerate() {
-                    comma(index, &mut out);
-                    write(series, series.rows(), result, epoch, &mut out);
+                    comma_unless_first(index, &mut out);
+                    write_unclosed_series(series, series.rows(), result, epoch, &mut out);
                     out.push(b'}');
                 }
                 out.push(b']');
@@ -52,8 +54,8 @@ pub fn json(results: &[Result<QueryResult, QueryError>], epoch: Epoch) -> Vec<u8
     out
 }
 
-/// Writes the result of one statement as several documents, each with at most `max_rows` rows of one series, as InfluxDB
-/// does for `chunked=true`. What is continued is marked `partial`.
+/// Writes the result of one statement as several documents, each with at most `max_rows` rows of
+/// one series, as InfluxDB does for `chunked=true`. What is continued is marked `partial`.
 ///
 /// ```
 /// use tidewire_influxql::result::{Epoch, QueryResult, Series, chunks};
@@ -68,67 +70,107 @@ pub fn json(results: &[Result<QueryResult, QueryError>], epoch: Epoch) -> Vec<u8
 /// # Ok::<(), std::string::FromUtf8Error>(())
 /// ```
 pub fn chunks(
-    number: usize,
+    statement_id: usize,
     result: &Result<QueryResult, QueryError>,
     epoch: Epoch,
     max_rows: usize,
 ) -> impl Iterator<Item = Vec<u8>> {
     let max_rows = max_rows.max(1);
-    let series = || result.iter().flat_map(|result| result.series.iter().map(move |s| (result, s)));
-    let all = series().count();
-    let parts = (1..).zip(series()).flat_map(move |(index, (result, series))| {
-        let rows = series.rows().len();
-        (0..rows.max(1)).step_by(max_rows).map(move |start| {
-            let mut out = begin(number);
-            warn(result, &mut out);
-            out.extend(b",\"series\":[");
-            write(series, series.rows().skip(start).take(max_rows), result, epoch, &mut out);
-            let is_cut = start + max_rows < rows;
-            out.extend(if is_cut { &b",\"partial\":true}]"[..] } else { b"}]" });
-            let more = is_cut || index < all;
-            out.extend(if more { &b",\"partial\":true}]}"[..] } else { b"}]}" });
-            out
-        })
+
+    let series_count = result.as_ref().map_or(0, |result| result.series.len());
+
+    let documents = result.iter().flat_map(move |result| {
+        let writer = ChunkWriter { statement_id, result, epoch, max_rows };
+        (0..series_count).flat_map(move |series_index| writer.documents(series_index))
     });
-    let alone = (all == 0).then(|| {
-        let mut out = begin(number);
-        match result {
-            Ok(result) => warn(result, &mut out),
-            Err(error) => {
-                out.extend(b",\"error\":");
-                quoted(&error.to_string(), &mut out);
-            }
+    // An error or an empty result still needs one document.
+    let sole_document = (series_count == 0).then(|| document_without_series(statement_id, result));
+    documents.chain(sole_document)
+}
+
+/// Splits the series of one result into documents of at most `max_rows` rows.
+#[derive(Clone, Copy)]
+struct ChunkWriter<'a> {
+    statement_id: usize,
+    result: &'a QueryResult,
+    epoch: Epoch,
+    max_rows: usize,
+}
+
+impl ChunkWriter<'_> {
+    /// The documents of one series. There is one even if it has no rows.
+    fn documents(self, series_index: usize) -> impl Iterator<Item = Vec<u8>> {
+        let row_count = self.result.series[series_index].rows().len();
+        let first_rows = (0..row_count.max(1)).step_by(self.max_rows);
+        first_rows.map(move |first_row| self.document(series_index, first_row))
+    }
+
+    fn document(self, series_index: usize, first_row: usize) -> Vec<u8> {
+        const PARTIAL: &[u8] = b",\"partial\":true";
+        let series = &self.result.series[series_index];
+        let rows = series.rows().skip(first_row).take(self.max_rows);
+        let has_more_rows = first_row + self.max_rows < series.rows().len();
+        let has_more_series = series_index + 1 < self.result.series.len();
+
+        let mut out = begin_document(self.statement_id);
+        write_warnings(self.result, &mut out);
+        out.extend(b",\"series\":[");
+        write_unclosed_series(series, rows, self.result, self.epoch, &mut out);
+        if has_more_rows {
+            out.extend(PARTIAL);
+        }
+        out.extend(b"}]");
+        if has_more_rows || has_more_series {
+            out.extend(PARTIAL);
         }
         out.extend(b"}]}");
         out
-    });
-    parts.chain(alone)
+    }
+}
+
+fn document_without_series(
+    statement_id: usize,
+    result: &Result<QueryResult, QueryError>,
+) -> Vec<u8> {
+    let mut out = begin_document(statement_id);
+    match result {
+        Ok(result) => write_warnings(result, &mut out),
+        Err(error) => write_error(error, &mut out),
+    }
+    out.extend(b"}]}");
+    out
+}
+
+fn write_error(error: &QueryError, out: &mut Vec<u8>) {
+    out.extend(b",\"error\":");
+    write_string(&error.to_string(), out);
 }
 
 /// Writes the warnings of a result, where InfluxDB has them.
-fn warn(result: &QueryResult, out: &mut Vec<u8>) {
+fn write_warnings(result: &QueryResult, out: &mut Vec<u8>) {
     if result.warnings.is_empty() {
         return;
     }
     out.extend(b",\"messages\":[");
-    for (number, warning) in result.warnings.iter().enumerate() {
-        comma(number, out);
+    for (index, warning) in result.warnings.iter().enumerate() {
+        comma_unless_first(index, out);
         out.extend(b"{\"level\":\"warning\",\"text\":");
-        quoted(warning, out);
+        write_string(warning, out);
         out.push(b'}');
     }
     out.push(b']');
 }
 
-fn begin(number: usize) -> Vec<u8> {
-    let mut out = Vec::with_capacity(256);
+fn begin_document(statement_id: usize) -> Vec<u8> {
+    let mut out = Vec::with_capacity(INITIAL_CAPACITY);
     out.extend(b"{\"results\":[{\"statement_id\":");
-    display(number, &mut out);
+    write_display(statement_id, &mut out);
     out
 }
 
-/// Writes some rows of a series, up to the closing brace.
-fn write<'a>(
+/// Writes a series with some of its rows. The caller adds the closing brace, so that it can mark
+/// the series as partial first.
+fn write_unclosed_series<'a>(
     series: &Series,
     rows: impl Iterator<Item = &'a [Value]>,
     result: &QueryResult,
@@ -138,37 +180,39 @@ fn write<'a>(
     out.push(b'{');
     if let Some(name) = &series.name {
         out.extend(b"\"name\":");
-        quoted(name, out);
+        write_string(name, out);
         out.push(b',');
     }
     if !series.tags.is_empty() {
         out.extend(b"\"tags\":{");
         for (index, (tag, value)) in series.tags.iter().enumerate() {
-            comma(index, out);
-            quoted(tag, out);
+            comma_unless_first(index, out);
+            write_string(tag, out);
             out.push(b':');
-            quoted(value, out);
+            write_string(value, out);
         }
         out.extend(b"},");
     }
+
     out.extend(b"\"columns\":[");
     for (index, column) in series.columns.iter().enumerate() {
-        comma(index, out);
-        quoted(column, out);
+        comma_unless_first(index, out);
+        write_string(column, out);
     }
+
     out.extend(b"],\"values\":[");
-    for (number, row) in rows.enumerate() {
-        comma(number, out);
+    for (row_index, row) in rows.enumerate() {
+        comma_unless_first(row_index, out);
         out.push(b'[');
         for (index, value) in row.iter().enumerate() {
-            comma(index, out);
+            comma_unless_first(index, out);
             match value {
                 Value::Null => out.extend(b"null"),
-                Value::Float(value) => float(*value, out),
+                Value::Float(value) => write_float(*value, out),
                 Value::Integer(value) => serialize(value, out),
                 Value::Unsigned(value) => serialize(value, out),
                 Value::Boolean(value) => serialize(value, out),
-                Value::Text(text) => quoted(text, out),
+                Value::Text(text) => write_string(text, out),
                 Value::Time(ns) => epoch.write(*ns, result.zone.as_ref(), out),
             }
         }
@@ -177,26 +221,28 @@ fn write<'a>(
     out.push(b']');
 }
 
-fn comma(index: usize, out: &mut Vec<u8>) {
+fn comma_unless_first(index: usize, out: &mut Vec<u8>) {
     if index > 0 {
         out.push(b',');
     }
 }
 
-fn display(value: impl Display, out: &mut Vec<u8>) {
+fn write_display(value: impl Display, out: &mut Vec<u8>) {
     // Writing to memory does not fail.
     let _ = write!(out, "{value}");
 }
 
-fn quoted(text: &str, out: &mut Vec<u8>) {
+fn write_string(text: &str, out: &mut Vec<u8>) {
     serialize(text, out);
 }
 
 /// Writes the shortest decimal that round-trips. An integral one has no `.0`, as in InfluxDB.
-fn float(value: f64, out: &mut Vec<u8>) {
+fn write_float(value: f64, out: &mut Vec<u8>) {
     if value == 0.0 || (1e-4..1e15).contains(&value.abs()) {
         return number(value, out);
     }
+
+    // Very large and very small numbers may need an exponent.
     serialize(&value, out);
     if out.ends_with(b".0") {
         out.truncate(out.len() - 2);
@@ -224,19 +270,19 @@ pub fn number(value: f64, out: &mut Vec<u8>) {
             if value.is_sign_negative() {
                 out.push(b'-');
             }
-            return decimal(digits, decimals, out);
+            return write_decimal(digits, decimals, out);
         }
     }
-    display(value, out);
+    write_display(value, out);
 }
 
-/// Writes digits with a point before the last ones.
-fn decimal(digits: u64, decimals: usize, out: &mut Vec<u8>) {
+/// Writes `digits` with a point before the last `decimals` of them: 7 with 2 decimals is `0.07`.
+fn write_decimal(digits: u64, decimals: usize, out: &mut Vec<u8>) {
     let start = out.len();
     serialize(&digits, out);
     if decimals > 0 {
-        let missing = (decimals + 1).saturating_sub(out.len() - start);
-        out.splice(start..start, std::iter::repeat_n(b'0', missing));
+        let leading_zeros = (decimals + 1).saturating_sub(out.len() - start);
+        out.splice(start..start, std::iter::repeat_n(b'0', leading_zeros));
         out.insert(out.len() - decimals, b'.');
     }
 }
@@ -252,7 +298,7 @@ mod tests {
 
     fn written(value: f64) -> String {
         let mut out = Vec::new();
-        float(value, &mut out);
+        write_float(value, &mut out);
         String::from_utf8(out).unwrap()
     }
 

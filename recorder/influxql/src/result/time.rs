@@ -1,4 +1,4 @@
-//! Timestamps in results.
+//! Writes the timestamps of results, in the form that a request's parameter `epoch` asks for.
 
 use std::io::Write;
 use std::str::FromStr;
@@ -55,7 +55,7 @@ impl Epoch {
     /// Writes nanoseconds since 1970 as JSON.
     pub(super) fn write(self, ns: i64, zone: Option<&TimeZone>, out: &mut Vec<u8>) {
         let unit = match self {
-            Self::Text => return text(ns, zone, out),
+            Self::Text => return write_rfc3339(ns, zone, out),
             Self::Nanoseconds => 1,
             Self::Microseconds => 1_000,
             Self::Milliseconds => 1_000_000,
@@ -67,10 +67,12 @@ impl Epoch {
     }
 }
 
-fn text(ns: i64, zone: Option<&TimeZone>, out: &mut Vec<u8>) {
+fn write_rfc3339(ns: i64, zone: Option<&TimeZone>, out: &mut Vec<u8>) {
     let Ok(time) = Timestamp::from_nanosecond(i128::from(ns)) else {
         return super::json::serialize(&ns, out);
     };
+
+    // An offset of 0 is written as `Z`.
     let offset = zone.map(|zone| zone.to_offset(time)).filter(|offset| offset.seconds() != 0);
     // Writing to memory does not fail.
     let _ = match offset {

@@ -1,12 +1,14 @@
-//! Resolves a `DELETE` or a `DROP SERIES`, for the caller to carry out.
+//! Checks a `DELETE`, `DROP SERIES` or `DROP MEASUREMENT`, and finds what it selects.
+//!
+//! This crate changes nothing itself. The caller deletes either the series that [`affected`] lists,
+//! or by the condition that [`predicate`] returns.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use crate::error::QueryError;
-use crate::plan::times::TimeRange;
 use crate::run::Options;
-use crate::run::series::{PolicyTable, SeriesPredicate, tables};
+use crate::run::series::{PolicyTable, SeriesPredicate, open_in_policies};
 use crate::source::Source;
 use crate::statement::{Delete, Expr, Statement};
 
@@ -24,19 +26,21 @@ pub struct Affected {
 /// Finds what a `DELETE`, `DROP SERIES` or `DROP MEASUREMENT` statement deletes.
 ///
 /// # Errors
-/// The condition names fields: series are selected only by tags and time. Other statements are rejected.
+/// The condition names fields: series are selected only by tags and time. Other statements are
+/// rejected.
 pub fn affected(
     statement: &Statement,
     source: &dyn Source,
     options: &Options,
 ) -> Result<Vec<Affected>, QueryError> {
     let mut affected = Vec::new();
-    checked(statement, source, options, &mut |choice, found| {
-        let (series, times) = (choice.series(&*found.table)?, choice.times.range());
+    check_deletion(statement, source, options, &mut |predicate, measurement| {
+        let series = predicate.matching_series(&*measurement.table)?;
+        let times = predicate.times.range();
         if !series.is_empty() {
             affected.push(Affected {
-                policy: found.policy,
-                measurement: found.name,
+                policy: measurement.policy,
+                measurement: measurement.name,
                 series,
                 times,
             });
@@ -47,68 +51,84 @@ pub fn affected(
 }
 
 /// Checks a statement that deletes, and visits each measurement that it names.
-fn checked(
+fn check_deletion(
     statement: &Statement,
     source: &dyn Source,
     options: &Options,
-    each: &mut dyn FnMut(&SeriesPredicate, PolicyTable<'_>) -> Result<(), QueryError>,
+    visit: &mut dyn FnMut(&SeriesPredicate, PolicyTable<'_>) -> Result<(), QueryError>,
 ) -> Result<SeriesPredicate, QueryError> {
     let everything = Delete { from: Vec::new(), condition: None };
-    let (delete, name) = match statement {
+    let (delete, only_measurement) = match statement {
         Statement::Delete(delete) | Statement::DropSeries(delete) => (delete, None),
         Statement::DropMeasurement(name) => (&everything, Some(name)),
         _ => {
             return Err(QueryError::new("this statement deletes no points", "write DELETE FROM …"));
         }
     };
-    let choice = SeriesPredicate::new(delete.condition.as_ref(), options.now)?;
-    if matches!(statement, Statement::DropSeries(_)) && choice.times != TimeRange::default() {
+
+    let predicate = SeriesPredicate::new(delete.condition.as_ref(), options.now)?;
+    if matches!(statement, Statement::DropSeries(_)) && !predicate.times.is_unbounded() {
         return Err(QueryError::new(
             "DROP SERIES deletes series at all times",
             "write DELETE to delete points of some time",
         ));
     }
-    let (mut known, mut any) = (BTreeSet::new(), false);
-    for found in tables(source, &delete.from)? {
-        if name.is_some_and(|name| *name != found.name) {
+
+    let mut known_tags = BTreeSet::new();
+    let mut has_table = false;
+    for measurement in open_in_policies(source, &delete.from)? {
+        if only_measurement.is_some_and(|name| *name != measurement.name) {
             continue;
         }
-        any = true;
-        known.extend(found.table.tags().iter().cloned());
-        each(&choice, found)?;
+        has_table = true;
+        known_tags.extend(measurement.table.tags().iter().cloned());
+        visit(&predicate, measurement)?;
     }
-    // A misspelt tag in `host != 'a'` would delete everything.
-    let mut unknown = None;
-    if let Some(condition) = delete.condition.as_ref().filter(|_| any) {
-        condition.walk(&mut |expr| {
-            let name = expr.as_name().filter(|name| !expr.is_time() && !known.contains(&name.name));
-            unknown = unknown.or(name);
-        });
+
+    if has_table && let Some(condition) = &delete.condition {
+        reject_unknown_tags(condition, known_tags)?;
     }
-    match unknown {
+    Ok(predicate)
+}
+
+/// Without this check, a misspelt tag in `host != 'a'` would delete everything.
+fn reject_unknown_tags(condition: &Expr, known_tags: BTreeSet<String>) -> Result<(), QueryError> {
+    let mut first_unknown = None;
+    condition.walk(&mut |expr| {
+        if let Expr::Name(name) = expr
+            && !expr.is_time()
+            && !known_tags.contains(&name.name)
+        {
+            first_unknown.get_or_insert(name);
+        }
+    });
+    match first_unknown {
         Some(name) => Err(QueryError::new(
             format!("there is no tag `{name}`, so nothing is deleted"),
-            format!("there are: {}", known.into_iter().collect::<Vec<_>>().join(", ")),
+            format!("there are: {}", Vec::from_iter(known_tags).join(", ")),
         )),
-        None => Ok(choice),
+        None => Ok(()),
     }
 }
 
-/// The time range of a `DELETE` or `DROP SERIES` statement, and its condition on tags. It reads no rows.
+/// The time range of a `DELETE` or `DROP SERIES` statement, and its condition on tags. It reads no
+/// rows.
 ///
 /// # Errors
-/// As for [`affected`].
+/// It fails for the same reasons as [`affected`].
 pub fn predicate(
     statement: &Statement,
     source: &dyn Source,
     options: &Options,
 ) -> Result<(RangeInclusive<i64>, Option<Expr>), QueryError> {
-    let choice =
-        checked(statement, source, options, &mut |choice, found| choice.check(&*found.table))?;
-    Ok((choice.times.range(), choice.tags))
+    let predicate = check_deletion(statement, source, options, &mut |predicate, measurement| {
+        predicate.reject_fields(&*measurement.table)
+    })?;
+    Ok((predicate.times.range(), predicate.tags))
 }
 
-/// The time range of a condition, and the rest of it with its constants folded. `now` is the time of `now()`.
+/// The time range of a condition, and the rest of it with its constants folded. `now` is the time
+/// of `now()`.
 ///
 /// # Errors
 /// A time is not valid, or is joined by `OR`.
@@ -116,6 +136,6 @@ pub fn split_condition(
     condition: Option<&Expr>,
     now: i64,
 ) -> Result<(RangeInclusive<i64>, Option<Expr>), QueryError> {
-    let choice = SeriesPredicate::new(condition, now)?;
-    Ok((choice.times.range(), choice.tags))
+    let predicate = SeriesPredicate::new(condition, now)?;
+    Ok((predicate.times.range(), predicate.tags))
 }

@@ -1,279 +1,228 @@
-//! Evaluates `WHERE` without its time range. What a series' tags decide is not evaluated for each row.
+//! Evaluates a [`Filter`], the compiled `WHERE`, in three stages of rising cost:
+//!
+//! 1. [`Filter::indexed_series`] asks the table's index which series can pass.
+//! 2. [`Filter::decide_by_tags`] decides for all rows of a series at once, if its tags suffice.
+//! 3. [`Filter::passing_rows`] tests the rows of the remaining series.
+//!
+//! A `read` is the index of a field or tag among those that the query reads.
 
-use indexmap::IndexSet;
-
-use crate::formula::{Formula, binary, literal};
-use crate::plan::Read;
-use crate::plan::compile::read;
-use crate::plan::expand::kind_of;
-use crate::plan::input::Kind;
-use crate::run::read::{Binding, BoundTable, Rows};
+use crate::formula::{Formula, IntegerDivision, condition_holds};
+use crate::plan::filter::{Filter, TextTest};
+use crate::run::bind::{Binding, BoundChunk, BoundTable};
 use crate::source::{Cells, Column};
-use crate::statement::{Expr, Literal, Name, Op, Pattern};
-use crate::value::{FieldType, Value};
+use crate::statement::Op;
+use crate::value::Value;
 
-/// A condition on series and rows.
-#[derive(Clone, Debug)]
-pub(crate) enum Filter {
-    Known(bool),
-    All(Vec<Filter>),
-    Any(Vec<Filter>),
-    /// A tag or a string field. A missing tag is an empty string; a missing field fails.
-    Text {
-        read: usize,
-        is_tag: bool,
-        test: TextTest,
-    },
-    /// Two tags are equal, or not.
-    Same {
-        reads: [usize; 2],
-        equal: bool,
-    },
-    Number {
-        read: usize,
-        op: Op,
-        with: Value,
-    },
-    /// Anything else, with what it reads.
-    Row {
-        formula: Formula,
-        reads: Vec<usize>,
-    },
-}
-
-#[derive(Clone, Debug)]
-pub(crate) enum TextTest {
-    Is(String),
-    IsNot(String),
-    Matches(Pattern),
-    MatchesNot(Pattern),
-}
-
-impl TextTest {
-    fn holds(&self, text: &str) -> bool {
-        match self {
-            Self::Is(wanted) => text == wanted,
-            Self::IsNot(unwanted) => text != unwanted,
-            Self::Matches(pattern) => pattern.is_match(text),
-            Self::MatchesNot(pattern) => !pattern.is_match(text),
-        }
-    }
+/// A series that its tags do not rule out.
+pub(super) struct CandidateSeries {
+    pub series: usize,
+    /// The tags alone do not decide the filter.
+    pub needs_row_filter: bool,
 }
 
 impl Filter {
-    /// Compiles a checked and typed condition.
-    pub fn new(condition: Option<&Expr>, reads: &mut IndexSet<Read>) -> Self {
-        match condition {
-            None => Self::Known(true),
-            Some(Expr::Literal(Literal::Boolean(value))) => Self::Known(*value),
-            Some(Expr::Binary(op @ (Op::And | Op::Or), left, right)) => {
-                let mut sides = Vec::new();
-                for side in [left, right] {
-                    match (Self::new(Some(side), reads), op) {
-                        (Self::All(more), Op::And) | (Self::Any(more), Op::Or) => {
-                            sides.extend(more)
-                        }
-                        (side, _) => sides.push(side),
-                    }
-                }
-                if *op == Op::And { Self::All(sides) } else { Self::Any(sides) }
-            }
-            Some(expr) => Self::comparison(expr, reads),
-        }
-    }
-
-    fn comparison(expr: &Expr, reads: &mut IndexSet<Read>) -> Self {
-        if let Expr::Binary(op, left, right) = expr {
-            let simple = match (&**left, &**right) {
-                (Expr::Name(name), with) => Self::simple(name, *op, with, reads),
-                (with, Expr::Name(name)) => Self::simple(name, op.swapped(), with, reads),
-                _ => None,
-            };
-            if let Some(simple) = simple {
-                return simple;
-            }
-        }
-        let mut used = Vec::new();
-        let formula = formula(expr, reads, &mut used);
-        Self::Row { formula, reads: used }
-    }
-
-    /// A name compared with a value.
-    fn simple(name: &Name, op: Op, with: &Expr, reads: &mut IndexSet<Read>) -> Option<Self> {
-        let kind = kind_of(name);
-        let is_tag = matches!(kind, None | Some(Kind::Tag));
-        if let (Expr::Name(other), true) = (with, is_tag) {
-            let equal = op == Op::Equal;
-            let tags = matches!(kind_of(other), None | Some(Kind::Tag));
-            return (tags && (equal || op == Op::NotEqual))
-                .then(|| Self::Same { reads: [read(reads, name), read(reads, other)], equal });
-        }
-        let is_text = is_tag || kind == Some(Kind::Field(FieldType::String));
-        let test = match (op, with) {
-            (Op::Equal, Expr::Literal(Literal::Text(text))) => TextTest::Is(text.clone()),
-            (Op::NotEqual, Expr::Literal(Literal::Text(text))) => TextTest::IsNot(text.clone()),
-            (Op::Matches, Expr::Pattern(pattern)) => TextTest::Matches(pattern.clone()),
-            (Op::NotMatches, Expr::Pattern(pattern)) => TextTest::MatchesNot(pattern.clone()),
-            (_, Expr::Literal(value)) if !is_text && literal(value).as_f64().is_some() => {
-                return Some(Self::Number { read: read(reads, name), op, with: literal(value) });
-            }
-            // Strings have no order.
-            (_, Expr::Literal(_)) if is_text => return Some(Self::Known(false)),
-            _ => return None,
-        };
-        is_text.then(|| Self::Text { read: read(reads, name), is_tag, test })
-    }
-
-    /// Evaluates it on a series' tags. `None` if it depends on the rows.
-    pub fn series(&self, bound: &BoundTable<'_>, series: usize) -> Option<bool> {
-        let tag = |read: usize| match bound.indices[read] {
-            Binding::Tag(tag) => Some(bound.table.tag(series, tag)),
-            Binding::Nothing => Some(""),
-            Binding::Field(..) => None,
-        };
-        match self {
-            Self::Known(value) => Some(*value),
-            Self::All(parts) => decide(parts, bound, series, false),
-            Self::Any(parts) => decide(parts, bound, series, true),
-            Self::Text { read, is_tag: true, test } => tag(*read).map(|text| test.holds(text)),
-            Self::Text { read, is_tag: false, .. } | Self::Number { read, .. } => {
-                (bound.indices[*read] == Binding::Nothing).then_some(false)
-            }
-            Self::Same { reads: [a, b], equal } => {
-                let (a, b) = (tag(*a)?, tag(*b)?);
-                Some((a == b && !a.is_empty()) == *equal)
-            }
-            Self::Row { .. } => None,
-        }
+    /// The series that pass the first two stages, ascending.
+    pub(super) fn candidates(&self, bound: &BoundTable<'_>) -> Vec<CandidateSeries> {
+        let series = self.indexed_series(bound).unwrap_or_else(|| bound.table.alive());
+        let candidates =
+            series.into_iter().filter_map(|series| match self.decide_by_tags(bound, series) {
+                Some(false) => None,
+                decision => Some(CandidateSeries { series, needs_row_filter: decision.is_none() }),
+            });
+        candidates.collect()
     }
 
     /// The only series that can pass, ascending, if an index has them. Some may still fail.
-    pub fn candidates(&self, bound: &BoundTable<'_>) -> Option<Vec<usize>> {
-        let with = |read: usize, text: &str| match bound.indices[read] {
-            Binding::Tag(tag) if !text.is_empty() => bound.table.series_with(tag, text),
-            _ => None,
-        };
-        let join = |all: &mut dyn Iterator<Item = Option<Vec<usize>>>| {
-            let mut all = all.collect::<Option<Vec<_>>>()?.concat();
-            all.sort_unstable();
-            all.dedup();
-            Some(all)
-        };
+    fn indexed_series(&self, bound: &BoundTable<'_>) -> Option<Vec<usize>> {
         match self {
-            Self::All(parts) => {
-                parts.iter().filter_map(|part| part.candidates(bound)).min_by_key(Vec::len)
+            // The series of any part include all that pass, so the shortest list serves.
+            Self::And(parts) => {
+                parts.iter().filter_map(|part| part.indexed_series(bound)).min_by_key(Vec::len)
             }
-            Self::Any(parts) => join(&mut parts.iter().map(|part| part.candidates(bound))),
-            Self::Text { read, is_tag: true, test: TextTest::Is(text) } => with(*read, text),
+            Self::Or(parts) => union(parts.iter().map(|part| part.indexed_series(bound))),
+            Self::Text { read, is_tag: true, test: TextTest::Is(text) } => {
+                look_up(bound, *read, text)
+            }
             Self::Text { read, is_tag: true, test: TextTest::Matches(pattern) } => {
-                join(&mut pattern.texts()?.iter().map(|text| with(*read, text)))
+                union(pattern.texts()?.iter().map(|text| look_up(bound, *read, text)))
             }
             _ => None,
         }
     }
 
-    pub fn rows(&self, rows: &Rows<'_>) -> Vec<bool> {
-        let count = rows.times.len();
-        if let Some(known) = self.series(rows.bound, rows.series) {
-            return vec![known; count];
+    /// Whether all rows of a series pass, or none. Returns `None` if it depends on the row.
+    fn decide_by_tags(&self, bound: &BoundTable<'_>, series: usize) -> Option<bool> {
+        let tag_value = |read: usize| match bound.bindings[read] {
+            Binding::Tag(tag) => Some(bound.table.tag(series, tag)),
+            Binding::Missing => Some(""),
+            Binding::Field { .. } => None,
+        };
+        match self {
+            Self::Constant(value) => Some(*value),
+            Self::And(parts) => Connective::And.decide_by_tags(parts, bound, series),
+            Self::Or(parts) => Connective::Or.decide_by_tags(parts, bound, series),
+            Self::Text { read, is_tag: true, test } => {
+                tag_value(*read).map(|text| test.holds(text))
+            }
+            Self::Text { read, is_tag: false, .. } | Self::Number { read, .. } => {
+                match bound.bindings[*read] {
+                    Binding::Missing => Some(false),
+                    _ => None,
+                }
+            }
+            Self::TagPair { reads: [left, right], must_be_equal } => {
+                let left = tag_value(*left)?;
+                let right = tag_value(*right)?;
+                let are_equal = left == right && !left.is_empty();
+                Some(are_equal == *must_be_equal)
+            }
+            Self::Formula { .. } => None,
+        }
+    }
+
+    /// Tells for each row of a chunk whether it passes.
+    pub(super) fn passing_rows(&self, chunk: &BoundChunk<'_>) -> Vec<bool> {
+        let row_count = chunk.times.len();
+        if let Some(decision) = self.decide_by_tags(chunk.bound, chunk.series) {
+            return vec![decision; row_count];
         }
         match self {
-            Self::All(parts) => join(parts, rows, true),
-            Self::Any(parts) => join(parts, rows, false),
-            Self::Text { read, test, .. } => texts(&rows.columns[*read], count, test),
-            Self::Number { read, op, with } => numbers(&rows.columns[*read], count, *op, with),
-            Self::Same { reads: [a, b], equal } => (0..count)
+            Self::Constant(value) => vec![*value; row_count],
+            Self::And(parts) => Connective::And.passing_rows(parts, chunk),
+            Self::Or(parts) => Connective::Or.passing_rows(parts, chunk),
+            Self::Text { read, test, .. } => test_texts(&chunk.columns[*read], row_count, test),
+            Self::Number { read, op, operand } => {
+                test_numbers(&chunk.columns[*read], row_count, *op, operand)
+            }
+            // A tag that a subquery selects is a column, whose value can differ from row to row.
+            Self::TagPair { reads: [left, right], must_be_equal } => (0..row_count)
                 .map(|row| {
-                    let (a, b) = (rows.value(*a, row), rows.value(*b, row));
-                    (a == b && !a.is_null()) == *equal
+                    let left = chunk.value(*left, row);
+                    let right = chunk.value(*right, row);
+                    let are_equal = left == right && !left.is_null();
+                    are_equal == *must_be_equal
                 })
                 .collect(),
-            Self::Row { formula, reads } => {
-                let mut values = vec![Value::Null; rows.columns.len()];
-                (0..count)
-                    .map(|row| {
-                        reads.iter().for_each(|read| values[*read] = rows.value(*read, row));
-                        formula.value(&values, true) == Value::Boolean(true)
-                    })
-                    .collect()
+            Self::Formula { formula, reads } => test_formula(chunk, formula, reads),
+        }
+    }
+}
+
+/// Asks the index for the series with a value of a tag. An empty value means those without the tag,
+/// which an index does not list.
+fn look_up(bound: &BoundTable<'_>, read: usize, value: &str) -> Option<Vec<usize>> {
+    match bound.bindings[read] {
+        Binding::Tag(tag) if !value.is_empty() => bound.table.series_with(tag, value),
+        _ => None,
+    }
+}
+
+/// Merges lists of series. If one of them is unknown, so is the result.
+fn union(lists: impl Iterator<Item = Option<Vec<usize>>>) -> Option<Vec<usize>> {
+    let mut series = lists.collect::<Option<Vec<_>>>()?.concat();
+    series.sort_unstable();
+    series.dedup();
+    Some(series)
+}
+
+/// How the parts of a filter are combined.
+#[derive(Clone, Copy, PartialEq)]
+enum Connective {
+    And,
+    Or,
+}
+
+impl Connective {
+    /// The value of a part that leaves the result to the others. Its opposite decides the result.
+    fn neutral(self) -> bool {
+        self == Self::And
+    }
+
+    fn decide_by_tags(
+        self,
+        parts: &[Filter],
+        bound: &BoundTable<'_>,
+        series: usize,
+    ) -> Option<bool> {
+        let mut depends_on_row = false;
+        for part in parts {
+            match part.decide_by_tags(bound, series) {
+                Some(decision) if decision == self.neutral() => {}
+                Some(decision) => return Some(decision),
+                None => depends_on_row = true,
             }
-            Self::Known(value) => vec![*value; count],
         }
+        if depends_on_row { None } else { Some(self.neutral()) }
+    }
+
+    fn passing_rows(self, parts: &[Filter], chunk: &BoundChunk<'_>) -> Vec<bool> {
+        let mut combined = vec![self.neutral(); chunk.times.len()];
+        for part in parts {
+            if part.decide_by_tags(chunk.bound, chunk.series) == Some(self.neutral()) {
+                continue;
+            }
+            for (combined, passes) in combined.iter_mut().zip(part.passing_rows(chunk)) {
+                *combined = match self {
+                    Self::And => *combined & passes,
+                    Self::Or => *combined | passes,
+                };
+            }
+        }
+        combined
     }
 }
 
-/// Short-circuits: for OR on one that is true, for AND on one that is false.
-fn decide(parts: &[Filter], bound: &BoundTable<'_>, series: usize, enough: bool) -> Option<bool> {
-    let mut open = false;
-    for part in parts {
-        match part.series(bound, series) {
-            Some(known) if known == enough => return Some(enough),
-            Some(_) => {}
-            None => open = true,
+fn test_formula(chunk: &BoundChunk<'_>, formula: &Formula, reads: &[usize]) -> Vec<bool> {
+    let mut slots = vec![Value::Null; chunk.columns.len()];
+    let mut passes = Vec::with_capacity(chunk.times.len());
+    for row in 0..chunk.times.len() {
+        for &read in reads {
+            slots[read] = chunk.value(read, row);
         }
+        passes.push(formula.evaluate(&slots, IntegerDivision::Truncate) == Value::Boolean(true));
     }
-    (!open).then_some(!enough)
+    passes
 }
 
-fn join(parts: &[Filter], rows: &Rows<'_>, all: bool) -> Vec<bool> {
-    let mut joined = vec![all; rows.times.len()];
-    for part in parts {
-        if part.series(rows.bound, rows.series) == Some(all) {
-            continue;
-        }
-        let passes = part.rows(rows);
-        for (joined, passes) in joined.iter_mut().zip(passes) {
-            *joined = if all { *joined & passes } else { *joined | passes };
-        }
-    }
-    joined
-}
-
-fn texts(column: &Column<'_>, count: usize, test: &TextTest) -> Vec<bool> {
-    let Cells::String(cells) = column.cells else { return vec![false; count] };
+fn test_texts(column: &Column<'_>, row_count: usize, test: &TextTest) -> Vec<bool> {
+    let Cells::String(cells) = column.cells else { return vec![false; row_count] };
     let mut passes: Vec<bool> = cells.iter().map(|cell| test.holds(cell)).collect();
-    mask(&mut passes, column);
+    exclude_nulls(&mut passes, column);
     passes
 }
 
-fn numbers(column: &Column<'_>, count: usize, op: Op, with: &Value) -> Vec<bool> {
-    let mut passes = match (column.cells, with) {
-        (Cells::Nothing, _) => return vec![false; count],
-        (Cells::Integer(cells), Value::Integer(with)) => each(cells, *with, op),
-        (Cells::Float(cells), with) => each(cells, with.as_f64().unwrap_or(f64::NAN), op),
-        _ => {
-            let is = |row| binary(op, &column.get(row), with, true) == Value::Boolean(true);
-            (0..count).map(is).collect()
-        }
+fn test_numbers(column: &Column<'_>, row_count: usize, op: Op, operand: &Value) -> Vec<bool> {
+    let mut passes = match (column.cells, operand) {
+        (Cells::Nothing, _) => return vec![false; row_count],
+        (Cells::Integer(cells), Value::Integer(operand)) => compare_cells(cells, op, *operand),
+        (Cells::Float(cells), _) => compare_cells(cells, op, operand.as_f64().unwrap_or(f64::NAN)),
+        _ => (0..row_count).map(|row| condition_holds(op, &column.get(row), operand)).collect(),
     };
-    mask(&mut passes, column);
+    exclude_nulls(&mut passes, column);
     passes
 }
 
-fn each<T: PartialOrd + Copy>(cells: &[T], with: T, op: Op) -> Vec<bool> {
+/// The inequalities have loops of their own, which need not look at the operator for each cell.
+fn compare_cells<T: PartialOrd + Copy>(cells: &[T], op: Op, operand: T) -> Vec<bool> {
     match op {
-        Op::Less => cells.iter().map(|cell| *cell < with).collect(),
-        Op::LessEqual => cells.iter().map(|cell| *cell <= with).collect(),
-        Op::Greater => cells.iter().map(|cell| *cell > with).collect(),
-        Op::GreaterEqual => cells.iter().map(|cell| *cell >= with).collect(),
-        _ => cells.iter().map(|cell| op.holds(cell.partial_cmp(&with))).collect(),
+        Op::Less => cells.iter().map(|cell| *cell < operand).collect(),
+        Op::LessEqual => cells.iter().map(|cell| *cell <= operand).collect(),
+        Op::Greater => cells.iter().map(|cell| *cell > operand).collect(),
+        Op::GreaterEqual => cells.iter().map(|cell| *cell >= operand).collect(),
+        _ => cells.iter().map(|cell| op.holds(cell.partial_cmp(&operand))).collect(),
     }
 }
 
-/// Clears the rows that are null.
-pub(crate) fn mask(passes: &mut [bool], column: &Column<'_>) {
+/// Clears `passes` for the rows in which a column is null or NaN.
+pub(super) fn exclude_nulls(passes: &mut [bool], column: &Column<'_>) {
     if let Some(valid) = column.valid {
-        passes.iter_mut().zip(valid).for_each(|(passes, valid)| *passes &= *valid);
+        for (passes, valid) in passes.iter_mut().zip(valid) {
+            *passes &= *valid;
+        }
     }
     if let Cells::Float(cells) = column.cells {
-        passes.iter_mut().zip(cells).for_each(|(passes, cell)| *passes &= !cell.is_nan());
+        for (passes, cell) in passes.iter_mut().zip(cells) {
+            *passes &= !cell.is_nan();
+        }
     }
-}
-
-fn formula(expr: &Expr, reads: &mut IndexSet<Read>, used: &mut Vec<usize>) -> Formula {
-    Formula::of(expr, &mut |name| {
-        let read = read(reads, name);
-        used.push(read);
-        read
-    })
 }

@@ -1,10 +1,13 @@
-//! Groups series by the tags of `GROUP BY`.
+//! Groups the series of a query's tables by measurement and by the tags of `GROUP BY`.
+//!
+//! Each group becomes one series of the result. It can draw on several tables, because two
+//! retention policies or two subqueries can have a measurement of the same name.
 
 use std::cmp::Ordering;
 
-use crate::plan::Query;
-use crate::run::filter::Filter;
-use crate::run::read::BoundTable;
+use crate::plan::filter::Filter;
+use crate::run::bind::BoundTable;
+use crate::source::Table;
 
 /// A table with its measurement's name, ready to be read.
 pub(crate) struct OpenTable<'t> {
@@ -13,68 +16,89 @@ pub(crate) struct OpenTable<'t> {
 }
 
 /// Series that become one series of the result.
-pub(crate) struct Group {
-    pub name: String,
+pub(crate) struct SeriesGroup {
+    pub measurement: String,
     /// The values of the GROUP BY tags.
-    pub tags: Vec<String>,
-    pub members: Vec<Member>,
+    pub tag_values: Vec<String>,
+    pub members: Vec<GroupMember>,
 }
 
-/// Series of one table.
-pub(crate) struct Member {
-    /// The table's number.
+impl SeriesGroup {
+    fn key(&self) -> (&str, &[String]) {
+        (&self.measurement, &self.tag_values)
+    }
+}
+
+/// The series that one table contributes to a group.
+pub(crate) struct GroupMember {
+    /// An index into the query's open tables.
     pub table: usize,
     pub series: Vec<usize>,
     /// Whether the filter must be evaluated for each row, because tags do not decide it.
-    pub open: bool,
+    pub needs_row_filter: bool,
 }
 
-/// The groups in the order of their names and tags.
-pub(crate) fn groups(query: &Query<'_>, opened: &[OpenTable<'_>], by: &[String]) -> Vec<Group> {
-    let mut groups: Vec<Group> = Vec::new();
-    for (number, OpenTable { name, bound }) in opened.iter().enumerate() {
-        let table = bound.table;
-        let tags: Vec<Option<usize>> =
-            by.iter().map(|by| table.tags().iter().position(|tag| tag == by)).collect();
-        let value =
-            |series: usize, tag: &Option<usize>| tag.map_or("", |tag| table.tag(series, tag));
-        let order = |a: &(usize, bool), b: &(usize, bool)| {
-            let mut pairs = tags.iter().map(|tag| value(a.0, tag).cmp(value(b.0, tag)));
-            pairs.find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
-        };
-        let mut series = matching(&query.filter, bound);
-        series.sort_by(order);
-        groups.extend(series.chunk_by(|a, b| order(a, b).is_eq()).map(|series| Group {
-            name: name.clone(),
-            tags: tags.iter().map(|tag| value(series[0].0, tag).to_owned()).collect(),
-            members: vec![Member {
-                table: number,
-                series: series.iter().map(|(series, _)| *series).collect(),
-                open: series.iter().any(|(_, open)| *open),
-            }],
-        }));
+/// Groups the series that may pass the filter. The groups are sorted by measurement and tags.
+pub(crate) fn group_series(
+    tables: &[OpenTable<'_>],
+    filter: &Filter,
+    group_tags: &[String],
+) -> Vec<SeriesGroup> {
+    let mut groups = Vec::new();
+    for (table_index, OpenTable { name, bound }) in tables.iter().enumerate() {
+        let tags = GroupTags::new(bound.table, group_tags);
+        let mut candidates = filter.candidates(bound);
+        // The sort is stable, so the series of a group stay ascending, as scans require.
+        candidates.sort_by(|a, b| tags.compare(a.series, b.series));
+
+        for run in candidates.chunk_by(|a, b| tags.compare(a.series, b.series).is_eq()) {
+            let member = GroupMember {
+                table: table_index,
+                series: run.iter().map(|candidate| candidate.series).collect(),
+                needs_row_filter: run.iter().any(|candidate| candidate.needs_row_filter),
+            };
+            groups.push(SeriesGroup {
+                measurement: name.clone(),
+                tag_values: tags.values(run[0].series).map(str::to_owned).collect(),
+                members: vec![member],
+            });
+        }
     }
-    if opened.len() > 1 {
-        groups.sort_by(|a, b| (&a.name, &a.tags).cmp(&(&b.name, &b.tags)));
-        groups.dedup_by(|next, group| {
-            let same = next.name == group.name && next.tags == group.tags;
-            if same {
-                group.members.append(&mut next.members);
-            }
-            same
-        });
+    if tables.len() > 1 {
+        merge_equal_groups(&mut groups);
     }
     groups
 }
 
-/// The series that their tags do not rule out, and whether their rows must be filtered.
-pub(crate) fn matching(filter: &Filter, bound: &BoundTable<'_>) -> Vec<(usize, bool)> {
-    let passes = |series: usize| match filter.series(bound, series) {
-        Some(false) => None,
-        known => Some((series, known.is_none())),
-    };
-    match filter.candidates(bound) {
-        Some(series) => series.into_iter().filter_map(passes).collect(),
-        None => bound.table.alive().into_iter().filter_map(passes).collect(),
+fn merge_equal_groups(groups: &mut Vec<SeriesGroup>) {
+    groups.sort_by(|a, b| a.key().cmp(&b.key()));
+    groups.dedup_by(|next, kept| {
+        let is_same = next.key() == kept.key();
+        if is_same {
+            kept.members.append(&mut next.members);
+        }
+        is_same
+    });
+}
+
+/// The tags of GROUP BY in one table.
+struct GroupTags<'t> {
+    table: &'t dyn Table,
+    /// The index of each tag in the table. One that the table lacks has the empty value.
+    indices: Vec<Option<usize>>,
+}
+
+impl<'t> GroupTags<'t> {
+    fn new(table: &'t dyn Table, names: &[String]) -> Self {
+        let indices = names.iter().map(|name| table.tags().iter().position(|tag| tag == name));
+        Self { table, indices: indices.collect() }
+    }
+
+    fn values(&self, series: usize) -> impl Iterator<Item = &str> {
+        self.indices.iter().map(move |index| index.map_or("", |tag| self.table.tag(series, tag)))
+    }
+
+    fn compare(&self, a: usize, b: usize) -> Ordering {
+        self.values(a).cmp(self.values(b))
     }
 }

@@ -1,14 +1,19 @@
 //! The executor: from a statement to its result.
+//!
+//! `select` drives a `SELECT`. It binds the plan to each table (`bind`) and groups their series
+//! (`filter`, `group`). Then it either reads the rows of each group (`raw`) or computes functions
+//! of them (`calls`), and evaluates the columns (`rows`). `show` and `delete` need only to know
+//! which series exist (`series`).
 
+mod aggregate;
+mod bind;
 mod calls;
 mod delete;
 mod fill;
-pub(crate) mod filter;
-mod fold;
+mod filter;
 mod group;
 mod narrow;
 mod raw;
-mod read;
 mod rows;
 mod scan;
 mod select;
@@ -22,13 +27,14 @@ use tidewire_text::duration::system_time_ns;
 
 use crate::error::QueryError;
 use crate::plan::times::TimeRange;
-use crate::plan::{Outer, plan};
+use crate::plan::{InheritedClauses, plan_select};
 use crate::result::QueryResult;
 use crate::source::Source;
 use crate::statement::Statement;
 
 pub use delete::{Affected, affected, predicate, split_condition};
 
+/// The clock and the limits with which a statement runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Options {
     /// The time of `now()`, in nanoseconds since the Unix epoch.
@@ -41,8 +47,8 @@ pub struct Options {
     pub most_rows: usize,
     /// The maximum bytes of the values and column names of a result or a subquery.
     pub most_bytes: usize,
-    /// The caller computes with the rows of the result, so the source is notified through [`miss`](crate::Table::miss),
-    /// as for a function or a subquery.
+    /// The caller computes with the rows of the result, so the source is notified through
+    /// [`miss`](crate::Table::miss), as for a function or a subquery.
     pub computes: bool,
 }
 
@@ -63,8 +69,9 @@ impl Default for Options {
 /// Executes `SELECT` and `SHOW`.
 ///
 /// # Errors
-/// The statement is semantically invalid, its result would be too large, or reading fails. Statements that change
-/// something are rejected, and so is `SHOW DATABASES`: they are for the caller.
+/// The statement is semantically invalid, its result would be too large, or reading fails.
+/// Statements that change something are rejected, and so is `SHOW DATABASES`: they are for the
+/// caller.
 pub fn run(
     statement: &Statement,
     source: &dyn Source,
@@ -72,20 +79,23 @@ pub fn run(
 ) -> Result<QueryResult, QueryError> {
     match statement {
         Statement::Select(select) => {
-            one_database(statement)?;
-            let query = plan(select, source, options, Outer::default())?;
-            let around = select::OuterQuery {
+            require_one_database(statement)?;
+            let plan = plan_select(select, source, options, InheritedClauses::default())?;
+            let constraints = select::OuterConstraints {
                 times: TimeRange::default(),
-                by: &[],
+                group_tags: &[],
                 max_rows: options.most_rows,
-                bytes: options.most_bytes,
+                max_bytes: options.most_bytes,
             };
-            let series = select::select(&query, &around)?;
-            Ok(QueryResult { series, zone: query.zone, ..QueryResult::default() })
+            let series = select::run_select(&plan, &constraints)?;
+            Ok(QueryResult { series, zone: plan.zone, ..QueryResult::default() })
         }
         Statement::Show(show) => {
-            one_database(statement)?;
-            Ok(QueryResult { series: show::show(show, source, options)?, ..QueryResult::default() })
+            require_one_database(statement)?;
+            Ok(QueryResult {
+                series: show::run_show(show, source, options)?,
+                ..QueryResult::default()
+            })
         }
         _ => Err(QueryError::new(
             "this statement modifies data",
@@ -95,11 +105,11 @@ pub fn run(
 }
 
 /// Rejects a statement that reads several databases.
-fn one_database(statement: &Statement) -> Result<(), QueryError> {
-    let named = statement.databases();
-    match named.iter().find(|name| **name != named[0]) {
+fn require_one_database(statement: &Statement) -> Result<(), QueryError> {
+    let databases = statement.databases();
+    match databases.iter().find(|name| **name != databases[0]) {
         Some(other) => Err(QueryError::new(
-            format!("the statement reads two databases, `{}` and `{other}`", named[0]),
+            format!("the statement reads two databases, `{}` and `{other}`", databases[0]),
             "send a separate query to each of them",
         )),
         None => Ok(()),

@@ -1,113 +1,143 @@
-//! Builds the rows of a result: fills gaps, and then evaluates the columns.
+//! Builds the rows of a result by evaluating the formulas of its columns.
+//!
+//! The inputs of the formulas are the *slots*: first the values of the calls, such as `max(v)`, and
+//! then the fields and tags that are selected outside of calls. `fill(…)` replaces a null in a slot
+//! before the formulas see it.
 
-use crate::plan::Query;
-use crate::run::fill::plain;
-use crate::run::fold::Point;
+use crate::formula::IntegerDivision;
+use crate::plan::SelectPlan;
+use crate::run::aggregate::Point;
+use crate::run::fill::fill_value;
 use crate::statement::Fill;
 use crate::value::Value;
 
 /// Evaluates the columns of a group's rows, one after the other.
-pub(super) struct Writer<'q> {
-    query: &'q Query<'q>,
-    /// The inputs of the formulas: the functions, then the fields and tags beside them.
-    symbols: Vec<Value>,
-    /// The indices of the columns among the symbols, if they are only distinct symbols and nothing is filled.
-    plain: Option<Vec<usize>>,
+pub(super) struct RowWriter<'q> {
+    plan: &'q SelectPlan<'q>,
+    /// The values for the next row. Until they are set, they are those of the previous one.
+    slots: Vec<Value>,
+    /// The slot of each column, if raw rows can take the fast path: see [`movable_slots`].
+    movable_slots: Option<Vec<usize>>,
     /// One row after the other, each with its time first.
     pub cells: Vec<Value>,
 }
 
-impl<'q> Writer<'q> {
-    pub fn new(query: &'q Query<'q>) -> Self {
-        let symbols = vec![Value::Null; query.calls.len() + query.direct.len()];
-        let indices = query.columns.iter().map(|column| column.formula.place());
-        let plain = indices.collect::<Option<Vec<usize>>>().filter(|indices| {
-            let mut is_used = vec![false; symbols.len()];
-            let are_distinct =
-                indices.iter().all(|index| !std::mem::replace(&mut is_used[*index], true));
-            query.fill == Fill::Null && are_distinct
-        });
-        Self { query, symbols, plain, cells: Vec::new() }
+impl<'q> RowWriter<'q> {
+    pub fn new(plan: &'q SelectPlan<'q>) -> Self {
+        let slots = vec![Value::Null; plan.calls.len() + plan.bare_reads.len()];
+        let movable_slots = movable_slots(plan, slots.len());
+        Self { plan, slots, movable_slots, cells: Vec::new() }
     }
 
     pub fn reserve(&mut self, rows: usize) {
-        self.cells.reserve_exact(rows * (self.query.columns.len() + 1));
+        self.cells.reserve_exact(rows * (self.plan.columns.len() + 1));
     }
 
-    /// Writes a row of what was read directly, in a query without functions.
-    pub fn found(&mut self, time: i64, values: &mut [Value]) {
-        if let Some(plain) = &self.plain {
+    /// Writes a row of a query without calls. It takes the `values`, of which there is one for each
+    /// slot.
+    pub fn write_raw_row(&mut self, time: i64, values: &mut [Value]) {
+        if let Some(movable_slots) = &self.movable_slots {
             self.cells.push(Value::Time(time));
-            self.cells
-                .extend(plain.iter().map(|index| finite(std::mem::take(&mut values[*index]))));
+            let moved = movable_slots.iter().map(|slot| std::mem::take(&mut values[*slot]));
+            self.cells.extend(moved.map(finite_or_null));
             return;
         }
-        for (symbol, value) in values.iter_mut().enumerate() {
-            self.set(symbol, std::mem::take(value));
+        for (slot, value) in values.iter_mut().enumerate() {
+            self.set_slot(slot, std::mem::take(value));
         }
-        self.row(time);
+        self.write_row(time);
     }
 
-    /// Sets a symbol for the next row.
-    pub fn set(&mut self, symbol: usize, value: Value) {
+    /// Sets a slot for the next row, and applies `fill(…)` if the value is null.
+    fn set_slot(&mut self, slot: usize, value: Value) {
         if !value.is_null() {
-            self.symbols[symbol] = value;
+            self.slots[slot] = value;
             return;
         }
-        match self.query.fill {
+        match self.plan.fill {
             // The previous row's value stays.
             Fill::Previous => {}
             Fill::Number(number) => {
-                let number = plain(number);
-                let cast = self.query.kinds[symbol].and_then(|kind| number.cast(kind));
-                self.symbols[symbol] = cast.unwrap_or(number);
+                let number = fill_value(number);
+                let cast = self.plan.slot_types[slot].and_then(|kind| number.cast(kind));
+                self.slots[slot] = cast.unwrap_or(number);
             }
-            _ => self.symbols[symbol] = Value::Null,
+            _ => self.slots[slot] = Value::Null,
         }
     }
 
-    pub fn row(&mut self, time: i64) {
+    fn write_row(&mut self, time: i64) {
         self.cells.push(Value::Time(time));
-        for column in &self.query.columns {
-            let value = match column.formula.place() {
-                Some(symbol) => self.symbols[symbol].clone(),
-                None => column.formula.value(&self.symbols, false),
+        for column in &self.plan.columns {
+            let value = match column.formula.as_slot() {
+                Some(slot) => self.slots[slot].clone(),
+                None => column.formula.evaluate(&self.slots, IntegerDivision::ToFloat),
             };
-            self.cells.push(finite(value));
+            self.cells.push(finite_or_null(value));
         }
     }
 }
 
+/// The slot of each column, if values can simply be moved into the result: nothing is computed or
+/// filled, and no slot is used twice.
+fn movable_slots(plan: &SelectPlan<'_>, slot_count: usize) -> Option<Vec<usize>> {
+    if plan.fill != Fill::Null {
+        return None;
+    }
+    let mut is_used = vec![false; slot_count];
+    let mut slots = Vec::with_capacity(plan.columns.len());
+    for column in &plan.columns {
+        let slot = column.formula.as_slot()?;
+        if is_used[slot] {
+            return None;
+        }
+        is_used[slot] = true;
+        slots.push(slot);
+    }
+    Some(slots)
+}
+
 /// NaN and infinities become null.
-fn finite(value: Value) -> Value {
+fn finite_or_null(value: Value) -> Value {
     match value {
         Value::Float(value) if !value.is_finite() => Value::Null,
         value => value,
     }
 }
 
-/// Joins the values of functions that have the same time.
-pub(super) fn join(query: &Query<'_>, calls: Vec<Vec<Point>>) -> Vec<Value> {
-    let mut writer = Writer::new(query);
-    let count = calls.len();
+/// Merges the points of all calls into rows, with a null where a call has no point at a row's time.
+/// The points and the rows are in result order.
+pub(super) fn join_by_time(plan: &SelectPlan<'_>, calls: Vec<Vec<Point>>) -> Vec<Value> {
+    let mut writer = RowWriter::new(plan);
+    let has_single_call = calls.len() == 1;
     let mut calls: Vec<_> = calls.into_iter().map(|points| points.into_iter().peekable()).collect();
     loop {
         let times = calls.iter_mut().filter_map(|points| points.peek().map(|point| point.time));
-        let next = if query.descending { times.max() } else { times.min() };
+        let next = if plan.descending { times.max() } else { times.min() };
         let Some(time) = next else { return writer.cells };
-        for (symbol, points) in calls.iter_mut().enumerate() {
+
+        for (slot, points) in calls.iter_mut().enumerate() {
             let Some(point) = points.next_if(|point| point.time == time) else {
-                writer.set(symbol, Value::Null);
+                writer.set_slot(slot, Value::Null);
                 continue;
             };
-            writer.set(symbol, point.value);
-            if count == 1 {
-                let mut beside = point.beside.into_iter();
-                for index in 0..query.direct.len() {
-                    writer.set(1 + index, beside.next().unwrap_or(Value::Null));
+            writer.set_slot(slot, point.value);
+
+            // Only a single selector can have fields and tags beside it, in the slots after its
+            // own.
+            if has_single_call {
+                let mut auxiliary = point.auxiliary.into_iter();
+                for index in 0..plan.bare_reads.len() {
+                    writer.set_slot(1 + index, auxiliary.next().unwrap_or(Value::Null));
                 }
             }
         }
-        writer.row(time);
+        writer.write_row(time);
     }
+}
+
+/// The memory of some values, including their strings.
+pub(super) fn memory_bytes(values: &[Value]) -> usize {
+    let text_bytes = |value: &Value| if let Value::Text(text) = value { text.len() } else { 0 };
+    size_of_val(values) + values.iter().map(text_bytes).sum::<usize>()
 }

@@ -1,175 +1,225 @@
-//! Executes a `SELECT`, group by group.
+//! Executes the plan of a `SELECT`.
+//!
+//! Subqueries run first, and their results become tables in memory. The series of all tables are
+//! then grouped by measurement and by the tags of `GROUP BY`, and each group that has rows becomes
+//! one series of the result.
 
 use crate::error::QueryError;
-use crate::plan::Query;
+use crate::plan::SelectPlan;
 use crate::plan::input::Input;
 use crate::plan::times::TimeRange;
 use crate::result::Series;
-use crate::run::calls::{extended, values};
-use crate::run::group::{Group, OpenTable, groups};
-use crate::run::raw;
-use crate::run::read::BoundTable;
-use crate::run::rows::join;
+use crate::run::bind::BoundTable;
+use crate::run::calls::{CallEvaluator, with_lookback};
+use crate::run::group::{OpenTable, SeriesGroup, group_series};
+use crate::run::raw::{MemoryLimits, read_raw_rows};
+use crate::run::rows::{join_by_time, memory_bytes};
 use crate::run::series::has_rows;
 use crate::run::subquery::SubqueryTable;
 use crate::value::Value;
 
-/// What the outer query imposes on a subquery.
-pub(super) struct OuterQuery<'a> {
+/// What the caller imposes on a query, or an outer query on its subquery.
+pub(super) struct OuterConstraints<'a> {
     pub times: TimeRange,
-    /// Tags to group by, too.
-    pub by: &'a [String],
-    /// The limit on rows.
+    /// The query groups by these tags as well as by its own.
+    pub group_tags: &'a [String],
     pub max_rows: usize,
-    /// The limit on bytes.
-    pub bytes: usize,
+    pub max_bytes: usize,
 }
 
-/// The series of a result; each row begins with its time.
-pub(super) fn select(
-    query: &Query<'_>,
-    around: &OuterQuery<'_>,
+/// The series of a result. Each row begins with its time.
+pub(super) fn run_select(
+    plan: &SelectPlan<'_>,
+    outer: &OuterConstraints<'_>,
 ) -> Result<Vec<Series>, QueryError> {
-    let times = query.times.and(around.times);
-    let raw = query.calls.is_empty();
-    let nothing = raw && query.direct.iter().all(|read| query.reads[*read].kind.is_none());
-    if nothing || times.range().is_empty() {
+    let times = plan.times.intersection(outer.times);
+    if selects_only_unknown_names(plan) || times.range().is_empty() {
         return Ok(Vec::new());
     }
-    let mut by = [&query.by[..], around.by].concat();
-    by.sort_unstable();
-    by.dedup();
+    let group_tags = &sorted_union(&plan.group_tags, outer.group_tags);
 
-    let deepest = query.leaves.iter().map(|leaf| leaf.back).max().unwrap_or(0);
-    let read = extended(query, times, deepest);
-    for input in &query.inputs {
+    // A transformation such as `derivative()` also reads windows before the range.
+    let scanned_times = with_lookback(plan, times, plan.max_lookback());
+    for input in &plan.inputs {
         if let Input::Table { table, .. } = input {
-            table.prepare(&read.range()).map_err(QueryError::Read)?;
+            table.prepare(&scanned_times.range()).map_err(QueryError::Read)?;
         }
     }
-    let inner = subqueries(query, read, &by, around)?;
-    let stored = query.inputs.iter().filter_map(|input| match input {
-        Input::Table { name, table } => {
-            let bound = BoundTable::new(&**table, &query.reads, false);
-            Some(OpenTable { name: name.clone(), bound })
-        }
-        Input::Query(_) => None,
-    });
-    let inner = inner.iter().map(|(name, table)| OpenTable {
-        name: name.clone(),
-        bound: BoundTable::new(table, &query.reads, true),
-    });
-    let opened: Vec<OpenTable<'_>> = stored.chain(inner).collect();
+    let subqueries =
+        run_subqueries(plan, &OuterConstraints { times: scanned_times, group_tags, ..*outer })?;
+    let tables = bind_tables(plan, &subqueries);
 
-    let mut series = Vec::new();
-    let (mut rows, mut bytes) = (0, 0);
-    // Each series has the names of all columns, which take more memory than a row of values.
-    let header_bytes: usize =
-        query.columns.iter().map(|column| size_of::<String>() + column.name.len()).sum();
-    // SLIMIT and SOFFSET count the groups of each measurement.
-    let mut counted = (String::new(), 0);
-    for group in groups(query, &opened, &by) {
-        if counted.0 != group.name {
-            counted = (group.name.clone(), 0);
-        }
-        if query.slimit > 0 && counted.1 >= query.soffset.saturating_add(query.slimit) {
-            continue;
-        }
-        let max_rows = around.max_rows - rows;
-        let cells = match raw {
-            true => {
-                let limits = raw::MemoryLimits { rows: max_rows, bytes: around.bytes - bytes };
-                raw::rows(query, &opened, &group, times.range(), limits)?
-            }
-            false => {
-                // Wide rows reach the limit on bytes before that on rows.
-                let fitting =
-                    (around.bytes - bytes) / (query.columns.len().max(1) * size_of::<Value>());
-                match values(query, &opened, &group, times, max_rows.min(fitting)) {
-                    Err(QueryError::TooLarge { .. }) if fitting < max_rows => {
-                        return Err(QueryError::TooLong { most: around.bytes });
-                    }
-                    values => join(query, values?),
-                }
-            }
-        };
-        let limited = query.slimit > 0 || query.soffset > 0;
-        if limited && (!cells.is_empty() || exists(&opened, &group, times)?) {
-            counted.1 += 1;
-            if counted.1 <= query.soffset {
-                continue;
-            }
-        }
-        if cells.is_empty() {
-            continue;
-        }
-        rows += cells.len() / (query.columns.len() + 1);
-        if rows > around.max_rows {
-            return Err(QueryError::TooLarge { most: around.max_rows });
-        }
-        bytes += memory_bytes(&cells) + header_bytes;
-        if bytes > around.bytes {
-            return Err(QueryError::TooLong { most: around.bytes });
-        }
-        series.push(group_rows(query, &by, group, cells));
-    }
-    if query.descending {
-        series.reverse();
-    }
-    Ok(series)
+    let builder = ResultBuilder {
+        plan,
+        tables: &tables,
+        constraints: OuterConstraints { times, group_tags, ..*outer },
+        used_rows: 0,
+        used_bytes: 0,
+    };
+    builder.build()
 }
 
-/// The memory of some values, including their strings.
-pub(super) fn memory_bytes(values: &[Value]) -> usize {
-    let text = |value: &Value| if let Value::Text(text) = value { text.len() } else { 0 };
-    size_of_val(values) + values.iter().map(text).sum::<usize>()
+fn selects_only_unknown_names(plan: &SelectPlan<'_>) -> bool {
+    plan.calls.is_empty() && plan.bare_reads.iter().all(|read| plan.reads[*read].kind.is_none())
 }
 
-fn group_rows(query: &Query<'_>, by: &[String], group: Group, values: Vec<Value>) -> Series {
-    let names = query.columns.iter().map(|column| column.name.clone());
-    Series {
-        name: Some(group.name),
-        tags: by.iter().cloned().zip(group.tags).collect(),
-        columns: std::iter::once(query.time_name.clone()).chain(names).collect(),
-        values,
-    }
+fn sorted_union(a: &[String], b: &[String]) -> Vec<String> {
+    let mut tags = [a, b].concat();
+    tags.sort_unstable();
+    tags.dedup();
+    tags
 }
 
-/// The results of the subqueries, as one table for each measurement in them.
-fn subqueries(
-    query: &Query<'_>,
-    times: TimeRange,
-    by: &[String],
-    around: &OuterQuery<'_>,
+/// The results of the subqueries, as a name and a table for each measurement in them.
+fn run_subqueries(
+    plan: &SelectPlan<'_>,
+    constraints: &OuterConstraints<'_>,
 ) -> Result<Vec<(String, SubqueryTable)>, QueryError> {
     let mut tables = Vec::new();
-    for input in &query.inputs {
-        let Input::Query(inner) = input else { continue };
-        let mut result = select(inner, &OuterQuery { times, by, ..*around })?;
-        let mut tags = [&inner.by[..], by].concat();
-        tags.sort_unstable();
-        tags.dedup();
-        while let Some(name) = result.first().and_then(|series| series.name.clone()) {
-            let named =
-                result.iter().take_while(|series| series.name.as_ref() == Some(&name)).count();
-            let rest = result.split_off(named);
-            tables.push((
-                name,
-                SubqueryTable::new(inner, &tags, std::mem::replace(&mut result, rest)),
-            ));
+    for input in &plan.inputs {
+        let Input::Subquery(subquery) = input else { continue };
+        let mut remaining = run_select(subquery, constraints)?;
+        let tags = sorted_union(&subquery.group_tags, constraints.group_tags);
+
+        // The series of one measurement are adjacent.
+        while let Some(name) = remaining.first().and_then(|series| series.name.clone()) {
+            let count =
+                remaining.iter().take_while(|series| series.name.as_ref() == Some(&name)).count();
+            let series = remaining.drain(..count).collect();
+            tables.push((name, SubqueryTable::new(subquery, &tags, series)));
         }
     }
     Ok(tables)
 }
 
-/// Whether a group has rows in a range, whatever their fields.
-fn exists(opened: &[OpenTable<'_>], group: &Group, times: TimeRange) -> Result<bool, QueryError> {
-    for member in &group.members {
-        for series in &member.series {
-            if has_rows(opened[member.table].bound.table, *series, times)? {
-                return Ok(true);
-            }
+fn bind_tables<'a>(
+    plan: &'a SelectPlan<'_>,
+    subqueries: &'a [(String, SubqueryTable)],
+) -> Vec<OpenTable<'a>> {
+    let mut tables = Vec::new();
+    for input in &plan.inputs {
+        if let Input::Table { name, table } = input {
+            let bound = BoundTable::stored(&**table, &plan.reads);
+            tables.push(OpenTable { name: name.clone(), bound });
         }
     }
-    Ok(false)
+    for (name, table) in subqueries {
+        let bound = BoundTable::subquery(table, &plan.reads);
+        tables.push(OpenTable { name: name.clone(), bound });
+    }
+    tables
+}
+
+/// Computes the groups one by one, within the limits on rows and bytes.
+struct ResultBuilder<'a> {
+    plan: &'a SelectPlan<'a>,
+    tables: &'a [OpenTable<'a>],
+    /// These include the plan's own time range and tags.
+    constraints: OuterConstraints<'a>,
+    used_rows: usize,
+    used_bytes: usize,
+}
+
+impl ResultBuilder<'_> {
+    fn build(mut self) -> Result<Vec<Series>, QueryError> {
+        let plan = self.plan;
+        let mut result = Vec::new();
+        // SLIMIT and SOFFSET count the groups of each measurement that have rows in the time range,
+        // even if none of these is selected.
+        let counts_groups = plan.slimit > 0 || plan.soffset > 0;
+        let mut measurement = String::new();
+        let mut group_count = 0;
+        for group in group_series(self.tables, &plan.filter, self.constraints.group_tags) {
+            if measurement != group.measurement {
+                measurement.clone_from(&group.measurement);
+                group_count = 0;
+            }
+            if plan.slimit > 0 && group_count >= plan.soffset.saturating_add(plan.slimit) {
+                continue;
+            }
+
+            let cells = self.compute_rows(&group)?;
+            if counts_groups && (!cells.is_empty() || self.has_any_rows(&group)?) {
+                group_count += 1;
+                if group_count <= plan.soffset {
+                    continue;
+                }
+            }
+            if !cells.is_empty() {
+                self.charge(&cells)?;
+                result.push(self.series_of(group, cells));
+            }
+        }
+
+        if plan.descending {
+            result.reverse();
+        }
+        Ok(result)
+    }
+
+    /// The rows of a group, concatenated.
+    fn compute_rows(&self, group: &SeriesGroup) -> Result<Vec<Value>, QueryError> {
+        let Self { plan, tables, .. } = *self;
+        let OuterConstraints { times, max_rows, max_bytes, .. } = self.constraints;
+        let remaining =
+            MemoryLimits { rows: max_rows - self.used_rows, bytes: max_bytes - self.used_bytes };
+        if plan.calls.is_empty() {
+            return read_raw_rows(plan, tables, group, times.range(), remaining);
+        }
+
+        // Wide rows reach the limit on bytes before that on rows, and the error has to say so.
+        let row_bytes = plan.columns.len().max(1) * size_of::<Value>();
+        let fitting_rows = remaining.bytes / row_bytes;
+        let max_rows = remaining.rows.min(fitting_rows);
+        let evaluator = CallEvaluator { plan, tables, group, times, max_rows };
+        match evaluator.evaluate() {
+            Ok(calls) => Ok(join_by_time(plan, calls)),
+            Err(QueryError::TooLarge { .. }) if fitting_rows < remaining.rows => {
+                Err(QueryError::TooLong { most: max_bytes })
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Whether a group has rows in the time range, whatever their fields.
+    fn has_any_rows(&self, group: &SeriesGroup) -> Result<bool, QueryError> {
+        for member in &group.members {
+            let table = self.tables[member.table].bound.table;
+            for series in &member.series {
+                if has_rows(table, *series, self.constraints.times)? {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
+    }
+
+    /// Counts the rows of one more series against the limits.
+    fn charge(&mut self, cells: &[Value]) -> Result<(), QueryError> {
+        let columns = &self.plan.columns;
+        let width_with_time = columns.len() + 1;
+        self.used_rows += cells.len() / width_with_time;
+        if self.used_rows > self.constraints.max_rows {
+            return Err(QueryError::TooLarge { most: self.constraints.max_rows });
+        }
+
+        // Each series has the names of all columns, which take more memory than a row of values.
+        let header_bytes: usize =
+            columns.iter().map(|column| size_of::<String>() + column.name.len()).sum();
+        self.used_bytes += memory_bytes(cells) + header_bytes;
+        if self.used_bytes > self.constraints.max_bytes {
+            return Err(QueryError::TooLong { most: self.constraints.max_bytes });
+        }
+        Ok(())
+    }
+
+    fn series_of(&self, group: SeriesGroup, values: Vec<Value>) -> Series {
+        let names = self.plan.columns.iter().map(|column| column.name.clone());
+        Series {
+            name: Some(group.measurement),
+            tags: self.constraints.group_tags.iter().cloned().zip(group.tag_values).collect(),
+            columns: std::iter::once(self.plan.time_name.clone()).chain(names).collect(),
+            values,
+        }
+    }
 }

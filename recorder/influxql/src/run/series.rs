@@ -1,13 +1,15 @@
-//! Selects series by tags and time, for statements that list or delete them.
+//! Selects measurements and series by tags and time, for the statements that list or delete them.
+//!
+//! Unlike a `SELECT`, these cannot test fields, and they apply to all retention policies by
+//! default.
 
 use indexmap::IndexSet;
 
 use crate::error::QueryError;
-use crate::plan::constant::Clock;
-use crate::plan::times::{TimeRange, split};
-use crate::run::filter::Filter;
-use crate::run::group::matching;
-use crate::run::read::BoundTable;
+use crate::plan::constant::QueryClock;
+use crate::plan::filter::Filter;
+use crate::plan::times::{TimeRange, split_time_range};
+use crate::run::bind::BoundTable;
 use crate::source::{Scan, Source, Table};
 use crate::statement::{Expr, Measurement, Name, Op, Type};
 
@@ -19,24 +21,26 @@ pub(super) struct SeriesPredicate {
 
 impl SeriesPredicate {
     pub fn new(condition: Option<&Expr>, now: i64) -> Result<Self, QueryError> {
-        let (times, rest) = split(condition, Clock { now, zone: None })?;
+        let (times, rest) = split_time_range(condition, QueryClock { now, zone: None })?;
         Ok(Self { times, tags: rest })
     }
 
     /// Whether it selects everything.
-    pub fn is_open(&self) -> bool {
-        self.tags.is_none() && self.times == TimeRange::default()
+    pub fn selects_everything(&self) -> bool {
+        self.tags.is_none() && self.times.is_unbounded()
     }
 
     /// Rejects a condition on a field.
-    pub fn check(&self, table: &dyn Table) -> Result<(), QueryError> {
+    pub fn reject_fields(&self, table: &dyn Table) -> Result<(), QueryError> {
         let Some(condition) = &self.tags else { return Ok(()) };
         let mut field = None;
         condition.walk(&mut |expr| {
             if let Expr::Name(name) = expr {
                 let is_tag = table.tags().contains(&name.name);
                 let is_field = table.fields().iter().any(|field| field.name == name.name);
-                if is_field && (!is_tag || matches!(name.kind, Some(Type::Field | Type::As(_)))) {
+                // Here a tag takes precedence over a field of the same name.
+                let is_marked_as_field = matches!(name.kind, Some(Type::Field | Type::As(_)));
+                if is_field && (!is_tag || is_marked_as_field) {
                     field = Some(name);
                 }
             }
@@ -51,58 +55,82 @@ impl SeriesPredicate {
     }
 
     /// The series of a table that match, and have rows in the range.
-    pub fn series(&self, table: &dyn Table) -> Result<Vec<usize>, QueryError> {
+    pub fn matching_series(&self, table: &dyn Table) -> Result<Vec<usize>, QueryError> {
         table.prepare(&self.times.range()).map_err(QueryError::Read)?;
         let Some(condition) = &self.tags else {
-            return self.alive(table, table.alive());
+            return self.with_rows_in_range(table, table.alive());
         };
-        self.check(table)?;
+        self.reject_fields(table)?;
+
         let mut reads = IndexSet::new();
         let filter = Filter::new(Some(&as_tags(condition)), &mut reads);
-        let bound = BoundTable::new(table, &Vec::from_iter(reads), false);
+        let bound = BoundTable::stored(table, &Vec::from_iter(reads));
         let alive = table.alive();
-        let series = matching(&filter, &bound).into_iter().map(|(series, _)| series);
+        let candidates = filter.candidates(&bound).into_iter().map(|candidate| candidate.series);
         // An index also lists series whose rows are gone.
-        self.alive(table, series.filter(|series| alive.binary_search(series).is_ok()).collect())
+        let series = candidates.filter(|series| alive.binary_search(series).is_ok()).collect();
+        self.with_rows_in_range(table, series)
     }
 
-    /// Whether a measurement matches. Unlike a series, it matches `tag != 'a'` only if it has the tag, and none of its
-    /// series has this value.
-    pub fn measurement(&self, table: &dyn Table) -> Result<bool, QueryError> {
-        let all = Self { times: self.times, tags: None };
-        Ok(match &self.tags {
-            Some(tags) => self.fits(tags, table)? && !all.series(table)?.is_empty(),
-            None => !all.series(table)?.is_empty(),
-        })
-    }
-
-    fn fits(&self, expr: &Expr, table: &dyn Table) -> Result<bool, QueryError> {
-        let Expr::Binary(op, left, right) = expr else { return Ok(true) };
-        let positive = match op {
-            Op::And => return Ok(self.fits(left, table)? && self.fits(right, table)?),
-            Op::Or => return Ok(self.fits(left, table)? || self.fits(right, table)?),
-            Op::NotEqual => Op::Equal,
-            Op::NotMatches => Op::Matches,
-            op => *op,
-        };
-        let has = |expr: &Expr| expr.as_name().is_none_or(|name| table.tags().contains(&name.name));
-        let positively = Expr::Binary(positive, left.clone(), right.clone());
-        let found = Self { times: self.times, tags: Some(positively) }.series(table)?;
-        Ok(has(left) && has(right) && found.is_empty() == (positive != *op))
-    }
-
-    /// Those that have rows in the range.
-    fn alive(&self, table: &dyn Table, mut series: Vec<usize>) -> Result<Vec<usize>, QueryError> {
-        if self.times != TimeRange::default() {
-            let mut alive = Vec::with_capacity(series.len());
-            for series in series {
-                if has_rows(table, series, self.times)? {
-                    alive.push(series);
-                }
-            }
-            series = alive;
+    /// Whether a measurement matches. Unlike a series, it matches `tag != 'a'` only if it has the
+    /// tag, and none of its series has this value.
+    pub fn matches_measurement(&self, table: &dyn Table) -> Result<bool, QueryError> {
+        if let Some(condition) = &self.tags
+            && !self.measurement_satisfies(condition, table)?
+        {
+            return Ok(false);
         }
-        Ok(series)
+        self.has_series_where(None, table)
+    }
+
+    /// Each comparison is decided for the measurement as a whole, so different series may satisfy
+    /// the sides of an AND.
+    fn measurement_satisfies(
+        &self,
+        condition: &Expr,
+        table: &dyn Table,
+    ) -> Result<bool, QueryError> {
+        let Expr::Binary(op, left, right) = condition else { return Ok(true) };
+        let satisfies = |side| self.measurement_satisfies(side, table);
+        let (positive_op, is_negated) = match op {
+            Op::And => return Ok(satisfies(left)? && satisfies(right)?),
+            Op::Or => return Ok(satisfies(left)? || satisfies(right)?),
+            Op::NotEqual => (Op::Equal, true),
+            Op::NotMatches => (Op::Matches, true),
+            op => (*op, false),
+        };
+
+        let positive = Expr::Binary(positive_op, left.clone(), right.clone());
+        let has_match = self.has_series_where(Some(positive), table)?;
+        let is_unknown_tag =
+            |side: &Expr| side.as_name().is_some_and(|name| !table.tags().contains(&name.name));
+        if is_unknown_tag(left) || is_unknown_tag(right) {
+            return Ok(false);
+        }
+        Ok(if is_negated { !has_match } else { has_match })
+    }
+
+    /// Whether any series in this time range satisfies another condition on tags.
+    fn has_series_where(&self, tags: Option<Expr>, table: &dyn Table) -> Result<bool, QueryError> {
+        let predicate = Self { times: self.times, tags };
+        Ok(!predicate.matching_series(table)?.is_empty())
+    }
+
+    fn with_rows_in_range(
+        &self,
+        table: &dyn Table,
+        candidates: Vec<usize>,
+    ) -> Result<Vec<usize>, QueryError> {
+        if self.times.is_unbounded() {
+            return Ok(candidates);
+        }
+        let mut with_rows = Vec::with_capacity(candidates.len());
+        for series in candidates {
+            if has_rows(table, series, self.times)? {
+                with_rows.push(series);
+            }
+        }
+        Ok(with_rows)
     }
 }
 
@@ -131,6 +159,7 @@ pub(super) fn has_rows(
     Ok(found)
 }
 
+/// Marks every name in an expression as a tag.
 fn as_tags(expr: &Expr) -> Expr {
     match expr {
         Expr::Name(name) => Expr::Name(Name { name: name.name.clone(), kind: Some(Type::Tag) }),
@@ -152,29 +181,38 @@ pub(super) struct PolicyTable<'s> {
 }
 
 /// The selected measurements, sorted by name, in all retention policies unless one is named.
-pub(super) fn tables<'s>(
+pub(super) fn open_in_policies<'s>(
     source: &'s dyn Source,
     from: &[Measurement],
 ) -> Result<Vec<PolicyTable<'s>>, QueryError> {
-    let mut found = Vec::new();
+    let mut tables = Vec::new();
     for policy in source.policies().map_err(QueryError::Read)? {
-        let (policy, is_rollup) = (policy.name, policy.rollup);
-        let is_named = from.iter().any(|from| from.policy.as_ref() == Some(&policy));
-        let is_meant = |name: &str| {
-            from.is_empty()
-                || from.iter().any(|from| {
-                    from.which.matches(name) && from.policy.as_ref().is_none_or(|p| *p == policy)
-                })
-        };
-        for name in source.measurements(Some(&policy)).map_err(QueryError::Read)? {
-            if is_meant(&name)
-                && let Some(table) = source.table(Some(&policy), &name).map_err(QueryError::Read)?
+        let is_named = from.iter().any(|wanted| wanted.policy.as_ref() == Some(&policy.name));
+        let is_implicit_rollup = policy.rollup && !is_named;
+        for name in source.measurements(Some(&policy.name)).map_err(QueryError::Read)? {
+            if !is_selected(from, &policy.name, &name) {
+                continue;
+            }
+            if let Some(table) =
+                source.table(Some(&policy.name), &name).map_err(QueryError::Read)?
             {
-                let is_implicit_rollup = is_rollup && !is_named;
-                found.push(PolicyTable { policy: policy.clone(), name, is_implicit_rollup, table });
+                tables.push(PolicyTable {
+                    policy: policy.name.clone(),
+                    name,
+                    is_implicit_rollup,
+                    table,
+                });
             }
         }
     }
-    found.sort_by(|a, b| a.name.cmp(&b.name));
-    Ok(found)
+    tables.sort_by(|a, b| a.name.cmp(&b.name));
+    Ok(tables)
+}
+
+/// Whether FROM selects a measurement. A statement without FROM selects all.
+fn is_selected(from: &[Measurement], policy: &str, name: &str) -> bool {
+    from.is_empty()
+        || from.iter().any(|wanted| {
+            wanted.which.matches(name) && wanted.policy.as_ref().is_none_or(|named| named == policy)
+        })
 }

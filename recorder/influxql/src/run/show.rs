@@ -1,19 +1,20 @@
-//! Executes `SHOW`.
+//! Executes `SHOW`, which lists the retention policies, measurements, series, tags or fields of a
+//! database. Measurements of the same name in several retention policies are listed as one.
 
 use std::collections::BTreeSet;
 
 use crate::error::QueryError;
 use crate::result::Series;
 use crate::run::Options;
-use crate::run::series::{PolicyTable, SeriesPredicate, tables};
+use crate::run::series::{PolicyTable, SeriesPredicate, open_in_policies};
 use crate::source::{Source, Table};
 use crate::statement::{Keys, Listing, Show};
 use crate::value::Value;
 
 /// The rows of a listing, each once and in order.
-type Rows = BTreeSet<Vec<String>>;
+type ListedRows = BTreeSet<Vec<String>>;
 
-pub(super) fn show(
+pub(super) fn run_show(
     show: &Show,
     source: &dyn Source,
     options: &Options,
@@ -25,123 +26,143 @@ pub(super) fn show(
                 "send this query to the server",
             ));
         }
-        Listing::Policies => return policies(source),
+        Listing::Policies => return list_policies(source),
         _ => {}
     }
-    let choice = SeriesPredicate::new(show.condition.as_ref(), options.now)?;
-    let found = tables(source, &show.from)?;
-    let mut result = Vec::new();
-    // Measurements and series are one list, all else is listed by measurement.
-    let (one, columns): (bool, &[&str]) = match &show.what {
-        Listing::Measurements => (true, &["name"]),
-        Listing::Series => (true, &["key"]),
-        Listing::TagKeys => (false, &["tagKey"]),
-        Listing::TagValues(_) => (false, &["key", "value"]),
-        _ => (false, &["fieldKey", "fieldType"]),
-    };
-    let mut rows = Rows::new();
-    for found in found.chunk_by(|a, b| a.name == b.name) {
-        for found in found {
-            list(&show.what, found, &choice, &mut rows)?;
-        }
-        if !one {
-            let name = Some(found[0].name.clone());
-            result.extend(series(name, columns, std::mem::take(&mut rows), show));
-        }
-    }
-    if one {
+
+    let predicate = SeriesPredicate::new(show.condition.as_ref(), options.now)?;
+    let measurements = open_in_policies(source, &show.from)?;
+
+    // Measurements and series are one list, and all else is listed by measurement.
+    if matches!(show.what, Listing::Measurements | Listing::Series) {
         let name = (show.what == Listing::Measurements).then(|| "measurements".to_owned());
-        result.extend(series(name, columns, rows, show));
+        return Ok(Vec::from_iter(listing(name, &measurements, &predicate, show)?));
+    }
+    let mut result = Vec::new();
+    for same_name in measurements.chunk_by(|a, b| a.name == b.name) {
+        let name = Some(same_name[0].name.clone());
+        result.extend(listing(name, same_name, &predicate, show)?);
     }
     Ok(result)
 }
 
-/// The rows of one measurement.
-fn list(
+/// Lists some measurements as one series of the result. Returns `None` if that has no rows.
+fn listing(
+    name: Option<String>,
+    measurements: &[PolicyTable<'_>],
+    predicate: &SeriesPredicate,
+    show: &Show,
+) -> Result<Option<Series>, QueryError> {
+    let mut rows = ListedRows::new();
+    for measurement in measurements {
+        add_rows(&show.what, measurement, predicate, &mut rows)?;
+    }
+
+    let limit = if show.limit == 0 { usize::MAX } else { show.limit };
+    let rows = rows.into_iter().skip(show.offset).take(limit);
+    let values: Vec<Value> = rows.flatten().map(|text| Value::Text(text.into())).collect();
+    if values.is_empty() {
+        return Ok(None);
+    }
+    Ok(Some(Series { name, tags: Vec::new(), columns: column_names(&show.what), values }))
+}
+
+fn column_names(what: &Listing) -> Vec<String> {
+    let names: &[&str] = match what {
+        Listing::Measurements => &["name"],
+        Listing::Series => &["key"],
+        Listing::TagKeys => &["tagKey"],
+        Listing::TagValues(_) => &["key", "value"],
+        _ => &["fieldKey", "fieldType"],
+    };
+    names.iter().map(|name| (*name).to_owned()).collect()
+}
+
+/// Adds the rows that one measurement contributes to a listing.
+fn add_rows(
     what: &Listing,
-    found: &PolicyTable<'_>,
-    choice: &SeriesPredicate,
-    rows: &mut Rows,
+    measurement: &PolicyTable<'_>,
+    predicate: &SeriesPredicate,
+    rows: &mut ListedRows,
 ) -> Result<(), QueryError> {
-    let table = &*found.table;
+    let table = &*measurement.table;
     match what {
-        Listing::FieldKeys if found.is_implicit_rollup => {}
+        // The fields of a rollup are listed only if the statement names its retention policy.
+        Listing::FieldKeys if measurement.is_implicit_rollup => {}
         Listing::FieldKeys => {
-            let field = |field: &crate::source::Field| {
-                vec![field.name.clone(), field.kind.name().to_owned()]
-            };
-            rows.extend(table.fields().iter().map(field));
-        }
-        Listing::Measurements => {
-            if choice.is_open() || choice.measurement(table)? {
-                rows.insert(vec![found.name.clone()]);
+            for field in table.fields() {
+                rows.insert(vec![field.name.clone(), field.kind.name().to_owned()]);
             }
         }
-        Listing::TagKeys if choice.is_open() => {
+        Listing::Measurements => {
+            if predicate.selects_everything() || predicate.matches_measurement(table)? {
+                rows.insert(vec![measurement.name.clone()]);
+            }
+        }
+        Listing::TagKeys if predicate.selects_everything() => {
             rows.extend(table.tags().iter().map(|tag| vec![tag.clone()]));
         }
         Listing::TagKeys => {
-            let series = choice.series(table)?;
-            for (number, tag) in table.tags().iter().enumerate() {
-                if series.iter().any(|series| !table.tag(*series, number).is_empty()) {
+            let series = predicate.matching_series(table)?;
+            for (tag_index, tag) in table.tags().iter().enumerate() {
+                if series.iter().any(|series| !table.tag(*series, tag_index).is_empty()) {
                     rows.insert(vec![tag.clone()]);
                 }
             }
         }
-        Listing::TagValues(keys) => values(keys, table, &choice.series(table)?, rows),
+        Listing::TagValues(keys) => {
+            add_tag_values(keys, table, &predicate.matching_series(table)?, rows)
+        }
         Listing::Series => {
-            let key = |series: usize| vec![key(&found.name, table, series)];
-            rows.extend(choice.series(table)?.into_iter().map(key));
+            for series in predicate.matching_series(table)? {
+                rows.insert(vec![series_key(&measurement.name, table, series)]);
+            }
         }
         Listing::Databases | Listing::Policies => {}
     }
     Ok(())
 }
 
-fn values(keys: &Keys, table: &dyn Table, series: &[usize], rows: &mut Rows) {
-    for (number, tag) in table.tags().iter().enumerate() {
+fn add_tag_values(keys: &Keys, table: &dyn Table, series: &[usize], rows: &mut ListedRows) {
+    for (tag_index, tag) in table.tags().iter().enumerate() {
         if keys.contains(tag) {
             let values: BTreeSet<&str> =
-                series.iter().map(|series| table.tag(*series, number)).collect();
+                series.iter().map(|series| table.tag(*series, tag_index)).collect();
             let values = values.into_iter().filter(|value| !value.is_empty());
             rows.extend(values.map(|value| vec![tag.clone(), value.to_owned()]));
         }
     }
 }
 
-/// A series as the line protocol writes it.
-fn key(measurement: &str, table: &dyn Table, series: usize) -> String {
+/// A series as the line protocol writes it: `cpu,host=a,site=b`.
+fn series_key(measurement: &str, table: &dyn Table, series: usize) -> String {
+    const SPECIAL_IN_MEASUREMENTS: &[char] = &[',', ' '];
+    const SPECIAL_IN_TAGS: &[char] = &[',', '=', ' '];
+
     let mut key = String::new();
-    let mut push = |text: &str, marks: &[char]| {
-        for c in text.chars() {
-            if marks.contains(&c) {
-                key.push('\\');
-            }
-            key.push(c);
-        }
-    };
-    push(measurement, &[',', ' ']);
-    for (number, tag) in table.tags().iter().enumerate() {
-        let value = table.tag(series, number);
+    push_escaped(&mut key, measurement, SPECIAL_IN_MEASUREMENTS);
+    for (tag_index, tag) in table.tags().iter().enumerate() {
+        let value = table.tag(series, tag_index);
         if !value.is_empty() {
-            push(",", &[]);
-            push(tag, &[',', '=', ' ']);
-            push("=", &[]);
-            push(value, &[',', '=', ' ']);
+            key.push(',');
+            push_escaped(&mut key, tag, SPECIAL_IN_TAGS);
+            key.push('=');
+            push_escaped(&mut key, value, SPECIAL_IN_TAGS);
         }
     }
     key
 }
 
-fn series(name: Option<String>, columns: &[&str], rows: Rows, show: &Show) -> Option<Series> {
-    let limit = if show.limit == 0 { usize::MAX } else { show.limit };
-    let rows = rows.into_iter().skip(show.offset).take(limit);
-    let values: Vec<Value> = rows.flatten().map(|text| Value::Text(text.into())).collect();
-    let columns = columns.iter().map(|column| (*column).to_owned()).collect();
-    (!values.is_empty()).then_some(Series { name, tags: Vec::new(), columns, values })
+fn push_escaped(out: &mut String, text: &str, special: &[char]) {
+    for c in text.chars() {
+        if special.contains(&c) {
+            out.push('\\');
+        }
+        out.push(c);
+    }
 }
 
-fn policies(source: &dyn Source) -> Result<Vec<Series>, QueryError> {
+fn list_policies(source: &dyn Source) -> Result<Vec<Series>, QueryError> {
     let columns = ["name", "duration", "shardGroupDuration", "replicaN", "default"];
     let mut values = Vec::new();
     for policy in source.policies().map_err(QueryError::Read)? {

@@ -1,29 +1,34 @@
-//! Transformations: functions of consecutive rows.
+//! Transformations: functions of consecutive points, such as `derivative()` and `integral()`.
+//!
+//! Their input is the rows of a field, or an aggregate of each window. A `unit` is the duration in
+//! nanoseconds that the result counts as 1.
 
 use std::collections::VecDeque;
 
-use crate::formula::{binary, fit};
+use crate::formula::{integer_value, subtract};
 use crate::plan::node::Transform;
-use crate::run::fold::Point;
-use crate::run::window::Grid;
-use crate::statement::Op;
+use crate::run::aggregate::Point;
+use crate::run::window::WindowGrid;
 use crate::value::Value;
 
-/// Applies a function to rows in result order. Null rows are skipped. `start` is the time of values that have none.
+/// Applies a transformation to points in result order, skipping nulls. An integral without windows
+/// gets the time `range_start`.
 pub(crate) fn apply(
-    stream: Transform,
+    transform: Transform,
     mut points: Vec<Point>,
-    grid: Option<&Grid>,
-    start: i64,
+    grid: Option<&WindowGrid>,
+    range_start: i64,
 ) -> Vec<Point> {
     points.retain(|point| !point.value.is_null());
-    match stream {
+    match transform {
         Transform::CumulativeSum => cumulative_sum(points),
-        Transform::Derivative { unit, positive } => changes(points, positive, |from, to| {
-            let elapsed = from.time.abs_diff(to.time) as f64 / unit as f64;
-            Value::Float(difference(from, to).as_f64().unwrap_or(f64::NAN) / elapsed)
-        }),
-        Transform::Difference { positive } => changes(points, positive, difference),
+        Transform::Derivative { unit, non_negative } => {
+            changes(points, non_negative, |from, to| {
+                let elapsed = from.time.abs_diff(to.time) as f64 / unit as f64;
+                Value::Float(difference(from, to).as_f64().unwrap_or(f64::NAN) / elapsed)
+            })
+        }
+        Transform::Difference { non_negative } => changes(points, non_negative, difference),
         Transform::Elapsed { unit } => points
             .windows(2)
             .map(|pair| {
@@ -32,122 +37,161 @@ pub(crate) fn apply(
             })
             .collect(),
         Transform::MovingAverage(rows) => moving_average(points, rows),
-        Transform::Integral { unit } => integral(points, unit, grid, start),
+        Transform::Integral { unit } => integral(points, unit, grid, range_start),
     }
 }
 
 fn difference(from: &Point, to: &Point) -> Value {
-    binary(Op::Subtract, &to.value, &from.value, true)
+    subtract(&to.value, &from.value)
 }
 
-/// Applies a function to neighbouring rows. Of several rows at one instant the first wins.
+/// Computes the `change` between neighbouring points, and drops negative ones if `non_negative` is
+/// set. Among several points at one instant the first wins.
 fn changes(
     mut points: Vec<Point>,
-    positive: bool,
+    non_negative: bool,
     change: impl Fn(&Point, &Point) -> Value,
 ) -> Vec<Point> {
     points.dedup_by_key(|point| point.time);
-    let falls = |value: &Value| value.as_f64().is_some_and(|value| value < 0.0);
+    let is_negative = |value: &Value| value.as_f64().is_some_and(|value| value < 0.0);
     points
         .windows(2)
         .map(|pair| Point::new(pair[1].time, change(&pair[0], &pair[1])))
-        .filter(|point| !(positive && falls(&point.value)))
+        .filter(|point| !(non_negative && is_negative(&point.value)))
         .collect()
 }
 
 /// A sum of floats or of integers, whichever the values are.
 #[derive(Default)]
-struct Sum {
+struct RunningSum {
     float: f64,
-    whole: i128,
+    integer: i128,
 }
 
-impl Sum {
+impl RunningSum {
+    /// Adds a value if `sign` is 1, and takes it away if `sign` is -1.
     fn add(&mut self, value: &Value, sign: i8) {
         match value {
             Value::Float(value) => self.float += value * f64::from(sign),
-            Value::Integer(value) => self.whole += i128::from(*value) * i128::from(sign),
-            Value::Unsigned(value) => self.whole += i128::from(*value) * i128::from(sign),
+            Value::Integer(value) => self.integer += i128::from(*value) * i128::from(sign),
+            Value::Unsigned(value) => self.integer += i128::from(*value) * i128::from(sign),
             _ => {}
         }
     }
 }
 
 fn cumulative_sum(mut points: Vec<Point>) -> Vec<Point> {
-    let mut sum = Sum::default();
+    let mut sum = RunningSum::default();
     for point in &mut points {
         sum.add(&point.value, 1);
         point.value = match point.value {
             Value::Float(_) => Value::Float(sum.float),
-            Value::Unsigned(_) => fit(sum.whole, true),
-            _ => fit(sum.whole, false),
+            Value::Unsigned(_) => integer_value(sum.integer, true),
+            _ => integer_value(sum.integer, false),
         };
     }
     points
 }
 
 fn moving_average(points: Vec<Point>, rows: usize) -> Vec<Point> {
-    let mut sum = Sum::default();
+    let mut sum = RunningSum::default();
     let mut recent: VecDeque<Value> = VecDeque::new();
     let mut averages = Vec::with_capacity(points.len());
     for point in points {
         sum.add(&point.value, 1);
         recent.push_back(point.value);
         if recent.len() > rows
-            && let Some(old) = recent.pop_front()
+            && let Some(oldest) = recent.pop_front()
         {
-            sum.add(&old, -1);
+            sum.add(&oldest, -1);
         }
         if recent.len() == rows {
-            let average = (sum.float + sum.whole as f64) / rows as f64;
+            let average = (sum.float + sum.integer as f64) / rows as f64;
             averages.push(Point::new(point.time, Value::Float(average)));
         }
     }
     averages
 }
 
-/// The trapezoidal integral, split at window boundaries.
-fn integral(mut points: Vec<Point>, unit: i64, grid: Option<&Grid>, start: i64) -> Vec<Point> {
-    // Of several rows at one instant the last wins.
+/// The trapezoidal integral of each window. The order of the points does not change its value.
+fn integral(
+    mut points: Vec<Point>,
+    unit: i64,
+    grid: Option<&WindowGrid>,
+    range_start: i64,
+) -> Vec<Point> {
+    // Among several points at one instant the last wins, while `dedup` keeps the first.
     points.reverse();
     points.dedup_by_key(|point| point.time);
     points.reverse();
-    let descending = points.windows(2).next().is_some_and(|pair| pair[0].time > pair[1].time);
-    if descending {
+
+    let is_descending = matches!(&points[..], [first, second, ..] if first.time > second.time);
+    if is_descending {
         points.reverse();
     }
-    let Some(first) = points.first() else { return Vec::new() };
-    let around = |time| grid.map_or((start, i64::MAX), |grid| grid.around(time));
-    let (mut start, mut end) = around(first.time);
-    let (mut at, mut height) = (first.time, number(first));
-    let mut area = 0.0;
-    let mut areas = Vec::new();
-    for point in &points[1..] {
-        let value = number(point);
-        if point.time >= end {
-            if at != end {
-                let part = (end - at) as f64 / (point.time - at) as f64;
-                let edge = height + (value - height) * part;
-                area += 0.5 * (height + edge) * (end - at) as f64 / unit as f64;
-                (at, height) = (end, edge);
-            }
-            areas.push(Point::new(start, Value::Float(area)));
-            (start, end) = around(point.time);
-            area = 0.0;
-        }
-        area += 0.5 * (height + value) * (point.time - at) as f64 / unit as f64;
-        (at, height) = (point.time, value);
-    }
-    // A row at the very start of a window has no area in it.
-    if at != start || grid.is_none() {
-        areas.push(Point::new(start, Value::Float(area)));
-    }
-    if descending {
+    let mut areas = integrate_ascending(&points, unit, grid, range_start);
+    if is_descending {
         areas.reverse();
     }
     areas
 }
 
-fn number(point: &Point) -> f64 {
-    point.value.as_f64().unwrap_or(f64::NAN)
+fn integrate_ascending(
+    points: &[Point],
+    unit: i64,
+    grid: Option<&WindowGrid>,
+    range_start: i64,
+) -> Vec<Point> {
+    let mut vertices = points.iter().map(CurveVertex::new);
+    let Some(mut previous) = vertices.next() else { return Vec::new() };
+    let window_around = |time| grid.map_or((range_start, i64::MAX), |grid| grid.around(time));
+    let (mut window_start, mut window_end) = window_around(previous.time);
+    let mut area = 0.0;
+    let mut areas = Vec::new();
+
+    for vertex in vertices {
+        if vertex.time >= window_end {
+            // The line is cut where it leaves the window. All the rest of it counts for the window
+            // of `vertex`, even if empty windows lie between.
+            if previous.time != window_end {
+                let crossing = previous.interpolate(vertex, window_end);
+                area += previous.area_until(crossing, unit);
+                previous = crossing;
+            }
+            areas.push(Point::new(window_start, Value::Float(area)));
+            (window_start, window_end) = window_around(vertex.time);
+            area = 0.0;
+        }
+        area += previous.area_until(vertex, unit);
+        previous = vertex;
+    }
+
+    // A row at the very start of a window has no area in it.
+    if previous.time != window_start || grid.is_none() {
+        areas.push(Point::new(window_start, Value::Float(area)));
+    }
+    areas
+}
+
+/// A corner of the curve that joins the points with straight lines.
+#[derive(Clone, Copy)]
+struct CurveVertex {
+    time: i64,
+    height: f64,
+}
+
+impl CurveVertex {
+    fn new(point: &Point) -> Self {
+        Self { time: point.time, height: point.value.as_f64().unwrap_or(f64::NAN) }
+    }
+
+    /// Where the line to `next` is at `time`.
+    fn interpolate(self, next: Self, time: i64) -> Self {
+        let fraction = (time - self.time) as f64 / (next.time - self.time) as f64;
+        Self { time, height: self.height + (next.height - self.height) * fraction }
+    }
+
+    fn area_until(self, next: Self, unit: i64) -> f64 {
+        0.5 * (self.height + next.height) * (next.time - self.time) as f64 / unit as f64
+    }
 }

@@ -1,4 +1,4 @@
-//! Expressions.
+//! Expressions in the syntax tree: names, literals, regular expressions, calls and operators.
 
 use std::cmp::Ordering;
 
@@ -33,6 +33,11 @@ impl Expr {
         self.as_name().is_some_and(|name| name.name.eq_ignore_ascii_case("time"))
     }
 
+    /// Whether this is `*` or a regular expression, which stand for any number of names.
+    pub(crate) fn is_wildcard(&self) -> bool {
+        matches!(self, Self::Star(_) | Self::Pattern(_))
+    }
+
     /// Visits this expression and all inside it, from the left.
     pub(crate) fn walk<'a>(&'a self, visit: &mut impl FnMut(&'a Expr)) {
         visit(self);
@@ -57,9 +62,9 @@ impl Expr {
 /// A field or a tag, as it is written.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Name {
-    /// Without quotes.
+    /// The name without its quotes.
     pub name: String,
-    /// `::…`
+    /// The annotation after `::`. The planner also records here what it has resolved the name to.
     pub kind: Option<Type>,
 }
 
@@ -93,12 +98,6 @@ pub enum Literal {
     Time(i64),
 }
 
-#[derive(Clone, Debug)]
-pub struct Pattern {
-    text: String,
-    regex: regex::Regex,
-}
-
 impl Literal {
     /// The literal for a value. Null and times have none.
     pub fn of(value: &Value) -> Option<Self> {
@@ -113,17 +112,24 @@ impl Literal {
     }
 }
 
+/// A regular expression, which statements write between slashes in the syntax of Go.
+#[derive(Clone, Debug)]
+pub struct Pattern {
+    text: String,
+    regex: regex::Regex,
+}
+
 impl Pattern {
     pub(crate) fn new(text: String, regex: regex::Regex) -> Self {
         Self { text, regex }
     }
 
-    /// As it is written, without the slashes.
+    /// The pattern as it is written, without the slashes.
     pub fn text(&self) -> &str {
         &self.text
     }
 
-    /// The same in the syntax of the crate `regex`.
+    /// The pattern in the syntax of the crate `regex`.
     pub fn regex(&self) -> &str {
         self.regex.as_str()
     }
@@ -132,13 +138,16 @@ impl Pattern {
     ///
     /// Dashboards write the values of a variable like this.
     pub fn texts(&self) -> Option<Vec<String>> {
-        let inner = self.text.strip_prefix('^')?.strip_suffix('$')?;
-        let listed = inner.strip_prefix('(').and_then(|inner| inner.strip_suffix(')'));
+        let anchored = self.text.strip_prefix('^')?.strip_suffix('$')?;
+        let in_brackets =
+            anchored.strip_prefix('(').and_then(|anchored| anchored.strip_suffix(')'));
+
         let mut texts = vec![String::new()];
-        let mut chars = listed.unwrap_or(inner).chars();
+        let mut chars = in_brackets.unwrap_or(anchored).chars();
         while let Some(c) = chars.next() {
             let c = match c {
-                '|' if listed.is_some() => {
+                // Without brackets, each anchor would apply to only one of the alternatives.
+                '|' if in_brackets.is_some() => {
                     texts.push(String::new());
                     continue;
                 }
@@ -166,6 +175,7 @@ impl PartialEq for Pattern {
     }
 }
 
+/// A binary operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Op {
     /// `OR`
@@ -207,7 +217,7 @@ pub enum Op {
 }
 
 impl Op {
-    /// As it is written.
+    /// The operator as statements write it.
     pub fn symbol(self) -> &'static str {
         match self {
             Self::Or => "OR",
@@ -231,8 +241,8 @@ impl Op {
         }
     }
 
-    /// Its precedence: higher levels bind first. All operators are left-associative.
-    pub(crate) fn level(self) -> usize {
+    /// Operators of higher precedence bind first. All operators are left-associative.
+    pub(crate) fn precedence(self) -> usize {
         match self {
             Self::Or => 0,
             Self::And => 1,
@@ -244,7 +254,7 @@ impl Op {
 
     /// Whether the result is a boolean.
     pub fn is_condition(self) -> bool {
-        self.level() <= 2
+        self.precedence() <= Self::Equal.precedence()
     }
 
     /// Whether a comparison holds. NaN, which has no order, is unequal to everything.

@@ -1,4 +1,5 @@
-//! The abstract syntax tree (AST), before any semantic check.
+//! The abstract syntax tree (AST): statements as the parser returns them, before any semantic
+//! check.
 
 mod expr;
 mod print;
@@ -6,8 +7,9 @@ mod print;
 use jiff::tz::TimeZone;
 
 pub use expr::{Expr, Literal, Name, Op, Pattern, Type};
-pub(crate) use print::duration;
+pub(crate) use print::format_duration;
 
+/// One statement of a query.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Statement {
@@ -69,6 +71,7 @@ impl Statement {
         self.databases().first().copied()
     }
 
+    /// Every mention of a database, including repeated ones.
     pub(crate) fn databases(&self) -> Vec<&str> {
         let mut names = Vec::new();
         match self {
@@ -130,11 +133,11 @@ pub enum Effect<'a> {
 /// A retention policy as a statement describes it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NewPolicy {
-    /// Empty if none is given.
+    /// The name is empty if the statement gives none.
     pub name: String,
-    /// Nanoseconds; 0 is unlimited. `None` if it is not given.
+    /// The retention period in nanoseconds, if the statement gives one. 0 is unlimited.
     pub duration: Option<i64>,
-    /// Nanoseconds, if given.
+    /// `SHARD DURATION …` in nanoseconds, if the statement gives one.
     pub shard_duration: Option<i64>,
     /// Whether it becomes the default.
     pub default: bool,
@@ -143,7 +146,7 @@ pub struct NewPolicy {
 /// Which points to delete.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Delete {
-    /// From all measurements if empty.
+    /// `FROM …`. An empty list stands for all measurements.
     pub from: Vec<Measurement>,
     /// `WHERE …`
     pub condition: Option<Expr>,
@@ -189,11 +192,11 @@ pub struct Select {
     pub fill: Fill,
     /// `ORDER BY time …`, if it is written.
     pub order: Option<Order>,
-    /// Rows of each series; 0 is no limit.
+    /// The maximum number of rows of each series; 0 is no limit.
     pub limit: usize,
     /// Rows left out at the start of each series.
     pub offset: usize,
-    /// Series; 0 is no limit.
+    /// The maximum number of series; 0 is no limit.
     pub slimit: usize,
     /// Series left out at the start.
     pub soffset: usize,
@@ -204,11 +207,11 @@ pub struct Select {
 impl Select {
     /// The measurements that it reads, including those of subqueries.
     pub fn measurements(&self) -> Vec<&Measurement> {
-        let all = self.from.iter().flat_map(|from| match from {
+        let measurements = self.from.iter().flat_map(|from| match from {
             Origin::Measurement(measurement) => vec![measurement],
             Origin::Select(inner) => inner.measurements(),
         });
-        all.collect()
+        measurements.collect()
     }
 
     /// Changes each of its [measurements](Self::measurements).
@@ -248,6 +251,7 @@ pub enum Fill {
     /// Windows without values are left out.
     None,
     Number(Number),
+    /// The value of the last window that has one.
     Previous,
     /// Linear interpolation between the neighbours.
     Linear,
@@ -274,11 +278,12 @@ pub struct Show {
     pub what: Listing,
     /// `ON …`
     pub database: Option<String>,
-    /// Of all measurements if empty.
+    /// `FROM …` or `WITH MEASUREMENT …`. An empty list stands for all measurements.
     pub from: Vec<Measurement>,
     /// `WHERE …`
     pub condition: Option<Expr>,
-    /// Rows, of each measurement where they are listed one by one; 0 is no limit.
+    /// The maximum number of rows; 0 is no limit. Where measurements are listed one by one, it
+    /// applies to each of them.
     pub limit: usize,
     /// Rows left out at the start.
     pub offset: usize,
@@ -288,7 +293,7 @@ pub struct Show {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Listing {
-    /// `DATABASES`: for the caller, see [`Series::list`](crate::result::Series::list).
+    /// `DATABASES`. The caller answers it, with [`Series::list`](crate::result::Series::list).
     Databases,
     /// `RETENTION POLICIES`
     Policies,

@@ -20,34 +20,48 @@ impl Display for Expr {
                 f.write_char(')')
             }
             Self::Binary(op, left, right) => {
-                side(f, left, matches!(&**left, Self::Binary(o, ..) if o.level() < op.level()))?;
+                // Operators are left-associative, so equal precedence needs brackets only on the
+                // right.
+                let bracket_left = precedence(left) < op.precedence();
+                let bracket_right = precedence(right) <= op.precedence();
+                write_operand(f, left, bracket_left)?;
                 write!(f, " {} ", op.symbol())?;
-                side(f, right, matches!(&**right, Self::Binary(o, ..) if o.level() <= op.level()))
+                write_operand(f, right, bracket_right)
             }
         }
     }
 }
 
-fn side(f: &mut Formatter<'_>, expr: &Expr, brackets: bool) -> fmt::Result {
+/// How tightly an expression holds together. One without an operator never needs brackets.
+fn precedence(expr: &Expr) -> usize {
+    match expr {
+        Expr::Binary(op, ..) => op.precedence(),
+        _ => usize::MAX,
+    }
+}
+
+fn write_operand(f: &mut Formatter<'_>, expr: &Expr, brackets: bool) -> fmt::Result {
     if brackets { write!(f, "({expr})") } else { write!(f, "{expr}") }
 }
 
 impl Display for Name {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let plain = |c: char| c.is_ascii_alphanumeric() || c == '_';
-        if !self.name.is_empty()
-            && self.name.chars().all(plain)
-            && !self.name.starts_with(|c: char| c.is_ascii_digit())
-        {
+        if is_plain_name(&self.name) {
             f.write_str(&self.name)?;
         } else {
-            quoted(f, &self.name, '"')?;
+            write_quoted(f, &self.name, '"')?;
         }
         match self.kind {
             Some(kind) => write!(f, "::{kind}"),
             None => Ok(()),
         }
     }
+}
+
+fn is_plain_name(name: &str) -> bool {
+    !name.is_empty()
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
+        && !name.starts_with(|c: char| c.is_ascii_digit())
 }
 
 impl Display for Type {
@@ -66,9 +80,9 @@ impl Display for Literal {
             Self::Integer(value) => write!(f, "{value}"),
             Self::Unsigned(value) => write!(f, "{value}"),
             Self::Float(value) => write!(f, "{value:?}"),
-            Self::Text(text) => quoted(f, text, '\''),
+            Self::Text(text) => write_quoted(f, text, '\''),
             Self::Boolean(value) => write!(f, "{value}"),
-            Self::Duration(ns) => f.write_str(&duration(*ns)),
+            Self::Duration(ns) => f.write_str(&format_duration(*ns)),
             Self::Time(ns) => match jiff::Timestamp::from_nanosecond(i128::from(*ns)) {
                 Ok(time) => write!(f, "'{time}'"),
                 Err(_) => write!(f, "{ns}"),
@@ -77,7 +91,7 @@ impl Display for Literal {
     }
 }
 
-fn quoted(f: &mut Formatter<'_>, text: &str, quote: char) -> fmt::Result {
+fn write_quoted(f: &mut Formatter<'_>, text: &str, quote: char) -> fmt::Result {
     f.write_char(quote)?;
     for c in text.chars() {
         match c {
@@ -91,7 +105,7 @@ fn quoted(f: &mut Formatter<'_>, text: &str, quote: char) -> fmt::Result {
 }
 
 /// A duration in its largest whole unit.
-pub(crate) fn duration(ns: i64) -> String {
+pub(crate) fn format_duration(ns: i64) -> String {
     const UNITS: [(i64, &str); 7] = [
         (7 * 24 * 3_600_000_000_000, "w"),
         (24 * 3_600_000_000_000, "d"),
@@ -101,9 +115,11 @@ pub(crate) fn duration(ns: i64) -> String {
         (1_000_000, "ms"),
         (1_000, "u"),
     ];
-    match UNITS.iter().find(|(unit, _)| ns != 0 && ns % unit == 0) {
+    if ns == 0 {
+        return "0s".into();
+    }
+    match UNITS.iter().find(|(unit, _)| ns % unit == 0) {
         Some((unit, name)) => format!("{}{name}", ns / unit),
-        None if ns == 0 => "0s".into(),
         None => format!("{ns}ns"),
     }
 }

@@ -1,4 +1,5 @@
-//! A common trait for the three numeric types.
+//! A common trait for the three numeric types of fields, so that accumulators which keep many
+//! values can keep plain numbers.
 
 use std::cmp::Ordering;
 
@@ -6,28 +7,28 @@ use crate::source::Cells;
 use crate::value::Value;
 
 /// A number as columns hold it.
-pub(crate) trait Number: Copy + Default + PartialOrd + 'static {
-    /// The cells, if they are of this type.
+pub(crate) trait CellNumber: Copy + Default + PartialOrd + 'static {
+    /// The cells if they are of this type, and else an empty slice.
     fn cells<'a>(cells: Cells<'a>) -> &'a [Self];
 
-    fn value(self) -> Value;
+    fn into_value(self) -> Value;
 
     fn as_f64(self) -> f64;
 
     /// The closest number of this type.
-    fn near(number: f64) -> Self;
+    fn nearest(number: f64) -> Self;
 
     /// The midpoint between this and a greater number.
-    fn middle(self, greater: Self) -> f64;
+    fn midpoint_with(self, greater: Self) -> f64;
 
-    /// NaN is the greatest.
+    /// A total order, in which NaN is the greatest.
     fn order(&self, other: &Self) -> Ordering {
         self.partial_cmp(other).unwrap_or(Ordering::Equal)
     }
 }
 
-impl Number for f64 {
-    fn near(number: f64) -> Self {
+impl CellNumber for f64 {
+    fn nearest(number: f64) -> Self {
         number
     }
 
@@ -35,7 +36,7 @@ impl Number for f64 {
         if let Cells::Float(cells) = cells { cells } else { &[] }
     }
 
-    fn value(self) -> Value {
+    fn into_value(self) -> Value {
         Value::Float(self)
     }
 
@@ -43,7 +44,7 @@ impl Number for f64 {
         self
     }
 
-    fn middle(self, greater: Self) -> f64 {
+    fn midpoint_with(self, greater: Self) -> f64 {
         self + (greater - self) / 2.0
     }
 
@@ -53,8 +54,8 @@ impl Number for f64 {
     }
 }
 
-impl Number for i64 {
-    fn near(number: f64) -> Self {
+impl CellNumber for i64 {
+    fn nearest(number: f64) -> Self {
         number.round() as Self
     }
 
@@ -62,7 +63,7 @@ impl Number for i64 {
         if let Cells::Integer(cells) = cells { cells } else { &[] }
     }
 
-    fn value(self) -> Value {
+    fn into_value(self) -> Value {
         Value::Integer(self)
     }
 
@@ -70,13 +71,13 @@ impl Number for i64 {
         self as f64
     }
 
-    fn middle(self, greater: Self) -> f64 {
+    fn midpoint_with(self, greater: Self) -> f64 {
         (i128::from(self) + i128::from(greater)) as f64 / 2.0
     }
 }
 
-impl Number for u64 {
-    fn near(number: f64) -> Self {
+impl CellNumber for u64 {
+    fn nearest(number: f64) -> Self {
         number.round() as Self
     }
 
@@ -84,7 +85,7 @@ impl Number for u64 {
         if let Cells::Unsigned(cells) = cells { cells } else { &[] }
     }
 
-    fn value(self) -> Value {
+    fn into_value(self) -> Value {
         Value::Unsigned(self)
     }
 
@@ -92,7 +93,7 @@ impl Number for u64 {
         self as f64
     }
 
-    fn middle(self, greater: Self) -> f64 {
+    fn midpoint_with(self, greater: Self) -> f64 {
         (u128::from(self) + u128::from(greater)) as f64 / 2.0
     }
 }
