@@ -1,5 +1,10 @@
-//! Splits the time range of a scan among recorders.
+//! Splits the time range of a scan among recorders, so that each reads about as many rows.
+//!
+//! Old rows may be stored on only some of the recorders. Their time ranges are assigned first, each
+//! to one that has it. All recorders have the newer rows, which then even out the loads. The row
+//! counts are estimates, but every time is assigned exactly once.
 
+/// The first and the last time of a range, both inclusive, in ns since the Unix epoch.
 pub type Span = (i64, i64);
 
 /// The empty span.
@@ -8,7 +13,7 @@ pub const NEVER: Span = (i64::MAX, i64::MIN);
 /// A time range whose rows only some recorders store. It begins where the previous one ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DataLocation {
-    /// Its last time, in ns since the Unix epoch.
+    /// The last time of the range, in ns since the Unix epoch.
     pub last: i64,
     /// The addresses of those recorders.
     pub places: Vec<String>,
@@ -18,6 +23,8 @@ pub struct DataLocation {
 struct RowCounts<'a>(&'a [(i64, i64, u64)]);
 
 impl RowCounts<'_> {
+    /// Estimates the rows before a time, as if those of each block were evenly spread. The time is
+    /// an `i128`, so that it can lie just after `i64::MAX`.
     fn before(&self, time: i128) -> f64 {
         let share = |&(first, last, rows): &(i64, i64, u64)| {
             let length = (i128::from(last) - i128::from(first) + 1) as f64;
@@ -31,93 +38,148 @@ impl RowCounts<'_> {
         self.before(i128::from(last) + 1) - self.before(first.into())
     }
 
-    /// Splits a span into parts of approximately these row counts.
+    /// Splits a span into consecutive parts of approximately these row counts. Some may be
+    /// [`NEVER`].
     fn split(&self, (first, last): Span, targets: &[f64]) -> Vec<Span> {
-        let (mut from, last, count) = (i128::from(first), i128::from(last), targets.len());
-        let mut all = self.before(from);
-        let mut span = |(at, targets): (usize, &f64)| {
-            all += targets;
-            // Binary search for the first time with that many rows before it.
-            let (mut low, mut high) = (from, last);
-            while low < high {
-                let middle = (low + high).div_euclid(2);
-                match self.before(middle) < all {
-                    true => low = middle + 1,
-                    false => high = middle,
-                }
+        let last = i128::from(last);
+        let mut start = i128::from(first);
+        let mut cumulative_rows = self.before(start);
+        let mut spans = Vec::with_capacity(targets.len());
+        for (index, target) in targets.iter().enumerate() {
+            cumulative_rows += target;
+            // The final part takes all the rest, however the estimates are rounded.
+            let is_final = index + 1 == targets.len();
+            let end = if is_final {
+                last
+            } else {
+                self.first_time_after(cumulative_rows, start, last) - 1
+            };
+            spans.push(if start <= end { (start as i64, end as i64) } else { NEVER });
+            start = start.max(end + 1);
+        }
+        spans
+    }
+
+    /// Searches from `low` to `high` for the first time that has this many rows before it.
+    fn first_time_after(&self, rows: f64, mut low: i128, mut high: i128) -> i128 {
+        while low < high {
+            let middle = (low + high).div_euclid(2);
+            if self.before(middle) < rows {
+                low = middle + 1;
+            } else {
+                high = middle;
             }
-            let end = if at + 1 == count { last } else { low - 1 };
-            let span = if from <= end { (from as i64, end as i64) } else { NEVER };
-            from = from.max(end + 1);
-            span
-        };
-        targets.iter().enumerate().map(&mut span).collect()
+        }
+        low
     }
 }
 
-/// Assigns each time to one recorder. Ranges that only some store go to one of those. The rest then evens out the row counts.
+/// Returns the spans that each of the `addresses` reads, ascending. `blocks` has the first time,
+/// the last time and the row count of each block or file of the scan.
 pub fn assign(
-    parts: &[(i64, i64, u64)],
-    (first, last): Span,
+    blocks: &[(i64, i64, u64)],
+    range: Span,
     addresses: &[String],
     locations: &[DataLocation],
 ) -> Vec<Vec<Span>> {
-    let rows = RowCounts(parts);
-    let (mut spans, mut from) = (vec![Vec::new(); addresses.len()], Some(first));
-    let mut locations: Vec<&DataLocation> = locations.iter().collect();
-    locations.sort_by_key(|location| location.last);
-    let mut old = Vec::new();
-    for location in locations {
-        let Some(start) = from.filter(|start| *start <= location.last) else { continue };
-        let span = (start, location.last.min(last));
-        old.push((rows.within(span), span, location));
-        from = (span.1 < last).then(|| span.1 + 1);
-    }
-    old.sort_by(|(one, ..), (other, ..)| other.total_cmp(one));
-    let mut load = vec![0.0_f64; addresses.len()];
-    for (rows, span, location) in old {
-        let has = |at: &usize| location.places.contains(&addresses[*at]);
-        let least =
-            |some: Vec<usize>| some.into_iter().min_by(|a, b| load[*a].total_cmp(&load[*b]));
-        // If none of those takes part, another recorder reads it remotely.
-        let own = least((0..addresses.len()).filter(has).collect());
-        if let Some(own) = own.or_else(|| least((0..addresses.len()).collect())) {
-            load[own] += rows;
-            spans[own].push(span);
+    let counts = RowCounts(blocks);
+    let mut assigned = vec![Vec::new(); addresses.len()];
+    let mut loads = vec![0.0_f64; addresses.len()];
+
+    let (mut located_spans, common_span) = split_by_location(range, locations, &counts);
+    // The largest go first, so that the smaller ones can fill the gaps.
+    located_spans.sort_by(|a, b| b.rows.total_cmp(&a.rows));
+    for located in located_spans {
+        if let Some(recorder) = choose_recorder(located.location, addresses, &loads) {
+            loads[recorder] += located.rows;
+            assigned[recorder].push(located.span);
         }
     }
-    if let Some(from) = from {
-        let targets = balance(&load, rows.within((from, last)));
-        let new = rows.split((from, last), &targets).into_iter();
-        spans.iter_mut().zip(new).for_each(|(own, span)| own.push(span));
+
+    if let Some(common_span) = common_span {
+        let targets = balance(&loads, counts.within(common_span));
+        for (spans, span) in assigned.iter_mut().zip(counts.split(common_span, &targets)) {
+            spans.push(span);
+        }
     }
-    for own in &mut spans {
-        own.retain(|span| *span != NEVER);
-        own.sort_unstable();
-        own.dedup_by(|next, span| {
-            let is_next = span.1.checked_add(1) == Some(next.0);
-            if is_next {
-                span.1 = next.1;
-            }
-            is_next
-        });
+
+    for spans in &mut assigned {
+        merge_adjacent(spans);
     }
-    spans
+    assigned
 }
 
-/// The share of `rest` for each recorder that makes the loads as equal as possible.
-fn balance(load: &[f64], rest: f64) -> Vec<f64> {
-    let mut low: Vec<f64> = load.to_vec();
-    low.sort_by(f64::total_cmp);
-    let (mut sum, mut level) = (0.0, 0.0);
-    for (at, own) in low.iter().enumerate() {
-        if at > 0 && level <= *own {
+/// A part of the scan that only some recorders store.
+struct LocatedSpan<'a> {
+    span: Span,
+    rows: f64,
+    location: &'a DataLocation,
+}
+
+/// Cuts a range at the ends of the locations. Also returns the rest after the last location, if
+/// there is any, which all recorders store.
+fn split_by_location<'a>(
+    (first, last): Span,
+    locations: &'a [DataLocation],
+    counts: &RowCounts<'_>,
+) -> (Vec<LocatedSpan<'a>>, Option<Span>) {
+    let mut locations: Vec<&DataLocation> = locations.iter().collect();
+    locations.sort_by_key(|location| location.last);
+
+    let mut located = Vec::new();
+    let mut start = first;
+    for location in locations {
+        if location.last < start {
+            continue;
+        }
+        let span = (start, location.last.min(last));
+        located.push(LocatedSpan { span, rows: counts.within(span), location });
+        if location.last >= last {
+            return (located, None);
+        }
+        start = location.last + 1;
+    }
+    (located, Some((start, last)))
+}
+
+/// The least loaded recorder that stores a location. If none of those takes part, the least loaded
+/// of all reads it remotely.
+fn choose_recorder(location: &DataLocation, addresses: &[String], loads: &[f64]) -> Option<usize> {
+    let by_load = |a: &usize, b: &usize| loads[*a].total_cmp(&loads[*b]);
+    let recorders = 0..addresses.len();
+    let holders = recorders.clone().filter(|index| location.places.contains(&addresses[*index]));
+    holders.min_by(by_load).or_else(|| recorders.min_by(by_load))
+}
+
+/// Sorts spans, drops the empty ones, and joins those that have no gap between them.
+fn merge_adjacent(spans: &mut Vec<Span>) {
+    spans.retain(|span| *span != NEVER);
+    spans.sort_unstable();
+    spans.dedup_by(|(next_first, next_last), (_, kept_last)| {
+        let is_adjacent = kept_last.checked_add(1) == Some(*next_first);
+        if is_adjacent {
+            *kept_last = *next_last;
+        }
+        is_adjacent
+    });
+}
+
+/// Divides `rows` among the recorders so that their loads become as equal as possible. Like water,
+/// the rows raise the lowest loads to one level, and a recorder above that level gets none.
+fn balance(loads: &[f64], rows: f64) -> Vec<f64> {
+    let mut ascending = loads.to_vec();
+    ascending.sort_by(f64::total_cmp);
+
+    let mut sum_below_level = 0.0;
+    let mut level = 0.0;
+    for (index, load) in ascending.iter().enumerate() {
+        if index > 0 && level <= *load {
             break;
         }
-        sum += own;
-        level = (sum + rest) / (at + 1) as f64;
+        sum_below_level += load;
+        level = (sum_below_level + rows) / (index + 1) as f64;
     }
-    load.iter().map(|own| (level - own).max(0.0)).collect()
+    loads.iter().map(|load| (level - load).max(0.0)).collect()
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
-//! The encoding of scans between recorders. Other releases read it, so it must not change.
+//! Encodes the scans that the coordinator of a query sends to its peers, the workers, as part of a
+//! physical plan. Recorders of other releases read this JSON, so it must not change.
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,12 +15,12 @@ use serde::{Deserialize, Serialize};
 use tokio::task::block_in_place;
 
 use super::assign::Span;
-use super::external;
-use super::nodes::RemoteScan;
-use super::nodes::RemoteScanExec;
+use super::connections::external;
+use super::nodes::{RemoteScan, RemoteScanExec};
 use super::worker::WorkerSession;
 use crate::source::TableId;
 
+/// A [`RemoteScan`] with its filters in DataFusion's protobuf encoding.
 #[derive(Serialize, Deserialize)]
 struct EncodedScan {
     #[serde(rename = "of")]
@@ -27,7 +28,8 @@ struct EncodedScan {
     columns: Vec<String>,
     filters: Vec<Vec<u8>>,
     times: Span,
-    /// Set only if some recorders lack volumes. All releases with volumes know this field.
+    /// The spans after `times`. There are any only if some recorders lack volumes, and all releases
+    /// with volumes know this field.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     more: Vec<Span>,
     partitions: usize,
@@ -35,15 +37,18 @@ struct EncodedScan {
 
 /// Encodes scans on the coordinator, and decodes them on a worker.
 #[derive(Default)]
-pub(super) struct Codec(pub Option<Arc<WorkerSession>>);
+pub(super) struct ScanCodec {
+    /// The snapshot that decoded scans read. The coordinator has none.
+    pub worker: Option<Arc<WorkerSession>>,
+}
 
-impl fmt::Debug for Codec {
+impl fmt::Debug for ScanCodec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Codec")
     }
 }
 
-impl PhysicalExtensionCodec for Codec {
+impl PhysicalExtensionCodec for ScanCodec {
     fn try_encode(&self, node: Arc<dyn ExecutionPlan>, out: &mut Vec<u8>) -> Result<()> {
         let Some(RemoteScanExec { remote, .. }) = node.downcast_ref() else {
             return plan_err!("{} cannot be sent to a peer", node.name());
@@ -51,11 +56,8 @@ impl PhysicalExtensionCodec for Codec {
         let RemoteScan { table, columns, filters, times, more, partitions } = remote.clone();
         let filters = filters.iter().map(|filter| Ok(filter.to_bytes()?.to_vec()));
         let filters = filters.collect::<Result<_>>()?;
-        serde_json::to_writer(
-            out,
-            &EncodedScan { table, columns, filters, times, more, partitions },
-        )
-        .map_err(external)
+        let encoded = EncodedScan { table, columns, filters, times, more, partitions };
+        serde_json::to_writer(out, &encoded).map_err(external)
     }
 
     fn try_decode(
@@ -64,7 +66,7 @@ impl PhysicalExtensionCodec for Codec {
         _: &[Arc<dyn ExecutionPlan>],
         context: &TaskContext,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        let Some(worker) = &self.0 else {
+        let Some(worker) = &self.worker else {
             return plan_err!("only a worker can decode a remote scan");
         };
         let EncodedScan { table, columns, filters, times, more, partitions } =
@@ -91,7 +93,7 @@ mod tests {
             let (columns, filters) = (vec!["time".into()], Vec::new());
             let scan = RemoteScan { table, columns, filters, times: (1, 2), more, partitions: 3 };
             let (node, mut bytes) = (RemoteScanExec::new(scan, Schema::empty().into()), Vec::new());
-            Codec::default().try_encode(Arc::new(node), &mut bytes).unwrap();
+            ScanCodec::default().try_encode(Arc::new(node), &mut bytes).unwrap();
             String::from_utf8(bytes).unwrap()
         };
         assert_eq!(

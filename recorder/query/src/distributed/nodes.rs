@@ -1,4 +1,5 @@
-//! Plan nodes for work on other recorders.
+//! The plan nodes that stand for work on other recorders, in the plan of the recorder that
+//! coordinates a query. Neither computes anything itself.
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,16 +15,16 @@ use super::assign::Span;
 use crate::source::TableId;
 use crate::sql::properties;
 
-/// Names the recorders that run its input, for `EXPLAIN`.
+/// Passes its input through. It marks a plan as distributed, and names the recorders for `EXPLAIN`.
 #[derive(Debug)]
 pub struct RecordersExec {
-    pub places: Vec<String>,
+    pub addresses: Vec<String>,
     pub input: Arc<dyn ExecutionPlan>,
 }
 
 impl DisplayAs for RecordersExec {
     fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Recorders: {}", self.places.join(", "))
+        write!(f, "Recorders: {}", self.addresses.join(", "))
     }
 }
 
@@ -45,7 +46,7 @@ impl ExecutionPlan for RecordersExec {
         mut children: Vec<Arc<dyn ExecutionPlan>>,
     ) -> Result<Arc<dyn ExecutionPlan>> {
         match (children.pop(), children.pop()) {
-            (Some(input), None) => Ok(Arc::new(Self { places: self.places.clone(), input })),
+            (Some(input), None) => Ok(Arc::new(Self { addresses: self.addresses.clone(), input })),
             _ => plan_err!("RecordersExec needs one child"),
         }
     }
@@ -69,7 +70,15 @@ pub(crate) struct RemoteScan {
     pub times: Span,
     /// Further spans, all later and with gaps between them.
     pub more: Vec<Span>,
+    /// The coordinator's plan expects exactly this many partitions.
     pub partitions: usize,
+}
+
+impl RemoteScan {
+    /// All time ranges to read, ascending.
+    pub fn spans(&self) -> impl Iterator<Item = Span> {
+        std::iter::once(self.times).chain(self.more.iter().copied())
+    }
 }
 
 /// The placeholder for a [`RemoteScan`] in the coordinator's plan.
@@ -89,10 +98,11 @@ impl RemoteScanExec {
 impl DisplayAs for RemoteScanExec {
     fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Part:")?;
-        let all = std::iter::once(&self.remote.times).chain(&self.remote.more);
-        all.enumerate().try_for_each(|(at, (first, last))| {
-            write!(f, "{} time>={first} time<={last}", if at == 0 { "" } else { " or" })
-        })
+        for (index, (first, last)) in self.remote.spans().enumerate() {
+            let separator = if index == 0 { "" } else { " or" };
+            write!(f, "{separator} time>={first} time<={last}")?;
+        }
+        Ok(())
     }
 }
 

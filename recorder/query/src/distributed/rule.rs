@@ -1,4 +1,9 @@
-//! Finds the parts of a plan that peers can run.
+//! Finds the parts of a physical plan that other recorders can run, and splits their scans by time.
+//!
+//! Such a *stage* is a partial aggregate over one scan, with only filters, projections and
+//! repartitions between them. Nothing else is distributed, because sending rows is slower than
+//! reading them. Each recorder runs one *task* of the stage, and the coordinator merges the
+//! results.
 
 use std::sync::{Arc, OnceLock};
 
@@ -19,27 +24,48 @@ use datafusion_distributed::{
     DistributedLeafExec, NetworkCoalesceExec, ScaleUpLeafNodeEvent, ScaleUpLeafNodeEventResponse,
 };
 
-use super::Peers;
 use super::assign::{DataLocation, NEVER, Span, assign};
-use super::nodes::RemoteScan;
-use super::nodes::{RecordersExec, RemoteScanExec};
+use super::nodes::{RecordersExec, RemoteScan, RemoteScanExec};
+use super::peers::Peers;
 use crate::sql::ScanExec;
 
 /// Distributes partial aggregates over large scans.
 #[derive(Debug)]
 pub struct DistributeAggregates {
     peers: Arc<dyn Peers>,
-    places: OnceLock<Vec<String>>,
+    addresses: OnceLock<Vec<String>>,
 }
 
 impl DistributeAggregates {
     pub fn new(peers: Arc<dyn Peers>) -> Self {
-        Self { peers, places: OnceLock::new() }
+        Self { peers, addresses: OnceLock::new() }
     }
 
     /// The recorders that take part. The list is fixed for one statement.
-    pub fn places(&self) -> Vec<String> {
-        self.places.get_or_init(|| self.peers.places()).clone()
+    pub fn addresses(&self) -> Vec<String> {
+        self.addresses.get_or_init(|| self.peers.places()).clone()
+    }
+
+    fn distribute(
+        &self,
+        node: Arc<dyn ExecutionPlan>,
+    ) -> Result<Transformed<Arc<dyn ExecutionPlan>>> {
+        // What is below this node is already distributed.
+        if node.is::<RecordersExec>() {
+            return Ok(Transformed::new(node, false, TreeNodeRecursion::Jump));
+        }
+        let is_large =
+            aggregated_scan(&node).is_some_and(|scan| estimated_rows(scan) >= self.peers.worth());
+        if !is_large {
+            return Ok(Transformed::no(node));
+        }
+        let addresses = self.addresses();
+        if addresses.len() < 2 {
+            return Ok(Transformed::no(node));
+        }
+
+        let distributed = on_recorders(&node, node.clone(), addresses)?;
+        Ok(Transformed::new(distributed, true, TreeNodeRecursion::Jump))
     }
 }
 
@@ -57,38 +83,21 @@ impl PhysicalOptimizerRule for DistributeAggregates {
         plan: Arc<dyn ExecutionPlan>,
         _: &ConfigOptions,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        let distribute = |node: Arc<dyn ExecutionPlan>| {
-            if node.is::<RecordersExec>() {
-                return Ok(Transformed::new(node, false, TreeNodeRecursion::Jump));
-            }
-            let rows = aggregated_scan(&node).map(estimated_rows);
-            let places = match rows {
-                Some(rows) if rows >= self.peers.worth() => self.places(),
-                _ => return Ok(Transformed::no(node)),
-            };
-            if places.len() < 2 {
-                return Ok(Transformed::no(node));
-            }
-            Ok(Transformed::new(
-                on_recorders(&node, node.clone(), places)?,
-                true,
-                TreeNodeRecursion::Jump,
-            ))
-        };
         // Each iteration of a recursive query would repeat the remote work.
         if plan.exists(|node| Ok(node.is::<RecursiveQueryExec>()))? {
             return Ok(plan);
         }
-        plan.transform_down(distribute).map(|plan| plan.data)
+        plan.transform_down(|node| self.distribute(node)).map(|plan| plan.data)
     }
 }
 
 /// The scan of a partial aggregate that another recorder can compute.
 pub(super) fn aggregated_scan(node: &Arc<dyn ExecutionPlan>) -> Option<&ScanExec> {
-    node.downcast_ref::<AggregateExec>()
-        .filter(|aggregate| *aggregate.mode() == AggregateMode::Partial)
-        .filter(|aggregate| is_self_contained(aggregate))
-        .and_then(|aggregate| scan(aggregate.input()))
+    let aggregate = node.downcast_ref::<AggregateExec>()?;
+    if *aggregate.mode() != AggregateMode::Partial || !is_self_contained(aggregate) {
+        return None;
+    }
+    scan_below(aggregate.input())
 }
 
 pub(super) fn estimated_rows(scan: &ScanExec) -> u64 {
@@ -99,29 +108,30 @@ pub(super) fn estimated_rows(scan: &ScanExec) -> u64 {
 pub(super) fn on_recorders(
     old: &Arc<dyn ExecutionPlan>,
     stage: Arc<dyn ExecutionPlan>,
-    places: Vec<String>,
+    addresses: Vec<String>,
 ) -> Result<Arc<dyn ExecutionPlan>> {
-    let input = Arc::new(NetworkCoalesceExec::try_new(stage, places.len(), 1)?);
+    let input = Arc::new(NetworkCoalesceExec::try_new(stage, addresses.len(), 1)?);
     let input: Arc<dyn ExecutionPlan> = match old.output_partitioning().partition_count() {
         // The parent expects one partition.
         1 => Arc::new(CoalescePartitionsExec::new(input)),
         _ => input,
     };
-    Ok(Arc::new(RecordersExec { places, input }))
+    Ok(Arc::new(RecordersExec { addresses, input }))
 }
 
 /// The scan below a chain of filters, projections and repartitions.
-fn scan(mut plan: &Arc<dyn ExecutionPlan>) -> Option<&ScanExec> {
+fn scan_below(mut plan: &Arc<dyn ExecutionPlan>) -> Option<&ScanExec> {
     loop {
-        let filter = plan.downcast_ref::<FilterExec>();
-        let columns = plan.downcast_ref::<ProjectionExec>();
-        if !filter.is_none_or(|filter| is_portable(filter.predicate()))
-            || !columns.is_none_or(|it| it.expr().iter().all(|column| is_portable(&column.expr)))
-        {
-            return None;
-        }
-        if filter.is_none() && columns.is_none() && !plan.is::<RepartitionExec>() {
-            return distributable(plan);
+        if let Some(filter) = plan.downcast_ref::<FilterExec>() {
+            if !is_portable(filter.predicate()) {
+                return None;
+            }
+        } else if let Some(projection) = plan.downcast_ref::<ProjectionExec>() {
+            if !projection.expr().iter().all(|column| is_portable(&column.expr)) {
+                return None;
+            }
+        } else if !plan.is::<RepartitionExec>() {
+            return as_splittable_scan(plan);
         }
         plan = plan.children().pop()?;
     }
@@ -131,17 +141,20 @@ fn scan(mut plan: &Arc<dyn ExecutionPlan>) -> Option<&ScanExec> {
 fn is_self_contained(aggregate: &AggregateExec) -> bool {
     let groups = aggregate.group_expr().expr().iter().map(|(group, _)| group);
     let filters = aggregate.filter_expr().iter().flatten();
-    let arguments = aggregate.aggr_expr().iter().flat_map(|it| it.expressions());
-    groups.chain(filters).all(is_portable) && arguments.into_iter().all(|it| is_portable(&it))
+    let arguments = aggregate.aggr_expr().iter().flat_map(|function| function.expressions());
+    groups.chain(filters).all(is_portable)
+        && arguments.into_iter().all(|argument| is_portable(&argument))
 }
 
-/// Whether a peer can evaluate an expression: only the coordinator has the results of scalar subqueries.
+/// Whether a peer can evaluate an expression: only the coordinator has the results of scalar
+/// subqueries.
 fn is_portable(expr: &Arc<dyn PhysicalExpr>) -> bool {
     expr.exists(|expr| Ok(expr.is::<ScalarSubqueryExpr>())).is_ok_and(|depends| !depends)
 }
 
-/// A scan with a limit would return other rows if it were split. Peers know no bundles.
-fn distributable(plan: &Arc<dyn ExecutionPlan>) -> Option<&ScanExec> {
+/// The node as a scan that can be split. One with a limit would then return other rows. Peers also
+/// cannot build bundles, the struct columns that stand for many columns of a wide table.
+fn as_splittable_scan(plan: &Arc<dyn ExecutionPlan>) -> Option<&ScanExec> {
     plan.downcast_ref::<ScanExec>()
         .filter(|scan| scan.request.limit.is_none() && !scan.has_bundles())
 }
@@ -149,26 +162,30 @@ fn distributable(plan: &Arc<dyn ExecutionPlan>) -> Option<&ScanExec> {
 /// Splits a scan into one [`RemoteScan`] for each recorder.
 pub fn split_scan(
     event: ScaleUpLeafNodeEvent<'_>,
-    places: &[String],
+    addresses: &[String],
     locations: &[DataLocation],
 ) -> Option<Result<ScaleUpLeafNodeEventResponse>> {
+    let scan = as_splittable_scan(event.plan)?;
     // Local scans stay as they are.
-    let scan = distributable(event.plan)
-        .filter(|_| event.task_count > 1 && event.task_count == places.len())?;
-    let spans = assign(&scan.scan.estimate(), scan.scan.times(), places, locations);
-    let part = |spans: Vec<Span>| {
-        let (times, more) =
-            spans.split_first().map_or((NEVER, &[][..]), |(one, more)| (*one, more));
-        let remote = RemoteScan {
-            table: scan.table.id(),
-            columns: scan.schema().fields().iter().map(|it| it.name().clone()).collect(),
-            filters: scan.request.filters.clone(),
-            times,
-            more: more.to_vec(),
-            partitions: scan.request.max_partitions,
-        };
-        Arc::new(RemoteScanExec::new(remote, event.plan.schema())) as Arc<dyn ExecutionPlan>
-    };
-    let leaf = DistributedLeafExec::try_new(event.plan.clone(), spans.into_iter().map(part));
+    if event.task_count <= 1 || event.task_count != addresses.len() {
+        return None;
+    }
+
+    let assigned = assign(&scan.scan.estimate(), scan.scan.times(), addresses, locations);
+    let parts = assigned.iter().map(|spans| remote_part(scan, spans));
+    let leaf = DistributedLeafExec::try_new(event.plan.clone(), parts);
     Some(leaf.map(|leaf| ScaleUpLeafNodeEventResponse::new(Arc::new(leaf))))
+}
+
+/// The part of a scan that reads some spans. Without any, it is a scan of no rows.
+fn remote_part(scan: &ScanExec, spans: &[Span]) -> Arc<dyn ExecutionPlan> {
+    let remote = RemoteScan {
+        table: scan.table.id(),
+        columns: scan.schema().fields().iter().map(|field| field.name().clone()).collect(),
+        filters: scan.request.filters.clone(),
+        times: spans.first().copied().unwrap_or(NEVER),
+        more: spans.iter().skip(1).copied().collect(),
+        partitions: scan.request.max_partitions,
+    };
+    Arc::new(RemoteScanExec::new(remote, scan.schema()))
 }

@@ -1,4 +1,8 @@
 //! Runs the parts of queries that other recorders coordinate.
+//!
+//! The gRPC server of datafusion-distributed has no port of its own: the cluster passes it
+//! connections through a [`PeerListener`]. For each part, it takes a snapshot that has all rows
+//! that the coordinator has, and turns the [`RemoteScan`] in the plan into scans of that snapshot.
 
 use std::net::TcpStream;
 use std::sync::Arc;
@@ -7,7 +11,6 @@ use datafusion::common::{exec_err, plan_err};
 use datafusion::error::Result;
 use datafusion::execution::SessionState;
 use datafusion::execution::runtime_env::RuntimeEnv;
-
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::coalesce_partitions::CoalescePartitionsExec;
 use datafusion::physical_plan::union::UnionExec;
@@ -19,9 +22,10 @@ use tokio::task::spawn_blocking;
 use tonic::transport::Server;
 
 use super::assign::{NEVER, Span};
-use super::codec::Codec;
+use super::codec::ScanCodec;
+use super::connections::{PEER_TIMEOUT, external};
 use super::nodes::RemoteScan;
-use super::{PEER_TIMEOUT, POSITION_HEADER, Peers, external};
+use super::peers::{POSITION_HEADER, Peers};
 use crate::rollup;
 use crate::source::{Catalog, Diagnostics, ReadScope, ReaderPool, ScanRequest};
 use crate::sql::{ScanExec, Sessions, register_functions};
@@ -45,24 +49,34 @@ pub fn listen(
     memory: Arc<RuntimeEnv>,
     peers: Arc<dyn Peers>,
 ) -> PeerListener {
-    let shared = (pool, memory.clone(), peers);
+    let session_memory = memory.clone();
     let worker = Worker::from_session_builder(move |context: WorkerQueryContext| {
-        let (pool, memory, peers) = shared.clone();
-        async move {
-            let reached = context.headers.get(POSITION_HEADER).and_then(|text| text.to_str().ok());
-            let reached = reached.and_then(|text| text.parse().ok()).unwrap_or(0);
-            let worker =
-                spawn_blocking(move || WorkerSession::new(&pool, memory, &*peers, reached));
-            let worker = worker.await.map_err(external)??;
-            let builder =
-                context.builder.with_distributed_user_codec(Codec(Some(Arc::new(worker))));
-            let mut state = builder.build();
-            register_functions(&mut state)?;
-            rollup::register(&mut state)?;
-            Ok(state)
-        }
+        start_session(context, pool.clone(), session_memory.clone(), peers.clone())
     });
     serve(runtime, worker.with_runtime_env(memory))
+}
+
+/// Builds the session in which one part of a query is decoded and run.
+async fn start_session(
+    context: WorkerQueryContext,
+    pool: Arc<ReaderPool>,
+    memory: Arc<RuntimeEnv>,
+    peers: Arc<dyn Peers>,
+) -> Result<SessionState> {
+    let log_position = required_log_position(&context).unwrap_or(0);
+    let opening = spawn_blocking(move || WorkerSession::new(&pool, memory, &*peers, log_position));
+    let worker = opening.await.map_err(external)??;
+
+    let codec = ScanCodec { worker: Some(Arc::new(worker)) };
+    let mut state = context.builder.with_distributed_user_codec(codec).build();
+    register_functions(&mut state)?;
+    rollup::register(&mut state)?;
+    Ok(state)
+}
+
+fn required_log_position(context: &WorkerQueryContext) -> Option<u64> {
+    let header = context.headers.get(POSITION_HEADER)?;
+    header.to_str().ok()?.parse().ok()
 }
 
 /// Serves the tasks that arrive on the listener's connections.
@@ -75,6 +89,7 @@ pub(super) fn serve(runtime: &Runtime, worker: Worker) -> PeerListener {
         connection.set_nonblocking(true)?;
         tokio::net::TcpStream::from_std(connection)
     });
+
     runtime.spawn(async move {
         let server = Server::builder()
             .http2_keepalive_interval(Some(PEER_TIMEOUT))
@@ -94,13 +109,14 @@ pub(crate) struct WorkerSession {
 }
 
 impl WorkerSession {
+    /// Waits until the files have the replicated log up to a position, and takes the snapshot.
     fn new(
         pool: &Arc<ReaderPool>,
         memory: Arc<RuntimeEnv>,
         peers: &dyn Peers,
-        reached: u64,
+        log_position: u64,
     ) -> Result<Self> {
-        if !peers.show(reached) {
+        if !peers.show(log_position) {
             return exec_err!("this recorder is behind");
         }
         let mut snapshot = pool.snapshot(&ReadScope::all()).map_err(external)?;
@@ -112,24 +128,32 @@ impl WorkerSession {
         })
     }
 
+    /// Plans a scan with exactly the number of partitions that the coordinator expects.
     pub(super) fn scan(&self, remote: &RemoteScan) -> Result<Arc<dyn ExecutionPlan>> {
         if remote.more.is_empty() {
-            return self.part(remote, remote.times, remote.partitions);
+            return self.scan_span(remote, remote.times, remote.partitions);
         }
-        let mut parts = vec![Vec::new(); remote.partitions.max(1)];
-        for (at, times) in std::iter::once(&remote.times).chain(&remote.more).enumerate() {
-            parts[at % remote.partitions.max(1)].push(self.part(remote, *times, 1)?);
+
+        // Several spans are dealt out to the partitions in turn.
+        let partition_count = remote.partitions.max(1);
+        let mut scans_by_partition = vec![Vec::new(); partition_count];
+        for (index, times) in remote.spans().enumerate() {
+            scans_by_partition[index % partition_count].push(self.scan_span(remote, times, 1)?);
         }
-        let never = self.part(remote, NEVER, 1)?;
-        let one = |mut scans: Vec<Arc<dyn ExecutionPlan>>| match scans.len() {
-            0 => Ok(never.clone()),
-            1 => Ok(scans.remove(0)),
-            _ => Ok(Arc::new(CoalescePartitionsExec::new(UnionExec::try_new(scans)?)) as _),
-        };
-        UnionExec::try_new(parts.into_iter().map(one).collect::<Result<_>>()?)
+
+        let empty_scan = self.scan_span(remote, NEVER, 1)?;
+        let mut partitions = Vec::with_capacity(partition_count);
+        for mut scans in scans_by_partition {
+            partitions.push(match scans.len() {
+                0 => empty_scan.clone(),
+                1 => scans.remove(0),
+                _ => Arc::new(CoalescePartitionsExec::new(UnionExec::try_new(scans)?)),
+            });
+        }
+        UnionExec::try_new(partitions)
     }
 
-    fn part(
+    fn scan_span(
         &self,
         remote: &RemoteScan,
         times: Span,
@@ -138,11 +162,13 @@ impl WorkerSession {
         let Some(table) = self.catalog.open(&remote.table) else {
             return plan_err!("this recorder does not have {:?}", remote.table);
         };
-        let (schema, filters) = (table.scan_schema(), remote.filters.clone());
+        let schema = table.scan_schema();
+        let filters = remote.filters.clone();
         let projection =
             remote.columns.iter().map(|name| schema.index_of(name)).collect::<Result<_, _>>()?;
 
         let request = ScanRequest { projection, filters, limit: None, max_partitions: partitions };
-        Ok(Arc::new(ScanExec::new(table, &self.state, request.within(times))?.padded(partitions)))
+        let scan = ScanExec::new(table, &self.state, request.within(times))?;
+        Ok(Arc::new(scan.padded(partitions)))
     }
 }
