@@ -1,10 +1,10 @@
-//! Cancellation of InfluxQL queries.
+//! Cancels InfluxQL queries. The executor knows nothing of cancellation, so its source is wrapped
+//! in one that checks for it before each table that is opened and each chunk that is read.
 
 use std::ops::{ControlFlow, RangeInclusive};
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use tidewire_influxql::{
-    Field, Piece, Policy, Scan, Source, SourceError, Summary, Table, Take, TakePiece, Windows,
+    Field, Policy, Scan, Source, SourceError, Summary, Table, Take, TakePiece, Windows,
 };
 
 /// Returns `true` once a query is cancelled, by a timeout or because its client is gone.
@@ -17,7 +17,7 @@ pub type Stop<'a> = dyn Fn() -> bool + Sync + 'a;
 )]
 pub struct Stopped;
 
-pub(crate) struct Cancellable<'s> {
+pub(crate) struct CancellableSource<'s> {
     pub source: &'s dyn Source,
     pub stop: &'s Stop<'s>,
 }
@@ -27,7 +27,7 @@ struct CancellableTable<'s> {
     stop: &'s Stop<'s>,
 }
 
-impl Source for Cancellable<'_> {
+impl Source for CancellableSource<'_> {
     fn policies(&self) -> Result<Vec<Policy>, SourceError> {
         self.source.policies()
     }
@@ -44,25 +44,31 @@ impl Source for Cancellable<'_> {
         if (self.stop)() {
             return Err(Stopped.into());
         }
-        let table = self.source.table(policy, measurement)?;
-        Ok(table
-            .map(|table| Box::new(CancellableTable { table, stop: self.stop }) as Box<dyn Table>))
+        let Some(table) = self.source.table(policy, measurement)? else { return Ok(None) };
+        Ok(Some(Box::new(CancellableTable { table, stop: self.stop })))
     }
 }
 
-impl CancellableTable<'_> {
-    fn read(
-        &self,
-        read: impl FnOnce(&dyn Fn() -> bool) -> Result<(), SourceError>,
-    ) -> Result<(), SourceError> {
-        let stopped = AtomicBool::new(false);
-        let stop = || {
-            let stop = stopped.load(Ordering::Relaxed) || (self.stop)();
-            stopped.store(stop, Ordering::Relaxed);
-            stop
-        };
-        read(&stop)?;
-        if stopped.into_inner() { Err(Stopped.into()) } else { Ok(()) }
+/// Remembers whether a scan was cut short. Its callback can only skip rows, so without this the
+/// query would take an incomplete scan for a successful one.
+struct StopLatch<'s> {
+    stop: &'s Stop<'s>,
+    is_stopped: bool,
+}
+
+impl<'s> StopLatch<'s> {
+    fn new(stop: &'s Stop<'s>) -> Self {
+        Self { stop, is_stopped: false }
+    }
+
+    /// Breaks from the moment at which the query is cancelled.
+    fn check(&mut self) -> ControlFlow<()> {
+        self.is_stopped = self.is_stopped || (self.stop)();
+        if self.is_stopped { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    }
+
+    fn finish(self) -> Result<(), SourceError> {
+        if self.is_stopped { Err(Stopped.into()) } else { Ok(()) }
     }
 }
 
@@ -96,12 +102,12 @@ impl Table for CancellableTable<'_> {
     }
 
     fn scan(&self, scan: &Scan<'_>, take: &mut Take<'_>) -> Result<(), SourceError> {
-        self.read(|stop| {
-            self.table.scan(scan, &mut |series, chunk| match stop() {
-                true => ControlFlow::Break(()),
-                false => take(series, chunk),
-            })
-        })
+        let mut latch = StopLatch::new(self.stop);
+        self.table.scan(scan, &mut |series, chunk| {
+            latch.check()?;
+            take(series, chunk)
+        })?;
+        latch.finish()
     }
 
     fn miss(&self, scan: &Scan<'_>) -> Result<(), SourceError> {
@@ -114,12 +120,12 @@ impl Table for CancellableTable<'_> {
         together: &dyn Fn(&RangeInclusive<i64>) -> bool,
         take: &mut TakePiece<'_>,
     ) -> Result<(), SourceError> {
-        self.read(|stop| {
-            self.table.scan_summed(scan, together, &mut |series, piece: Piece<'_>| match stop() {
-                true => ControlFlow::Break(()),
-                false => take(series, piece),
-            })
-        })
+        let mut latch = StopLatch::new(self.stop);
+        self.table.scan_summed(scan, together, &mut |series, piece| {
+            latch.check()?;
+            take(series, piece)
+        })?;
+        latch.finish()
     }
 
     fn scan_windows(
@@ -128,12 +134,12 @@ impl Table for CancellableTable<'_> {
         windows: &Windows,
         take: &mut TakePiece<'_>,
     ) -> Result<(), SourceError> {
-        self.read(|stop| {
-            self.table.scan_windows(scan, windows, &mut |series, piece: Piece<'_>| match stop() {
-                true => ControlFlow::Break(()),
-                false => take(series, piece),
-            })
-        })
+        let mut latch = StopLatch::new(self.stop);
+        self.table.scan_windows(scan, windows, &mut |series, piece| {
+            latch.check()?;
+            take(series, piece)
+        })?;
+        latch.finish()
     }
 
     fn summary(&self, series: usize, field: usize, times: &RangeInclusive<i64>) -> Option<Summary> {

@@ -1,13 +1,18 @@
-//! One database of a [`Catalog`] as InfluxQL's data source.
+//! Presents one database of a [`Catalog`] to the InfluxQL executor, with its topics and row tables
+//! as measurements.
+//!
+//! In a sharded cluster, the catalog may not have asked every replica group for its tables. So
+//! `require_all` comes before each listing, and before any name is reported as unknown.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
 use tidewire_influxql::result::QueryResult;
 use tidewire_influxql::statement::{Measurement, Select, Show, Statement, Which};
 use tidewire_influxql::{Options, Policy, QueryError as InfluxError, Source, SourceError, Table};
-use tidewire_store::{Rollup, StoreError, TableName, tables};
+use tidewire_store::{Rollup, TableName, tables};
 
-use super::cancel::{Cancellable, Stop};
+use super::cancel::{CancellableSource, Stop};
+use super::errors::read_error;
 use crate::error::QueryError;
 use crate::output::rfc3339;
 use crate::rollup::WithRollups;
@@ -17,10 +22,12 @@ use crate::source::{Catalog, Extent, TableSource};
 /// The part of a query's memory that a table may use for prefetching: a quarter.
 pub(super) const PREFETCH_SHARE: usize = 4;
 
-pub(super) struct Database {
+pub(super) struct DatabaseSource {
     pub catalog: Arc<Catalog>,
     name: String,
-    policies: tables::Database,
+    /// The retention policies of the database, and which of them is the default.
+    definition: tables::Database,
+    /// The bytes that the query may use.
     memory: usize,
     /// Whether an unknown measurement is an error. InfluxDB returns no rows for it.
     is_strict: bool,
@@ -28,18 +35,19 @@ pub(super) struct Database {
     opened: Mutex<Vec<(String, Arc<dyn TableSource>)>>,
 }
 
-impl Database {
+impl DatabaseSource {
     pub fn new(
         catalog: impl Into<Arc<Catalog>>,
         name: &str,
         memory: usize,
     ) -> Result<Self, InfluxError> {
-        let (catalog, name): (Arc<Catalog>, _) = (catalog.into(), name.to_owned());
-        let Some(policies) = catalog.databases().databases.get(&name).cloned() else {
-            catalog.require_all().map_err(|error| InfluxError::Read(error.into()))?;
+        let catalog: Arc<Catalog> = catalog.into();
+        let name = name.to_owned();
+        let Some(definition) = catalog.databases().databases.get(&name).cloned() else {
+            catalog.require_all().map_err(read_error)?;
             return Err(InfluxError::NoDatabase(name));
         };
-        Ok(Self { catalog, name, policies, memory, is_strict: false, opened: Mutex::default() })
+        Ok(Self { catalog, name, definition, memory, is_strict: false, opened: Mutex::default() })
     }
 
     /// Runs a statement that only reads.
@@ -50,16 +58,21 @@ impl Database {
         stop: &Stop<'_>,
     ) -> Result<QueryResult, InfluxError> {
         let session = self.catalog.session();
-        let failed = |error: StoreError| InfluxError::Read(error.into());
         if let Some(session) = session {
+            // The conditions on tags tell the cluster which series the statement can need.
             session.conditions.get_or_init(|| of_statement(statement));
             if matches!(statement, Statement::Show(_)) {
-                session.require_all().map_err(failed)?;
+                session.require_all().map_err(read_error)?;
             }
         }
+
         let result =
-            tidewire_influxql::run(statement, &Cancellable { source: self, stop }, options);
-        session.map_or(Ok(()), |session| session.check()).map_err(failed).and(result)
+            tidewire_influxql::run(statement, &CancellableSource { source: self, stop }, options);
+        // A failure in the cluster takes precedence over whatever the statement has returned.
+        if let Some(session) = session {
+            session.check().map_err(read_error)?;
+        }
+        result
     }
 
     /// Makes unknown measurements errors.
@@ -68,14 +81,15 @@ impl Database {
     }
 
     fn names(&self, policy: Option<&str>) -> Vec<String> {
-        self.catalog.measurements(&self.name, policy.unwrap_or(&self.policies.default))
+        self.catalog.measurements(&self.name, policy.unwrap_or(&self.definition.default))
     }
 
     fn find(&self, policy: Option<&str>, name: &str) -> Option<Arc<dyn TableSource>> {
-        self.catalog.measurement(&self.name, policy.unwrap_or(&self.policies.default), name)
+        self.catalog.measurement(&self.name, policy.unwrap_or(&self.definition.default), name)
     }
 
-    /// Where the windows of a query end if it sets no end.
+    /// Where the windows of a query end if it sets no end: at the latest end of its tables, or else
+    /// at the last sample of the recording.
     pub fn end_time(&self, select: &Select, now: i64) -> Option<i64> {
         let ends = select.measurements().into_iter().flat_map(|from| {
             let policy = from.policy.as_deref();
@@ -86,7 +100,7 @@ impl Database {
     }
 
     /// Rejects a `SHOW` of an unknown measurement, which would list nothing.
-    pub fn check(&self, show: &Show) -> Result<(), QueryError> {
+    pub fn check_show(&self, show: &Show) -> Result<(), QueryError> {
         for Measurement { which, policy, .. } in &show.from {
             if let Which::Name(name) = which
                 && self.find(policy.as_deref(), name).is_none()
@@ -98,25 +112,14 @@ impl Database {
         Ok(())
     }
 
-    /// Warnings about the tables that were read. For an empty result they also say when these have rows.
-    pub fn notes(&self, is_empty: bool) -> Vec<String> {
-        let time = |ns: i64| rfc3339(ns.into(), Some("UTC"));
+    /// Warnings about the tables that were read. For an empty result they also say when these have
+    /// rows.
+    pub fn notes(&self, is_result_empty: bool) -> Vec<String> {
         let mut notes = Vec::new();
         for (name, table) in self.opened.lock().unwrap_or_else(PoisonError::into_inner).iter() {
             notes.extend(table.warning());
-            let noun = table.row_noun();
-            match is_empty.then(|| table.extent()) {
-                Some(Extent { times: Some((first, last)), .. }) => {
-                    notes.push(format!(
-                        "\"{name}\" has {noun}s from {} to {}",
-                        time(first),
-                        time(last)
-                    ));
-                }
-                Some(Extent { rows: Some(0), .. }) => {
-                    notes.push(format!("\"{name}\" has no {noun}s"))
-                }
-                _ => {}
+            if is_result_empty {
+                notes.extend(note_on_extent(name, &**table));
             }
         }
         notes.sort();
@@ -125,16 +128,30 @@ impl Database {
     }
 }
 
-impl Source for Database {
+/// Says when a table has rows, if that is known.
+fn note_on_extent(name: &str, table: &dyn TableSource) -> Option<String> {
+    let noun = table.row_noun();
+    match table.extent() {
+        Extent { times: Some((first, last)), .. } => {
+            let first = rfc3339(first.into(), Some("UTC"));
+            let last = rfc3339(last.into(), Some("UTC"));
+            Some(format!("\"{name}\" has {noun}s from {first} to {last}"))
+        }
+        Extent { rows: Some(0), .. } => Some(format!("\"{name}\" has no {noun}s")),
+        _ => None,
+    }
+}
+
+impl Source for DatabaseSource {
     fn policies(&self) -> Result<Vec<Policy>, SourceError> {
         let policy = |(name, policy): (&String, &tables::Policy)| Policy {
             name: name.clone(),
             duration: policy.duration,
-            default: *name == self.policies.default,
+            default: *name == self.definition.default,
             rollup: Rollup::is_one(&TableName::of(&self.name, name, "")),
             ..Policy::default()
         };
-        Ok(self.policies.policies.iter().map(policy).collect())
+        Ok(self.definition.policies.iter().map(policy).collect())
     }
 
     fn measurements(&self, policy: Option<&str>) -> Result<Vec<String>, SourceError> {
@@ -158,9 +175,9 @@ impl Source for Database {
             return Ok(Some(reader));
         }
         self.catalog.require_all()?;
-        match self.is_strict {
-            true => Err(QueryError::unknown_table(name, self.names(policy)).into()),
-            false => Ok(None),
+        if self.is_strict {
+            return Err(QueryError::unknown_table(name, self.names(policy)).into());
         }
+        Ok(None)
     }
 }

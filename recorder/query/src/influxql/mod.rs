@@ -1,4 +1,6 @@
-//! InfluxQL over a recording. [`Influx`] is for the process that writes it, and also runs statements that modify it.
+//! InfluxQL over a recording: this module connects the executor of `tidewire_influxql` to the
+//! store. [`Influx`] is for the process that writes the recording, and also runs statements that
+//! modify it. Other processes read through [`Engine::influxql`](crate::Engine::influxql).
 //!
 //! ```
 //! use std::sync::Arc;
@@ -36,6 +38,9 @@ mod cancel;
 mod change;
 mod correct;
 mod database;
+mod deletion;
+mod errors;
+mod policies;
 mod query;
 mod result;
 mod ros_names;
@@ -47,13 +52,14 @@ use std::sync::Arc;
 use tidewire_influxql::result::QueryResult;
 use tidewire_influxql::statement::{Listing, Statement};
 use tidewire_influxql::{Options, QueryError, SourceError, Table};
-use tidewire_store::{DATABASE, Store, StoreError};
+use tidewire_store::{DATABASE, Store};
 
 pub use cancel::{Stop, Stopped};
-pub(crate) use change::deletion_in;
-pub use change::{DeletedRows, deleted_rows, deletion_from};
 pub(crate) use correct::deletion_by_value;
-use database::{Database, PREFETCH_SHARE};
+use database::{DatabaseSource, PREFETCH_SHARE};
+pub(crate) use deletion::deletion_in;
+pub use deletion::{DeletedRows, deleted_rows, deletion_from};
+use errors::read_error;
 pub(crate) use query::query;
 use result::database_list;
 use ros_names::resolve_ros_names;
@@ -91,10 +97,10 @@ impl Influx {
         self.run_for(statement, database, options, &ReadScope::all(), &|| false)
     }
 
-    /// As [`Influx::run`], within a read scope, until `stop` returns `true`.
+    /// Runs one statement like [`Influx::run`], within a read scope, until `stop` returns `true`.
     ///
     /// # Errors
-    /// As [`Influx::run`], and [`QueryError::Read`] with [`Stopped`].
+    /// It fails like [`Influx::run`]. A stopped query gives [`QueryError::Read`] with [`Stopped`].
     pub fn run_for(
         &self,
         statement: &Statement,
@@ -105,25 +111,34 @@ impl Influx {
     ) -> Result<QueryResult, QueryError> {
         let database = statement.database().or(database).unwrap_or(DATABASE);
         if statement.is_change() {
-            change::apply(&self.open, statement, (database, scope), options)?;
+            change::apply(&self.open, statement, database, scope, options)?;
             return Ok(QueryResult::default());
         }
+
         let mut attempt = Attempt::first();
         loop {
-            let lost = self.open.pool.lost_files();
+            let lost_files_before = self.open.pool.lost_files();
             let sharded = self.open.sharded_catalog(scope, &attempt).map_err(read_error)?;
-            match self.attempt(sharded, (statement, database), options, scope, stop) {
+            match self.query_once(sharded, statement, database, options, scope, stop) {
+                // The next attempt sees the field's new type.
                 Err(QueryError::Read(error)) if error.is::<FieldTypeChanged>() => {}
                 // The file has moved, or another recorder has a replica.
-                Err(QueryError::Read(_)) if self.open.pool.lost_files() != lost => {}
-                Err(_) if let Some(next) = attempt.next().filter(|_| !stop()) => attempt = next,
+                Err(QueryError::Read(_)) if self.open.pool.lost_files() != lost_files_before => {}
+                // The cluster may have changed under this attempt.
+                Err(_)
+                    if let Some(next) = attempt.next()
+                        && !stop() =>
+                {
+                    attempt = next
+                }
                 result => return result,
             }
         }
     }
 
-    /// Passes the wanted row tables and topics of a database to `read` as series, without rollups, until it breaks. This is for
-    /// protocols that have neither a query language nor warnings. A row table hides a topic of the same name.
+    /// Passes the wanted row tables and topics of a database to `read` as series, without rollups,
+    /// until it breaks. This is for protocols that have neither a query language nor warnings. A
+    /// row table hides a topic of the same name.
     ///
     /// # Errors
     /// Some of what `read` scanned is damaged or unavailable.
@@ -134,37 +149,42 @@ impl Influx {
         is_wanted: impl Fn(&str) -> bool,
         mut read: impl FnMut(&str, &dyn Table) -> ControlFlow<B>,
     ) -> Result<ControlFlow<B>, SourceError> {
+        // The caller cannot warn of a partial result, so every group of a cluster has to answer.
         let sharded = self.open.sharded_catalog(&scope.clone().partial(false), &Attempt::only())?;
-        sharded.iter().try_for_each(Catalog::require_all)?;
+        if let Some(cluster) = &sharded {
+            cluster.require_all()?;
+        }
 
-        let rows = match &sharded {
-            Some(all) => all.without_topics(),
-            None => Catalog::of_row_tables(scope.tables(self.open.store.tables())),
+        let table_catalog = match &sharded {
+            Some(cluster) => cluster.without_topics(),
+            None => self.local_row_tables(scope),
         };
-        let Some(policy) = rows.databases().databases.get(database).map(|it| &*it.default) else {
+        let Some(definition) = table_catalog.databases().databases.get(database) else {
             return Ok(ControlFlow::Continue(()));
         };
-        let mut tables = rows.measurements(database, policy);
+        let policy = &definition.default;
+        let mut tables = table_catalog.measurements(database, policy);
         tables.retain(|name| is_wanted(name));
-        let mut topics: BTreeSet<String> = match &sharded {
-            Some(all) => all.topic_names().map(str::to_owned).collect(),
-            None => self.open.store.topics_from(0).iter().map(|topic| topic.name.clone()).collect(),
-        };
+
+        let mut topics = self.topic_names(sharded.as_ref());
         topics.retain(|name| is_wanted(name) && tables.binary_search(name).is_err());
-        let snapshot = match sharded {
-            None if !topics.is_empty() => Some(self.open.catalog(database, None, scope)?),
-            sharded => sharded,
+        // Local topics need a snapshot of the files, which is taken only if one of them is wanted.
+        let topic_catalog = match sharded {
+            Some(cluster) => Some(cluster),
+            None if topics.is_empty() => None,
+            None => Some(self.open.catalog(database, None, scope)?),
         };
-        let topics = snapshot.iter().flat_map(|all| topics.iter().map(move |name| (all, name)));
+
+        let mut wanted: Vec<_> = tables.iter().map(|name| (&table_catalog, name)).collect();
+        if let Some(catalog) = &topic_catalog {
+            wanted.extend(topics.iter().map(|name| (catalog, name)));
+        }
         let memory = Options::default().most_bytes / PREFETCH_SHARE;
-        for (catalog, name) in tables.iter().map(|name| (&rows, name)).chain(topics) {
+        for (catalog, name) in wanted {
             let Some(table) = catalog.measurement(database, policy, name) else { continue };
             let Some(series) = table.series(memory)? else { continue };
             let flow = read(name, &*series);
-            catalog.diagnostics.check()?;
-            if let Some(damage) = catalog.diagnostics.damaged().into_iter().next() {
-                return Err(damage.into());
-            }
+            require_intact(catalog)?;
             if flow.is_break() {
                 return Ok(flow);
             }
@@ -172,31 +192,51 @@ impl Influx {
         Ok(ControlFlow::Continue(()))
     }
 
-    fn attempt(
+    /// The row tables of this store, which can be read without a snapshot of its files.
+    fn local_row_tables(&self, scope: &ReadScope) -> Catalog {
+        Catalog::of_row_tables(scope.tables(self.open.store.tables()))
+    }
+
+    fn topic_names(&self, sharded: Option<&Catalog>) -> BTreeSet<String> {
+        match sharded {
+            Some(cluster) => cluster.topic_names().map(str::to_owned).collect(),
+            None => self.open.store.topics_from(0).iter().map(|topic| topic.name.clone()).collect(),
+        }
+    }
+
+    /// Makes one attempt at a statement that only reads. `sharded` has the tables of all groups if
+    /// the store is in a sharded cluster.
+    fn query_once(
         &self,
         sharded: Option<Catalog>,
-        (statement, database): (&Statement, &str),
+        statement: &Statement,
+        database: &str,
         options: &Options,
         scope: &ReadScope,
         stop: &Stop<'_>,
     ) -> Result<QueryResult, QueryError> {
         let statement = &*resolve_ros_names(statement, &|name| match &sharded {
-            Some(all) => all.ros_topic(name).filter(|_| database == DATABASE),
+            // Only the default database has topics.
+            Some(_) if database != DATABASE => None,
+            Some(cluster) => cluster.ros_topic(name),
             None => self.open.own_names().ros_topic(database, name, scope),
         });
-        let is_list = matches!(statement, Statement::Show(show) if show.what == Listing::Databases);
+        let lists_databases =
+            matches!(statement, Statement::Show(show) if show.what == Listing::Databases);
         let catalog = Arc::new(match sharded {
-            Some(all) => all,
-            None if is_list => Catalog::of_row_tables(scope.tables(self.open.store.tables())),
+            Some(cluster) => cluster,
+            None if lists_databases => self.local_row_tables(scope),
             None => self.open.catalog(database, Some(statement), scope).map_err(read_error)?,
         });
-        let mut result = if is_list {
+
+        let mut result = if lists_databases {
             catalog.require_all().map_err(read_error)?;
             database_list(catalog.databases())
         } else {
-            Database::new(catalog.clone(), database, options.most_bytes)?
+            DatabaseSource::new(catalog.clone(), database, options.most_bytes)?
                 .run(statement, options, stop)?
         };
+
         let diagnostics = &catalog.diagnostics;
         diagnostics.check().map_err(|error| QueryError::Read(error.into()))?;
         result.warnings.extend(diagnostics.damaged().iter().map(|what| format!("{DAMAGE}{what}")));
@@ -205,8 +245,13 @@ impl Influx {
     }
 }
 
-fn read_error(error: StoreError) -> QueryError {
-    QueryError::Read(error.into())
+/// Fails if anything that was read from a catalog so far is damaged or unavailable.
+fn require_intact(catalog: &Catalog) -> Result<(), SourceError> {
+    catalog.diagnostics.check()?;
+    match catalog.diagnostics.damaged().into_iter().next() {
+        Some(damage) => Err(damage.into()),
+        None => Ok(()),
+    }
 }
 
 #[doc(hidden)]

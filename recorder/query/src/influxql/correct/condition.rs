@@ -1,13 +1,17 @@
-//! Converts a `WHERE` into the store's selection of rows.
+//! Converts the `WHERE` of a correction into the store's selection of rows: a time range, and a
+//! list of clauses in postfix order.
+//!
+//! It is stricter than a query, because the selected rows are changed for good. An unknown name or
+//! a constant of the wrong type is an error.
 
 use tidewire_influxql::statement::{Expr, Literal, Name, Op, Type};
 use tidewire_influxql::{FieldType, QueryError, split_condition};
 use tidewire_store::correction::{Clause, Comparison, Operand, Selection, Test};
 
-use super::target::Target;
+use super::target::CorrectionTarget;
 
 pub(super) fn selection(
-    target: &Target,
+    target: &CorrectionTarget,
     condition: Option<&Expr>,
     now: i64,
 ) -> Result<Selection, QueryError> {
@@ -19,7 +23,11 @@ pub(super) fn selection(
     Ok(Selection { times, condition: clauses })
 }
 
-fn add_clauses(target: &Target, expr: &Expr, clauses: &mut Vec<Clause>) -> Result<(), QueryError> {
+fn add_clauses(
+    target: &CorrectionTarget,
+    expr: &Expr,
+    clauses: &mut Vec<Clause>,
+) -> Result<(), QueryError> {
     let clause = match expr {
         Expr::Literal(Literal::Boolean(constant)) => Clause::Constant(*constant),
         Expr::Binary(op @ (Op::And | Op::Or), left, right) => {
@@ -28,9 +36,9 @@ fn add_clauses(target: &Target, expr: &Expr, clauses: &mut Vec<Clause>) -> Resul
             if *op == Op::And { Clause::And } else { Clause::Or }
         }
         Expr::Binary(op, left, right) => match (&**left, &**right) {
-            (Expr::Name(name), constant) => clause(target, name, test(*op, constant), expr)?,
+            (Expr::Name(name), constant) => comparison_clause(target, name, *op, constant, expr)?,
             (constant, Expr::Name(name)) => {
-                clause(target, name, test(op.swapped(), constant), expr)?
+                comparison_clause(target, name, op.swapped(), constant, expr)?
             }
             _ => return Err(unsupported(expr)),
         },
@@ -47,29 +55,36 @@ fn unsupported(expr: &Expr) -> QueryError {
     )
 }
 
-fn clause(
-    target: &Target,
+/// The clause for `name op constant`. Errors quote the comparison as it was written: `expr`.
+fn comparison_clause(
+    target: &CorrectionTarget,
     name: &Name,
-    test: Option<Test>,
+    op: Op,
+    constant: &Expr,
     expr: &Expr,
 ) -> Result<Clause, QueryError> {
-    let field = target.field(name);
+    let field_type = target.field_type(name);
     let is_tag = matches!(name.kind, None | Some(Type::Tag)) && target.tags.contains(&name.name);
     // A misspelt tag in `host != 'a'` would select everything.
-    if field.is_none() && !is_tag {
-        return Err(target.unknown("tag or field", &name.name));
+    if field_type.is_none() && !is_tag {
+        return Err(target.unknown_name("tag or field", &name.name));
     }
-    let is_cast = matches!(name.kind, Some(Type::As(kind)) if Some(kind) != field);
-    let (Some(test), false) = (test, is_cast) else { return Err(unsupported(expr)) };
-    if let Some(remedy) = mismatch(field.unwrap_or(FieldType::String), &test) {
+
+    let is_cast = matches!(name.kind, Some(Type::As(kind)) if Some(kind) != field_type);
+    if is_cast {
+        return Err(unsupported(expr));
+    }
+    let test = to_test(op, constant).ok_or_else(|| unsupported(expr))?;
+    if let Some(remedy) = type_mismatch(field_type.unwrap_or(FieldType::String), &test) {
         return Err(QueryError::new(format!("`{expr}` does not fit the type of {name}"), remedy));
     }
+
     let name = name.name.clone();
-    Ok(if field.is_some() { Clause::Field(name, test) } else { Clause::Tag(name, test) })
+    Ok(if field_type.is_some() { Clause::Field(name, test) } else { Clause::Tag(name, test) })
 }
 
 /// The remedy if a test cannot be applied to values of a type.
-fn mismatch(kind: FieldType, test: &Test) -> Option<&'static str> {
+fn type_mismatch(kind: FieldType, test: &Test) -> Option<&'static str> {
     use Comparison::{Equal, NotEqual};
     match (kind, test) {
         (FieldType::String, Test::Matches { .. })
@@ -84,11 +99,12 @@ fn mismatch(kind: FieldType, test: &Test) -> Option<&'static str> {
     }
 }
 
-fn test(op: Op, constant: &Expr) -> Option<Test> {
+fn to_test(op: Op, constant: &Expr) -> Option<Test> {
     if let (Op::Matches | Op::NotMatches, Expr::Pattern(pattern)) = (op, constant) {
         let pattern = pattern.regex().to_owned();
         return Some(Test::Matches { pattern, is_negated: op == Op::NotMatches });
     }
+
     let comparison = match op {
         Op::Equal => Comparison::Equal,
         Op::NotEqual => Comparison::NotEqual,
