@@ -1,4 +1,4 @@
-//! The errors of a query, with remedies.
+//! [`QueryError`], and the hints that its messages give the user.
 
 use std::path::{Path, PathBuf};
 
@@ -10,7 +10,7 @@ use tidewire_store::StoreError;
 #[derive(Debug, thiserror::Error)]
 pub enum QueryError {
     /// The recording could not be opened or read.
-    #[error("{}{source}", recording(.dir, .source))]
+    #[error("{}{source}", recording_prefix(.dir, .source))]
     Store { dir: PathBuf, source: StoreError },
     /// The text is not SQL.
     #[error("SQL syntax error{}: {message}{}", position(.line, .column), hint_line(.hint))]
@@ -53,7 +53,8 @@ pub enum QueryError {
     Write(#[from] std::io::Error),
 }
 
-fn recording(dir: &Path, source: &StoreError) -> String {
+/// Names the recording before a store's error, unless the error is about another place.
+fn recording_prefix(dir: &Path, source: &StoreError) -> String {
     match source {
         StoreError::GroupUnavailable { .. } => String::new(),
         _ if dir.as_os_str().is_empty() => String::new(),
@@ -69,7 +70,7 @@ fn position(line: &u64, column: &u64) -> String {
 }
 
 fn hint_line(hint: &Option<String>) -> String {
-    hint.as_ref().map(|h| format!("\n  hint: {h}")).unwrap_or_default()
+    hint.as_ref().map(|hint| format!("\n  hint: {hint}")).unwrap_or_default()
 }
 
 fn nothing_named(name: &str) -> &'static str {
@@ -77,7 +78,7 @@ fn nothing_named(name: &str) -> &'static str {
 }
 
 fn suggestion(nearest: &Option<String>) -> String {
-    nearest.as_ref().map(|n| format!(" (did you mean \"{n}\"?)")).unwrap_or_default()
+    nearest.as_ref().map(|name| format!(" (did you mean \"{name}\"?)")).unwrap_or_default()
 }
 
 fn listed(names: &[String]) -> String {
@@ -88,7 +89,7 @@ fn listed(names: &[String]) -> String {
     let mut text = names
         .iter()
         .take(MAX_LISTED_NAMES)
-        .map(|n| format!("\"{n}\""))
+        .map(|name| format!("\"{name}\""))
         .collect::<Vec<_>>()
         .join(", ");
     if names.len() > MAX_LISTED_NAMES {
@@ -97,7 +98,7 @@ fn listed(names: &[String]) -> String {
     text
 }
 
-/// The first word of a statement.
+/// The first word of a statement in upper case, for messages such as "DROP does not work".
 pub(crate) fn verb(statement: &str) -> String {
     statement.split_whitespace().next().unwrap_or("it").to_uppercase()
 }
@@ -118,18 +119,20 @@ impl QueryError {
         Self::Store { dir: PathBuf::new(), source }
     }
 
-    pub(crate) fn damaged(what: &[String]) -> Self {
-        let all = what.join("\n  ");
-        // Data on other recorders is not damaged, and its message says where it is.
-        let is_remote = |what: &String| {
-            what.contains("on other recorders") || what.contains("of the cluster is unavailable")
+    /// The result is incomplete. Each report describes a part that is damaged or unavailable.
+    pub(crate) fn damaged(reports: &[String]) -> Self {
+        let listed = reports.join("\n  ");
+        // Data on other recorders is not damaged, and its report says where it is.
+        let is_remote = |report: &String| {
+            report.contains("on other recorders")
+                || report.contains("of the cluster is unavailable")
         };
-        Self::Plan(match what.iter().all(is_remote) {
-            true => format!("missing in the result: {all}"),
-            false => format!(
-                "damaged, and missing in the result: {all}\n  hint: `tidewire verify` says what to do"
-            ),
-        })
+        if reports.iter().all(is_remote) {
+            return Self::Plan(format!("missing in the result: {listed}"));
+        }
+        Self::Plan(format!(
+            "damaged, and missing in the result: {listed}\n  hint: `tidewire verify` says what to do"
+        ))
     }
 
     pub(crate) fn unknown_table(name: &str, mut known: Vec<String>) -> Self {
@@ -141,12 +144,10 @@ impl QueryError {
 
 /// A hint for a common error: a name such as `plant/vibration` without double quotes.
 pub(crate) fn quote_hint(sql: &str, topics: &[String]) -> Option<String> {
-    let plain = |t: &str| t.chars().all(|c| c.is_alphanumeric() || c == '_');
-    topics
-        .iter()
-        .filter(|t| !plain(t))
-        .find(|t| sql.contains(t.as_str()) && !sql.contains(&format!("\"{t}\"")))
-        .map(|t| format!("quote the topic's name: \"{t}\""))
+    let needs_quotes = |topic: &str| !topic.chars().all(|c| c.is_alphanumeric() || c == '_');
+    let is_unquoted = |topic: &str| sql.contains(topic) && !sql.contains(&format!("\"{topic}\""));
+    let topic = topics.iter().find(|topic| needs_quotes(topic) && is_unquoted(topic))?;
+    Some(format!("quote the topic's name: \"{topic}\""))
 }
 
 /// Says where the statements go that a server does accept.

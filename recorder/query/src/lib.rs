@@ -1,8 +1,9 @@
 //! SQL and InfluxQL over a recording, finished or still being written.
 //!
-//! Start at [`Engine`], which only reads. [`influxql`] and [`rollup`] are for the process that writes. The modules are layers, lowest
-//! first: `output` formats results; `source` has topics and row tables behind one interface; `sql`, [`rollup`], [`influxql`],
-//! `continuous` and `distributed` build on that; `engine` combines them.
+//! Start at [`Engine`], which only reads a recording. [`influxql`] and [`rollup`] are for the
+//! process that writes. The modules are layers, lowest first: `output` formats results; `source`
+//! has topics and row tables behind one interface; `sql`, [`rollup`], [`influxql`], `continuous`
+//! and `distributed` build on that; `engine` combines them.
 //!
 //! ```
 //! use std::sync::Arc;

@@ -1,20 +1,22 @@
 //! Continuous queries: the time windows of a statement, and the rows of some of them.
 //!
-//! A window is complete once no more rows can arrive for it. Its rows then equal those of the same statement over the whole recording,
-//! because the same plan computes them from the time range of those windows.
+//! A window is complete once no more rows can arrive for it. Its rows then equal those of the same
+//! statement over the whole recording, because the same plan computes them from the time range of
+//! those windows.
 
+mod columns;
 mod range;
 mod windows;
 
-use datafusion::arrow::array::{Array, AsArray};
+use datafusion::arrow::array::{ArrayRef, AsArray};
 use datafusion::arrow::compute::cast;
-use datafusion::arrow::datatypes::{DataType, TimeUnit, TimestampNanosecondType};
-
+use datafusion::arrow::datatypes::TimestampNanosecondType;
 use datafusion::logical_expr::LogicalPlan;
 use serde_json::Value;
 
-pub(crate) use range::narrow;
-use windows::{PlanWindows, is_key, is_own_time};
+use columns::{is_key, is_text, time_column};
+pub(crate) use range::restrict_to_range;
+use windows::PlanWindows;
 
 use crate::error::QueryError;
 use crate::output::Table;
@@ -48,58 +50,37 @@ pub struct TimedRow {
 }
 
 impl ContinuousQuery {
-    pub(crate) fn of(sql: &str, plan: &LogicalPlan, names: &[String]) -> Result<Self, QueryError> {
-        let no = |why: &str| QueryError::Plan(why.to_owned());
-        let mut found = PlanWindows::default();
-        plan.apply_with_subqueries(|node| found.node(node))
-            .map_err(|error| no(&error.to_string()))?;
-        if let Some(why) = found.unsupported {
-            return Err(no(&why));
+    /// Checks that a plan can be evaluated window by window. `names` are those of its columns.
+    pub(crate) fn from_plan(
+        sql: &str,
+        plan: &LogicalPlan,
+        names: &[String],
+    ) -> Result<Self, QueryError> {
+        let windows =
+            PlanWindows::find(plan).map_err(|error| QueryError::Plan(error.to_string()))?;
+        if let Some(feature) = &windows.unsupported {
+            return Err(QueryError::Plan(feature.to_string()));
         }
-        let is_time =
-            |kind: &DataType| matches!(kind, DataType::Timestamp(TimeUnit::Nanosecond, Some(_)));
-        let schema = plan.schema();
-        let times =
-            || (0..schema.fields().len()).filter(|at| is_time(schema.field(*at).data_type()));
-        // Prefer the window to the time of a row in it.
-        // Other times, such as `now()`, may come before it.
-        let own_times = || times().filter(|at| is_own_time(plan, *at));
-        let time = own_times().find(|at| is_key(plan, *at)).or_else(|| own_times().next());
-        let time = time.or_else(|| times().next());
-        let time = time.ok_or_else(|| {
-            no("a continuous query needs the time of its rows: select it, too, such as date_bin(INTERVAL '1 minute', time) AS time")
-        })?;
-        if !is_own_time(plan, time) {
-            return Err(no(
-                "the time of a row must be where its window begins, or that of the sample: select it as it is, such as date_bin(INTERVAL '1 minute', time) AS time",
+        let time = time_column(plan)?;
+        if windows.has_groups && windows.size.is_none() && windows.pause.is_none() {
+            return Err(QueryError::Plan(
+                "a continuous query cannot have unbounded groups: also group by a time window, such as date_bin(INTERVAL '1 minute', time)".into(),
             ));
         }
-        if found.groups && found.size.is_none() && found.pause.is_none() {
-            return Err(no(
-                "a continuous query cannot have unbounded groups: also group by a time window, such as date_bin(INTERVAL '1 minute', time)",
-            ));
-        }
-        let known = |name: String| found.aliases.get(&name).cloned().unwrap_or(name);
-        let table = found
-            .of_time
-            .map(known)
-            .or(found.first)
-            .ok_or_else(|| no("it reads no topic or table"))?;
-        let others = |at: &usize| *at != time;
-        let columns = (0..names.len()).filter(others);
-        let keys = columns.clone().map(|at| {
-            let is_text = |kind: &DataType| {
-                matches!(kind, DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View)
-            };
-            if found.groups { is_key(plan, at) } else { is_text(schema.field(at).data_type()) }
-        });
+        let Some(table) = windows.table() else {
+            return Err(QueryError::Plan("it reads no topic or table".into()));
+        };
+
+        // Without groups, the strings of a row are taken to identify it, as tags do.
+        let identifies_row = if windows.has_groups { is_key } else { is_text };
+        let columns = (0..names.len()).filter(|column| *column != time);
         Ok(Self {
             sql: sql.to_owned(),
-            table,
-            size: found.size.unwrap_or(0),
-            pause: found.pause,
-            keys: keys.collect(),
-            columns: columns.map(|at| names[at].clone()).collect(),
+            table: table.clone(),
+            size: windows.size.unwrap_or(0),
+            pause: windows.pause,
+            keys: columns.clone().map(|column| identifies_row(plan, column)).collect(),
+            columns: columns.map(|column| names[column].clone()).collect(),
             time,
         })
     }
@@ -118,21 +99,25 @@ impl ContinuousQuery {
         }
     }
 
-    /// The rows of a result in time order. Rows of incomplete windows have no time, and are skipped.
-    pub(crate) fn rows(&self, answer: &Table) -> Vec<TimedRow> {
-        let times = answer.batches().iter().flat_map(|batch| {
-            let times = cast(batch.column(self.time), &time_type()).ok();
-            let times = times.map(|times| times.as_primitive::<TimestampNanosecondType>().clone());
-            (0..batch.num_rows()).map(move |row| {
-                times.as_ref().filter(|times| times.is_valid(row)).map(|times| times.value(row))
-            })
-        });
-        let rows = times.zip(answer.float_rows()).filter_map(|(time, mut values)| {
+    /// The rows of a result in time order. Rows of incomplete windows have no time, and are
+    /// skipped.
+    pub(crate) fn rows(&self, result: &Table) -> Vec<TimedRow> {
+        let times = result.batches().iter().flat_map(|batch| nanoseconds(batch.column(self.time)));
+        let mut rows = Vec::new();
+        for (time, mut values) in times.zip(result.float_rows()) {
+            let Some(time) = time else { continue };
             values.remove(self.time);
-            Some(TimedRow { time: time?, values })
-        });
-        let mut rows: Vec<TimedRow> = rows.collect();
+            rows.push(TimedRow { time, values });
+        }
         rows.sort_by_key(|row| row.time);
         rows
+    }
+}
+
+/// The times in a column. If it cannot be cast to times, no row has one.
+fn nanoseconds(column: &ArrayRef) -> Vec<Option<i64>> {
+    match cast(column, &time_type()) {
+        Ok(times) => times.as_primitive::<TimestampNanosecondType>().iter().collect(),
+        Err(_) => vec![None; column.len()],
     }
 }

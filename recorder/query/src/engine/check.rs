@@ -1,4 +1,5 @@
-//! Checks without a recording that a statement is well formed and only reads.
+//! Checks that a statement is well formed and only reads. This needs no recording, so a configured
+//! statement can be checked before its tables exist.
 
 use datafusion::execution::context::SessionContext;
 use datafusion::sql::parser::Statement;
@@ -9,8 +10,8 @@ use datafusion::sql::sqlparser::ast::{
 use crate::error::{QueryError, verb};
 use crate::sql::limits;
 
-/// Checks the syntax of one SQL SELECT, but not whether its tables and columns exist. Returns the result's column names, if the
-/// statement determines them all.
+/// Checks the syntax of one SQL SELECT, but not whether its tables and columns exist. Returns the
+/// result's column names, if the statement determines them all.
 ///
 /// ```
 /// let columns = tidewire_query::check_sql("SELECT point, max(celsius) AS top FROM temperature")?;
@@ -24,7 +25,8 @@ pub fn check_sql(sql: &str) -> Result<Option<Vec<String>>, QueryError> {
     on_parser_stack(|| select_columns(sql))?
 }
 
-/// The parser recurses deeper than the caller's stack may allow.
+/// Runs `work` on a thread with a large stack and waits for it, because the SQL parser recurses
+/// deeper than the caller's stack may allow.
 pub(super) fn on_parser_stack<T: Send>(work: impl FnOnce() -> T + Send) -> Result<T, QueryError> {
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().stack_size(limits::STACK_BYTES);
@@ -38,33 +40,35 @@ fn select_columns(sql: &str) -> Result<Option<Vec<String>>, QueryError> {
         .map_err(|error| QueryError::from_datafusion(error, sql, &[], 0))?;
     match &statement {
         Statement::Statement(ast) if let SqlStatement::Query(query) = &**ast => {
-            Ok(columns(&query.body))
+            Ok(column_names(&query.body))
         }
         _ => Err(QueryError::Plan(format!("SELECT gives rows, {} does not", verb(sql)))),
     }
 }
 
-fn columns(body: &SetExpr) -> Option<Vec<String>> {
-    let select = match body {
-        SetExpr::Select(select) if select.flavor == SelectFlavor::FromFirstNoSelect => return None,
-        SetExpr::Select(select) => select,
-        SetExpr::Query(query) => return columns(&query.body),
-        SetExpr::SetOperation { left, .. } => return columns(left),
+/// The names of a query's columns, if its text determines all of them.
+fn column_names(body: &SetExpr) -> Option<Vec<String>> {
+    match body {
+        // `FROM table` without SELECT returns all columns.
+        SetExpr::Select(select) if select.flavor == SelectFlavor::FromFirstNoSelect => None,
+        SetExpr::Select(select) => select.projection.iter().map(column_name).collect(),
+        SetExpr::Query(query) => column_names(&query.body),
+        SetExpr::SetOperation { left, .. } => column_names(left),
+        _ => None,
+    }
+}
+
+fn column_name(item: &SelectItem) -> Option<String> {
+    let name: &Ident = match item {
+        SelectItem::ExprWithAlias { alias, .. } => alias,
+        SelectItem::UnnamedExpr(Expr::Identifier(column)) => column,
+        SelectItem::UnnamedExpr(Expr::CompoundIdentifier(parts)) => parts.last()?,
+        SelectItem::UnnamedExpr(call @ Expr::Function(_)) => return Some(call.to_string()),
         _ => return None,
     };
     // The case of an unquoted name depends on the table.
-    let name = |ident: &Ident| {
-        let sure = ident.quote_style.is_some() || !ident.value.contains(char::is_uppercase);
-        sure.then(|| ident.value.clone())
-    };
-    let column = |item: &SelectItem| match item {
-        SelectItem::ExprWithAlias { alias, .. } => name(alias),
-        SelectItem::UnnamedExpr(Expr::Identifier(column)) => name(column),
-        SelectItem::UnnamedExpr(Expr::CompoundIdentifier(parts)) => name(parts.last()?),
-        SelectItem::UnnamedExpr(call @ Expr::Function(_)) => Some(call.to_string()),
-        _ => None,
-    };
-    select.projection.iter().map(column).collect()
+    let is_case_known = name.quote_style.is_some() || !name.value.contains(char::is_uppercase);
+    is_case_known.then(|| name.value.clone())
 }
 
 /// Checks the syntax of one InfluxQL statement, and that it only reads.

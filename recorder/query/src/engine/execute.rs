@@ -1,29 +1,32 @@
-//! From a logical plan to rows.
+//! Runs a SQL statement: plans it, completes the plan for Tidewire's additions to SQL, and starts
+//! the stream of its rows, on this recorder or in its cluster.
+//!
+//! A statement can start again for as long as the caller has seen none of its rows. Where that may
+//! be needed, the start of the result is held back.
 
 use std::sync::Arc;
 
 use datafusion::error::DataFusionError;
 use datafusion::execution::SendableRecordBatchStream;
+use datafusion::execution::context::SessionContext;
 use datafusion::logical_expr::LogicalPlan;
 use futures::TryStreamExt;
 
-use super::plan::{Columns, Plan, Planned};
-use super::shared::Shared;
+use super::plan::{ColumnLayout, PlannedStatement, SqlPlan};
+use super::state::{EngineState, Retries};
 use crate::error::QueryError;
 use crate::output::Table;
 use crate::rollup::UseRollups;
 use crate::source::shards::Attempt;
-use crate::source::{Diagnostics, OpenEnds, ReadScope, Role, TableSource};
+use crate::source::{Catalog, Diagnostics, OpenEnds, ReadScope, Role, TableSource};
 use crate::sql::limits::Restart;
 use crate::sql::{
     asof, batch_bytes, buffer_start, column_names, decimals, events, limits, lists, series, wide,
 };
 use crate::{continuous, distributed};
 
-/// How often a query starts again after a file has moved or its recorder has failed.
-pub(super) const MAX_RETRIES: usize = 3;
-
-pub(super) enum Outcome {
+pub(super) enum StartedQuery {
+    /// The statement needed no plan, and this is its whole result.
     Table(Table),
     Running(Execution),
 }
@@ -31,19 +34,22 @@ pub(super) enum Outcome {
 /// A query whose rows are being computed.
 pub(super) struct Execution {
     pub stream: SendableRecordBatchStream,
-    pub names: Vec<String>,
+    /// The names of the stream's columns as the user sees them.
+    pub column_names: Vec<String>,
+    /// The notes for the user that are known before the first row.
     pub notes: Vec<String>,
     pub diagnostics: Arc<Diagnostics>,
     tables: Vec<Arc<dyn TableSource>>,
-    known: Arc<[String]>,
-    memory: usize,
+    /// The names of all visible tables. These and the memory limit go into error messages.
+    known_tables: Arc<[String]>,
+    memory_limit: usize,
 }
 
 impl Execution {
     /// The tags of the tables that it reads.
     pub fn tags(&self) -> Vec<String> {
         let mut tags: Vec<String> =
-            self.tables.iter().flat_map(|it| it.columns_with(Role::Tag)).collect();
+            self.tables.iter().flat_map(|table| table.columns_with(Role::Tag)).collect();
         tags.dedup();
         tags
     }
@@ -57,133 +63,209 @@ impl Execution {
     }
 
     pub fn error(&self, error: DataFusionError, sql: &str) -> QueryError {
-        QueryError::from_datafusion(error, sql, &self.known, self.memory)
+        QueryError::from_datafusion(error, sql, &self.known_tables, self.memory_limit)
     }
 }
 
-impl Shared {
+impl EngineState {
     /// Runs a statement and collects its result.
     pub(super) async fn collect(&self, sql: &str, scope: &ReadScope) -> Result<Table, QueryError> {
         Ok(self.collect_with_open_ends(sql, scope).await?.0)
     }
 
+    /// Also returns the readings whose successors will change the totals of a continuous query.
     pub(super) async fn collect_with_open_ends(
         &self,
         sql: &str,
         scope: &ReadScope,
     ) -> Result<(Table, OpenEnds), QueryError> {
-        let mut running = match self.run(sql, scope).await? {
-            Outcome::Table(table) => return Ok((table, OpenEnds::default())),
-            Outcome::Running(running) => running,
+        let mut execution = match self.run(sql, scope).await? {
+            StartedQuery::Table(table) => return Ok((table, OpenEnds::default())),
+            StartedQuery::Running(execution) => execution,
         };
-        let schema = running.stream.schema();
+
+        let schema = execution.stream.schema();
         let mut batches = Vec::new();
         // Collected rows count against the memory limit.
-        let kept = self.memory.reserve("collected result");
+        let reservation = self.memory.reserve("collected result");
         loop {
-            match running.stream.try_next().await {
+            match execution.stream.try_next().await {
                 Ok(Some(batch)) => {
-                    kept.try_grow(batch_bytes(&batch))
-                        .map_err(|error| running.error(error, sql))?;
+                    reservation
+                        .try_grow(batch_bytes(&batch))
+                        .map_err(|error| execution.error(error, sql))?;
                     batches.push(batch);
                 }
                 Ok(None) => break,
-                Err(error) => return Err(running.error(error, sql)),
+                Err(error) => return Err(execution.error(error, sql)),
             }
         }
-        let notes = [running.notes.clone(), running.last_notes()].concat();
-        let table = Table::new(schema, batches, running.names, notes);
-        let open_ends = running.diagnostics.open_ends().clone();
-        Ok((table.with_damaged(running.diagnostics.damaged()), open_ends))
+
+        let notes = [execution.notes.clone(), execution.last_notes()].concat();
+        let table = Table::new(schema, batches, execution.column_names, notes);
+        let open_ends = execution.diagnostics.open_ends().clone();
+        Ok((table.with_damaged(execution.diagnostics.damaged()), open_ends))
     }
 
-    /// Runs a statement. It retries if a remote file became unavailable, since other recorders have replicas.
-    pub(super) async fn run(&self, sql: &str, scope: &ReadScope) -> Result<Outcome, QueryError> {
-        let (mut attempt, mut retries) = (Attempt::first(), 0);
+    /// Starts a statement, and starts it again as long as another attempt may succeed.
+    pub(super) async fn run(
+        &self,
+        sql: &str,
+        scope: &ReadScope,
+    ) -> Result<StartedQuery, QueryError> {
+        let mut retries = Retries::new(&self.pool);
         let mut has_interleaved_sources = false;
         loop {
-            let lost = self.pool.lost_files();
-            match self.attempt(sql, scope, &attempt, has_interleaved_sources).await {
-                // The second plan takes the doubtful fields for series, and so cannot report this again.
-                Ok(Outcome::Running(it))
-                    if it.diagnostics.has_interleaved_sources() && !has_interleaved_sources =>
+            let attempt = retries.begin_attempt();
+            match self.run_once(sql, scope, attempt, has_interleaved_sources).await {
+                // The rows have shown that a field which the statement groups or selects by tells
+                // their sources apart, like a tag. The second plan takes such fields for series,
+                // and so cannot report this again.
+                Ok(StartedQuery::Running(execution))
+                    if execution.diagnostics.has_interleaved_sources()
+                        && !has_interleaved_sources =>
                 {
                     has_interleaved_sources = true;
-                    attempt = Attempt::first();
+                    retries.reset_attempts();
                 }
-                Err(_) if let Some(next) = attempt.next() => attempt = next,
-                Err(_) if self.pool.lost_files() != lost && retries < MAX_RETRIES => retries += 1,
-                result => return result,
+                Ok(outcome) => return Ok(outcome),
+                Err(error) => retries.retry_or_fail(error)?,
             }
         }
     }
 
-    async fn attempt(
+    async fn run_once(
         &self,
         sql: &str,
         scope: &ReadScope,
         attempt: &Arc<Attempt>,
         has_interleaved_sources: bool,
-    ) -> Result<Outcome, QueryError> {
-        let Plan { context, logical, aliases, catalog, tables, used, known, mut notes, has_lists } =
-            match self.plan(sql, scope, attempt, Columns::Bundled).await? {
-                Planned::Table(table) => return Ok(Outcome::Table(table)),
-                Planned::Plan(plan) => *plan,
-            };
-        if sql.contains(['$', '?'])
-            && let Some(name) =
-                logical.get_parameter_names().ok().and_then(|all| all.into_iter().min())
-        {
-            return Err(QueryError::Plan(format!(
-                "the parameter {name} has no value: Flight SQL and Python take parameters, elsewhere write the value itself"
-            )));
-        }
-        let memory = self.memory.bytes;
-        let failed = |error| QueryError::from_datafusion(error, sql, &known, memory);
+    ) -> Result<StartedQuery, QueryError> {
+        let SqlPlan {
+            context,
+            logical,
+            aliases,
+            catalog,
+            tables,
+            used_names,
+            known_tables,
+            mut notes,
+            has_lists,
+        } = match self.plan(sql, scope, attempt, ColumnLayout::Bundled).await? {
+            PlannedStatement::Table(table) => return Ok(StartedQuery::Table(table)),
+            PlannedStatement::Plan(plan) => *plan,
+        };
+        reject_unbound_parameters(sql, &logical)?;
+        let memory_limit = self.memory.bytes;
+        let failed = |error| QueryError::from_datafusion(error, sql, &known_tables, memory_limit);
+
+        // Only the scope of a continuous query has a time range.
         let plan = match scope.time_range() {
-            Some(range) => continuous::narrow(logical, range).map_err(failed)?,
+            Some(range) => continuous::restrict_to_range(logical, range).map_err(failed)?,
             None => logical,
         };
-        let (plan, may_find_sources) = {
-            let totals = series::PlanContext {
-                session: &context,
-                diagnostics: &catalog.diagnostics,
-                expired: &UseRollups(catalog.clone()),
-                is_continuous: scope.time_range().is_some(),
-                has_interleaved_sources,
-                may_find_sources: false.into(),
-            };
-            (series::fill(plan, &totals), totals.may_find_sources.get())
-        };
-        let plan = plan.and_then(|plan| if has_lists { lists::plan(plan) } else { Ok(plan) });
-        let plan = plan.map_err(failed)?;
-        let has_events = tables.iter().any(|table| table.arrival_column().is_some());
-        let plan = if has_events { events::order_ties(plan) } else { Ok(plan) };
-        let plan = plan.and_then(asof::join).map_err(failed)?;
-        let planned = Arc::clone(plan.schema());
-        let columns = wide::unbundled_schema(&planned).map_err(failed)?;
+        let (plan, may_find_sources) =
+            plan_series_functions(plan, &context, &catalog, scope, has_interleaved_sources)
+                .map_err(failed)?;
+        let plan = plan_lists_and_orderings(plan, &tables, has_lists).map_err(failed)?;
+
+        // The plan may carry the columns of a wide table in bundles, which the user must not see.
+        let bundled_schema = Arc::clone(plan.schema());
+        let columns = wide::unbundled_schema(&bundled_schema).map_err(failed)?;
         let columns = aliases.restore(columns).map_err(failed)?;
-        let names = column_names(&columns, &used, &tables);
-        let restart = Restart::allow(&context);
+        let column_names = column_names(&columns, &used_names, &tables);
+
         let is_explain = matches!(plan, LogicalPlan::Explain(_));
-        let stream = match (catalog.session(), self.coordinator.get()) {
-            (Some(session), _) => distributed::run_in_groups(&context, &plan, session).await,
-            (None, Some(coordinator)) => coordinator.run(&context, &plan).await,
-            (None, None) => limits::execute(&context, &plan).await,
-        };
+        let mut stream = self.start_stream(context, plan, &catalog).await.map_err(failed)?;
         let may_lose_files = catalog.store().borrows() || catalog.session().is_some();
-        let stream = match stream.map(|stream| restart.follow(stream, context, plan)) {
-            Ok(stream) if may_lose_files || may_find_sources => buffer_start(stream).await,
-            other => other,
-        };
-        let stream = stream.and_then(|stream| wide::unpack(stream, &planned));
-        let stream = decimals::check_digits(stream.map_err(failed)?);
-        // `EXPLAIN` shows an error of planning as its result.
+        if may_lose_files || may_find_sources {
+            stream = buffer_start(stream).await.map_err(failed)?;
+        }
+        let stream = wide::unpack(stream, &bundled_schema).map_err(failed)?;
+        let stream = decimals::check_digits(stream);
+
+        // `EXPLAIN` shows an error of planning as its result, so it has to fail here to be retried.
         if is_explain && attempt.was_interrupted() && attempt.next().is_some() {
             return Err(QueryError::Plan("the groups have changed".to_owned()));
         }
         let diagnostics = catalog.diagnostics.clone();
         notes.extend(diagnostics.warnings());
-        Ok(Outcome::Running(Execution { stream, names, notes, diagnostics, tables, known, memory }))
+        Ok(StartedQuery::Running(Execution {
+            stream,
+            column_names,
+            notes,
+            diagnostics,
+            tables,
+            known_tables,
+            memory_limit,
+        }))
     }
+
+    /// Executes a plan in the groups of a sharded cluster, with peers that have the same rows, or
+    /// alone.
+    async fn start_stream(
+        &self,
+        context: SessionContext,
+        plan: LogicalPlan,
+        catalog: &Catalog,
+    ) -> Result<SendableRecordBatchStream, DataFusionError> {
+        // A join that meets wide rows may ask to start again with smaller batches.
+        let restart = Restart::allow(&context);
+        let stream = match (catalog.session(), self.coordinator.get()) {
+            (Some(session), _) => distributed::run_in_groups(&context, &plan, session).await?,
+            (None, Some(coordinator)) => coordinator.run(&context, &plan).await?,
+            (None, None) => limits::execute(&context, &plan).await?,
+        };
+        Ok(restart.follow(stream, context, plan))
+    }
+}
+
+fn reject_unbound_parameters(sql: &str, plan: &LogicalPlan) -> Result<(), QueryError> {
+    // A look at the text saves most statements the walk over their plan.
+    if sql.contains(['$', '?'])
+        && let Ok(names) = plan.get_parameter_names()
+        && let Some(name) = names.into_iter().min()
+    {
+        return Err(QueryError::Plan(format!(
+            "the parameter {name} has no value: Flight SQL and Python take parameters, elsewhere write the value itself"
+        )));
+    }
+    Ok(())
+}
+
+/// Plans totals and gap filling. Also returns whether running the plan may reveal interleaved
+/// sources, and so require a second plan.
+fn plan_series_functions(
+    plan: LogicalPlan,
+    session: &SessionContext,
+    catalog: &Arc<Catalog>,
+    scope: &ReadScope,
+    has_interleaved_sources: bool,
+) -> Result<(LogicalPlan, bool), DataFusionError> {
+    let context = series::PlanContext {
+        session,
+        diagnostics: &catalog.diagnostics,
+        expired: &UseRollups(catalog.clone()),
+        is_continuous: scope.time_range().is_some(),
+        has_interleaved_sources,
+        may_find_sources: false.into(),
+    };
+    let plan = series::fill(plan, &context)?;
+    Ok((plan, context.may_find_sources.get()))
+}
+
+/// Plans the operations on lists, the order of events that share a time, and ASOF joins.
+fn plan_lists_and_orderings(
+    mut plan: LogicalPlan,
+    tables: &[Arc<dyn TableSource>],
+    has_lists: bool,
+) -> Result<LogicalPlan, DataFusionError> {
+    if has_lists {
+        plan = lists::plan(plan)?;
+    }
+    let has_events = tables.iter().any(|table| table.arrival_column().is_some());
+    if has_events {
+        plan = events::order_ties(plan)?;
+    }
+    asof::join(plan)
 }

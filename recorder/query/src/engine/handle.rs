@@ -1,4 +1,4 @@
-//! Tables by name, for tools that export or delete them.
+//! [`TableHandle`] describes one topic or row table, for tools that export or delete its data.
 
 use std::sync::Arc;
 
@@ -18,14 +18,16 @@ pub struct TableHandle {
 }
 
 impl TableHandle {
-    /// Its name in SQL.
+    /// The name of the table in SQL.
     pub fn name(&self) -> &str {
         self.table.name()
     }
 
-    /// Its name without database and retention policy.
+    /// The name of the table without its database and retention policy.
     pub fn measurement(&self) -> String {
-        self.table.id().location().1.to_owned()
+        let id = self.table.id();
+        let (_database, measurement, _policy) = id.location();
+        measurement.to_owned()
     }
 
     /// What messages call one of its rows: "sample" or "row".
@@ -48,12 +50,16 @@ impl TableHandle {
         self.table.arrival_column().is_some()
     }
 
-    /// The columns that identify a series, ascending. For a topic these are `point` and its key members.
+    /// The columns that identify a series, ascending. For a topic these are `point` and its key
+    /// members.
     pub fn tags(&self) -> Result<Vec<String>, StoreError> {
-        Ok(self.table.series(0)?.map(|reader| reader.tags().to_vec()).unwrap_or_default())
+        // No row is read, so the reader needs no memory for prefetching.
+        let reader = self.table.series(0)?;
+        Ok(reader.map(|reader| reader.tags().to_vec()).unwrap_or_default())
     }
 
-    /// Applies the `WHERE` of an InfluxQL `DELETE` to this table, whatever its `FROM` names. Pass the result to [`Store::delete_where`].
+    /// Applies the `WHERE` of an InfluxQL `DELETE` to this table, whatever its `FROM` names. Pass
+    /// the result to [`Store::delete_where`].
     ///
     /// # Errors
     /// The condition names a field.
@@ -64,7 +70,8 @@ impl TableHandle {
         deletion_in(&self.catalog, &self.table.id(), statement)
     }
 
-    /// As [`Self::deletion`], for a condition on fields. `None` if it names none.
+    /// Applies a `WHERE` that tests fields, which [`Self::deletion`] rejects. Returns `None` if the
+    /// condition names no field.
     #[doc(hidden)]
     pub fn deletion_by_value(
         &self,
@@ -79,9 +86,13 @@ impl TableHandle {
         deletion: &Deletion,
         reader: &StoreReader,
     ) -> Result<(u64, u64), StoreError> {
-        let rollups = self.table.rollups()?.into_iter().map(|it| self.catalog.rollup(&it.table));
-        let windows = rollups.map(|rollup| rollup.id().count_deleted(deletion, reader));
-        Ok((self.table.id().count_deleted(deletion, reader)?, windows.sum::<Result<_, _>>()?))
+        let rollups = self.table.rollups()?;
+        let rows = self.table.id().count_deleted(deletion, reader)?;
+        let mut windows = 0;
+        for rollup in rollups {
+            windows += self.catalog.rollup(&rollup.table).id().count_deleted(deletion, reader)?;
+        }
+        Ok((rows, windows))
     }
 
     /// Deletes all its data, with its rollups. A topic stays registered.

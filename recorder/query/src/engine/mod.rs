@@ -1,6 +1,13 @@
-//! The public entry point: opens a recording and runs statements on it.
+//! [`Engine`], the public entry point: it opens a recording and runs statements on it.
+//!
+//! SQL goes from text to a logical plan in `plan` and `planner`, and from there to rows in
+//! `execute`. `running` streams these to the caller. The async methods give each statement threads
+//! of its own, so that it can be cancelled (`runtime`). InfluxQL runs on the caller's thread.
+//!
+//! A *read scope* restricts what a statement sees, such as the tables that its user may read.
 
 mod check;
+mod continuous;
 mod execute;
 mod handle;
 pub mod outline;
@@ -9,7 +16,7 @@ mod planner;
 mod running;
 mod runtime;
 mod schema;
-mod shared;
+mod state;
 mod tags;
 mod worker;
 
@@ -22,40 +29,42 @@ use std::sync::{Arc, OnceLock, mpsc};
 
 use datafusion::arrow::datatypes::{DataType, Field, Schema};
 use futures::executor::block_on;
+use tidewire_store::TopicSummary;
 use tidewire_store::replication::Replicator;
-use tidewire_store::{StoreError, TopicSummary};
 use tokio::runtime::Runtime;
 
 pub use check::{check_influxql, check_sql};
 pub use handle::TableHandle;
-use plan::{Columns, Planned};
+use plan::{ColumnLayout, PlannedStatement};
 pub use running::Running;
 use runtime::{IdleThreads, is_last_task, new_runtime, shut_down};
 pub use schema::{FieldSchema, TableSchema};
-use shared::Shared;
+use state::EngineState;
 pub use tags::{TagSearch, TagValue};
 pub use worker::ShardWorker;
 
-use crate::continuous::{ContinuousQuery, TimedRow};
 use crate::distributed::{Coordinator, PeerListener, Peers};
 use crate::error::QueryError;
 use crate::influxql::Stop;
 use crate::output::{Encoder, Encoding, Format, Table};
+use crate::source::ReadScope;
 use crate::source::shards::Attempt;
-use crate::source::{OpenEnds, ReadScope, ReaderPool, TimeRange};
 use crate::sql::limits::Cancellation;
-use crate::sql::{MemoryBudget, Shortcut, column_names, default_memory, numbered, parameter_names};
+use crate::sql::{Shortcut, default_memory, numbered, parameter_names};
 use crate::{distributed, influxql};
 
 /// Runs SQL and InfluxQL queries on one recording.
 ///
-/// Each statement sees one consistent snapshot, so a recording can be queried while another process writes it.
+/// Each statement sees one consistent snapshot, so a recording can be queried while another process
+/// writes it.
 ///
 /// A topic is a table of the same name with `time` (UTC, ns), `point` and one column per member:
-/// `accel.x`, `position[0]`; of an unknown type `size` and `payload` instead. Quote names that are not plain words: `FROM "plant/vibration"`.
+/// `accel.x`, `position[0]`; of an unknown type `size` and `payload` instead. Quote names that are
+/// not plain words: `FROM "plant/vibration"`.
 ///
-/// A row table has `time`, its tags and its fields. It is called `cpu`, `telegraf.cpu` in the database `telegraf`, and
-/// `telegraf.week.cpu` outside the default retention policy. If a topic has the same name, the table is `tidewire.cpu`.
+/// A row table has `time`, its tags and its fields. It is called `cpu`, `telegraf.cpu` in the
+/// database `telegraf`, and `telegraf.week.cpu` outside the default retention policy. If a topic
+/// has the same name, the table is `tidewire.cpu`.
 ///
 /// ```
 /// let dir = tempfile::tempdir()?;
@@ -66,11 +75,12 @@ use crate::{distributed, influxql};
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 pub struct Engine {
-    shared: Arc<Shared>,
+    state: Arc<EngineState>,
+    /// The threads that blocking statements share. The first of these starts them.
     runtime: OnceLock<Runtime>,
-    idle: Arc<IdleThreads>,
+    idle_threads: Arc<IdleThreads>,
     /// The threads that serve peers.
-    worker_runtime: Option<Runtime>,
+    peer_runtime: Option<Runtime>,
 }
 
 /// The names in a recording, or in all groups of its cluster.
@@ -92,31 +102,22 @@ impl Engine {
         Self::open_within(dir, default_memory())
     }
 
-    /// As [`Engine::open`], with this many bytes for sorts, groups, joins and collected results. Beyond that, sorts and groups spill to
-    /// `TMPDIR` or `/var/tmp`, and other operators fail.
+    /// Opens the recording with `memory` bytes for sorts, groups, joins and collected results.
+    /// Beyond that, sorts and groups spill to `TMPDIR` or `/var/tmp`, and other operators fail.
     pub fn open_within(dir: impl AsRef<Path>, memory: usize) -> Result<Self, QueryError> {
-        let dir = dir.as_ref().to_owned();
-        let pool = Arc::new(ReaderPool::new(dir.clone()));
-        let shared = Shared {
-            pool,
-            dir,
-            memory: MemoryBudget::new(memory)?,
-            coordinator: OnceLock::new(),
-            is_local: OnceLock::new(),
-            disabled: OnceLock::new(),
-            sessions: OnceLock::new(),
-            names: Default::default(),
-        };
-        shared.own_catalog(&ReadScope::all())?;
+        let state = EngineState::new(dir.as_ref(), memory)?;
+        // An unreadable recording fails here, and not only with the first statement.
+        state.local_catalog(&ReadScope::all())?;
         Ok(Self {
-            shared: Arc::new(shared),
+            state: Arc::new(state),
             runtime: OnceLock::new(),
-            idle: Arc::default(),
-            worker_runtime: None,
+            idle_threads: Arc::default(),
+            peer_runtime: None,
         })
     }
 
-    /// Shares large aggregate queries with peers, in both directions. Pass the connections of [`Peers::visit`] to the [`PeerListener`].
+    /// Shares large aggregate queries with peers, in both directions. Pass the connections of
+    /// [`Peers::visit`] to the [`PeerListener`].
     ///
     /// # Errors
     /// No thread can be started.
@@ -124,46 +125,46 @@ impl Engine {
         let runtime = new_runtime(Cancellation::default())?;
         let listener = distributed::listen(
             &runtime,
-            self.shared.pool.clone(),
-            self.shared.memory.runtime.clone(),
+            self.state.pool.clone(),
+            self.state.memory.runtime.clone(),
             peers.clone(),
         );
-        self.shared.coordinator.get_or_init(|| Coordinator::new(peers, runtime.handle().clone()));
-        self.worker_runtime = Some(runtime);
+        self.state.coordinator.get_or_init(|| Coordinator::new(peers, runtime.handle().clone()));
+        self.peer_runtime = Some(runtime);
         Ok((self, listener))
     }
 
     /// Reads the volumes that this recorder does not store from those that do.
     pub fn with_replicator(self, replicator: Arc<dyn Replicator>) -> Self {
-        self.shared.pool.set_replicator(replicator);
+        self.state.pool.set_replicator(replicator);
         self
     }
 
-    /// Of a sharded cluster, reads only the share in its folder.
+    /// Reads only the rows in the engine's folder, even if that is one share of a sharded cluster.
     #[doc(hidden)]
     pub fn own_share(self) -> Self {
-        self.shared.is_local.get_or_init(|| ());
+        self.state.reads_own_share_only.get_or_init(|| ());
         self
     }
 
     /// Always decodes whole samples, even where single columns would do. Tests compare both paths.
     #[doc(hidden)]
     pub fn by_samples(self) -> Self {
-        self.shared.pool.by_samples.store(true, Ordering::Relaxed);
+        self.state.pool.by_samples.store(true, Ordering::Relaxed);
         self
     }
 
     /// Turns some optimisations of SQL off, for tests. Only the first call counts.
     #[doc(hidden)]
     pub fn without(self, shortcuts: &[Shortcut]) -> Self {
-        self.shared.disabled.get_or_init(|| shortcuts.to_vec());
+        self.state.disabled_shortcuts.get_or_init(|| shortcuts.to_vec());
         self
     }
 
-    /// Removes the spill files of running queries, which then fail. For a process that exits without dropping the engine, as on a
-    /// signal.
+    /// Removes the spill files of running queries, which then fail. For a process that exits
+    /// without dropping the engine, as on a signal.
     pub fn abandon(&self) {
-        self.shared.memory.remove_files();
+        self.state.memory.remove_files();
     }
 
     /// The recorded topics as of now.
@@ -173,8 +174,9 @@ impl Engine {
 
     /// The databases, tables and topics within a read scope, as of now.
     pub fn listing(&self, scope: &ReadScope) -> Result<Listing, QueryError> {
-        self.shared.retrying(scope, |catalog| {
-            let topics = catalog.topic_summaries().map_err(|error| self.shared.failed(error))?;
+        self.state.retrying(scope, |catalog| {
+            let topics =
+                catalog.topic_summaries().map_err(|error| self.state.store_error(error))?;
             Ok(Listing {
                 catalog: catalog.databases().clone(),
                 topics,
@@ -185,38 +187,38 @@ impl Engine {
 
     /// All topics, then all row tables, as of now.
     pub fn tables(&self) -> Result<Vec<TableHandle>, QueryError> {
-        let catalog = Arc::new(self.shared.catalog(&ReadScope::all(), &Attempt::only())?);
-        catalog.require_all().map_err(|error| self.shared.failed(error))?;
+        let catalog = Arc::new(self.state.catalog(&ReadScope::all(), &Attempt::only())?);
+        catalog.require_all().map_err(|error| self.state.store_error(error))?;
         let handle = |table| TableHandle { table, catalog: catalog.clone() };
         Ok(catalog.tables().into_iter().map(handle).collect())
     }
 
     /// The topic or row table with this SQL name, or else the topic with this ROS 2 name.
     pub fn table(&self, name: &str) -> Result<TableHandle, QueryError> {
-        let mut all = self.tables()?;
-        let ros = all.first().and_then(|first| first.catalog.ros_topic(name));
-        match all.iter().position(|it| it.name() == ros.as_deref().unwrap_or(name)) {
-            Some(at) => Ok(all.swap_remove(at)),
-            None => Err(QueryError::unknown_table(
-                name,
-                all.iter().map(|it| it.name().to_owned()).collect(),
-            )),
+        let mut tables = self.tables()?;
+        // All handles have the same catalog.
+        let ros_topic = tables.first().and_then(|table| table.catalog.ros_topic(name));
+        let sql_name = ros_topic.as_deref().unwrap_or(name);
+        if let Some(index) = tables.iter().position(|table| table.name() == sql_name) {
+            return Ok(tables.swap_remove(index));
         }
+        let names = tables.iter().map(|table| table.name().to_owned()).collect();
+        Err(QueryError::unknown_table(name, names))
     }
 
-    /// The current row count of a topic or row table. For a topic it reads no block. Disposes are recorded and replayed, but are no
-    /// rows.
+    /// The current row count of a topic or row table. For a topic it reads no block. Disposes are
+    /// recorded and replayed, but are no rows.
     pub fn count(&self, topic: &str) -> Result<u64, QueryError> {
         let TableHandle { table, catalog } = self.table(topic)?;
-        // The folder is a share of a cluster that does not run.
-        if let missing @ [_, ..] = &catalog.diagnostics.damaged()[..] {
-            return Err(QueryError::damaged(missing));
+        // No row was read yet, so a report means that the folder is a share of a cluster that does
+        // not run.
+        let missing = catalog.diagnostics.damaged();
+        if !missing.is_empty() {
+            return Err(QueryError::damaged(&missing));
         }
-        let summary = table.summary().map_err(|e| self.shared.failed(e))?;
-        summary.rows.map_err(|error| match error.downcast::<StoreError>() {
-            Ok(error) => self.shared.failed(*error),
-            Err(error) => QueryError::Plan(error.to_string()),
-        })
+
+        let summary = table.summary().map_err(|error| self.state.store_error(error))?;
+        summary.rows.map_err(|error| self.state.source_error(error))
     }
 
     /// Runs one statement; see also [`Engine::sql_blocking`].
@@ -227,40 +229,47 @@ impl Engine {
         self.query(sql).await?.whole()
     }
 
-    /// Runs one statement on threads of its own, which stop when the future is dropped. It skips damaged data: see [`Table::damaged`].
+    /// Runs one statement on threads of its own, which stop when the future is dropped. It skips
+    /// damaged data: see [`Table::damaged`].
     pub async fn query(&self, sql: &str) -> Result<Table, QueryError> {
-        let threads = self.idle.take()?;
-        let (shared, sql) = (self.shared.clone(), sql.to_owned());
+        let threads = self.idle_threads.take()?;
+        let state = self.state.clone();
+        let sql = sql.to_owned();
         let result = threads.spawn(async move {
-            (shared.collect(&sql, &ReadScope::all()).await, is_last_task().await)
+            let table = state.collect(&sql, &ReadScope::all()).await;
+            (table, is_last_task().await)
         });
-        let (table, is_idle) = result.await.map_err(|_| QueryError::task_died())?;
-        if is_idle {
-            self.idle.give_back(threads);
+
+        let (table, can_reuse_threads) = result.await.map_err(|_| QueryError::task_died())?;
+        if can_reuse_threads {
+            self.idle_threads.give_back(threads);
         }
         table
     }
 
-    /// As [`Engine::sql`], but runs on the engine's threads and blocks.
+    /// Runs one statement on the engine's threads and waits for it. It fails like [`Engine::sql`].
     pub fn sql_blocking(&self, sql: &str) -> Result<Table, QueryError> {
         self.sql_past_damage(sql)?.whole()
     }
 
-    /// As [`Engine::sql_blocking`], but skips damaged data: see [`Table::damaged`].
+    /// Runs one statement and waits for it. It skips damaged data: see [`Table::damaged`].
     pub fn sql_past_damage(&self, sql: &str) -> Result<Table, QueryError> {
         self.sql_for(sql, &ReadScope::all())
     }
 
-    /// As [`Engine::sql_past_damage`], within a read scope.
+    /// Works like [`Engine::sql_past_damage`], within a read scope.
     pub fn sql_for(&self, sql: &str, scope: &ReadScope) -> Result<Table, QueryError> {
-        let (shared, sql, scope) = (self.shared.clone(), sql.to_owned(), scope.clone());
-        self.block_on(async move { shared.collect(&sql, &scope).await })
+        let state = self.state.clone();
+        let sql = sql.to_owned();
+        let scope = scope.clone();
+        self.block_on(async move { state.collect(&sql, &scope).await })
     }
 
     /// Runs one InfluxQL statement on the caller's thread.
     ///
-    /// A topic is a measurement. Its tags are `point` and its key members, and its fields are the other columns except byte arrays. Of
-    /// samples with equal series and time, the last one counts. Tags in `GROUP BY` are the first columns of the result.
+    /// A topic is a measurement. Its tags are `point` and its key members, and its fields are the
+    /// other columns except byte arrays. Of samples with equal series and time, the last one
+    /// counts. Tags in `GROUP BY` are the first columns of the result.
     ///
     /// ```
     /// let dir = tempfile::tempdir()?;
@@ -277,31 +286,31 @@ impl Engine {
         self.influxql_past_damage(text)?.whole()
     }
 
-    /// As [`Engine::influxql`], but skips damaged data: see [`Table::damaged`].
+    /// Works like [`Engine::influxql`], but skips damaged data: see [`Table::damaged`].
     pub fn influxql_past_damage(&self, text: &str) -> Result<Table, QueryError> {
         self.influxql_for(text, &ReadScope::all())
     }
 
-    /// As [`Engine::influxql_past_damage`], within a read scope.
+    /// Works like [`Engine::influxql_past_damage`], within a read scope.
     pub fn influxql_for(&self, text: &str, scope: &ReadScope) -> Result<Table, QueryError> {
         self.influxql_until(text, scope, &|| false)
     }
 
-    /// As [`Engine::influxql_for`], but fails as soon as `stop` returns `true`.
+    /// Works like [`Engine::influxql_for`], but fails as soon as `stop` returns `true`.
     pub fn influxql_until(
         &self,
         text: &str,
         scope: &ReadScope,
         stop: &Stop<'_>,
     ) -> Result<Table, QueryError> {
-        let memory = self.shared.memory.bytes;
-        self.shared.retrying(scope, |catalog| {
+        let memory = self.state.memory.bytes;
+        self.state.retrying(scope, |catalog| {
             influxql::query(text, catalog, scope.database(), memory, stop)
         })
     }
 
-    /// Runs one statement and writes its rows, and returns their number. CSV and JSON stream in bounded memory; aligned text needs all
-    /// rows first.
+    /// Runs one statement and writes its rows, and returns their number. CSV and JSON stream in
+    /// bounded memory; aligned text needs all rows first.
     ///
     /// # Errors
     /// The statement is invalid. Damage is reported after the readable rows.
@@ -318,38 +327,50 @@ impl Engine {
         }
         let encoding = if format == Format::Json { Encoding::Json } else { Encoding::Csv };
         // The query's threads do the work, so this is safe on a worker of any runtime.
-        block_on(async {
-            let mut running = self.start(sql, &ReadScope::all()).await?;
-            // Neither CSV nor JSON has a place for them.
-            let warn = |notes: &[String]| notes.iter().for_each(|note| tracing::warn!("{note}"));
-            warn(running.notes());
-            let early_notes = running.notes().len();
-            let (mut encoder, mut rows) = (Encoder::new(encoding, running.schema())?, 0);
-            while let Some(batch) = running.next().await? {
-                rows += batch.num_rows() as u64;
-                out.write_all(&encoder.put(&batch)?)?;
-            }
-            out.write_all(&encoder.end()?)?;
-            warn(&running.notes()[early_notes..]);
-            match running.damaged() {
-                [] => Ok(rows),
-                damaged => Err(QueryError::damaged(damaged)),
-            }
-        })
+        block_on(self.write_streaming(sql, encoding, out))
     }
 
-    /// Starts a statement on threads of its own, within a read scope. Rows are computed on demand, until the result is dropped.
+    async fn write_streaming(
+        &self,
+        sql: &str,
+        encoding: Encoding,
+        out: &mut dyn Write,
+    ) -> Result<u64, QueryError> {
+        let mut running = self.start(sql, &ReadScope::all()).await?;
+        log_notes(running.notes());
+        let early_note_count = running.notes().len();
+
+        let mut encoder = Encoder::new(encoding, running.schema())?;
+        let mut rows = 0;
+        while let Some(batch) = running.next().await? {
+            rows += batch.num_rows() as u64;
+            out.write_all(&encoder.put(&batch)?)?;
+        }
+        out.write_all(&encoder.end()?)?;
+
+        log_notes(&running.notes()[early_note_count..]);
+        match running.damaged() {
+            [] => Ok(rows),
+            damaged => Err(QueryError::damaged(damaged)),
+        }
+    }
+
+    /// Starts a statement on threads of its own, within a read scope. Rows are computed on demand,
+    /// until the result is dropped.
     pub async fn start(&self, sql: &str, scope: &ReadScope) -> Result<Running, QueryError> {
-        Running::start(self.shared.clone(), &self.idle, sql, scope).await
+        Running::start(self.state.clone(), &self.idle_threads, sql, scope).await
     }
 
-    /// The parameters of a statement, as [`parameter_names`] lists them, with the types that their places suggest. Others are strings.
+    /// The parameters of a statement, as [`parameter_names`] lists them, with the types that their
+    /// places suggest. Others are strings.
     pub async fn parameters(&self, sql: &str, scope: &ReadScope) -> Result<Schema, QueryError> {
-        let (shared, numbered, scope) = (self.shared.clone(), numbered(sql)?, scope.clone());
-        let threads = self.idle.take()?;
+        let state = self.state.clone();
+        let numbered = numbered(sql)?;
+        let scope = scope.clone();
+        let threads = self.idle_threads.take()?;
         let types = threads.spawn(async move {
-            match shared.plan(&numbered, &scope, &Attempt::only(), Columns::Bundled).await {
-                Ok(Planned::Plan(plan)) => {
+            match state.plan(&numbered, &scope, &Attempt::only(), ColumnLayout::Bundled).await {
+                Ok(PlannedStatement::Plan(plan)) => {
                     Ok(plan.logical.get_parameter_types().unwrap_or_default())
                 }
                 Err(error @ (QueryError::Syntax { .. } | QueryError::UnknownTable { .. })) => {
@@ -360,77 +381,16 @@ impl Engine {
             }
         });
         let types = types.await.map_err(|_| QueryError::task_died())??;
+
         let fields = parameter_names(sql)?.into_iter().map(|name| {
-            let ty = types.get(&format!("${name}")).cloned().flatten();
-            Field::new(name, ty.unwrap_or(DataType::Utf8), true)
+            let data_type = types.get(&format!("${name}")).cloned().flatten();
+            Field::new(name, data_type.unwrap_or(DataType::Utf8), true)
         });
         Ok(Schema::new(fields.collect::<Vec<_>>()))
     }
 
-    /// Prepares a continuous query.
-    ///
-    /// # Errors
-    /// The statement is invalid, or cannot be evaluated window by window.
-    pub fn continuous(&self, sql: &str) -> Result<ContinuousQuery, QueryError> {
-        let (shared, text) = (self.shared.clone(), sql.to_owned());
-        self.block_on(async move {
-            match shared.plan(&text, &ReadScope::all(), &Attempt::only(), Columns::Single).await? {
-                // A window is complete when the time of one table has passed its end.
-                Planned::Plan(ref plan) if let Some(pattern) = plan.pattern() => {
-                    Err(QueryError::Plan(format!(
-                        "a continuous query cannot read the pattern \"{pattern}\": name one topic"
-                    )))
-                }
-                Planned::Plan(plan) => ContinuousQuery::of(
-                    &text,
-                    &plan.logical,
-                    &column_names(plan.logical.schema(), &plan.used, &plan.tables),
-                ),
-                Planned::Table(_) => {
-                    Err(QueryError::Plan("only SELECT can be a continuous query".into()))
-                }
-            }
-        })
-    }
-
-    /// The rows of a continuous query for one [`TimeRange`], in time order.
-    pub fn run_continuous(
-        &self,
-        query: &ContinuousQuery,
-        from: i64,
-        until: i64,
-        back: i64,
-    ) -> Result<Vec<TimedRow>, QueryError> {
-        let (mut rows, _) = self.run_continuous_with_open_ends(query, from, until, back)?;
-        // A value holds until the range ends, but a window begins only once the table's time has reached it.
-        let table = tidewire_text::quote_identifier(&query.table);
-        let newest =
-            self.sql_blocking(&format!("SELECT CAST(max(time) AS BIGINT) AS newest FROM {table}"))?;
-        if let Some(newest) = newest.value(0, "newest").and_then(|time| time.as_i64()) {
-            rows.retain(|row| query.size == 0 || row.time <= newest);
-        }
-        Ok(rows)
-    }
-
-    /// As [`Self::run_continuous`], with the readings whose successors will change its totals. Its windows may go beyond the last row.
-    #[doc(hidden)]
-    pub fn run_continuous_with_open_ends(
-        &self,
-        query: &ContinuousQuery,
-        from: i64,
-        until: i64,
-        back: i64,
-    ) -> Result<(Vec<TimedRow>, OpenEnds), QueryError> {
-        let scope =
-            ReadScope::all().during(TimeRange { from, until, back, table: query.table.clone() });
-        let shared = self.shared.clone();
-        let sql = query.sql.clone();
-        let (result, open_ends) =
-            self.block_on(async move { shared.collect_with_open_ends(&sql, &scope).await })?;
-        Ok((query.rows(&result.whole()?), open_ends))
-    }
-
-    /// Runs a task on the engine's threads and waits for it. The caller may be on a worker of another runtime.
+    /// Runs a task on the engine's threads and waits for it. The caller may be on a worker of
+    /// another runtime.
     fn block_on<T: Send + 'static>(
         &self,
         task: impl Future<Output = Result<T, QueryError>> + Send + 'static,
@@ -449,9 +409,16 @@ impl Engine {
     }
 }
 
+/// Neither CSV nor JSON has a place for notes, so they go to the log.
+fn log_notes(notes: &[String]) {
+    for note in notes {
+        tracing::warn!("{note}");
+    }
+}
+
 impl fmt::Debug for Engine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Engine").field("dir", &self.shared.dir).finish_non_exhaustive()
+        f.debug_struct("Engine").field("dir", &self.state.dir).finish_non_exhaustive()
     }
 }
 
@@ -459,6 +426,11 @@ impl Drop for Engine {
     fn drop(&mut self) {
         // Running queries keep their spill files, even if the process exits before they end.
         self.abandon();
-        self.runtime.take().into_iter().chain(self.worker_runtime.take()).for_each(shut_down);
+        if let Some(runtime) = self.runtime.take() {
+            shut_down(runtime);
+        }
+        if let Some(runtime) = self.peer_runtime.take() {
+            shut_down(runtime);
+        }
     }
 }

@@ -1,20 +1,25 @@
-//! Streaming results.
+//! Streams the result of a SQL statement to the caller.
+//!
+//! A task on the query's own threads sends a header, and then the batches through a bounded
+//! channel, so a slow consumer holds the query back. [`Running`] is the receiving end.
 
 use std::sync::{Arc, Weak};
 
-use datafusion::arrow::array::{ArrayRef, RecordBatch};
+use datafusion::arrow::array::{RecordBatch, RecordBatchOptions};
 use datafusion::arrow::compute::cast;
 use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use datafusion::arrow::error::ArrowError;
 use futures::TryStreamExt;
 use tokio::sync::{mpsc, oneshot};
 
-use super::execute::Outcome;
+use super::execute::{Execution, StartedQuery};
 use super::runtime::{IdleThreads, QueryThreads, is_last_task};
-use super::shared::Shared;
+use super::state::EngineState;
 use crate::error::QueryError;
+use crate::output::Table;
 use crate::source::ReadScope;
 
-/// Batches that are computed ahead of the consumer.
+/// The query computes this many batches ahead of the consumer.
 const PREFETCH_BATCHES: usize = 2;
 
 /// A running query. Dropping it cancels the query.
@@ -41,21 +46,27 @@ pub struct Running {
     schema: SchemaRef,
     notes: Vec<String>,
     tags: Vec<String>,
-    messages: mpsc::Receiver<Result<Message, QueryError>>,
+    messages: mpsc::Receiver<Result<ResultMessage, QueryError>>,
     damaged: Vec<String>,
     /// The end or an error was received.
     is_finished: bool,
-    /// `None` once they are given back.
+    /// Dropping the threads cancels the query. After a clean end they go back to the engine.
     threads: Option<QueryThreads>,
-    idle: Weak<IdleThreads>,
+    idle_threads: Weak<IdleThreads>,
 }
 
-enum Message {
+enum ResultMessage {
     Rows(RecordBatch),
-    End { notes: Vec<String>, damaged: Vec<String>, is_idle: bool },
+    /// The result is complete. The threads can be reused if no other task is left on them.
+    End {
+        notes: Vec<String>,
+        damaged: Vec<String>,
+        can_reuse_threads: bool,
+    },
 }
 
-struct Header {
+/// What is known of a result before its first row.
+struct ResultHeader {
     schema: SchemaRef,
     notes: Vec<String>,
     tags: Vec<String>,
@@ -63,62 +74,27 @@ struct Header {
 
 impl Running {
     pub(super) async fn start(
-        shared: Arc<Shared>,
-        idle: &Arc<IdleThreads>,
+        state: Arc<EngineState>,
+        idle_threads: &Arc<IdleThreads>,
         sql: &str,
         scope: &ReadScope,
     ) -> Result<Self, QueryError> {
-        let (header, started) = oneshot::channel();
-        let (sender, messages) = mpsc::channel(PREFETCH_BATCHES);
-        let (sql, scope) = (sql.to_owned(), scope.clone());
-        let threads = idle.take()?;
+        let (header_sender, header) = oneshot::channel();
+        let (message_sender, messages) = mpsc::channel(PREFETCH_BATCHES);
+        let sender = ResultSender { header: header_sender, messages: message_sender };
+        let sql = sql.to_owned();
+        let scope = scope.clone();
+        let threads = idle_threads.take()?;
         threads.spawn(async move {
-            let outcome = match shared.run(&sql, &scope).await {
-                Ok(outcome) => outcome,
-                Err(error) => return drop(header.send(Err(error))),
-            };
-            match outcome {
-                Outcome::Table(table) => {
-                    let schema = public_schema(table.schema(), table.columns());
-                    let notes = table.notes().to_vec();
-                    let _ =
-                        header.send(Ok(Header { schema: schema.clone(), notes, tags: Vec::new() }));
-                    for batch in table.batches() {
-                        let _ = sender.send(rows(batch, &schema)).await;
-                    }
-                    let end = Message::End {
-                        notes: vec![],
-                        damaged: table.damaged().to_vec(),
-                        is_idle: true,
-                    };
-                    let _ = sender.send(Ok(end)).await;
-                }
-                Outcome::Running(mut execution) => {
-                    let schema = public_schema(&execution.stream.schema(), &execution.names);
-                    let notes = std::mem::take(&mut execution.notes);
-                    let tags = execution.tags();
-                    let _ = header.send(Ok(Header { schema: schema.clone(), notes, tags }));
-                    loop {
-                        let message = match execution.stream.try_next().await {
-                            Ok(Some(batch)) => rows(&batch, &schema),
-                            Ok(None) => break,
-                            Err(error) => Err(execution.error(error, &sql)),
-                        };
-                        let last = message.is_err();
-                        if sender.send(message).await.is_err() || last {
-                            return;
-                        }
-                    }
-                    let (notes, damaged) =
-                        (execution.last_notes(), execution.diagnostics.damaged());
-                    drop(execution);
-                    let end = Message::End { notes, damaged, is_idle: is_last_task().await };
-                    let _ = sender.send(Ok(end)).await;
-                }
+            match state.run(&sql, &scope).await {
+                Ok(StartedQuery::Table(table)) => sender.send_table(table).await,
+                Ok(StartedQuery::Running(execution)) => sender.send_stream(execution, &sql).await,
+                Err(error) => sender.send_failure(error),
             }
         });
-        let Header { schema, notes, tags } =
-            started.await.map_err(|_| QueryError::task_died())??;
+
+        let ResultHeader { schema, notes, tags } =
+            header.await.map_err(|_| QueryError::task_died())??;
         Ok(Self {
             schema,
             notes,
@@ -127,7 +103,7 @@ impl Running {
             damaged: Vec::new(),
             is_finished: false,
             threads: Some(threads),
-            idle: Arc::downgrade(idle),
+            idle_threads: Arc::downgrade(idle_threads),
         })
     }
 
@@ -136,7 +112,8 @@ impl Running {
         &self.schema
     }
 
-    /// Notes for the user, such as a name matched in another case. Notes on undecodable samples are added after the last row.
+    /// Notes for the user, such as a name matched in another case. Notes on undecodable samples are
+    /// added after the last row.
     pub fn notes(&self) -> &[String] {
         &self.notes
     }
@@ -156,16 +133,17 @@ impl Running {
         }
         // A task that has panicked must not look like one that has finished.
         let message = self.messages.recv().await.unwrap_or_else(|| Err(QueryError::task_died()));
-        self.is_finished = !matches!(message, Ok(Message::Rows(_)));
+        self.is_finished = !matches!(message, Ok(ResultMessage::Rows(_)));
         match message? {
-            Message::Rows(batch) => Ok(Some(batch)),
-            Message::End { notes, damaged, is_idle } => {
+            ResultMessage::Rows(batch) => Ok(Some(batch)),
+            ResultMessage::End { notes, damaged, can_reuse_threads } => {
                 self.notes.extend(notes);
                 self.damaged = damaged;
-                if is_idle
-                    && let (Some(idle), Some(threads)) = (self.idle.upgrade(), self.threads.take())
+                if can_reuse_threads
+                    && let (Some(idle_threads), Some(threads)) =
+                        (self.idle_threads.upgrade(), self.threads.take())
                 {
-                    idle.give_back(threads);
+                    idle_threads.give_back(threads);
                 }
                 Ok(None)
             }
@@ -178,29 +156,93 @@ impl Running {
     }
 }
 
+/// The query's end of the channels. Sending fails only if the consumer is gone, which is no error.
+struct ResultSender {
+    header: oneshot::Sender<Result<ResultHeader, QueryError>>,
+    messages: mpsc::Sender<Result<ResultMessage, QueryError>>,
+}
+
+impl ResultSender {
+    fn send_failure(self, error: QueryError) {
+        let _ = self.header.send(Err(error));
+    }
+
+    async fn send_table(self, table: Table) {
+        let schema = public_schema(table.schema(), table.columns());
+        let header = ResultHeader {
+            schema: schema.clone(),
+            notes: table.notes().to_vec(),
+            tags: Vec::new(),
+        };
+        let _ = self.header.send(Ok(header));
+
+        for batch in table.batches() {
+            let _ = self.messages.send(rows_message(batch, &schema)).await;
+        }
+        let end = ResultMessage::End {
+            notes: Vec::new(),
+            damaged: table.damaged().to_vec(),
+            can_reuse_threads: true,
+        };
+        let _ = self.messages.send(Ok(end)).await;
+    }
+
+    async fn send_stream(self, mut execution: Execution, sql: &str) {
+        let schema = public_schema(&execution.stream.schema(), &execution.column_names);
+        let notes = std::mem::take(&mut execution.notes);
+        let header = ResultHeader { schema: schema.clone(), notes, tags: execution.tags() };
+        let _ = self.header.send(Ok(header));
+
+        loop {
+            let message = match execution.stream.try_next().await {
+                Ok(Some(batch)) => rows_message(&batch, &schema),
+                Ok(None) => break,
+                Err(error) => Err(execution.error(error, sql)),
+            };
+            let has_failed = message.is_err();
+            let is_consumer_gone = self.messages.send(message).await.is_err();
+            if has_failed || is_consumer_gone {
+                return;
+            }
+        }
+
+        let notes = execution.last_notes();
+        let damaged = execution.diagnostics.damaged();
+        // Dropping the stream aborts its tasks, which must not count as running below.
+        drop(execution);
+        let end = ResultMessage::End { notes, damaged, can_reuse_threads: is_last_task().await };
+        let _ = self.messages.send(Ok(end)).await;
+    }
+}
+
 /// The schema with user-facing names, and without view types, which not all Arrow readers know.
 fn public_schema(schema: &Schema, names: &[String]) -> SchemaRef {
     let fields = schema.fields().iter().zip(names).map(|(field, name)| {
-        let ty = match field.data_type() {
+        let data_type = match field.data_type() {
             DataType::Utf8View => DataType::Utf8,
             DataType::BinaryView => DataType::Binary,
             other => other.clone(),
         };
-        Field::new(name, ty, true).with_metadata(field.metadata().clone())
+        Field::new(name, data_type, true).with_metadata(field.metadata().clone())
     });
     Arc::new(Schema::new(fields.collect::<Vec<_>>()))
 }
 
-fn rows(batch: &RecordBatch, schema: &SchemaRef) -> Result<Message, QueryError> {
-    let convert = |(column, field): (&ArrayRef, &Arc<Field>)| match column.data_type() {
-        same if same == field.data_type() => Ok(column.clone()),
-        _ => cast(column, field.data_type()),
-    };
-    let columns = batch.columns().iter().zip(schema.fields()).map(convert);
-    let batch = columns.collect::<Result<Vec<_>, _>>().and_then(|columns| {
-        let options = datafusion::arrow::array::RecordBatchOptions::new()
-            .with_row_count(Some(batch.num_rows()));
-        RecordBatch::try_new_with_options(schema.clone(), columns, &options)
-    });
-    batch.map(Message::Rows).map_err(|error| QueryError::Plan(error.to_string()))
+fn rows_message(batch: &RecordBatch, schema: &SchemaRef) -> Result<ResultMessage, QueryError> {
+    let batch = cast_batch(batch, schema).map_err(|error| QueryError::Plan(error.to_string()))?;
+    Ok(ResultMessage::Rows(batch))
+}
+
+fn cast_batch(batch: &RecordBatch, schema: &SchemaRef) -> Result<RecordBatch, ArrowError> {
+    let mut columns = Vec::with_capacity(batch.num_columns());
+    for (column, field) in batch.columns().iter().zip(schema.fields()) {
+        if column.data_type() == field.data_type() {
+            columns.push(column.clone());
+        } else {
+            columns.push(cast(column, field.data_type())?);
+        }
+    }
+    // A batch without columns still has a number of rows.
+    let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
+    RecordBatch::try_new_with_options(schema.clone(), columns, &options)
 }

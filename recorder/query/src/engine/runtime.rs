@@ -1,4 +1,8 @@
 //! The threads that run queries.
+//!
+//! A query that can be cancelled has a Tokio runtime to itself. Cancelling sets a flag that all of
+//! its threads see, and shuts the runtime down. A query that ends cleanly leaves it to the next
+//! one.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -9,33 +13,37 @@ use crate::error::QueryError;
 use crate::sql::limits;
 use crate::sql::limits::Cancellation;
 
-/// More are ended when their query ends.
+/// This many runtimes are kept for reuse. Any others end with their query.
 const MAX_IDLE_RUNTIMES: usize = 2;
 
-/// The threads of queries that have ended. Starting and ending threads takes longer than a small query.
+/// The threads of queries that have ended. Starting and ending threads takes longer than a small
+/// query.
 #[derive(Debug, Default)]
 pub(super) struct IdleThreads(Mutex<Vec<QueryThreads>>);
 
 impl IdleThreads {
+    /// Returns idle threads, or starts new ones.
     pub(super) fn take(&self) -> Result<QueryThreads, QueryError> {
-        let idle = self.list().pop();
+        // The lock is released before new threads start.
+        let idle = self.lock().pop();
         idle.map_or_else(QueryThreads::new, Ok)
     }
 
     /// Keeps the threads of a query for which [`is_last_task`] was true.
     pub(super) fn give_back(&self, threads: QueryThreads) {
-        let mut idle = self.list();
+        let mut idle = self.lock();
         if idle.len() < MAX_IDLE_RUNTIMES {
             idle.push(threads);
         }
     }
 
-    fn list(&self) -> MutexGuard<'_, Vec<QueryThreads>> {
+    fn lock(&self) -> MutexGuard<'_, Vec<QueryThreads>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Whether no other task of the current query runs. After a `LIMIT` some may, and only the end of their threads cancels them.
+/// Whether no other task of the current query runs. After a `LIMIT` some may, and only the end of
+/// their threads cancels them.
 pub(super) async fn is_last_task() -> bool {
     // Tasks that were just aborted need a turn to end.
     tokio::task::yield_now().await;
@@ -46,12 +54,17 @@ pub(super) async fn is_last_task() -> bool {
 ///
 /// IMPORTANT: no other statement may run on them meanwhile: they are cancelled as a whole.
 #[derive(Debug)]
-pub(super) struct QueryThreads(Option<Runtime>, Cancellation);
+pub(super) struct QueryThreads {
+    /// This is `None` only during the drop.
+    runtime: Option<Runtime>,
+    cancellation: Cancellation,
+}
 
 impl QueryThreads {
     fn new() -> Result<Self, QueryError> {
         let cancellation = Cancellation::default();
-        Ok(Self(Some(new_runtime(cancellation.clone())?), cancellation))
+        let runtime = new_runtime(cancellation.clone())?;
+        Ok(Self { runtime: Some(runtime), cancellation })
     }
 
     /// Spawns a task, which ends with the threads.
@@ -60,7 +73,7 @@ impl QueryThreads {
         work: impl Future<Output = T> + Send + 'static,
     ) -> oneshot::Receiver<T> {
         let (sender, receiver) = oneshot::channel();
-        if let Some(runtime) = &self.0 {
+        if let Some(runtime) = &self.runtime {
             runtime.spawn(async move { sender.send(work.await) });
         }
         receiver
@@ -69,11 +82,14 @@ impl QueryThreads {
 
 impl Drop for QueryThreads {
     fn drop(&mut self) {
-        self.1.cancel();
-        self.0.take().into_iter().for_each(shut_down);
+        self.cancellation.cancel();
+        if let Some(runtime) = self.runtime.take() {
+            shut_down(runtime);
+        }
     }
 }
 
+/// Starts threads that watch `cancellation`, with stacks that are large enough for deep plans.
 pub(super) fn new_runtime(cancellation: Cancellation) -> Result<Runtime, QueryError> {
     tokio::runtime::Builder::new_multi_thread()
         .thread_name("tidewire-query")
@@ -86,10 +102,13 @@ pub(super) fn new_runtime(cancellation: Cancellation) -> Result<Runtime, QueryEr
 
 /// Ends a runtime without waiting for it, also from a worker of another runtime.
 ///
-/// IMPORTANT: not `shutdown_background`. It detaches threads while they exit, and glibc's `pthread_detach` then reads a stack that
-/// may be unmapped (glibc bug 19951). So another thread joins them, and that one is detached before it can exit.
+/// IMPORTANT: not `shutdown_background`. It detaches threads while they exit, and glibc's
+/// `pthread_detach` then reads a stack that may be unmapped (glibc bug 19951). So another thread
+/// joins them, and that one is detached before it can exit.
 pub(super) fn shut_down(runtime: Runtime) {
     let (sender, receiver) = std::sync::mpsc::channel();
+
+    // The thread waits for the runtime, and dropping that joins the runtime's threads.
     let join = move || drop(receiver.recv());
     drop(std::thread::Builder::new().name("query-shutdown".into()).spawn(join));
     if let Err(std::sync::mpsc::SendError(runtime)) = sender.send(runtime) {

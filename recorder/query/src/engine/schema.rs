@@ -1,4 +1,6 @@
-//! The columns of all tables, from metadata alone.
+//! Describes all tables and their columns from metadata alone, without reading rows.
+//!
+//! The *extent* of a table is its row count and its time range.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,18 +16,19 @@ use crate::output::JSON_MARK;
 use crate::source::lists::{counts_from_zero, list_type};
 use crate::source::{Catalog, ReadScope, Role, TableId, TableSource};
 
-/// The extent of a row table costs a look into its files, or a call to each group. Tables after this time get none.
+/// The extent of a row table costs a look into its files, or a call to each group. Tables after
+/// this time get none.
 const EXTENTS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A topic or row table.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct TableSchema {
-    /// Its name in SQL.
+    /// The name of the table in SQL.
     pub name: String,
-    /// Of a topic: its type on the bus.
+    /// The type on the bus, if this is a topic.
     pub type_name: Option<String>,
-    /// Of a row table: its full name.
+    /// The full name, if this is a row table.
     pub table: Option<TableName>,
     pub rows: Option<u64>,
     /// The first and last time, in ns.
@@ -40,9 +43,9 @@ pub struct TableSchema {
 #[non_exhaustive]
 pub struct FieldSchema {
     pub name: String,
-    /// `float`, `integer`, `boolean`, `string`, `bytes`, `time`, `list` or `other`.
+    /// `float`, `decimal`, `integer`, `boolean`, `string`, `bytes`, `time`, `list` or `other`.
     pub kind: &'static str,
-    /// From `@unit`.
+    /// The unit that the topic's type declares with `@unit`.
     pub unit: Option<String>,
 }
 
@@ -50,42 +53,49 @@ impl Engine {
     /// The tables within a read scope, without rollups, and what that list lacks.
     #[doc(hidden)]
     pub fn schema(&self, scope: &ReadScope) -> Result<(Vec<TableSchema>, Vec<String>), QueryError> {
-        self.shared.retrying(scope, |catalog| {
-            let failed = |error| self.shared.failed(error);
-            let (topics, started) = (topics(&catalog).map_err(failed)?, Instant::now());
-            let describe = |table: &Arc<dyn TableSource>| {
-                describe(&**table, &topics, started.elapsed() < EXTENTS_TIMEOUT)
-            };
-            let all: Result<Vec<_>, _> = user_tables(&catalog).iter().map(describe).collect();
-            Ok((all.map_err(failed)?, catalog.diagnostics.damaged()))
+        self.state.retrying(scope, |catalog| {
+            let failed = |error| self.state.store_error(error);
+            let topics = topic_summaries(&catalog).map_err(failed)?;
+
+            let started = Instant::now();
+            let mut schemas = Vec::new();
+            for table in user_tables(&catalog) {
+                let with_extent = started.elapsed() < EXTENTS_TIMEOUT;
+                schemas.push(describe(&*table, &topics, with_extent).map_err(failed)?);
+            }
+            Ok((schemas, catalog.diagnostics.damaged()))
         })
     }
 }
 
-/// The summaries of the topics, by identity.
-pub(super) type Topics = HashMap<String, TopicSummary>;
+/// The summaries of the topics, by their names on the bus.
+pub(super) type TopicSummaries = HashMap<String, TopicSummary>;
 
-pub(super) fn topics(catalog: &Catalog) -> Result<Topics, StoreError> {
+pub(super) fn topic_summaries(catalog: &Catalog) -> Result<TopicSummaries, StoreError> {
     catalog.require_all()?;
-    Ok(catalog.topic_summaries()?.into_iter().map(|it| (it.meta.name.clone(), it)).collect())
+    Ok(catalog
+        .topic_summaries()?
+        .into_iter()
+        .map(|topic| (topic.meta.name.clone(), topic))
+        .collect())
 }
 
-/// All but the rollups and the server's own state.
+/// All topics and row tables, except the rollups and the server's own state.
 pub(super) fn user_tables(catalog: &Catalog) -> Vec<Arc<dyn TableSource>> {
-    let mut all = catalog.tables();
-    all.retain(|table| match table.id() {
+    let mut tables = catalog.tables();
+    tables.retain(|table| match table.id() {
         TableId::Topic(_) => true,
         TableId::Rows(name) => !Rollup::is_one(&name) && name.database != INTERNAL_DATABASE,
     });
-    all
+    tables
 }
 
 fn describe(
     source: &dyn TableSource,
-    topics: &Topics,
+    topics: &TopicSummaries,
     with_extent: bool,
 ) -> Result<TableSchema, StoreError> {
-    let mut all = TableSchema {
+    let mut schema = TableSchema {
         name: source.name().to_owned(),
         type_name: None,
         table: None,
@@ -94,48 +104,58 @@ fn describe(
         tags: Vec::new(),
         fields: Vec::new(),
     };
-    let (mut keys, mut has_fields) = (Vec::new(), true);
+
+    // The key members of a topic identify its series, so they are listed as tags.
+    let mut keys = Vec::new();
+    let mut has_fields = true;
     match source.id() {
         TableId::Rows(name) => {
             let extent = if with_extent { source.extent() } else { Default::default() };
-            (all.table, all.rows, all.times) = (Some(name), extent.rows, extent.times);
+            schema.table = Some(name);
+            schema.rows = extent.rows;
+            schema.times = extent.times;
         }
         TableId::Topic(name) => {
-            keys = source.series(0)?.map(|it| it.tags().to_vec()).unwrap_or_default();
+            keys = source.series(0)?.map(|reader| reader.tags().to_vec()).unwrap_or_default();
             let topic = topics.get(&name);
-            all.type_name = Some(topic.map(|it| it.meta.type_name.clone()).unwrap_or_default());
-            all.rows = topic.map(|it| it.alive);
-            all.times = topic.and_then(|it| it.first.zip(it.last));
-            // These stand in for the members of an unknown type.
+            schema.type_name =
+                Some(topic.map(|topic| topic.meta.type_name.clone()).unwrap_or_default());
+            schema.rows = topic.map(|topic| topic.alive);
+            schema.times = topic.and_then(|topic| topic.first.zip(topic.last));
+
+            // After `time` and `point`, these stand in for the members of an unknown type.
             let is_opaque = source.columns()[2..] == ["size", "payload"];
-            has_fields = !is_opaque || topic.is_some_and(|it| it.meta.descriptor.is_some());
+            has_fields = !is_opaque || topic.is_some_and(|topic| topic.meta.descriptor.is_some());
         }
     }
-    for (at, column) in source.schema().fields().iter().enumerate() {
+
+    for (index, column) in source.schema().fields().iter().enumerate() {
         let name = column.name().clone();
-        match source.role_at(at) {
+        match source.role_at(index) {
             Role::Time => {}
-            role if role == Role::Tag || keys.contains(&name) => all.tags.push(name),
+            role if role == Role::Tag || keys.contains(&name) => schema.tags.push(name),
             _ if has_fields => {
                 let unit = column.metadata().get("unit").cloned();
-                all.fields.push(FieldSchema { name, kind: kind(column), unit });
+                schema.fields.push(FieldSchema { name, kind: kind_name(column), unit });
             }
             _ => {}
         }
     }
-    Ok(all)
+    Ok(schema)
 }
 
-fn kind(column: &Field) -> &'static str {
+fn kind_name(column: &Field) -> &'static str {
     let is_json = column.metadata().contains_key(JSON_MARK);
     match column.data_type() {
         // The dashboard counts the elements of a "list" from 0.
-        _ if is_json && list_type(column).is_some_and(|ty| counts_from_zero(&ty)) => "list",
+        _ if is_json && list_type(column).is_some_and(|data_type| counts_from_zero(&data_type)) => {
+            "list"
+        }
         _ if is_json => "other",
-        ty if ty.is_floating() => "float",
-        ty if ty.is_decimal() => "decimal",
-        ty if ty.is_integer() => "integer",
-        ty if ty.is_string() => "string",
+        data_type if data_type.is_floating() => "float",
+        data_type if data_type.is_decimal() => "decimal",
+        data_type if data_type.is_integer() => "integer",
+        data_type if data_type.is_string() => "string",
         DataType::Boolean => "boolean",
         DataType::Binary => "bytes",
         DataType::Timestamp(..) => "time",

@@ -1,4 +1,5 @@
-//! Sends a store's feed to a subscriber in another group.
+//! Sends the commits of this store to a subscriber in another replica group, each as a list of
+//! [`Change`]s. The other end is [`ClusterFeed`](crate::ClusterFeed).
 
 use std::io;
 use std::sync::Arc;
@@ -19,26 +20,35 @@ pub(super) fn send(
     connection: &mut Connection,
     is_running: &dyn Fn() -> bool,
 ) -> io::Result<()> {
-    let (mut changes, mut topics) = (Vec::new(), Vec::new());
+    let mut changes = Vec::new();
+    let mut sent_topics = Vec::new();
     while is_running() {
+        // The first list is empty, and tells the subscriber that it is connected.
         connection.send(&Reply::Ok(std::mem::take(&mut changes)))?;
+
         let start = Instant::now();
         match feed.next(HEARTBEAT) {
             Some(commit) => {
-                commit.iter().try_for_each(|it| encode(it, &mut topics, &mut changes))?
+                for event in commit.iter() {
+                    encode(event, &mut sent_topics, &mut changes)?;
+                }
             }
+            // Only the feed of a closed store returns early without a commit.
             None if start.elapsed() < HEARTBEAT => break,
             None => {}
         }
-        changes.extend(Some(feed.take_lost()).filter(|lost| *lost > 0).map(Change::Lost));
+        let lost = feed.take_lost();
+        if lost > 0 {
+            changes.push(Change::Lost(lost));
+        }
     }
     Ok(())
 }
 
-/// `topics` are those that were sent.
+/// Appends the changes that stand for one event.
 fn encode(
     event: &FeedEvent,
-    topics: &mut Vec<Arc<TopicMeta>>,
+    sent_topics: &mut Vec<Arc<TopicMeta>>,
     changes: &mut Vec<Change>,
 ) -> io::Result<()> {
     match event {
@@ -48,11 +58,7 @@ fn encode(
             changes.push(Change::Rows(bytes));
         }
         FeedEvent::Sample(meta, sample) => {
-            let topic = topics.iter().position(|it| Arc::ptr_eq(it, meta)).unwrap_or(topics.len());
-            if topic == topics.len() {
-                changes.push(Change::Topic(serde_json::to_string(&**meta)?));
-                topics.push(meta.clone());
-            }
+            let topic = announce_topic(meta, sent_topics, changes)?;
             let info = &sample.info;
             changes.push(Change::Sample(ChangedSample {
                 topic,
@@ -66,7 +72,23 @@ fn encode(
                 payload: sample.payload.to_vec(),
             }));
         }
+        // The protocol has no form for other events, so the subscriber learns only their count.
         other => changes.push(Change::Lost(other.count())),
     }
     Ok(())
+}
+
+/// Returns the number by which samples refer to a topic. The description of a topic is sent once on
+/// each connection, before its first sample.
+fn announce_topic(
+    meta: &Arc<TopicMeta>,
+    sent_topics: &mut Vec<Arc<TopicMeta>>,
+    changes: &mut Vec<Change>,
+) -> io::Result<usize> {
+    if let Some(number) = sent_topics.iter().position(|sent| Arc::ptr_eq(sent, meta)) {
+        return Ok(number);
+    }
+    changes.push(Change::Topic(serde_json::to_string(&**meta)?));
+    sent_topics.push(meta.clone());
+    Ok(sent_topics.len() - 1)
 }

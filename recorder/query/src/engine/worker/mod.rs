@@ -1,4 +1,10 @@
-//! Serves this group's share of the queries in a sharded cluster: the other end of `source::shards`.
+//! Serves this replica group's share of the queries in a sharded cluster. The other end is
+//! `source::shards`, on the recorder that runs a query: its *coordinator*.
+//!
+//! A coordinator first opens a *session*, which pins a snapshot until that connection closes it or
+//! ends. Later requests name the session, and may come on any connection. All groups must answer
+//! under the same version of the *shard map*, which says who owns which rows; else a row that is
+//! moving could count twice or not at all. Each connection has a thread of its own.
 
 mod changes;
 mod pages;
@@ -16,7 +22,7 @@ use datafusion::common::exec_err;
 use datafusion::execution::SessionState;
 use parking_lot::Mutex;
 use tidewire_store::Store;
-use tidewire_store::replication::shards::{GroupId, Service};
+use tidewire_store::replication::shards::{GroupId, Service, Shards};
 use tidewire_text::duration::system_time_ns;
 use tokio::runtime::Runtime;
 
@@ -27,62 +33,75 @@ use crate::source::shards::{Connection, encode};
 use crate::source::{Catalog, Copies, ReadScope, ReaderPool};
 use crate::sql::limits::{self, Cancellation};
 use crate::sql::{MemoryBudget, Sessions, default_memory};
-use snapshot::Pinned;
+use snapshot::PinnedSnapshot;
 
 /// How often an idle connection checks whether the worker has stopped.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// A connection without a session is closed after this time without a request.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a query may pin a snapshot, or leave rows unread. It frees what a lost coordinator leaves behind.
+/// How long a query may pin a snapshot, or leave rows unread. It frees what a lost coordinator
+/// leaves behind.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
 
+/// The reason why a request for an unknown session fails.
 const RELEASED: &str = "it has released the query's snapshot";
 
-/// Answers the queries and subscriptions of all recorders in a sharded cluster, this one included, until it is dropped.
-pub struct ShardWorker(Arc<Worker>);
+/// Answers the queries and subscriptions of all recorders in a sharded cluster, this one included,
+/// until it is dropped.
+pub struct ShardWorker(Arc<WorkerState>);
 
-struct Worker {
+struct WorkerState {
     /// IMPORTANT: queries must not keep the store open.
     store: Weak<Store>,
     pool: Arc<ReaderPool>,
-    sessions: Arc<Mutex<HashMap<u64, Arc<Pinned>>>>,
-    /// It begins with the time, so that no session of an earlier process is mistaken for a new one.
+    sessions: SessionSnapshots,
+    /// The numbers begin with the time, so that no session of an earlier process is mistaken for a
+    /// new one.
     next_session: AtomicU64,
-    /// These are started by the first request that needs them.
-    sql: OnceLock<Reply<(MemoryBudget, Arc<SessionState>)>>,
-    tasks: Mutex<Option<(Runtime, PeerListener)>>,
+    /// This and the task server are started by the first request that needs them.
+    sql: OnceLock<Reply<SqlResources>>,
+    task_server: Mutex<Option<TaskServer>>,
 }
 
-/// A snapshot that lasts as long as this value.
-struct Held(Arc<Mutex<HashMap<u64, Arc<Pinned>>>>, u64);
+/// The snapshot of each open session, by its number.
+type SessionSnapshots = Arc<Mutex<HashMap<u64, Arc<PinnedSnapshot>>>>;
+
+/// What the scans of all sessions share.
+struct SqlResources {
+    memory: MemoryBudget,
+    state: Arc<SessionState>,
+}
+
+/// Runs *tasks*: partial aggregates over the scans that a session has planned.
+struct TaskServer {
+    runtime: Runtime,
+    listener: PeerListener,
+}
+
+/// Closes a session when it is dropped.
+struct SessionGuard {
+    sessions: SessionSnapshots,
+    session: u64,
+}
 
 impl ShardWorker {
-    /// `None` if the store is in no cluster.
+    /// Starts to accept connections. Returns `None` if the store is in no cluster.
     pub fn start(store: &Arc<Store>) -> Option<Self> {
         let replicator = store.replicator()?;
-        let (shards, pool) = (replicator.shards()?, ReaderPool::new(store.dir().to_owned()));
+        let shards = replicator.shards()?;
+        let pool = ReaderPool::new(store.dir().to_owned());
         pool.set_replicator(replicator);
-        let worker = Arc::new(Worker {
+        let worker = Arc::new(WorkerState {
             store: Arc::downgrade(store),
             pool: pool.into(),
             sessions: Arc::default(),
             next_session: AtomicU64::new(system_time_ns() as u64),
             sql: OnceLock::new(),
-            tasks: Mutex::default(),
+            task_server: Mutex::default(),
         });
-        let weak = Arc::downgrade(&worker);
-        let accept = move |stream| {
-            let worker = weak.clone();
-            let thread =
-                thread::Builder::new().name("shard-query".into()).stack_size(limits::STACK_BYTES);
-            let serve = move || {
-                if let Err(error) = serve(&worker, stream) {
-                    tracing::trace!(%error, "a connection for queries has ended");
-                }
-            };
-            if let Err(error) = thread.spawn(serve) {
-                tracing::warn!(%error, "cannot serve a query of the cluster");
-            }
-        };
+
+        let weak_worker = Arc::downgrade(&worker);
+        let accept = move |stream| spawn_connection(weak_worker.clone(), stream);
         shards.accept(Service::Sessions, Box::new(accept));
         Some(Self(worker))
     }
@@ -97,53 +116,77 @@ impl fmt::Debug for ShardWorker {
 impl Drop for ShardWorker {
     fn drop(&mut self) {
         self.0.sessions.lock().clear();
-        if let Some(Ok((memory, _))) = self.0.sql.get() {
-            memory.remove_files();
+        if let Some(Ok(sql)) = self.0.sql.get() {
+            sql.memory.remove_files();
         }
     }
 }
 
-impl Drop for Worker {
+impl Drop for WorkerState {
     fn drop(&mut self) {
-        self.tasks.get_mut().take().into_iter().for_each(|(runtime, _)| shut_down(runtime));
+        if let Some(server) = self.task_server.get_mut().take() {
+            shut_down(server.runtime);
+        }
     }
 }
 
-impl Drop for Held {
+impl Drop for SessionGuard {
     fn drop(&mut self) {
-        let pinned = self.0.lock().remove(&self.1);
-        drop(pinned);
+        // The snapshot is freed after the lock is released.
+        let snapshot = self.sessions.lock().remove(&self.session);
+        drop(snapshot);
+    }
+}
+
+fn spawn_connection(worker: Weak<WorkerState>, stream: TcpStream) {
+    let thread = thread::Builder::new().name("shard-query".into()).stack_size(limits::STACK_BYTES);
+    let spawned = thread.spawn(move || {
+        if let Err(error) = serve(&worker, stream) {
+            tracing::trace!(%error, "a connection for queries has ended");
+        }
+    });
+    if let Err(error) = spawned {
+        tracing::warn!(%error, "cannot serve a query of the cluster");
     }
 }
 
 /// Answers the requests of one connection.
-fn serve(weak: &Weak<Worker>, stream: TcpStream) -> io::Result<()> {
+///
+/// The worker stops when its last strong reference is gone. So the connection holds none while it
+/// waits, or while it streams rows or changes.
+fn serve(weak_worker: &Weak<WorkerState>, stream: TcpStream) -> io::Result<()> {
     let mut connection = Connection::new(stream, POLL_INTERVAL, QUERY_TIMEOUT)?;
-    let mut held: Option<Held> = None;
-    let is_running = || weak.strong_count() > 0;
+    let mut session_guard: Option<SessionGuard> = None;
+    let is_running = || weak_worker.strong_count() > 0;
     loop {
-        let deadline = Instant::now() + if held.is_some() { QUERY_TIMEOUT } else { IDLE_TIMEOUT };
+        let timeout = if session_guard.is_some() { QUERY_TIMEOUT } else { IDLE_TIMEOUT };
+        let deadline = Instant::now() + timeout;
         let request = connection.receive(&mut || is_running() && Instant::now() < deadline)?;
-        let Some(worker) = weak.upgrade() else { return Ok(()) };
+        let Some(worker) = weak_worker.upgrade() else { return Ok(()) };
+
         match request {
             Request::Open { group, version, position, digest } => {
                 let opened = worker.open(group, version, position, digest);
-                held = opened.as_ref().ok().map(|it| Held(worker.sessions.clone(), it.session));
+                session_guard = opened.as_ref().ok().map(|opened| SessionGuard {
+                    sessions: worker.sessions.clone(),
+                    session: opened.session,
+                });
                 connection.send(&opened)?;
             }
-            Request::Close => held = None,
+            Request::Close => session_guard = None,
             Request::Call { session, call } => {
-                match worker.pinned(session).and_then(|it| it.call(call)) {
+                match worker.snapshot(session).and_then(|snapshot| snapshot.call(call)) {
                     Ok(reply) => connection.send_bytes(&reply)?,
                     Err(failure) => connection.send(&Reply::<()>::Err(failure))?,
                 }
             }
             Request::Read { session, plan, partition, batch_rows, top } => {
-                let pinned = worker.pinned(session);
+                let snapshot = worker.snapshot(session);
                 drop(worker);
-                let read = pinned
-                    .and_then(|it| it.read((plan, partition), batch_rows, top, &mut connection));
-                connection.send(&read.map(Streamed::End))?;
+                let notes = snapshot.and_then(|snapshot| {
+                    snapshot.stream_partition(plan, partition, batch_rows, top, &mut connection)
+                });
+                connection.send(&notes.map(Streamed::End))?;
             }
             Request::Tasks => return worker.serve_tasks(connection.into_stream()),
             Request::Changes { group } => {
@@ -158,41 +201,77 @@ fn serve(weak: &Weak<Worker>, stream: TcpStream) -> io::Result<()> {
     }
 }
 
-impl Worker {
-    /// Its store, if that belongs to this group.
+impl WorkerState {
+    /// The worker's store, if that belongs to `group`.
     fn store(&self, group: GroupId) -> Reply<Arc<Store>> {
         let store = self.store.upgrade().ok_or_else(|| Failure::unavailable("it is stopping"))?;
-        match store.replicator().and_then(|it| it.shards()).map(|it| it.own_group()) {
-            Some(Some(own)) if own == group => Ok(store),
+        let shards = store.replicator().and_then(|replicator| replicator.shards());
+        match shards.map(|shards| shards.own_group()) {
+            Some(Some(own_group)) if own_group == group => Ok(store),
+            // This recorder's version of the map has no group for it.
             Some(None) => Err(Failure::OtherMap),
             _ => Err(Failure::unavailable("it is not in that group")),
         }
     }
 
-    fn sql(&self) -> Reply<&(MemoryBudget, Arc<SessionState>)> {
+    fn sql(&self) -> Reply<&SqlResources> {
         let sql = self.sql.get_or_init(|| {
             let memory = MemoryBudget::new(default_memory()).map_err(Failure::unavailable)?;
-            let state = Sessions::new(memory.runtime.clone(), &[]).and_then(|it| it.start(None));
-            Ok((memory, Arc::new(state.map_err(Failure::unavailable)?)))
+            let sessions =
+                Sessions::new(memory.runtime.clone(), &[]).map_err(Failure::unavailable)?;
+            let state = sessions.start(None).map_err(Failure::unavailable)?;
+            Ok(SqlResources { memory, state: Arc::new(state) })
         });
         sql.as_ref().map_err(Failure::clone)
     }
 
+    /// Opens a session under a `version` of the shard map, with the replicated log up to at least
+    /// `position`. The reply describes the tables, unless the coordinator has their digest.
     fn open(
         &self,
         group: GroupId,
         version: u64,
         position: u64,
-        known: Option<u64>,
+        known_digest: Option<u64>,
     ) -> Reply<Opened> {
-        let (store, state) = (self.store(group)?, self.sql()?.1.clone());
+        let store = self.store(group)?;
+        let state = self.sql()?.state.clone();
         let replicator = store.replicator().ok_or(Failure::OtherMap)?;
         let shards = replicator.shards().ok_or(Failure::OtherMap)?;
         replicator.catch_up();
         if !replicator.wait_for(position) {
             return Err(Failure::unavailable("it is behind its group"));
         }
-        // Topics are read from the files. These must have the samples that were moved here before this version.
+
+        let mut catalog = self.catalog_at_version(&store, &*shards, group, version)?;
+        let map = match shards.map().map_err(Failure::unavailable)? {
+            Some(map) if map.version == version => map,
+            _ => return Err(Failure::OtherMap),
+        };
+        // Rows that are being moved here stay hidden until this group owns them.
+        catalog.copies = Copies::of(map, group, state.clone());
+
+        let description = catalog.describe();
+        let mut hasher = DefaultHasher::new();
+        hasher.write(&encode(&description).map_err(Failure::unavailable)?);
+        let digest = hasher.finish();
+
+        let session = self.next_session.fetch_add(1, Ordering::Relaxed);
+        self.sessions.lock().insert(session, Arc::new(PinnedSnapshot::new(catalog, state)));
+        let description = if known_digest == Some(digest) { None } else { Some(description) };
+        Ok(Opened { session, position: replicator.reached(), digest, description })
+    }
+
+    /// Takes a snapshot while the store has exactly the rows of `group` under a version of the map.
+    fn catalog_at_version(
+        &self,
+        store: &Store,
+        shards: &dyn Shards,
+        group: GroupId,
+        version: u64,
+    ) -> Reply<Catalog> {
+        // Topics are read from the files. These must have the samples that were moved here before
+        // this version, so the version is checked before the sync too.
         let reads_files = store.has_topics();
         if reads_files {
             if !shards.at_version(group, version, &mut || {}) {
@@ -200,52 +279,55 @@ impl Worker {
             }
             store.sync_for_readers().map_err(Failure::unavailable)?;
         }
-        let mut taken = None;
-        let is_current = shards.at_version(group, version, &mut || {
-            taken = Some(match reads_files {
-                true => self
-                    .pool
-                    .snapshot(&ReadScope::all())
-                    .map(Catalog::new)
-                    .map_err(Failure::unavailable),
-                false if store.has_topics() => Err(Failure::OtherMap),
-                false => Ok(Catalog::of_row_tables(store.tables())),
-            });
+
+        let mut catalog = Err(Failure::OtherMap);
+        let is_at_version = shards.at_version(group, version, &mut || {
+            catalog = self.current_catalog(store, reads_files);
         });
-        let mut catalog = taken.filter(|_| is_current).ok_or(Failure::OtherMap)??;
-        let map = shards.map().map_err(Failure::unavailable)?.filter(|map| map.version == version);
-        catalog.copies = Copies::of(map.ok_or(Failure::OtherMap)?, group, state.clone());
-
-        let (description, mut digest) = (catalog.describe(), DefaultHasher::new());
-        digest.write(&encode(&description).map_err(Failure::unavailable)?);
-        let (digest, session) =
-            (digest.finish(), self.next_session.fetch_add(1, Ordering::Relaxed));
-        self.sessions.lock().insert(session, Arc::new(Pinned::new(catalog, state)));
-        let description = (known != Some(digest)).then_some(description);
-        Ok(Opened { session, position: replicator.reached(), digest, description })
+        if is_at_version { catalog } else { Err(Failure::OtherMap) }
     }
 
-    fn pinned(&self, session: u64) -> Reply<Arc<Pinned>> {
-        let pinned = self.sessions.lock().get(&session).cloned();
-        pinned.ok_or_else(|| Failure::unavailable(RELEASED))
-    }
-
-    fn serve_tasks(&self, stream: TcpStream) -> io::Result<()> {
-        let Ok((memory, _)) = self.sql() else { return Ok(()) };
-        let mut tasks = self.tasks.lock();
-        if tasks.is_none() {
-            let runtime = new_runtime(Cancellation::default()).map_err(io::Error::other)?;
-            let sessions = self.sessions.clone();
-            let find = move |session, plan, times| {
-                let pinned = sessions.lock().get(&session).cloned();
-                pinned.map_or_else(|| exec_err!("{RELEASED}"), |it| it.scan(plan, times))
-            };
-            let listener = listen_for_tasks(&runtime, memory.runtime.clone(), Arc::new(find));
-            *tasks = Some((runtime, listener));
+    fn current_catalog(&self, store: &Store, reads_files: bool) -> Reply<Catalog> {
+        if reads_files {
+            let snapshot = self.pool.snapshot(&ReadScope::all()).map_err(Failure::unavailable)?;
+            return Ok(Catalog::new(snapshot));
         }
-        if let Some((_, listener)) = &*tasks {
-            listener.receive(stream);
+        if store.has_topics() {
+            // The first topic has only just arrived, so the files were not synced for it.
+            return Err(Failure::OtherMap);
+        }
+        Ok(Catalog::of_row_tables(store.tables()))
+    }
+
+    fn snapshot(&self, session: u64) -> Reply<Arc<PinnedSnapshot>> {
+        let snapshot = self.sessions.lock().get(&session).cloned();
+        snapshot.ok_or_else(|| Failure::unavailable(RELEASED))
+    }
+
+    /// Hands a connection over to the task server.
+    fn serve_tasks(&self, stream: TcpStream) -> io::Result<()> {
+        let Ok(sql) = self.sql() else { return Ok(()) };
+        let mut task_server = self.task_server.lock();
+        if task_server.is_none() {
+            *task_server = Some(self.start_task_server(&sql.memory)?);
+        }
+        if let Some(server) = &*task_server {
+            server.listener.receive(stream);
         }
         Ok(())
+    }
+
+    fn start_task_server(&self, memory: &MemoryBudget) -> io::Result<TaskServer> {
+        let runtime = new_runtime(Cancellation::default()).map_err(io::Error::other)?;
+        let sessions = self.sessions.clone();
+        let find_scan = move |session, plan, times| {
+            let snapshot = sessions.lock().get(&session).cloned();
+            match snapshot {
+                Some(snapshot) => snapshot.scan(plan, times),
+                None => exec_err!("{RELEASED}"),
+            }
+        };
+        let listener = listen_for_tasks(&runtime, memory.runtime.clone(), Arc::new(find_scan));
+        Ok(TaskServer { runtime, listener })
     }
 }

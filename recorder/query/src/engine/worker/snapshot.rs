@@ -1,5 +1,10 @@
-//! A snapshot that a coordinator has pinned, with the scans and readers that it has opened there.
+//! Answers the requests of one query on a snapshot of this replica group's tables.
+//!
+//! The recorder that runs the query, its *coordinator*, opens things here and then refers to them
+//! by number: *plans* of scans for SQL, and *readers* of series for InfluxQL. Every reply carries
+//! the damage and the warnings found so far.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use datafusion::arrow::array::RecordBatch;
@@ -27,23 +32,29 @@ use crate::source::shards::{Connection, encode};
 use crate::source::{Catalog, ScanRequest, TableId, TableSource};
 use crate::sql::ScanExec;
 
+/// The coordinator gets the row counts of a scan in at most this many time ranges.
 const MAX_ESTIMATE_PARTS: usize = 64;
 
-/// A scan, and the filters that it does not apply exactly.
-type Plan = (ScanExec, Option<Arc<dyn PhysicalExpr>>);
-
-type Reader = Arc<Mutex<Box<dyn Table + Send>>>;
-
-pub(super) struct Pinned {
-    catalog: Catalog,
-    state: Arc<SessionState>,
-    /// For their warnings.
-    tables: Mutex<Vec<Arc<dyn TableSource>>>,
-    plans: Mutex<Vec<Plan>>,
-    readers: Mutex<Vec<Reader>>,
+#[derive(Clone)]
+struct PlannedScan {
+    scan: ScanExec,
+    /// The filters that the scan does not apply exactly, joined by AND.
+    residual_filter: Option<Arc<dyn PhysicalExpr>>,
 }
 
-fn failure(error: DataFusionError) -> Failure {
+type SharedReader = Arc<Mutex<Box<dyn Table + Send>>>;
+
+pub(super) struct PinnedSnapshot {
+    catalog: Catalog,
+    state: Arc<SessionState>,
+    /// The tables that were opened for reading, whose warnings go into the replies.
+    tables: Mutex<Vec<Arc<dyn TableSource>>>,
+    plans: Mutex<Vec<PlannedScan>>,
+    readers: Mutex<Vec<SharedReader>>,
+}
+
+/// An error of Arrow counts as the query's fault. After any other, a replica may still succeed.
+fn to_failure(error: DataFusionError) -> Failure {
     match error.find_root() {
         DataFusionError::External(error) => Failure::unavailable(error),
         DataFusionError::ArrowError(error, _) => Failure::Invalid(error.to_string()),
@@ -51,19 +62,24 @@ fn failure(error: DataFusionError) -> Failure {
     }
 }
 
-fn unknown() -> Failure {
+fn not_in_snapshot() -> Failure {
     Failure::unavailable("its snapshot lacks what the query refers to")
 }
 
-impl Pinned {
+impl PinnedSnapshot {
     pub fn new(catalog: Catalog, state: Arc<SessionState>) -> Self {
-        let (tables, plans, readers) = Default::default();
-        Self { catalog, state, tables, plans, readers }
+        Self {
+            catalog,
+            state,
+            tables: Mutex::default(),
+            plans: Mutex::default(),
+            readers: Mutex::default(),
+        }
     }
 
-    /// The encoded reply.
+    /// Answers a call. The reply is already encoded, because its type depends on the call.
     pub fn call(&self, call: Call) -> Reply<Vec<u8>> {
-        let table = |id: &TableId| self.catalog.open(id).ok_or_else(unknown);
+        let table = |id: &TableId| self.catalog.open(id).ok_or_else(not_in_snapshot);
         match call {
             Call::Notes => self.reply(()),
             Call::Topics => self.reply(self.topics().map_err(Failure::unavailable)?),
@@ -71,18 +87,19 @@ impl Pinned {
             Call::Extent(id) => self.reply(table(&id)?.extent()),
             Call::EndTime { table: None, .. } => self.reply(self.catalog.last_sample_time()),
             Call::EndTime { table: Some(id), now } => {
-                self.reply(self.catalog.open(&id).and_then(|it| it.end_time(now)))
+                self.reply(self.catalog.open(&id).and_then(|table| table.end_time(now)))
             }
             Call::Rollups(table) => {
-                let coverage = rollup::coverage(&*self.share(&table)?, &self.catalog);
+                let coverage = rollup::coverage(&*self.open_share(&table)?, &self.catalog);
                 self.reply(coverage.map_err(Failure::unavailable)?)
             }
-            Call::Plan { table, projection, filters, limit } => self.reply(
-                self.plan(self.share(&table)?, projection, &filters, limit).map_err(failure)?,
-            ),
+            Call::Plan { table, projection, filters, limit } => {
+                let table = self.open_share(&table)?;
+                self.reply(self.plan_scan(table, projection, &filters, limit).map_err(to_failure)?)
+            }
             Call::Series(request) => {
-                let table = self.share(&request.table)?;
-                self.reply(self.series(&*table, &request).map_err(Failure::unavailable)?)
+                let table = self.open_share(&request.table)?;
+                self.reply(self.open_reader(&*table, &request).map_err(Failure::unavailable)?)
             }
             Call::Page { reader, request, series } => {
                 self.reply(self.with_reader(reader, |table| pages::read(table, &request, &series))?)
@@ -100,45 +117,52 @@ impl Pinned {
     }
 
     fn notes(&self) -> Reply<Notes> {
-        let (diagnostics, tables) = (&self.catalog.diagnostics, self.tables.lock());
-        diagnostics.check().map_err(failure)?;
-        let of_tables =
-            tables.iter().filter_map(|it| it.warning().map(|what| (it.id(), what))).collect();
+        let diagnostics = &self.catalog.diagnostics;
+        let tables = self.tables.lock();
+        diagnostics.check().map_err(to_failure)?;
+        let of_tables = tables
+            .iter()
+            .filter_map(|table| table.warning().map(|warning| (table.id(), warning)))
+            .collect();
         Ok(Notes { damaged: diagnostics.damaged(), warnings: diagnostics.warnings(), of_tables })
     }
 
-    fn share(&self, table: &Defined) -> Reply<Arc<dyn TableSource>> {
-        let share = self.catalog.open_share(table).ok_or_else(unknown)?;
+    /// Opens this group's rows of a table, with the columns that the table has in all groups
+    /// together.
+    fn open_share(&self, table: &Defined) -> Reply<Arc<dyn TableSource>> {
+        let share = self.catalog.open_share(table).ok_or_else(not_in_snapshot)?;
         self.tables.lock().push(share.clone());
         Ok(share)
     }
 
     fn topics(&self) -> Result<Vec<TopicCounts>, SourceError> {
-        let mut all = Vec::new();
-        for it in self.catalog.topic_summaries()? {
-            let (name, times) = (it.meta.name.clone(), it.first.zip(it.last));
+        let mut topics = Vec::new();
+        for topic in self.catalog.topic_summaries()? {
             let mut counts = TopicCounts {
-                name,
-                samples: it.samples,
-                alive: it.alive,
-                bytes: it.bytes,
-                times,
-                points: it.points,
+                name: topic.meta.name.clone(),
+                samples: topic.samples,
+                alive: topic.alive,
+                bytes: topic.bytes,
+                times: topic.first.zip(topic.last),
+                points: topic.points,
             };
-            // The index also counts the copies of a move.
-            let table = self.catalog.open(&TableId::Topic(counts.name.clone()));
-            if let Some(table) = table.filter(|_| self.catalog.copies.is_some()) {
-                let own = table.summary()?.rows?;
+            // The index also counts the samples that are being moved here, which another group
+            // still owns. The table hides them.
+            if let Some(table) = self.catalog.open(&TableId::Topic(counts.name.clone()))
+                && self.catalog.copies.is_some()
+            {
+                let owned_rows = table.summary()?.rows?;
                 counts.bytes =
-                    (counts.bytes as f64 * own as f64 / counts.alive.max(1) as f64) as u64;
-                (counts.samples, counts.alive) = (counts.samples - counts.alive + own, own);
+                    (counts.bytes as f64 * owned_rows as f64 / counts.alive.max(1) as f64) as u64;
+                counts.samples = counts.samples - counts.alive + owned_rows;
+                counts.alive = owned_rows;
             }
-            all.push(counts);
+            topics.push(counts);
         }
-        Ok(all)
+        Ok(topics)
     }
 
-    fn plan(
+    fn plan_scan(
         &self,
         table: Arc<dyn TableSource>,
         projection: Vec<usize>,
@@ -146,83 +170,95 @@ impl Pinned {
         limit: Option<usize>,
     ) -> Result<Planned> {
         let filters: Vec<Expr> =
-            filters.iter().map(|it| Expr::from_bytes(it)).collect::<Result<_>>()?;
-        let rest =
-            filters.iter().filter(|it| table.push_down(it) != TableProviderFilterPushDown::Exact);
-        let (rest, threads) = (conjunction(rest.cloned()), self.state.config().target_partitions());
-        let limit = limit.filter(|_| rest.is_none());
+            filters.iter().map(|bytes| Expr::from_bytes(bytes)).collect::<Result<_>>()?;
+        let inexact = filters
+            .iter()
+            .filter(|filter| table.push_down(filter) != TableProviderFilterPushDown::Exact);
+        let residual = conjunction(inexact.cloned());
+        // The scan cannot count towards a limit if some of its rows are rejected afterwards.
+        let limit = if residual.is_none() { limit } else { None };
+
+        let threads = self.state.config().target_partitions();
         let request = ScanRequest { projection, filters, limit, max_partitions: threads };
         let scan = ScanExec::new(table, &*self.state, request)?;
         let schema = DFSchema::try_from(scan.schema())?;
-        let rest = rest.map(|it| self.state.create_physical_expr(it, &schema)).transpose()?;
+        let residual_filter =
+            residual.map(|filter| self.state.create_physical_expr(filter, &schema)).transpose()?;
+
         let estimate = coarsened(scan.scan.estimate());
         let partitions = (&scan as &dyn ExecutionPlan).output_partitioning().partition_count();
-        let (extent, mut plans) = (scan.scan.extent(), self.plans.lock());
-        plans.push((scan, rest));
+        let extent = scan.scan.extent();
+        let mut plans = self.plans.lock();
+        plans.push(PlannedScan { scan, residual_filter });
         Ok(Planned { plan: plans.len() - 1, partitions, threads, extent, estimate })
     }
 
-    /// A planned scan, or a part of its time range. It may return rows that its inexact filters reject.
+    /// A planned scan, or a part of its time range. It may return rows that its inexact filters
+    /// reject.
     pub fn scan(&self, plan: usize, times: Option<(i64, i64)>) -> Result<ScanExec> {
-        let Some((scan, _)) = self.plans.lock().get(plan).cloned() else {
+        let Some(PlannedScan { scan, .. }) = self.plans.lock().get(plan).cloned() else {
             return exec_err!("there is no plan {plan}");
         };
         let Some(times) = times else { return Ok(scan) };
         ScanExec::new(scan.table, &*self.state, scan.request.within(times))
     }
 
-    /// Sends the batches of a partition.
-    pub fn read(
+    /// Sends the batches of one partition of a plan. With `top`, the query needs only the first
+    /// rows of a sort, so the scan may skip others.
+    pub fn stream_partition(
         &self,
-        (plan, partition): (usize, usize),
+        plan: usize,
+        partition: usize,
         batch_rows: usize,
         top: Option<Top>,
         connection: &mut Connection,
     ) -> Reply<Notes> {
-        let (mut scan, rest) = self.plans.lock().get(plan).cloned().ok_or_else(unknown)?;
+        let PlannedScan { mut scan, residual_filter } =
+            self.plans.lock().get(plan).cloned().ok_or_else(not_in_snapshot)?;
         if let Some(top) = top {
             scan = scan.with_top_k(top.into());
         }
+
         let send = &mut |mut batch: RecordBatch| {
-            if let Some(filter) = &rest {
+            if let Some(filter) = &residual_filter {
                 batch = batch_filter(&batch, filter)?;
             }
             if batch.num_rows() > 0 {
-                let mut writer = StreamWriter::try_new(Vec::new(), &batch.schema())?;
-                writer.write(&batch)?;
-                let bytes = writer.into_inner()?;
-                connection.send(&Reply::Ok(Streamed::Batch))?;
-                connection.send_bytes(&bytes)?;
+                send_batch(&batch, connection)?;
             }
-            Ok(true)
+            let wants_more = true;
+            Ok(wants_more)
         };
-        scan.read(partition, batch_rows.max(1), send, &|| false).map_err(failure)?;
+        let is_cancelled = || false;
+        scan.read(partition, batch_rows.max(1), send, &is_cancelled).map_err(to_failure)?;
         self.notes()
     }
 
-    fn series(
+    /// Opens a reader, and lists those of its series that have the requested tag values.
+    fn open_reader(
         &self,
         table: &dyn TableSource,
         request: &SeriesRequest,
     ) -> Result<SeriesList, SourceError> {
-        let reader = match request.with_rollups {
-            true => WithRollups::open(table, &self.catalog, request.memory)?,
-            false => table.series(request.memory)?,
+        let reader = if request.with_rollups {
+            WithRollups::open(table, &self.catalog, request.memory)?
+        } else {
+            table.series(request.memory)?
         };
         let reader = reader.ok_or("a table has been dropped")?;
-        reader.prepare(&(request.times.0..=request.times.1))?;
+        let (first, last) = request.times;
+        reader.prepare(&(first..=last))?;
+
         let mut series = reader.alive();
-        for (tag, values) in &request.conditions {
-            if let Some(tag) = reader.tags().iter().position(|it| it == tag) {
-                let values: std::collections::HashSet<&str> =
-                    values.iter().map(String::as_str).collect();
+        for (name, values) in &request.conditions {
+            if let Some(tag) = reader.tags().iter().position(|tag| tag == name) {
+                let values: HashSet<&str> = values.iter().map(String::as_str).collect();
                 series.retain(|series| values.contains(reader.tag(*series, tag)));
             }
         }
-        let tags = |series| {
-            (0..reader.tags().len()).map(|tag| reader.tag(series, tag).to_owned()).collect()
-        };
-        let series = series.into_iter().map(|series| (series, tags(series))).collect();
+        let series =
+            series.into_iter().map(|series| (series, tag_values(&*reader, series))).collect();
+
         let mut readers = self.readers.lock();
         readers.push(Arc::new(Mutex::new(reader)));
         Ok(SeriesList { reader: readers.len() - 1, series })
@@ -233,28 +269,44 @@ impl Pinned {
         reader: usize,
         read: impl FnOnce(&dyn Table) -> Result<T, SourceError>,
     ) -> Reply<T> {
-        let reader = self.readers.lock().get(reader).cloned().ok_or_else(unknown)?;
+        let reader = self.readers.lock().get(reader).cloned().ok_or_else(not_in_snapshot)?;
         read(&**reader.lock()).map_err(Failure::unavailable)
     }
 }
 
-/// Merges the first times, last times and row counts of neighbouring blocks.
+fn send_batch(batch: &RecordBatch, connection: &mut Connection) -> Result<()> {
+    let mut writer = StreamWriter::try_new(Vec::new(), &batch.schema())?;
+    writer.write(batch)?;
+    let bytes = writer.into_inner()?;
+    connection.send(&Reply::Ok(Streamed::Batch))?;
+    connection.send_bytes(&bytes)?;
+    Ok(())
+}
+
+fn tag_values(table: &dyn Table, series: usize) -> Vec<String> {
+    (0..table.tags().len()).map(|tag| table.tag(series, tag).to_owned()).collect()
+}
+
+/// Merges neighbouring blocks, each a first time, a last time and a row count, into a few parts.
 fn coarsened(mut blocks: Vec<(i64, i64, u64)>) -> Vec<(i64, i64, u64)> {
     blocks.sort_unstable();
-    let merge =
-        |one: (i64, i64, u64), other: (i64, i64, u64)| (one.0, one.1.max(other.1), one.2 + other.2);
-    let parts = blocks.chunks(blocks.len().div_ceil(MAX_ESTIMATE_PARTS).max(1));
-    parts.filter_map(|part| part.iter().copied().reduce(merge)).collect()
+    let blocks_per_part = blocks.len().div_ceil(MAX_ESTIMATE_PARTS).max(1);
+    let parts = blocks.chunks(blocks_per_part).filter_map(|blocks| {
+        blocks.iter().copied().reduce(|(first, last, rows), (_, next_last, next_rows)| {
+            (first, last.max(next_last), rows + next_rows)
+        })
+    });
+    parts.collect()
 }
 
 fn summary(table: &dyn TableSource) -> Reply<Summary> {
-    let it = table.summary().map_err(Failure::unavailable)?;
+    let summary = table.summary().map_err(Failure::unavailable)?;
     Ok(Summary {
-        type_name: it.type_name,
-        rows: it.rows.map_err(|error| error.to_string()),
-        bytes: it.bytes,
-        times: it.times,
-        points: it.points,
+        type_name: summary.type_name,
+        rows: summary.rows.map_err(|error| error.to_string()),
+        bytes: summary.bytes,
+        times: summary.times,
+        points: summary.points,
         was_written: table.was_written(),
     })
 }
