@@ -16,6 +16,7 @@ use crate::Row;
 /// Carries the last value of each field forward within one series.
 #[derive(Clone, Debug, Default)]
 pub struct Carry {
+    /// The last finite value of each field, or NaN if it has had none.
     last: Vec<f64>,
 }
 
@@ -34,16 +35,19 @@ impl Carry {
                 }
             }
         }
-        // The last one of a time has the fields of all.
-        rows.dedup_by(|next, row| {
-            let same = next.time == row.time;
-            if same {
-                std::mem::swap(next, row);
+
+        // Among rows of one time, the last now has the fields of all. `dedup_by` keeps the first,
+        // so the last is swapped into its place.
+        rows.dedup_by(|later, kept| {
+            let is_same_time = later.time == kept.time;
+            if is_same_time {
+                std::mem::swap(later, kept);
             }
-            same
+            is_same_time
         });
-        let all = rows.len();
+
+        let merged_rows = rows.len();
         rows.retain(Row::is_finite);
-        (all - rows.len()) as u64
+        (merged_rows - rows.len()) as u64
     }
 }

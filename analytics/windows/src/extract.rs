@@ -1,4 +1,6 @@
-//! From payload bytes to numeric fields, by the type's flat columns.
+//! Turns payloads into rows of numbers. This is the first step of detection and forecasting.
+//!
+//! An [`Extractor`] sees a type as flat columns, and reads the numeric ones that were chosen:
 //!
 //! ```
 //! use tidewire_idl::TypeRegistry;
@@ -47,17 +49,13 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
-use std::fmt::Write;
-
-use tidewire_idl::{
-    CdrError, Column, ColumnSink, ColumnType, Columns, Decimal, TypeHandle, TypeSupport, Value,
-};
+use tidewire_idl::{CdrError, Columns, TypeHandle, TypeSupport};
 use tidewire_types::line;
 
 use crate::StreamError;
-use crate::elements::{is_number, is_scalar};
-use crate::line::Line;
-use crate::list::NumberList;
+use crate::line::LineReader;
+use crate::selection::{FieldSelection, is_at_or_below};
+use crate::sink::RowSink;
 use crate::slots::{FieldFilter, Slots};
 
 /// Reads chosen numeric fields and the sub-series key out of payloads of one type.
@@ -69,18 +67,11 @@ use crate::slots::{FieldFilter, Slots};
 pub struct Extractor {
     type_name: String,
     columns: Columns,
+    /// The fields, each with its index in a row.
     slots: Slots,
-    roles: Vec<Role>,
-    sink: Sink,
-    line: Option<Line>,
-}
-
-#[derive(Clone, Copy, PartialEq)]
-enum Role {
-    Skip,
-    Point,
-    Group,
-    Value(usize),
+    sink: RowSink,
+    /// Lines of line protocol are read by this, and not through `columns` and `sink`.
+    line_reader: Option<LineReader>,
 }
 
 /// What one payload held; borrowed until the next read.
@@ -92,89 +83,35 @@ pub struct Extracted<'a> {
     pub group: &'a str,
     /// One value per field; NaN where the payload has none.
     pub values: &'a [f64],
-    /// False for a line that has none of the fields: its series skips it.
+    /// Whether the sample has any of the fields. Callers skip a line that has none.
     pub concerned: bool,
 }
 
 impl Extractor {
     /// Chooses fields of a type: `None` takes every numeric one; a name takes that column or, for a
     /// struct or an array, all columns below it (`position` takes `position[0]`, `position[1]`,
-    /// ...). In a sequence, a name takes one number: `effort[2]`, `effort[knee]`, `poses[0].position.x`.
-    /// The type of lines knows no fields: they have to be named.
+    /// ...). In a sequence, a name takes one number: `effort[2]`, `effort[knee]`,
+    /// `poses[0].position.x`. The type of lines knows no fields: they have to be named.
     ///
     /// # Errors
     /// When a name matches no numeric column, or when the type has none at all.
     pub fn new(ty: &TypeHandle, fields: Option<&[String]>) -> Result<Self, StreamError> {
         let columns = Columns::new(ty);
-        if let Some(fields) = fields.filter(|f| !f.is_empty() && ty.name == line::Row::TYPE_NAME) {
-            return Ok(Self::of_lines(columns, fields));
-        }
-        let numeric: Vec<(usize, &str)> = columns
-            .columns()
-            .iter()
-            .enumerate()
-            .filter(|(_, c)| !c.key && is_numeric(c.ty))
-            .map(|(i, c)| (i, c.name.as_str()))
-            .collect();
-        let known = || {
-            let lists = columns.columns().iter().filter(|c| c.ty == ColumnType::Json && !c.key);
-            let firsts = lists.map(|c| format!("{}[0]", c.name));
-            let firsts = firsts.filter(|name| is_number(ty, name));
-            numeric.iter().map(|(_, n)| n.to_string()).chain(firsts).collect::<Vec<_>>()
-        };
-        let mut chosen: Vec<(Option<usize>, String)> = Vec::new();
-        let mut elements = Vec::new();
-        let mut lists: Vec<NumberList> = Vec::new();
-        match fields {
-            None => chosen.extend(numeric.iter().map(|(i, n)| (Some(*i), n.to_string()))),
-            Some(names) => {
-                for name in names {
-                    let before = chosen.len();
-                    for (i, column) in &numeric {
-                        if is_at_or_below(column, name)
-                            && !chosen.iter().any(|(c, _)| *c == Some(*i))
-                        {
-                            chosen.push((Some(*i), column.to_string()));
-                        }
-                    }
-                    let has_it = |c: &Column| {
-                        c.ty == ColumnType::Json && !c.key && is_at_or_below(name, &c.name)
-                    };
-                    if let Some(at) = columns.columns().iter().position(has_it)
-                        && chosen.iter().all(|(_, own)| own != name)
-                        && is_number(ty, name)
-                    {
-                        let rest = name[columns.columns()[at].name.len()..].to_owned();
-                        elements.push(Element { column: at, path: rest, slot: chosen.len() });
-                        chosen.push((None, name.clone()));
-                    } else if let Some(at) = columns.columns().iter().position(has_it)
-                        && let Some(list) = NumberList::of(ty, columns.columns(), at)
-                        && list.has_names()
-                        && name.ends_with(']')
-                        && chosen.iter().all(|(_, own)| own != name)
-                    {
-                        lists.retain(|known| known.column != at);
-                        lists.push(list);
-                        chosen.push((None, name.clone()));
-                    }
-                    if chosen.len() == before {
-                        return Err(StreamError::UnknownField {
-                            type_name: ty.name.clone(),
-                            field: name.clone(),
-                            known: known(),
-                        });
-                    }
-                }
+        let selection = match fields {
+            Some(names) if !names.is_empty() && ty.name == line::Row::TYPE_NAME => {
+                return Ok(Self::of_lines(columns, names));
             }
-        }
-        if chosen.is_empty() {
+            Some(names) => FieldSelection::named(ty, columns.columns(), names)?,
+            None => FieldSelection::numeric(columns.columns()),
+        };
+        if selection.fields.is_empty() {
             return Err(StreamError::NoNumericField { type_name: ty.name.clone() });
         }
-        Ok(Self::of_columns(ty, columns, chosen, Sink { elements, lists, ..Sink::default() }))
+        Ok(Self::of_columns(ty, columns, selection))
     }
 
-    /// Reads every number that passes a filter. The fields of lines and the elements of sequences are added as samples have them, so
-    /// rows get longer.
+    /// Reads every number that passes a filter. The fields of lines and the elements of sequences
+    /// are added as samples have them, so rows get longer.
     ///
     /// # Errors
     /// When the type has no numbers.
@@ -183,70 +120,20 @@ impl Extractor {
         let mut extractor = if ty.name == line::Row::TYPE_NAME {
             Self::of_lines(columns, &[])
         } else {
-            Self::of_numbers(ty, columns, filter)?
+            let selection = FieldSelection::filtered(ty, columns.columns(), filter)?;
+            Self::of_columns(ty, columns, selection)
         };
         extractor.slots.filter = Some(filter);
         Ok(extractor)
     }
 
-    fn of_numbers(
-        ty: &TypeHandle,
-        columns: Columns,
-        is_wanted: FieldFilter,
-    ) -> Result<Self, StreamError> {
-        let mut chosen = Vec::new();
-        let mut sink = Sink::default();
-        let mut left_out = Vec::new();
-        let all = columns.columns();
-        for (at, column) in all.iter().enumerate().filter(|(_, column)| !column.key) {
-            let list = NumberList::of(ty, all, at);
-            if !is_numeric(column.ty) && list.is_none() {
-                if column.ty == ColumnType::Json && !is_scalar(ty, &format!("{}[0]", column.name)) {
-                    left_out.push(column.name.clone());
-                }
-            } else if !is_wanted(&column.name) {
-                left_out.push(column.name.clone());
-            } else if let Some(list) = list {
-                sink.lists.push(list);
-            } else {
-                chosen.push((Some(at), column.name.clone()));
-            }
-        }
-        if chosen.is_empty() && sink.lists.is_empty() {
-            if !all.iter().any(|column| !column.key && is_numeric(column.ty)) {
-                return Err(StreamError::NoNumericField { type_name: ty.name.clone() });
-            }
-            // A message with nothing but a stamp, such as a compressed image, can still fall silent. This field never has a value.
-            chosen.push((None, "samples".to_owned()));
-        }
-        let mut extractor = Self::of_columns(ty, columns, chosen, sink);
-        left_out.iter().for_each(|name| extractor.slots.leave_out(name));
-        Ok(extractor)
-    }
-
-    /// `chosen` has the name of each field, with its column unless `sink` reads it out of a sequence.
-    fn of_columns(
-        ty: &TypeHandle,
-        columns: Columns,
-        chosen: Vec<(Option<usize>, String)>,
-        mut sink: Sink,
-    ) -> Self {
-        let mut roles = vec![Role::Skip; columns.columns().len()];
-        for (i, column) in columns.columns().iter().enumerate() {
-            if column.key {
-                let text = column.ty == ColumnType::Text;
-                roles[i] = if column.name == "point" && text { Role::Point } else { Role::Group };
-            }
-        }
+    fn of_columns(ty: &TypeHandle, columns: Columns, selection: FieldSelection) -> Self {
         let mut slots = Slots::default();
-        for (column, name) in chosen {
-            let slot = slots.add(&name);
-            if let Some(column) = column {
-                roles[column] = Role::Value(slot);
-            }
+        for name in &selection.left_out {
+            slots.leave_out(name);
         }
-        sink.roles.clone_from(&roles);
-        Self { type_name: ty.name.clone(), columns, slots, roles, sink, line: None }
+        let sink = RowSink::new(columns.columns(), selection, &mut slots);
+        Self { type_name: ty.name.clone(), columns, slots, sink, line_reader: None }
     }
 
     fn of_lines(columns: Columns, names: &[String]) -> Self {
@@ -254,15 +141,15 @@ impl Extractor {
             type_name: line::Row::TYPE_NAME.to_owned(),
             columns,
             slots: Slots::default(),
-            roles: Vec::new(),
-            sink: Sink::default(),
-            line: Some(Line::default()),
+            sink: RowSink::default(),
+            line_reader: Some(LineReader::default()),
         };
         extractor.continue_with(names);
         extractor
     }
 
-    /// Adds the fields that an earlier extractor of the same kind had come to know, so that they keep their places.
+    /// Adds the fields that an earlier extractor of the same kind had come to know, so that they
+    /// keep their places.
     pub fn continue_with(&mut self, fields: &[String]) {
         for name in fields {
             self.slots.add(name);
@@ -271,12 +158,14 @@ impl Extractor {
 
     /// Lists the fields of lines that it does not read as [left out](Self::left_out).
     pub fn list_other_fields(&mut self) {
-        if self.line.is_some() {
+        if self.line_reader.is_some() {
+            // Every field that a filter rejects is recorded as left out.
             self.slots.filter = Some(|_| false);
         }
     }
 
-    /// The numbers and sequences that a [growing](Self::growing) extractor has met and does not read.
+    /// The numbers and sequences that a [growing](Self::growing) extractor has met and does not
+    /// read.
     pub fn left_out(&self) -> impl ExactSizeIterator<Item = &String> {
         self.slots.left_out.iter()
     }
@@ -297,16 +186,17 @@ impl Extractor {
         &self.slots.names
     }
 
-    /// Samples may lack fields: then the last value counts, as [`WindowSpec::carry`] says.
+    /// Whether samples may lack fields. Then the last value counts, as [`WindowSpec::carry`] says.
     ///
     /// [`WindowSpec::carry`]: crate::WindowSpec::carry
     pub fn is_sparse(&self) -> bool {
-        self.line.is_some()
+        self.line_reader.is_some()
     }
 
-    /// The type has key fields beside `point`, so that a topic holds several series per point.
+    /// Whether the type has key fields beside `point`, so that a topic holds several series per
+    /// point.
     pub fn is_grouped(&self) -> bool {
-        self.line.is_some() || self.roles.contains(&Role::Group)
+        self.line_reader.is_some() || self.sink.has_group()
     }
 
     /// Reads one payload (CDR with its encapsulation header).
@@ -314,123 +204,16 @@ impl Extractor {
     /// # Errors
     /// When the payload does not decode as the type.
     pub fn read(&mut self, payload: &[u8]) -> Result<Extracted<'_>, StreamError> {
-        let failed = |e: CdrError| StreamError::Decode {
+        let decode_error = |error: CdrError| StreamError::Decode {
             type_name: self.type_name.clone(),
-            reason: e.to_string(),
+            reason: error.to_string(),
         };
-        if let Some(line) = &mut self.line {
-            return line.read(&mut self.slots, payload).map_err(failed);
+        if let Some(reader) = &mut self.line_reader {
+            return reader.read(&mut self.slots, payload).map_err(decode_error);
         }
-        self.sink.point.clear();
-        self.sink.group.clear();
-        self.sink.values.clear();
-        self.sink.values.resize(self.slots.names.len(), f64::NAN);
-        self.sink.lists.iter_mut().for_each(NumberList::clear);
-        self.columns.read(payload, &mut self.sink).map_err(failed)?;
-        for list in &self.sink.lists {
-            list.fill(&mut self.slots, &mut self.sink.values);
-        }
-        let point = self.roles.contains(&Role::Point).then_some(self.sink.point.as_str());
-        let Sink { group, values, .. } = &self.sink;
-        Ok(Extracted { point, group, values, concerned: !values.is_empty() })
-    }
-}
 
-fn is_numeric(ty: ColumnType) -> bool {
-    matches!(
-        ty,
-        ColumnType::Bool | ColumnType::I64 | ColumnType::U64 | ColumnType::F32 | ColumnType::F64
-    )
-}
-
-fn is_at_or_below(column: &str, name: &str) -> bool {
-    column
-        .strip_prefix(name)
-        .is_some_and(|rest| rest.is_empty() || rest.starts_with('.') || rest.starts_with('['))
-}
-
-/// A number inside a column, by its path from there.
-struct Element {
-    column: usize,
-    path: String,
-    slot: usize,
-}
-
-#[derive(Default)]
-struct Sink {
-    elements: Vec<Element>,
-    lists: Vec<NumberList>,
-    roles: Vec<Role>,
-    values: Vec<f64>,
-    point: String,
-    group: String,
-}
-
-impl Sink {
-    fn number(&mut self, col: usize, v: f64) {
-        match self.roles[col] {
-            Role::Value(slot) => self.values[slot] = v,
-            Role::Group => self.key(&v),
-            Role::Skip | Role::Point => {}
-        }
-    }
-
-    fn key(&mut self, part: &dyn std::fmt::Display) {
-        if !self.group.is_empty() {
-            self.group.push('/');
-        }
-        // Writing to a String cannot fail.
-        let _ = write!(self.group, "{part}");
-    }
-}
-
-impl ColumnSink for Sink {
-    fn null(&mut self, _col: usize) {}
-
-    fn bool(&mut self, col: usize, v: bool) {
-        self.number(col, f64::from(u8::from(v)));
-    }
-
-    fn i64(&mut self, col: usize, v: i64) {
-        self.number(col, v as f64);
-    }
-
-    fn u64(&mut self, col: usize, v: u64) {
-        self.number(col, v as f64);
-    }
-
-    fn f32(&mut self, col: usize, v: f32) {
-        self.number(col, f64::from(v));
-    }
-
-    fn f64(&mut self, col: usize, v: f64) {
-        self.number(col, v);
-    }
-
-    fn decimal(&mut self, col: usize, v: Decimal) {
-        match self.roles[col] {
-            Role::Group => self.key(&v),
-            _ => self.number(col, v.to_f64()),
-        }
-    }
-
-    fn text(&mut self, col: usize, v: &str) {
-        match self.roles[col] {
-            Role::Point => self.point.push_str(v),
-            Role::Group => self.key(&v),
-            Role::Skip | Role::Value(_) => {}
-        }
-    }
-
-    fn bytes(&mut self, _col: usize, _v: &[u8]) {}
-
-    fn nested(&mut self, col: usize, v: &Value) {
-        if self.roles[col] == Role::Group {
-            self.key(&v.to_json());
-        }
-        self.lists.iter_mut().for_each(|list| list.take(col, v));
-        for Element { path, slot, .. } in self.elements.iter().filter(|it| it.column == col) {
-            self.values[*slot] = v.get(path).and_then(Value::as_f64).unwrap_or(f64::NAN);
-        }
+        self.sink.begin_row(self.slots.names.len());
+        self.columns.read(payload, &mut self.sink).map_err(decode_error)?;
+        Ok(self.sink.finish_row(&mut self.slots))
     }
 }

@@ -35,6 +35,8 @@ pub mod recorded_points;
 pub mod reorder;
 pub mod resample;
 pub mod row;
+mod selection;
+mod sink;
 mod slots;
 pub mod window;
 

@@ -1,4 +1,6 @@
-//! Fields of lines, by name.
+//! Reads a line of line protocol into a row, for an extractor.
+//!
+//! Unlike a typed sample, each line names its own fields, and may have only some of its table's.
 
 use tidewire_idl::CdrError;
 use tidewire_types::line::{RowRef, ScalarRef};
@@ -6,22 +8,24 @@ use tidewire_types::line::{RowRef, ScalarRef};
 use crate::Extracted;
 use crate::slots::Slots;
 
-/// Reads chosen fields out of samples of `tidewire::line::Row`.
+/// Reads samples of `tidewire::line::Row` into buffers that it reuses.
 #[derive(Default)]
-pub(crate) struct Line {
+pub(crate) struct LineReader {
     values: Vec<f64>,
     point: String,
     tags: String,
 }
 
-impl Line {
-    /// The series are the sets of tags.
+impl LineReader {
+    /// Reads the numeric fields that `slots` accepts. The tags become the row's group, so each set
+    /// of tags is a series.
     pub fn read(&mut self, slots: &mut Slots, payload: &[u8]) -> Result<Extracted<'_>, CdrError> {
-        let row = RowRef::decode(payload)?;
+        let line = RowRef::decode(payload)?;
+
         self.values.clear();
         self.values.resize(slots.names.len(), f64::NAN);
         let mut concerned = false;
-        for (name, value) in &row.fields {
+        for (name, value) in &line.fields {
             let value = match value {
                 ScalarRef::Number(value) => *value,
                 ScalarRef::Integer(value) => *value as f64,
@@ -31,11 +35,16 @@ impl Line {
             };
             concerned |= slots.set(&mut self.values, name, value);
         }
+
         self.point.clear();
-        self.point.push_str(&row.point);
+        self.point.push_str(&line.point);
         self.tags.clear();
-        self.tags.push_str(&row.tags);
-        let (point, group) = (Some(&*self.point), &*self.tags);
-        Ok(Extracted { point, group, values: &self.values, concerned })
+        self.tags.push_str(&line.tags);
+        Ok(Extracted {
+            point: Some(&self.point),
+            group: &self.tags,
+            values: &self.values,
+            concerned,
+        })
     }
 }

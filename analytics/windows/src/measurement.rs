@@ -24,7 +24,8 @@ const BOOKKEEPING: [&str; 20] = [
     "fcnt",
 ];
 
-/// Whether a field is a time stamp or a sequence number, by its name. A detector would find every later one new.
+/// Whether a field is a time stamp or a sequence number, by its name. A detector would find every
+/// later one new.
 ///
 /// ```
 /// use tidewire_stream::is_bookkeeping;
@@ -34,8 +35,12 @@ const BOOKKEEPING: [&str; 20] = [
 /// ```
 pub fn is_bookkeeping(field: &str) -> bool {
     let field = field.to_ascii_lowercase();
-    let whole = [".sec", ".nanosec", ".nsec"].iter().find_map(|part| field.strip_suffix(part));
-    let member = whole.unwrap_or(&field).rsplit('.').next().unwrap_or_default();
+
+    // ROS splits a time into seconds and nanoseconds. The member that holds both decides.
+    let parent = [".sec", ".nanosec", ".nsec"].iter().find_map(|part| field.strip_suffix(part));
+    let path = parent.unwrap_or(&field);
+    let member = path.rsplit('.').next().unwrap_or_default();
+
     let name = member.replace(['_', '-', ' '], "");
     name.ends_with("timestamp") || BOOKKEEPING.contains(&name.as_str())
 }

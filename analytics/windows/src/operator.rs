@@ -1,5 +1,9 @@
 //! The windowing operator: rows of many series in, windows out, late rows aside.
 //!
+//! The rows of each series are put into time order, have their missing fields filled if the spec
+//! says so, and are cut into windows. A series' *watermark* is its newest time minus the allowed
+//! lateness. A row below it is late.
+//!
 //! A live subscription and a recording feed it alike: it only needs an iterator of rows.
 //!
 //! ```
@@ -51,19 +55,40 @@ pub struct StreamStats {
 #[derive(Debug)]
 pub struct Windows {
     spec: WindowSpec,
-    series: HashMap<SeriesKey, Series>,
+    series: HashMap<SeriesKey, SeriesPipeline>,
+    /// A reused buffer for the rows that a series has just released. It is empty between calls.
     ordered: Vec<Row>,
     late: Vec<LateRow>,
     stats: StreamStats,
 }
 
+/// The stages that the rows of one series pass through.
 #[derive(Debug)]
-struct Series {
+struct SeriesPipeline {
     reorder: Reorder,
     carry: Option<Carry>,
     windower: Windower,
+    /// The highest event time of a row.
     newest: i64,
+    /// When the last row came, on the arrival clock.
     arrival: i64,
+}
+
+impl SeriesPipeline {
+    /// Drains rows that `reorder` has released, and appends the windows that they complete.
+    fn cut_windows(&mut self, rows: &mut Vec<Row>, stats: &mut StreamStats, out: &mut Vec<Window>) {
+        if let Some(carry) = &mut self.carry {
+            stats.invalid += carry.fill(rows);
+        }
+
+        let windows_before = out.len();
+        let gaps_before = self.windower.gaps();
+        for row in rows.drain(..) {
+            self.windower.push(row, out);
+        }
+        stats.windows += (out.len() - windows_before) as u64;
+        stats.gaps += self.windower.gaps() - gaps_before;
+    }
 }
 
 /// Late rows kept for [`Windows::take_late`]; further ones are only counted.
@@ -100,8 +125,10 @@ impl Windows {
             self.stats.invalid += 1;
             return;
         }
+
+        // The entry API would clone the key for every row.
         if !self.series.contains_key(key) {
-            let series = Series {
+            let series = SeriesPipeline {
                 reorder: Reorder::new(self.spec.lateness),
                 carry: self.spec.carry.then(Carry::default),
                 windower: Windower::new(key.clone(), &self.spec),
@@ -113,6 +140,7 @@ impl Windows {
         let Some(series) = self.series.get_mut(key) else { return };
         series.newest = series.newest.max(row.time);
         series.arrival = series.arrival.max(arrival);
+
         if let Err(row) = series.reorder.push(row, &mut self.ordered) {
             self.stats.late += 1;
             if self.late.len() < MAX_LATE_ROWS {
@@ -120,7 +148,7 @@ impl Windows {
                 self.late.push(LateRow { series: key.clone(), row, late_by });
             }
         }
-        Self::cut(series, &mut self.ordered, &mut self.stats, out);
+        series.cut_windows(&mut self.ordered, &mut self.stats, out);
     }
 
     /// Advances the arrival clock to `now`. The event time of an idle series advances at the
@@ -131,7 +159,7 @@ impl Windows {
             if series.reorder.pending() > 0 {
                 let idle = now.saturating_sub(series.arrival).clamp(0, self.spec.lateness.max(0));
                 series.reorder.advance(series.newest.saturating_add(idle), &mut self.ordered);
-                Self::cut(series, &mut self.ordered, &mut self.stats, out);
+                series.cut_windows(&mut self.ordered, &mut self.stats, out);
             }
         }
     }
@@ -143,7 +171,7 @@ impl Windows {
         for key in keys {
             if let Some(series) = self.series.get_mut(&key) {
                 series.reorder.flush(&mut self.ordered);
-                Self::cut(series, &mut self.ordered, &mut self.stats, out);
+                series.cut_windows(&mut self.ordered, &mut self.stats, out);
             }
         }
     }
@@ -151,9 +179,9 @@ impl Windows {
     /// For every series, the event time of its newest row and its idle time on the arrival clock at
     /// `now` (ns), which shows a stale feed.
     pub fn idle(&self, now: i64) -> impl Iterator<Item = (&SeriesKey, i64, i64)> {
-        self.series
-            .iter()
-            .map(move |(key, s)| (key, s.newest, now.saturating_sub(s.arrival).max(0)))
+        self.series.iter().map(move |(key, series)| {
+            (key, series.newest, now.saturating_sub(series.arrival).max(0))
+        })
     }
 
     /// Forgets a series, e.g. when its instance was disposed.
@@ -174,22 +202,5 @@ impl Windows {
     /// Counts so far.
     pub fn stats(&self) -> StreamStats {
         self.stats
-    }
-
-    fn cut(
-        series: &mut Series,
-        rows: &mut Vec<Row>,
-        stats: &mut StreamStats,
-        out: &mut Vec<Window>,
-    ) {
-        if let Some(carry) = &mut series.carry {
-            stats.invalid += carry.fill(rows);
-        }
-        let (windows, gaps) = (out.len(), series.windower.gaps());
-        for row in rows.drain(..) {
-            series.windower.push(row, out);
-        }
-        stats.windows += (out.len() - windows) as u64;
-        stats.gaps += series.windower.gaps() - gaps;
     }
 }

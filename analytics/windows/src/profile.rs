@@ -1,5 +1,8 @@
 //! What is typical of a series: its period, its longest silence, how long a value stands still.
 //!
+//! Training chooses its windows and its rules from this. A *run* is a stretch of consecutive rows
+//! with the same value.
+//!
 //! ```
 //! use tidewire_stream::{Row, SeriesProfile};
 //!
@@ -18,14 +21,17 @@ use crate::Row;
 #[derive(Clone, Debug, Default)]
 pub struct SeriesProfile {
     rows: u64,
-    first: Option<i64>,
+    first_time: Option<i64>,
     last: Option<Row>,
     longest_gap: i64,
+    /// A sample of the intervals between rows: one in `stride` is kept.
     intervals: Vec<i64>,
     stride: u64,
+    /// For each field: its current run, its longest, and the rows that repeated the value before.
     run: Vec<u32>,
     longest_run: Vec<u32>,
     repeats: Vec<u64>,
+    /// The same three counts for rows that are equal in all fields.
     row_run: u32,
     longest_row_run: u32,
     row_repeats: u64,
@@ -39,44 +45,51 @@ impl SeriesProfile {
     /// Takes the next row in time order.
     pub fn observe(&mut self, row: &Row) {
         self.rows += 1;
-        match &self.last {
-            None => {
-                self.first = Some(row.time);
-                self.stride = 1;
-                self.run = vec![1; row.values.len()];
-                self.longest_run = vec![1; row.values.len()];
-                self.repeats = vec![0; row.values.len()];
-                (self.row_run, self.longest_row_run) = (1, 1);
-                self.positive = row.values.iter().map(|v| *v > 0.0).collect();
-            }
-            Some(last) => {
-                // Writers may send any timestamp.
-                let interval = row.time.saturating_sub(last.time);
-                self.longest_gap = self.longest_gap.max(interval);
-                if self.rows.is_multiple_of(self.stride) {
-                    self.intervals.push(interval);
-                    if self.intervals.len() > MAX_INTERVALS {
-                        let mut i = 0;
-                        self.intervals.retain(|_| {
-                            i += 1;
-                            i % 2 == 0
-                        });
-                        self.stride *= 2;
-                    }
-                }
-                for (i, (old, new)) in last.values.iter().zip(&row.values).enumerate() {
-                    self.run[i] = if old == new { self.run[i].saturating_add(1) } else { 1 };
-                    self.longest_run[i] = self.longest_run[i].max(self.run[i]);
-                    self.repeats[i] += u64::from(old == new);
-                    self.positive[i] &= *new > 0.0;
-                }
-                let same = last.values == row.values;
-                self.row_run = if same { self.row_run.saturating_add(1) } else { 1 };
-                self.longest_row_run = self.longest_row_run.max(self.row_run);
-                self.row_repeats += u64::from(same);
-            }
+        let Some(previous) = self.last.replace(row.clone()) else {
+            self.start_with(row);
+            return;
+        };
+        // Writers may send any timestamp.
+        self.observe_interval(row.time.saturating_sub(previous.time));
+        self.observe_values(&previous.values, &row.values);
+    }
+
+    fn start_with(&mut self, row: &Row) {
+        self.first_time = Some(row.time);
+        self.stride = 1;
+        self.run = vec![1; row.values.len()];
+        self.longest_run = vec![1; row.values.len()];
+        self.repeats = vec![0; row.values.len()];
+        self.row_run = 1;
+        self.longest_row_run = 1;
+        self.positive = row.values.iter().map(|value| *value > 0.0).collect();
+    }
+
+    fn observe_interval(&mut self, interval: i64) {
+        self.longest_gap = self.longest_gap.max(interval);
+        if !self.rows.is_multiple_of(self.stride) {
+            return;
         }
-        self.last = Some(row.clone());
+
+        self.intervals.push(interval);
+        if self.intervals.len() > MAX_INTERVALS {
+            self.intervals = self.intervals.iter().copied().skip(1).step_by(2).collect();
+            self.stride *= 2;
+        }
+    }
+
+    fn observe_values(&mut self, previous: &[f64], values: &[f64]) {
+        for (field, (old, new)) in previous.iter().zip(values).enumerate() {
+            self.run[field] = if old == new { self.run[field].saturating_add(1) } else { 1 };
+            self.longest_run[field] = self.longest_run[field].max(self.run[field]);
+            self.repeats[field] += u64::from(old == new);
+            self.positive[field] &= *new > 0.0;
+        }
+
+        let is_repeat = previous == values;
+        self.row_run = if is_repeat { self.row_run.saturating_add(1) } else { 1 };
+        self.longest_row_run = self.longest_row_run.max(self.row_run);
+        self.row_repeats += u64::from(is_repeat);
     }
 
     /// Rows seen.
@@ -86,7 +99,7 @@ impl SeriesProfile {
 
     /// Times of the first and the last row, ns.
     pub fn range(&self) -> Option<(i64, i64)> {
-        Some((self.first?, self.last.as_ref()?.time))
+        Some((self.first_time?, self.last.as_ref()?.time))
     }
 
     /// Median interval between rows, ns; `None` below two rows.
@@ -119,7 +132,7 @@ impl SeriesProfile {
 
     /// For each field, the share of rows that repeat the value before.
     pub fn repeat_shares(&self) -> Vec<f64> {
-        self.repeats.iter().map(|n| *n as f64 / self.rows.max(1) as f64).collect()
+        self.repeats.iter().map(|repeats| *repeats as f64 / self.rows.max(1) as f64).collect()
     }
 
     /// Share of rows that repeat the row before in all fields.

@@ -21,11 +21,13 @@ use tidewire_idl::{InstanceState, KeyReader, Sample, TypeDescriptor};
 /// Restores the collection points of one recorded topic.
 #[derive(Clone, Debug, Default)]
 pub struct RecordedPoints {
+    /// Reads the key out of a payload. It is `None` if the type is unknown or has no key.
     key: Option<KeyReader>,
 }
 
 impl RecordedPoints {
-    /// `recorded` is the type as the recorder knew it. Without one, it has resolved no point.
+    /// `recorded` is the type as the recorder knew it. A recorder that knew no type has changed no
+    /// point, so there is then nothing to restore.
     pub fn new(recorded: Option<&TypeDescriptor>) -> Self {
         Self { key: recorded.and_then(KeyReader::new) }
     }
@@ -35,7 +37,8 @@ impl RecordedPoints {
         let key = self.key.as_ref()?;
         // Most points have no site, which saves reading the payload.
         let (site, _) = recorded.split_once('/')?;
-        let key_point = key.point(payload).ok()??;
+        let Ok(Some(key_point)) = key.point(payload) else { return None };
+
         let has_site =
             recorded != key_point && recorded.ends_with(key_point.trim_start_matches('/'));
         has_site.then(|| format!("{site}/*"))

@@ -28,27 +28,29 @@ use crate::Row;
 pub struct Reorder {
     lateness: i64,
     watermark: i64,
-    heap: BinaryHeap<Reverse<Ordered>>,
+    /// The rows that wait, with the earliest on top.
+    heap: BinaryHeap<Reverse<TimeOrderedRow>>,
 }
 
+/// Compares rows by time and then by sequence number, whatever their values.
 #[derive(Debug)]
-struct Ordered(Row);
+struct TimeOrderedRow(Row);
 
-impl PartialEq for Ordered {
+impl PartialEq for TimeOrderedRow {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other) == Ordering::Equal
     }
 }
 
-impl Eq for Ordered {}
+impl Eq for TimeOrderedRow {}
 
-impl PartialOrd for Ordered {
+impl PartialOrd for TimeOrderedRow {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl Ord for Ordered {
+impl Ord for TimeOrderedRow {
     fn cmp(&self, other: &Self) -> Ordering {
         (self.0.time, self.0.sequence).cmp(&(other.0.time, other.0.sequence))
     }
@@ -69,7 +71,7 @@ impl Reorder {
             return Err(row);
         }
         let seen = row.time;
-        self.heap.push(Reverse(Ordered(row)));
+        self.heap.push(Reverse(TimeOrderedRow(row)));
         self.advance(seen, out);
         Ok(())
     }
@@ -77,14 +79,16 @@ impl Reorder {
     /// Advances event time to `seen` without a row: an idle series must not hold back its rows.
     pub fn advance(&mut self, seen: i64, out: &mut Vec<Row>) {
         self.watermark = self.watermark.max(seen.saturating_sub(self.lateness));
-        while self.heap.peek().is_some_and(|r| r.0.0.time <= self.watermark) {
-            out.extend(self.heap.pop().map(|r| r.0.0));
+        while let Some(Reverse(TimeOrderedRow(earliest))) = self.heap.peek()
+            && earliest.time <= self.watermark
+        {
+            out.extend(self.heap.pop().map(|Reverse(TimeOrderedRow(row))| row));
         }
     }
 
     /// Releases everything: the stream has ended.
     pub fn flush(&mut self, out: &mut Vec<Row>) {
-        while let Some(Reverse(Ordered(row))) = self.heap.pop() {
+        while let Some(Reverse(TimeOrderedRow(row))) = self.heap.pop() {
             self.watermark = self.watermark.max(row.time);
             out.push(row);
         }

@@ -32,10 +32,13 @@ pub enum Resample {
 /// Applies a [`Resample`] to the ordered rows of one series.
 #[derive(Debug)]
 pub struct Resampler {
-    how: Resample,
+    method: Resample,
+    /// The sum of each field over the `count` rows of the unfinished mean.
     sum: Vec<f64>,
     count: usize,
+    /// For [`Resample::Every`], the bucket of those rows, in periods since the epoch.
     bucket: i64,
+    /// The sequence number of the last of those rows.
     sequence: u64,
 }
 
@@ -44,35 +47,25 @@ const HOLD_BUCKETS: i64 = 8;
 
 impl Resampler {
     /// A resampler without rows.
-    pub fn new(how: Resample) -> Self {
-        Self { how, sum: Vec::new(), count: 0, bucket: 0, sequence: 0 }
+    pub fn new(method: Resample) -> Self {
+        Self { method, sum: Vec::new(), count: 0, bucket: 0, sequence: 0 }
     }
 
     /// Takes the next row and appends what it completes to `out`.
     pub fn push(&mut self, row: Row, out: &mut Vec<Row>) {
-        match self.how {
+        match self.method {
             Resample::None | Resample::Decimate(0 | 1) => out.push(row),
-            Resample::Decimate(n) => {
+            Resample::Decimate(rows) => {
                 self.add(&row);
-                if self.count >= n {
-                    out.push(self.take(row.time));
+                if self.count >= rows {
+                    out.push(self.take_mean(row.time));
                 }
             }
             Resample::Every(period) => {
                 let period = period.max(1);
                 let bucket = row.time.div_euclid(period);
                 if self.count > 0 && bucket != self.bucket {
-                    let done = self.take((self.bucket + 1) * period);
-                    let silent = bucket.saturating_sub(self.bucket).saturating_sub(1);
-                    let held = done.values.clone();
-                    out.push(done);
-                    if silent <= HOLD_BUCKETS {
-                        out.extend((1..=silent).map(|i| Row {
-                            time: (self.bucket + 1 + i) * period,
-                            sequence: row.sequence,
-                            values: held.clone(),
-                        }));
-                    }
+                    self.close_buckets_before(&row, period, out);
                 }
                 self.bucket = bucket;
                 self.add(&row);
@@ -86,21 +79,39 @@ impl Resampler {
         self.sum.clear();
     }
 
+    /// Appends the mean of the current bucket, and repeats it for the empty buckets before `next`.
+    /// Each row gets the time at which its bucket ends.
+    fn close_buckets_before(&mut self, next: &Row, period: i64, out: &mut Vec<Row>) {
+        let mean = self.take_mean((self.bucket + 1) * period);
+        let held = mean.values.clone();
+        out.push(mean);
+
+        let empty_buckets =
+            next.time.div_euclid(period).saturating_sub(self.bucket).saturating_sub(1);
+        if empty_buckets <= HOLD_BUCKETS {
+            out.extend((1..=empty_buckets).map(|offset| Row {
+                time: (self.bucket + 1 + offset) * period,
+                sequence: next.sequence,
+                values: held.clone(),
+            }));
+        }
+    }
+
     fn add(&mut self, row: &Row) {
         if self.count == 0 {
             self.sum.clear();
             self.sum.resize(row.values.len(), 0.0);
         }
-        for (sum, v) in self.sum.iter_mut().zip(&row.values) {
-            *sum += v;
+        for (sum, value) in self.sum.iter_mut().zip(&row.values) {
+            *sum += value;
         }
         self.count += 1;
         self.sequence = row.sequence;
     }
 
-    fn take(&mut self, time: i64) -> Row {
-        let n = self.count.max(1) as f64;
-        let values = self.sum.iter().map(|s| s / n).collect();
+    fn take_mean(&mut self, time: i64) -> Row {
+        let rows = self.count.max(1) as f64;
+        let values = self.sum.iter().map(|sum| sum / rows).collect();
         self.reset();
         Row { time, sequence: self.sequence, values }
     }

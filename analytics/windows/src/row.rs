@@ -56,7 +56,7 @@ pub struct Row {
 }
 
 impl Row {
-    /// No field is absent, NaN or infinite.
+    /// Whether no field is absent, NaN or infinite.
     pub fn is_finite(&self) -> bool {
         self.values.iter().all(|v| v.is_finite())
     }
@@ -72,11 +72,14 @@ impl Row {
 /// assert_ne!(both, fields_hash("Flow", &["level".to_string(), "rate".to_string()]));
 /// ```
 pub fn fields_hash(type_name: &str, fields: &[String]) -> String {
-    let mut hash = 0xcbf2_9ce4_8422_2325_u64;
+    const FNV_OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
+    const FNV_PRIME: u64 = 0x0100_0000_01b3;
+
+    let mut hash = FNV_OFFSET_BASIS;
     for part in std::iter::once(type_name).chain(fields.iter().map(String::as_str)) {
         // The zero keeps "ab","c" and "a","bc" apart.
         for byte in part.bytes().chain([0]) {
-            hash = (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
+            hash = (hash ^ u64::from(byte)).wrapping_mul(FNV_PRIME);
         }
     }
     format!("{hash:016x}")

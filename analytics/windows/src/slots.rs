@@ -1,4 +1,7 @@
-//! The fields of an extractor, and the place of each in a row.
+//! The fields of an extractor, each with its *slot*: its index among the values of a row.
+//!
+//! Lines and sequences bring new fields while samples are read. These get slots at the end, so a
+//! field never moves and rows only get longer.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -11,17 +14,20 @@ pub type FieldFilter = fn(&str) -> bool;
 
 #[derive(Default)]
 pub(crate) struct Slots {
+    /// The name of the field in each slot.
     pub names: Vec<String>,
-    places: HashMap<String, usize>,
-    /// If there is one, a field that passes it is added when a sample first has it.
+    by_name: HashMap<String, usize>,
+    /// A field that passes this is added when a sample first has it. Without a filter, unknown
+    /// fields are ignored.
     pub filter: Option<FieldFilter>,
+    /// Names that were met and are not read, so that the user can be told.
     pub left_out: BTreeSet<String>,
 }
 
 impl Slots {
-    /// Returns its place, also if it has one already.
+    /// Returns the slot of a field, which is added if it is new.
     pub fn add(&mut self, name: &str) -> usize {
-        *self.places.entry(name.to_owned()).or_insert_with(|| {
+        *self.by_name.entry(name.to_owned()).or_insert_with(|| {
             self.names.push(name.to_owned());
             self.names.len() - 1
         })
@@ -29,20 +35,24 @@ impl Slots {
 
     /// Puts the value of a field into a row, and returns whether that field is read.
     pub fn set(&mut self, row: &mut Vec<f64>, name: &str, value: f64) -> bool {
-        let place = match (self.places.get(name), self.filter) {
-            (Some(place), _) => *place,
-            (None, None) => return false,
-            (None, Some(is_wanted)) if self.names.len() < MAX_FIELDS && is_wanted(name) => {
-                self.add(name)
-            }
-            (None, Some(_)) => {
-                self.leave_out(name);
-                return false;
-            }
-        };
+        let Some(slot) = self.find_or_admit(name) else { return false };
         row.resize(self.names.len(), f64::NAN);
-        row[place] = value;
+        row[slot] = value;
         true
+    }
+
+    fn find_or_admit(&mut self, name: &str) -> Option<usize> {
+        if let Some(slot) = self.by_name.get(name) {
+            return Some(*slot);
+        }
+
+        let is_wanted = self.filter?;
+        if self.names.len() < MAX_FIELDS && is_wanted(name) {
+            Some(self.add(name))
+        } else {
+            self.leave_out(name);
+            None
+        }
     }
 
     pub fn leave_out(&mut self, name: &str) {

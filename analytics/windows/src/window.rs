@@ -1,5 +1,8 @@
 //! Sliding windows over the ordered rows of one series.
 //!
+//! The *period* is the typical interval between rows, and a *gap* is a pause of many periods. No
+//! window spans a gap.
+//!
 //! ```
 //! use tidewire_stream::{Row, SeriesKey, WindowSpec, Windower};
 //!
@@ -105,19 +108,31 @@ pub struct Windower {
     hop: usize,
     gap_factor: f64,
     fixed_period: Option<i64>,
+    /// The last intervals between rows and their median, which is the period unless that is fixed.
     intervals: VecDeque<i64>,
     median: Option<i64>,
     resampler: Resampler,
-    thinned: Vec<Row>,
+    /// A reused buffer for the output of the resampler.
+    resampled: Vec<Row>,
+    /// The previous row, before downsampling.
     last: Option<Row>,
+    /// For each field, the rows since its value changed.
     unchanged: Vec<u32>,
+    /// The rows of the next window so far.
     rows: VecDeque<Row>,
-    skip: usize,
+    /// A hop that is longer than a window leaves out the rows in between.
+    rows_to_skip: usize,
     gaps: u64,
 }
 
 /// Intervals the running median looks at.
-const INTERVALS: usize = 31;
+const MEDIAN_INTERVALS: usize = 31;
+
+/// The period is unknown, and nothing is a gap, until there are this many intervals.
+const MIN_INTERVALS: usize = 3;
+
+/// The median moves slowly, so it is computed only once in this many rows, which saves sorting.
+const MEDIAN_REFRESH_ROWS: u64 = 8;
 
 impl Windower {
     /// A windower that has seen nothing. A zero length or hop counts as one row.
@@ -128,28 +143,29 @@ impl Windower {
             hop: spec.hop.max(1),
             gap_factor: spec.gap_factor,
             fixed_period: spec.period,
-            intervals: VecDeque::with_capacity(INTERVALS + 1),
+            intervals: VecDeque::with_capacity(MEDIAN_INTERVALS + 1),
             median: None,
             resampler: Resampler::new(spec.resample),
-            thinned: Vec::new(),
+            resampled: Vec::new(),
             last: None,
             unchanged: Vec::new(),
             rows: VecDeque::new(),
-            skip: 0,
+            rows_to_skip: 0,
             gaps: 0,
         }
     }
 
     /// Takes the next row in time order and appends the windows it completes.
     pub fn push(&mut self, row: Row, out: &mut Vec<Window>) {
-        self.watch(&row);
-        let mut thinned = std::mem::take(&mut self.thinned);
-        self.resampler.push(row.clone(), &mut thinned);
+        self.compare_with_previous(&row);
+
+        let mut resampled = std::mem::take(&mut self.resampled);
+        self.resampler.push(row.clone(), &mut resampled);
         self.last = Some(row);
-        for row in thinned.drain(..) {
+        for row in resampled.drain(..) {
             self.slide(row, out);
         }
-        self.thinned = thinned;
+        self.resampled = resampled;
     }
 
     /// Median interval between rows, ns: the given one, else the running one.
@@ -164,10 +180,11 @@ impl Windower {
 
     /// Time of the last row.
     pub fn last_time(&self) -> Option<i64> {
-        self.last.as_ref().map(|r| r.time)
+        self.last.as_ref().map(|row| row.time)
     }
 
-    fn watch(&mut self, row: &Row) {
+    /// Counts unchanged values, and drops the unfinished window if the row comes after a gap.
+    fn compare_with_previous(&mut self, row: &Row) {
         let Some(last) = &self.last else {
             self.unchanged = vec![1; row.values.len()];
             return;
@@ -175,39 +192,45 @@ impl Windower {
         for ((run, old), new) in self.unchanged.iter_mut().zip(&last.values).zip(&row.values) {
             *run = if old == new { run.saturating_add(1) } else { 1 };
         }
+
         // Writers may send any timestamp.
         let interval = row.time.saturating_sub(last.time);
-        let limit = self.period().map(|p| p as f64 * self.gap_factor);
+        let limit = self.period().map(|period| period as f64 * self.gap_factor);
         if limit.is_some_and(|limit| interval as f64 > limit) {
             self.gaps += 1;
             self.rows.clear();
-            self.skip = 0;
+            self.rows_to_skip = 0;
             self.resampler.reset();
         } else if interval > 0 && self.fixed_period.is_none() {
-            self.intervals.push_back(interval);
-            if self.intervals.len() > INTERVALS {
-                self.intervals.pop_front();
-            }
-            // The median moves slowly: refreshing it now and then keeps the per-row cost flat.
-            if self.intervals.len() >= 3
-                && (row.sequence.is_multiple_of(8) || self.median.is_none())
-            {
-                let mut sorted: Vec<i64> = self.intervals.iter().copied().collect();
-                sorted.sort_unstable();
-                self.median = Some(sorted[sorted.len() / 2]);
-            }
+            self.learn_period(interval, row.sequence);
         }
     }
 
+    fn learn_period(&mut self, interval: i64, sequence: u64) {
+        self.intervals.push_back(interval);
+        if self.intervals.len() > MEDIAN_INTERVALS {
+            self.intervals.pop_front();
+        }
+
+        let is_due = sequence.is_multiple_of(MEDIAN_REFRESH_ROWS) || self.median.is_none();
+        if is_due && self.intervals.len() >= MIN_INTERVALS {
+            let mut sorted: Vec<i64> = self.intervals.iter().copied().collect();
+            sorted.sort_unstable();
+            self.median = Some(sorted[sorted.len() / 2]);
+        }
+    }
+
+    /// Adds a downsampled row. If that fills the window, emits it and moves on by one hop.
     fn slide(&mut self, row: Row, out: &mut Vec<Window>) {
-        if self.skip > 0 {
-            self.skip -= 1;
+        if self.rows_to_skip > 0 {
+            self.rows_to_skip -= 1;
             return;
         }
         self.rows.push_back(row);
         if self.rows.len() < self.length {
             return;
         }
+
         let fields = self.rows[0].values.len();
         let mut values = Vec::with_capacity(self.length * fields);
         for row in &self.rows {
@@ -221,7 +244,8 @@ impl Windower {
             values,
             unchanged: self.unchanged.clone(),
         });
+
         self.rows.drain(..self.hop.min(self.length));
-        self.skip = self.hop.saturating_sub(self.length);
+        self.rows_to_skip = self.hop.saturating_sub(self.length);
     }
 }
