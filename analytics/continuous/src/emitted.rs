@@ -1,4 +1,7 @@
 //! The rows that a continuous query has emitted, to find what is new in each result.
+//!
+//! Recent windows are queried again and again, since late data may change them. A result row is
+//! emitted only if the previous result of its window did not have it.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +13,7 @@ use tidewire_query::{ContinuousQuery, TimedRow};
 pub struct Row {
     /// Where its window begins, in ns since the Unix epoch.
     pub time: i64,
-    /// It updates an earlier row, because data came late.
+    /// Whether this updates an earlier row, because data came late.
     pub again: bool,
     /// The columns that distinguish it from other rows of its window.
     pub keys: Vec<(String, Value)>,
@@ -21,67 +24,89 @@ pub struct Row {
 /// The emitted rows of the recent windows.
 #[derive(Debug, Default)]
 pub struct EmittedRows {
-    known: BTreeMap<i64, Vec<Vec<Value>>>,
+    /// The last result of each window, by the window's start.
+    windows: BTreeMap<i64, Vec<Vec<Value>>>,
 }
 
 /// Relative tolerance: sums of the same numbers in another order differ by less.
 const TOLERANCE: f64 = 1e-9;
 
-/// At most this many rows are kept for windows that only a counter's next reading can change. Older ones are then emitted anew.
+/// At most this many rows are kept for windows that only a counter's next reading can change. Older
+/// ones are then emitted anew.
 const MAX_WAITING_ROWS: usize = 100_000;
 
 impl EmittedRows {
-    /// Takes the rows of some windows, and returns those that are new or have changed.
-    pub fn take(&mut self, standing: &ContinuousQuery, found: Vec<TimedRow>) -> Vec<Row> {
-        let mut new = Vec::new();
-        for own in found.chunk_by(|one, other| one.time == other.time) {
-            let time = own[0].time;
-            let before = self.known.entry(time).or_default();
-            for row in own.iter().filter(|row| !before.iter().any(|old| same(old, &row.values))) {
-                let keys = |values: &[Value]| -> Vec<Value> {
-                    let keys = values.iter().zip(&standing.keys).filter(|(_, key)| **key);
-                    keys.map(|(value, _)| value.clone()).collect()
-                };
-                let own = keys(&row.values);
-                let again = before.iter().any(|old| keys(old) == own);
-                let named = standing.columns.iter().cloned().zip(row.values.iter().cloned());
-                let (keys, values): (Vec<_>, Vec<_>) =
-                    named.zip(&standing.keys).partition(|(_, key)| **key);
-                let plain = |all: Vec<((String, Value), &bool)>| {
-                    all.into_iter().map(|(it, _)| it).collect()
-                };
-                new.push(Row { time, again, keys: plain(keys), values: plain(values) });
+    /// Takes the results of some windows, and returns the rows that are new or have changed. The
+    /// rows of one window must be adjacent.
+    pub fn take(&mut self, query: &ContinuousQuery, results: Vec<TimedRow>) -> Vec<Row> {
+        let mut changed = Vec::new();
+        for window in results.chunk_by(|one, other| one.time == other.time) {
+            let previous = self.windows.entry(window[0].time).or_default();
+            for row in window {
+                if previous.iter().any(|old| rows_match(old, &row.values)) {
+                    continue;
+                }
+                let is_update =
+                    previous.iter().any(|old| keys(query, old).eq(keys(query, &row.values)));
+                changed.push(name_columns(query, row, is_update));
             }
-            *before = own.iter().map(|row| row.values.clone()).collect();
+            *previous = window.iter().map(|row| row.values.clone()).collect();
         }
-        new
+        changed
     }
 
     /// Drops the oldest windows before a time, if they have too many rows.
     pub fn limit_before(&mut self, time: i64) {
         let mut rows = 0;
-        let excess = self.known.range(..time).rfind(|(_, window)| {
+        for (&start, window) in self.windows.range(..time).rev() {
             rows += window.len();
-            rows > MAX_WAITING_ROWS
-        });
-        if let Some((&start, _)) = excess {
-            self.forget(start + 1);
+            if rows > MAX_WAITING_ROWS {
+                self.forget(start + 1);
+                return;
+            }
         }
     }
 
     /// Drops the windows before a time.
     pub fn forget(&mut self, before: i64) {
-        self.known = self.known.split_off(&before);
+        self.windows = self.windows.split_off(&before);
     }
 }
 
-fn same(one: &[Value], other: &[Value]) -> bool {
-    let float = |value: &Value| value.as_f64().filter(|_| value.is_f64());
-    let close = |(one, other): (&Value, &Value)| match (float(one), float(other)) {
-        (Some(one), Some(other)) => (one - other).abs() <= TOLERANCE * one.abs().max(other.abs()),
-        _ => one == other,
-    };
-    one.iter().zip(other).all(close)
+/// The values that identify a row within its window.
+fn keys<'a>(query: &ContinuousQuery, row: &'a [Value]) -> impl Iterator<Item = &'a Value> {
+    row.iter().zip(&query.keys).filter(|(_, is_key)| **is_key).map(|(value, _)| value)
+}
+
+/// Pairs each value of a result row with the name of its column, and sets the keys apart.
+fn name_columns(query: &ContinuousQuery, row: &TimedRow, is_update: bool) -> Row {
+    let mut keys = Vec::new();
+    let mut values = Vec::new();
+    for ((name, value), is_key) in query.columns.iter().zip(&row.values).zip(&query.keys) {
+        let column = (name.clone(), value.clone());
+        if *is_key {
+            keys.push(column);
+        } else {
+            values.push(column);
+        }
+    }
+    Row { time: row.time, again: is_update, keys, values }
+}
+
+fn rows_match(one: &[Value], other: &[Value]) -> bool {
+    one.iter().zip(other).all(|(one, other)| values_match(one, other))
+}
+
+/// Two floats match within [`TOLERANCE`]. All other values, integers too, must be equal.
+fn values_match(one: &Value, other: &Value) -> bool {
+    if one.is_f64()
+        && other.is_f64()
+        && let Some(one) = one.as_f64()
+        && let Some(other) = other.as_f64()
+    {
+        return (one - other).abs() <= TOLERANCE * one.abs().max(other.abs());
+    }
+    one == other
 }
 
 #[cfg(test)]

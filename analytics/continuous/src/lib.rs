@@ -10,6 +10,8 @@ mod deprecated;
 mod emitted;
 mod error;
 mod late;
+mod poller;
+mod publish;
 mod run;
 
 #[allow(deprecated)]
