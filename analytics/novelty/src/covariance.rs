@@ -1,170 +1,78 @@
-//! The covariance view: the Mahalanobis distance of a row and the row before it, as in dynamic PCA.
+//! The covariance view: finds broken relations between fields that each stay in their range.
 //!
-//! It finds broken relations between fields that each stay in their range.
+//! It scores the Mahalanobis distance of a *pair*, which is a row followed by the row before it, as
+//! in dynamic PCA.
+//!
+//! The caller scores a row with [`Covariance::push`], and then tells [`Covariance::learn`] whether
+//! it belongs to an *excursion*: a stretch of rows in alarm. Those rows are learned only if the
+//! excursion turns out to be normal.
 
 use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
-use crate::quantile::{History, quantile};
+use crate::mahalanobis::{MIN_FIELDS, Mahalanobis, Moments};
+use crate::quantile::{StreamQuantile, quantile};
 
 /// The view applies to this many fields. Its cost per row grows with their square.
-pub const FIELDS: std::ops::RangeInclusive<usize> = 2..=128;
+const FIELDS: std::ops::RangeInclusive<usize> = MIN_FIELDS..=128;
 
-/// Rows that are needed for the first fit: at least, and for each field.
-const MIN_ROWS: (usize, usize) = (100, 5);
+/// The first fit needs both of these numbers of learned rows.
+const MIN_ROWS: usize = 100;
+const MIN_ROWS_PER_FIELD: usize = 5;
 
-/// Rows that are scored before they are learned, so that the onset of a fault is not.
+/// The model is fitted again once one in this many of the learned rows is new.
+const REFIT_DIVISOR: usize = 10;
+
+/// Rows are learned this late, so that the onset of a fault is not taken for normal.
 const DELAY_ROWS: usize = 50;
-
-/// Rows that the moments average over.
-const MEMORY: f64 = 20_000.0;
-
-/// A field takes part if it changes in this share of the rows. Flags and sparse columns do not.
-const MIN_CHANGING: f64 = 0.1;
-
-/// Added to the diagonal of the correlation matrix.
-const RIDGE: f64 = 1e-4;
 
 /// The score is that of the median distance of this many rows.
 const MEDIAN_ROWS: usize = 25;
+/// The fields' contributions fade by this factor a row, and so cover about the same rows.
+const CONTRIBUTION_DECAY: f64 = 1.0 - 2.0 / MEDIAN_ROWS as f64;
 
-/// Medians of rows that were not learned yet, which are needed for the threshold.
+/// The usual distance is this quantile of the medians outside excursions.
+const USUAL_QUANTILE: f64 = 0.75;
+/// The score is 0 until there are this many such medians.
 const MIN_CALIBRATION: u64 = 100;
 
-/// The threshold of the squared distance: a factor on its usual value, and a constant.
-const THRESHOLD: (f64, f64) = (1.15, 25.0);
+/// The threshold is the usual distance times the factor, plus the margin divided by the dimensions.
+const THRESHOLD_FACTOR: f64 = 1.15;
+const THRESHOLD_MARGIN: f64 = 25.0;
 
 /// A row this many times beyond the threshold is not learned.
 const OUTLIER_FACTOR: f64 = 10.0;
 
-/// The running means and covariances of pairs of rows.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-struct Moments {
-    count: f64,
-    means: Vec<f64>,
-    /// The lower triangle, row by row.
-    covariances: Vec<Vec<f64>>,
-    /// For each field, the share of rows in which it changed.
-    changing: Vec<f64>,
-}
-
-impl Moments {
-    fn add(&mut self, pair: &[f64]) {
-        let (row, before) = pair.split_at(pair.len() / 2);
-        if self.count == 0.0 {
-            self.means = vec![0.0; pair.len()];
-            self.covariances = (1..=pair.len()).map(|length| vec![0.0; length]).collect();
-            self.changing = vec![0.0; row.len()];
-        }
-        self.count = (self.count + 1.0).min(MEMORY);
-        let weight = self.count.recip();
-        let errors: Vec<f64> = pair.iter().zip(&self.means).map(|(it, mean)| it - mean).collect();
-        for ((line, mean), error) in self.covariances.iter_mut().zip(&mut self.means).zip(&errors) {
-            *mean += weight * error;
-            for (covariance, other) in line.iter_mut().zip(&errors) {
-                *covariance = (1.0 - weight) * (*covariance + weight * error * other);
-            }
-        }
-        for ((share, now), before) in self.changing.iter_mut().zip(row).zip(before) {
-            *share += weight * (f64::from(now != before) - *share);
-        }
-    }
-
-    fn fit(&self) -> Option<Model> {
-        let fields = self.changing.len();
-        let variance = |at: usize| self.covariances[at][at];
-        let used: Vec<usize> = (0..2 * fields)
-            .filter(|at| self.changing[at % fields] >= MIN_CHANGING && variance(*at).is_normal())
-            .collect();
-        if used.len() < 2 * FIELDS.start() {
-            return None;
-        }
-        let scales: Vec<f64> = used.iter().map(|at| variance(*at).sqrt().recip()).collect();
-        let line = |(one, scale): (&usize, &f64)| {
-            let correlation = |(other, other_scale): (&usize, &f64)| {
-                let ridge = if one == other { RIDGE } else { 0.0 };
-                self.covariances[*one.max(other)][*one.min(other)] * scale * other_scale + ridge
-            };
-            used.iter().zip(&scales).map(correlation).collect()
-        };
-        let precision = invert(used.iter().zip(&scales).map(line).collect());
-        // Rows that were not learned lie farther out, the fewer were.
-        let size = used.len() as f64;
-        let factor = (self.count - size) / self.count / size;
-        Some(Model { means: self.means.clone(), used, scales, precision, factor })
-    }
-}
-
-/// Inverts a positive definite matrix by Gauss-Jordan elimination.
-pub fn invert(mut matrix: Vec<Vec<f64>>) -> Vec<Vec<f64>> {
-    for at in 0..matrix.len() {
-        let mut pivot = std::mem::take(&mut matrix[at]);
-        let scale = std::mem::replace(&mut pivot[at], 1.0).recip();
-        pivot.iter_mut().for_each(|it| *it *= scale);
-        for line in matrix.iter_mut().filter(|line| !line.is_empty()) {
-            let factor = std::mem::take(&mut line[at]);
-            line.iter_mut().zip(&pivot).for_each(|(it, by)| *it -= factor * by);
-        }
-        matrix[at] = pivot;
-    }
-    matrix
-}
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-struct Model {
-    means: Vec<f64>,
-    /// The places in a pair of rows that take part, and the reciprocals of their deviations.
-    used: Vec<usize>,
-    scales: Vec<f64>,
-    /// The inverse of their correlation matrix.
-    precision: Vec<Vec<f64>>,
-    /// Makes the usual squared distance about 1.
-    factor: f64,
-}
-
-impl Model {
-    /// The squared distance of a pair of rows. Adds to each field's `shares` what the distance
-    /// would lose without it (its reconstruction-based contribution).
-    fn distance(&self, pair: &[f64], shares: &mut [f64]) -> f64 {
-        let standard = self.used.iter().zip(&self.scales);
-        let standard: Vec<f64> = standard
-            .map(|(at, scale)| ((pair[*at] - self.means[*at]) * scale).clamp(-1e6, 1e6))
-            .collect();
-        let mut gradient = vec![0.0; standard.len()];
-        for (line, value) in self.precision.iter().zip(&standard) {
-            gradient.iter_mut().zip(line).for_each(|(sum, it)| *sum += it * value);
-        }
-        for (at, slope) in gradient.iter().enumerate() {
-            shares[self.used[at] % shares.len()] += slope * slope / self.precision[at][at];
-        }
-        self.factor * gradient.iter().zip(&standard).map(|(one, other)| one * other).sum::<f64>()
-    }
-}
-
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Covariance {
-    /// The last row. A missing value keeps the one before it.
+    /// The last value of each field, or NaN if it has had none.
     last: Vec<f64>,
     is_spliced: bool,
-    /// The last row and the one before it, unless they are not to be learned.
+    /// The pair that `push` leaves for `learn`, unless it is not to be learned.
     pair: Option<Vec<f64>>,
-    /// Pairs that are not learned yet.
+    /// Pairs that are not learned yet, oldest first.
     waiting: VecDeque<Vec<f64>>,
     moments: Moments,
     /// Pairs learned since the last fit.
     unfitted: usize,
-    model: Option<Model>,
+    model: Option<Mahalanobis>,
+    /// The last squared distances, newest first, and their median.
     distances: VecDeque<f64>,
     median: f64,
     score: f64,
-    usual: History,
+    usual_distance: StreamQuantile,
     /// Each field's recent contributions to the distance.
-    shares: Vec<f64>,
+    contributions: Vec<f64>,
 }
 
 impl Covariance {
-    pub fn new(fields: usize) -> Self {
+    /// Returns `None` if the view does not apply to this many fields.
+    pub fn for_fields(fields: usize) -> Option<Self> {
+        FIELDS.contains(&fields).then(|| Self::new(fields))
+    }
+
+    fn new(fields: usize) -> Self {
         Self {
             last: vec![f64::NAN; fields],
             is_spliced: false,
@@ -176,8 +84,8 @@ impl Covariance {
             distances: VecDeque::new(),
             median: 0.0,
             score: 0.0,
-            usual: History::new(0.75),
-            shares: vec![0.0; fields],
+            usual_distance: StreamQuantile::new(USUAL_QUANTILE),
+            contributions: vec![0.0; fields],
         }
     }
 
@@ -193,69 +101,91 @@ impl Covariance {
 
     /// The mean of each field over the learned rows.
     pub fn means(&self) -> &[f64] {
-        &self.moments.means[..self.moments.changing.len()]
+        self.moments.field_means()
     }
 
     /// A field's recent contribution to the distance.
     pub fn deviation(&self, field: usize) -> f64 {
-        self.shares[field].sqrt()
+        self.contributions[field].sqrt()
     }
 
     /// The field with the largest recent contribution.
     pub fn leading_field(&self) -> usize {
-        let shares = self.shares.iter().enumerate();
-        shares.max_by(|one, other| one.1.total_cmp(other.1)).map_or(0, |(field, _)| field)
+        let contributions = self.contributions.iter().enumerate();
+        contributions.max_by(|one, other| one.1.total_cmp(other.1)).map_or(0, |(field, _)| field)
     }
 
     /// Scores a row; the threshold is 1.
     pub fn push(&mut self, row: &[f64]) -> f64 {
         let pair = self.pair_with(row);
-        if std::mem::take(&mut self.is_spliced) {
+        if self.is_spliced {
+            // The two rows of this pair do not belong together, so it is neither scored nor
+            // learned.
+            self.is_spliced = false;
             return self.score;
         }
         let Some(model) = &self.model else {
-            (self.pair, self.score) = (Some(pair), 0.0);
+            self.pair = Some(pair);
+            self.score = 0.0;
             return 0.0;
         };
-        self.shares.iter_mut().for_each(|share| *share *= 1.0 - 2.0 / MEDIAN_ROWS as f64);
-        let distance = model.distance(&pair, &mut self.shares);
+
+        for contribution in &mut self.contributions {
+            *contribution *= CONTRIBUTION_DECAY;
+        }
+        let distance = model.squared_distance(&pair, &mut self.contributions);
         self.distances.truncate(MEDIAN_ROWS - 1);
         self.distances.push_front(distance);
         self.median = quantile(&mut Vec::from(self.distances.clone()), 0.5);
-        let threshold = THRESHOLD.0 * self.usual.quantile() + THRESHOLD.1 / model.used.len() as f64;
+
+        let threshold = THRESHOLD_FACTOR * self.usual_distance.quantile()
+            + THRESHOLD_MARGIN / model.dimensions() as f64;
         self.pair = (distance < OUTLIER_FACTOR * threshold).then_some(pair);
-        if self.usual.count() >= MIN_CALIBRATION {
+        if self.usual_distance.count() >= MIN_CALIBRATION {
             self.score = (self.median.max(0.0) / threshold).sqrt();
         }
         self.score
     }
 
-    /// A row followed by the one before it. A field that has never had a value is 0.
+    /// Takes a row, and returns its pair. A missing value repeats the one before it, or is 0 if the
+    /// field has never had one.
     fn pair_with(&mut self, row: &[f64]) -> Vec<f64> {
         let mut pair = [row, &self.last].concat();
-        for (at, last) in self.last.iter_mut().enumerate() {
-            if last.is_nan() && !row[at].is_nan() {
-                // The first value of a field stands for all rows before it.
-                let earlier = self.waiting.iter_mut().chain([&mut self.moments.means, &mut pair]);
-                for pair in earlier.filter(|pair| !pair.is_empty()) {
-                    (pair[at], pair[at + row.len()]) = (row[at], row[at]);
-                }
+        for (field, &value) in row.iter().enumerate() {
+            if value.is_nan() {
+                pair[field] = self.last[field];
+                continue;
             }
-            *last = if row[at].is_nan() { *last } else { row[at] };
-            pair[at] = *last;
+            if self.last[field].is_nan() {
+                self.backfill(field, value, &mut pair);
+            }
+            self.last[field] = value;
         }
-        pair.iter_mut().filter(|it| it.is_nan()).for_each(|it| *it = 0.0);
+
+        for value in pair.iter_mut().filter(|value| value.is_nan()) {
+            *value = 0.0;
+        }
         pair
     }
 
-    /// Learns the last row. One of an excursion is held until [`settle`](Self::settle).
+    /// Lets the first value of a field stand for all rows before it, so that it is no jump from 0.
+    fn backfill(&mut self, field: usize, value: f64, current_pair: &mut Vec<f64>) {
+        let pairs = self.waiting.iter_mut().chain([&mut self.moments.means, current_pair]);
+        // The means are empty until a pair is learned.
+        for pair in pairs.filter(|pair| !pair.is_empty()) {
+            pair[field] = value;
+            pair[field + self.last.len()] = value;
+        }
+    }
+
+    /// Learns the last row. A row of an excursion is held until [`settle`](Self::settle).
     pub fn learn(&mut self, is_excursion: bool) {
         self.waiting.extend(self.pair.take());
         if is_excursion {
             return;
         }
         if self.distances.len() == MEDIAN_ROWS {
-            self.usual.push(self.median);
+            self.usual_distance.push(self.median);
         }
         self.absorb(DELAY_ROWS);
     }
@@ -274,9 +204,12 @@ impl Covariance {
             self.moments.add(&pair);
             self.unfitted += 1;
         }
-        let count = self.moments.count as usize;
-        if count >= MIN_ROWS.0.max(MIN_ROWS.1 * self.last.len()) && self.unfitted >= count / 10 {
-            (self.model, self.unfitted) = (self.moments.fit(), 0);
+
+        let count = self.moments.count();
+        let needed = MIN_ROWS.max(MIN_ROWS_PER_FIELD * self.last.len());
+        if count >= needed && self.unfitted >= count / REFIT_DIVISOR {
+            self.model = self.moments.fit();
+            self.unfitted = 0;
         }
     }
 }

@@ -10,7 +10,7 @@ pub fn nearest_equal(direction: f64, near: f64, turn: f64) -> f64 {
 /// Turns directions into the steps between them, which have no jump at north.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct DirectionSteps {
-    /// The full circle.
+    /// The full circle in the field's unit, such as 360 or 2π.
     pub turn: f64,
     last: Option<f64>,
 }
@@ -25,6 +25,7 @@ impl DirectionSteps {
         self.last = None;
     }
 
+    /// Returns the step from the previous direction, the short way round, if there is one.
     pub fn push(&mut self, direction: f64) -> Option<f64> {
         let last = self.last.replace(direction)?;
         Some(direction - nearest_equal(last, direction, self.turn))

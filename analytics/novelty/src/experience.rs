@@ -1,10 +1,12 @@
-//! What a [`Watch`] takes over from rows that are known to be healthy. Model files hold it.
+//! What a [`Watch`] takes over from rows that are known to be healthy: how far to raise its
+//! thresholds, and the normal spectrum of a fast signal. Training computes both, and model files
+//! hold them.
 
 use serde::{Deserialize, Serialize};
 
 use crate::cadence::Cadence;
 use crate::channel::MAX_MAGNITUDE;
-use crate::finding::Kind;
+use crate::finding::{Finding, Kind};
 use crate::quantile::quantile;
 use crate::spectrum::{KnownBands, Spectrum};
 use crate::{DEFAULT_SENSITIVITY, FieldOptions, Watch};
@@ -15,12 +17,15 @@ const MAX_TOLERANCE: f64 = 3.0;
 const TOLERATED_SHARE: f64 = 0.97;
 /// Fewer false alarms of one kind are no habit of the machine.
 const MIN_FALSE_ALARMS: usize = 3;
+/// Rows are scored in batches, which is faster and gives the same findings.
 const BATCH_ROWS: usize = 256;
 
 /// Factors on the thresholds, for a machine whose healthy rows reach them.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Tolerance {
+    /// The factor for unusual values of one field.
     pub events: f64,
+    /// The factor for unusual levels or relations of all fields together.
     pub states: f64,
 }
 
@@ -36,45 +41,56 @@ impl Tolerance {
         Self::with_directions(rows, &[])
     }
 
-    /// The same for a detector that is given these [`Watch::expect_directions`].
+    /// Works like [`Self::of`] where some fields are directions. `turns` has the full circle of
+    /// each of those.
     #[doc(hidden)]
     pub fn with_directions(rows: &[(i64, Vec<f64>)], turns: &[Option<f64>]) -> Self {
-        let Some((settled, first)) = rows.get(rows.len() / 4) else { return Self::default() };
+        // At first everything is new to the detector, so the first quarter of the rows does not
+        // count.
+        let Some((warm_up_end, row)) = rows.get(rows.len() / 4) else { return Self::default() };
         let mut watch =
-            Watch::new(first.len(), FieldOptions::default()).with_alarms(DEFAULT_SENSITIVITY);
+            Watch::new(row.len(), FieldOptions::default()).with_alarms(DEFAULT_SENSITIVITY);
         watch.expect_directions(turns);
-        let mut found = Vec::new();
-        for batch in rows.chunks(BATCH_ROWS) {
-            watch.push_all(batch, |_, ended, _| found.extend(ended));
-        }
-        found.extend(watch.end());
-        // At first everything is new to it. Far stronger findings are new modes, which no tolerance would cover.
-        found.retain(|finding| finding.start >= *settled && finding.score <= MAX_TOLERANCE);
 
-        let [events, states] = [Kind::Event, Kind::State].map(|kind| {
-            let mut scores: Vec<f64> =
-                found.iter().filter(|it| it.kind == kind).map(|it| it.score).collect();
-            if scores.len() < MIN_FALSE_ALARMS {
-                1.0
-            } else {
-                quantile(&mut scores, TOLERATED_SHARE)
-            }
-        });
-        Self { events, states }
+        let mut false_alarms = Vec::new();
+        for batch in rows.chunks(BATCH_ROWS) {
+            watch.push_all(batch, |_, ended, _| false_alarms.extend(ended));
+        }
+        false_alarms.extend(watch.end());
+
+        // Far stronger findings are new operating modes, which no tolerance would cover.
+        false_alarms
+            .retain(|finding| finding.start >= *warm_up_end && finding.score <= MAX_TOLERANCE);
+        Self {
+            events: tolerated_score(&false_alarms, Kind::Event),
+            states: tolerated_score(&false_alarms, Kind::State),
+        }
     }
 }
 
+/// The factor on the threshold that silences most of the false alarms of one kind.
+fn tolerated_score(false_alarms: &[Finding], kind: Kind) -> f64 {
+    let of_kind = false_alarms.iter().filter(|finding| finding.kind == kind);
+    let mut scores: Vec<f64> = of_kind.map(|finding| finding.score).collect();
+    if scores.len() < MIN_FALSE_ALARMS {
+        return 1.0;
+    }
+    quantile(&mut scores, TOLERATED_SHARE)
+}
+
 impl KnownBands {
-    /// The bands of healthy values with their times. `None` unless they are enough of a fast signal.
+    /// Learns the bands from healthy values with their times. Returns `None` if the signal is too
+    /// slow or too short.
     pub fn of(values: impl Iterator<Item = (i64, f64)>) -> Option<Self> {
         let mut cadence = Cadence::default();
-        let mut view = Spectrum::default();
+        let mut spectrum = Spectrum::default();
         for (time, value) in values.filter(|(_, value)| value.is_finite()) {
             if cadence.push(time).is_gap {
-                view.splice();
+                spectrum.splice();
             }
-            view.push(value.clamp(-MAX_MAGNITUDE, MAX_MAGNITUDE), &cadence, f64::INFINITY);
+            // With an infinite threshold nothing is a tone, so every frame counts as normal.
+            spectrum.push(value.clamp(-MAX_MAGNITUDE, MAX_MAGNITUDE), &cadence, f64::INFINITY);
         }
-        view.known().cloned()
+        spectrum.known().cloned()
     }
 }

@@ -1,13 +1,21 @@
 //! Findings, and how the scores of rows open and close them.
+//!
+//! Each part of the detector gives an [`Observation`] for every row, with a score whose threshold
+//! is 1. A [`FindingTracker`] joins the rows above the threshold into one [`Finding`].
 
 use serde::{Deserialize, Serialize};
 
 /// Normal rows that close a finding.
 pub const CLOSE_AFTER_ROWS: u32 = 10;
 
-/// Scores above the first value are compressed, and approach the second.
-const SCORE_RANGE: (f64, f64) = (10.0, 100.0);
+/// The highest score that neither opens nor extends a finding.
+pub const JUST_BELOW_THRESHOLD: f64 = 1.0f64.next_down();
 
+/// Scores above the knee are compressed, and approach the maximum.
+const SCORE_KNEE: f64 = 10.0;
+const MAX_SCORE: f64 = 100.0;
+
+/// What a finding is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Kind {
     /// Values of a field that are unlike all before them.
@@ -63,15 +71,15 @@ pub struct Likeness {
 
 /// Compresses a score into the range that findings report. The order of scores is kept.
 pub fn compress(score: f64) -> f64 {
-    let (knee, top) = SCORE_RANGE;
-    if score <= knee {
+    if score <= SCORE_KNEE {
         return score;
     }
     // The logarithm keeps scores apart that differ by orders of magnitude.
-    top - (top - knee) / (1.0 + knee * (score / knee).ln() / (top - knee))
+    let headroom = MAX_SCORE - SCORE_KNEE;
+    MAX_SCORE - headroom / (1.0 + SCORE_KNEE * (score / SCORE_KNEE).ln() / headroom)
 }
 
-/// One view's result for a row.
+/// What one part of the detector says of one row.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Observation {
     /// The start of the finding, if one opens now.
@@ -88,24 +96,24 @@ impl Observation {
     }
 }
 
-/// The open finding of one view, if there is one.
+/// The open finding of one part of the detector, if there is one.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Tracker {
+pub struct FindingTracker {
     open: Option<Finding>,
-    /// Its normal rows in a row.
-    calm: u32,
-    /// It has begun with the last row.
+    /// The normal rows since the finding was last extended.
+    calm_rows: u32,
+    /// No finding was open before the last row.
     is_new: bool,
 }
 
-impl Tracker {
+impl FindingTracker {
     pub fn is_open(&self) -> bool {
         self.open.is_some()
     }
 
     /// The finding that opened with the last row.
     pub fn begun(&self) -> Option<&Finding> {
-        self.open.as_ref().filter(|_| self.is_new)
+        if self.is_new { self.open.as_ref() } else { None }
     }
 
     pub fn close(&mut self) -> Option<Finding> {
@@ -115,36 +123,50 @@ impl Tracker {
     /// Takes a row that neither extends the open finding nor counts towards its close.
     pub fn keep_open(&mut self) {
         self.is_new = false;
-        self.calm = 0;
+        self.calm_rows = 0;
     }
 
     /// Opens or extends a finding, or returns it after enough normal rows.
+    ///
+    /// A finding has the fields and the likeness of its highest score. Only at such a row is
+    /// `fields` called, and the likeness taken out of the observation.
     pub fn follow(
         &mut self,
         kind: Kind,
         time: i64,
-        now: &mut Observation,
+        observation: &mut Observation,
         fields: impl FnOnce() -> Vec<usize>,
     ) -> Option<Finding> {
-        let (start, score) = (now.start, now.score);
+        let score = observation.score;
         self.is_new = self.open.is_none();
         let Some(open) = &mut self.open else {
-            if now.begins {
-                let (fields, like) = (fields(), now.like.take());
-                self.open =
-                    Some(Finding { kind, start, end: time, peak: time, score, fields, like });
-                self.calm = 0;
+            if observation.begins {
+                self.open = Some(Finding {
+                    kind,
+                    start: observation.start,
+                    end: time,
+                    peak: time,
+                    score,
+                    fields: fields(),
+                    like: observation.like.take(),
+                });
+                self.calm_rows = 0;
             }
             return None;
         };
+
         if score < 1.0 {
-            self.calm += 1;
-            return if self.calm < CLOSE_AFTER_ROWS { None } else { self.close() };
+            self.calm_rows += 1;
+            return if self.calm_rows < CLOSE_AFTER_ROWS { None } else { self.close() };
         }
-        (open.end, self.calm) = (time, 0);
+
+        self.calm_rows = 0;
+        open.end = time;
         if score > open.score {
-            (open.score, open.peak) = (score, time);
-            (open.fields, open.like) = (fields(), now.like.take());
+            open.score = score;
+            open.peak = time;
+            open.fields = fields();
+            open.like = observation.like.take();
         }
         None
     }

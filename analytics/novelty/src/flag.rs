@@ -1,4 +1,7 @@
 //! Recognises flags and enumerations, whose changes between known values are normal.
+//!
+//! Such a field can still be anomalous by taking a new value, or by *chattering*: changing more
+//! rapidly than it ever has.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,13 +14,14 @@ const CHATTER_MARGIN: u32 = 1;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Flag {
-    /// The distinct values, up to one too many.
+    /// The distinct values. Once there is one too many, the field is no flag for good.
     values: Vec<f64>,
     last: f64,
     rows: u64,
     changes: u64,
-    /// A bit for each of the last 64 rows, set where the value changed.
+    /// A bit for each of the last 64 rows, set where the value changed. The newest is the lowest.
     recent: u64,
+    /// The most changes that any 32 earlier rows had.
     most_changes: u32,
 }
 
@@ -36,12 +40,18 @@ impl Flag {
         if !is_known {
             self.values.push(value);
         }
+
         let changed = u64::from(self.rows > 0 && value != self.last);
-        (self.last, self.recent) = (value, self.recent << 1 | changed);
+        self.last = value;
+        self.recent = self.recent << 1 | changed;
         self.rows += 1;
         self.changes += changed;
-        self.most_changes = self.most_changes.max((self.recent >> 32).count_ones());
-        let chatters = (self.recent as u32).count_ones() > self.most_changes + CHATTER_MARGIN;
+
+        // Only the older half sets the maximum, so that a burst is not compared with itself.
+        let older_changes = (self.recent >> 32).count_ones();
+        let newer_changes = (self.recent as u32).count_ones();
+        self.most_changes = self.most_changes.max(older_changes);
+        let chatters = newer_changes > self.most_changes + CHATTER_MARGIN;
         self.is_flag() && is_known && !chatters
     }
 }

@@ -1,20 +1,28 @@
 //! Scores all fields together, and decides which excursions from the known states are new modes.
+//!
+//! Two *views* score each row, and the higher score counts. The level view compares the fields'
+//! moving means with known ones. The covariance view checks the linear relations between them.
+//!
+//! An *excursion* begins when the score reaches the threshold, and ends after some calm rows. The
+//! views hold its rows back until it is *settled*. A state that lasts long or keeps recurring is a
+//! normal operating *mode*, such as "off", and is learned. The rows of any other are dropped.
 
 use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
-use crate::covariance::{self, Covariance};
+use crate::covariance::Covariance;
+use crate::field_level::MEAN_ROWS;
 use crate::finding::{CLOSE_AFTER_ROWS, Observation};
-use crate::level::{Level, MEAN_ROWS};
+use crate::level::Level;
 use crate::motion::Motion;
 use crate::quota::Quota;
 
 /// Rows before the first score.
 const WARM_UP_ROWS: u64 = 400;
 
-/// The relations of a machine that moves freely are judged after this many rows, and with this margin, since they are
-/// not linear.
+/// The relations of a machine that moves freely, such as a robot arm, are judged after this many
+/// rows, and with this margin, since they are not linear.
 const FREE_WARM_UP_ROWS: u64 = 4000;
 const FREE_MARGIN: f64 = 1.4;
 
@@ -37,12 +45,15 @@ const MAX_VISITED: usize = 32;
 /// The share of the threshold below which an excursion ends.
 const DEADBAND: f64 = 0.8;
 
-/// A machine settles after a strong excursion. During it and for this many rows, scores count only
-/// from this share of its peak on, or from this many times the threshold.
+/// A machine takes time to recover from a strong excursion. So the threshold is raised during the
+/// excursion, and for this many rows after it.
 const RECOVERY_ROWS: u32 = 200;
+/// The raised threshold is this share of the excursion's highest level score.
 const RECOVERY_SHARE: f64 = 0.05;
-/// Beside a model it may be larger, since the model still sees a fault that a controller has masked.
+/// Beside a model the share may be larger, since the model still sees a fault that a controller has
+/// masked.
 const TRAINED_RECOVERY_SHARE: f64 = 0.2;
+/// The raised threshold is at most this multiple of the usual one.
 const MAX_RECOVERY_FACTOR: f64 = 4.0;
 
 /// A change of level with this score is a switch to another mode.
@@ -54,7 +65,8 @@ const QUOTA_SCALE: f64 = 4.0;
 /// A stay outside the known states, or several at the same place.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Excursion {
-    /// The fields' means over its rows in alarm. Those at the highest score will not do: the covariance view may peak when the fields are back.
+    /// The fields' means over its rows in alarm. Those at the highest score will not do: the
+    /// covariance view may peak when the fields are back.
     means: Vec<f64>,
     alarm_rows: u32,
     rows: u32,
@@ -62,13 +74,34 @@ struct Excursion {
 }
 
 impl Excursion {
+    fn new() -> Self {
+        Self { means: Vec::new(), alarm_rows: 0, rows: 0, visits: 1 }
+    }
+
     fn add_means(&mut self, means: Vec<f64>) {
         self.means.resize(means.len(), f64::NAN);
         self.alarm_rows += 1;
         let share = f64::from(self.alarm_rows).recip();
-        for (own, new) in self.means.iter_mut().zip(means) {
-            *own = if own.is_finite() { *own + share * (new - *own) } else { new };
+        for (mean, new) in self.means.iter_mut().zip(means) {
+            *mean = if mean.is_finite() { *mean + share * (new - *mean) } else { new };
         }
+    }
+}
+
+/// The scores of one row in both views.
+#[derive(Clone, Copy, Default)]
+struct JointScores {
+    level: f64,
+    covariance: f64,
+}
+
+impl JointScores {
+    fn highest(self) -> f64 {
+        self.level.max(self.covariance)
+    }
+
+    fn relative_to(self, threshold: f64) -> Self {
+        Self { level: self.level / threshold, covariance: self.covariance / threshold }
     }
 }
 
@@ -79,22 +112,25 @@ pub struct Joint {
     covariance: Option<Covariance>,
     /// The threshold is never below this.
     min_threshold: f64,
-    /// A factor on the threshold.
+    /// A factor on `min_threshold`, for a machine whose healthy rows reach that.
     tolerance: f64,
     recovery_share: f64,
+    /// A trained model has found relations that are not linear.
     #[serde(default)]
     expects_curves: bool,
     /// The rows are known to be healthy, so each excursion is a mode.
     is_taught: bool,
+    /// Adapts the threshold to the allowed false alarms.
     quota: Option<Quota>,
     rows: u64,
     /// Times of the last rows, newest first.
     times: VecDeque<i64>,
     excursion: Option<Excursion>,
     /// The rows since the last one above the threshold.
-    calm: u32,
-    /// The factor on the threshold while the machine settles.
-    recovery: f64,
+    calm_rows: u32,
+    /// The factor on the threshold while the machine recovers.
+    recovery_factor: f64,
+    /// Ended excursions that are no modes yet, the least recent first.
     visited: Vec<Excursion>,
     /// Each field's part of the last score. The largest is the score.
     scores: Vec<f64>,
@@ -105,7 +141,7 @@ impl Joint {
         Self {
             level: Level::new(fields),
             motion: Motion::default(),
-            covariance: covariance::FIELDS.contains(&fields).then(|| Covariance::new(fields)),
+            covariance: Covariance::for_fields(fields),
             min_threshold: 1.0,
             tolerance: 1.0,
             recovery_share: RECOVERY_SHARE,
@@ -115,8 +151,8 @@ impl Joint {
             rows: 0,
             times: VecDeque::new(),
             excursion: None,
-            calm: 0,
-            recovery: 0.0,
+            calm_rows: 0,
+            recovery_factor: 0.0,
             visited: Vec::new(),
             scores: vec![0.0; fields],
         }
@@ -128,7 +164,7 @@ impl Joint {
         self.min_threshold = min_threshold;
     }
 
-    /// Prepares it to run beside a model.
+    /// Raises the thresholds, to run beside a trained model.
     pub fn tolerate(&mut self, tolerance: f64) {
         self.tolerance = tolerance;
         self.recovery_share = TRAINED_RECOVERY_SHARE;
@@ -142,7 +178,7 @@ impl Joint {
         self.level.add_field();
         self.scores.push(0.0);
         let fields = self.scores.len();
-        self.covariance = covariance::FIELDS.contains(&fields).then(|| Covariance::new(fields));
+        self.covariance = Covariance::for_fields(fields);
     }
 
     /// The rows up to [`Self::end_lesson`] are healthy.
@@ -153,67 +189,97 @@ impl Joint {
     pub fn end_lesson(&mut self) {
         self.is_taught = false;
         if self.excursion.take().is_some() {
-            self.level.settle(true);
-            self.covariance.iter_mut().for_each(|it| it.settle(true));
+            self.settle(true);
         }
     }
 
     /// Forgets a field whose values have changed their meaning.
     pub fn forget(&mut self, field: usize) {
         self.level.forget(field);
-        self.covariance.iter_mut().for_each(Covariance::restart);
+        if let Some(covariance) = &mut self.covariance {
+            covariance.restart();
+        }
     }
 
     /// Records that rows before the next one were lost. To the level view that is like a switch.
     pub fn lost_rows(&mut self) {
-        self.covariance.iter_mut().for_each(Covariance::splice);
+        if let Some(covariance) = &mut self.covariance {
+            covariance.splice();
+        }
     }
 
     pub fn scores(&self) -> &[f64] {
         &self.scores
     }
 
-    /// Scores a row, in which NaN is missing.
+    /// Scores and learns a row, in which NaN is missing. `has_modes` says whether any field is
+    /// known to switch between modes.
     pub fn push(&mut self, time: i64, row: &[f64], has_modes: bool) -> Observation {
         self.rows += 1;
         self.times.truncate(MEAN_ROWS - 1);
         self.times.push_front(time);
-        let adapted = self.quota.as_ref().map_or(0.0, |quota| quota.limit() / QUOTA_SCALE);
-        let deadband = if self.excursion.is_some() { DEADBAND } else { 1.0 };
-        let usual = adapted.max(self.min_threshold * self.tolerance);
-        let threshold = usual * self.recovery.max(deadband);
 
+        let usual_threshold = self.usual_threshold();
+        let deadband = if self.excursion.is_some() { DEADBAND } else { 1.0 };
+        let threshold = usual_threshold * self.recovery_factor.max(deadband);
+
+        let raw_scores = self.score_views(row, has_modes, threshold);
+        self.adapt_threshold(time, raw_scores, usual_threshold);
+
+        let scores = raw_scores.relative_to(threshold);
+        self.attribute(scores);
+        self.follow_excursion(scores.highest());
+
+        // Both views need some rows to respond, so a finding is dated back.
+        let start = self.times.back().copied().unwrap_or(time);
+        Observation::of(start, scores.highest())
+    }
+
+    /// The threshold outside excursions and recoveries.
+    fn usual_threshold(&self) -> f64 {
+        let adapted = self.quota.as_ref().map_or(0.0, |quota| quota.limit() / QUOTA_SCALE);
+        adapted.max(self.min_threshold * self.tolerance)
+    }
+
+    fn adapt_threshold(&mut self, time: i64, scores: JointScores, usual_threshold: f64) {
+        if self.excursion.is_none()
+            && let Some(quota) = &mut self.quota
+        {
+            quota.push(time, QUOTA_SCALE * scores.highest().min(usual_threshold));
+        }
+
+        let factor =
+            (self.recovery_share * scores.level / usual_threshold).min(MAX_RECOVERY_FACTOR);
+        let earlier_factor =
+            if self.calm_rows < RECOVERY_ROWS { self.recovery_factor } else { 0.0 };
+        self.recovery_factor = factor.max(earlier_factor);
+    }
+
+    /// Passes a row to both views. A view that does not apply still takes it, and scores 0.
+    fn score_views(&mut self, row: &[f64], has_modes: bool, threshold: f64) -> JointScores {
+        // A new pose of a machine that moves freely is no new state.
         self.motion.push(row);
-        let is_free = self.motion.is_free();
-        let mut level = if is_free {
+        let moves_freely = self.motion.is_free();
+        let level = if moves_freely {
             self.level.push(&self.motion.resting_fields())
         } else {
             self.level.push(row)
         };
-        let mut covariance = self.score_covariance(row, level < threshold && !is_free, threshold);
-        if is_free {
+
+        let is_known_level = level < threshold && !moves_freely;
+        let mut covariance = self.score_covariance(row, is_known_level, threshold);
+        if moves_freely {
             covariance = if self.rows > FREE_WARM_UP_ROWS { covariance / FREE_MARGIN } else { 0.0 };
         }
         if self.expects_curves {
             covariance /= CURVE_MARGIN;
         }
-        if row.len() < MIN_LEVEL_FIELDS && !has_modes {
-            level = 0.0;
-        }
+
         if self.rows <= WARM_UP_ROWS {
-            (level, covariance) = (0.0, 0.0);
+            return JointScores::default();
         }
-        if let Some(quota) = self.quota.as_mut().filter(|_| self.excursion.is_none()) {
-            quota.push(time, QUOTA_SCALE * level.max(covariance).min(usual));
-        }
-        let factor = (self.recovery_share * level / usual).min(MAX_RECOVERY_FACTOR);
-        self.recovery = factor.max(if self.calm < RECOVERY_ROWS { self.recovery } else { 0.0 });
-        let (level, covariance) = (level / threshold, covariance / threshold);
-        self.attribute(level, covariance);
-        let score = level.max(covariance);
-        self.follow(score);
-        // Both views need this many rows to respond.
-        Observation::of(self.times.back().copied().unwrap_or(time), score)
+        let level_applies = row.len() >= MIN_LEVEL_FIELDS || has_modes;
+        JointScores { level: if level_applies { level } else { 0.0 }, covariance }
     }
 
     /// The covariance describes one mode. It starts over after a switch to another known one.
@@ -222,67 +288,92 @@ impl Joint {
         let score = covariance.push(row) / self.level.uncertainty();
         if score >= threshold
             && is_known_level
-            && self.level.between(self.level.nearest(), covariance.means()) >= SWITCH_SCORE
+            && self.level.score_between(self.level.nearest(), covariance.means()) >= SWITCH_SCORE
         {
             covariance.restart();
             return 0.0;
         }
-        // Creep leads out of the learned rows too. They have to follow it, so this must be no excursion.
+
+        // A field that creeps, as a temperature does, leaves the learned rows too. The view has to
+        // keep learning to follow it, so this must be no excursion.
         if self.level.creeps(covariance.leading_field()) {
             return 0.0;
         }
         score
     }
 
-    /// Divides the score among the fields. The level view names them more precisely.
-    fn attribute(&mut self, level: f64, covariance: f64) {
-        let by_covariance = self.covariance.as_ref().filter(|_| level < covariance.min(1.0));
-        for (field, score) in self.scores.iter_mut().enumerate() {
-            *score = by_covariance
-                .map_or_else(|| self.level.deviation(field), |it| it.deviation(field))
-                .min(f64::MAX);
+    /// Divides the score among the fields.
+    fn attribute(&mut self, scores: JointScores) {
+        // The level view names the fields more precisely, so it decides whenever it is in alarm.
+        let covariance_decides = scores.level < scores.covariance.min(1.0);
+        for (field, part) in self.scores.iter_mut().enumerate() {
+            let deviation = match &self.covariance {
+                Some(covariance) if covariance_decides => covariance.deviation(field),
+                _ => self.level.deviation(field),
+            };
+            *part = deviation.min(f64::MAX);
         }
+
+        // All numbers are kept finite and the divisor above zero, so that no part becomes NaN.
         let largest = self.scores.iter().copied().fold(f64::MIN_POSITIVE, f64::max);
-        let score = level.max(covariance).min(f64::MAX);
-        self.scores.iter_mut().for_each(|it| *it = *it / largest * score);
+        let score = scores.highest().min(f64::MAX);
+        for part in &mut self.scores {
+            *part = *part / largest * score;
+        }
     }
 
     /// Begins, extends or ends an excursion, and lets the views learn the row.
-    fn follow(&mut self, score: f64) {
+    fn follow_excursion(&mut self, score: f64) {
         if score >= 1.0 {
-            let new = || Excursion { means: Vec::new(), alarm_rows: 0, rows: 0, visits: 1 };
-            let excursion = self.excursion.get_or_insert_with(new);
-            excursion.add_means(self.level.means());
+            self.excursion.get_or_insert_with(Excursion::new).add_means(self.level.means());
+            self.calm_rows = 0;
+        } else {
+            self.calm_rows = self.calm_rows.saturating_add(1);
         }
-        self.calm = if score >= 1.0 { 0 } else { self.calm.saturating_add(1) };
+
         let is_excursion = self.excursion.is_some();
         self.level.learn(is_excursion);
-        self.covariance.iter_mut().for_each(|it| it.learn(is_excursion));
+        if let Some(covariance) = &mut self.covariance {
+            covariance.learn(is_excursion);
+        }
+
         let Some(mut excursion) = self.excursion.take() else { return };
         excursion.rows += 1;
         if excursion.rows >= MAX_EXCURSION_ROWS {
+            // The machine stays in its new mode, and the covariance describes only one.
             self.level.settle(true);
-            self.covariance.iter_mut().for_each(Covariance::restart);
-        } else if self.calm >= CLOSE_AFTER_ROWS {
-            let is_mode = self.is_taught || self.visit(excursion);
-            self.level.settle(is_mode);
-            self.covariance.iter_mut().for_each(|it| it.settle(is_mode));
+            if let Some(covariance) = &mut self.covariance {
+                covariance.restart();
+            }
+        } else if self.calm_rows >= CLOSE_AFTER_ROWS {
+            let is_mode = self.is_taught || self.count_visit(excursion);
+            self.settle(is_mode);
         } else {
             self.excursion = Some(excursion);
         }
     }
 
+    /// Lets both views learn or drop the rows of the excursion that has ended.
+    fn settle(&mut self, is_mode: bool) {
+        self.level.settle(is_mode);
+        if let Some(covariance) = &mut self.covariance {
+            covariance.settle(is_mode);
+        }
+    }
+
     /// Counts an excursion that has ended. Returns whether its state is now a mode.
-    fn visit(&mut self, mut excursion: Excursion) -> bool {
-        let is_near = |it: &Excursion| self.level.between(&it.means, &excursion.means) < 1.0;
-        if let Some(at) = self.visited.iter().position(is_near) {
-            let earlier = self.visited.remove(at);
+    fn count_visit(&mut self, mut excursion: Excursion) -> bool {
+        let is_near =
+            |earlier: &Excursion| self.level.score_between(&earlier.means, &excursion.means) < 1.0;
+        if let Some(index) = self.visited.iter().position(is_near) {
+            let earlier = self.visited.remove(index);
             excursion.rows += earlier.rows;
             excursion.visits += earlier.visits;
         }
         if excursion.rows >= MODE_ROWS || excursion.visits >= MODE_VISITS {
             return true;
         }
+
         if self.visited.len() == MAX_VISITED {
             self.visited.remove(0);
         }

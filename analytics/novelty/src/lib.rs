@@ -4,22 +4,41 @@
 //!
 //! [`Watch`] is the detector. It scores each field alone (`channel`) and all fields together
 //! (`joint`), and turns the scores into findings with a start and an end.
+//!
+//! A *view* is one way of scoring how new the data is:
+//!
+//! | module | what the view compares with the past |
+//! |---|---|
+//! | `field` | the last few values of one field |
+//! | `period` | the last period of a field that repeats |
+//! | `spectrum` | the power of a fast signal at each frequency |
+//! | `level` | the moving means of all fields |
+//! | `covariance` | the linear relations between the fields |
+//!
+//! A detector saves its [`Watch`] with postcard, which stores no names. The order and the types of
+//! the fields in all its parts are thus a file format: see [`STATE_VERSION`].
 
 mod baseline;
 mod cadence;
 mod channel;
+mod correlation;
 mod counter;
 mod covariance;
 mod creep;
 mod direction;
+mod distance_profile;
+mod event_scorer;
 mod experience;
 mod field;
+mod field_level;
 mod finding;
 mod flag;
 mod fourier;
 mod joint;
 mod level;
+mod mahalanobis;
 mod motion;
+mod nearest;
 mod period;
 mod quantile;
 mod quota;
@@ -32,12 +51,12 @@ mod watch;
 
 pub use cadence::{Cadence, Interval};
 pub use counter::Counter;
-pub use covariance::invert;
 #[doc(hidden)]
 pub use direction::nearest_equal;
 pub use experience::Tolerance;
 pub use field::{Field, FieldOptions, Judgement};
 pub use finding::{Finding, Kind, Likeness};
+pub use mahalanobis::invert;
 pub use quota::Quota;
 pub use silence::Silence;
 pub use spectrum::{KnownBands, Tone};

@@ -1,26 +1,29 @@
-//! The view of one period: in a series that repeats, the z-normalised distance of the last period
-//! to its nearest earlier neighbour, as in a left matrix profile.
+//! The period view: in a series that repeats, such as the stroke of a press, it scores how unlike
+//! all earlier periods the last one is.
+//!
+//! [`Period`] estimates the length of the period now and then. While there is one, a
+//! [`PeriodProfile`] keeps the history as *subsequences*: stretches of one period, each reduced to
+//! a few dozen means, its *points*. The score comes from the z-normalised distance of the newest
+//! subsequence to its nearest earlier neighbour, as in a left matrix profile.
 
 use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
 use crate::baseline::Baseline;
+use crate::correlation::{correlate, find_period};
 
-/// The range of periods, in values. Shorter ones fit into the subsequences of a `Field`.
-const MIN_PERIOD: usize = 20;
-const MAX_PERIOD: usize = 400;
-
-/// The history that is searched for the nearest neighbour: at most so many values and periods.
-const MEMORY: (usize, usize) = (12_000, 150);
+/// The history that is searched for the nearest neighbour has at most so many values and periods.
+const MEMORY_VALUES: usize = 12_000;
+const MEMORY_PERIODS: usize = 150;
 
 /// Values that the period is estimated from, and values between two estimates.
 const ESTIMATE_VALUES: usize = 4000;
 const ESTIMATE_INTERVAL: u64 = 1000;
 
-/// The autocorrelation at a period, and how far it must rise from its minimum at shorter lags.
-const MIN_CORRELATION: f32 = 0.2;
-const MIN_PROMINENCE: f32 = 0.3;
+/// A profile is replaced after more estimates than this have disagreed with it in a row. An anomaly
+/// disturbs the estimates for as long as it is among their values, and must not suffice.
+const MAX_DOUBTS: u64 = ESTIMATE_VALUES as u64 / ESTIMATE_INTERVAL + 1;
 
 /// A subsequence is reduced to at most this many means.
 const MAX_POINTS: usize = 48;
@@ -43,9 +46,6 @@ const DISTANCE_FLOOR: f64 = 0.01;
 /// Standardised values are clipped to this.
 const MAX_VALUE: f64 = 1000.0;
 
-/// Lags that are computed together.
-const LANES: usize = 32;
-
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Period {
     /// The last values, oldest first.
@@ -55,7 +55,7 @@ pub struct Period {
     unbroken: usize,
     /// Consecutive estimates that disagreed with the profile's period.
     doubts: u32,
-    profile: Option<Profile>,
+    profile: Option<PeriodProfile>,
 }
 
 impl Period {
@@ -80,11 +80,14 @@ impl Period {
         if let Some(profile) = &mut self.profile {
             profile.append(value);
         }
+
         if self.rows.is_multiple_of(ESTIMATE_INTERVAL) {
             self.estimate();
         }
+
         let profile = self.profile.as_mut()?;
         if self.unbroken < profile.span() {
+            // The newest subsequence spans a splice.
             profile.score = 0.0;
         } else if self.rows.is_multiple_of(profile.search_interval() as u64) {
             profile.search();
@@ -96,73 +99,60 @@ impl Period {
     fn estimate(&mut self) {
         let count = self.values.len() as f64;
         let mean = self.values.iter().sum::<f64>() / count;
-        let variance = self.values.iter().map(|it| (it - mean).powi(2)).sum::<f64>() / count;
+        let variance = self.values.iter().map(|value| (value - mean).powi(2)).sum::<f64>() / count;
         let scale = if variance > 0.0 { variance.sqrt().recip() } else { 0.0 };
-        let standard: Vec<f32> =
-            self.values.iter().map(|it| ((it - mean) * scale) as f32).collect();
-        let period = period_of(&standard);
-        let fits = |old: &Profile| {
-            period.is_some_and(|it| it.abs_diff(old.period) <= it / 3)
-                && (0.5..2.0).contains(&(scale / old.scale))
-        };
-        self.doubts = if self.profile.as_ref().is_some_and(fits) { 0 } else { self.doubts + 1 };
-        // An anomaly disturbs the estimates for as long as it is among their values.
-        let is_outdated =
-            u64::from(self.doubts) * ESTIMATE_INTERVAL > ESTIMATE_VALUES as u64 + ESTIMATE_INTERVAL;
-        match &mut self.profile {
-            Some(profile) if !is_outdated => profile.trim(),
-            profile => {
-                self.doubts = 0;
-                *profile = period.map(|period| {
-                    let mut new = Profile { period, mean, scale, ..Profile::default() };
-                    self.values.iter().for_each(|value| new.append(*value));
-                    new
-                });
+        let standardised: Vec<f32> =
+            self.values.iter().map(|value| ((value - mean) * scale) as f32).collect();
+        let period = find_period(&standardised);
+
+        if let Some(profile) = &mut self.profile {
+            let fits = period.is_some_and(|period| profile.fits(period, scale));
+            self.doubts = if fits { 0 } else { self.doubts + 1 };
+            if u64::from(self.doubts) <= MAX_DOUBTS {
+                profile.trim();
+                return;
             }
         }
+        self.doubts = 0;
+        self.profile = period.map(|period| PeriodProfile::new(period, mean, scale, &self.values));
     }
-}
-
-/// The shortest lag whose autocorrelation is a peak nearly as high as any.
-fn period_of(standard: &[f32]) -> Option<usize> {
-    let lags = MAX_PERIOD.min(standard.len() / 3);
-    let head = &standard[..standard.len() - lags];
-    let sums = correlate(head, 1, standard, lags + 1);
-    let mut lowest = 1.0f32;
-    let mut peaks = Vec::new();
-    for lag in 1..lags {
-        let correlation = sums[lag] / sums[0];
-        lowest = lowest.min(correlation);
-        let is_peak = sums[lag] >= sums[lag - 1] && sums[lag] > sums[lag + 1];
-        if is_peak && correlation >= MIN_CORRELATION && correlation - lowest >= MIN_PROMINENCE {
-            peaks.push((lag, correlation));
-        }
-    }
-    let highest = peaks.iter().map(|(_, it)| *it).fold(0.0, f32::max);
-    let (period, _) = peaks.into_iter().find(|(_, it)| *it >= 0.9 * highest)?;
-    (period >= MIN_PERIOD).then_some(period)
 }
 
 /// The subsequences of the history, prepared for the search.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-struct Profile {
+struct PeriodProfile {
     period: usize,
-    /// What standardises a value.
+    /// A value is standardised as `(value - mean) * scale`.
     mean: f64,
     scale: f64,
-    /// The last standardised values, and all their moving means over one step.
+    /// The standardised values of the last step.
     last: VecDeque<f32>,
-    smooth: Vec<f32>,
-    /// For the subsequence that begins at each moving mean: the factor that normalises it, and
-    /// its variance after that.
+    /// Their mean at each value, oldest first. A subsequence takes one of these in each step.
+    moving_means: Vec<f32>,
+    /// For the subsequence that begins at each moving mean: the factor that normalises it, and its
+    /// variance after that.
     factors: Vec<f32>,
     variances: Vec<f32>,
     baseline: Baseline,
     searches: u32,
+    /// The score of the last search, which stands until the next.
     score: f64,
 }
 
-impl Profile {
+impl PeriodProfile {
+    fn new(period: usize, mean: f64, scale: f64, values: &VecDeque<f64>) -> Self {
+        let mut profile = Self { period, mean, scale, ..Self::default() };
+        for value in values {
+            profile.append(*value);
+        }
+        profile
+    }
+
+    /// Whether a new estimate has this period within a third, and this scale within a factor of 2.
+    fn fits(&self, period: usize, scale: f64) -> bool {
+        period.abs_diff(self.period) <= period / 3 && (0.5..2.0).contains(&(scale / self.scale))
+    }
+
     /// Values between two points of a subsequence.
     fn step(&self) -> usize {
         self.period.div_ceil(MAX_POINTS)
@@ -181,23 +171,24 @@ impl Profile {
         (self.period / SEARCHES_PER_PERIOD).max(MIN_SEARCH_INTERVAL)
     }
 
-    /// Drops what is older than [`MEMORY`].
+    /// Drops the subsequences that are too old to be searched.
     fn trim(&mut self) {
-        let old = self.factors.len().saturating_sub(MEMORY.0.min(MEMORY.1 * self.period));
-        for all in [&mut self.smooth, &mut self.factors, &mut self.variances] {
-            all.drain(..old);
-        }
+        let memory = MEMORY_VALUES.min(MEMORY_PERIODS * self.period);
+        let excess = self.factors.len().saturating_sub(memory);
+        self.moving_means.drain(..excess);
+        self.factors.drain(..excess);
+        self.variances.drain(..excess);
     }
 
-    /// The points of a subsequence with their weights, which add up to 1. They grow towards the
-    /// newest point, so that the score follows an anomaly closely.
+    /// The points of the newest subsequence, which begins at `start`, with their weights, which add
+    /// up to 1. They grow towards the newest point, so that the score follows an anomaly closely.
     fn subsequence(&self, start: usize) -> impl Iterator<Item = (f32, f32)> {
         let unit = 2.0 / (self.points() * (self.points() + 1)) as f32;
-        let points = self.smooth[start..].iter().step_by(self.step());
-        points.zip(1u16..).map(move |(point, at)| (*point, f32::from(at) * unit))
+        let points = self.moving_means[start..].iter().step_by(self.step());
+        points.zip(1u16..).map(move |(point, rank)| (*point, f32::from(rank) * unit))
     }
 
-    fn mean(&self, start: usize) -> f32 {
+    fn weighted_mean(&self, start: usize) -> f32 {
         self.subsequence(start).map(|(point, weight)| point * weight).sum()
     }
 
@@ -207,11 +198,14 @@ impl Profile {
             self.last.pop_front();
         }
         self.last.push_back(((value - self.mean) * self.scale).clamp(-MAX_VALUE, MAX_VALUE) as f32);
-        self.smooth.push(self.last.iter().sum::<f32>() / self.last.len() as f32);
+        self.moving_means.push(self.last.iter().sum::<f32>() / self.last.len() as f32);
+
+        // Once there are enough values, each one completes a subsequence.
         let start = self.factors.len();
-        if self.smooth.len() - start > self.span() - step {
-            let mean = self.mean(start);
-            let squares = self.subsequence(start).map(|(it, weight)| weight * (it - mean).powi(2));
+        if self.moving_means.len() - start > self.span() - step {
+            let mean = self.weighted_mean(start);
+            let squares =
+                self.subsequence(start).map(|(value, weight)| weight * (value - mean).powi(2));
             let variance: f32 = squares.sum();
             let factor = variance.sqrt().max(MIN_DEVIATION).recip();
             self.factors.push(factor);
@@ -221,59 +215,33 @@ impl Profile {
 
     /// Scores the newest subsequence against those that do not overlap it.
     fn search(&mut self) {
-        let (earlier, newest) = (self.factors.len() - self.span(), self.factors.len() - 1);
-        let (mean, factor) = (self.mean(newest), 2.0 * self.factors[newest]);
-        let query = self.subsequence(newest).map(|(it, weight)| (it - mean) * weight * factor);
-        let query: Vec<f32> = query.collect();
-        let products = correlate(&query, self.step(), &self.smooth, earlier);
-        let own = self.variances[newest];
-        let squares = products.iter().zip(&self.factors).zip(&self.variances);
-        let squares =
-            squares.map(|((product, factor), variance)| own + variance - product * factor);
+        let newest = self.factors.len() - 1;
+        let candidates = self.factors.len() - self.span();
+
+        // The squared distance of normalised subsequences is var(a) + var(b) - 2 cov(a, b). The
+        // query holds the 2, the weights and its own factor. It sums to zero, so the means of the
+        // candidates drop out of the products.
+        let mean = self.weighted_mean(newest);
+        let factor = 2.0 * self.factors[newest];
+        let query: Vec<f32> = self
+            .subsequence(newest)
+            .map(|(point, weight)| (point - mean) * weight * factor)
+            .collect();
+        let products = correlate(&query, self.step(), &self.moving_means, candidates);
+        let newest_variance = self.variances[newest];
+        let squares = products
+            .iter()
+            .zip(&self.factors)
+            .zip(&self.variances)
+            .map(|((product, factor), variance)| newest_variance + variance - product * factor);
+
         // Positive floats are ordered like their bits, whose minimum the compiler vectorises.
-        let nearest = squares.fold(f32::MAX.to_bits(), |least, it| least.min(it.abs().to_bits()));
+        let nearest =
+            squares.fold(f32::MAX.to_bits(), |least, square| least.min(square.abs().to_bits()));
         let distance = f64::from(f32::from_bits(nearest)).sqrt();
+
         self.score = self.baseline.score(distance, DISTANCE_FLOOR);
         self.baseline.learn(distance, BASELINE_MEMORY);
         self.searches = self.searches.saturating_add(1);
     }
-}
-
-/// For each of `count` starts, the dot product of `query` with every `step`th value from there.
-fn correlate(query: &[f32], step: usize, values: &[f32], count: usize) -> Vec<f32> {
-    #[cfg(target_arch = "x86_64")]
-    if std::arch::is_x86_feature_detected!("avx2") {
-        // SAFETY: the CPU has the features that the function is compiled for.
-        return unsafe { correlate_simd(query, step, values, count) };
-    }
-    correlate_lanes(query, step, values, count)
-}
-
-#[cfg(target_arch = "x86_64")]
-#[target_feature(enable = "avx2")]
-fn correlate_simd(query: &[f32], step: usize, values: &[f32], count: usize) -> Vec<f32> {
-    correlate_lanes(query, step, values, count)
-}
-
-#[inline(always)]
-fn correlate_lanes(query: &[f32], step: usize, values: &[f32], count: usize) -> Vec<f32> {
-    let mut all = vec![0.0; count];
-    if count < LANES {
-        for (start, sum) in all.iter_mut().enumerate() {
-            *sum = query.iter().zip(values[start..].iter().step_by(step)).map(|(a, b)| a * b).sum();
-        }
-        return all;
-    }
-    for start in (0..count).step_by(LANES) {
-        // The last block overlaps the one before it.
-        let start = start.min(count - LANES);
-        let mut sums = [0.0; LANES];
-        for (at, weight) in query.iter().enumerate() {
-            for (sum, value) in sums.iter_mut().zip(&values[start + at * step..][..LANES]) {
-                *sum += weight * value;
-            }
-        }
-        all[start..start + LANES].copy_from_slice(&sums);
-    }
-    all
 }

@@ -1,8 +1,12 @@
 //! An adaptive threshold that aims at a given number of false alarms a day.
-
-use serde::{Deserialize, Serialize};
+//!
+//! Scores are grouped into *blocks*, and only the maximum of each is kept. The highest maxima are
+//! the *tail*, and a maximum's *excess* is how far it is above the start of the tail. If excesses
+//! are exponential, each further mean excess on the threshold makes alarms e times rarer.
 
 use std::collections::VecDeque;
+
+use serde::{Deserialize, Serialize};
 
 /// Values per block. A block counts as at most one alarm.
 const BLOCK_VALUES: u32 = 100;
@@ -18,8 +22,16 @@ const TAIL_SHARE: f64 = 0.2;
 const PRIOR_EXCESS: f64 = 0.3;
 const PRIOR_BLOCKS: f64 = 5.0;
 
-/// The minimum threshold, which applies unless more than this many alarms a day are allowed.
-const MIN_THRESHOLD: (f64, f64) = (0.8, 0.3);
+/// Excesses are capped at this multiple of their median: real anomalies are no false alarms.
+const MAX_EXCESS_MEDIANS: f64 = 5.0;
+
+/// The lowest threshold. It falls in proportion if more alarms a day are allowed than the second
+/// number.
+const MIN_THRESHOLD: f64 = 0.8;
+const MIN_THRESHOLD_PER_DAY: f64 = 0.3;
+
+/// The allowed alarms are a divisor, so they must be above zero.
+const MIN_PER_DAY: f64 = 1e-6;
 
 /// Up to this many tail blocks per alarm, the initial threshold needs no correction.
 const TAIL_BLOCKS_PER_ALARM: f64 = 10.0;
@@ -33,31 +45,39 @@ const DAY_NS: f64 = 86_400e9;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Quota {
     per_day: f64,
-    first: f64,
-    lasts: bool,
+    initial_limit: f64,
+    /// The scores are those of a lasting condition: see [`Self::of_what_lasts`].
+    is_lasting: bool,
     limit: f64,
-    /// The maximum score of each block, with its start time.
-    blocks: VecDeque<(i64, f64)>,
-    rows: u32,
+    /// The blocks, oldest first.
+    blocks: VecDeque<ScoreBlock>,
+    /// The scores in the last block, or 0 if that is complete.
+    block_len: u32,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct ScoreBlock {
+    start_time: i64,
+    highest: f64,
 }
 
 impl Quota {
     /// Aims at `per_day` alarms. `limit` is the threshold until there is enough data.
     pub fn new(per_day: f64, limit: f64) -> Self {
         Self {
-            per_day: per_day.max(1e-6),
-            first: limit,
-            lasts: false,
+            per_day: per_day.max(MIN_PER_DAY),
+            initial_limit: limit,
+            is_lasting: false,
             limit,
             blocks: VecDeque::new(),
-            rows: 0,
+            block_len: 0,
         }
     }
 
-    /// The same for lasting conditions, whose scores are far from independent. The initial
-    /// threshold applies for longer.
+    /// Works like [`Self::new`] for lasting conditions, whose scores are far from independent. The
+    /// initial threshold applies for longer.
     pub fn of_what_lasts(per_day: f64, limit: f64) -> Self {
-        Self { lasts: true, ..Self::new(per_day, limit) }
+        Self { is_lasting: true, ..Self::new(per_day, limit) }
     }
 
     /// The current threshold.
@@ -67,51 +87,62 @@ impl Quota {
 
     /// Learns a score and its time in ns.
     pub fn push(&mut self, time: i64, score: f64) {
-        match self.blocks.back_mut().filter(|_| self.rows > 0) {
-            Some((_, most)) => *most = most.max(score),
-            None => self.blocks.push_back((time, score)),
+        match self.blocks.back_mut() {
+            Some(block) if self.block_len > 0 => block.highest = block.highest.max(score),
+            _ => self.blocks.push_back(ScoreBlock { start_time: time, highest: score }),
         }
-        self.rows += 1;
-        if self.rows < BLOCK_VALUES {
+        self.block_len += 1;
+        if self.block_len < BLOCK_VALUES {
             return;
         }
-        self.rows = 0;
+
+        self.block_len = 0;
         if self.blocks.len() > MAX_BLOCKS {
             self.blocks.pop_front();
         }
-        self.learn(time);
+        self.update_limit(time);
     }
 
-    fn learn(&mut self, now: i64) {
-        let Some((first, _)) = self.blocks.front() else { return };
-        let days = now.saturating_sub(*first) as f64 / DAY_NS;
+    fn update_limit(&mut self, now: i64) {
+        let Some(oldest) = self.blocks.front() else { return };
+        let days = now.saturating_sub(oldest.start_time) as f64 / DAY_NS;
         if days <= 0.0 {
             return;
         }
-        if self.blocks.len() < MIN_BLOCKS && self.lasts {
-            return;
+
+        if self.blocks.len() >= MIN_BLOCKS {
+            self.limit = self.fitted_limit(days);
+        } else if !self.is_lasting {
+            self.limit = self.prior_limit(days);
         }
-        if self.blocks.len() < MIN_BLOCKS {
-            // At thousands of values a second, the initial threshold would be exceeded by chance.
-            let high_a_day = self.blocks.len() as f64 * TAIL_SHARE / days;
-            self.limit = self.first
-                + PRIOR_EXCESS * (high_a_day / self.per_day / TAIL_BLOCKS_PER_ALARM).max(1.0).ln();
-            return;
-        }
-        let mut scores: Vec<f64> = self.blocks.iter().map(|(_, score)| *score).collect();
-        scores.sort_by(f64::total_cmp);
-        let count = scores.len() as f64;
-        let high = scores.len() - (count * TAIL_SHARE) as usize;
-        let least = scores[high - 1];
-        let beyond = || scores[high..].iter().map(|score| score - least);
-        // Real anomalies must not count as false alarms.
-        let most = 5.0 * beyond().nth((scores.len() - high) / 2).unwrap_or_default();
-        let sum: f64 = beyond().map(|score| score.min(most.max(PRIOR_EXCESS))).sum();
-        let reach =
-            (sum + PRIOR_BLOCKS * PRIOR_EXCESS) / ((scores.len() - high) as f64 + PRIOR_BLOCKS);
-        let high_a_day = (scores.len() - high) as f64 / days;
-        let floor = MIN_THRESHOLD.0 * (MIN_THRESHOLD.1 / self.per_day).min(1.0);
-        self.limit = (least + reach * (high_a_day / self.per_day).ln()).max(floor);
+    }
+
+    /// The initial threshold, corrected for the rate of scores. At thousands a second, it would
+    /// otherwise be exceeded by chance.
+    fn prior_limit(&self, days: f64) -> f64 {
+        let tail_blocks_a_day = self.blocks.len() as f64 * TAIL_SHARE / days;
+        let surplus = tail_blocks_a_day / self.per_day / TAIL_BLOCKS_PER_ALARM;
+        self.initial_limit + PRIOR_EXCESS * surplus.max(1.0).ln()
+    }
+
+    /// The threshold that follows from the tail of the blocks, which cover `days`.
+    fn fitted_limit(&self, days: f64) -> f64 {
+        let mut maxima: Vec<f64> = self.blocks.iter().map(|block| block.highest).collect();
+        maxima.sort_by(f64::total_cmp);
+        let tail_len = (maxima.len() as f64 * TAIL_SHARE) as usize;
+        let (bulk, tail) = maxima.split_at(maxima.len() - tail_len);
+        let tail_start = bulk[bulk.len() - 1];
+
+        let median_excess = tail[tail_len / 2] - tail_start;
+        let cap = (MAX_EXCESS_MEDIANS * median_excess).max(PRIOR_EXCESS);
+        let total_excess: f64 = tail.iter().map(|score| (score - tail_start).min(cap)).sum();
+        let mean_excess =
+            (total_excess + PRIOR_BLOCKS * PRIOR_EXCESS) / (tail_len as f64 + PRIOR_BLOCKS);
+
+        let tail_blocks_a_day = tail_len as f64 / days;
+        let limit = tail_start + mean_excess * (tail_blocks_a_day / self.per_day).ln();
+        let floor = MIN_THRESHOLD * (MIN_THRESHOLD_PER_DAY / self.per_day).min(1.0);
+        limit.max(floor)
     }
 }
 

@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 /// Rows needed to know the usual interval.
 const MIN_ROWS: u32 = 30;
 
+/// Intervals that the mean averages over.
+const MEMORY: u32 = 1000;
+
 /// A pause is a silence if it exceeds the mean and the longest earlier interval by these factors.
 const MEAN_FACTOR: f64 = 30.0;
 const MAX_GAP_FACTOR: f64 = 5.0;
@@ -12,7 +15,9 @@ const MAX_GAP_FACTOR: f64 = 5.0;
 /// Detects a pause between rows that is much longer than any before.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Silence {
+    /// The time of the last row, or `None` if no next row is expected.
     last: Option<i64>,
+    /// The number of intervals so far, and their mean and maximum in ns.
     count: u32,
     mean: f64,
     longest: f64,
@@ -35,13 +40,15 @@ impl Silence {
         self.push_with(time, 1.0)
     }
 
-    /// The same, where a silence takes `patience` times as long.
+    /// Works like [`Self::push`], but a silence takes `patience` times as long.
     pub(crate) fn push_with(&mut self, time: i64, patience: f64) -> Option<(i64, f64)> {
         let last = self.last.replace(time)?;
         let pause = time.saturating_sub(last).max(0);
         let score = self.score(pause) / patience;
+
+        // A silence is learned too, so a second one of the same length is not reported.
         self.count = self.count.saturating_add(1);
-        self.mean += (pause as f64 - self.mean) / f64::from(self.count.min(1000));
+        self.mean += (pause as f64 - self.mean) / f64::from(self.count.min(MEMORY));
         self.longest = self.longest.max(pause as f64);
         (score >= 1.0).then_some((last, score))
     }

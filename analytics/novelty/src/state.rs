@@ -1,8 +1,8 @@
 //! Detects a level shift of all fields together.
 
-use serde::{Deserialize, Serialize};
-
 use std::collections::VecDeque;
+
+use serde::{Deserialize, Serialize};
 
 /// Rows that form the baseline, and rows per moving mean.
 const BASELINE_ROWS: usize = 400;
@@ -28,12 +28,35 @@ const RELEARN_ROWS: u32 = 2000;
 /// ```
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct State {
+    /// The last rows, which the moving means cover.
     rows: VecDeque<Vec<f64>>,
+    /// The moving means that are collected while there is no baseline.
     means: Vec<Vec<f64>>,
-    /// The mean and the deviation of each field.
-    baseline: Option<Vec<(f64, f64)>>,
-    away: u32,
+    baseline: Option<Vec<FieldBaseline>>,
+    /// Consecutive rows in another state.
+    rows_away: u32,
     deviations: Vec<f64>,
+}
+
+/// The mean and the standard deviation of one field's moving mean.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct FieldBaseline {
+    mean: f64,
+    deviation: f64,
+}
+
+impl FieldBaseline {
+    fn fit(rows: &[Vec<f64>], field: usize) -> Self {
+        let count = rows.len() as f64;
+        let mean = rows.iter().map(|row| row[field]).sum::<f64>() / count;
+        let variance = rows.iter().map(|row| (row[field] - mean).powi(2)).sum::<f64>() / count;
+        // The small terms keep the deviation of a constant field above zero.
+        Self { mean, deviation: variance.sqrt() + 1e-6 * mean.abs() + 1e-12 }
+    }
+
+    fn distance(&self, value: f64) -> f64 {
+        (value - self.mean).abs() / self.deviation
+    }
 }
 
 impl State {
@@ -41,33 +64,24 @@ impl State {
     /// that is another state. Rows with a missing value are ignored.
     pub fn push(&mut self, row: &[f64]) -> (f64, bool) {
         if row.iter().any(|value| !value.is_finite()) {
-            return (0.0, self.away > 0);
+            return (0.0, self.rows_away > 0);
         }
-        self.rows.push_back(row.to_vec());
-        if self.rows.len() > MEAN_ROWS {
-            self.rows.pop_front();
-        }
-        let count = self.rows.len() as f64;
-        let mean = |field: usize| self.rows.iter().map(|row| row[field]).sum::<f64>() / count;
-        let means: Vec<f64> = (0..row.len()).map(mean).collect();
+        let means = self.update_means(row);
         let Some(baseline) = &self.baseline else {
-            if self.rows.len() == MEAN_ROWS {
-                self.means.push(means);
-            }
-            if self.means.len() + MEAN_ROWS > BASELINE_ROWS {
-                self.learn();
-            }
+            self.learn(means);
             return (0.0, false);
         };
-        let away =
-            means.iter().zip(baseline).map(|(value, (mean, scale))| (value - mean).abs() / scale);
-        self.deviations = away.collect();
-        let squares: f64 = self.deviations.iter().map(|it| it * it).sum();
+
+        self.deviations =
+            baseline.iter().zip(means).map(|(field, mean)| field.distance(mean)).collect();
+        let squares: f64 = self.deviations.iter().map(|deviation| deviation * deviation).sum();
         let score = (squares / row.len().max(1) as f64).sqrt();
+
         let is_away = score > THRESHOLD;
-        self.away = if is_away { self.away + 1 } else { 0 };
-        if self.away > RELEARN_ROWS {
-            (self.baseline, self.away) = (None, 0);
+        self.rows_away = if is_away { self.rows_away + 1 } else { 0 };
+        if self.rows_away > RELEARN_ROWS {
+            self.baseline = None;
+            self.rows_away = 0;
         }
         (score, is_away)
     }
@@ -77,14 +91,28 @@ impl State {
         &self.deviations
     }
 
-    fn learn(&mut self) {
-        let rows = std::mem::take(&mut self.means);
-        let count = rows.len() as f64;
-        let baseline = (0..rows.first().map_or(0, Vec::len)).map(|field| {
-            let mean = rows.iter().map(|row| row[field]).sum::<f64>() / count;
-            let variance = rows.iter().map(|row| (row[field] - mean).powi(2)).sum::<f64>() / count;
-            (mean, variance.sqrt() + 1e-6 * mean.abs() + 1e-12)
-        });
-        self.baseline = Some(baseline.collect());
+    /// Takes a row, and returns the moving mean of each field.
+    fn update_means(&mut self, row: &[f64]) -> Vec<f64> {
+        self.rows.push_back(row.to_vec());
+        if self.rows.len() > MEAN_ROWS {
+            self.rows.pop_front();
+        }
+        let count = self.rows.len() as f64;
+        (0..row.len())
+            .map(|field| self.rows.iter().map(|row| row[field]).sum::<f64>() / count)
+            .collect()
+    }
+
+    /// Collects moving means, and fits the baseline once they cover enough rows.
+    fn learn(&mut self, means: Vec<f64>) {
+        if self.rows.len() == MEAN_ROWS {
+            self.means.push(means);
+        }
+        if self.means.len() + MEAN_ROWS > BASELINE_ROWS {
+            let collected = std::mem::take(&mut self.means);
+            let fields = collected.first().map_or(0, Vec::len);
+            self.baseline =
+                Some((0..fields).map(|field| FieldBaseline::fit(&collected, field)).collect());
+        }
     }
 }

@@ -1,4 +1,9 @@
-//! Detects stuck values.
+//! Detects a sensor that is stuck: its value no longer changes, or no longer comes.
+//!
+//! A *run* is a stretch of equal values, and is compared with the longest earlier one. The value of
+//! that longest run is the *rest* value, such as 0 while a machine is off. If the field rests there
+//! habitually, runs of other values are compared only with each other. Nights at 0 then do not hide
+//! a sensor that is stuck at 70.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,18 +13,27 @@ const MIN_RUN: u64 = 30;
 /// A run is stuck if it exceeds the longest earlier one by this factor.
 const RUN_FACTOR: u64 = 5;
 
+/// A field that has changed less often is a switch or a constant, which may rest as long as it
+/// likes.
+const MIN_CHANGES: u64 = 30;
+
+fn score_run(run: u64, longest_earlier: u64) -> f64 {
+    run as f64 / MIN_RUN.max(RUN_FACTOR * longest_earlier) as f64
+}
+
 /// Detects a value that stays the same for much longer than ever before.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Stuck {
     value: Option<f64>,
     /// The current run of equal values.
     run: u64,
-    /// The value with the longest run, such as 0 while a machine is off, and that run.
-    rest: (f64, u64),
-    /// Whether it has had a second run of that order.
-    is_habit: bool,
+    /// The value with the longest run, and the length of that run.
+    rest_value: f64,
+    rest_run: u64,
+    /// The rest value has had a second run of a similar length.
+    rests_habitually: bool,
     /// The longest run of any other value.
-    longest: u64,
+    longest_other: u64,
     /// The current run of missing values, and the longest earlier one.
     missing: u64,
     longest_missing: u64,
@@ -34,52 +48,67 @@ impl Stuck {
             self.missing += 1;
             return self.score();
         }
-        self.longest_missing = self.longest_missing.max(std::mem::take(&mut self.missing));
+        self.end_missing_run();
         if self.value == Some(value) {
             self.run += 1;
         } else {
             self.end_run();
-            (self.value, self.run) = (Some(value), 1);
+            self.value = Some(value);
+            self.run = 1;
         }
         self.score()
     }
 
     /// Whether the last value began a new run, of equal or of missing values.
     pub fn is_new(&self) -> bool {
-        self.run == 1 && self.missing == 0 || self.missing == 1
+        (self.run == 1 && self.missing == 0) || self.missing == 1
     }
 
     /// Ends the current run, since the next value comes much later.
     pub fn interrupt(&mut self) {
         self.end_run();
         self.value = None;
-        self.longest_missing = self.longest_missing.max(std::mem::take(&mut self.missing));
+        self.end_missing_run();
+    }
+
+    fn end_missing_run(&mut self) {
+        self.longest_missing = self.longest_missing.max(self.missing);
+        self.missing = 0;
     }
 
     fn end_run(&mut self) {
         let Some(value) = self.value else { return };
         self.changes += 1;
-        let shorter = self.run.min(self.rest.1);
-        if value == self.rest.0 {
-            self.is_habit |= shorter >= MIN_RUN && RUN_FACTOR * shorter >= self.rest.1;
+
+        let is_record = self.run > self.rest_run;
+        let shorter = self.run.min(self.rest_run);
+        if value == self.rest_value {
+            self.rests_habitually |= shorter >= MIN_RUN && RUN_FACTOR * shorter >= self.rest_run;
         } else {
-            self.longest = self.longest.max(shorter);
-            self.is_habit &= self.run <= self.rest.1;
+            // The longer of the two runs gives the rest value, so the shorter is that of another
+            // value.
+            self.longest_other = self.longest_other.max(shorter);
+            if is_record {
+                self.rests_habitually = false;
+            }
         }
-        if self.run > self.rest.1 {
-            self.rest = (value, self.run);
+
+        if is_record {
+            self.rest_value = value;
+            self.rest_run = self.run;
         }
     }
 
     fn score(&self) -> f64 {
-        // A switch may rest as long as it likes.
-        let moves = self.changes >= MIN_RUN;
-        let (run, longest) = match self.missing {
-            0 if self.is_habit && self.value != Some(self.rest.0) => (self.run, self.longest),
-            0 => (self.run, self.rest.1),
-            missing => (missing, self.longest_missing),
-        };
-        if moves { run as f64 / MIN_RUN.max(RUN_FACTOR * longest) as f64 } else { 0.0 }
+        if self.changes < MIN_CHANGES {
+            0.0
+        } else if self.missing > 0 {
+            score_run(self.missing, self.longest_missing)
+        } else if self.rests_habitually && self.value != Some(self.rest_value) {
+            score_run(self.run, self.longest_other)
+        } else {
+            score_run(self.run, self.rest_run)
+        }
     }
 }
 

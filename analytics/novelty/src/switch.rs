@@ -1,4 +1,9 @@
-//! Remembers how a field switches between operating modes, for longer than its history reaches.
+//! Remembers how a field switches between operating modes, as when a pump starts each morning. The
+//! history in which events are searched is too short to hold the last such start.
+//!
+//! The *level* of a field is the median of its last values, and a *jump* begins when a value is far
+//! from it. A jump that lasts is a *switch*, and is remembered. A later jump that starts from the
+//! same level and moves alike is recognised after a few values, so that it raises no event.
 
 use std::collections::VecDeque;
 
@@ -29,23 +34,27 @@ const RARE_AFTER: u64 = 1000;
 const MODE_LEVELS: usize = 40;
 const MODE_SHARE: f64 = 0.1;
 
+/// Beyond this many, the switch that was seen least recently is forgotten.
 const MAX_SWITCHES: usize = 64;
 
 /// What a value is part of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Phase {
+pub enum SwitchPhase {
     /// No known switch.
     Steady,
-    /// A jump that may turn out to be one.
+    /// A jump that may turn out to be a known switch.
     Undecided,
-    /// One that is under way.
+    /// A known switch that is under way.
     Switching,
-    /// Its last value, and whether it is rare and ends a long stay in one mode.
+    /// The last value of a known switch. `ends_mode` says that it is rare and ends a long stay in
+    /// one mode.
     Switched { ends_mode: bool },
 }
 
+/// A switch, or a jump that may become one.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 struct Switch {
+    /// The level before it.
     from: f64,
     /// The change after [`COMPARE_AFTER`] values, and after [`LASTED_AFTER`].
     early: f64,
@@ -55,10 +64,12 @@ struct Switch {
 }
 
 impl Switch {
+    /// Whether a change begins near the level at which this switch did, and goes the same way.
     fn starts_like(&self, from: f64, change: f64) -> bool {
         (from - self.from).abs() <= self.late.abs() / 4.0 && change * self.late > 0.0
     }
 
+    /// Whether another jump starts like this switch, and at half to twice its pace.
     fn is_like(&self, other: &Self) -> bool {
         self.starts_like(other.from, other.early)
             && (0.5..=2.0).contains(&(other.early / self.early))
@@ -67,11 +78,14 @@ impl Switch {
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Switches {
+    /// The last values, oldest first.
     values: VecDeque<f64>,
     rows: u64,
+    /// The level stands still while a jump is followed.
     level: f64,
-    /// The levels before it, newest first.
+    /// The earlier levels, newest first.
     levels: VecDeque<f64>,
+    /// The median absolute deviation of the values from the level.
     deviation: f64,
     /// The jump that is being followed.
     jump: Option<Switch>,
@@ -86,68 +100,116 @@ impl Switches {
         self.has_modes
     }
 
-    pub fn push(&mut self, value: f64) -> Phase {
+    pub fn push(&mut self, value: f64) -> SwitchPhase {
         self.rows += 1;
         if self.values.len() == LEVEL_VALUES {
             self.values.pop_front();
         }
         self.values.push_back(value);
+
         let change = value - self.level;
-        let is_away = change.abs() > JUMP_DEVIATIONS * self.deviation;
-        if self.jump.is_none() && is_away && self.rows > LEVEL_VALUES as u64 {
-            self.jump = Some(Switch { from: self.level, early: change, late: 0.0, row: self.rows });
-        }
-        let Some(mut jump) = self.jump.take().filter(|_| is_away) else {
+        self.jump = self.continue_jump(change);
+        let Some(jump) = self.jump else {
             if self.rows.is_multiple_of(LEVEL_INTERVAL) {
-                self.measure();
+                self.measure_level();
             }
-            return Phase::Steady;
+            return SwitchPhase::Steady;
         };
+
         let age = self.rows - jump.row;
-        if age <= COMPARE_AFTER {
-            jump.early = change;
-        }
-        let ends_mode = |it: &Switch| {
-            let is_near = |level: &f64| (level - jump.from).abs() <= MODE_SHARE * it.late.abs();
-            jump.row - it.row >= RARE_AFTER && self.levels.iter().all(is_near)
-        };
-        let mut known = self.known.iter().filter(|it| self.has_modes || ends_mode(it));
         if age < COMPARE_AFTER {
-            self.jump = Some(jump);
-            let may_be = known.any(|it| it.starts_like(jump.from, change));
-            return if may_be { Phase::Undecided } else { Phase::Steady };
+            let may_be_known =
+                self.candidates(&jump).any(|known| known.starts_like(jump.from, change));
+            if may_be_known { SwitchPhase::Undecided } else { SwitchPhase::Steady }
+        } else if age < LASTED_AFTER {
+            if self.recognise(&jump).is_some() {
+                SwitchPhase::Switching
+            } else {
+                SwitchPhase::Steady
+            }
+        } else {
+            self.jump = None;
+            self.complete(Switch { late: change, ..jump })
         }
-        let recurs = known.rfind(|it| it.is_like(&jump)).map(ends_mode);
-        if age < LASTED_AFTER {
-            self.jump = Some(jump);
-            return recurs.map_or(Phase::Steady, |_| Phase::Switching);
+    }
+
+    /// The jump that a value belongs to, given its `change` from the level.
+    fn continue_jump(&self, change: f64) -> Option<Switch> {
+        if !self.is_jump(change) {
+            return None;
         }
-        let is_large = change.abs() > RAMP_DEVIATIONS * self.deviation;
-        self.measure();
-        let is_abrupt = (jump.from + jump.early - self.level).abs() <= change.abs() / 4.0
-            && change.abs() > JUMP_DEVIATIONS * self.deviation;
+        match self.jump {
+            Some(jump) if self.rows - jump.row <= COMPARE_AFTER => {
+                Some(Switch { early: change, ..jump })
+            }
+            Some(jump) => Some(jump),
+            // The level is not known yet.
+            None if self.rows <= LEVEL_VALUES as u64 => None,
+            None => Some(Switch { from: self.level, early: change, late: 0.0, row: self.rows }),
+        }
+    }
+
+    fn is_jump(&self, change: f64) -> bool {
+        change.abs() > JUMP_DEVIATIONS * self.deviation
+    }
+
+    /// The known switches that a jump may repeat. Until the field has shown that it has modes, only
+    /// those count that would end one.
+    fn candidates(&self, jump: &Switch) -> impl DoubleEndedIterator<Item = &Switch> {
+        self.known.iter().filter(move |known| self.has_modes || self.ends_mode(known, jump))
+    }
+
+    /// The most recently seen switch that a jump repeats.
+    fn recognise(&self, jump: &Switch) -> Option<&Switch> {
+        self.candidates(jump).rfind(|known| known.is_like(jump))
+    }
+
+    /// Whether `known` is rare, and the field has long stayed at the level that `jump` leaves.
+    fn ends_mode(&self, known: &Switch, jump: &Switch) -> bool {
+        let tolerance = MODE_SHARE * known.late.abs();
+        jump.row - known.row >= RARE_AFTER
+            && self.levels.iter().all(|level| (level - jump.from).abs() <= tolerance)
+    }
+
+    /// Moves the level to where a jump has lasted, and remembers the jump if it is a switch.
+    fn complete(&mut self, jump: Switch) -> SwitchPhase {
+        // These two need the levels and the deviation from before the jump.
+        let phase = match self.recognise(&jump) {
+            Some(known) => SwitchPhase::Switched { ends_mode: self.ends_mode(known, &jump) },
+            None => SwitchPhase::Steady,
+        };
+        let is_large = jump.late.abs() > RAMP_DEVIATIONS * self.deviation;
+
+        // An abrupt jump came near its new level early, and stands out from the noise there too.
+        self.measure_level();
+        let left_after_early = (jump.from + jump.early - self.level).abs();
+        let is_abrupt = left_after_early <= jump.late.abs() / 4.0 && self.is_jump(jump.late);
         if !is_large && !is_abrupt {
-            return Phase::Steady;
+            return SwitchPhase::Steady;
         }
-        self.remember(Switch { late: change, ..jump });
-        self.has_modes |= recurs.is_some();
-        recurs.map_or(Phase::Steady, |ends_mode| Phase::Switched { ends_mode })
+
+        self.remember(jump);
+        self.has_modes |= phase != SwitchPhase::Steady;
+        phase
     }
 
     fn remember(&mut self, switch: Switch) {
-        self.known.retain(|it| !it.is_like(&switch));
+        self.known.retain(|known| !known.is_like(&switch));
         if self.known.len() == MAX_SWITCHES {
             self.known.remove(0);
         }
         self.known.push(switch);
     }
 
-    fn measure(&mut self) {
+    fn measure_level(&mut self) {
         self.levels.truncate(MODE_LEVELS - 1);
         self.levels.push_front(self.level);
+
         let mut values: Vec<f64> = self.values.iter().copied().collect();
         self.level = quantile(&mut values, 0.5);
-        values.iter_mut().for_each(|value| *value = (*value - self.level).abs());
+        for value in &mut values {
+            *value = (*value - self.level).abs();
+        }
         self.deviation = quantile(&mut values, 0.5);
     }
 }
