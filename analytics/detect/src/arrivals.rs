@@ -1,5 +1,9 @@
 //! Follows the arrival of one series' rows, to tell a silent source from rows that were lost,
 //! delayed or read twice.
+//!
+//! A row comes over the bus, or from the recording if the detector has missed it. There are two
+//! clocks, both in ns. *Event time* is the row's own timestamp. The *arrival clock* is the host's
+//! clock when live, and event time again in the scan of a recording.
 
 use serde::{Deserialize, Serialize};
 use tidewire_idl::{Guid, SampleInfo};
@@ -22,18 +26,18 @@ pub(crate) const MAX_CLOCK_SKEW_NS: i64 = 3_600_000_000_000;
 /// When and how a sample reached the detector.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Delivery {
-    /// On the arrival clock.
+    /// The time on the arrival clock.
     pub now: i64,
     pub route: Route,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Route {
-    /// It was taken as soon as it had arrived.
+    /// The sample was taken as soon as it had arrived.
     Direct,
-    /// It waited for the detector.
+    /// The sample waited for the detector.
     Backlog,
-    /// It was read from the recording to fill a gap.
+    /// The sample was read from the recording to fill a gap.
     CatchUp,
 }
 
@@ -48,9 +52,9 @@ pub(crate) struct Loss<'a> {
 /// What the absence of samples on an input means.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum InputState {
-    /// It has no writer: its series are not silent.
+    /// The input has no writer, so its series are not silent.
     Gone,
-    /// Samples wait to be processed: it means nothing.
+    /// Samples wait to be processed, so nothing can be said of a silence.
     Behind,
     /// All samples that have arrived are processed, but more may be under way.
     Live,
@@ -61,7 +65,7 @@ pub(crate) enum InputState {
 /// How a row relates to the one before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Continuity {
-    /// It has been delivered by the other route already.
+    /// The row has come both over the bus and from the recording, and this is the second time.
     Duplicate,
     Follows,
     /// Rows may be missing before it.
@@ -70,22 +74,51 @@ pub(crate) enum Continuity {
     StartsOver,
 }
 
+/// A time in which a source has certainly written nothing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Pause {
+    /// The event time at which it began.
+    pub since: i64,
+    pub length: i64,
+}
+
+impl Pause {
+    pub fn end(self) -> i64 {
+        self.since.saturating_add(self.length)
+    }
+}
+
+/// The moment since which the next row is awaited, on both clocks.
+#[derive(Clone, Copy, Debug)]
+struct IdleSince {
+    event_time: i64,
+    arrival: i64,
+}
+
+/// The bounds of the recent delays, which are arrival times minus event times.
+#[derive(Clone, Copy, Debug)]
+struct DelayRange {
+    lowest: i64,
+    highest: i64,
+}
+
+/// How the rows of one series have arrived. It is saved with the detector's state.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Arrivals {
     writer: [u8; 16],
-    /// Times of the newest rows from the bus and from the recording.
+    /// Event times of the newest rows from the bus and from the recording.
     live_until: i64,
     recorded_until: i64,
+    /// Rows may have been lost since the last one.
     after_loss: bool,
-    /// It was loaded from a file, and has had no live row since.
+    /// The series was loaded from a file, and has had no live row since.
     #[serde(skip)]
     is_restored: bool,
-    /// Since when no row has come: event time and arrival clock. `None` if none is expected.
+    /// This is `None` while no row is expected.
     #[serde(skip)]
-    idle_since: Option<(i64, i64)>,
-    /// The lowest and the highest recent difference of arrival clock and event time.
+    idle_since: Option<IdleSince>,
     #[serde(skip)]
-    delays: Option<(i64, i64)>,
+    delays: Option<DelayRange>,
 }
 
 impl Default for Arrivals {
@@ -106,7 +139,9 @@ impl Arrivals {
     /// Call after loading: the rows so far are not taken again by either route.
     pub fn restore(&mut self) {
         let newest = self.live_until.max(self.recorded_until);
-        (self.live_until, self.recorded_until, self.is_restored) = (newest, newest, true);
+        self.live_until = newest;
+        self.recorded_until = newest;
+        self.is_restored = true;
     }
 
     /// The writer of the last row.
@@ -114,12 +149,15 @@ impl Arrivals {
         Guid(self.writer)
     }
 
-    pub fn is_restored(&self) -> bool {
-        self.is_restored
+    /// Whether the series was loaded from a file and its source has not come back.
+    pub fn is_dormant(&self) -> bool {
+        self.is_restored && self.idle_since.is_none()
     }
 
+    /// Takes the next row, and says how it relates to the rows before it.
     pub fn push(&mut self, info: &SampleInfo, delivery: Delivery) -> Continuity {
-        let (time, Delivery { now, route }) = (info.source_time, delivery);
+        let time = info.source_time;
+        let Delivery { now, route } = delivery;
         let is_live = route != Route::CatchUp;
         // The rows of a table have no writer.
         let is_new_writer = info.writer != Guid::default() && info.writer.0 != self.writer;
@@ -129,36 +167,47 @@ impl Arrivals {
             self.push(info, delivery);
             return Continuity::StartsOver;
         }
-        let (own, other) = match is_live {
-            true => (&mut self.live_until, self.recorded_until),
-            false => (&mut self.recorded_until, self.live_until),
-        };
-        if time <= other && other > i64::MIN {
+
+        // Rows of one route may share a time, so only the other route makes a row a duplicate.
+        let other_route_until = if is_live { self.recorded_until } else { self.live_until };
+        if time <= other_route_until && other_route_until > i64::MIN {
             return Continuity::Duplicate;
         }
-        *own = time.max(*own);
+
+        if is_live {
+            self.live_until = self.live_until.max(time);
+            self.is_restored = false;
+        } else {
+            self.recorded_until = self.recorded_until.max(time);
+        }
+        // On the other routes, the delay would be the detector's own.
         if route == Route::Direct {
             self.measure_delay(now.saturating_sub(time), now);
         }
         if is_new_writer {
             self.writer = info.writer.0;
         }
-        self.is_restored &= !is_live;
-        self.idle_since = Some((self.live_until.max(self.recorded_until), now));
-        match std::mem::take(&mut self.after_loss) || is_new_run {
-            true => Continuity::AfterLoss,
-            false => Continuity::Follows,
-        }
+        let event_time = self.live_until.max(self.recorded_until);
+        self.idle_since = Some(IdleSince { event_time, arrival: now });
+
+        let may_have_gap = self.after_loss || is_new_run;
+        self.after_loss = false;
+        if may_have_gap { Continuity::AfterLoss } else { Continuity::Follows }
     }
 
+    /// Narrows the range of delays by the time since the last row, and widens it to include
+    /// `delay`.
     fn measure_delay(&mut self, delay: i64, now: i64) {
-        let elapsed = self.idle_since.map_or(0, |(_, arrived)| now.saturating_sub(arrived).max(0));
+        let elapsed = self.idle_since.map_or(0, |idle| now.saturating_sub(idle.arrival).max(0));
         let decay = elapsed / JITTER_DECAY;
-        let (lowest, highest) = self.delays.unwrap_or((delay, delay));
-        self.delays = Some((
-            lowest.saturating_add(decay).clamp(delay.saturating_sub(MAX_JITTER_NS), delay),
-            highest.saturating_sub(decay).clamp(delay, delay.saturating_add(MAX_JITTER_NS)),
-        ));
+        let DelayRange { lowest, highest } =
+            self.delays.unwrap_or(DelayRange { lowest: delay, highest: delay });
+        self.delays = Some(DelayRange {
+            lowest: lowest.saturating_add(decay).clamp(delay.saturating_sub(MAX_JITTER_NS), delay),
+            highest: highest
+                .saturating_sub(decay)
+                .clamp(delay, delay.saturating_add(MAX_JITTER_NS)),
+        });
     }
 
     /// Notes a loss, if it may concern this series of the collection point `point`.
@@ -166,40 +215,45 @@ impl Arrivals {
         if next.writer.0 == self.writer || next.writer == Guid::default() || *next.point == *point {
             self.after_loss = true;
             // A silence can be known only from the end of the loss.
-            self.idle_since = self.idle_since.map(|(since, _)| (since.max(next.source_time), now));
+            if let Some(idle) = &mut self.idle_since {
+                idle.event_time = idle.event_time.max(next.source_time);
+                idle.arrival = now;
+            }
         }
     }
 
-    /// The source has left cleanly.
+    /// Records that the source has left cleanly, so no row is awaited.
     pub fn leave(&mut self) {
         self.idle_since = None;
     }
 
     /// The detector did not run for `stall` ns before `now`: that time is no silence.
     pub fn discount(&mut self, stall: i64, now: i64) {
-        if let Some((_, arrived)) = &mut self.idle_since {
-            *arrived = arrived.saturating_add(stall).min(now);
+        if let Some(idle) = &mut self.idle_since {
+            idle.arrival = idle.arrival.saturating_add(stall).min(now);
         }
     }
 
     /// The event time since which the next row is awaited.
     pub fn awaited_since(&self) -> Option<i64> {
-        self.idle_since.map(|(since, _)| since)
+        self.idle_since.map(|idle| idle.event_time)
     }
 
-    /// The event time since which the source has written nothing, and for how long that is certain.
-    pub fn silence(&self, now: i64, input: InputState) -> Option<(i64, i64)> {
-        let (since, arrived) = self.idle_since?;
+    /// The pause of the source up to `now`, or `None` if the absence of rows says nothing.
+    pub fn silence(&self, now: i64, input: InputState) -> Option<Pause> {
+        let idle = self.idle_since?;
         let grace = match input {
             InputState::Gone | InputState::Behind => return None,
             InputState::Complete => 0,
             // A source that sends in batches pauses on the arrival clock only.
             InputState::Live => {
-                let jitter = self.delays.map_or(0, |(low, high)| high.saturating_sub(low));
+                let jitter =
+                    self.delays.map_or(0, |delays| delays.highest.saturating_sub(delays.lowest));
                 DELIVERY_GRACE_NS + 2 * jitter.min(MAX_JITTER_NS)
             }
         };
-        Some((since, now.saturating_sub(arrived).saturating_sub(grace).max(0)))
+        let length = now.saturating_sub(idle.arrival).saturating_sub(grace).max(0);
+        Some(Pause { since: idle.event_time, length })
     }
 }
 
@@ -221,6 +275,10 @@ mod tests {
         }
     }
 
+    fn pause(since: i64, length: i64) -> Pause {
+        Pause { since, length }
+    }
+
     fn direct(now: i64) -> Delivery {
         Delivery { now, route: Route::Direct }
     }
@@ -229,16 +287,16 @@ mod tests {
     fn stalls_backlogs_and_losses_are_no_silence() {
         let mut arrivals = Arrivals::default();
         arrivals.push(&info(1, S), direct(S));
-        assert_eq!(arrivals.silence(9 * S, InputState::Complete), Some((S, 8 * S)));
-        assert_eq!(arrivals.silence(9 * S, InputState::Live), Some((S, 15 * S / 2)));
+        assert_eq!(arrivals.silence(9 * S, InputState::Complete), Some(pause(S, 8 * S)));
+        assert_eq!(arrivals.silence(9 * S, InputState::Live), Some(pause(S, 15 * S / 2)));
         assert_eq!(arrivals.silence(9 * S, InputState::Behind), None);
         arrivals.discount(8 * S, 9 * S);
-        assert_eq!(arrivals.silence(9 * S, InputState::Live), Some((S, 0)));
+        assert_eq!(arrivals.silence(9 * S, InputState::Live), Some(pause(S, 0)));
 
         arrivals.lose("p1", Loss { next: &info(2, 20 * S), now: 20 * S });
         assert_eq!(arrivals.awaited_since(), Some(S), "another writer's loss");
         arrivals.lose("p1", Loss { next: &info(1, 20 * S), now: 20 * S });
-        assert_eq!(arrivals.silence(21 * S, InputState::Complete), Some((20 * S, S)));
+        assert_eq!(arrivals.silence(21 * S, InputState::Complete), Some(pause(20 * S, S)));
         assert_eq!(arrivals.push(&info(1, 21 * S), direct(21 * S)), Continuity::AfterLoss);
         assert_eq!(arrivals.push(&info(1, 22 * S), direct(22 * S)), Continuity::Follows);
     }
@@ -249,8 +307,8 @@ mod tests {
         for time in 1..=10 {
             arrivals.push(&info(1, time * S), direct(10 * S));
         }
-        assert_eq!(arrivals.silence(20 * S, InputState::Live), Some((10 * S, 0)));
-        assert!(arrivals.silence(60 * S, InputState::Live).unwrap().1 > 30 * S);
+        assert_eq!(arrivals.silence(20 * S, InputState::Live), Some(pause(10 * S, 0)));
+        assert!(arrivals.silence(60 * S, InputState::Live).unwrap().length > 30 * S);
     }
 
     #[test]

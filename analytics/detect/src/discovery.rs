@@ -1,10 +1,15 @@
-//! Discovers live topics by name or pattern.
+//! Discovers live topics by name or pattern, and subscribes to them.
+//!
+//! A topic can be read only once its type is known. If the local registry lacks it, it is looked up
+//! on the bus, where the topic's writers announce it.
 
+use std::collections::HashMap;
 use std::time::Duration;
 
 use tidewire_bus::select::selects;
-use tidewire_bus::{Participant, RawReader, RawTopic};
+use tidewire_bus::{Participant, RawReader, RawTopic, TopicInfo};
 use tidewire_idl::{TypeHandle, TypeRegistry, TypeSupport};
+use tidewire_qos::names::is_called;
 use tidewire_qos::{History, Profile, Qos};
 use tidewire_types::event::{
     Alert, Anomaly, FaultTruth, Forecast, Incident, IncidentExplanation, IncidentReview, Step,
@@ -20,16 +25,24 @@ pub(crate) const DIAGNOSTICS_TYPE: &str = "diagnostic_msgs::msg::dds_::Diagnosti
 const TYPE_LOOKUP_TIMEOUT: Duration = Duration::from_millis(250);
 const MAX_TYPE_LOOKUPS: u32 = 12;
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum TopicProgress {
+    AwaitingType {
+        failed_lookups: u32,
+    },
+    /// The topic has a reader or was given up, and is not looked at again.
+    Settled,
+}
+
 /// Subscribes to matching topics as their writers appear.
 pub(crate) struct Discovery<'a> {
-    /// Names and patterns.
-    pub topics: &'a [String],
-    /// History depth of each reader.
-    pub depth: u32,
-    pub types: &'a TypeRegistry,
-    pub profile: Option<&'a Profile>,
-    /// Topics seen so far, each with its number of failed type lookups.
-    known: Vec<(String, u32)>,
+    /// The wanted names and patterns.
+    topics: &'a [String],
+    /// History depth of each reader, unless there is a QoS profile.
+    depth: u32,
+    types: &'a TypeRegistry,
+    profile: Option<&'a Profile>,
+    known: HashMap<String, TopicProgress>,
 }
 
 impl<'a> Discovery<'a> {
@@ -39,27 +52,30 @@ impl<'a> Discovery<'a> {
         types: &'a TypeRegistry,
         profile: Option<&'a Profile>,
     ) -> Self {
-        Self { topics, depth, types, profile, known: Vec::new() }
+        Self { topics, depth, types, profile, known: HashMap::new() }
     }
 
-    /// Subscribes to the lines of a table that the recording has, if it is wanted and has had no writer.
+    /// Subscribes to the lines of a table that the recording has, if it is wanted and has had no
+    /// writer.
     pub fn table_reader(
         &mut self,
         participant: &Participant,
         table: &str,
     ) -> Result<Option<RawReader>, DetectError> {
         let is_wanted = self.topics.iter().any(|topic| topic == table || selects(topic, table));
-        if !is_wanted || self.known.iter().any(|(name, _)| name == table) {
+        if !is_wanted || self.known.contains_key(table) {
             return Ok(None);
         }
-        self.known.push((table.to_owned(), MAX_TYPE_LOOKUPS));
+        self.known.insert(table.to_owned(), TopicProgress::Settled);
+
         let topic = RawTopic::new(table, Row::TYPE_NAME, true);
         let qos = self.reader_qos(table, Qos::sensor_data());
         tracing::info!(table, "watching");
         Ok(Some(participant.raw_reader_of(&topic, &Row::descriptor(), &qos)?))
     }
 
-    fn reader_qos(&self, topic: &str, default: Qos) -> Qos {
+    /// The QoS of a topic's reader: that of the profile, or else `default` with the chosen depth.
+    pub fn reader_qos(&self, topic: &str, default: Qos) -> Qos {
         match self.profile {
             Some(profile) => profile.reader_qos(topic),
             None => Qos { history: History::KeepLast(self.depth), ..default },
@@ -73,65 +89,93 @@ impl<'a> Discovery<'a> {
         participant: &Participant,
         mut open: impl FnMut(&str, TypeHandle) -> Result<T, DetectError>,
     ) -> Result<Vec<(T, RawReader)>, DetectError> {
-        let (mut found, mut looked_up) = (Vec::new(), false);
+        let mut found = Vec::new();
         if self.topics.is_empty() {
             return Ok(found);
         }
+
+        let mut has_looked_up = false;
         for info in participant.topics() {
-            let named =
-                self.topics.iter().any(|name| tidewire_qos::names::is_called(&info.name, name));
-            let like = || self.topics.iter().any(|it| selects(it, &info.name));
-            let index = self.known.iter().position(|(name, _)| *name == info.name);
-            let over = index.is_some_and(|at| self.known[at].1 >= MAX_TYPE_LOOKUPS);
-            if over || info.writers.is_empty() || !(named || is_data(&info.type_name) && like()) {
+            if !self.should_open(&info) {
                 continue;
             }
-            let ty = self.types.get(&info.type_name);
-            // A lookup blocks the samples of other topics: at most one per call.
-            if ty.is_none() && std::mem::replace(&mut looked_up, true) {
-                continue;
-            }
-            let ty =
-                ty.or_else(|| participant.discovered_type(&info.name, TYPE_LOOKUP_TIMEOUT).ok());
-            let at = index.unwrap_or_else(|| {
-                self.known.push((info.name.clone(), 0));
-                self.known.len() - 1
-            });
-            let opened = match &ty {
-                Some(ty) => open(&info.name, ty.clone()),
-                // Its writer may announce the type a little later.
-                None if self.known[at].1 + 1 < MAX_TYPE_LOOKUPS && participant.reads_types() => {
-                    self.known[at].1 += 1;
+
+            let mut ty = self.types.get(&info.type_name);
+            if ty.is_none() {
+                // A lookup holds up the samples of other topics, so a call makes at most one.
+                if has_looked_up {
                     continue;
                 }
+                has_looked_up = true;
+                ty = participant.discovered_type(&info.name, TYPE_LOOKUP_TIMEOUT).ok();
+            }
+            if ty.is_none() {
+                let failed_lookups = self.failed_lookups(&info.name) + 1;
+                // The writer may announce the type a little later.
+                if failed_lookups < MAX_TYPE_LOOKUPS && participant.reads_types() {
+                    self.known.insert(info.name, TopicProgress::AwaitingType { failed_lookups });
+                    continue;
+                }
+            }
+
+            self.known.insert(info.name.clone(), TopicProgress::Settled);
+            let opened = match ty {
+                Some(ty) => open(&info.name, ty.clone()).map(|opened| (opened, ty)),
                 None => Err(DetectError::UnknownType {
                     topic: info.name.clone(),
                     type_name: info.type_name.clone(),
                 }),
             };
-            self.known[at].1 = MAX_TYPE_LOOKUPS;
-            let (opened, ty) = match (opened, ty) {
-                (Ok(opened), Some(ty)) => (opened, ty),
-                (Err(error), _) if named => return Err(error),
-                (Err(error), _) => {
-                    tracing::warn!(%error, topic = info.name, "not watched");
-                    continue;
-                }
-                (Ok(_), None) => continue,
-            };
-            let topic = RawTopic::new(&info.name, &info.type_name, info.keyed);
-            let ownership = info.writers[0].qos.ownership;
-            let qos = self.reader_qos(&info.name, Qos { ownership, ..Qos::sensor_data() });
-            tracing::info!(topic = info.name, "watching");
-            found.push((opened, participant.raw_reader_of(&topic, &ty, &qos)?));
+            match opened {
+                Ok((opened, ty)) => found.push((opened, self.subscribe(participant, &info, &ty)?)),
+                Err(error) if self.is_named(&info.name) => return Err(error),
+                Err(error) => tracing::warn!(%error, topic = info.name, "not watched"),
+            }
         }
         Ok(found)
+    }
+
+    /// Whether a topic is new, written and wanted. A pattern matches only topics of measurements,
+    /// so that `*` does not make a detector watch its own results.
+    fn should_open(&self, info: &TopicInfo) -> bool {
+        if info.writers.is_empty() || self.known.get(&info.name) == Some(&TopicProgress::Settled) {
+            return false;
+        }
+        if self.is_named(&info.name) {
+            return true;
+        }
+        is_data(&info.type_name) && self.topics.iter().any(|pattern| selects(pattern, &info.name))
+    }
+
+    fn is_named(&self, topic: &str) -> bool {
+        self.topics.iter().any(|name| is_called(topic, name))
+    }
+
+    fn failed_lookups(&self, topic: &str) -> u32 {
+        match self.known.get(topic) {
+            Some(TopicProgress::AwaitingType { failed_lookups }) => *failed_lookups,
+            _ => 0,
+        }
+    }
+
+    fn subscribe(
+        &self,
+        participant: &Participant,
+        info: &TopicInfo,
+        ty: &TypeHandle,
+    ) -> Result<RawReader, DetectError> {
+        let topic = RawTopic::new(&info.name, &info.type_name, info.keyed);
+        // In DDS, a reader matches only writers with the same kind of ownership.
+        let ownership = info.writers[0].qos.ownership;
+        let qos = self.reader_qos(&info.name, Qos { ownership, ..Qos::sensor_data() });
+        tracing::info!(topic = info.name, "watching");
+        Ok(participant.raw_reader_of(&topic, ty, &qos)?)
     }
 }
 
 /// Whether a type holds measurements, rather than results such as anomalies.
 pub(crate) fn is_data(type_name: &str) -> bool {
-    let found_out = [
+    let result_types = [
         Anomaly::TYPE_NAME,
         Incident::TYPE_NAME,
         IncidentExplanation::TYPE_NAME,
@@ -142,5 +186,5 @@ pub(crate) fn is_data(type_name: &str) -> bool {
         Step::TYPE_NAME,
         DIAGNOSTICS_TYPE,
     ];
-    !found_out.contains(&type_name)
+    !result_types.contains(&type_name)
 }

@@ -1,5 +1,10 @@
 //! The detection engine, shared by live subscriptions and recordings: samples in, detections out.
 //!
+//! The engine has numbered *inputs*. First come the *lanes*, each of which runs a trained model on
+//! a topic. Then come the topics that are watched without a model, which the public methods call
+//! *fresh*. An *event* is an anomaly over its whole time, and gives one [`Detection`] when it opens
+//! and one when it closes.
+//!
 //! There are two clocks. Event time is the samples' own. The arrival clock is the host's clock when
 //! live, and event time again in a recording. Staleness is measured on the arrival clock, so that a
 //! replayed experiment from years ago does not look stale.
@@ -14,23 +19,28 @@ use crate::arrivals::{Arrivals, Delivery, InputState, Loss, Route};
 use crate::event::{Detection, Phase};
 use crate::incident::{Evidence, Incidents};
 use crate::lane::{FindType, Lane};
-use crate::online::{Near, OnlineDetector, Scope};
+use crate::online::{Near, OnlineDetector, WatchScope};
 use crate::{DetectError, DetectOptions, DetectStats};
 
 /// Runs models, and detectors without a model, on their topics.
-///
-/// Its inputs are numbered: first the lanes, then the topics without a model.
 pub struct Engine {
     lanes: Vec<Lane>,
-    fresh: Vec<OnlineDetector>,
-    scope: Scope,
-    /// In ns of event time.
+    untrained: Vec<OnlineDetector>,
+    scope: WatchScope,
+    /// Anomalies that are less than this apart are one incident, in ns of event time.
     cool_down: i64,
     stats: Arc<DetectStats>,
 }
 
+/// Where the engine keeps an input: an index into its lanes, or into its untrained detectors.
+enum InputIndex {
+    Lane(usize),
+    Untrained(usize),
+}
+
 impl Engine {
-    /// Loads the models and checks each against its topic's type; `find` gets (topic, type).
+    /// Loads the models and checks each against its topic's type; `find` looks that up by the names
+    /// of the topic and the type.
     ///
     /// # Errors
     /// When a file is bad, a type unknown, or a model made for another type.
@@ -54,49 +64,67 @@ impl Engine {
         }
         Ok(Self {
             lanes,
-            fresh: Vec::new(),
-            scope: Scope { points: options.points.iter().cloned().collect(), fields: 0 },
+            untrained: Vec::new(),
+            scope: WatchScope::new(&options.points),
             cool_down: options.events.cool_down_ns(),
             stats,
         })
     }
 
-    /// Returns the lane's input. Those of the topics without a model move up by one.
+    /// Adds a lane, and returns its input number. Those of the topics without a model go up by one.
     pub(crate) fn add_lane(&mut self, lane: Lane) -> usize {
         self.lanes.push(lane);
         self.lanes.len() - 1
     }
 
+    fn locate(&self, input: usize) -> InputIndex {
+        match input.checked_sub(self.lanes.len()) {
+            None => InputIndex::Lane(input),
+            Some(index) => InputIndex::Untrained(index),
+        }
+    }
+
     /// The writer of the last sample of an anomaly's collection point and topic.
     pub(crate) fn writer_of(&mut self, anomaly: &Anomaly) -> Option<Guid> {
         let lanes = self.lanes.iter_mut().filter(|lane| lane.topic() == anomaly.topic);
-        let fresh = self.fresh.iter_mut().filter(|topic| topic.topic() == anomaly.topic);
-        let mut all =
-            lanes.flat_map(Lane::arrivals).chain(fresh.flat_map(OnlineDetector::arrivals));
-        all.find(|(point, _)| *point == anomaly.point).map(|(_, arrivals)| arrivals.writer())
+        let untrained =
+            self.untrained.iter_mut().filter(|detector| detector.topic() == anomaly.topic);
+        let mut series =
+            lanes.flat_map(Lane::arrivals).chain(untrained.flat_map(OnlineDetector::arrivals));
+        let (_, arrivals) = series.find(|(point, _)| *point == anomaly.point)?;
+        Some(arrivals.writer())
+    }
+
+    fn lanes_on(&self, topic: &str) -> impl Iterator<Item = &Lane> {
+        self.lanes.iter().filter(move |lane| lane.topic() == topic)
+    }
+
+    fn untrained_on(&self, topic: &str) -> impl Iterator<Item = &OnlineDetector> {
+        self.untrained.iter().filter(move |detector| detector.topic() == topic)
     }
 
     /// Reloads models whose files have changed. If a new model does not fit, the old one stays.
     pub fn refresh(&mut self) {
-        self.lanes.iter_mut().for_each(|lane| lane.refresh(&self.stats));
+        for lane in &mut self.lanes {
+            lane.refresh(&self.stats);
+        }
     }
 
     /// Topics that are watched without a model.
     pub fn fresh(&self) -> &[OnlineDetector] {
-        &self.fresh
+        &self.untrained
     }
 
     /// The most anomalous subsequence of an open or just closed event, and its nearest neighbour.
     pub fn near(&self, anomaly: &Anomaly) -> Option<Near> {
-        let fresh = self.fresh.iter().filter(|topic| topic.topic() == anomaly.topic);
-        let lanes = self.lanes.iter().filter(|lane| lane.topic() == anomaly.topic);
-        let fresh = fresh.filter_map(|topic| topic.near(anomaly).cloned()).next();
-        fresh.or_else(|| lanes.filter_map(|lane| lane.near(anomaly)).next())
+        self.untrained_on(&anomaly.topic)
+            .find_map(|detector| detector.near(anomaly).cloned())
+            .or_else(|| self.lanes_on(&anomaly.topic).find_map(|lane| lane.near(anomaly)))
     }
 
     /// Adds a topic without a model.
     pub fn watch(&mut self, topic: OnlineDetector) {
-        self.fresh.push(topic);
+        self.untrained.push(topic);
     }
 
     /// Takes a sample of a topic without a model, given by its index.
@@ -107,10 +135,10 @@ impl Engine {
         now: i64,
         out: &mut Vec<Detection>,
     ) {
-        self.take(self.lanes.len() + topic, sample, Delivery { now, route: Route::Direct }, out);
+        self.deliver(self.lanes.len() + topic, sample, Delivery { now, route: Route::Direct }, out);
     }
 
-    /// The lanes; a sample goes to each whose topic it is of.
+    /// The lanes. The caller passes a sample to every lane of its topic.
     pub fn lanes(&self) -> &[Lane] {
         &self.lanes
     }
@@ -118,10 +146,11 @@ impl Engine {
     /// Takes a sample of lane `lane` that arrived at `arrival`; windows wait for
     /// [`score`](Self::score).
     pub fn push(&mut self, lane: usize, sample: &Sample, arrival: i64, out: &mut Vec<Detection>) {
-        self.take(lane, sample, Delivery { now: arrival, route: Route::Direct }, out);
+        self.deliver(lane, sample, Delivery { now: arrival, route: Route::Direct }, out);
     }
 
-    pub(crate) fn take(
+    /// Passes a sample to an input.
+    pub(crate) fn deliver(
         &mut self,
         input: usize,
         sample: &Sample,
@@ -129,29 +158,34 @@ impl Engine {
         out: &mut Vec<Detection>,
     ) {
         let before = out.len();
-        let Self { lanes, fresh, scope, stats, .. } = self;
+        let index = self.locate(input);
+        let Self { lanes, untrained, scope, stats, .. } = self;
         stats.samples.fetch_add(1, Relaxed);
-        match input.checked_sub(lanes.len()) {
-            None => lanes[input].push(sample, delivery, scope, stats, out),
-            Some(topic) => fresh[topic].push(sample, delivery, scope, stats, out),
+        match index {
+            InputIndex::Lane(index) => lanes[index].push(sample, delivery, scope, stats, out),
+            InputIndex::Untrained(index) => {
+                untrained[index].push(sample, delivery, scope, stats, out)
+            }
         }
-        tally(stats, &out[before..]);
+        count_detections(stats, &out[before..]);
     }
 
     /// Records that samples of an input are missing.
     pub(crate) fn lose(&mut self, input: usize, loss: Loss<'_>) {
         let lose = |(point, arrivals): (&str, &mut Arrivals)| arrivals.lose(point, loss);
-        match input.checked_sub(self.lanes.len()) {
-            None => self.lanes[input].arrivals().for_each(lose),
-            Some(topic) => self.fresh[topic].arrivals().for_each(lose),
+        match self.locate(input) {
+            InputIndex::Lane(index) => self.lanes[index].arrivals().for_each(lose),
+            InputIndex::Untrained(index) => self.untrained[index].arrivals().for_each(lose),
         }
     }
 
     /// Records that the detector did not run for `stall` ns before `now`.
     pub(crate) fn discount(&mut self, stall: i64, now: i64) {
         let lanes = self.lanes.iter_mut().flat_map(Lane::arrivals);
-        let all = lanes.chain(self.fresh.iter_mut().flat_map(OnlineDetector::arrivals));
-        all.for_each(|(_, arrivals)| arrivals.discount(stall, now));
+        let untrained = self.untrained.iter_mut().flat_map(OnlineDetector::arrivals);
+        for (_, arrivals) in lanes.chain(untrained) {
+            arrivals.discount(stall, now);
+        }
     }
 
     /// Scores the pending windows. `clock` reads the arrival clock.
@@ -167,12 +201,12 @@ impl Engine {
         for lane in &mut self.lanes {
             lane.score(clock, &self.stats, out)?;
         }
-        tally(&self.stats, &out[before..]);
+        count_detections(&self.stats, &out[before..]);
         Ok(())
     }
 
     /// Advances the arrival clock to `now`: idle series stop waiting for late rows, stale series
-    /// are reported where `alive` says that the lane still has a writer, and calm events close.
+    /// are reported where `alive` says that the input still has a writer, and calm events close.
     ///
     /// # Errors
     /// When a detector's computation fails.
@@ -186,6 +220,7 @@ impl Engine {
         self.tick_inputs(now, &state, out)
     }
 
+    /// Works like [`Self::tick`], for inputs that may also be behind or still receiving.
     pub(crate) fn tick_inputs(
         &mut self,
         now: i64,
@@ -197,10 +232,10 @@ impl Engine {
             lane.hand_over(now, &mut self.scope, &self.stats, out)?;
             lane.tick(now, state(input), &self.stats, out)?;
         }
-        for (topic, input) in self.fresh.iter_mut().zip(self.lanes.len()..) {
-            topic.tick(now, state(input), out);
+        for (detector, input) in self.untrained.iter_mut().zip(self.lanes.len()..) {
+            detector.tick(now, state(input), out);
         }
-        tally(&self.stats, &out[before..]);
+        count_detections(&self.stats, &out[before..]);
         Ok(())
     }
 
@@ -213,45 +248,61 @@ impl Engine {
         for lane in &mut self.lanes {
             lane.finish(now, &self.stats, out)?;
         }
-        self.fresh.iter_mut().for_each(|topic| topic.finish(now, out));
-        tally(&self.stats, &out[before..]);
+        for detector in &mut self.untrained {
+            detector.finish(now, out);
+        }
+        count_detections(&self.stats, &out[before..]);
         Ok(())
     }
 
-    /// The evidence of an open or just closed event.
+    /// What each field has contributed to an open or just closed event.
     pub(crate) fn evidence(&self, anomaly: &Anomaly) -> Option<&Evidence> {
-        let mut fresh = self.fresh.iter().filter(|topic| topic.topic() == anomaly.topic);
-        let mut lanes = self.lanes.iter().filter(|lane| lane.topic() == anomaly.topic);
-        let fresh = fresh.find_map(|topic| topic.evidence(anomaly));
-        fresh.or_else(|| lanes.find_map(|lane| lane.evidence(anomaly)))
+        self.untrained_on(&anomaly.topic)
+            .find_map(|detector| detector.evidence(anomaly))
+            .or_else(|| self.lanes_on(&anomaly.topic).find_map(|lane| lane.evidence(anomaly)))
     }
 
     /// Moves the latest detections into their incidents.
     pub(crate) fn report(&self, detections: &mut Vec<Detection>, incidents: &mut Incidents) {
         for detection in detections.drain(..) {
             let anomaly = &detection.anomaly;
-            let (near, fallback) = (self.near(anomaly), Evidence::of(anomaly));
+            let near = self.near(anomaly);
+            let fallback = Evidence::of(anomaly);
             let evidence = self.evidence(anomaly).unwrap_or(&fallback);
             incidents.add(detection, near, evidence, self.cool_down);
         }
     }
 
-    /// Ends the incidents that their topics have passed. An input without writers has passed all.
-    pub(crate) fn advance(&self, incidents: &mut Incidents, state: &dyn Fn(usize) -> InputState) {
-        incidents.advance(|wanted| {
-            let lanes = self.lanes.iter().map(|lane| (lane.topic(), lane.newest()));
-            let all = lanes.chain(self.fresh.iter().map(|it| (it.topic(), it.newest())));
-            let own = all.enumerate().filter(|(_, (topic, _))| *topic == wanted);
-            let own = own.filter(|(input, _)| state(*input) != InputState::Gone);
-            own.map(|(_, (_, newest))| newest).min().unwrap_or(i64::MAX)
-        });
+    /// Ends the incidents that the event time of their topics has left behind.
+    pub(crate) fn end_past_incidents(
+        &self,
+        incidents: &mut Incidents,
+        state: &dyn Fn(usize) -> InputState,
+    ) {
+        incidents.advance(|topic| self.event_time_of(topic, state));
     }
 
-    /// Identifies what an input learns: its saved state fits only an input with the same fingerprint.
+    /// The event time that all inputs of a topic have reached. One without writers holds nothing
+    /// up.
+    fn event_time_of(&self, topic: &str, state: &dyn Fn(usize) -> InputState) -> i64 {
+        let lanes = self.lanes.iter().map(|lane| (lane.topic(), lane.newest()));
+        let untrained = self.untrained.iter().map(|detector| (detector.topic(), detector.newest()));
+
+        let mut reached = i64::MAX;
+        for (input, (input_topic, newest)) in lanes.chain(untrained).enumerate() {
+            if input_topic == topic && state(input) != InputState::Gone {
+                reached = reached.min(newest);
+            }
+        }
+        reached
+    }
+
+    /// Identifies what an input learns: its saved state fits only an input with the same
+    /// fingerprint.
     pub(crate) fn fingerprint(&self, input: usize) -> String {
-        match input.checked_sub(self.lanes.len()) {
-            None => self.lanes[input].fingerprint(),
-            Some(topic) => self.fresh[topic].fingerprint(),
+        match self.locate(input) {
+            InputIndex::Lane(index) => self.lanes[index].fingerprint(),
+            InputIndex::Untrained(index) => self.untrained[index].fingerprint(),
         }
     }
 
@@ -262,23 +313,24 @@ impl Engine {
         out: &mut Vec<Detection>,
     ) -> postcard::Result<Vec<u8>> {
         let before = out.len();
-        let saved = match input.checked_sub(self.lanes.len()) {
-            None => self.lanes[input].save(out),
-            Some(topic) => self.fresh[topic].save(out),
+        let saved = match self.locate(input) {
+            InputIndex::Lane(index) => self.lanes[index].save(out),
+            InputIndex::Untrained(index) => self.untrained[index].save(out),
         };
-        tally(&self.stats, &out[before..]);
+        count_detections(&self.stats, &out[before..]);
         saved
     }
 
+    /// Continues an input from what [`Self::save`] has returned.
     pub(crate) fn restore(&mut self, input: usize, saved: &[u8]) -> postcard::Result<()> {
-        match input.checked_sub(self.lanes.len()) {
-            None => self.lanes[input].restore(saved, &mut self.scope),
-            Some(topic) => self.fresh[topic].restore(saved, &mut self.scope),
+        match self.locate(input) {
+            InputIndex::Lane(index) => self.lanes[index].restore(saved, &mut self.scope),
+            InputIndex::Untrained(index) => self.untrained[index].restore(saved, &mut self.scope),
         }
     }
 }
 
-fn tally(stats: &DetectStats, detections: &[Detection]) {
+fn count_detections(stats: &DetectStats, detections: &[Detection]) {
     for detection in detections {
         match detection.phase {
             Phase::Opened => stats.opened.fetch_add(1, Relaxed),

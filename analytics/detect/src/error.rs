@@ -35,7 +35,7 @@ pub enum DetectError {
         /// The numeric fields that exist.
         known: Vec<String>,
     },
-    /// It is never returned, and stays for programs that match on it.
+    /// This variant is never returned. It stays for programs that match on it.
     #[error(
         "topic {topic} carries lines, which may have any fields: select the ones to monitor with --field"
     )]

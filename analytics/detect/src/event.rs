@@ -1,4 +1,8 @@
-//! From scores to events: hysteresis per series, one event per machine and topic.
+//! Turns the scores of a model's windows into events: anomalies with a start and an end.
+//!
+//! A *machine* is a collection point, and has at most one open event on a topic. Its series differ
+//! in their *group*: the other key fields. If the groups are the tags of lines, each is a machine
+//! of its own.
 //!
 //! A series becomes anomalous after some windows above the threshold, and calm after some well
 //! below it. The first anomalous series of a machine opens an event, others join it, and it
@@ -37,16 +41,26 @@ use tidewire_types::event::Anomaly;
 
 use crate::EventOptions;
 use crate::incident::{Evidence, Excursions};
+use crate::series_id::qualified_field;
 
 /// Closed events per series whose details are kept: a burst may hold many unreported ones.
-pub(crate) const MAX_RECENT_EVENTS: usize = 64;
+const MAX_RECENT_EVENTS: usize = 64;
+
+/// An anomaly lists at most this many of its contributing fields.
+const MAX_LISTED_FIELDS: usize = 16;
+
+/// Appends the details of an event, and drops the oldest beyond [`MAX_RECENT_EVENTS`].
+pub(crate) fn push_recent<T>(recent: &mut VecDeque<T>, details: T) {
+    recent.push_back(details);
+    recent.drain(..recent.len().saturating_sub(MAX_RECENT_EVENTS));
+}
 
 /// Whether a detection opens or closes its event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
-    /// It has begun; its end is not known yet.
+    /// The event has begun. Its end is not known yet.
     Opened,
-    /// It is over; the sample has its final range, peak and fields.
+    /// The event is over. The sample has its final range, peak and fields.
     Closed,
 }
 
@@ -67,9 +81,9 @@ pub struct Events {
     model: String,
     fields: Vec<String>,
     options: EventOptions,
-    /// The groups of the series are tags, which name machines. The keys of a topic name parts of one machine.
+    /// Whether the groups of the series are tags, and so name machines rather than parts of one.
     has_tags: bool,
-    machines: BTreeMap<MachineKey, Machine>,
+    machines: BTreeMap<MachineKey, MachineEvents>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -79,28 +93,59 @@ struct MachineKey {
 }
 
 #[derive(Debug, Default)]
-struct Machine {
-    series: HashMap<Arc<str>, Series>,
+struct MachineEvents {
+    /// The machine's series, by group.
+    series: HashMap<Arc<str>, Hysteresis>,
     open: Option<OpenEvent>,
-    /// Of the last closed events.
+    /// What each field has contributed to the last closed events, oldest first.
     evidence: VecDeque<Evidence>,
 }
 
-impl Machine {
+impl MachineEvents {
     fn is_in_alarm(&self) -> bool {
         self.open.as_ref().is_some_and(|open| open.reported)
     }
 }
 
+/// Decides whether one series is anomalous.
 #[derive(Debug, Default)]
-struct Series {
-    above: u32,
-    calm: u32,
-    /// Start of the first window above the threshold.
+struct Hysteresis {
+    /// Consecutive windows above the threshold, and consecutive ones well below it.
+    windows_above: u32,
+    windows_calm: u32,
+    /// Start of the first of the windows above the threshold.
     since: i64,
     anomalous: bool,
-    /// The series is anomalous because it is stale, which scores of windows cannot end.
+    /// The series is anomalous because it is stale. Its next row ends that.
     silent: bool,
+}
+
+impl Hysteresis {
+    /// Takes the score of a window whose newest rows begin at `start`.
+    fn update(&mut self, start: i64, score: &Score, options: &EventOptions) {
+        let ratio = score.ratio();
+        if ratio >= 1.0 {
+            if self.windows_above == 0 {
+                self.since = start;
+            }
+            self.windows_above += 1;
+            self.windows_calm = 0;
+            let opens_at_once = ratio >= options.open_at || score.kind == Kind::Flatline;
+            if opens_at_once || self.windows_above >= options.open_after {
+                self.anomalous = true;
+            }
+        } else if ratio < options.close_below {
+            self.windows_above = 0;
+            self.windows_calm += 1;
+            if self.windows_calm >= options.close_after {
+                self.anomalous = false;
+            }
+        } else {
+            // A window between the two limits is neither above nor calm.
+            self.windows_above = 0;
+            self.windows_calm = 0;
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -112,11 +157,47 @@ struct OpenEvent {
     /// The highest score of each contributing field, relative to its threshold.
     fields: BTreeMap<String, f64>,
     evidence: Evidence,
+    /// The event has reached the minimum duration, and was reported as opened.
     reported: bool,
 }
 
-/// Further contributing fields are not listed.
-const MAX_LISTED_FIELDS: usize = 16;
+impl OpenEvent {
+    /// Adds the score of `start..=end`, and the contribution of each field to it.
+    fn extend(&mut self, start: i64, end: i64, score: &Score, contributions: Vec<(String, f64)>) {
+        self.end = self.end.max(end);
+        if score.ratio() > self.peak.ratio() {
+            self.peak = score.clone();
+        }
+
+        // The leading field gets the score of the window, and the others their part of it.
+        let highest =
+            contributions.iter().map(|(_, share)| *share).fold(f64::MIN_POSITIVE, f64::max);
+        for (field, share) in contributions {
+            self.evidence.observe(&field, (start, end), share / highest * score.ratio());
+            if share >= highest {
+                self.evidence.add_symptom(&field, score.kind.name(), 0.0);
+            }
+            let peak_share = self.fields.entry(field).or_insert(share);
+            *peak_share = peak_share.max(share);
+        }
+    }
+
+    fn to_anomaly(&self, model: &str, point: &str) -> Anomaly {
+        let mut fields: Vec<(&String, &f64)> = self.fields.iter().collect();
+        fields.sort_by(|(_, one), (_, other)| other.total_cmp(one));
+        fields.truncate(MAX_LISTED_FIELDS);
+        Anomaly {
+            point: point.into(),
+            topic: self.topic.to_string(),
+            start_ns: self.start,
+            end_ns: self.end,
+            score: self.peak.value,
+            threshold: self.peak.threshold,
+            fields: fields.into_iter().map(|(name, _)| name.clone()).collect(),
+            model: format!("{model}/{}", self.peak.kind),
+        }
+    }
+}
 
 impl Events {
     /// Starts without events. `model` is the model's id, `fields` are the names of its fields.
@@ -135,7 +216,8 @@ impl Events {
         MachineKey { point: series.point.clone(), tags }
     }
 
-    fn machines_at<'a>(&'a self, point: &str) -> impl Iterator<Item = &'a Machine> + use<'a> {
+    fn machines_at<'a>(&'a self, point: &str) -> impl Iterator<Item = &'a MachineEvents> + use<'a> {
+        // The key without tags sorts before all others of its collection point.
         let first = MachineKey { point: point.into(), tags: None };
         let later = self.machines.range(first.clone()..);
         later.take_while(move |(key, _)| key.point == first.point).map(|(_, machine)| machine)
@@ -157,31 +239,13 @@ impl Events {
         now: i64,
         out: &mut Vec<Detection>,
     ) {
-        let options = &self.options;
         let machine = self.machines.entry(self.machine_of(key)).or_default();
         let series = machine.series.entry(key.group.clone()).or_default();
-        let ratio = score.ratio();
-        if ratio >= 1.0 {
-            if series.above == 0 {
-                series.since = start;
-            }
-            (series.above, series.calm) = (series.above + 1, 0);
-            let at_once = ratio >= options.open_at || score.kind == Kind::Flatline;
-            if !series.anomalous && (series.above >= options.open_after || at_once) {
-                series.anomalous = true;
-            }
-        } else if ratio < options.close_below {
-            (series.above, series.calm) = (0, series.calm + 1);
-            if series.calm >= options.close_after {
-                series.anomalous = false;
-            }
-        } else {
-            // Inside the hysteresis band: neither above nor calm.
-            (series.above, series.calm) = (0, 0);
-        }
-        if series.anomalous && ratio >= 1.0 {
+        series.update(start, score, &self.options);
+
+        if series.anomalous && score.ratio() >= 1.0 {
             let since = series.since;
-            self.note(key, since, (start, end), score, now, out);
+            self.open_or_extend(key, since, (start, end), score, now, out);
         }
         self.close_if_calm(&self.machine_of(key), end, now, out);
     }
@@ -198,8 +262,9 @@ impl Events {
     ) {
         let machine = self.machines.entry(self.machine_of(key)).or_default();
         let series = machine.series.entry(key.group.clone()).or_default();
-        (series.anomalous, series.silent) = (true, true);
-        self.note(key, start, (start, end), score, now, out);
+        series.anomalous = true;
+        series.silent = true;
+        self.open_or_extend(key, start, (start, end), score, now, out);
     }
 
     /// Records that a stale series has resumed.
@@ -208,7 +273,7 @@ impl Events {
         if let Some(series) = machine.and_then(|machine| machine.series.get_mut(&key.group))
             && series.silent
         {
-            *series = Series::default();
+            *series = Hysteresis::default();
         }
     }
 
@@ -230,7 +295,9 @@ impl Events {
     pub fn finish(&mut self, now: i64, out: &mut Vec<Detection>) {
         for key in self.machines_with_event() {
             let open = self.machines.get_mut(&key).and_then(|machine| machine.open.take());
-            out.extend(open.and_then(|open| self.close(&key, open, now)));
+            if let Some(open) = open {
+                out.extend(self.close(&key, open, now));
+            }
         }
     }
 
@@ -246,34 +313,34 @@ impl Events {
 
     /// Whether a collection point has an open event.
     pub fn is_open(&self, point: &str) -> bool {
-        self.machines_at(point).any(Machine::is_in_alarm)
+        self.machines_at(point).any(MachineEvents::is_in_alarm)
     }
 
     /// Whether the machine of a series has an open event.
     pub(crate) fn is_open_for(&self, series: &SeriesKey) -> bool {
-        self.machines.get(&self.machine_of(series)).is_some_and(Machine::is_in_alarm)
+        self.machines.get(&self.machine_of(series)).is_some_and(MachineEvents::is_in_alarm)
     }
 
     /// The evidence of an open or just closed event.
     pub(crate) fn evidence(&self, anomaly: &Anomaly) -> Option<&Evidence> {
         self.machines_at(&anomaly.point).find_map(|machine| {
             let open = machine.open.iter().map(|open| &open.evidence);
-            open.chain(machine.evidence.iter().rev()).find(|it| it.belongs_to(anomaly))
+            open.chain(machine.evidence.iter().rev()).find(|evidence| evidence.belongs_to(anomaly))
         })
     }
 
-    /// Adds the excursions of a series to the evidence of its open event.
-    pub(crate) fn measure(&mut self, key: &SeriesKey, excursions: &Excursions) {
+    /// Records in the open event of a series how far each field has moved from its earlier level.
+    pub(crate) fn add_excursions(&mut self, key: &SeriesKey, excursions: &Excursions) {
         let machine = self.machines.get_mut(&self.machine_of(key));
         if let Some(open) = machine.and_then(|machine| machine.open.as_mut()) {
             for (field, excursion) in self.fields.iter().zip(excursions.iter()) {
-                open.evidence.measure(&field_name(key, field), excursion);
+                open.evidence.add_excursion(&qualified_field(&key.group, field), excursion);
             }
         }
     }
 
     /// Takes the score of `start..=end` for a series that has been anomalous from `since`.
-    fn note(
+    fn open_or_extend(
         &mut self,
         key: &SeriesKey,
         since: i64,
@@ -282,8 +349,10 @@ impl Events {
         now: i64,
         out: &mut Vec<Detection>,
     ) {
-        let fields = self.names(key, score);
+        let contributions = self.contributions(key, score);
+        // A new event goes back to the windows that the hysteresis has waited through.
         let start = if self.is_open_for(key) { start } else { since };
+
         let machine_key = self.machine_of(key);
         let tags = machine_key.tags.as_deref().unwrap_or_default();
         let Some(machine) = self.machines.get_mut(&machine_key) else { return };
@@ -296,34 +365,24 @@ impl Events {
             evidence: Evidence::new(start, 0).of_machine(tags),
             reported: false,
         });
-        open.end = open.end.max(end);
-        // The leading field gets the score of the window, and the others their part of it.
-        let highest = fields.iter().map(|(_, share)| *share).fold(f64::MIN_POSITIVE, f64::max);
-        for (field, share) in fields {
-            open.evidence.observe(&field, (start, end), share / highest * score.ratio());
-            if share >= highest {
-                open.evidence.describe(&field, score.kind.name(), 0.0);
-            }
-            let peak_share = open.fields.entry(field).or_insert(share);
-            *peak_share = peak_share.max(share);
-        }
-        if score.ratio() > open.peak.ratio() {
-            open.peak = score.clone();
-        }
+        open.extend(start, end, score, contributions);
+
         let duration = open.end.saturating_sub(open.start);
         if !open.reported && duration >= self.options.min_duration_ms * 1_000_000 {
             open.reported = true;
-            let anomaly = anomaly(&self.model, &key.point, open);
+            let anomaly = open.to_anomaly(&self.model, &key.point);
             out.push(Detection { phase: Phase::Opened, noticed: now, anomaly });
         }
     }
 
     fn close_if_calm(&mut self, key: &MachineKey, time: i64, now: i64, out: &mut Vec<Detection>) {
         let Some(machine) = self.machines.get_mut(key) else { return };
-        let anomalous = machine.series.values().any(|s| s.anomalous);
+        if machine.series.values().any(|series| series.anomalous) {
+            return;
+        }
         let cool_down = self.options.cool_down_ns();
-        let over = |o: &mut OpenEvent| !anomalous && time.saturating_sub(o.end) >= cool_down;
-        if let Some(open) = machine.open.take_if(over) {
+        if let Some(open) = machine.open.take_if(|open| time.saturating_sub(open.end) >= cool_down)
+        {
             out.extend(self.close(key, open, now));
         }
     }
@@ -333,42 +392,19 @@ impl Events {
         if !open.reported {
             return None;
         }
-        let anomaly = anomaly(&self.model, &key.point, &open);
-        let evidence = &mut self.machines.get_mut(key)?.evidence;
-        evidence.push_back(open.evidence);
-        evidence.drain(..evidence.len().saturating_sub(MAX_RECENT_EVENTS));
+        let anomaly = open.to_anomaly(&self.model, &key.point);
+        push_recent(&mut self.machines.get_mut(key)?.evidence, open.evidence);
         Some(Detection { phase: Phase::Closed, noticed: now, anomaly })
     }
 
-    fn names(&self, key: &SeriesKey, score: &Score) -> Vec<(String, f64)> {
-        let name = |f: usize| field_name(key, &self.fields[f]);
+    /// The names of the fields that lead a score, each with its contribution.
+    fn contributions(&self, key: &SeriesKey, score: &Score) -> Vec<(String, f64)> {
+        let name = |field: usize| qualified_field(&key.group, &self.fields[field]).into_owned();
         // Staleness concerns all fields alike.
         if score.contributions.is_empty() {
-            return (0..self.fields.len()).map(|f| (name(f), score.ratio())).collect();
+            return (0..self.fields.len()).map(|field| (name(field), score.ratio())).collect();
         }
-        let known = score.leading().into_iter().filter(|f| *f < self.fields.len());
-        known.map(|f| (name(f), score.contributions[f])).collect()
-    }
-}
-
-fn field_name(key: &SeriesKey, field: &str) -> String {
-    match key.group.as_ref() {
-        "" => field.to_owned(),
-        group => format!("{group}/{field}"),
-    }
-}
-
-fn anomaly(model: &str, point: &str, open: &OpenEvent) -> Anomaly {
-    let mut fields: Vec<(&String, &f64)> = open.fields.iter().collect();
-    fields.sort_by(|a, b| b.1.total_cmp(a.1));
-    Anomaly {
-        point: point.into(),
-        topic: open.topic.to_string(),
-        start_ns: open.start,
-        end_ns: open.end,
-        score: open.peak.value,
-        threshold: open.peak.threshold,
-        fields: fields.into_iter().take(MAX_LISTED_FIELDS).map(|(name, _)| name.clone()).collect(),
-        model: format!("{model}/{}", open.peak.kind),
+        let leading = score.leading().into_iter().filter(|field| *field < self.fields.len());
+        leading.map(|field| (name(field), score.contributions[field])).collect()
     }
 }

@@ -1,11 +1,15 @@
-//! Chooses the fields that are watched, learned or forecast.
+//! Chooses the fields that are watched, learned or forecast, and warns of those that are left out.
+//!
+//! The user may name the fields. Otherwise they are all *measurements*: the numbers that say
+//! something about a machine.
 
 use tidewire_bus::receipts::ARRIVAL_FIELD;
 use tidewire_csv::LABELS;
 use tidewire_idl::TypeHandle;
 use tidewire_stream::{Extractor, StreamError, is_bookkeeping};
 
-/// Whether a number says something about a machine. Labels, time stamps, sequence numbers and ROS 2's covariances do not.
+/// Whether a number says something about a machine. Labels, time stamps, sequence numbers and ROS
+/// 2's covariances do not.
 pub fn is_measurement(field: &str) -> bool {
     let is_label = LABELS.iter().any(|label| label.eq_ignore_ascii_case(field));
     !is_label && !is_bookkeeping(field) && field != ARRIVAL_FIELD && !field.ends_with(".covariance")
@@ -24,37 +28,41 @@ pub(crate) fn growing_extractor(
 }
 
 /// Reads the named fields, or else the measurements outside sequences.
-pub(crate) fn extractor(ty: &TypeHandle, named: &[String]) -> Result<Extractor, StreamError> {
+pub(crate) fn fixed_extractor(ty: &TypeHandle, named: &[String]) -> Result<Extractor, StreamError> {
     if !named.is_empty() {
         return Extractor::new(ty, Some(named));
     }
-    let all = Extractor::new(ty, None)?;
-    let mut measured = all.fields().to_vec();
+
+    let numeric = Extractor::new(ty, None)?;
+    let mut measured = numeric.fields().to_vec();
     measured.retain(|field| is_measurement(field));
     // A message with nothing but a stamp, such as a compressed image, can still fall silent.
     if measured.is_empty() {
-        return Ok(all);
+        return Ok(numeric);
     }
-    say_left_out(&ty.name, all.fields().iter().filter(|field| !is_measurement(field)));
+    warn_left_out(&ty.name, numeric.fields().iter().filter(|field| !is_measurement(field)));
     Extractor::new(ty, Some(&measured))
 }
 
-/// Tells the user about the fields that a growing extractor leaves out, again whenever there are more.
+/// Tells the user about the fields that a growing extractor leaves out, again whenever there are
+/// more.
 #[derive(Default)]
 pub(crate) struct LeftOutNotice {
-    told: usize,
+    /// The number of left-out fields at the last update.
+    known_count: usize,
 }
 
 impl LeftOutNotice {
     pub fn update(&mut self, topic: &str, extractor: &Extractor) {
-        if self.has_news(extractor) {
-            say_left_out(topic, extractor.left_out());
+        if self.take_news(extractor) {
+            warn_left_out(topic, extractor.left_out());
         }
     }
 
-    /// The same for the extractor of a model, whose fields were fixed in training.
+    /// Works like [`Self::update`] for the extractor of a model, whose fields were fixed in
+    /// training.
     pub fn update_for_model(&mut self, topic: &str, extractor: &Extractor) {
-        if !self.has_news(extractor) {
+        if !self.take_news(extractor) {
             return;
         }
         let left_out = extractor.left_out().map(String::as_str);
@@ -67,13 +75,16 @@ impl LeftOutNotice {
         }
     }
 
-    fn has_news(&mut self, extractor: &Extractor) -> bool {
+    /// Whether more fields are left out than at the last call.
+    fn take_news(&mut self, extractor: &Extractor) -> bool {
         let count = extractor.left_out().len();
-        std::mem::replace(&mut self.told, count) < count
+        let has_grown = count > self.known_count;
+        self.known_count = count;
+        has_grown
     }
 }
 
-pub(crate) fn say_left_out<'a>(topic: &str, fields: impl IntoIterator<Item = &'a String>) {
+pub(crate) fn warn_left_out<'a>(topic: &str, fields: impl IntoIterator<Item = &'a String>) {
     let names: Vec<&str> =
         fields.into_iter().map(String::as_str).filter(|name| *name != ARRIVAL_FIELD).collect();
     if !names.is_empty() {
@@ -97,24 +108,24 @@ mod tests {
         let second = payload(
             serde_json::json!({"name": ["toe", "knee", "hip"], "effort": [5, 4, 3], "position": vec![0; 99]}),
         );
-        let mut all = growing_extractor(&ty, &[]).unwrap();
-        assert_eq!(all.read(&first).unwrap().values, [1.0, 2.0]);
-        assert_eq!(all.read(&second).unwrap().values, [3.0, 4.0, 5.0]);
-        assert_eq!(all.fields(), ["effort[hip]", "effort[knee]", "effort[toe]"]);
+        let mut numeric = growing_extractor(&ty, &[]).unwrap();
+        assert_eq!(numeric.read(&first).unwrap().values, [1.0, 2.0]);
+        assert_eq!(numeric.read(&second).unwrap().values, [3.0, 4.0, 5.0]);
+        assert_eq!(numeric.fields(), ["effort[hip]", "effort[knee]", "effort[toe]"]);
         assert_eq!(
-            Vec::from_iter(all.left_out()),
+            Vec::from_iter(numeric.left_out()),
             ["header.stamp.nanosec", "header.stamp.sec", "position"]
         );
 
-        let mut named = growing_extractor(&ty, &all.fields()[..2]).unwrap();
+        let mut named = growing_extractor(&ty, &numeric.fields()[..2]).unwrap();
         assert_eq!(named.read(&second).unwrap().values, [3.0, 4.0]);
     }
 
     #[test]
     fn the_stamp_of_a_ros_message_is_watched_only_by_name() {
         let ty = tidewire_types::registry().get("sensor_msgs/msg/Temperature").unwrap();
-        assert_eq!(extractor(&ty, &[]).unwrap().fields(), ["temperature", "variance"]);
+        assert_eq!(fixed_extractor(&ty, &[]).unwrap().fields(), ["temperature", "variance"]);
         let named = ["header.stamp.sec".to_owned()];
-        assert_eq!(extractor(&ty, &named).unwrap().fields(), named);
+        assert_eq!(fixed_extractor(&ty, &named).unwrap().fields(), named);
     }
 }

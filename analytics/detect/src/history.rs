@@ -1,10 +1,14 @@
 //! Detection over a recording.
+//!
+//! A scan feeds the recorded samples, in time order, to the same [`Engine`] that runs live. The
+//! newest source time stands in for the host's clock. A *source* is a recorded topic or table, and
+//! a *lane* of the engine runs one model on one source.
 
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use tidewire_idl::TypeRegistry;
+use tidewire_idl::{Sample, TypeRegistry};
 use tidewire_replay::{Selection, Source};
 
 use crate::arrivals::InputState;
@@ -42,7 +46,7 @@ pub fn scan(
 /// Like [`scan`], and also passes the most anomalous subsequence of each detection.
 ///
 /// # Errors
-/// As [`scan`].
+/// It fails in the same cases as [`scan`].
 pub fn scan_explained(
     dir: &Path,
     types: &TypeRegistry,
@@ -62,7 +66,7 @@ pub fn scan_explained(
 /// Like [`scan`], and adds the anomalies to `incidents`, whose notices go to `report`.
 ///
 /// # Errors
-/// As [`scan`].
+/// It fails in the same cases as [`scan`].
 pub fn scan_incidents(
     dir: &Path,
     types: &TypeRegistry,
@@ -73,76 +77,146 @@ pub fn scan_incidents(
     mut report: impl FnMut(Notice),
 ) -> Result<(), DetectError> {
     let mut recording = Recording::open(dir, types)?;
-    let find = |topic: &str, type_name: &str| recording.type_of(topic, type_name);
-    let mut engine = match Engine::new(options, &find, stats.clone()) {
-        // A missing topic has no type either.
-        Err(DetectError::UnknownType { topic, type_name }) => {
-            recording.find(&topic, Some(&type_name))?;
-            return Err(DetectError::UnknownType { topic, type_name });
-        }
-        engine => engine?,
+    let mut engine = load_models(&recording, options, stats)?;
+    let (sources, consumers) =
+        connect_sources(&mut recording, &mut engine, options)?.into_iter().unzip();
+    let selection = Selection { sources, points: None, start, end };
+
+    let mut scan = RecordingScan {
+        engine,
+        consumers,
+        detections: Vec::new(),
+        now: i64::MIN,
+        last_tick: i64::MIN,
+        unscored_samples: 0,
     };
-    let mut sources: Vec<Source> = Vec::new();
-    let mut lanes_of: Vec<Vec<usize>> = Vec::new();
-    for (at, lane) in engine.lanes().iter().enumerate() {
+    for item in recording.samples(&selection)? {
+        match item {
+            Ok((source, sample)) => {
+                scan.push(source, &sample, incidents)?;
+                incidents.take_notices().for_each(&mut report);
+            }
+            Err(error) => recording.damage.report(&error),
+        }
+    }
+
+    scan.finish(incidents)?;
+    incidents.take_notices().for_each(report);
+    stats.damaged.store(recording.damage.count(), Relaxed);
+    Ok(())
+}
+
+fn load_models(
+    recording: &Recording<'_>,
+    options: &DetectOptions,
+    stats: &Arc<DetectStats>,
+) -> Result<Engine, DetectError> {
+    let find_type = |topic: &str, type_name: &str| recording.type_of(topic, type_name);
+    let engine = Engine::new(options, &find_type, stats.clone());
+    if let Err(DetectError::UnknownType { topic, type_name }) = &engine {
+        // If the type is unknown because the topic is missing, that is the error to report.
+        recording.find(topic, Some(type_name))?;
+    }
+    engine
+}
+
+/// The parts of the engine that get the samples of one source, by their indexes.
+enum SourceConsumer {
+    Lanes(Vec<usize>),
+    Untrained(usize),
+}
+
+/// Finds the source of each lane, and adds the sources that are watched without a model.
+fn connect_sources(
+    recording: &mut Recording<'_>,
+    engine: &mut Engine,
+    options: &DetectOptions,
+) -> Result<Vec<(Source, SourceConsumer)>, DetectError> {
+    let mut connections = Vec::new();
+    for (index, lane) in engine.lanes().iter().enumerate() {
         let header = lane.model().header();
         let source = recording.find(lane.topic(), Some(&header.type_name))?.clone();
         if let Source::Table(table) = &source {
-            recording.fields(table, &header.fields)?;
+            // This fails if the table lacks one of the model's fields.
+            recording.table_fields(table, &header.fields)?;
         }
-        match sources.iter().position(|known| *known == source) {
-            Some(known) => lanes_of[known].push(at),
-            None => {
-                sources.push(source);
-                lanes_of.push(vec![at]);
-            }
+        match connections.iter_mut().find(|(known, _)| *known == source) {
+            Some((_, SourceConsumer::Lanes(lanes))) => lanes.push(index),
+            _ => connections.push((source, SourceConsumer::Lanes(vec![index]))),
         }
     }
-    let trained = sources.len();
+
     let open = |name: &str, ty, fields: &[String]| OnlineDetector::new(name, ty, fields, options);
-    for (source, fresh) in recording.chosen(&options.topics, &options.fields, open)? {
-        engine.watch(fresh);
-        sources.push(source);
+    for (source, detector) in recording.open_matching(&options.topics, &options.fields, open)? {
+        connections.push((source, SourceConsumer::Untrained(engine.fresh().len())));
+        engine.watch(detector);
     }
-    let selection = Selection { sources, points: None, start, end };
-    let mut out = Vec::new();
-    let (mut now, mut ticked, mut gathered) = (i64::MIN, i64::MIN, 0);
-    for item in recording.samples(&selection)? {
-        let (source, sample) = match item {
-            Ok(item) => item,
-            Err(error) => {
-                recording.damage.report(&error);
-                continue;
+    Ok(connections)
+}
+
+/// Drives the engine by the times of the samples.
+struct RecordingScan {
+    engine: Engine,
+    /// The consumer of each source.
+    consumers: Vec<SourceConsumer>,
+    /// Detections that are not in their incidents yet.
+    detections: Vec<Detection>,
+    /// The newest source time.
+    now: i64,
+    last_tick: i64,
+    unscored_samples: usize,
+}
+
+impl RecordingScan {
+    fn push(
+        &mut self,
+        source: usize,
+        sample: &Sample,
+        incidents: &mut Incidents,
+    ) -> Result<(), DetectError> {
+        self.now = self.now.max(sample.info.source_time);
+        if self.now.saturating_sub(self.last_tick) >= STALENESS_CHECK_NS {
+            self.tick()?;
+            self.engine.report(&mut self.detections, incidents);
+            self.engine.end_past_incidents(incidents, &|_| InputState::Complete);
+        }
+
+        match &self.consumers[source] {
+            SourceConsumer::Lanes(lanes) => {
+                for lane in lanes {
+                    self.engine.push(*lane, sample, self.now, &mut self.detections);
+                }
             }
-        };
-        now = now.max(sample.info.source_time);
-        if now.saturating_sub(ticked) >= STALENESS_CHECK_NS {
-            engine.tick(now, &|_| true, &mut out)?;
-            engine.report(&mut out, incidents);
-            engine.advance(incidents, &|_| InputState::Complete);
-            (ticked, gathered) = (now, 0);
-        }
-        match source.checked_sub(trained) {
-            Some(fresh) => engine.push_fresh(fresh, &sample, now, &mut out),
-            None => {
-                lanes_of[source].iter().for_each(|lane| engine.push(*lane, &sample, now, &mut out))
+            SourceConsumer::Untrained(index) => {
+                self.engine.push_fresh(*index, sample, self.now, &mut self.detections);
             }
         }
-        gathered += 1;
-        if gathered >= BATCH_SAMPLES {
-            engine.score(&|| now, &mut out)?;
-            gathered = 0;
+
+        self.unscored_samples += 1;
+        if self.unscored_samples >= BATCH_SAMPLES {
+            self.engine.score(&|| self.now, &mut self.detections)?;
+            self.unscored_samples = 0;
         }
-        engine.report(&mut out, incidents);
-        incidents.notices().for_each(&mut report);
+        self.engine.report(&mut self.detections, incidents);
+        Ok(())
     }
-    if now > i64::MIN {
-        engine.tick(now, &|_| true, &mut out)?;
-        engine.finish(now, &mut out)?;
+
+    /// Scores what waits, and looks for silent series. Every source counts as having a writer.
+    fn tick(&mut self) -> Result<(), DetectError> {
+        self.last_tick = self.now;
+        self.unscored_samples = 0;
+        self.engine.tick(self.now, &|_| true, &mut self.detections)
     }
-    engine.report(&mut out, incidents);
-    engine.advance(incidents, &|_| InputState::Gone);
-    incidents.notices().for_each(report);
-    stats.damaged.store(recording.damage.count(), Relaxed);
-    Ok(())
+
+    /// Closes all anomalies, and ends all incidents.
+    fn finish(&mut self, incidents: &mut Incidents) -> Result<(), DetectError> {
+        let has_had_samples = self.now > i64::MIN;
+        if has_had_samples {
+            self.tick()?;
+            self.engine.finish(self.now, &mut self.detections)?;
+        }
+        self.engine.report(&mut self.detections, incidents);
+        self.engine.end_past_incidents(incidents, &|_| InputState::Gone);
+        Ok(())
+    }
 }

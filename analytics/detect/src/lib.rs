@@ -4,8 +4,13 @@
 //!
 //! This crate trains models from recordings ([`train()`]), runs them on the bus ([`run`]) or on a
 //! recording ([`scan`]) and publishes `Anomaly` samples. Topics without a model are compared with
-//! their own history ([`OnlineDetector`]), and anomalies are grouped into [`incident`]s. [`score`] matches
-//! anomalies with injected faults. Start reading at [`Engine`].
+//! their own history ([`OnlineDetector`]), and anomalies are grouped into [`incident`]s. [`score`]
+//! matches anomalies with injected faults. Start reading at [`Engine`].
+//!
+//! A *collection point* is a machine, robot or gateway. A topic has one *series* for each
+//! collection point and *group*: the values of its other key fields, or the tags of a line. An
+//! *event* is an anomaly over its whole time, and gives one [`Detection`] when it opens and one
+//! when it closes.
 //!
 //! ```
 //! use tidewire_detect::{DetectError, DetectOptions, DetectStats, Engine};
@@ -35,10 +40,12 @@ mod past;
 mod point;
 mod recording;
 pub mod score;
+mod series_id;
 mod state;
 pub mod stats;
 mod train;
 mod train_relations;
+mod training_input;
 
 #[allow(deprecated)]
 pub use deprecated::*;
@@ -46,11 +53,11 @@ pub use engine::Engine;
 pub use error::DetectError;
 pub use event::{Detection, Events, Phase};
 pub use fields::is_measurement;
-pub use forecast::{
-    ForecastNodeOptions, ForecastSetup, GridSeries, forecast, forecast_recorded,
-    forecast_recorded_between, forecast_recorded_with, forecast_sample, forecast_with,
+pub use forecast::recorded::{
+    GridSeries, forecast_recorded, forecast_recorded_between, forecast_recorded_with,
     recorded_series,
 };
+pub use forecast::{ForecastNodeOptions, ForecastSetup, forecast, forecast_sample, forecast_with};
 pub use history::{scan, scan_explained, scan_incidents};
 pub use lane::Lane;
 pub use live::{LiveOptions, run, run_explained, run_with};

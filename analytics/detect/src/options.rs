@@ -19,7 +19,7 @@ use tidewire_models::{FitOptions, Kind};
 /// The default number of false alarms a day.
 pub const FALSE_ALARMS: f64 = tidewire_novelty::DEFAULT_SENSITIVITY;
 
-/// The node's parameters.
+/// What a detector watches, and where it reports.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct DetectOptions {
@@ -27,7 +27,7 @@ pub struct DetectOptions {
     pub models: Vec<ModelRef>,
     /// Topics to watch without a model, or patterns such as `*`.
     pub topics: Vec<String>,
-    /// Of those topics only these fields; empty: every numeric one.
+    /// The fields to watch in `topics`. If this is empty, all measurements are watched.
     pub fields: Vec<String>,
     /// The target rate of false alarms a day, for each series of those topics.
     pub false_alarms: f64,
@@ -69,6 +69,7 @@ pub struct ModelRef {
     pub topic: Option<String>,
 }
 
+/// The two ways to write a [`ModelRef`]: a path alone, or a map that may also name the topic.
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum ModelForm {

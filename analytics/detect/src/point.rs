@@ -1,4 +1,7 @@
 //! The collection point of a sample, and its form in published results.
+//!
+//! A collection point is the machine, robot or gateway that a sample is about. A type may have it
+//! as a key member `point`. Otherwise it comes from the sample's writer.
 
 use std::borrow::Cow;
 
@@ -9,8 +12,8 @@ use tidewire_types::line::read_tags;
 /// The bound of the key member `point` in `Anomaly`, `Incident` and `Forecast`.
 const MAX_PUBLISHED_BYTES: usize = 63;
 
-/// The key member `point`, with the site where sites share its value. For a type without that
-/// member it is the writer's point.
+/// The collection point of a sample whose key member `point` is `key_point`. Where several sites
+/// use that value, the site goes before it, as in `robot1/pump1`.
 pub(crate) fn of_sample<'a>(info: &'a SampleInfo, key_point: Option<&'a str>) -> Cow<'a, str> {
     match key_point {
         Some(key_point) => point_of_key(&info.point, key_point),
@@ -18,7 +21,8 @@ pub(crate) fn of_sample<'a>(info: &'a SampleInfo, key_point: Option<&'a str>) ->
     }
 }
 
-/// Whether `--point` chooses a series. One without a collection point, as in most files, goes by the values of its tags.
+/// Whether `--point` chooses a series. One without a collection point, as in most files, goes by
+/// the values of its tags.
 pub(crate) fn is_chosen(point: &str, tags: &str, is_wanted: impl Fn(&str) -> bool) -> bool {
     if is_wanted(point) {
         return true;

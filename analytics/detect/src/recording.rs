@@ -1,4 +1,7 @@
-//! Reads a model's input from a recording: topics and tables.
+//! Reads the input of training, detection and forecasts from a recording.
+//!
+//! A *source* is a recorded topic or a table. The rows of a table are read as lines of line
+//! protocol ([`Row`]), so that both give samples. A topic and a table may have the same name.
 
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -8,7 +11,7 @@ use tidewire_idl::{InstanceState, Sample, TypeHandle, TypeRegistry, TypeSupport}
 use tidewire_qos::fnmatch::has_wildcard;
 use tidewire_qos::names;
 use tidewire_replay::{Damage, Selection, Source, Timeline};
-use tidewire_store::replication::shards::INTERNAL_DATABASE;
+use tidewire_store::replication::shards::{INTERNAL_DATABASE, Share};
 use tidewire_store::rollups::Rollup;
 use tidewire_store::{DATABASE, Kind, StoreReader, TableName};
 use tidewire_stream::RecordedPoints;
@@ -16,20 +19,21 @@ use tidewire_types::line::Row;
 
 use crate::DetectError;
 use crate::discovery::is_data;
-use crate::fields::{is_measurement, say_left_out};
+use crate::fields::{is_measurement, warn_left_out};
 
 /// An open recording, and the damage found in it.
 pub(crate) struct Recording<'a> {
     pub reader: StoreReader,
     pub damage: Damage,
     types: &'a TypeRegistry,
+    /// The topics, and after them the tables.
     sources: Vec<Source>,
 }
 
 /// Recorded samples, each with the index of its source.
 pub(crate) struct RecordedSamples {
     timeline: Timeline,
-    /// By source.
+    /// For each source, what gives its samples the collection points that they had on the bus.
     points: Vec<RecordedPoints>,
 }
 
@@ -48,22 +52,31 @@ impl Iterator for RecordedSamples {
 impl<'a> Recording<'a> {
     pub fn open(dir: &Path, types: &'a TypeRegistry) -> Result<Self, DetectError> {
         let reader = StoreReader::open(dir)?;
-        if let Some(lacks) = tidewire_store::replication::shards::Share::lacks(dir) {
+        // In a sharded cluster, this folder may hold only a part of the data.
+        if let Some(lacks) = Share::lacks(dir) {
             tracing::warn!("{lacks}");
         }
         let sources = Source::all(&reader);
         Ok(Self { reader, damage: Damage::default(), types, sources })
     }
 
+    /// Returns the recording in `slot`, and opens it first if the slot is empty.
+    pub fn get_or_open<'s>(
+        slot: &'s mut Option<Self>,
+        dir: &Path,
+        types: &'a TypeRegistry,
+    ) -> Result<&'s mut Self, DetectError> {
+        match slot {
+            Some(recording) => Ok(recording),
+            None => Ok(slot.insert(Self::open(dir, types)?)),
+        }
+    }
+
     /// Finds a topic or table by name. A topic wins, unless the type is that of rows.
     pub fn find(&self, name: &str, type_name: Option<&str>) -> Result<&Source, DetectError> {
-        let rows_first = type_name == Some(Row::TYPE_NAME);
-        let mut found = self.sources.iter().filter(|source| is_called(source, name));
-        let first = found.next();
-        let found = match rows_first {
-            true => found.next_back().or(first),
-            false => first,
-        };
+        let prefers_table = type_name == Some(Row::TYPE_NAME);
+        let mut matches = self.sources.iter().filter(|source| is_called(source, name));
+        let found = if prefers_table { matches.next_back() } else { matches.next() };
         found.ok_or_else(|| DetectError::UnknownTopic {
             dir: self.reader.dir().into(),
             topic: name.into(),
@@ -77,13 +90,16 @@ impl<'a> Recording<'a> {
             return Some(Row::descriptor());
         }
         let recorded =
-            self.reader.topics().into_iter().find(|t| names::is_called(&t.meta.name, name));
-        let recorded = recorded.and_then(|t| t.meta.descriptor.clone().map(Arc::new));
+            self.reader.topics().into_iter().find(|topic| names::is_called(&topic.meta.name, name));
+        let recorded = recorded.and_then(|topic| topic.meta.descriptor.clone().map(Arc::new));
         recorded.or_else(|| self.types.get(type_name))
     }
 
-    /// Calls `open` with name, type and fields of each topic and table that the patterns match.
-    pub fn chosen<T>(
+    /// Calls `open` with name, type and fields of each source that `topics` names or matches.
+    ///
+    /// A source that is named must open. One that a pattern matches is skipped if it fails, unless
+    /// nothing opens at all.
+    pub fn open_matching<T>(
         &mut self,
         topics: &[String],
         fields: &[String],
@@ -93,10 +109,12 @@ impl<'a> Recording<'a> {
         for wanted in topics.iter().filter(|wanted| !has_wildcard(wanted)) {
             let source = self.find(wanted, None)?.clone();
             let (ty, fields) = self.describe(&source, fields)?;
+            // A ROS 2 name such as `/scan` is replaced by the recorded one.
             let name = if wanted.starts_with('/') { source.name() } else { wanted.clone() };
             found.push((source, open(&name, ty, &fields)?));
         }
-        let mut failed = None;
+
+        let mut first_error = None;
         let patterns = || topics.iter().filter(|wanted| has_wildcard(wanted));
         for source in self.sources.clone() {
             let name = source.name();
@@ -104,91 +122,108 @@ impl<'a> Recording<'a> {
             if is_known || !patterns().any(|pattern| names::matches(pattern, &name)) {
                 continue;
             }
-            let opened = self.describe(&source, fields).and_then(|(ty, fields)| {
-                let is_data = is_data(&ty.name);
-                is_data.then(|| open(&name, ty, &fields)).transpose()
-            });
+
+            let opened = match self.describe(&source, fields) {
+                // Patterns do not match results, such as the recorded anomalies.
+                Ok((ty, _)) if !is_data(&ty.name) => continue,
+                Ok((ty, fields)) => open(&name, ty, &fields),
+                Err(error) => Err(error),
+            };
             match opened {
-                Ok(opened) => found.extend(opened.map(|opened| (source, opened))),
+                Ok(opened) => found.push((source, opened)),
                 Err(error) => {
                     tracing::info!(%error, topic = name, "topic skipped");
-                    failed.get_or_insert(error);
+                    first_error.get_or_insert(error);
                 }
             }
         }
-        match failed.filter(|_| found.is_empty()) {
-            Some(error) => Err(error),
-            None => Ok(found),
+
+        match first_error {
+            Some(error) if found.is_empty() => Err(error),
+            _ => Ok(found),
         }
     }
 
-    /// The type of a topic or table, and the selected fields; `None` means all.
+    /// The type of a source, and the fields to read. For a topic, an empty list means all of them.
     fn describe(
         &mut self,
         source: &Source,
         wanted: &[String],
     ) -> Result<(TypeHandle, Vec<String>), DetectError> {
-        let topic = source.name();
-        if let Source::Table(table) = source {
-            return Ok((Row::descriptor(), self.fields(table, wanted)?));
-        }
-        let recorded = self.reader.topics().into_iter().find(|it| it.meta.name == topic);
-        let type_name = recorded.map(|it| it.meta.type_name.clone()).unwrap_or_default();
-        match self.type_of(&topic, &type_name) {
-            Some(ty) => Ok((ty, wanted.to_vec())),
-            None => Err(DetectError::UnknownType { topic, type_name }),
+        match source {
+            Source::Table(table) => Ok((Row::descriptor(), self.table_fields(table, wanted)?)),
+            Source::Topic(topic) => Ok((self.topic_type(topic)?, wanted.to_vec())),
         }
     }
 
-    /// The numeric fields of a table: the selected ones, or all measurements.
-    pub fn fields(
+    /// The type of the topic that was recorded under exactly this name.
+    pub fn topic_type(&self, name: &str) -> Result<TypeHandle, DetectError> {
+        let recorded = self.reader.topics().into_iter().find(|topic| topic.meta.name == name);
+        let type_name = recorded.map(|topic| topic.meta.type_name.clone()).unwrap_or_default();
+        self.type_of(name, &type_name)
+            .ok_or_else(|| DetectError::UnknownType { topic: name.to_owned(), type_name })
+    }
+
+    /// The fields to read of a table: the wanted ones, or else its measurements. A table without
+    /// measurements gives its other numbers, such as time stamps.
+    pub fn table_fields(
         &mut self,
         table: &TableName,
         wanted: &[String],
     ) -> Result<Vec<String>, DetectError> {
-        // No rows are needed.
-        let never = RangeInclusive::new(i64::MAX, i64::MIN);
-        let damage = &mut self.damage;
-        let tables = self.reader.tables();
-        let view = tables.view_past_damage(table, &never, &mut |error| damage.report(&error))?;
-        let fields = view.iter().flat_map(|view| view.fields());
-        let numeric = fields.filter(|field| field.kind != Kind::Text);
-        let known: Vec<String> = numeric.map(|field| field.name.to_string()).collect();
+        let known = self.numeric_fields(table)?;
         if let Some(field) = wanted.iter().find(|field| !known.contains(field)) {
-            let (table, field) = (table.to_string(), field.clone());
-            return Err(DetectError::UnknownField { table, field, known });
+            return Err(DetectError::UnknownField {
+                table: table.to_string(),
+                field: field.clone(),
+                known,
+            });
         }
         if !wanted.is_empty() {
             return Ok(wanted.to_vec());
         }
+
         let (measured, others): (Vec<_>, Vec<_>) =
             known.into_iter().partition(|name| is_measurement(name));
         if measured.is_empty() {
             return Ok(others);
         }
-        say_left_out(&table.to_string(), &others);
+        warn_left_out(&table.to_string(), &others);
         Ok(measured)
+    }
+
+    fn numeric_fields(&mut self, table: &TableName) -> Result<Vec<String>, DetectError> {
+        // A view of an empty time range has the fields, and reads no rows.
+        let no_time = RangeInclusive::new(i64::MAX, i64::MIN);
+        let tables = self.reader.tables();
+        let view =
+            tables.view_past_damage(table, &no_time, &mut |error| self.damage.report(&error))?;
+
+        let fields = view.iter().flat_map(|view| view.fields());
+        let numeric = fields.filter(|field| field.kind != Kind::Text);
+        Ok(numeric.map(|field| field.name.to_string()).collect())
     }
 
     /// Catches up with its recorder, and returns the tables that clients write to.
     pub fn refresh_tables(&mut self) -> Result<Vec<Source>, DetectError> {
         self.reader.refresh()?;
         self.sources = Source::all(&self.reader);
+
         let topics = self.reader.topics();
-        let is_written_table = |source: &&Source| match source {
-            Source::Topic(_) => false,
-            Source::Table(table)
-                if table.database == INTERNAL_DATABASE || Rollup::is_one(table) =>
-            {
-                false
+        let mut tables = Vec::new();
+        for source in &self.sources {
+            let Source::Table(table) = source else { continue };
+            if table.database == INTERNAL_DATABASE || Rollup::is_one(table) {
+                continue;
             }
-            // A name that both have means the topic.
-            Source::Table(table) => {
-                table.database != DATABASE
-                    || topics.iter().all(|topic| topic.meta.name != table.name)
+            // A name that both a topic and a table have means the topic.
+            let is_shadowed = table.database == DATABASE
+                && topics.iter().any(|topic| topic.meta.name == table.name);
+            if !is_shadowed {
+                tables.push(source.clone());
             }
-        };
-        Ok(self.sources.iter().filter(is_written_table).cloned().collect())
+        }
+        Ok(tables)
     }
 
     /// The selected samples in time order, with the collection points that they had on the bus.
@@ -205,14 +240,14 @@ impl<'a> Recording<'a> {
     }
 
     /// Visits all readable data samples in time order.
-    pub fn each(
+    pub fn for_each_sample(
         &mut self,
         selection: &Selection,
-        mut take: impl FnMut(&Sample),
+        mut visit: impl FnMut(&Sample),
     ) -> Result<(), DetectError> {
         for item in self.samples(selection)? {
             match item {
-                Ok((_, sample)) if sample.info.state == InstanceState::Alive => take(&sample),
+                Ok((_, sample)) if sample.info.state == InstanceState::Alive => visit(&sample),
                 Ok(_) => {}
                 Err(error) => self.damage.report(&error),
             }
@@ -223,7 +258,8 @@ impl<'a> Recording<'a> {
 
 /// A table of the default database may be qualified, as in SQL, if a topic has the same name.
 fn is_called(source: &Source, name: &str) -> bool {
-    let short = name.strip_prefix(DATABASE).and_then(|rest| rest.strip_prefix('.'));
-    let is_table = matches!(source, Source::Table(table) if table.database == DATABASE);
-    names::is_called(&source.name(), name) || is_table && short == Some(&source.name())
+    let unqualified = name.strip_prefix(DATABASE).and_then(|rest| rest.strip_prefix('.'));
+    let is_default_table = matches!(source, Source::Table(table) if table.database == DATABASE);
+    names::is_called(&source.name(), name)
+        || (is_default_table && unqualified == Some(&source.name()))
 }

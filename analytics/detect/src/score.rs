@@ -46,7 +46,7 @@ use tidewire_types::event::{Anomaly, FaultTruth};
 #[derive(Clone, Debug, PartialEq)]
 pub struct Seen {
     pub anomaly: Anomaly,
-    /// Its own source time (when the detector published it), ns.
+    /// When the detector published the sample, in ns.
     pub noticed: i64,
 }
 
@@ -87,18 +87,20 @@ pub struct Scorecard {
     pub unexplained: Vec<String>,
 }
 
+/// Whether and how soon one injected fault was found.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct FaultOutcome {
     pub point: String,
     pub topic: String,
     pub kind: String,
-    /// Its number at that point.
+    /// The fault's number at that point.
     pub id: u32,
     /// Time to the first anomaly, ms; `None` when it was missed.
     pub delay_ms: Option<f64>,
 }
 
-struct Event {
+/// All samples of one anomaly, with their latest end and their earliest publication.
+struct ReportedEvent {
     point: String,
     topic: String,
     start: i64,
@@ -106,17 +108,35 @@ struct Event {
     noticed: i64,
 }
 
-struct Fault<'a> {
+/// All announcements of one fault. `end` is `i64::MAX` if none has an end.
+struct InjectedFault<'a> {
     truth: &'a FaultTruth,
     end: i64,
 }
 
-impl Fault<'_> {
-    fn overlaps(&self, event: &Event, tolerance: Tolerance) -> bool {
+impl InjectedFault<'_> {
+    /// Whether an anomaly has the fault's point and fits its time, whatever its topic.
+    fn overlaps(&self, event: &ReportedEvent, tolerance: Tolerance) -> bool {
         self.truth.point == event.point
             && event.start <= self.end.saturating_add(tolerance.grace)
             && event.end >= self.truth.start_ns
             && event.start >= self.truth.start_ns.saturating_sub(tolerance.lead)
+    }
+
+    fn outcome(&self, events: &[ReportedEvent], tolerance: Tolerance) -> FaultOutcome {
+        let truth = self.truth;
+        let hits = events
+            .iter()
+            .filter(|event| event.topic == truth.topic && self.overlaps(event, tolerance));
+        let first_noticed = hits.map(|event| event.noticed).min();
+        let delay_ns = first_noticed.map(|time| time.saturating_sub(truth.start_ns).max(0));
+        FaultOutcome {
+            point: truth.point.clone(),
+            topic: truth.topic.clone(),
+            kind: truth.kind.clone(),
+            id: truth.id,
+            delay_ms: delay_ns.map(|delay| delay as f64 / 1e6),
+        }
     }
 }
 
@@ -124,58 +144,52 @@ impl Fault<'_> {
 /// once, and so do several announcements of one fault (same point, topic, kind and id). A fault
 /// without an end lasts for ever.
 pub fn match_events(truths: &[FaultTruth], seen: &[Seen], tolerance: Tolerance) -> Scorecard {
-    let faults = faults(truths);
-    let events = events(seen);
-    let mut scorecard = Scorecard { injected: faults.len(), ..Scorecard::default() };
-    let mut delays = Vec::new();
-    for fault in &faults {
-        let own = |e: &&Event| e.topic == fault.truth.topic && fault.overlaps(e, tolerance);
-        let first = events.iter().filter(own).map(|e| e.noticed).min();
-        let delay = |t: i64| t.saturating_sub(fault.truth.start_ns).max(0);
-        let delay_ms = first.map(|t| delay(t) as f64 / 1e6);
-        delays.extend(delay_ms);
-        scorecard.faults.push(FaultOutcome {
-            point: fault.truth.point.clone(),
-            topic: fault.truth.topic.clone(),
-            kind: fault.truth.kind.clone(),
-            id: fault.truth.id,
-            delay_ms,
-        });
-    }
-    scorecard.found = delays.len();
-    scorecard.missed = scorecard.injected - scorecard.found;
+    let faults = merge_announcements(truths);
+    let events = merge_samples(seen);
+
+    let outcomes: Vec<_> = faults.iter().map(|fault| fault.outcome(&events, tolerance)).collect();
+    let mut delays: Vec<f64> = outcomes.iter().filter_map(|outcome| outcome.delay_ms).collect();
     delays.sort_unstable_by(f64::total_cmp);
-    scorecard.delay_ms_p50 = delays.get(delays.len() / 2).copied();
+    let mut scorecard = Scorecard {
+        injected: faults.len(),
+        found: delays.len(),
+        missed: faults.len() - delays.len(),
+        delay_ms_p50: delays.get(delays.len() / 2).copied(),
+        faults: outcomes,
+        ..Scorecard::default()
+    };
+
     for event in &events {
-        let met: Vec<&Fault<'_>> = faults.iter().filter(|f| f.overlaps(event, tolerance)).collect();
-        if met.is_empty() {
+        let overlapping: Vec<&InjectedFault<'_>> =
+            faults.iter().filter(|fault| fault.overlaps(event, tolerance)).collect();
+        if overlapping.is_empty() {
             scorecard.false_alarms += 1;
             let seconds = event.end.saturating_sub(event.start) as f64 / 1e9;
             let place = format!("{}@{}", event.topic, event.point);
             scorecard.unexplained.push(format!("{place} at {} ns for {seconds:.3} s", event.start));
-        } else if met.iter().all(|f| f.truth.topic != event.topic) {
+        } else if overlapping.iter().all(|fault| fault.truth.topic != event.topic) {
             scorecard.aside += 1;
         }
     }
     scorecard
 }
 
-fn faults(truths: &[FaultTruth]) -> Vec<Fault<'_>> {
-    let mut latest: BTreeMap<(&str, &str, &str, u32), Fault<'_>> = BTreeMap::new();
+fn merge_announcements(truths: &[FaultTruth]) -> Vec<InjectedFault<'_>> {
+    let mut merged: BTreeMap<(&str, &str, &str, u32), InjectedFault<'_>> = BTreeMap::new();
     for truth in truths {
         let key = (truth.point.as_str(), truth.topic.as_str(), truth.kind.as_str(), truth.id);
         let end = if truth.end_ns > 0 { truth.end_ns } else { i64::MAX };
-        let fault = latest.entry(key).or_insert(Fault { truth, end });
+        let fault = merged.entry(key).or_insert(InjectedFault { truth, end });
         fault.end = fault.end.min(end);
     }
-    latest.into_values().collect()
+    merged.into_values().collect()
 }
 
-fn events(seen: &[Seen]) -> Vec<Event> {
-    let mut merged: BTreeMap<(&str, &str, i64), Event> = BTreeMap::new();
+fn merge_samples(seen: &[Seen]) -> Vec<ReportedEvent> {
+    let mut merged: BTreeMap<(&str, &str, i64), ReportedEvent> = BTreeMap::new();
     for Seen { anomaly, noticed } in seen {
         let key = (anomaly.point.as_str(), anomaly.topic.as_str(), anomaly.start_ns);
-        let event = merged.entry(key).or_insert_with(|| Event {
+        let event = merged.entry(key).or_insert_with(|| ReportedEvent {
             point: anomaly.point.clone(),
             topic: anomaly.topic.clone(),
             start: anomaly.start_ns,

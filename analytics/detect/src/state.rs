@@ -1,8 +1,10 @@
-//! The folder in which a detector keeps its incidents, their reviews and what it has learned.
+//! The folder in which a detector keeps its incidents, the operators' verdicts on them (*reviews*),
+//! and what it has learned.
 //!
 //! Each has a file of its own, so that damage to one does not cost the others. The layout is in
 //! `docs/reference/file-formats.md`.
 
+use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -38,7 +40,7 @@ pub struct StateDir {
     _lock: Option<FolderLock>,
 }
 
-fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> StateError {
+fn io_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> StateError {
     move |source| StateError::Io { action, path: path.to_owned(), source }
 }
 
@@ -51,12 +53,15 @@ impl StateDir {
         if dir.is_file() {
             return Err(StateError::NotAFolder { dir: dir.to_owned() });
         }
-        files::make_root(&OsFiles, dir).map_err(failed("create", dir))?;
+        files::make_root(&OsFiles, dir).map_err(io_error("create", dir))?;
+
         let lock = FolderLock::exclusive(dir).and_then(FolderLock::with_pid);
         let lock = lock.map_err(|error| match error {
             LockError::Held(pid) => StateError::InUse { dir: dir.to_owned(), pid },
-            LockError::Io(action, source) => failed(action, &dir.join(FolderLock::FILE))(source),
+            LockError::Io(action, source) => io_error(action, &dir.join(FolderLock::FILE))(source),
         })?;
+
+        // This file lets `open` recognise the folder before the first incident.
         let state = Self { dir: dir.to_owned(), _lock: Some(lock) };
         if !state.path(INCIDENTS).exists() {
             state.save_incidents(&[])?;
@@ -69,10 +74,11 @@ impl StateDir {
     /// # Errors
     /// When no detector has used it.
     pub fn open(dir: &Path) -> Result<Self, StateError> {
-        match [INCIDENTS, REVIEWS].iter().any(|name| dir.join(name).is_file()) {
-            true => Ok(Self { dir: dir.to_owned(), _lock: None }),
-            false => Err(StateError::Missing { dir: dir.to_owned() }),
+        let has_state = [INCIDENTS, REVIEWS].iter().any(|name| dir.join(name).is_file());
+        if !has_state {
+            return Err(StateError::Missing { dir: dir.to_owned() });
         }
+        Ok(Self { dir: dir.to_owned(), _lock: None })
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
@@ -82,12 +88,14 @@ impl StateDir {
     /// A file's content; empty if it is missing.
     pub(crate) fn read(&self, name: &str) -> Result<Vec<u8>, StateError> {
         let path = self.path(name);
-        Ok(if_exists(fs::read(&path)).map_err(failed("read", &path))?.unwrap_or_default())
+        let content = if_exists(fs::read(&path)).map_err(io_error("read", &path))?;
+        Ok(content.unwrap_or_default())
     }
 
+    /// Replaces a file's content atomically.
     pub(crate) fn replace(&self, name: &str, bytes: &[u8]) -> Result<(), StateError> {
         let path = self.path(name);
-        files::replace(&OsFiles, &path, bytes).map_err(failed("write", &path))
+        files::replace(&OsFiles, &path, bytes).map_err(io_error("write", &path))
     }
 
     /// The saved incidents with their reviews. Damaged parts are skipped with a warning.
@@ -108,18 +116,22 @@ impl StateDir {
     /// # Errors
     /// When the file cannot be written.
     pub fn save_incidents(&self, history: &[Incident]) -> Result<(), StateError> {
-        let json = serde_json::to_vec(history).map_err(io::Error::from);
-        self.replace(INCIDENTS, &json.map_err(failed("write", &self.path(INCIDENTS)))?)
+        let json = serde_json::to_vec(history)
+            .map_err(io::Error::from)
+            .map_err(io_error("write", &self.path(INCIDENTS)))?;
+        self.replace(INCIDENTS, &json)
     }
 
     /// The last review of each incident.
     pub(crate) fn reviews(&self) -> Result<Vec<Review>, StateError> {
-        let mut reviews = std::collections::BTreeMap::new();
+        let mut reviews = BTreeMap::new();
         let bytes = self.read(REVIEWS)?;
         let lines = bytes.split(|byte| *byte == b'\n').zip(1_u64..);
         for (text, line) in lines.filter(|(text, _)| !text.trim_ascii().is_empty()) {
             match serde_json::from_slice::<Review>(text) {
-                Ok(review) => drop(reviews.insert(review.incident().id.clone(), review)),
+                Ok(review) => {
+                    reviews.insert(review.incident().id.clone(), review);
+                }
                 Err(error) => {
                     let file = self.path(REVIEWS);
                     tracing::warn!(file = %file.display(), line, %error, "damaged: this review is skipped");
@@ -129,28 +141,29 @@ impl StateDir {
         Ok(reviews.into_values().collect())
     }
 
-    /// The size of the reviews, which grows with each.
+    /// The size of the file of reviews. It only grows, so a new size means new reviews.
     pub(crate) fn reviews_size(&self) -> u64 {
         fs::metadata(self.path(REVIEWS)).map_or(0, |file| file.len())
     }
 
-    /// Appends a review, and returns when it is on disk. A running detector applies it within a second.
+    /// Appends a review, and returns when it is on disk. A running detector applies it within a
+    /// second.
     ///
     /// # Errors
     /// When the file cannot be written.
     pub fn add_review(&self, review: &Review) -> Result<(), StateError> {
-        let path = self.path(REVIEWS);
-        // A crash may have left half a line.
+        // A crash may have left half a line, which the new review must not continue.
         let is_torn = self.read(REVIEWS)?.last().is_some_and(|last| *last != b'\n');
-        let append = || {
-            let line =
-                format!("{}{}\n", if is_torn { "\n" } else { "" }, serde_json::to_string(review)?);
-            let mut file = OpenOptions::new().append(true).create(true).open(&path)?;
-            // One write, so that the lines of several processes do not mix.
-            file.write_all(line.as_bytes())?;
-            file.sync_data()?;
-            files::sync_dir(&self.dir)
-        };
-        append().map_err(failed("write", &path))
+        let prefix = if is_torn { "\n" } else { "" };
+        self.append_review(prefix, review).map_err(io_error("write", &self.path(REVIEWS)))
+    }
+
+    fn append_review(&self, prefix: &str, review: &Review) -> io::Result<()> {
+        let line = format!("{prefix}{}\n", serde_json::to_string(review)?);
+        let mut file = OpenOptions::new().append(true).create(true).open(self.path(REVIEWS))?;
+        // The line goes out in one write, so that those of several processes do not mix.
+        file.write_all(line.as_bytes())?;
+        file.sync_data()?;
+        files::sync_dir(&self.dir)
     }
 }

@@ -1,4 +1,4 @@
-//! Counters a live table can read while the node runs.
+//! The counters of a detector or a forecast node, which other threads read for its status.
 //!
 //! ```
 //! use tidewire_detect::DetectStats;
@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
 
 use serde::Serialize;
 
-/// Shared counters of a node.
+/// The shared counters of a node. [`StatsSnapshot`] and [`LiveSnapshot`] say what each one counts.
 #[derive(Debug)]
 pub struct DetectStats {
     pub(crate) samples: AtomicU64,
@@ -43,11 +43,12 @@ pub struct DetectStats {
     pub(crate) max_lag_ns: AtomicU64,
     /// Until this time on the host's clock a live detector is not behind.
     pub(crate) current_until: AtomicI64,
-    buckets: [AtomicU64; BUCKETS],
+    latency_buckets: [AtomicU64; BUCKETS],
 }
 
-/// Latency buckets: four to the octave, from 1 us up.
+/// Latencies are counted in a logarithmic histogram that begins at 1 us.
 const BUCKETS: usize = 128;
+const BUCKETS_PER_DOUBLING: f64 = 4.0;
 
 impl Default for DetectStats {
     fn default() -> Self {
@@ -77,7 +78,7 @@ impl Default for DetectStats {
             inputs: zero(),
             max_lag_ns: zero(),
             current_until: AtomicI64::new(i64::MAX),
-            buckets: std::array::from_fn(|_| zero()),
+            latency_buckets: std::array::from_fn(|_| zero()),
         }
     }
 }
@@ -142,7 +143,7 @@ pub struct LiveSnapshot {
 }
 
 impl DetectStats {
-    /// As of `now` on the host's clock: the lag grows while the detector is held up.
+    /// The live counters at `now` on the host's clock. The lag grows while the detector is held up.
     pub fn live(&self, now: i64) -> LiveSnapshot {
         let lag_ns = now.saturating_sub(self.current_until.load(Relaxed)).max(0) as u64;
         LiveSnapshot {
@@ -164,8 +165,8 @@ impl DetectStats {
     /// Counts one latency in ns; below zero (a source's clock ahead of ours) counts as zero.
     pub fn latency(&self, ns: i64) {
         let us = (ns.max(0) as f64 / 1e3).max(1.0);
-        let bucket = (us.log2() * 4.0) as usize;
-        self.buckets[bucket.min(BUCKETS - 1)].fetch_add(1, Relaxed);
+        let bucket = (us.log2() * BUCKETS_PER_DOUBLING) as usize;
+        self.latency_buckets[bucket.min(BUCKETS - 1)].fetch_add(1, Relaxed);
     }
 
     pub fn snapshot(&self) -> StatsSnapshot {
@@ -182,21 +183,29 @@ impl DetectStats {
             damaged: self.damaged.load(Relaxed),
             swapped: self.swapped.load(Relaxed),
             unfit: self.unfit.load(Relaxed),
-            latency_p50_ns: self.quantile(0.5),
-            latency_p99_ns: self.quantile(0.99),
+            latency_p50_ns: self.latency_quantile(0.5),
+            latency_p99_ns: self.latency_quantile(0.99),
         }
     }
 
-    fn quantile(&self, q: f64) -> u64 {
-        let counts: Vec<u64> = self.buckets.iter().map(|b| b.load(Relaxed)).collect();
+    /// The latency in ns that `share` of all are within, as the middle of its bucket. It is 0 if
+    /// there are none.
+    fn latency_quantile(&self, share: f64) -> u64 {
+        let counts: Vec<u64> =
+            self.latency_buckets.iter().map(|bucket| bucket.load(Relaxed)).collect();
         let total: u64 = counts.iter().sum();
-        let mut left = (total as f64 * q).ceil() as u64;
-        for (i, count) in counts.iter().enumerate() {
-            if left > 0 && left <= *count {
-                // The middle of the bucket.
-                return (2f64.powf((i as f64 + 0.5) / 4.0) * 1e3) as u64;
+        let rank = (total as f64 * share).ceil() as u64;
+        if rank == 0 {
+            return 0;
+        }
+
+        let mut counted = 0;
+        for (bucket, count) in counts.iter().enumerate() {
+            counted += count;
+            if counted >= rank {
+                let middle_us = 2f64.powf((bucket as f64 + 0.5) / BUCKETS_PER_DOUBLING);
+                return (middle_us * 1e3) as u64;
             }
-            left = left.saturating_sub(*count);
         }
         0
     }

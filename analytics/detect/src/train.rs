@@ -1,34 +1,49 @@
-//! Trains a model from a recording.
+//! Trains a model of windows, such as an autoencoder, from a recording.
+//!
+//! The healthy rows of each series are read into memory, a window is chosen to suit their rate, and
+//! the model is fitted to the windows. A source is *sparse* if its samples may lack fields, as the
+//! lines of a table do. A missing field then keeps its last value.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use tidewire_idl::{TypeHandle, TypeRegistry, TypeSupport};
+use tidewire_idl::TypeRegistry;
 use tidewire_models::{Kind, Model, ModelError, ModelSpec, Progress, TrainingSet};
-use tidewire_replay::{Selection, Source};
+use tidewire_replay::Source;
 use tidewire_stream::{
-    Carry, Extractor, Reorder, Resample, Row, SeriesKey, SeriesProfile, StreamError, WindowSpec,
-    Windows,
+    Carry, Extractor, Reorder, Resample, Row, SeriesKey, SeriesProfile, WindowSpec, Windows,
 };
-use tidewire_types::event::FaultTruth;
-use tidewire_types::line;
 
+use crate::fields::fixed_extractor;
 use crate::recording::Recording;
-use crate::{DetectError, TrainOptions, point};
+use crate::training_input::{read_healthy_rows, source_extractor};
+use crate::{DetectError, TrainOptions};
 
 /// Rows that are later than this in a recording are not learned.
 const MAX_LATENESS_NS: i64 = 1_000_000_000;
 
-/// The time after an excluded fault that is excluded too, while its effects fade.
-const FAULT_AFTERMATH_NS: i64 = 2_000_000_000;
-
 /// Lines with one timestamp may arrive this far apart, if the series is slow.
 const MAX_LINE_SPREAD_NS: i64 = 1_000_000_000;
+
+/// The default window, and how many hops it takes to move by one window.
+const WINDOW_ROWS: usize = 64;
+const HOPS_PER_WINDOW: usize = 4;
+
+/// A series with more time than this between its rows is slow, and gets shorter windows and hops.
+const SLOW_PERIOD_NS: i64 = 20_000_000;
+const SLOW_WINDOW_ROWS: usize = 32;
+const SLOW_HOPS_PER_WINDOW: usize = 16;
+
+/// Rows may come in bursts. So a pause breaks a window only if it is several times this quantile of
+/// the intervals, and also many periods.
+const LONG_INTERVAL_QUANTILE: f64 = 0.999;
+const GAP_LONG_INTERVALS: f64 = 4.0;
+const MIN_GAP_PERIODS: f64 = 20.0;
 
 /// A trained model, and how much of its input was damaged.
 #[derive(Debug)]
 pub struct Trained {
-    /// Ready to be saved.
+    /// The model, which is not saved yet.
     pub model: Model,
     /// Damaged parts of the recording that were left out; a warning named each.
     pub damaged: u64,
@@ -50,7 +65,7 @@ pub fn train(
 /// Like [`train`], and also reports how much of the recording was damaged.
 ///
 /// # Errors
-/// As [`train`].
+/// It fails in the same cases as [`train`].
 pub fn learn(
     dir: &Path,
     types: &TypeRegistry,
@@ -61,70 +76,21 @@ pub fn learn(
     let source = recording.find(&options.topic, None)?.clone();
     let topic = source.name();
     let mut extractor =
-        extractor(&mut recording, &source, &options.fields, crate::fields::extractor)?;
-    let is_sparse = extractor.is_sparse();
-    let mut series: BTreeMap<SeriesKey, SeriesRows> = BTreeMap::new();
-    let skipped =
-        read_healthy_rows(&mut recording, source, &mut extractor, options, |key, row| {
-            series.entry(key).or_insert_with(|| SeriesRows::new(is_sparse)).push(row);
-        })?;
-    for gathering in series.values_mut() {
-        gathering.finish();
-    }
-    let found = series.len();
-    series.retain(|_, g| !g.rows.is_empty());
-    let (without, fields) = (found - series.len(), extractor.fields().to_vec());
-    if series.is_empty() {
-        let dir = dir.to_path_buf();
-        return Err(match extractor.is_sparse() && without > 0 {
-            true => DetectError::NoWholeRow { dir, table: topic, fields },
-            false => DetectError::NothingToLearn { dir, topic, skipped },
-        });
-    }
-    if extractor.is_sparse() && without > 0 {
-        tracing::warn!(
-            table = topic,
-            ?fields,
-            "{without} series lack a field and are excluded from training"
-        );
+        source_extractor(&mut recording, &source, &options.fields, fixed_extractor)?;
+    let series = read_series(&mut recording, dir, source, &mut extractor, options)?;
+    let fields = extractor.fields().to_vec();
+    if options.fields.is_empty() {
+        warn_of_counters(&fields, &series);
     }
 
-    for (at, field) in fields.iter().enumerate().filter(|_| options.fields.is_empty()) {
-        if series.values().all(|own| own.only_rises(at)) {
-            tracing::warn!(
-                field,
-                "it only rises, so later values will be anomalies: leave it out with --field"
-            );
-        }
+    let mut options = options.clone();
+    if let Some(file) = &options.from {
+        let base = Model::load(file)?;
+        start_from(&base, fields.len(), &mut options)?;
     }
-    let other = options.from.as_deref().map(Model::load).transpose()?;
-    if let Some(other) = other.as_ref().filter(|_| options.kind != Kind::Autoencoder) {
-        let (id, what) = (other.header().id.clone(), format!("a {} has no network", options.kind));
-        return Err(ModelError::NoStart { id, what }.into());
-    }
-    let (mut chosen, mut fit) = (options.clone(), options.fit.clone());
-    if let Some(other) = &other {
-        // A network is trained for one window length.
-        let own = &other.header().window;
-        let decimate = if let Resample::Decimate(rows) = own.resample { rows } else { 0 };
-        let or = |wanted, own| if wanted == 0 { own } else { wanted };
-        (chosen.window, chosen.decimate) =
-            (or(options.window, own.length), or(options.decimate, decimate));
-        fit.from = Some(other.weights_for(fields.len(), chosen.window)?);
-    }
-    let window = choose_window(&chosen, &series, extractor.is_sparse());
-    let mut set = TrainingSet { fields, length: window.length, ..TrainingSet::default() };
-    for (key, gathering) in series {
-        let mut windows = Windows::new(window.clone())?;
-        let mut cut = Vec::new();
-        for row in gathering.rows {
-            let arrival = row.time;
-            windows.push(&key, row, arrival, &mut cut);
-        }
-        windows.flush(&mut cut);
-        set.profiles.insert(key.clone(), gathering.profile);
-        set.windows.insert(key, cut);
-    }
+    let window = choose_window(&options, &series, extractor.is_sparse());
+    let set = cut_into_windows(series, fields, &window)?;
+
     let id = match options.id.as_str() {
         "" => format!("{topic}-{}", options.kind),
         id => id.to_string(),
@@ -136,107 +102,147 @@ pub fn learn(
         kind: options.kind,
         window,
     };
-    let model = Model::train(spec, &set, &fit, progress)?;
+    let model = Model::train(spec, &set, &options.fit, progress)?;
     Ok(Trained { model, damaged: recording.damage.count() })
 }
 
-/// Passes on the chosen rows in order of time, without those of known faults. Returns the number of samples that did not decode.
-pub(crate) fn read_healthy_rows(
+/// Reads the series that have at least one row with all fields. It is an error if there is none.
+fn read_series(
     recording: &mut Recording<'_>,
+    dir: &Path,
     source: Source,
     extractor: &mut Extractor,
     options: &TrainOptions,
-    mut take: impl FnMut(SeriesKey, Row),
-) -> Result<u64, DetectError> {
+) -> Result<BTreeMap<SeriesKey, SeriesRows>, DetectError> {
     let topic = source.name();
-    let faults = Faults::read(recording, options)?;
-    // The store selects a topic's points. The rows of a table may be chosen by their tags.
-    let is_by_row = matches!(source, Source::Table(_)) && !options.points.is_empty();
-    let points = (!options.points.is_empty() && !is_by_row).then(|| options.points.clone());
-    let is_wanted = |name: &str| options.points.iter().any(|wanted| wanted == name);
-    let selection =
-        Selection { sources: vec![source], points, start: options.start, end: options.end };
-    let mut skipped = 0;
-    recording.each(&selection, |sample| {
-        let Ok(row) = extractor.read(&sample.payload) else {
-            skipped += 1;
-            return;
-        };
-        let point = point::of_sample(&sample.info, row.point);
-        let time = sample.info.source_time;
-        let is_chosen = !is_by_row || point::is_chosen(&point, row.group, is_wanted);
-        if row.concerned && is_chosen && !faults.overlap(&point, time) {
-            let key = SeriesKey::new(&topic, &point, row.group);
-            take(key, Row { time, sequence: sample.info.sequence, values: row.values.to_vec() });
-        }
+    let is_sparse = extractor.is_sparse();
+    let mut series = BTreeMap::new();
+    let skipped = read_healthy_rows(recording, source, extractor, options, |key, row| {
+        series.entry(key).or_insert_with(|| SeriesRows::new(is_sparse)).push(row);
     })?;
-    Ok(skipped)
+    series.values_mut().for_each(SeriesRows::finish);
+
+    let found = series.len();
+    series.retain(|_, series| !series.rows.is_empty());
+    let incomplete = found - series.len();
+    if is_sparse && incomplete > 0 {
+        let fields = extractor.fields().to_vec();
+        if series.is_empty() {
+            return Err(DetectError::NoWholeRow { dir: dir.into(), table: topic, fields });
+        }
+        tracing::warn!(
+            table = topic,
+            ?fields,
+            "{incomplete} series lack a field and are excluded from training"
+        );
+    }
+    if series.is_empty() {
+        return Err(DetectError::NothingToLearn { dir: dir.into(), topic, skipped });
+    }
+    Ok(series)
 }
 
-/// An extractor for the chosen fields of a topic or table, or for all.
-pub(crate) fn extractor(
-    recording: &mut Recording<'_>,
-    source: &Source,
-    fields: &[String],
-    of_type: fn(&TypeHandle, &[String]) -> Result<Extractor, StreamError>,
-) -> Result<Extractor, DetectError> {
-    let topic = match source {
-        Source::Topic(topic) => topic,
-        Source::Table(table) => {
-            let fields = recording.fields(table, fields)?;
-            return Ok(Extractor::new(&line::Row::descriptor(), Some(&fields))?);
+/// A model of windows does not turn counters into rates, so the user has to leave them out.
+fn warn_of_counters(fields: &[String], series: &BTreeMap<SeriesKey, SeriesRows>) {
+    for (index, field) in fields.iter().enumerate() {
+        if series.values().all(|series| series.only_rises(index)) {
+            tracing::warn!(
+                field,
+                "it only rises, so later values will be anomalies: leave it out with --field"
+            );
         }
-    };
-    let recorded = recording.reader.topics().into_iter().find(|t| t.meta.name == *topic);
-    let type_name = recorded.map(|t| t.meta.type_name.clone()).unwrap_or_default();
-    let ty = recording.type_of(topic, &type_name);
-    let ty = ty.ok_or_else(|| DetectError::UnknownType { topic: topic.clone(), type_name })?;
-    Ok(of_type(&ty, fields)?)
+    }
+}
+
+/// Changes the options so that training starts from the weights of another model.
+fn start_from(base: &Model, fields: usize, options: &mut TrainOptions) -> Result<(), ModelError> {
+    if options.kind != Kind::Autoencoder {
+        return Err(ModelError::NoStart {
+            id: base.header().id.clone(),
+            what: format!("a {} has no network", options.kind),
+        });
+    }
+
+    // A network is trained for one window length, so the base's window is the default.
+    let base_window = &base.header().window;
+    if options.window == 0 {
+        options.window = base_window.length;
+    }
+    if options.decimate == 0
+        && let Resample::Decimate(rows) = base_window.resample
+    {
+        options.decimate = rows;
+    }
+    options.fit.from = Some(base.weights_for(fields, options.window)?);
+    Ok(())
+}
+
+fn cut_into_windows(
+    series: BTreeMap<SeriesKey, SeriesRows>,
+    fields: Vec<String>,
+    spec: &WindowSpec,
+) -> Result<TrainingSet, DetectError> {
+    let mut set = TrainingSet { fields, length: spec.length, ..TrainingSet::default() };
+    for (key, SeriesRows { rows, profile, .. }) in series {
+        let mut operator = Windows::new(spec.clone())?;
+        let mut windows = Vec::new();
+        for row in rows {
+            let arrival = row.time;
+            operator.push(&key, row, arrival, &mut windows);
+        }
+        operator.flush(&mut windows);
+
+        set.profiles.insert(key.clone(), profile);
+        set.windows.insert(key, windows);
+    }
+    Ok(set)
 }
 
 /// Collects the rows of one series in time order.
 struct SeriesRows {
     reorder: Reorder,
-    ready: Vec<Row>,
+    /// A reused buffer for the rows that `reorder` has just released.
+    released: Vec<Row>,
     rows: Vec<Row>,
     profile: SeriesProfile,
-    /// Set if rows may lack fields.
+    /// This is set if rows may lack fields.
     carry: Option<Carry>,
 }
 
 impl SeriesRows {
-    fn new(sparse: bool) -> Self {
+    fn new(is_sparse: bool) -> Self {
         Self {
             reorder: Reorder::new(MAX_LATENESS_NS),
-            ready: Vec::new(),
+            released: Vec::new(),
             rows: Vec::new(),
             profile: SeriesProfile::default(),
-            carry: sparse.then(Carry::default),
+            carry: is_sparse.then(Carry::default),
         }
     }
 
     fn push(&mut self, row: Row) {
         let usable = self.carry.is_some() || row.is_finite();
-        if usable && self.reorder.push(row, &mut self.ready).is_ok() {
-            self.keep();
+        if usable && self.reorder.push(row, &mut self.released).is_ok() {
+            self.keep_released();
         }
     }
 
     fn finish(&mut self) {
-        self.reorder.flush(&mut self.ready);
-        self.keep();
+        self.reorder.flush(&mut self.released);
+        self.keep_released();
     }
 
+    /// Whether a field never falls, and ends higher than it began.
     fn only_rises(&self, field: usize) -> bool {
         let values = || self.rows.iter().map(|row| row.values[field]);
         values().is_sorted() && values().next() < values().next_back()
     }
 
-    fn keep(&mut self) {
+    fn keep_released(&mut self) {
         if let Some(carry) = &mut self.carry {
-            carry.fill(&mut self.ready);
+            carry.fill(&mut self.released);
         }
-        for row in self.ready.drain(..) {
+        for row in self.released.drain(..) {
             self.profile.observe(&row);
             self.rows.push(row);
         }
@@ -247,60 +253,41 @@ impl SeriesRows {
 fn choose_window(
     options: &TrainOptions,
     series: &BTreeMap<SeriesKey, SeriesRows>,
-    sparse: bool,
+    is_sparse: bool,
 ) -> WindowSpec {
-    let median = |mut values: Vec<i64>| {
-        values.sort_unstable();
-        values.get(values.len() / 2).copied()
-    };
+    let profiles = || series.values().map(|series| &series.profile);
+    let mut periods: Vec<i64> = profiles().filter_map(SeriesProfile::period).collect();
+    periods.sort_unstable();
+    let period = periods.get(periods.len() / 2).map_or(1, |&median| median.max(1));
+    let long_intervals = profiles().filter_map(|profile| profile.interval(LONG_INTERVAL_QUANTILE));
+    let long_interval = long_intervals.max().unwrap_or(period);
+
     let decimate = options.decimate.max(1);
-    let period = median(series.values().filter_map(|g| g.profile.period()).collect());
-    let period = period.unwrap_or(0).max(1);
-    // Events come in bursts: the gap threshold follows from the longest usual intervals.
-    let usual = series.values().filter_map(|g| g.profile.interval(0.999)).max().unwrap_or(period);
-    let slow = period.saturating_mul(decimate as i64) > 20_000_000;
+    let is_slow = period.saturating_mul(decimate as i64) > SLOW_PERIOD_NS;
     let length = match options.window {
-        0 if slow && options.kind != Kind::Shock => 32,
-        0 => 64,
-        n => n,
+        0 if is_slow && options.kind != Kind::Shock => SLOW_WINDOW_ROWS,
+        0 => WINDOW_ROWS,
+        chosen => chosen,
     };
     let hop = match options.hop {
-        0 if slow => (length / 16).max(1),
-        0 => (length / 4).max(1),
-        n => n,
+        0 if is_slow => (length / SLOW_HOPS_PER_WINDOW).max(1),
+        0 => (length / HOPS_PER_WINDOW).max(1),
+        chosen => chosen,
     };
-    let lateness = WindowSpec::default().lateness;
+
+    let mut lateness = WindowSpec::default().lateness;
+    if is_sparse {
+        // A row waits for the other lines of its time.
+        lateness = (period / 10).clamp(lateness, MAX_LINE_SPREAD_NS);
+    }
     WindowSpec {
         length,
         hop,
         resample: if decimate > 1 { Resample::Decimate(decimate) } else { Resample::None },
         period: Some(period),
-        gap_factor: (4.0 * usual as f64 / period as f64).max(20.0),
-        lateness: if sparse { (period / 10).clamp(lateness, MAX_LINE_SPREAD_NS) } else { lateness },
-        carry: sparse,
-    }
-}
-
-/// The faulty time ranges of each point, from the ground-truth topic.
-struct Faults(Vec<(String, i64, i64)>);
-
-impl Faults {
-    fn read(recording: &mut Recording<'_>, options: &TrainOptions) -> Result<Self, DetectError> {
-        let Some(topic) = &options.exclude_faults else { return Ok(Self(Vec::new())) };
-        let sources = vec![recording.find(topic, None)?.clone()];
-        let mut faults = Vec::new();
-        recording.each(&Selection { sources, ..Selection::default() }, |sample| {
-            // Anything else on the truth topic has nothing to exclude.
-            let Ok(fault) = FaultTruth::decode(&sample.payload) else { return };
-            // The announcement of a start has no end yet; the update at its end has both.
-            let end = if fault.end_ns > 0 { fault.end_ns } else { fault.start_ns };
-            let point = point::of_sample(&sample.info, Some(&fault.point)).into_owned();
-            faults.push((point, fault.start_ns, end.saturating_add(FAULT_AFTERMATH_NS)));
-        })?;
-        Ok(Self(faults))
-    }
-
-    fn overlap(&self, point: &str, time: i64) -> bool {
-        self.0.iter().any(|(p, start, end)| p == point && (*start..=*end).contains(&time))
+        gap_factor: (GAP_LONG_INTERVALS * long_interval as f64 / period as f64)
+            .max(MIN_GAP_PERIODS),
+        lateness,
+        carry: is_sparse,
     }
 }

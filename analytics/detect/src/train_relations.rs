@@ -1,4 +1,8 @@
-//! Trains a model of relations from a recording.
+//! Trains a model of relations, which predicts each field from the others, from a recording.
+//!
+//! The *fleet* is the healthy rows of all series of a topic, by the series' names. A *base* is the
+//! model of a similar machine that training starts from. A *trial* trains once more without some of
+//! the rows, and tests on those.
 
 use std::path::Path;
 
@@ -7,11 +11,12 @@ use tidewire_models::relations::{Fleet, KIND, MAX_FIELDS, Relations, TimedRow, T
 use tidewire_models::{Header, Kind, Model, ModelError, TrainingRange};
 use tidewire_stream::{Extractor, WindowSpec, fields_hash};
 
-use crate::fields::{growing_extractor, say_left_out};
+use crate::fields::{growing_extractor, warn_left_out};
 use crate::recording::Recording;
-use crate::train::{extractor, read_healthy_rows};
+use crate::training_input::{read_healthy_rows, source_extractor};
 use crate::{DetectError, TrainOptions, Trained};
 
+/// A trained model of relations, and how it did in its trial.
 #[derive(Debug)]
 pub struct TrainedRelations {
     pub trained: Trained,
@@ -34,8 +39,8 @@ pub enum TrainError {
     Model(#[from] ModelError),
 }
 
-/// Trains on a topic or table, which is assumed to show normal operation. The kind and the windows of the options do not apply.
-/// `progress` gets the share that is done.
+/// Trains on a topic or table, which is assumed to show normal operation. The kind and the windows
+/// of the options do not apply. `progress` gets the share that is done.
 ///
 /// # Errors
 /// When the recording cannot be read, lacks the topic or its type, or holds too little of it.
@@ -49,29 +54,35 @@ pub fn learn_relations(
     let mut recording = Recording::open(dir, types)?;
     let source = recording.find(&options.topic, None)?.clone();
     let topic = source.name();
-    let named = match &base {
+    let wanted_fields = match &base {
         Some(base) if options.fields.is_empty() => &base.header().fields,
         _ => &options.fields,
     };
-    let mut extractor = extractor(&mut recording, &source, named, growing_extractor)?;
+    let mut extractor =
+        source_extractor(&mut recording, &source, wanted_fields, growing_extractor)?;
 
     let mut fleet = Fleet::new();
     let skipped =
         read_healthy_rows(&mut recording, source, &mut extractor, options, |key, row| {
             fleet.entry(key.name()).or_default().push((row.time, row.values));
         })?;
-    say_left_out(&topic, extractor.left_out());
+    warn_left_out(&topic, extractor.left_out());
     if fleet.is_empty() {
         return Err(DetectError::NothingToLearn { dir: dir.into(), topic, skipped }.into());
     }
+
     let fields = extractor.fields();
     if fields.len() > MAX_FIELDS {
         return Err(TrainError::TooManyFields { topic, fields: fields.len() });
     }
-    fleet.values_mut().flatten().for_each(|(_, row)| row.resize(fields.len(), f64::NAN));
+    // Rows from before a field first appeared are too short.
+    for (_, row) in fleet.values_mut().flatten() {
+        row.resize(fields.len(), f64::NAN);
+    }
     keep_whole_series(&mut fleet, dir, &topic, fields)?;
 
     let base = base.as_ref().map(|base| relations_of(base, fields)).transpose()?;
+    // The fit and the trial are each half of the progress.
     let relations = Relations::fit(&fleet, base, &options.fit, &mut |done| progress(done / 2.0))?;
     let trial = Trial::run(&fleet, base, &options.fit, &mut |done| progress(0.5 + done / 2.0))?;
     let model = Model::of_relations(header(options, topic, &extractor, &fleet), relations);
@@ -89,11 +100,13 @@ fn keep_whole_series(
     topic: &str,
     fields: &[String],
 ) -> Result<(), TrainError> {
-    let present: Vec<usize> =
-        (0..fields.len()).filter(|at| fleet.values().any(|rows| has_field(rows, *at))).collect();
+    let present: Vec<usize> = (0..fields.len())
+        .filter(|field| fleet.values().any(|rows| has_field(rows, *field)))
+        .collect();
     if present.is_empty() {
         return Err(TrainError::NoValue { topic: topic.into(), field: fields.join(", ") });
     }
+
     let before = fleet.len();
     fleet.retain(|_, rows| present.iter().all(|field| has_field(rows, *field)));
     if fleet.is_empty() {
@@ -114,11 +127,14 @@ fn keep_whole_series(
     Ok(())
 }
 
+/// The relations of a base model, if it has some and as many fields.
 fn relations_of<'a>(base: &'a Model, fields: &[String]) -> Result<&'a Relations, ModelError> {
-    let own = &base.header().fields;
+    let base_fields = &base.header().fields;
     let what = match base.relations() {
-        Some(relations) if own.len() == fields.len() => return Ok(relations),
-        Some(_) => format!("name as many fields as it has, in its order: {}", own.join(", ")),
+        Some(relations) if base_fields.len() == fields.len() => return Ok(relations),
+        Some(_) => {
+            format!("name as many fields as it has, in its order: {}", base_fields.join(", "))
+        }
         None => format!("its kind is {}, not {KIND}", base.kind_name()),
     };
     Err(ModelError::NoStart { id: base.header().id.clone(), what })
@@ -129,12 +145,13 @@ fn header(options: &TrainOptions, topic: String, extractor: &Extractor, fleet: &
     let rows = times().count();
     Header {
         id: if options.id.is_empty() { format!("{topic}-{KIND}") } else { options.id.clone() },
+        // `Kind` has no variant for relations, and such a model ignores this member.
         kind: Kind::Autoencoder,
         topic,
         type_name: extractor.type_name().into(),
         fields: extractor.fields().to_vec(),
         schema: fields_hash(extractor.type_name(), extractor.fields()),
-        // It looks at a row and the one before it.
+        // The model looks at a row and the one before it.
         window: WindowSpec { length: 2, hop: 1, carry: true, ..WindowSpec::default() },
         training: TrainingRange {
             start: times().min().unwrap_or(0),

@@ -1,32 +1,45 @@
 //! What a field did in an incident, against what was expected of it.
+//!
+//! An explanation has one sentence for a person, and the values that a model expected, for a chart.
+//! Many rows offer a sentence, and the most telling one is kept.
 
 use serde::{Deserialize, Serialize};
 
 /// More expected values than a chart can show are thinned out.
 const MAX_POINTS: usize = 512;
 
-/// What a sentence is about. A later one tells a person more.
+/// What a sentence is about. A later variant tells a person more.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Insight {
+    /// The value does not follow from the row before.
     #[default]
     Jump,
+    /// The value does not fit the other fields.
     Relation,
+    /// The signal has new power at some frequency.
     Tone,
 }
 
-/// Only its text is saved.
+/// How much a sentence tells. The insight decides, and then the score of its row.
+#[derive(Clone, Copy, Debug, Default, PartialEq, PartialOrd)]
+struct SentenceRank {
+    insight: Insight,
+    score: f64,
+}
+
+/// The explanation of one field. Only its text is saved.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Explanation {
-    /// It is empty if there is nothing to say.
+    /// The sentence is empty if there is nothing to say.
     pub text: String,
-    /// The kind and the score of the row that the text is about.
     #[serde(skip)]
-    rank: (Insight, f64),
+    rank: SentenceRank,
     /// The expected values with their times, at one row in 2 to the power of `thinnings`.
     #[serde(skip)]
     pub expected: Vec<(i64, f64)>,
     #[serde(skip)]
     thinnings: u32,
+    /// The number of expected values so far, whether they were kept or not.
     #[serde(skip)]
     rows: u64,
 }
@@ -38,13 +51,14 @@ impl Explanation {
 
     /// Takes a sentence if it says more than the present one, or is about a worse row.
     pub fn offer(&mut self, insight: Insight, score: f64, sentence: impl FnOnce() -> String) {
-        if (insight, score) > self.rank {
-            self.rank = (insight, score);
+        let rank = SentenceRank { insight, score };
+        if rank > self.rank {
+            self.rank = rank;
             self.text = sentence();
         }
     }
 
-    pub fn expect(&mut self, time: i64, value: f64) {
+    pub fn add_expected(&mut self, time: i64, value: f64) {
         if self.rows.is_multiple_of(1 << self.thinnings) {
             self.expected.push((time, value));
             self.thin_out();
@@ -54,8 +68,9 @@ impl Explanation {
 
     /// Adds a later anomaly of the same field, or a later state of the same anomaly.
     pub fn merge(&mut self, later: &Self) {
-        self.offer(later.rank.0, later.rank.1, || later.text.clone());
+        self.offer(later.rank.insight, later.rank.score, || later.text.clone());
         if let Some((start, _)) = later.expected.first() {
+            // A later state of the same anomaly repeats the values of the earlier one.
             self.expected.retain(|(time, _)| time < start);
             self.thin_out();
             self.expected.extend(&later.expected);

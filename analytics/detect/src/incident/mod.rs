@@ -6,7 +6,9 @@
 mod evidence;
 mod excursion;
 mod explanation;
+mod recent;
 mod record;
+mod similarity;
 mod tracker;
 
 use tidewire_qos::{Profile, Qos};
@@ -26,12 +28,15 @@ pub fn review_topic(topic: &str) -> String {
     format!("{topic}_review")
 }
 
-/// The topic of their `IncidentExplanation` samples.
+/// The topic of the `IncidentExplanation` samples for the incidents on `topic`.
 pub fn explanation_topic(topic: &str) -> String {
     format!("{topic}_explanation")
 }
 
-/// What happened, for the last part of an anomaly's `model`. A model of windows has the name of a detector there.
+/// The kind of fault that an anomaly's `model` stands for: `event`, `state`, `stuck` or `silent`.
+///
+/// That member ends with the kind, as in `novelty/stuck`. A model of windows has the name of one of
+/// its detectors there instead, as in `pump/flatline`.
 pub fn kind_of(model: &str) -> &str {
     match model.rsplit('/').next().unwrap_or_default() {
         "autoencoder" | "shock" => "event",
@@ -42,9 +47,9 @@ pub fn kind_of(model: &str) -> &str {
     }
 }
 
-/// The QoS of these topics. Late joiners must get their samples, so only the partition follows the
-/// profile.
+/// The QoS of the topics of incidents, reviews and explanations. Late joiners must get their
+/// samples, so only the partition follows the profile.
 pub fn qos(profile: Option<&Profile>, topic: &str) -> Qos {
-    let partition = profile.map(|it| it.writer_qos(topic).partition).unwrap_or_default();
+    let partition = profile.map(|profile| profile.writer_qos(topic).partition).unwrap_or_default();
     Qos { partition, ..Qos::event() }
 }

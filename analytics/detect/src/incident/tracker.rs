@@ -1,5 +1,9 @@
 //! Groups anomalies into incidents, and withholds those that are like an incident marked as normal.
 //!
+//! An incident belongs to one *machine*: a collection point together with its tags. A *review* is
+//! an operator's verdict on an incident. Whatever is to be published waits as a [`Notice`] until
+//! the caller takes it.
+//!
 //! Whether an anomaly joins an incident depends on event times alone: an incident that was closed
 //! before a slower topic reported its part is opened again.
 
@@ -8,6 +12,7 @@ use std::collections::{BTreeMap, HashSet, VecDeque};
 use tidewire_stream::fields_hash;
 use tidewire_types::event::Anomaly;
 
+use super::recent::{IncidentOutline, RecentIncident};
 use super::{Evidence, Incident, Review, Similar, Verdict};
 use crate::{Detection, Near, Phase};
 
@@ -17,6 +22,7 @@ const JOIN_ROWS: i64 = 10;
 /// Earlier incidents that are kept, to list and to compare with. Reviews are kept without a limit.
 const MAX_HISTORY: usize = 1000;
 
+/// An incident's id is this many hex digits of a hash.
 const ID_DIGITS: usize = 10;
 
 /// What a detector reports.
@@ -31,73 +37,27 @@ pub enum Notice {
 /// The incidents of one detector.
 #[derive(Debug, Default)]
 pub struct Incidents {
-    /// Sets the ids of files with equal times apart.
+    /// The name of the scanned file. It goes into the ids, since files may have equal times.
     origin: String,
-    /// As last reported, oldest first.
+    /// The latest incidents as last reported, oldest first.
     history: VecDeque<Incident>,
     /// The last review of each incident.
     reviews: BTreeMap<String, Review>,
     /// By collection point, the incidents that an anomaly may join.
-    recent: BTreeMap<String, Vec<Recent>>,
+    recent: BTreeMap<String, Vec<RecentIncident>>,
+    /// The number of anomalies that are or were withheld, and have not been released.
     withheld: u64,
     notices: Vec<Notice>,
-}
-
-#[derive(Debug)]
-struct Recent {
-    incident: Incident,
-    /// A machine is a collection point with its tags.
-    tags: String,
-    /// The longest pause between its anomalies, ns.
-    gap: i64,
-    /// The score of the anomaly that gave it its kind.
-    strongest: f64,
-    open: Vec<OpenAnomaly>,
-    /// Anomalies that are reported only if it outgrows the normal incident that it is like.
-    withheld: Vec<Notice>,
-    /// The id of that incident.
-    normal: Option<String>,
-    reported: Option<Outline>,
-}
-
-#[derive(Debug)]
-struct OpenAnomaly {
-    anomaly: Anomaly,
-    is_reported: bool,
-}
-
-/// An incident is reported again when this changes.
-#[derive(Debug, PartialEq)]
-struct Outline {
-    ongoing: bool,
-    verdict: Verdict,
-    kind: String,
-    note: String,
-    /// Rounded logarithms: the steps are factors of 2, 2 and about 1.25.
-    fields: u32,
-    seconds: u32,
-    score: i32,
-}
-
-impl Outline {
-    fn of(incident: &Incident) -> Self {
-        Self {
-            ongoing: incident.ongoing,
-            verdict: incident.verdict,
-            kind: incident.kind.clone(),
-            note: incident.note.clone(),
-            fields: incident.fields.len().max(1).ilog2(),
-            seconds: (incident.duration() / 1_000_000_000).max(1).ilog2(),
-            score: (3.0 * incident.score.log2()) as i32,
-        }
-    }
 }
 
 impl Incidents {
     /// Continues after earlier incidents, given oldest first, and their reviews.
     pub fn new(history: Vec<Incident>, reviews: Vec<Review>) -> Self {
         let mut incidents = Self { history: history.into(), ..Self::default() };
-        reviews.into_iter().for_each(|review| incidents.review(review));
+        for review in reviews {
+            incidents.review(review);
+        }
+        // These reviews are no news.
         incidents.notices.clear();
         incidents
     }
@@ -112,11 +72,12 @@ impl Incidents {
         self.history.iter()
     }
 
-    /// The reviewed incidents that are older than the history, and then that.
+    /// The reviewed incidents that are no longer in the history, followed by the history.
     pub fn all(&self) -> impl Iterator<Item = &Incident> {
-        let latest: HashSet<&str> = self.history.iter().map(|it| it.id.as_str()).collect();
+        let latest: HashSet<&str> =
+            self.history.iter().map(|incident| incident.id.as_str()).collect();
         let reviewed = self.reviews.values().map(Review::incident);
-        reviewed.filter(move |it| !latest.contains(it.id.as_str())).chain(&self.history)
+        reviewed.filter(move |incident| !latest.contains(incident.id.as_str())).chain(&self.history)
     }
 
     /// One of the latest incidents, or a reviewed one.
@@ -132,225 +93,181 @@ impl Incidents {
     }
 
     /// Takes what there is to report, in order.
-    pub(crate) fn notices(&mut self) -> impl Iterator<Item = Notice> {
+    pub(crate) fn take_notices(&mut self) -> impl Iterator<Item = Notice> {
         self.notices.drain(..)
     }
 
     /// Ends the incidents that an earlier run of the detector has left ongoing.
     pub(crate) fn end_history(&mut self) {
-        self.history.iter_mut().for_each(|incident| incident.ongoing = false);
+        for incident in &mut self.history {
+            incident.ongoing = false;
+        }
     }
 
     /// Whether this is the current review of its incident.
     pub(crate) fn has_review(&self, review: &Review) -> bool {
-        self.reviews.get(&review.0.id) == Some(review)
+        self.reviews.get(&review.incident().id) == Some(review)
     }
 
     /// Sets an incident's verdict and note, in place of an earlier review, and reports it.
     pub fn review(&mut self, review: Review) {
-        let Incident { id, point, verdict, note, .. } = review.0.clone();
-        self.reviews.insert(id.clone(), review.clone());
-        let is_it = |recent: &Recent| recent.incident.id == id;
-        let at = self.recent.get(&point).and_then(|all| all.iter().position(is_it));
-        if let Some(at) = at {
-            return self.change(&point, at, |recent, _| recent.reported = None);
+        let reviewed = review.incident().clone();
+        self.reviews.insert(reviewed.id.clone(), review);
+
+        if let Some(of_point) = self.recent.get(&reviewed.point)
+            && let Some(index) =
+                of_point.iter().position(|recent| recent.incident.id == reviewed.id)
+        {
+            // The report confirms the review, so it is due even if nothing has changed.
+            self.update(&reviewed.point, index, |recent, _| recent.reported = None);
+        } else if let Some(known) = self.history.iter_mut().find(|known| known.id == reviewed.id) {
+            known.verdict = reviewed.verdict;
+            known.note = reviewed.note;
+            self.notices.push(Notice::Incident(known.clone()));
+        } else {
+            self.notices.push(Notice::Incident(Incident { ongoing: false, ..reviewed }));
         }
-        let known = self.history.iter_mut().find(|incident| incident.id == id);
-        let reviewed = known.map_or(Incident { ongoing: false, ..review.0 }, |known| {
-            (known.verdict, known.note) = (verdict, note);
-            known.clone()
-        });
-        self.notices.push(Notice::Incident(reviewed));
     }
 
-    /// Takes an anomaly that has opened or closed, and returns the id of its incident. Anomalies
-    /// less than `cool_down` ns apart are always one incident.
+    /// Takes an anomaly that has opened or closed. Anomalies less than `cool_down` ns apart are
+    /// always one incident.
     pub(crate) fn add(
         &mut self,
         detection: Detection,
         near: Option<Near>,
         evidence: &Evidence,
         cool_down: i64,
-    ) -> String {
-        let anomaly = detection.anomaly.clone();
-        let gap = evidence.step.saturating_mul(JOIN_ROWS).max(cool_down);
-        let at = self.place(&detection, evidence, gap);
-        let id = self.recent[&anomaly.point][at].incident.id.clone();
-        self.change(&anomaly.point, at, |recent, notices| {
-            recent.gap = recent.gap.max(gap);
-            recent.incident.ongoing = true;
-            recent.incident.merge(&anomaly, evidence);
-            let score = anomaly.score / anomaly.threshold;
-            if score >= recent.strongest {
-                recent.strongest = score;
-                recent.incident.kind = super::kind_of(&anomaly.model).into();
-                recent.incident.near = near.clone().or(recent.incident.near.take());
-            }
-            let is_reported = match detection.phase {
-                Phase::Opened => {
-                    recent.open.push(OpenAnomaly { anomaly: anomaly.clone(), is_reported: false });
-                    false
-                }
-                Phase::Closed => {
-                    recent.position(&anomaly).is_some_and(|at| recent.open.remove(at).is_reported)
-                }
-            };
-            // An anomaly that was reported as opened is always reported as closed.
-            let to = if is_reported { notices } else { &mut recent.withheld };
-            to.push(Notice::Anomaly { detection, near, incident: id.clone() });
+    ) {
+        let point = detection.anomaly.point.clone();
+        let join_gap = evidence.step.saturating_mul(JOIN_ROWS).max(cool_down);
+        let index = self.find_or_begin(&detection, evidence, join_gap);
+        self.update(&point, index, |recent, notices| {
+            recent.add(detection, near, evidence, join_gap, notices);
         });
-        id
     }
 
-    /// The index of a detection's incident among those of its collection point; a new one if needed.
-    fn place(&mut self, detection: &Detection, evidence: &Evidence, gap: i64) -> usize {
+    /// The index of a detection's incident among the recent ones of its collection point.
+    fn find_or_begin(
+        &mut self,
+        detection: &Detection,
+        evidence: &Evidence,
+        join_gap: i64,
+    ) -> usize {
         let anomaly = &detection.anomaly;
-        let all = self.recent.entry(anomaly.point.clone()).or_default();
-        let fields = || evidence.fields.values();
-        let start = fields().map(|it| it.start_ns).fold(anomaly.start_ns, i64::min);
-        let end = fields().map(|it| it.end_ns).fold(anomaly.end_ns, i64::max);
-        let has_it = |recent: &Recent| recent.position(anomaly).is_some();
-        let is_close = |Recent { incident, open, gap: own, tags, .. }: &Recent| {
-            let gap = gap.max(*own);
-            *tags == evidence.tags
-                && (!open.is_empty() || start <= incident.end_ns.saturating_add(gap))
-                && incident.start_ns <= end.saturating_add(gap)
-        };
-        let own = if detection.phase == Phase::Closed { all.iter().position(has_it) } else { None };
-        if let Some(at) = own.or_else(|| all.iter().rposition(is_close)) {
-            return at;
+        let of_point = self.recent.entry(anomaly.point.clone()).or_default();
+
+        // An anomaly closes in the incident in which it opened.
+        if detection.phase == Phase::Closed
+            && let Some(index) =
+                of_point.iter().position(|recent| recent.find_open(anomaly).is_some())
+        {
+            return index;
         }
-        all.retain(|recent| recent.incident.ongoing || recent.tags != evidence.tags);
-        let tags = evidence.tags.clone();
-        let mut key =
-            vec![anomaly.point.clone(), anomaly.topic.clone(), anomaly.start_ns.to_string()];
-        let mut hash = fields_hash(&self.origin, &key);
-        // Saved verdicts refer to ids without tags, so these count only for machines that fail at the same time.
-        if all.iter().any(|other| other.tags != tags && hash.ends_with(&other.incident.id)) {
-            key.push(tags.clone());
-            hash = fields_hash(&self.origin, &key);
+
+        let Evidence { fields, tags, .. } = evidence;
+        let start_ns = fields.values().map(|field| field.start_ns).fold(anomaly.start_ns, i64::min);
+        let end_ns = fields.values().map(|field| field.end_ns).fold(anomaly.end_ns, i64::max);
+        let joined = of_point.iter().rposition(|recent| {
+            recent.tags == *tags && recent.is_close_to(start_ns, end_ns, join_gap)
+        });
+        if let Some(index) = joined {
+            return index;
         }
+
+        // An ended incident can be opened again only until its machine has the next one.
+        of_point.retain(|recent| recent.incident.ongoing || recent.tags != *tags);
         let incident = Incident {
-            id: hash[hash.len() - ID_DIGITS..].to_owned(),
+            id: incident_id(&self.origin, anomaly, tags, of_point),
             point: anomaly.point.clone(),
-            start_ns: start,
-            end_ns: end,
+            start_ns,
+            end_ns,
             ..Incident::default()
         };
-        let (open, withheld) = (Vec::new(), Vec::new());
-        let (normal, reported) = (None, None);
-        all.push(Recent { incident, tags, gap, strongest: 0.0, open, withheld, normal, reported });
-        all.len() - 1
+        of_point.push(RecentIncident::new(incident, tags.clone(), join_gap));
+        of_point.len() - 1
     }
 
     /// Updates the incidents whose anomalies are still open.
-    pub(crate) fn refresh<'a>(&mut self, evidence: impl Fn(&Anomaly) -> Option<&'a Evidence>) {
-        for (point, at) in self.select(|recent| !recent.open.is_empty()) {
-            self.change(&point, at, |Recent { incident, open, .. }, _| {
-                for OpenAnomaly { anomaly, .. } in open.iter() {
-                    evidence(anomaly).into_iter().for_each(|it| incident.merge(anomaly, it));
-                }
-            });
+    pub(crate) fn refresh<'a>(&mut self, evidence_of: impl Fn(&Anomaly) -> Option<&'a Evidence>) {
+        for (point, index) in self.select(RecentIncident::has_open_anomalies) {
+            self.update(&point, index, |recent, _| recent.refresh(&evidence_of));
         }
     }
 
-    /// Ends the incidents that nothing has joined in time. `newest` gives the event time of a topic.
+    /// Ends the incidents that nothing has joined in time. `newest` gives the event time of a
+    /// topic.
     pub(crate) fn advance(&mut self, newest: impl Fn(&str) -> i64) {
-        let is_over = |Recent { incident, open, gap, .. }: &Recent| {
-            let has_passed = |topic| newest(topic) >= incident.end_ns.saturating_add(*gap);
-            incident.ongoing
-                && open.is_empty()
-                && incident.fields.iter().all(|field| has_passed(&field.topic))
-        };
-        for (point, at) in self.select(is_over) {
-            self.change(&point, at, |recent, _| recent.incident.ongoing = false);
+        for (point, index) in self.select(|recent| recent.should_end(&newest)) {
+            self.update(&point, index, |recent, _| recent.incident.ongoing = false);
         }
     }
 
-    fn select(&self, which: impl Fn(&Recent) -> bool) -> Vec<(String, usize)> {
-        let all = self.recent.values().flat_map(|all| all.iter().enumerate());
-        let chosen = all.filter(|(_, recent)| which(recent));
-        chosen.map(|(at, recent)| (recent.incident.point.clone(), at)).collect()
+    /// The collection point and the index of each recent incident that meets a condition.
+    fn select(&self, condition: impl Fn(&RecentIncident) -> bool) -> Vec<(String, usize)> {
+        let indexed = self.recent.values().flat_map(|of_point| of_point.iter().enumerate());
+        let chosen = indexed.filter(|(_, recent)| condition(recent));
+        chosen.map(|(index, recent)| (recent.incident.point.clone(), index)).collect()
     }
 
-    /// Edits an incident, judges it again, and reports what is new.
-    fn change(&mut self, point: &str, at: usize, edit: impl FnOnce(&mut Recent, &mut Vec<Notice>)) {
-        let Some(recent) = self.recent.get_mut(point).and_then(|all| all.get_mut(at)) else {
+    /// Edits a recent incident, judges it again, and reports what is new. Every change goes through
+    /// here.
+    fn update(
+        &mut self,
+        point: &str,
+        index: usize,
+        edit: impl FnOnce(&mut RecentIncident, &mut Vec<Notice>),
+    ) {
+        let Some(recent) = self.recent.get_mut(point).and_then(|of_point| of_point.get_mut(index))
+        else {
             return;
         };
+
+        // The incident's part of the total is taken out, and put back as it is afterwards.
         self.withheld -= recent.withheld_anomalies();
         edit(recent, &mut self.notices);
         recent.judge(&self.reviews);
         if recent.incident.verdict != Verdict::Normal && recent.incident.ongoing {
-            self.notices.append(&mut recent.withheld);
-            recent.open.iter_mut().for_each(|open| open.is_reported = true);
+            recent.release_withheld(&mut self.notices);
         }
         self.withheld += recent.withheld_anomalies();
 
-        let outline = Some(Outline::of(&recent.incident));
+        let outline = Some(IncidentOutline::of(&recent.incident));
         if outline == recent.reported {
             return;
         }
         recent.reported = outline;
+
         let incident = &mut recent.incident;
-        incident.similar = match recent.normal.as_ref().and_then(|id| self.reviews.get(id)) {
+        incident.similar = match recent.covered_by.as_ref().and_then(|id| self.reviews.get(id)) {
             Some(Review(normal)) => {
                 Some(Similar { id: normal.id.clone(), similarity: incident.similarity(normal) })
             }
             None => incident.most_similar(self.history.iter()),
         };
-        let kept = incident.without_values();
+        let incident = incident.clone();
+        self.put_in_history(incident.without_values());
+        self.notices.push(Notice::Incident(incident));
+    }
+
+    fn put_in_history(&mut self, incident: Incident) {
         match self.history.iter_mut().rfind(|known| known.id == incident.id) {
-            Some(known) => *known = kept,
-            None => self.history.push_back(kept),
+            Some(known) => *known = incident,
+            None => self.history.push_back(incident),
         }
         self.history.drain(..self.history.len().saturating_sub(MAX_HISTORY));
-        self.notices.push(Notice::Incident(incident.clone()));
     }
 }
 
-impl Recent {
-    fn position(&self, anomaly: &Anomaly) -> Option<usize> {
-        // Several machines of a collection point may fail at the same time.
-        if !self.is_machine_of(anomaly) {
-            return None;
-        }
-        self.open.iter().position(|OpenAnomaly { anomaly: own, .. }| {
-            own.start_ns == anomaly.start_ns && own.topic == anomaly.topic
-        })
+/// The id for an incident that begins with `anomaly`. A repeated scan gives the same one. `others`
+/// are the recent incidents of the same collection point.
+fn incident_id(origin: &str, anomaly: &Anomaly, tags: &str, others: &[RecentIncident]) -> String {
+    let mut key = vec![anomaly.point.clone(), anomaly.topic.clone(), anomaly.start_ns.to_string()];
+    let mut hash = fields_hash(origin, &key);
+    // Saved verdicts refer to ids without tags, so these count only for machines that fail at the
+    // same time.
+    if others.iter().any(|other| other.tags != tags && hash.ends_with(&other.incident.id)) {
+        key.push(tags.to_owned());
+        hash = fields_hash(origin, &key);
     }
-
-    /// The names of an anomaly's fields begin with the tags of its machine.
-    fn is_machine_of(&self, anomaly: &Anomaly) -> bool {
-        let Some(field) = anomaly.fields.first() else { return true };
-        self.tags.is_empty()
-            || field.strip_prefix(&self.tags).is_some_and(|name| name.starts_with('/'))
-    }
-
-    fn withheld_anomalies(&self) -> u64 {
-        let opens = |notice: &&Notice| match notice {
-            Notice::Anomaly { detection, .. } => detection.phase == Phase::Opened,
-            Notice::Incident(_) => false,
-        };
-        self.withheld.iter().filter(opens).count() as u64
-    }
-
-    /// Sets the verdict. `Normal` lasts only while the incident stays like the one that was marked.
-    fn judge(&mut self, reviews: &BTreeMap<String, Review>) {
-        let incident = &mut self.incident;
-        let own = reviews.get(&incident.id).map(Review::incident);
-        // The marked incident itself may last any time.
-        let others = reviews.values().map(|review| (review.incident(), self.gap));
-        let mut all = own.map(|own| (own, i64::MAX)).into_iter().chain(others);
-        let normal =
-            all.find(|(it, slack)| it.verdict == Verdict::Normal && it.covers(incident, *slack));
-        let (verdict, normal) = match (own.map(|own| own.verdict), normal) {
-            (Some(verdict @ (Verdict::Acknowledged | Verdict::Unreviewed)), _) => (verdict, None),
-            (_, Some((normal, _))) => (Verdict::Normal, Some(normal.id.clone())),
-            (_, None) => (Verdict::Unreviewed, None),
-        };
-        self.normal = normal.filter(|id| *id != incident.id);
-        incident.verdict = verdict;
-        incident.note = own.map(|own| own.note.clone()).unwrap_or_default();
-    }
+    hash[hash.len() - ID_DIGITS..].to_owned()
 }

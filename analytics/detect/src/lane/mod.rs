@@ -1,5 +1,10 @@
-//! Runs one trained model on one topic, and reloads it when its file changes.
+//! A *lane* runs one trained model on one topic, and reloads it when its file changes.
+//!
+//! There are two kinds of model, each with its own *runner*. A model of windows, such as an
+//! autoencoder, scores stretches of rows. A model of relations scores row by row, beside the
+//! detector that needs no training. Most methods of [`Lane`] pass the call on to its runner.
 
+mod drift;
 mod windowed;
 
 use std::path::{Path, PathBuf};
@@ -15,7 +20,7 @@ use tidewire_types::event::Anomaly;
 use crate::arrivals::{Arrivals, Delivery, InputState};
 use crate::event::Detection;
 use crate::incident::Evidence;
-use crate::online::{Near, OnlineDetector, Scope};
+use crate::online::{Near, OnlineDetector, WatchScope};
 use crate::{DetectError, DetectOptions, DetectStats, ModelRef};
 use windowed::WindowDetector;
 
@@ -25,22 +30,22 @@ pub struct Lane {
     ty: TypeHandle,
     options: DetectOptions,
     model: Arc<Model>,
-    runner: Runner,
-    /// It takes over at the next tick, which can close the events of the present one.
-    successor: Option<Runner>,
+    runner: ModelRunner,
+    /// The runner for a reloaded model of the other kind. It takes over at the next tick, where the
+    /// open events of the present one can be closed.
+    successor: Option<ModelRunner>,
     /// The model's file, with its stamp and checksum when it was read.
     file: PathBuf,
-    stamp: Stamp,
+    stamp: Option<FileStamp>,
     checksum: u32,
 }
 
-enum Runner {
+enum ModelRunner {
     Windows(Box<WindowDetector>),
-    /// A model of relations, beside the detector without training.
-    Rows(Box<OnlineDetector>),
+    Relations(Box<OnlineDetector>),
 }
 
-impl Runner {
+impl ModelRunner {
     fn new(
         topic: &str,
         ty: &TypeHandle,
@@ -50,33 +55,56 @@ impl Runner {
         let mut extractor = Extractor::new(ty, Some(&model.header().fields))?;
         model.check_schema(extractor.type_name(), extractor.fields())?;
         if model.relations().is_none() {
-            return Ok(Self::Windows(
-                WindowDetector::new(topic, model, extractor, options)?.into(),
-            ));
+            let detector = WindowDetector::new(topic, model, extractor, options)?;
+            return Ok(Self::Windows(detector.into()));
         }
+
+        // The user is warned of the fields of a table that the model does not cover.
         extractor.list_other_fields();
-        let mut rows = OnlineDetector::reading(topic, ty.clone(), extractor, options);
-        rows.set_model(model.clone());
-        Ok(Self::Rows(rows.into()))
+        let mut detector = OnlineDetector::with_extractor(topic, ty.clone(), extractor, options);
+        detector.set_model(model.clone());
+        Ok(Self::Relations(detector.into()))
     }
 }
 
-/// A file's modification time and length.
-type Stamp = Option<(SystemTime, u64)>;
-
-fn stamp(file: &Path) -> Stamp {
-    let known = std::fs::metadata(file).ok()?;
-    Some((known.modified().ok()?, known.len()))
+/// Shows that a file has changed, without reading it.
+#[derive(PartialEq)]
+struct FileStamp {
+    modified: SystemTime,
+    length: u64,
 }
 
-/// Of the bytes in reverse: all files that end with their own CRC have the same CRC.
+impl FileStamp {
+    fn of(file: &Path) -> Option<Self> {
+        let metadata = std::fs::metadata(file).ok()?;
+        Some(Self { modified: metadata.modified().ok()?, length: metadata.len() })
+    }
+}
+
+/// The CRC of a model file's bytes in reverse. Read forwards, all files that end with their own CRC
+/// have the same CRC.
 fn checksum(file: &Path) -> u32 {
     let mut bytes = std::fs::read(file).unwrap_or_default();
     bytes.reverse();
     crc32fast::hash(&bytes)
 }
 
-/// Looks up a type, in a recording's own catalogue or in the registry.
+/// Reports a wrong type as such. Reading the model's fields from it would only say that one is
+/// missing.
+fn check_type(model: &Model, ty: &TypeHandle) -> Result<(), DetectError> {
+    if ty.name == model.header().type_name {
+        return Ok(());
+    }
+    let fields = match Extractor::new(ty, None) {
+        Ok(extractor) => extractor.fields().to_vec(),
+        // Line protocol rows carry their own field names.
+        Err(StreamError::NoNumericField { .. }) => Vec::new(),
+        Err(error) => return Err(error.into()),
+    };
+    Ok(model.check_schema(&ty.name, &fields)?)
+}
+
+/// Looks up a type by the names of its topic and itself, in a recording or in the registry.
 pub type FindType<'a> = dyn Fn(&str, &str) -> Option<TypeHandle> + 'a;
 
 impl Lane {
@@ -86,27 +114,20 @@ impl Lane {
         find: &FindType<'_>,
     ) -> Result<Self, DetectError> {
         // IMPORTANT: stamp before reading, so that a file replaced meanwhile is reloaded.
-        let stamp = stamp(&chosen.file);
+        let stamp = FileStamp::of(&chosen.file);
         let model = Arc::new(Model::load(&chosen.file)?);
+
         let header = model.header();
         let topic = chosen.topic.as_deref().unwrap_or(&header.topic);
         let ty = find(topic, &header.type_name).ok_or_else(|| DetectError::UnknownType {
             topic: topic.into(),
             type_name: header.type_name.clone(),
         })?;
-        // Report a wrong type as such, before its missing fields.
-        if ty.name != header.type_name {
-            let fields = match Extractor::new(&ty, None) {
-                Ok(all) => all.fields().to_vec(),
-                // Line protocol rows carry their own field names.
-                Err(StreamError::NoNumericField { .. }) => Vec::new(),
-                Err(error) => return Err(error.into()),
-            };
-            model.check_schema(&ty.name, &fields)?;
-        }
+        check_type(&model, &ty)?;
+
         Ok(Self {
             topic: topic.into(),
-            runner: Runner::new(topic, &ty, &model, options)?,
+            runner: ModelRunner::new(topic, &ty, &model, options)?,
             successor: None,
             ty,
             options: options.clone(),
@@ -119,17 +140,15 @@ impl Lane {
 
     /// Reloads the model if its file has changed. If the new one does not fit, the old one stays.
     pub(crate) fn refresh(&mut self, stats: &DetectStats) {
-        let changed = stamp(&self.file);
-        if changed.is_none() || changed == self.stamp {
+        let stamp = FileStamp::of(&self.file);
+        if stamp.is_none() || stamp == self.stamp {
             return;
         }
-        self.stamp = changed;
+        // A file that fails is not tried again until it changes once more.
+        self.stamp = stamp;
+
         let file = self.file.clone();
-        let new = Model::load(&file).and_then(|model| {
-            model.check_schema(&self.ty.name, &self.model().header().fields)?;
-            Ok(model)
-        });
-        match new.map_err(DetectError::from).and_then(|model| self.swap(model)) {
+        match self.reload() {
             Ok(()) => {
                 self.checksum = checksum(&file);
                 let model = &self.model().header().id;
@@ -142,14 +161,20 @@ impl Lane {
         }
     }
 
-    /// Swaps in another model. The series and their open events are kept if the same runner suits it.
-    fn swap(&mut self, model: Model) -> Result<(), DetectError> {
-        let model = Arc::new(model);
+    /// Swaps in the model that the file has now. The series and their open events are kept if the
+    /// same runner suits it.
+    fn reload(&mut self) -> Result<(), DetectError> {
+        let model = Arc::new(Model::load(&self.file)?);
+        model.check_schema(&self.ty.name, &self.model.header().fields)?;
+
         self.successor = None;
         match (&mut self.runner, model.relations()) {
-            (Runner::Windows(windows), None) => windows.swap(model.clone())?,
-            (Runner::Rows(rows), Some(_)) => rows.set_model(model.clone()),
-            _ => self.successor = Some(Runner::new(&self.topic, &self.ty, &model, &self.options)?),
+            (ModelRunner::Windows(detector), None) => detector.swap(model.clone())?,
+            (ModelRunner::Relations(detector), Some(_)) => detector.set_model(model.clone()),
+            _ => {
+                self.successor =
+                    Some(ModelRunner::new(&self.topic, &self.ty, &model, &self.options)?)
+            }
         }
         self.model = model;
         Ok(())
@@ -159,14 +184,14 @@ impl Lane {
     pub(crate) fn hand_over(
         &mut self,
         now: i64,
-        scope: &mut Scope,
+        scope: &mut WatchScope,
         stats: &DetectStats,
         out: &mut Vec<Detection>,
     ) -> Result<(), DetectError> {
         let Some(successor) = self.successor.take() else { return Ok(()) };
         self.finish(now, stats, out)?;
-        if let Runner::Rows(rows) = std::mem::replace(&mut self.runner, successor) {
-            rows.release(scope, stats);
+        if let ModelRunner::Relations(detector) = std::mem::replace(&mut self.runner, successor) {
+            detector.release(scope, stats);
         }
         Ok(())
     }
@@ -183,32 +208,35 @@ impl Lane {
         &self.model
     }
 
+    /// The values of an open or just closed event, beside the most similar earlier ones.
     pub(crate) fn near(&self, anomaly: &Anomaly) -> Option<Near> {
         match &self.runner {
-            Runner::Windows(windows) => windows.near(anomaly),
-            Runner::Rows(rows) => rows.near(anomaly).cloned(),
+            ModelRunner::Windows(detector) => detector.near(anomaly),
+            ModelRunner::Relations(detector) => detector.near(anomaly).cloned(),
         }
     }
 
+    /// The highest event time of a sample.
     pub(crate) fn newest(&self) -> i64 {
         match &self.runner {
-            Runner::Windows(windows) => windows.newest(),
-            Runner::Rows(rows) => rows.newest(),
+            ModelRunner::Windows(detector) => detector.newest(),
+            ModelRunner::Relations(detector) => detector.newest(),
         }
     }
 
+    /// What each field has contributed to an open or just closed event.
     pub(crate) fn evidence(&self, anomaly: &Anomaly) -> Option<&Evidence> {
         match &self.runner {
-            Runner::Windows(windows) => windows.evidence(anomaly),
-            Runner::Rows(rows) => rows.evidence(anomaly),
+            ModelRunner::Windows(detector) => detector.evidence(anomaly),
+            ModelRunner::Relations(detector) => detector.evidence(anomaly),
         }
     }
 
     /// The arrivals of each series, with its collection point.
     pub(crate) fn arrivals(&mut self) -> Box<dyn Iterator<Item = (&str, &mut Arrivals)> + '_> {
         match &mut self.runner {
-            Runner::Windows(windows) => Box::new(windows.arrivals()),
-            Runner::Rows(rows) => Box::new(rows.arrivals()),
+            ModelRunner::Windows(detector) => Box::new(detector.arrivals()),
+            ModelRunner::Relations(detector) => Box::new(detector.arrivals()),
         }
     }
 
@@ -216,13 +244,13 @@ impl Lane {
         &mut self,
         sample: &Sample,
         delivery: Delivery,
-        scope: &mut Scope,
+        scope: &mut WatchScope,
         stats: &DetectStats,
         out: &mut Vec<Detection>,
     ) {
         match &mut self.runner {
-            Runner::Windows(windows) => windows.push(sample, delivery, scope, stats, out),
-            Runner::Rows(rows) => rows.push(sample, delivery, scope, stats, out),
+            ModelRunner::Windows(detector) => detector.push(sample, delivery, scope, stats, out),
+            ModelRunner::Relations(detector) => detector.push(sample, delivery, scope, stats, out),
         }
     }
 
@@ -234,8 +262,8 @@ impl Lane {
         out: &mut Vec<Detection>,
     ) -> Result<(), DetectError> {
         match &mut self.runner {
-            Runner::Windows(windows) => windows.score(clock, stats, out),
-            Runner::Rows(_) => Ok(()),
+            ModelRunner::Windows(detector) => detector.score(clock, stats, out),
+            ModelRunner::Relations(_) => Ok(()),
         }
     }
 
@@ -248,10 +276,10 @@ impl Lane {
         out: &mut Vec<Detection>,
     ) -> Result<(), DetectError> {
         match &mut self.runner {
-            Runner::Windows(windows) => windows.tick(now, input, stats, out),
-            Runner::Rows(rows) => {
-                rows.tick(now, input, out);
-                rows.count_unfit(stats);
+            ModelRunner::Windows(detector) => detector.tick(now, input, stats, out),
+            ModelRunner::Relations(detector) => {
+                detector.tick(now, input, out);
+                detector.count_unfit(stats);
                 Ok(())
             }
         }
@@ -265,9 +293,9 @@ impl Lane {
         out: &mut Vec<Detection>,
     ) -> Result<(), DetectError> {
         match &mut self.runner {
-            Runner::Windows(windows) => windows.finish(now, stats, out),
-            Runner::Rows(rows) => {
-                rows.finish(now, out);
+            ModelRunner::Windows(detector) => detector.finish(now, stats, out),
+            ModelRunner::Relations(detector) => {
+                detector.finish(now, out);
                 Ok(())
             }
         }
@@ -277,23 +305,23 @@ impl Lane {
     pub(crate) fn fingerprint(&self) -> String {
         let model = format!("model {} {:08x}", self.model.header().id, self.checksum);
         match &self.runner {
-            Runner::Windows(_) => model,
-            Runner::Rows(rows) => format!("{model} {}", rows.fingerprint()),
+            ModelRunner::Windows(_) => model,
+            ModelRunner::Relations(detector) => format!("{model} {}", detector.fingerprint()),
         }
     }
 
-    /// What has been learned since training.
+    /// Serialises what has been learned since training.
     pub(crate) fn save(&mut self, out: &mut Vec<Detection>) -> postcard::Result<Vec<u8>> {
         match &mut self.runner {
-            Runner::Windows(windows) => windows.save(),
-            Runner::Rows(rows) => rows.save(out),
+            ModelRunner::Windows(detector) => detector.save(),
+            ModelRunner::Relations(detector) => detector.save(out),
         }
     }
 
-    pub(crate) fn restore(&mut self, saved: &[u8], scope: &mut Scope) -> postcard::Result<()> {
+    pub(crate) fn restore(&mut self, saved: &[u8], scope: &mut WatchScope) -> postcard::Result<()> {
         match &mut self.runner {
-            Runner::Windows(windows) => windows.restore(saved),
-            Runner::Rows(rows) => rows.restore(saved, scope),
+            ModelRunner::Windows(detector) => detector.restore(saved),
+            ModelRunner::Relations(detector) => detector.restore(saved, scope),
         }
     }
 }

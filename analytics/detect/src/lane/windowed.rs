@@ -1,22 +1,33 @@
 //! Runs a model of windows, such as an autoencoder, on the series of one topic.
+//!
+//! [`WindowDetector::push`] turns samples into rows and cuts them into windows. These wait until
+//! [`WindowDetector::score`] gives them to the model in one batch, and [`Events`] turns the scores
+//! into anomalies. A series that pauses for too long is *stale*, which is an anomaly too.
+//!
+//! `now` is always on the arrival clock: the host's clock when live, and event time in a recording.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
+use serde::{Deserialize, Serialize};
 use tidewire_idl::{InstanceState, Sample};
 use tidewire_models::model::Calibration;
-use tidewire_models::{Model, Scorer};
+use tidewire_models::{Model, Score, Scorer};
 use tidewire_stream::{Extractor, Row, SeriesKey, StreamStats, Window, Windows};
 use tidewire_types::event::Anomaly;
 
+use super::drift::{FitChange, ModelDrift};
 use crate::arrivals::{Arrivals, Continuity, Delivery, InputState, MAX_CLOCK_SKEW_NS};
 use crate::event::{Detection, Events};
 use crate::incident::{Evidence, Excursions};
-use crate::online::{Near, Scope};
+use crate::online::{Near, WatchScope};
 use crate::options::FALSE_ALARMS;
 use crate::past::RecentRows;
 use crate::{DetectError, DetectOptions, DetectStats, point};
+
+/// Series per topic whose recent rows are kept, to show beside an anomaly. Each takes about 0.2 MB.
+const MAX_SERIES_WITH_HISTORY: usize = 500;
 
 pub(super) struct WindowDetector {
     topic: Arc<str>,
@@ -24,34 +35,37 @@ pub(super) struct WindowDetector {
     windows: Windows,
     scorer: Scorer,
     events: Events,
-    /// By collection point and group.
-    series: HashMap<(Arc<str>, String), (SeriesKey, Arrivals)>,
+    /// The series by collection point and group, which is the rest of a sample's key.
+    series: HashMap<(Arc<str>, String), KnownSeries>,
+    /// The windows that wait to be scored, each with the time at which it was completed.
     pending: Vec<(i64, Window)>,
-    cut: Vec<Window>,
+    /// A reused buffer for the output of `windows`.
+    completed: Vec<Window>,
+    /// The series that were reported as stale, and have sent nothing since.
     silent: HashSet<SeriesKey>,
+    /// The counts of `windows` that have been added to the node's statistics.
     counted: StreamStats,
+    /// The highest event time of a sample.
     newest: i64,
-    drifts: HashMap<SeriesKey, Drift>,
+    drifts: HashMap<SeriesKey, ModelDrift>,
+    /// How far the fields of each series have moved from their levels.
     excursions: HashMap<SeriesKey, Excursions>,
     recent_rows: HashMap<SeriesKey, RecentRows>,
 }
 
-/// Tracks model drift: the recent share of a series' windows above the threshold.
-#[derive(Default)]
-struct Drift {
-    since: Option<i64>,
-    windows: u32,
-    above: f64,
-    warned: bool,
+struct KnownSeries {
+    key: SeriesKey,
+    arrivals: Arrivals,
 }
 
-/// Drift is judged over this many windows and ns, since a real fault is repaired sooner. A model is
-/// unfit above the second share of windows, and fits again below the first.
-const DRIFT_HORIZON: (u32, i64) = (500, 3_600_000_000_000);
-const DRIFT_SHARES: (f64, f64) = (0.2, 0.5);
-
-/// Series per topic whose recent rows are kept, to show beside an anomaly. Each takes about 0.2 MB.
-const MAX_SERIES_WITH_HISTORY: usize = 500;
+/// A series in the detector's saved state. The order of the fields is the file format.
+#[derive(Serialize, Deserialize)]
+struct SavedSeries<'a> {
+    point: &'a str,
+    group: &'a str,
+    arrivals: Arrivals,
+    calibration: Calibration,
+}
 
 impl WindowDetector {
     pub fn new(
@@ -78,7 +92,7 @@ impl WindowDetector {
             events,
             series: HashMap::new(),
             pending: Vec::new(),
-            cut: Vec::new(),
+            completed: Vec::new(),
             silent: HashSet::new(),
             counted: StreamStats::default(),
             newest: i64::MIN,
@@ -93,7 +107,8 @@ impl WindowDetector {
         let header = model.header();
         if header.window != *self.windows.spec() {
             self.windows = Windows::new(header.window.clone())?;
-            (self.counted, self.pending) = (StreamStats::default(), Vec::new());
+            self.counted = StreamStats::default();
+            self.pending = Vec::new();
         }
         self.events.rename(&header.id);
         self.drifts.clear();
@@ -101,6 +116,7 @@ impl WindowDetector {
         Ok(())
     }
 
+    /// The values of an anomaly's leading field, beside the most similar earlier ones.
     pub fn near(&self, anomaly: &Anomaly) -> Option<Near> {
         let (id, kind) = anomaly.model.rsplit_once('/')?;
         let header = self.scorer.model().header();
@@ -108,14 +124,16 @@ impl WindowDetector {
         if id != header.id || kind == "stale" {
             return None;
         }
+
+        // The field is `group/name`, unless the slash belongs to its own name.
         let field = anomaly.fields.first()?;
         let (group, name) = field.rsplit_once('/').unwrap_or(("", field));
-        let at = header.fields.iter().position(|own| own == name || own == field)?;
-        let own = |key: &SeriesKey| {
+        let index = header.fields.iter().position(|known| known == name || known == field)?;
+
+        let (_, rows) = self.recent_rows.iter().find(|(key, _)| {
             *key.point == *anomaly.point && (key.group.is_empty() || *key.group == *group)
-        };
-        let (_, past) = self.recent_rows.iter().find(|(key, _)| own(key))?;
-        let like = past.likeness(at, (anomaly.start_ns, anomaly.end_ns))?;
+        })?;
+        let like = rows.likeness(index, (anomaly.start_ns, anomaly.end_ns))?;
         Some(Near { field: field.clone(), like })
     }
 
@@ -129,7 +147,7 @@ impl WindowDetector {
 
     /// The arrivals of each series, with its collection point.
     pub fn arrivals(&mut self) -> impl Iterator<Item = (&str, &mut Arrivals)> {
-        self.series.iter_mut().map(|((point, _), (_, arrivals))| (&**point, arrivals))
+        self.series.values_mut().map(|series| (&*series.key.point, &mut series.arrivals))
     }
 
     /// Takes a sample; its windows wait for [`score`](Self::score).
@@ -137,15 +155,18 @@ impl WindowDetector {
         &mut self,
         sample: &Sample,
         delivery: Delivery,
-        scope: &Scope,
+        scope: &WatchScope,
         stats: &DetectStats,
         out: &mut Vec<Detection>,
     ) {
-        let (time, now) = (sample.info.source_time, delivery.now);
+        let time = sample.info.source_time;
+        let now = delivery.now;
         self.newest = self.newest.max(time);
         if sample.info.state != InstanceState::Alive {
-            return self.forget(|key| key.point == sample.info.point);
+            self.forget(|key| key.point == sample.info.point);
+            return;
         }
+
         let Ok(row) = self.extractor.read(&sample.payload) else {
             stats.undecodable.fetch_add(1, Relaxed);
             return;
@@ -157,51 +178,49 @@ impl WindowDetector {
         if !row.concerned || !scope.includes(&point, row.group) {
             return;
         }
+
         let entry = self.series.entry((point, row.group.to_string()));
-        let (key, arrivals) = entry.or_insert_with_key(|(point, group)| {
-            (SeriesKey::new(&self.topic, point, group), Arrivals::default())
-        });
-        let mut awaited = arrivals.awaited_since();
+        let KnownSeries { key, arrivals } =
+            entry.or_insert_with_key(|(point, group)| KnownSeries {
+                key: SeriesKey::new(&self.topic, point, group),
+                arrivals: Arrivals::default(),
+            });
+        let awaited_since = arrivals.awaited_since();
         match arrivals.push(&sample.info, delivery) {
             Continuity::Duplicate => return,
-            Continuity::Follows => {}
-            // No window may span the missing rows.
-            Continuity::AfterLoss => {
-                self.windows.remove(key);
-                awaited = None;
+            Continuity::Follows => {
+                // A tick sees a silence only while the detector is up to date, so the pause before
+                // each row is judged too.
+                if let Some(since) = awaited_since
+                    && time.saturating_sub(now) <= MAX_CLOCK_SKEW_NS
+                    && let Some(score) = stale_score(&self.scorer, key, time.saturating_sub(since))
+                {
+                    self.events.silence(key, since, time, &score, now, out);
+                    self.silent.insert(key.clone());
+                }
             }
+            // No window may span the missing rows.
+            Continuity::AfterLoss => self.windows.remove(key),
             Continuity::StartsOver => {
                 self.windows.remove(key);
                 self.scorer.remove(key);
                 self.recent_rows.remove(key);
-                (self.newest, awaited) = (time, None);
+                self.newest = time;
             }
-        }
-        // The arrival clock shows a silence only while the detector is up to date.
-        if let Some(since) = awaited.filter(|_| time.saturating_sub(now) <= MAX_CLOCK_SKEW_NS)
-            && let Some(score) = self.scorer.silence(key, time.saturating_sub(since))
-            && score.ratio() > 1.0
-        {
-            self.events.silence(key, since, time, &score, now, out);
-            self.silent.insert(key.clone());
         }
         if self.silent.remove(key) {
             self.events.spoke(key);
             self.events.advance(time, now, out);
         }
+
         let row = Row { time, sequence: sample.info.sequence, values: row.values.to_vec() };
-        let has_capacity = self.recent_rows.len() < MAX_SERIES_WITH_HISTORY;
-        match self.recent_rows.get_mut(key) {
-            // An event is compared with the rows before it, however long it lasts.
-            Some(_) if self.events.is_open_for(key) => {}
-            Some(past) => past.push(time, &row.values),
-            None if has_capacity => {
-                self.recent_rows.entry(key.clone()).or_default().push(time, &row.values);
-            }
-            None => {}
-        }
-        self.windows.push(key, row, now, &mut self.cut);
-        self.pending.extend(self.cut.drain(..).map(|window| (now, window)));
+        remember_row(&mut self.recent_rows, &self.events, key, &row);
+        self.windows.push(key, row, now, &mut self.completed);
+        self.queue_completed(now);
+    }
+
+    fn queue_completed(&mut self, now: i64) {
+        self.pending.extend(self.completed.drain(..).map(|window| (now, window)));
     }
 
     /// Idle series stop waiting for late rows, stale series are reported, and calm events close.
@@ -212,23 +231,25 @@ impl WindowDetector {
         stats: &DetectStats,
         out: &mut Vec<Detection>,
     ) -> Result<(), DetectError> {
-        self.windows.advance(now, &mut self.cut);
-        self.pending.extend(self.cut.drain(..).map(|window| (now, window)));
+        self.windows.advance(now, &mut self.completed);
+        self.queue_completed(now);
         self.score(&|| now, stats, out)?;
+
         if input == InputState::Gone {
             self.forget(|_| true);
             self.events.finish(now, out);
         }
-        for (key, arrivals) in self.series.values() {
-            if let Some((since, pause)) = arrivals.silence(now, input)
-                && let Some(score) = self.scorer.silence(key, pause).filter(|s| s.ratio() > 1.0)
+        for KnownSeries { key, arrivals } in self.series.values() {
+            if let Some(pause) = arrivals.silence(now, input)
+                && let Some(score) = stale_score(&self.scorer, key, pause.length)
             {
-                self.events.silence(key, since, since.saturating_add(pause), &score, now, out);
+                self.events.silence(key, pause.since, pause.end(), &score, now, out);
                 self.silent.insert(key.clone());
             }
         }
+
         self.events.advance(self.newest, now, out);
-        self.count(stats);
+        self.count_refused_rows(stats);
         Ok(())
     }
 
@@ -239,33 +260,38 @@ impl WindowDetector {
         stats: &DetectStats,
         out: &mut Vec<Detection>,
     ) -> Result<(), DetectError> {
-        self.windows.flush(&mut self.cut);
-        self.pending.extend(self.cut.drain(..).map(|window| (now, window)));
+        self.windows.flush(&mut self.completed);
+        self.queue_completed(now);
         self.score(&|| now, stats, out)?;
         self.events.finish(now, out);
-        self.count(stats);
+        self.count_refused_rows(stats);
         Ok(())
     }
 
-    /// What has been learned since training.
+    /// Serialises what has been learned since training.
     pub fn save(&self) -> postcard::Result<Vec<u8>> {
-        let all = self.series.values().map(|(key, arrivals)| {
-            (&*key.point, &*key.group, arrivals, self.scorer.calibration(key))
+        let series = self.series.values().map(|KnownSeries { key, arrivals }| SavedSeries {
+            point: &key.point,
+            group: &key.group,
+            arrivals: arrivals.clone(),
+            calibration: self.scorer.calibration(key),
         });
-        postcard::to_allocvec(&all.collect::<Vec<_>>())
+        postcard::to_allocvec(&series.collect::<Vec<_>>())
     }
 
     pub fn restore(&mut self, saved: &[u8]) -> postcard::Result<()> {
-        let all: Vec<(&str, &str, Arrivals, Calibration)> = postcard::from_bytes(saved)?;
-        for (point, group, mut arrivals, calibration) in all {
+        let series: Vec<SavedSeries<'_>> = postcard::from_bytes(saved)?;
+        for SavedSeries { point, group, mut arrivals, calibration } in series {
             let key = SeriesKey::new(&self.topic, point, group);
             arrivals.restore();
             self.scorer.restore(&key, calibration);
-            self.series.insert((key.point.clone(), group.to_owned()), (key, arrivals));
+            self.series
+                .insert((key.point.clone(), group.to_owned()), KnownSeries { key, arrivals });
         }
         Ok(())
     }
 
+    /// Scores the windows that wait. `clock` is read afterwards, so the latency includes the model.
     pub fn score(
         &mut self,
         clock: &dyn Fn() -> i64,
@@ -279,51 +305,59 @@ impl WindowDetector {
         let scores = self.scorer.score(&windows)?;
         let now = clock();
         stats.windows.fetch_add(windows.len() as u64, Relaxed);
-        let hop = self.windows.spec().hop as i64;
+
         for ((window, score), arrival) in windows.iter().zip(&scores).zip(arrivals) {
             stats.latency(now.saturating_sub(arrival));
             if let Some(score) = score {
-                self.fit(&window.series, window.end, score.ratio() > 1.0, stats);
-                // Only a window's last hop is new; the rest has been scored before.
-                let rows = (window.length() as i64 - 1).max(1);
-                let length = window.end.saturating_sub(window.start);
-                let newest = window.end - length / rows * hop.min(rows);
-                self.events.window(&window.series, newest, window.end, score, now, out);
-                let is_open = self.events.is_open_for(&window.series);
-                let excursions = self.excursions.entry(window.series.clone()).or_default();
-                let new = window.values.chunks(window.fields.max(1));
-                let new = new.skip(window.length().saturating_sub(hop as usize));
-                new.for_each(|row| excursions.push(row, is_open));
-                self.events.measure(&window.series, excursions);
+                self.follow_drift(&window.series, window.end, score.ratio() > 1.0, stats);
+                self.follow_events(window, score, now, out);
             }
         }
         Ok(())
     }
 
-    /// Tracks whether the model still fits a series.
-    fn fit(&mut self, series: &SeriesKey, time: i64, above: bool, stats: &DetectStats) {
-        let fit = self.drifts.entry(series.clone()).or_default();
-        let since = *fit.since.get_or_insert(time);
-        fit.windows = fit.windows.saturating_add(1);
-        fit.above +=
-            (f64::from(u8::from(above)) - fit.above) / f64::from(fit.windows.min(DRIFT_HORIZON.0));
-        let enough =
-            fit.windows >= DRIFT_HORIZON.0 && time.saturating_sub(since) >= DRIFT_HORIZON.1;
-        if enough && fit.above > DRIFT_SHARES.1 && !fit.warned {
-            fit.warned = true;
-            stats.unfit.fetch_add(1, Relaxed);
-            let model = &self.scorer.model().header().id;
-            tracing::warn!(%series, model, "for an hour most of its windows have been unlike the training data: if it is healthy, train the model again");
-        } else if fit.warned && fit.above < DRIFT_SHARES.0 {
-            fit.warned = false;
-            stats.unfit.fetch_sub(1, Relaxed);
+    /// Passes on the last hop of a scored window. Its other rows were in earlier windows.
+    fn follow_events(
+        &mut self,
+        window: &Window,
+        score: &Score,
+        now: i64,
+        out: &mut Vec<Detection>,
+    ) {
+        let hop = self.windows.spec().hop;
+        let intervals = (window.length() as i64 - 1).max(1);
+        let interval_ns = window.end.saturating_sub(window.start) / intervals;
+        let hop_start = window.end - interval_ns * intervals.min(hop as i64);
+        self.events.window(&window.series, hop_start, window.end, score, now, out);
+
+        let is_open = self.events.is_open_for(&window.series);
+        let excursions = self.excursions.entry(window.series.clone()).or_default();
+        let rows = window.values.chunks(window.fields.max(1));
+        for row in rows.skip(window.length().saturating_sub(hop)) {
+            excursions.push(row, is_open);
+        }
+        self.events.add_excursions(&window.series, excursions);
+    }
+
+    /// Counts and warns of the series that the model no longer fits.
+    fn follow_drift(&mut self, series: &SeriesKey, time: i64, is_above: bool, stats: &DetectStats) {
+        match self.drifts.entry(series.clone()).or_default().push(time, is_above) {
+            Some(FitChange::Lost) => {
+                stats.unfit.fetch_add(1, Relaxed);
+                let model = &self.scorer.model().header().id;
+                tracing::warn!(%series, model, "for an hour most of its windows have been unlike the training data: if it is healthy, train the model again");
+            }
+            Some(FitChange::Regained) => {
+                stats.unfit.fetch_sub(1, Relaxed);
+            }
+            None => {}
         }
     }
 
     /// Drops the windows of series whose source has left cleanly.
-    fn forget(&mut self, which: impl Fn(&SeriesKey) -> bool) {
-        for (key, arrivals) in self.series.values_mut() {
-            if which(key) && arrivals.awaited_since().is_some() {
+    fn forget(&mut self, has_left: impl Fn(&SeriesKey) -> bool) {
+        for KnownSeries { key, arrivals } in self.series.values_mut() {
+            if has_left(key) && arrivals.awaited_since().is_some() {
                 arrivals.leave();
                 self.windows.remove(key);
                 self.recent_rows.remove(key);
@@ -333,10 +367,31 @@ impl WindowDetector {
         }
     }
 
-    fn count(&mut self, stats: &DetectStats) {
-        let now = self.windows.stats();
-        stats.late.fetch_add(now.late - self.counted.late, Relaxed);
-        stats.invalid.fetch_add(now.invalid - self.counted.invalid, Relaxed);
-        self.counted = now;
+    fn count_refused_rows(&mut self, stats: &DetectStats) {
+        let total = self.windows.stats();
+        stats.late.fetch_add(total.late - self.counted.late, Relaxed);
+        stats.invalid.fetch_add(total.invalid - self.counted.invalid, Relaxed);
+        self.counted = total;
+    }
+}
+
+/// The score of a pause, if it is long enough for the series to be stale.
+fn stale_score(scorer: &Scorer, key: &SeriesKey, pause_ns: i64) -> Option<Score> {
+    scorer.silence(key, pause_ns).filter(|score| score.ratio() > 1.0)
+}
+
+fn remember_row(
+    recent_rows: &mut HashMap<SeriesKey, RecentRows>,
+    events: &Events,
+    key: &SeriesKey,
+    row: &Row,
+) {
+    if let Some(rows) = recent_rows.get_mut(key) {
+        // An event is compared with the rows before it, so a long one must not push them out.
+        if !events.is_open_for(key) {
+            rows.push(row.time, &row.values);
+        }
+    } else if recent_rows.len() < MAX_SERIES_WITH_HISTORY {
+        recent_rows.entry(key.clone()).or_default().push(row.time, &row.values);
     }
 }

@@ -1,7 +1,8 @@
 //! Models of types that this host does not have.
 //!
 //! The office of a fleet has no workspace with the robots' messages. It learns their types from the
-//! bridge's writers, which appear only when a robot connects.
+//! bridge's writers, which appear only when a robot connects. So a model of such a type is no
+//! error. Its *lane*, which runs it on its topic, starts once the type is announced.
 
 use std::slice;
 
@@ -14,7 +15,8 @@ use crate::discovery::Discovery;
 use crate::lane::Lane;
 use crate::{DetectError, DetectOptions, ModelRef};
 
-/// A played CSV file has a type of this name, which is made from its header and so is in no registry.
+/// A played CSV file has a type of this name, which is made from its header and so is in no
+/// registry.
 const CSV_TYPE: &str = "csv::Row";
 
 /// A model that starts when a writer of its topic announces the type.
@@ -23,7 +25,7 @@ pub(super) struct AwaitedModel<'a> {
     discovery: Discovery<'a>,
 }
 
-/// A model whose type is not known yet.
+/// A model whose type is not known yet. It owns the topic's name, which [`AwaitedModel`] borrows.
 pub(super) struct UntypedModel<'a> {
     model: &'a ModelRef,
     topic: String,

@@ -1,303 +1,346 @@
-//! Reads the samples that a subscription has missed from the recording.
+//! Reads the samples that a live subscription has missed from the recording.
+//!
+//! A *gap* is the time between two samples of a writer in which others are missing. The recorder
+//! may not have stored those yet, so the recording is queried in several *attempts*, each from
+//! where the last one ended. After a restart of the detector, the gap is its whole *downtime*, for
+//! all writers, and one attempt is made.
+//!
+//! The work is done in small portions, so that the detector's other inputs are served meanwhile.
+//! `now` is on the host's clock, and the times of gaps are source times.
 
 use std::collections::HashMap;
+use std::ops::Range;
 use std::path::PathBuf;
 
-use serde::{Deserialize, Serialize};
 use tidewire_idl::{Guid, Sample, SampleInfo, TypeRegistry, TypeSupport};
 use tidewire_replay::{Selection, Source};
 use tidewire_types::line::Row;
 
+use super::cursor::{InputItem, MissedSamples, WriterCursor};
 use crate::DetectError;
 use crate::arrivals::{Delivery, Loss, Route};
 use crate::recording::{RecordedSamples, Recording};
 
-/// The recorder may not have the samples yet: they are looked for this often, at this interval.
+/// The gaps are given up after this many attempts without a new sample, at this interval.
 const MAX_ATTEMPTS: u32 = 30;
 const ATTEMPT_INTERVAL_NS: i64 = 100_000_000;
 
-/// After a failure, the recording is not tried for this long. Unused as long, it is closed.
+/// After a failure, the recording is not tried for this long. If it is unused as long, it is
+/// closed.
 const BACKOFF_NS: i64 = 30_000_000_000;
 
-/// What a subscription delivers, in order.
-pub(super) enum Item<'a> {
-    Sample(&'a Sample, Delivery),
-    Loss(Loss<'a>),
-}
-
-/// The last delivered sample of a writer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Cursor {
-    /// 0 if unknown.
-    pub sequence: u64,
-    pub time: i64,
-    /// Samples up to this time were read from the recording.
-    pub recorded_until: Option<i64>,
-}
-
-impl Cursor {
-    /// The cursor of a writer that has not been seen.
-    pub const UNKNOWN: Self = Self { sequence: 0, time: i64::MIN, recorded_until: None };
-
-    /// Whether samples are missing before this one, and how many: 0 if that is unknown.
-    pub fn missing(&self, info: &SampleInfo) -> Option<u64> {
-        let is_next = info.sequence == 0 || info.sequence == self.sequence.wrapping_add(1);
-        let count =
-            if self.sequence == 0 { 0 } else { info.sequence.saturating_sub(self.sequence) };
-        (!is_next && !self.is_recorded(info)).then_some(count.saturating_sub(1))
-    }
-
-    fn is_recorded(&self, info: &SampleInfo) -> bool {
-        self.recorded_until.is_some_and(|until| info.source_time <= until)
-    }
-
-    pub fn advance(&mut self, info: &SampleInfo) {
-        self.time = info.source_time;
-        if info.sequence != 0 {
-            self.sequence = info.sequence;
-        }
-    }
-}
-
-/// Counts of samples.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Counts {
-    /// Neither received nor read from the recording.
-    pub lost: u64,
-    /// Read from the recording.
-    pub recovered: u64,
-}
-
-/// The samples to read of one writer.
+/// The missing samples of one writer, and how far they have been read.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Range {
-    /// `recorded_until` is that of the attempts before the current one.
-    cursor: Cursor,
+pub(super) struct WriterGap {
+    /// The cursor's `recorded_until` covers only the attempts before the current one.
+    cursor: WriterCursor,
     /// Times of the last sample before the gap, and of the first one after it.
     start: i64,
     end: i64,
     /// The time of the last sample read.
     reached: Option<i64>,
-    /// The recording has a later sample.
+    /// The recording has a sample after the end, so it will get no more within the gap.
     is_passed: bool,
 }
 
-impl Range {
-    pub fn new(cursor: Cursor, end: i64) -> Self {
+impl WriterGap {
+    pub fn new(cursor: WriterCursor, end: i64) -> Self {
         Self { cursor, start: cursor.time, end, reached: None, is_passed: false }
     }
 
     fn is_complete(&self) -> bool {
         self.is_passed || self.reached.is_some_and(|reached| reached >= self.end)
     }
+
+    /// Up to which time the recording has been read, in this attempt or before.
+    fn read_until(&self) -> Option<i64> {
+        self.reached.or(self.cursor.recorded_until)
+    }
+
+    /// How many samples the recording lacks too before this one. `Some(0)` is an unknown number.
+    fn loss_before(&self, info: &SampleInfo, is_table: bool) -> Option<u64> {
+        if !is_table {
+            return self.cursor.gap_before(info);
+        }
+        // Rows have no sequence numbers. They count as complete if the row before the gap was
+        // found.
+        if self.read_until().is_some() { None } else { Some(0) }
+    }
 }
 
-/// The recording of one topic.
-pub(super) struct Archive<'a> {
+/// Fills the gaps of one topic from the recording.
+pub(super) struct GapFiller<'a> {
     dir: PathBuf,
     types: &'a TypeRegistry,
     topic: String,
     type_name: String,
-    open: Option<Recording<'a>>,
-    reading: Option<Reading>,
-    /// When it was last read, and whether that left a gap.
-    used: (i64, bool),
+    /// The recording is open only while it is needed.
+    recording: Option<Recording<'a>>,
+    catch_up: Option<CatchUp>,
+    /// When the recording was last used, and whether that failed.
+    last_used: i64,
+    has_failed: bool,
 }
 
-struct Reading {
-    /// Rows of a table have no writer: one range, of the default GUID, stands for all.
-    ranges: HashMap<Guid, Range>,
-    is_table: bool,
-    /// After a restart all writers are read, from the first of these times to the second.
-    restart: Option<(i64, i64)>,
-    writers: Vec<Guid>,
-    source: Source,
-    timeline: Option<RecordedSamples>,
-    /// Attempts without a new sample, and the time of the next.
-    attempts: (u32, i64),
-}
-
-impl<'a> Archive<'a> {
+impl<'a> GapFiller<'a> {
     pub fn new(dir: PathBuf, types: &'a TypeRegistry, topic: &str, type_name: &str) -> Self {
-        let (topic, type_name) = (topic.to_owned(), type_name.to_owned());
-        Self { dir, types, topic, type_name, open: None, reading: None, used: (i64::MIN, false) }
+        Self {
+            dir,
+            types,
+            topic: topic.to_owned(),
+            type_name: type_name.to_owned(),
+            recording: None,
+            catch_up: None,
+            last_used: i64::MIN,
+            has_failed: false,
+        }
     }
 
+    /// Whether the topic carries lines of line protocol, which are recorded as a table.
     pub fn has_lines(&self) -> bool {
         self.type_name == Row::TYPE_NAME
     }
 
     pub fn is_reading(&self) -> bool {
-        self.reading.is_some()
+        self.catch_up.is_some()
     }
 
     /// Whether it may be asked to fill gaps.
     pub fn is_available(&self, now: i64) -> bool {
-        let (used, has_failed) = self.used;
-        !has_failed || now.saturating_sub(used) >= BACKOFF_NS
+        !self.has_failed || now.saturating_sub(self.last_used) >= BACKOFF_NS
     }
 
     /// Releases the files of a recording that is no longer needed.
     pub fn close_if_idle(&mut self, now: i64) {
-        if !self.is_reading() && now.saturating_sub(self.used.0) >= BACKOFF_NS {
-            self.open = None;
+        if !self.is_reading() && now.saturating_sub(self.last_used) >= BACKOFF_NS {
+            self.recording = None;
         }
     }
 
-    /// Begins to read these ranges. With `restart`, it also reads all other writers between the two
-    /// times, and does not wait for the recorder.
-    pub fn begin(&mut self, ranges: HashMap<Guid, Range>, restart: Option<(i64, i64)>, now: i64) {
-        let source = match self.find() {
-            Ok(source) => source,
+    /// Begins to read these gaps. With a `downtime`, it also reads all other writers in that time,
+    /// and does not wait for the recorder.
+    pub fn begin(
+        &mut self,
+        gaps: HashMap<Guid, WriterGap>,
+        downtime: Option<Range<i64>>,
+        now: i64,
+    ) {
+        match self.find_source() {
+            Ok(source) => self.catch_up = Some(CatchUp::new(source, gaps, downtime, now)),
             Err(error) => {
                 tracing::warn!(topic = self.topic, %error, "missed samples cannot be read from the recording");
-                (self.open, self.used) = (None, (now, restart.is_none()));
-                return;
+                self.recording = None;
+                self.last_used = now;
+                // A failure at the detector's start does not keep it from trying at the next gap.
+                self.has_failed = downtime.is_none();
             }
-        };
-        let (is_table, writers) =
-            (matches!(source, Source::Table(_)), ranges.keys().copied().collect());
-        let ranges = if is_table { table_range(&ranges, restart.is_some()) } else { ranges };
-        let (timeline, attempts) = (None, (0, now));
-        self.reading =
-            Some(Reading { ranges, is_table, restart, writers, source, timeline, attempts });
+        }
     }
 
-    fn find(&mut self) -> Result<Source, DetectError> {
-        let recording = match self.open.take() {
-            Some(recording) => recording,
-            None => Recording::open(&self.dir, self.types)?,
-        };
-        self.open.insert(recording).find(&self.topic, Some(&self.type_name)).cloned()
+    fn find_source(&mut self) -> Result<Source, DetectError> {
+        let recording = Recording::get_or_open(&mut self.recording, &self.dir, self.types)?;
+        recording.find(&self.topic, Some(&self.type_name)).cloned()
     }
 
-    /// Reads up to `max` samples, and returns their number. At the end it moves the `cursors`.
+    /// Reads up to `max` samples, and returns their number. When the gaps are filled or given up,
+    /// it moves the subscription's `cursors` past what was read.
     pub fn read(
         &mut self,
         max: usize,
         now: i64,
-        cursors: &mut HashMap<Guid, Cursor>,
-        counts: &mut Counts,
-        deliver: &mut dyn FnMut(Item<'_>),
+        cursors: &mut HashMap<Guid, WriterCursor>,
+        missed: &mut MissedSamples,
+        deliver: &mut dyn FnMut(InputItem<'_>),
     ) -> usize {
-        let (Some(reading), Some(recording)) = (&mut self.reading, &mut self.open) else {
-            return 0;
-        };
-        if reading.timeline.is_none() && now < reading.attempts.1 {
-            return 0;
-        }
-        let mut timeline =
-            match reading.timeline.take().map_or_else(|| reading.query(recording), Ok) {
-                Ok(timeline) => timeline,
+        let Some(catch_up) = &mut self.catch_up else { return 0 };
+        let Some(recording) = &mut self.recording else { return 0 };
+        let mut samples = match catch_up.unread.take() {
+            Some(samples) => samples,
+            None if now < catch_up.next_attempt => return 0,
+            None => match catch_up.begin_attempt(recording) {
+                Ok(samples) => samples,
                 Err(error) => {
-                    self.end(now, cursors, Some(&error.to_string()));
+                    self.give_up(now, cursors, &error.to_string());
                     return 0;
                 }
-            };
+            },
+        };
+
         let mut read = 0;
-        for item in timeline.by_ref().take(max) {
+        for item in samples.by_ref().take(max) {
             read += 1;
             match item {
-                Ok((_, sample)) => reading.take(&sample, now, counts, deliver),
+                Ok((_, sample)) => catch_up.offer(&sample, now, missed, deliver),
                 Err(error) => recording.damage.report(&error),
             }
         }
-        if read == max
-            && (reading.restart.is_some() || !reading.ranges.values().all(|it| it.is_passed))
-        {
-            reading.timeline = Some(timeline);
-        } else if reading.restart.is_some() || reading.ranges.values().all(Range::is_complete) {
-            self.end(now, cursors, None);
-        } else if reading.attempts.0 >= MAX_ATTEMPTS {
-            self.end(now, cursors, Some("its recorder is behind, or does not record them"));
+
+        if read == max && catch_up.wants_later_samples() {
+            catch_up.unread = Some(samples);
+        } else if !catch_up.needs_another_attempt() {
+            self.finish(now, cursors);
+        } else if catch_up.fruitless_attempts >= MAX_ATTEMPTS {
+            self.give_up(now, cursors, "its recorder is behind, or does not record them");
         } else {
-            reading.attempts = (reading.attempts.0 + 1, now + ATTEMPT_INTERVAL_NS);
+            catch_up.fruitless_attempts += 1;
+            catch_up.next_attempt = now + ATTEMPT_INTERVAL_NS;
         }
         read
     }
 
-    fn end(&mut self, now: i64, cursors: &mut HashMap<Guid, Cursor>, failure: Option<&str>) {
-        let Some(Reading { ranges, is_table, writers, .. }) = self.reading.take() else { return };
-        for (writer, Range { cursor, reached, .. }) in ranges {
-            let Some(reached) = reached else { continue };
-            for writer in if is_table { &writers[..] } else { std::slice::from_ref(&writer) } {
-                let own = cursors.entry(*writer).or_insert(Cursor::UNKNOWN);
-                let sequence = if is_table { own.sequence } else { cursor.sequence };
-                *own = Cursor { sequence, time: reached, recorded_until: Some(reached) };
-            }
+    fn finish(&mut self, now: i64, cursors: &mut HashMap<Guid, WriterCursor>) {
+        if let Some(catch_up) = self.catch_up.take() {
+            catch_up.move_cursors(cursors);
         }
-        self.used = (now, failure.is_some());
-        if let Some(error) = failure {
-            tracing::warn!(
-                topic = self.topic,
-                error,
-                "missed samples cannot be read from the recording"
-            );
-            self.open = None;
-        }
+        self.last_used = now;
+        self.has_failed = false;
+    }
+
+    fn give_up(&mut self, now: i64, cursors: &mut HashMap<Guid, WriterCursor>, error: &str) {
+        self.finish(now, cursors);
+        tracing::warn!(
+            topic = self.topic,
+            error,
+            "missed samples cannot be read from the recording"
+        );
+        self.has_failed = true;
+        self.recording = None;
     }
 }
 
-/// One range for the rows of all writers. After a restart it begins where the detector stopped.
-fn table_range(ranges: &HashMap<Guid, Range>, is_restart: bool) -> HashMap<Guid, Range> {
-    let starts = ranges.values().map(|range| range.start);
-    let start = if is_restart { starts.max() } else { starts.min() };
-    let both = start.zip(ranges.values().map(|range| range.end).max());
-    // The row at the start may itself have come from the recording.
-    let recorded = ranges.values().filter_map(|range| range.cursor.recorded_until).max();
-    let recorded_until = recorded.filter(|until| Some(*until) >= start);
-    let range =
-        both.map(|(time, end)| Range::new(Cursor { sequence: 0, time, recorded_until }, end));
-    range.map(|range| (Guid::default(), range)).into_iter().collect()
+/// The reading of one set of gaps.
+struct CatchUp {
+    source: Source,
+    is_table: bool,
+    /// The gaps by writer. Rows of a table have no writer, so one gap with the default GUID stands
+    /// for all.
+    gaps: HashMap<Guid, WriterGap>,
+    /// The writers on the bus whose gaps these are.
+    writers: Vec<Guid>,
+    downtime: Option<Range<i64>>,
+    /// The rest of the current attempt's samples.
+    unread: Option<RecordedSamples>,
+    /// The attempts since the last new sample.
+    fruitless_attempts: u32,
+    next_attempt: i64,
 }
 
-impl Reading {
-    /// Reads the recording as it is now, from where the ranges have got to.
-    fn query(&mut self, recording: &mut Recording<'_>) -> Result<RecordedSamples, DetectError> {
-        recording.reader.refresh()?;
-        for range in self.ranges.values_mut() {
-            range.cursor.recorded_until = range.reached.or(range.cursor.recorded_until);
+impl CatchUp {
+    fn new(
+        source: Source,
+        mut gaps: HashMap<Guid, WriterGap>,
+        downtime: Option<Range<i64>>,
+        now: i64,
+    ) -> Self {
+        let is_table = matches!(source, Source::Table(_));
+        let writers = gaps.keys().copied().collect();
+        if is_table && let Some(gap) = merge_gaps(&gaps, downtime.is_some()) {
+            gaps = HashMap::from([(Guid::default(), gap)]);
         }
-        let open = self.ranges.values().filter(|range| !range.is_complete());
-        let (start, end) = match self.restart {
-            Some((start, end)) => (Some(start), Some(end)),
-            None => (open.map(|range| range.cursor.time).min(), None),
+        Self {
+            source,
+            is_table,
+            gaps,
+            writers,
+            downtime,
+            unread: None,
+            fruitless_attempts: 0,
+            next_attempt: now,
+        }
+    }
+
+    fn wants_later_samples(&self) -> bool {
+        self.downtime.is_some() || self.gaps.values().any(|gap| !gap.is_passed)
+    }
+
+    fn needs_another_attempt(&self) -> bool {
+        self.downtime.is_none() && self.gaps.values().any(|gap| !gap.is_complete())
+    }
+
+    /// Queries the recording as it is now, from where the gaps have been read to.
+    fn begin_attempt(
+        &mut self,
+        recording: &mut Recording<'_>,
+    ) -> Result<RecordedSamples, DetectError> {
+        recording.reader.refresh()?;
+        for gap in self.gaps.values_mut() {
+            gap.cursor.recorded_until = gap.read_until();
+        }
+
+        let incomplete = self.gaps.values().filter(|gap| !gap.is_complete());
+        let (start, end) = match &self.downtime {
+            Some(downtime) => (Some(downtime.start), Some(downtime.end)),
+            None => (incomplete.map(|gap| gap.cursor.time).min(), None),
         };
         let selection = Selection { sources: vec![self.source.clone()], points: None, start, end };
         recording.samples(&selection)
     }
 
-    fn take(
+    /// Delivers a recorded sample if it is in a gap, and no earlier attempt has delivered it.
+    fn offer(
         &mut self,
         sample: &Sample,
         now: i64,
-        counts: &mut Counts,
-        deliver: &mut dyn FnMut(Item<'_>),
+        missed: &mut MissedSamples,
+        deliver: &mut dyn FnMut(InputItem<'_>),
     ) {
-        let (info, time) = (&sample.info, sample.info.source_time);
-        if let Some((_, end)) = self.restart {
-            self.ranges.entry(info.writer).or_insert_with(|| Range::new(Cursor::UNKNOWN, end));
+        let info = &sample.info;
+        let time = info.source_time;
+        if let Some(downtime) = &self.downtime {
+            self.gaps
+                .entry(info.writer)
+                .or_insert_with(|| WriterGap::new(WriterCursor::UNKNOWN, downtime.end));
         }
-        let Some(range) = self.ranges.get_mut(&info.writer) else { return };
-        range.is_passed |= time > range.end;
-        if time < range.start || range.is_passed || range.cursor.is_recorded(info) {
+        let Some(gap) = self.gaps.get_mut(&info.writer) else { return };
+        gap.is_passed |= time > gap.end;
+        if time < gap.start || gap.is_passed || gap.cursor.was_read_from_recording(info) {
             return;
         }
-        // The samples at the start were delivered before. They only show that nothing is missing,
-        // also where the recorder has other sequence numbers because it uses another transport.
-        if time > range.start {
-            let missing = match self.is_table {
-                true => range.reached.or(range.cursor.recorded_until).is_none().then_some(0),
-                false => range.cursor.missing(info),
-            };
-            if let Some(missing) = missing {
-                counts.lost += missing;
-                deliver(Item::Loss(Loss { next: info, now }));
+
+        // The samples at the start were delivered before, and the detector drops them as
+        // duplicates. They only show that nothing is missing, also where the recorder has other
+        // sequence numbers because it uses another transport.
+        if time > gap.start {
+            if let Some(lost) = gap.loss_before(info, self.is_table) {
+                missed.lost += lost;
+                deliver(InputItem::Loss(Loss { next: info, now }));
             }
-            counts.recovered += 1;
+            missed.recovered += 1;
         }
-        range.cursor.advance(info);
-        (range.reached, self.attempts.0) = (Some(time), 0);
-        deliver(Item::Sample(sample, Delivery { now, route: Route::CatchUp }));
+
+        gap.cursor.advance(info);
+        gap.reached = Some(time);
+        self.fruitless_attempts = 0;
+        deliver(InputItem::Sample(sample, Delivery { now, route: Route::CatchUp }));
     }
+
+    fn move_cursors(&self, cursors: &mut HashMap<Guid, WriterCursor>) {
+        for (writer, gap) in &self.gaps {
+            let Some(time) = gap.reached else { continue };
+            let moved =
+                WriterCursor { sequence: gap.cursor.sequence, time, recorded_until: Some(time) };
+            if self.is_table {
+                // The one gap moves all writers, and tells nothing of their sequence numbers.
+                for writer in &self.writers {
+                    let cursor = cursors.entry(*writer).or_insert(WriterCursor::UNKNOWN);
+                    *cursor = WriterCursor { sequence: cursor.sequence, ..moved };
+                }
+            } else {
+                cursors.insert(*writer, moved);
+            }
+        }
+    }
+}
+
+/// One gap for the rows of all writers, or `None` if there are no gaps. After a restart it begins
+/// where the detector stopped.
+fn merge_gaps(gaps: &HashMap<Guid, WriterGap>, is_restart: bool) -> Option<WriterGap> {
+    let starts = gaps.values().map(|gap| gap.start);
+    let start = if is_restart { starts.max()? } else { starts.min()? };
+    let end = gaps.values().map(|gap| gap.end).max()?;
+
+    // The row at the start may itself have come from the recording.
+    let recorded = gaps.values().filter_map(|gap| gap.cursor.recorded_until);
+    let recorded_until = recorded.filter(|until| *until >= start).max();
+    Some(WriterGap::new(WriterCursor { sequence: 0, time: start, recorded_until }, end))
 }

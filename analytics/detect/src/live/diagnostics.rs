@@ -1,7 +1,11 @@
 //! Publishes anomalies as `diagnostic_msgs/msg/DiagnosticArray`, which every ROS 2 node can read.
 //!
-//! The anomalies of another site go to that site's namespace, so that a bridge can send them to
-//! that site alone. As in `outputs`, a sample that a writer refuses is not retried.
+//! Each collection point and topic has one *status*. It is WARN or ERROR while any of its anomalies
+//! is open, and is published when one opens and when the last one closes.
+//!
+//! A *site* is a robot or plant whose topics a bridge brings here. The anomalies of another site go
+//! to that site's namespace, so that the bridge can send them to that site alone. A message that a
+//! writer refuses is not retried.
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
@@ -47,22 +51,30 @@ enum DiagnosticLevel {
 }
 
 /// The open anomalies of one collection point and topic, which share one status.
-struct OpenStatus {
+#[derive(Clone)]
+struct PointStatus {
     site: String,
     anomalies: usize,
     level: DiagnosticLevel,
+}
+
+/// What a search for sites depends on. While it stays the same, another search finds nothing new.
+#[derive(PartialEq)]
+struct SiteSearch {
+    discovery_changes: u64,
+    inputs: usize,
 }
 
 pub(super) struct Diagnostics {
     participant: Participant,
     ty: TypeHandle,
     codec: Codec,
-    /// By site. A writer that the bus has refused is `None`, so that the warning is not repeated.
+    /// The writer for each site. One that the bus has refused is `None`, so that the warning is not
+    /// repeated.
     writers: BTreeMap<String, Option<RawWriter>>,
-    /// By collection point and topic.
-    open: HashMap<(String, String), OpenStatus>,
-    /// The participant's count of discovery changes, and the number of inputs, at the last search.
-    searched: Option<(u64, usize)>,
+    /// The statuses with open anomalies, by collection point and topic.
+    open: HashMap<(String, String), PointStatus>,
+    last_search: Option<SiteSearch>,
     is_stopping: bool,
 }
 
@@ -77,7 +89,7 @@ impl Diagnostics {
             ty,
             writers: BTreeMap::new(),
             open: HashMap::new(),
-            searched: None,
+            last_search: None,
             is_stopping: false,
         };
         diagnostics.add_site(LOCAL_SITE);
@@ -87,10 +99,15 @@ impl Diagnostics {
     /// Creates a writer for each site that writes to one of the inputs. Its readers then have
     /// discovered it before the first anomaly.
     pub fn find_sites(&mut self, inputs: &[&str]) {
-        let state = Some((self.participant.changes(), inputs.len()));
-        if std::mem::replace(&mut self.searched, state) == state {
+        let search = Some(SiteSearch {
+            discovery_changes: self.participant.changes(),
+            inputs: inputs.len(),
+        });
+        if search == self.last_search {
             return;
         }
+        self.last_search = search;
+
         let mut topics = self.participant.topics();
         topics.retain(|topic| inputs.contains(&topic.name.as_str()));
         let writers = topics.iter().flat_map(|topic| &topic.writers);
@@ -105,7 +122,19 @@ impl Diagnostics {
         if self.writers.contains_key(site) {
             return;
         }
+
         let topic = if site == LOCAL_SITE { TOPIC.to_owned() } else { in_namespace(site, TOPIC) };
+        let qos = self.writer_qos();
+        let raw = RawTopic::new(&topic, DIAGNOSTICS_TYPE, false);
+        let writer = self.participant.raw_writer_of(&raw, &self.ty, &qos);
+        match &writer {
+            Ok(_) => tracing::info!(topic, "publishing diagnostics"),
+            Err(error) => tracing::warn!(topic, %error, "diagnostics are not published"),
+        }
+        self.writers.insert(site.to_owned(), writer.ok());
+    }
+
+    fn writer_qos(&self) -> Qos {
         // A reader with a full queue must not block detection.
         let reliability = Reliability::Reliable { max_blocking_time: tidewire_qos::Duration::ZERO };
         let history = History::KeepLast(HISTORY_DEPTH);
@@ -115,13 +144,7 @@ impl Diagnostics {
         {
             qos.set_ros_type_hash(&hash);
         }
-        let raw = RawTopic::new(&topic, DIAGNOSTICS_TYPE, false);
-        let writer = self.participant.raw_writer_of(&raw, &self.ty, &qos);
-        match &writer {
-            Ok(_) => tracing::info!(topic, "publishing diagnostics"),
-            Err(error) => tracing::warn!(topic, %error, "diagnostics are not published"),
-        }
-        self.writers.insert(site.to_owned(), writer.ok());
+        qos
     }
 
     /// The site of a collection point whose last sample came from `writer`.
@@ -134,48 +157,58 @@ impl Diagnostics {
                 return LOCAL_SITE.to_owned();
             }
         }
-        // The writer has left, or the samples came from the recording.
+        // The writer has left, or the samples came from the recording. A bridged point begins with
+        // its site, as in `robot2/base`.
         match point.split('/').next() {
             Some(site) if self.writers.contains_key(site) => site.to_owned(),
             _ => LOCAL_SITE.to_owned(),
         }
     }
 
-    /// Publishes the status of the anomaly's collection point and topic. `writer` wrote its samples.
+    /// Publishes the status of the anomaly's collection point and topic. `writer` wrote its
+    /// samples.
     pub fn publish(&mut self, detection: &Detection, incident: &str, writer: Option<Guid>) {
         let anomaly = &detection.anomaly;
-        let key = (anomaly.point.clone(), anomaly.topic.clone());
-        let (site, level) = match detection.phase {
-            Phase::Opened => {
-                let site = self.site_of(&anomaly.point, writer);
-                let new = OpenStatus { site, anomalies: 0, level: DiagnosticLevel::Warn };
-                let status = self.open.entry(key).or_insert(new);
-                status.anomalies += 1;
-                if anomaly.score >= ERROR_RATIO * anomaly.threshold {
-                    status.level = DiagnosticLevel::Error;
-                }
-                (status.site.clone(), status.level)
-            }
-            Phase::Closed => {
-                let Entry::Occupied(mut status) = self.open.entry(key) else { return };
-                status.get_mut().anomalies -= 1;
-                // Another model, or another instance, is still anomalous.
-                if status.get().anomalies > 0 {
-                    return;
-                }
-                let level =
-                    if self.is_stopping { DiagnosticLevel::Stale } else { DiagnosticLevel::Ok };
-                (status.remove().site, level)
-            }
+        let changed = match detection.phase {
+            Phase::Opened => Some(self.count_opened(anomaly, writer)),
+            Phase::Closed => self.count_closed(anomaly),
         };
-        if let Err(error) = self.write(&site, status(anomaly, level, incident)) {
+        let Some(PointStatus { site, level, .. }) = changed else { return };
+
+        if let Err(error) = self.write(&site, status_json(anomaly, level, incident)) {
             tracing::warn!(point = anomaly.point, %error, "diagnostic not published");
         }
+    }
+
+    /// Adds an anomaly to its status, and returns that. An ERROR stays until the last one closes.
+    fn count_opened(&mut self, anomaly: &Anomaly, writer: Option<Guid>) -> PointStatus {
+        let site = self.site_of(&anomaly.point, writer);
+        let first = PointStatus { site, anomalies: 0, level: DiagnosticLevel::Warn };
+        let status = self.open.entry(status_key(anomaly)).or_insert(first);
+        status.anomalies += 1;
+        if anomaly.score >= ERROR_RATIO * anomaly.threshold {
+            status.level = DiagnosticLevel::Error;
+        }
+        status.clone()
+    }
+
+    /// Takes an anomaly out of its status. If it was the last, returns the status with its final
+    /// level.
+    fn count_closed(&mut self, anomaly: &Anomaly) -> Option<PointStatus> {
+        let Entry::Occupied(mut status) = self.open.entry(status_key(anomaly)) else { return None };
+        status.get_mut().anomalies -= 1;
+        // Another model, or another instance, is still anomalous.
+        if status.get().anomalies > 0 {
+            return None;
+        }
+        let level = if self.is_stopping { DiagnosticLevel::Stale } else { DiagnosticLevel::Ok };
+        Some(PointStatus { level, ..status.remove() })
     }
 
     fn write(&mut self, site: &str, status: Value) -> Result<(), Box<dyn std::error::Error>> {
         self.add_site(site);
         let Some(Some(writer)) = self.writers.get(site) else { return Ok(()) };
+
         let now = now_ns();
         let stamp = json!({ "sec": now / NANOS_PER_SECOND, "nanosec": now % NANOS_PER_SECOND });
         let message = json!({ "header": { "stamp": stamp }, "status": [status] });
@@ -196,8 +229,12 @@ impl Diagnostics {
     }
 }
 
+fn status_key(anomaly: &Anomaly) -> (String, String) {
+    (anomaly.point.clone(), anomaly.topic.clone())
+}
+
 /// A `DiagnosticStatus` in its JSON form.
-fn status(anomaly: &Anomaly, level: DiagnosticLevel, incident: &str) -> Value {
+fn status_json(anomaly: &Anomaly, level: DiagnosticLevel, incident: &str) -> Value {
     let topic = ros_topic(&anomaly.topic).unwrap_or(&anomaly.topic);
     let fields = anomaly.fields.join(", ");
     let subject = format!("anomaly in {fields} of {topic}");
@@ -206,6 +243,7 @@ fn status(anomaly: &Anomaly, level: DiagnosticLevel, incident: &str) -> Value {
         DiagnosticLevel::Stale => format!("the detector has stopped during an {subject}"),
         DiagnosticLevel::Warn | DiagnosticLevel::Error => subject,
     };
+
     let mut values = vec![
         ("topic", topic.to_owned()),
         ("fields", fields),
@@ -218,6 +256,7 @@ fn status(anomaly: &Anomaly, level: DiagnosticLevel, incident: &str) -> Value {
     if level == DiagnosticLevel::Ok {
         values.push(("end", seconds(anomaly.end_ns)));
     }
+
     let values = values.iter().map(|(key, value)| json!({ "key": key, "value": value }));
     json!({
         "level": level as u8,

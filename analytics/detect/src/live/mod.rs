@@ -1,10 +1,20 @@
 //! The detector node: runs on live topics, and publishes anomalies, incidents and diagnostics.
+//!
+//! Each *input* of the [`Engine`] has a [`Subscription`]. An input is either a *lane*, which runs a
+//! trained model, or a topic that is watched without one. One thread works at three rates:
+//!
+//! - Each *pass* reads some samples of every input, scores them, and publishes the results.
+//! - A *tick*, 20 times a second, looks for silent series, operators' reviews and new topics.
+//! - A *refresh*, at every tenth tick, reloads changed models and saves the state if that is due.
 
 mod awaited_model;
 mod catch_up;
 mod checkpoint;
+mod cursor;
 mod diagnostics;
+mod learned_file;
 mod node_names;
+mod options;
 mod outputs;
 mod subscription;
 mod table_tail;
@@ -19,78 +29,33 @@ use tidewire_bus::latency::{Stage, Stopwatch};
 use tidewire_bus::{Participant, RawReader, RawTopic, now_ns};
 use tidewire_idl::{KeyReader, TypeRegistry, TypeSupport};
 use tidewire_qos::names::{is_called, ros_topic};
-use tidewire_qos::{History, Qos};
+use tidewire_qos::{Profile, Qos};
 use tidewire_types::line::Row;
 
 use crate::arrivals::InputState;
 use crate::discovery::Discovery;
 use crate::engine::Engine;
 use crate::event::Detection;
-use crate::incident::{self, Incidents, Notice, Review};
+use crate::incident::{Incidents, Notice, Review};
 use crate::online::{Near, OnlineDetector};
-use crate::{DetectError, DetectOptions, DetectStats, StateDir, StateError};
+use crate::{DetectError, DetectOptions, DetectStats};
 use awaited_model::AwaitedModel;
-use catch_up::{Archive, Item};
+use catch_up::GapFiller;
 use checkpoint::Checkpoints;
+use cursor::InputItem;
 use diagnostics::Diagnostics;
 use node_names::NodeNames;
+pub use options::LiveOptions;
 use outputs::Outputs;
 use subscription::{MAX_PASS_NS, Subscription};
 use table_tail::TailedRecording;
+use wrong_types::WrongTypes;
 
-/// How often staleness and the stop flag are checked.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The time between two ticks, and the longest until the stop flag is seen.
+const TICK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Ticks between two checks for changed files and growing incidents.
 const REFRESH_TICKS: u64 = 10;
-
-/// What a live detector uses beside its [`DetectOptions`].
-#[derive(Debug)]
-pub struct LiveOptions {
-    recording: Option<PathBuf>,
-    topic: String,
-    state: Option<StateDir>,
-    incidents: Incidents,
-    is_ros: bool,
-}
-
-impl Default for LiveOptions {
-    fn default() -> Self {
-        let (topic, incidents) = (incident::TOPIC.into(), Incidents::default());
-        Self { recording: None, topic, state: None, incidents, is_ros: false }
-    }
-}
-
-impl LiveOptions {
-    /// Reads samples that were lost, or written while it was down, from this recording.
-    #[must_use]
-    pub fn with_recording(self, recording: Option<PathBuf>) -> Self {
-        Self { recording, ..self }
-    }
-
-    /// Publishes incidents on this topic.
-    #[must_use]
-    pub fn with_incident_topic(self, topic: String) -> Self {
-        Self { topic, ..self }
-    }
-
-    /// Also publishes anomalies as ROS 2 diagnostics, and names the collection points of ROS 2
-    /// topics after their nodes.
-    #[must_use]
-    pub fn with_ros(self, is_ros: bool) -> Self {
-        Self { is_ros, ..self }
-    }
-
-    /// Continues from this state, and keeps it up to date.
-    ///
-    /// # Errors
-    /// When its incidents cannot be read.
-    pub fn with_state(self, state: StateDir) -> Result<Self, StateError> {
-        let mut incidents = state.incidents()?;
-        incidents.end_history();
-        Ok(Self { state: Some(state), incidents, ..self })
-    }
-}
 
 /// Runs until `stop` is set: takes the models' topics from the bus and publishes `Anomaly`
 /// samples, two for each event (when it opens and, with its final range and peak, when it closes),
@@ -114,7 +79,7 @@ pub fn run(
 /// before publishing it.
 ///
 /// # Errors
-/// As [`run`].
+/// It fails in the same cases as [`run`].
 pub fn run_explained(
     participant: &Participant,
     types: &TypeRegistry,
@@ -134,7 +99,7 @@ pub fn run_explained(
 /// publishing it.
 ///
 /// # Errors
-/// As [`run`].
+/// It fails in the same cases as [`run`].
 pub fn run_with(
     participant: &Participant,
     types: &TypeRegistry,
@@ -144,21 +109,18 @@ pub fn run_with(
     stats: &Arc<DetectStats>,
     mut on_notice: impl FnMut(&Notice),
 ) -> Result<(), DetectError> {
-    let (lanes, awaited) = awaited_model::load(options, types)?;
+    let (lanes, untyped) = awaited_model::load(options, types)?;
     let engine = Engine::with_lanes(options, lanes, stats.clone())?;
-    let profile = options.qos.as_deref().map(|spec| {
-        tidewire_qos::load(spec)
-            .map_err(|source| DetectError::Qos { spec: spec.to_owned(), source })
-    });
-    let profile = profile.transpose()?;
-    let awaited = awaited
-        .iter()
-        .map(|model| AwaitedModel::new(model, options.depth, types, profile.as_ref()));
+    let profile = options.qos.as_deref().map(load_profile).transpose()?;
+    let profile = profile.as_ref();
+    let awaited =
+        untyped.iter().map(|model| AwaitedModel::new(model, options.depth, types, profile));
     let has_diagnostics = live.is_ros || is_ros_name(&options.output);
     let anomaly_topic = anomaly_topic(&options.output);
-    let mut node = Node {
+
+    let mut node = DetectorNode {
         engine,
-        outputs: Outputs::new(participant, &anomaly_topic, &live.topic, profile.as_ref())?,
+        outputs: Outputs::new(participant, &anomaly_topic, &live.incident_topic, profile)?,
         diagnostics: if has_diagnostics { Diagnostics::new(participant) } else { None },
         node_names: live.is_ros.then(|| NodeNames::new(participant)),
         inputs: Vec::new(),
@@ -167,73 +129,25 @@ pub fn run_with(
         checkpoints: live.state.map(|state| Checkpoints::open(state, stats.clone())),
         tables: live.recording.clone().map(|dir| TailedRecording::new(dir, types)),
         recording: live.recording,
+        discovery: Discovery::new(&options.topics, options.depth, types, profile),
+        wrong_types: WrongTypes::default(),
+        detections: Vec::new(),
+        participant,
+        options,
         types,
         stats,
-        detections: Vec::new(),
     };
-    node.incidents.all().for_each(|incident| node.outputs.publish_incident(incident, stats));
-    for input in 0..node.engine.lanes().len() {
-        let lane = &node.engine.lanes()[input];
-        let (name, ty) = (lane.topic().to_owned(), lane.ty().clone());
-        tracing::info!(topic = name, model = lane.model().header().id, "detecting");
-        if ty.name == Row::TYPE_NAME && node.recording.is_none() {
-            tracing::warn!(
-                table = name,
-                "its rows over HTTP are not seen without a recording: give -d"
-            );
-        }
-        let topic = RawTopic::new(&name, ty.name.clone(), KeyReader::new(&ty).is_some());
-        let qos = match &profile {
-            Some(profile) => profile.reader_qos(&name),
-            None => Qos { history: History::KeepLast(options.depth), ..Qos::sensor_data() },
-        };
-        node.subscribe(input, participant.raw_reader_of(&topic, &ty, &qos)?, &name, &ty.name);
+
+    // The earlier incidents left the bus with the process that published them.
+    for incident in node.incidents.all() {
+        node.outputs.publish_incident(incident, stats);
     }
-    node.count_inputs();
-    let mut search = Discovery::new(&options.topics, options.depth, types, profile.as_ref());
-    let mut wrong_types = wrong_types::WrongTypes::default();
-    let (mut next_tick, mut ticks) = (Instant::now() + POLL_INTERVAL, 0_u64);
-    let (stopwatch, mut last_pass) = (Stopwatch::new(Stage::Work, ""), now_ns());
-    while !stop.load(Relaxed) {
-        // IMPORTANT: read the clock and the writers before the samples. A reader that is then found
-        // empty has had nothing more until `now`, however long this thread is held up meanwhile.
-        let (epoch, now) = (participant.epoch(), now_ns());
-        let is_due = Instant::now() >= next_tick;
-        if is_due {
-            node.inputs.iter_mut().for_each(Subscription::count_writers);
-        }
-        let stall = now.saturating_sub(std::mem::replace(&mut last_pass, now)) - MAX_PASS_NS;
-        if stall > 0 {
-            node.engine.discount(stall, now);
-        }
-        let taken = node.read(now)?;
-        if let Some(stopwatch) = &stopwatch {
-            stopwatch.note(now_ns() - now, taken as u64);
-        }
-        if is_due {
-            (next_tick, ticks) = (Instant::now() + POLL_INTERVAL, ticks + 1);
-            node.tick(now)?;
-            if ticks % REFRESH_TICKS == 0 {
-                node.refresh();
-                wrong_types.check(participant, node.engine.lanes());
-            }
-            let open = |topic: &str, ty| OnlineDetector::new(topic, ty, &options.fields, options);
-            for (topic, reader) in search.poll(participant, open)? {
-                let (name, ty) = (topic.topic().to_owned(), topic.ty().clone());
-                node.engine.watch(topic);
-                node.subscribe(node.inputs.len(), reader, &name, &ty.name);
-            }
-            node.follow_tables(&mut search, participant, options)?;
-            node.start_awaited_models(participant, options)?;
-            node.find_sites();
-        }
-        node.publish(&mut on_notice);
-        if taken == 0 {
-            let wait = next_tick.saturating_duration_since(Instant::now()).min(POLL_INTERVAL);
-            participant.wait_since(epoch, wait);
-        }
-    }
-    node.finish(&mut on_notice)
+    node.subscribe_lanes()?;
+    node.run_until(stop, &mut on_notice)
+}
+
+fn load_profile(spec: &str) -> Result<Profile, DetectError> {
+    tidewire_qos::load(spec).map_err(|source| DetectError::Qos { spec: spec.to_owned(), source })
 }
 
 fn is_ros_name(topic: &str) -> bool {
@@ -253,34 +167,116 @@ fn anomaly_topic(output: &str) -> String {
     output.to_owned()
 }
 
-struct Node<'a> {
+struct DetectorNode<'a> {
     engine: Engine,
-    /// In the order of the engine's inputs.
+    /// The subscriptions, in the order of the engine's inputs.
     inputs: Vec<Subscription<'a>>,
+    /// The models that wait for a writer to announce their type.
     awaited: Vec<AwaitedModel<'a>>,
     outputs: Outputs,
     diagnostics: Option<Diagnostics>,
     node_names: Option<NodeNames>,
     incidents: Incidents,
     checkpoints: Option<Checkpoints>,
+    /// The folder from which missed samples are read.
     recording: Option<PathBuf>,
+    /// The same recording, for the rows that reach it without the bus.
     tables: Option<TailedRecording<'a>>,
+    discovery: Discovery<'a>,
+    wrong_types: WrongTypes,
+    /// Detections that are not in their incidents yet.
+    detections: Vec<Detection>,
+    participant: &'a Participant,
+    options: &'a DetectOptions,
     types: &'a TypeRegistry,
     stats: &'a DetectStats,
-    detections: Vec<Detection>,
 }
 
-impl Node<'_> {
+impl DetectorNode<'_> {
+    fn run_until(
+        mut self,
+        stop: &AtomicBool,
+        on_notice: &mut impl FnMut(&Notice),
+    ) -> Result<(), DetectError> {
+        let mut next_tick = Instant::now() + TICK_INTERVAL;
+        let mut ticks = 0_u64;
+        let stopwatch = Stopwatch::new(Stage::Work, "");
+        let mut last_pass = now_ns();
+        while !stop.load(Relaxed) {
+            // IMPORTANT: read the clock and the writers before the samples. A reader that is then
+            // found empty has had nothing more until `now`, however long this thread is held up
+            // meanwhile.
+            let epoch = self.participant.epoch();
+            let now = now_ns();
+            let is_tick_due = Instant::now() >= next_tick;
+            if is_tick_due {
+                self.inputs.iter_mut().for_each(Subscription::count_writers);
+            }
+
+            // Time in which this thread did not run is no silence of the sources.
+            let stall = now.saturating_sub(last_pass) - MAX_PASS_NS;
+            if stall > 0 {
+                self.engine.discount(stall, now);
+            }
+            last_pass = now;
+
+            let taken = self.read(now)?;
+            if let Some(stopwatch) = &stopwatch {
+                stopwatch.note(now_ns() - now, taken as u64);
+            }
+
+            if is_tick_due {
+                next_tick = Instant::now() + TICK_INTERVAL;
+                ticks += 1;
+                self.tick(now)?;
+                if ticks.is_multiple_of(REFRESH_TICKS) {
+                    self.refresh();
+                }
+                self.discover()?;
+            }
+            self.publish(on_notice);
+
+            if taken == 0 {
+                let wait = next_tick.saturating_duration_since(Instant::now()).min(TICK_INTERVAL);
+                self.participant.wait_since(epoch, wait);
+            }
+        }
+        self.finish(on_notice)
+    }
+
+    /// Subscribes to the topics of the models whose types are known at the start.
+    fn subscribe_lanes(&mut self) -> Result<(), DetectError> {
+        for input in 0..self.engine.lanes().len() {
+            let lane = &self.engine.lanes()[input];
+            let name = lane.topic().to_owned();
+            let ty = lane.ty().clone();
+            tracing::info!(topic = name, model = lane.model().header().id, "detecting");
+            if ty.name == Row::TYPE_NAME && self.recording.is_none() {
+                tracing::warn!(
+                    table = name,
+                    "its rows over HTTP are not seen without a recording: give -d"
+                );
+            }
+
+            let is_keyed = KeyReader::new(&ty).is_some();
+            let topic = RawTopic::new(&name, ty.name.clone(), is_keyed);
+            let qos = self.discovery.reader_qos(&name, Qos::sensor_data());
+            let reader = self.participant.raw_reader_of(&topic, &ty, &qos)?;
+            self.subscribe(input, reader, &name, &ty.name);
+        }
+        self.count_inputs();
+        Ok(())
+    }
+
     /// Connects a new input of the engine, which continues from its saved state.
     fn subscribe(&mut self, input: usize, reader: RawReader, topic: &str, type_name: &str) {
-        let archive =
-            self.recording.clone().map(|dir| Archive::new(dir, self.types, topic, type_name));
-        let mut subscription = Subscription::new(topic, reader, archive);
-        let engine = &mut self.engine;
-        if let Some(saved) =
-            self.checkpoints.as_mut().and_then(|it| it.restore(engine, input, topic))
+        let gap_filler =
+            self.recording.clone().map(|dir| GapFiller::new(dir, self.types, topic, type_name));
+        let mut subscription = Subscription::new(topic, reader, gap_filler);
+        if let Some(checkpoints) = &mut self.checkpoints
+            && let Some(positions) = checkpoints.restore(&mut self.engine, input, topic)
         {
-            subscription.resume(saved);
+            subscription.resume(positions);
         }
         self.inputs.insert(input, subscription);
         self.count_inputs();
@@ -291,16 +287,36 @@ impl Node<'_> {
         self.stats.inputs.store((self.inputs.len() + self.awaited.len()) as u64, Relaxed);
     }
 
-    fn start_awaited_models(
-        &mut self,
-        participant: &Participant,
-        options: &DetectOptions,
-    ) -> Result<(), DetectError> {
-        for at in (0..self.awaited.len()).rev() {
-            let Some((lane, reader)) = self.awaited[at].poll(participant, options)? else {
+    /// Looks for new topics, tables, types and sites.
+    fn discover(&mut self) -> Result<(), DetectError> {
+        let options = self.options;
+        let open = |topic: &str, ty| OnlineDetector::new(topic, ty, &options.fields, options);
+        for (detector, reader) in self.discovery.poll(self.participant, open)? {
+            self.watch(detector, reader);
+        }
+        self.follow_tables()?;
+        self.start_awaited_models()?;
+        self.find_sites();
+        Ok(())
+    }
+
+    /// Adds a topic without a model as the last input.
+    fn watch(&mut self, detector: OnlineDetector, reader: RawReader) {
+        let topic = detector.topic().to_owned();
+        let ty = detector.ty().clone();
+        self.engine.watch(detector);
+        self.subscribe(self.inputs.len(), reader, &topic, &ty.name);
+    }
+
+    fn start_awaited_models(&mut self) -> Result<(), DetectError> {
+        // Going backwards keeps the remaining indexes valid when a model is removed.
+        for index in (0..self.awaited.len()).rev() {
+            let Some((lane, reader)) = self.awaited[index].poll(self.participant, self.options)?
+            else {
                 continue;
             };
-            self.awaited.remove(at);
+            self.awaited.remove(index);
+
             let topic = lane.topic().to_owned();
             let ty = lane.ty().clone();
             tracing::info!(topic, model = lane.model().header().id, "detecting");
@@ -310,49 +326,50 @@ impl Node<'_> {
         Ok(())
     }
 
+    /// Whether an input is a table, or a wanted name or pattern may still turn out to mean one. A
+    /// detector of typed topics alone need not keep up with the recording.
+    fn may_watch_tables(&self) -> bool {
+        let has_input =
+            |wanted: &String| self.inputs.iter().any(|input| is_called(input.topic(), wanted));
+        !self.options.topics.iter().all(has_input)
+            || self.inputs.iter().any(Subscription::can_have_tail)
+    }
+
     /// Looks for rows that have reached the recording without the bus.
-    fn follow_tables(
-        &mut self,
-        search: &mut Discovery<'_>,
-        participant: &Participant,
-        options: &DetectOptions,
-    ) -> Result<(), DetectError> {
-        // A detector of typed topics alone need not keep up with the recording.
-        let is_open =
-            |wanted: &String| !self.inputs.iter().any(|input| is_called(input.topic(), wanted));
-        if !options.topics.iter().any(is_open)
-            && !self.inputs.iter().any(Subscription::can_have_tail)
-        {
+    fn follow_tables(&mut self) -> Result<(), DetectError> {
+        if !self.may_watch_tables() {
             return Ok(());
         }
+        // The recording is taken out meanwhile, since adding an input borrows the whole node.
         let Some(mut tables) = self.tables.take() else { return Ok(()) };
         let now = now_ns();
         for source in tables.refresh() {
             let name = source.name();
-            match search.table_reader(participant, &name) {
-                Ok(None) => {}
-                Ok(Some(reader)) => {
-                    self.engine.watch(OnlineDetector::new(
-                        &name,
-                        Row::descriptor(),
-                        &options.fields,
-                        options,
-                    )?);
-                    self.subscribe(self.inputs.len(), reader, &name, Row::TYPE_NAME);
+            self.watch_table_if_wanted(&name)?;
+            for input in &mut self.inputs {
+                if input.can_have_tail() && input.topic() == name {
+                    tables.follow(&source, &mut input.tail, now);
                 }
-                Err(error) => tracing::warn!(%error, table = name, "not watched"),
-            }
-            for input in
-                self.inputs.iter_mut().filter(|it| it.can_have_tail() && it.topic() == name)
-            {
-                let tail = input.tail.get_or_insert_with(|| tables.tail(&source, now));
-                tables.open.iter().for_each(|recording| tail.begin(recording, now));
             }
         }
         self.tables = Some(tables);
         Ok(())
     }
 
+    fn watch_table_if_wanted(&mut self, name: &str) -> Result<(), DetectError> {
+        match self.discovery.table_reader(self.participant, name) {
+            Ok(Some(reader)) => {
+                let fields = &self.options.fields;
+                let detector = OnlineDetector::new(name, Row::descriptor(), fields, self.options)?;
+                self.watch(detector, reader);
+            }
+            Ok(None) => {}
+            Err(error) => tracing::warn!(%error, table = name, "not watched"),
+        }
+        Ok(())
+    }
+
+    /// Prepares diagnostics for each robot or plant whose topics a bridge brings here.
     fn find_sites(&mut self) {
         if let Some(diagnostics) = &mut self.diagnostics {
             let topics: Vec<&str> = self.inputs.iter().map(Subscription::topic).collect();
@@ -365,16 +382,21 @@ impl Node<'_> {
         let Self { engine, inputs, node_names, detections, stats, .. } = self;
         let lag = stats.live(now).lag_ns;
         stats.max_lag_ns.fetch_max(lag, Relaxed);
+
         let mut taken = 0;
         for (input, subscription) in inputs.iter_mut().enumerate() {
             taken += subscription.poll(now, node_names.as_mut(), &mut |item| match item {
-                Item::Sample(sample, delivery) => engine.take(input, sample, delivery, detections),
-                Item::Loss(loss) => engine.lose(input, loss),
+                InputItem::Sample(sample, delivery) => {
+                    engine.deliver(input, sample, delivery, detections)
+                }
+                InputItem::Loss(loss) => engine.lose(input, loss),
             });
         }
         engine.score(&now_ns, detections)?;
+
+        // The lag counts from when the slowest input should have been read again.
         let processed = inputs.iter().map(Subscription::processed_until).min();
-        let next_poll = processed.unwrap_or(now).saturating_add(POLL_INTERVAL.as_nanos() as i64);
+        let next_poll = processed.unwrap_or(now).saturating_add(TICK_INTERVAL.as_nanos() as i64);
         stats.current_until.store(next_poll, Relaxed);
         Ok(taken)
     }
@@ -383,21 +405,28 @@ impl Node<'_> {
         let state = |input: usize| self.inputs[input].state();
         self.engine.tick_inputs(now, &state, &mut self.detections)?;
         self.engine.report(&mut self.detections, &mut self.incidents);
-        self.engine.advance(&mut self.incidents, &state);
-        self.count();
-        for request in self.outputs.take_reviews() {
-            // Other detectors get the same requests.
-            let Some(incident) = self.incidents.find(&request.id) else { continue };
-            let review = Review::new(incident, request.verdict.into(), &request.note);
-            // The incident's next sample confirms the review, so that must be on disk first.
-            if self.checkpoints.as_ref().is_none_or(|it| it.add_review(&review)) {
-                self.incidents.review(review);
-            }
-        }
+        self.engine.end_past_incidents(&mut self.incidents, &state);
+        self.update_stats();
+        self.apply_reviews_from_bus();
         Ok(())
     }
 
-    fn count(&self) {
+    fn apply_reviews_from_bus(&mut self) {
+        for request in self.outputs.take_reviews() {
+            // All detectors get the same requests, so this may be another one's incident.
+            let Some(incident) = self.incidents.find(&request.id) else { continue };
+            let review = Review::new(incident, request.verdict.into(), &request.note);
+            // The incident's next sample confirms the review, so that must be on disk first.
+            if let Some(checkpoints) = &self.checkpoints
+                && !checkpoints.add_review(&review)
+            {
+                continue;
+            }
+            self.incidents.review(review);
+        }
+    }
+
+    fn update_stats(&self) {
         self.stats.lost.store(self.inputs.iter().map(Subscription::lost).sum(), Relaxed);
         self.stats.recovered.store(self.inputs.iter().map(Subscription::recovered).sum(), Relaxed);
         self.stats.withheld.store(self.incidents.withheld(), Relaxed);
@@ -405,9 +434,13 @@ impl Node<'_> {
 
     fn refresh(&mut self) {
         self.engine.refresh();
-        self.node_names.iter_mut().for_each(NodeNames::refresh);
+        if let Some(node_names) = &mut self.node_names {
+            node_names.refresh();
+        }
         self.incidents.refresh(|anomaly| self.engine.evidence(anomaly));
+
         if let Some(checkpoints) = &mut self.checkpoints {
+            // `tidewire incident --state` writes reviews straight into the folder.
             for review in checkpoints.new_reviews() {
                 if !self.incidents.has_review(&review) {
                     self.incidents.review(review);
@@ -418,15 +451,17 @@ impl Node<'_> {
                 checkpoints.save(&mut self.engine, &self.inputs, &mut self.detections);
             }
         }
+
+        self.wrong_types.check(self.participant, self.engine.lanes());
     }
 
     fn publish(&mut self, on_notice: &mut impl FnMut(&Notice)) {
         self.engine.report(&mut self.detections, &mut self.incidents);
-        for notice in self.incidents.notices() {
+        for notice in self.incidents.take_notices() {
             on_notice(&notice);
             match &notice {
                 Notice::Anomaly { detection, incident, .. } => {
-                    self.outputs.publish(detection, self.stats);
+                    self.outputs.publish_anomaly(detection, self.stats);
                     if let Some(diagnostics) = &mut self.diagnostics {
                         let writer = self.engine.writer_of(&detection.anomaly);
                         diagnostics.publish(detection, incident, writer);
@@ -434,22 +469,32 @@ impl Node<'_> {
                 }
                 Notice::Incident(incident) => {
                     self.outputs.publish_incident(incident, self.stats);
-                    self.checkpoints.iter_mut().for_each(Checkpoints::incidents_changed);
+                    if let Some(checkpoints) = &mut self.checkpoints {
+                        checkpoints.incidents_changed();
+                    }
                 }
             }
         }
     }
 
+    /// Closes and publishes all that is open, and saves the state.
     fn finish(mut self, on_notice: &mut impl FnMut(&Notice)) -> Result<(), DetectError> {
-        self.diagnostics.iter_mut().for_each(Diagnostics::begin_stop);
+        if let Some(diagnostics) = &mut self.diagnostics {
+            diagnostics.begin_stop();
+        }
         self.engine.finish(now_ns(), &mut self.detections)?;
         self.engine.report(&mut self.detections, &mut self.incidents);
-        self.engine.advance(&mut self.incidents, &|_| InputState::Gone);
+        self.engine.end_past_incidents(&mut self.incidents, &|_| InputState::Gone);
         self.publish(on_notice);
-        self.diagnostics.iter().for_each(Diagnostics::flush);
-        self.count();
+        if let Some(diagnostics) = &self.diagnostics {
+            diagnostics.flush();
+        }
+
+        self.update_stats();
         self.stats.current_until.store(i64::MAX, Relaxed);
+
         if let Some(checkpoints) = &mut self.checkpoints {
+            // An earlier write must be over before the same file is written again.
             checkpoints.wait();
             checkpoints.save_incidents(&self.incidents);
             checkpoints.save(&mut self.engine, &self.inputs, &mut self.detections);

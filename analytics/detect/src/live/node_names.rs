@@ -1,6 +1,8 @@
 //! Names the collection point of a ROS 2 message after its node, as a recorder does.
 //!
-//! All ROS 2 processes have the same participant name, so that name cannot tell them apart.
+//! All ROS 2 processes have the same participant name, so that name cannot tell them apart. But
+//! each participant *lists* its nodes and their writers on a topic, which [`Graph`] reads. A sample
+//! may arrive before that list does, and then has to wait.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -12,10 +14,12 @@ use tidewire_ros::Graph;
 /// Limits the remembered writers without a node. Forgetting them costs one more look at the graph.
 const MAX_UNNAMED_WRITERS: usize = 20_000;
 
-/// How long a writer may take to turn out to be a node's. The one on which its participant lists nodes may be discovered after it.
+/// How long a sample waits if its participant is not known to list nodes. The writer of the list
+/// may be discovered after that of the sample.
 const DISCOVERY_TIME: Duration = Duration::from_secs(1);
 
-/// How long its participant may then take to list it. A wrong name would stay for good, so this allows for a lost HEARTBEAT.
+/// How long a sample waits if its participant does list nodes. A wrong name would stay for good, so
+/// this allows for a lost HEARTBEAT.
 const LISTING_TIME: Duration = Graph::TIMEOUT.saturating_mul(2);
 
 pub(super) struct NodeNames {
@@ -37,14 +41,17 @@ impl NodeNames {
         }
     }
 
-    /// Sets the sample's point. Returns false if the sample has to wait for the name of its node:
-    /// under another name it would begin a series that falls silent at once.
-    pub fn assign(&mut self, info: &mut SampleInfo) -> bool {
+    /// Sets the sample's point to the name of its node, if it has one. Returns false if the sample
+    /// has to wait for the name of its node: under another name it would begin a series that falls
+    /// silent at once.
+    pub fn try_assign(&mut self, info: &mut SampleInfo) -> bool {
         if self.unnamed.contains(&info.writer) {
             return true;
         }
+
         let origin = self.participant.origin_of(&info.writer);
-        if origin.is_none_or(|origin| origin.point.is_empty()) {
+        let has_bridged_point = origin.is_some_and(|origin| !origin.point.is_empty());
+        if !has_bridged_point {
             if self.graph.node_of(&info.writer).is_none() {
                 self.refresh();
             }
@@ -57,6 +64,7 @@ impl NodeNames {
                 return false;
             }
         }
+
         if self.unnamed.len() >= MAX_UNNAMED_WRITERS {
             self.unnamed.clear();
         }
@@ -70,7 +78,9 @@ impl NodeNames {
             return LISTING_TIME;
         }
         let participants = self.participant.participants();
-        let is_tidewire = participants.iter().any(|it| it.prefix == writer.prefix() && it.local);
+        let is_tidewire = participants
+            .iter()
+            .any(|participant| participant.prefix == writer.prefix() && participant.local);
         if is_tidewire { Duration::ZERO } else { DISCOVERY_TIME }
     }
 }

@@ -1,7 +1,11 @@
 //! One live input of the detector: its samples in order, with every gap either filled or reported.
 //!
 //! A gap is a jump in a writer's sequence numbers. The samples after it are held back while the
-//! missing ones are read from the recording.
+//! missing ones are read from the recording. A gap that the recording cannot fill is delivered as a
+//! loss.
+//!
+//! A table may also get rows that never were on the bus, as over HTTP. Its *tail* reads those from
+//! the recording, whenever all samples from the bus have been delivered.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 
@@ -9,7 +13,8 @@ use tidewire_bus::{RawReader, now_ns};
 use tidewire_idl::{Guid, KeyHash, Sample};
 use tidewire_qos::names::ros_topic;
 
-use super::catch_up::{Archive, Counts, Cursor, Item, Range};
+use super::catch_up::{GapFiller, WriterGap};
+use super::cursor::{InputItem, MissedSamples, WriterCursor};
 use super::node_names::NodeNames;
 use super::table_tail::TableTail;
 use crate::arrivals::{Delivery, InputState, Loss, Route};
@@ -30,23 +35,26 @@ const MAX_WRITERS: usize = 20_000;
 /// the clocks of writers differ, ns.
 const RESTART_OVERLAP_NS: i64 = 10_000_000_000;
 
-/// How far each writer has been read.
-pub(super) type Positions = Vec<([u8; 16], Cursor)>;
+/// How far each writer has been read, by the bytes of its GUID.
+pub(super) type Positions = Vec<([u8; 16], WriterCursor)>;
 
 pub(super) struct Subscription<'a> {
     topic: String,
     reader: RawReader,
-    archive: Option<Archive<'a>>,
+    /// This is set if the detector has a recording.
+    gap_filler: Option<GapFiller<'a>>,
     /// For a topic of lines with a recording, the series that have come over the bus.
     on_bus: Option<HashSet<KeyHash>>,
-    /// It delivers the other series.
+    /// The tail delivers the other series of that table.
     pub tail: Option<TableTail>,
-    cursors: HashMap<Guid, Cursor>,
+    cursors: HashMap<Guid, WriterCursor>,
+    /// A reused buffer for taking samples from the reader.
     batch: Vec<Sample>,
+    /// The samples that were taken from the reader and are not delivered yet.
     held: VecDeque<Sample>,
     held_bytes: usize,
     /// The recording was already asked for the gaps before this many of the held samples.
-    asked: usize,
+    already_asked: usize,
     has_writers: bool,
     /// The last poll has processed all that had arrived.
     is_current: bool,
@@ -54,31 +62,31 @@ pub(super) struct Subscription<'a> {
     current_at: i64,
     /// The source time of the last delivered sample.
     last_time: i64,
-    counts: Counts,
+    missed: MissedSamples,
 }
 
-fn size(sample: &Sample) -> usize {
+fn memory_size(sample: &Sample) -> usize {
     size_of::<Sample>() + sample.payload.len()
 }
 
 impl<'a> Subscription<'a> {
-    pub fn new(topic: &str, reader: RawReader, archive: Option<Archive<'a>>) -> Self {
+    pub fn new(topic: &str, reader: RawReader, gap_filler: Option<GapFiller<'a>>) -> Self {
         Self {
             topic: topic.to_owned(),
             reader,
-            on_bus: archive.as_ref().is_some_and(Archive::has_lines).then(HashSet::new),
+            on_bus: gap_filler.as_ref().is_some_and(GapFiller::has_lines).then(HashSet::new),
             tail: None,
-            archive,
+            gap_filler,
             cursors: HashMap::new(),
             batch: Vec::new(),
             held: VecDeque::new(),
             held_bytes: 0,
-            asked: 0,
+            already_asked: 0,
             has_writers: true,
             is_current: false,
             current_at: now_ns(),
             last_time: i64::MIN,
-            counts: Counts::default(),
+            missed: MissedSamples::default(),
         }
     }
 
@@ -86,7 +94,7 @@ impl<'a> Subscription<'a> {
         &self.topic
     }
 
-    /// Whether the recording may have rows of it that are not on the bus.
+    /// Whether the recording may have rows of this topic that are not on the bus.
     pub fn can_have_tail(&self) -> bool {
         self.on_bus.is_some()
     }
@@ -97,22 +105,28 @@ impl<'a> Subscription<'a> {
 
     /// Continues after a restart: first with what the recording has after these positions.
     pub fn resume(&mut self, positions: Positions) {
-        self.cursors = positions.into_iter().map(|(writer, it)| (Guid(writer), it)).collect();
+        self.cursors =
+            positions.into_iter().map(|(writer, cursor)| (Guid(writer), cursor)).collect();
         let newest = self.cursors.values().map(|cursor| cursor.time).max();
-        if let (Some(archive), Some(newest)) = (&mut self.archive, newest) {
+        if let Some(gap_filler) = &mut self.gap_filler
+            && let Some(newest) = newest
+        {
             let now = now_ns();
-            let ranges = self.cursors.iter().map(|(writer, it)| (*writer, Range::new(*it, now)));
+            let gaps =
+                self.cursors.iter().map(|(writer, cursor)| (*writer, WriterGap::new(*cursor, now)));
             let start = newest.min(now).saturating_sub(RESTART_OVERLAP_NS);
-            archive.begin(ranges.collect(), Some((start, now)), now);
+            gap_filler.begin(gaps.collect(), Some(start..now), now);
         }
     }
 
+    /// Notes whether the topic has writers. Call this before the poll that [`Self::state`] follows.
     pub fn count_writers(&mut self) {
         self.has_writers = self.reader.matched_writers() > 0;
     }
 
-    /// As of the last poll.
+    /// What the absence of samples meant at the last poll.
     pub fn state(&self) -> InputState {
+        // The series of a tail have no writer that could leave.
         if let Some(tail) = self.tail.as_ref().filter(|tail| tail.has_series()) {
             let is_current = self.is_current && tail.is_current(self.current_at);
             return if is_current { InputState::Live } else { InputState::Behind };
@@ -126,21 +140,24 @@ impl<'a> Subscription<'a> {
 
     /// All that arrived before this time on the host's clock has been processed.
     pub fn processed_until(&self) -> i64 {
-        // A source time from another clock says nothing about that.
-        let is_plausible = !self.is_current && self.last_time <= now_ns();
-        self.current_at.max(if is_plausible { self.last_time } else { i64::MIN })
+        // While it is behind, the last delivered sample shows how far it has got. A source time in
+        // the future is from another clock, and shows nothing.
+        if !self.is_current && self.last_time <= now_ns() {
+            return self.current_at.max(self.last_time);
+        }
+        self.current_at
     }
 
     /// Samples that were neither received nor read from the recording.
     pub fn lost(&self) -> u64 {
         // The reader also counts losses that no sample has followed yet.
-        let unfilled = self.reader.lost().saturating_sub(self.counts.recovered);
-        self.counts.lost.max(if self.is_current { unfilled } else { 0 })
+        let unfilled = self.reader.lost().saturating_sub(self.missed.recovered);
+        self.missed.lost.max(if self.is_current { unfilled } else { 0 })
     }
 
     /// Samples read from the recording.
     pub fn recovered(&self) -> u64 {
-        self.counts.recovered
+        self.missed.recovered
     }
 
     /// Delivers the next samples and losses, and returns the number of samples read. `polled` is a
@@ -149,45 +166,18 @@ impl<'a> Subscription<'a> {
         &mut self,
         polled: i64,
         node_names: Option<&mut NodeNames>,
-        deliver: &mut dyn FnMut(Item<'_>),
+        deliver: &mut dyn FnMut(InputItem<'_>),
     ) -> usize {
-        let mut node_names = if ros_topic(&self.topic).is_some() { node_names } else { None };
-        let max = MAX_SAMPLES_PER_TURN;
-        let is_drained =
-            self.held_bytes < MAX_HELD_BYTES && self.reader.take_into(&mut self.batch, max) < max;
-        self.held_bytes += self.batch.iter().map(size).sum::<usize>();
-        if let Some(on_bus) = &mut self.on_bus {
-            on_bus.extend(self.batch.iter().map(|sample| sample.info.key));
-        }
-        self.held.extend(self.batch.drain(..));
+        let is_drained = self.take_from_reader();
         let now = now_ns();
         let is_direct = self.is_current && now.saturating_sub(self.current_at) <= MAX_PASS_NS;
-        let delivery =
-            Delivery { now, route: if is_direct { Route::Direct } else { Route::Backlog } };
+        let route = if is_direct { Route::Direct } else { Route::Backlog };
+        let delivery = Delivery { now, route };
 
-        let mut read = 0;
-        if let Some(archive) = &mut self.archive {
-            let last_time = &mut self.last_time;
-            read = archive.read(max, now, &mut self.cursors, &mut self.counts, &mut |item| {
-                if let Item::Sample(sample, _) = &item {
-                    *last_time = sample.info.source_time;
-                }
-                deliver(item);
-            });
-            archive.close_if_idle(now);
-        }
-        // More than a turn's worth, so that the held samples become fewer.
-        while read < 2 * max && !self.is_catching_up() {
-            if let (Some(names), Some(next)) = (&mut node_names, self.held.front_mut())
-                && !names.assign(&mut next.info)
-            {
-                break;
-            }
-            if !self.deliver_next(delivery, deliver) {
-                break;
-            }
-            read += 1;
-        }
+        let mut read = self.read_recording(now, deliver);
+        // More samples may leave than a turn takes in, so that the held ones become fewer.
+        read += self.deliver_held(2 * MAX_SAMPLES_PER_TURN - read, delivery, node_names, deliver);
+
         self.is_current = is_drained && self.held.is_empty() && !self.is_catching_up();
         if self.is_current {
             self.current_at = polled;
@@ -196,69 +186,146 @@ impl<'a> Subscription<'a> {
         read
     }
 
-    fn read_tail(&mut self, delivery: Delivery, deliver: &mut dyn FnMut(Item<'_>)) -> usize {
-        let Some((tail, on_bus)) = self.tail.as_mut().zip(self.on_bus.as_ref()) else { return 0 };
-        let (read, new) = tail.read(MAX_SAMPLES_PER_TURN, on_bus);
-        for sample in &new {
-            self.cursors.entry(sample.info.writer).or_insert(Cursor::UNKNOWN).advance(&sample.info);
-            deliver(Item::Sample(sample, delivery));
+    /// Moves a turn's worth of samples to the held ones. Returns whether the reader had no more.
+    fn take_from_reader(&mut self) -> bool {
+        if self.held_bytes >= MAX_HELD_BYTES {
+            return false;
         }
+        let taken = self.reader.take_into(&mut self.batch, MAX_SAMPLES_PER_TURN);
+
+        self.held_bytes += self.batch.iter().map(memory_size).sum::<usize>();
+        if let Some(on_bus) = &mut self.on_bus {
+            on_bus.extend(self.batch.iter().map(|sample| sample.info.key));
+        }
+        self.held.extend(self.batch.drain(..));
+        taken < MAX_SAMPLES_PER_TURN
+    }
+
+    /// Goes on filling gaps, and returns the number of samples read, which is at most a turn's
+    /// worth.
+    fn read_recording(&mut self, now: i64, deliver: &mut dyn FnMut(InputItem<'_>)) -> usize {
+        let Self { gap_filler, cursors, missed, last_time, .. } = self;
+        let Some(gap_filler) = gap_filler else { return 0 };
+        let read = gap_filler.read(MAX_SAMPLES_PER_TURN, now, cursors, missed, &mut |item| {
+            if let InputItem::Sample(sample, _) = &item {
+                *last_time = sample.info.source_time;
+            }
+            deliver(item);
+        });
+        gap_filler.close_if_idle(now);
         read
     }
 
-    fn is_catching_up(&self) -> bool {
-        self.archive.as_ref().is_some_and(Archive::is_reading)
+    /// Delivers up to `max` held samples, until one has to wait. Returns their number.
+    fn deliver_held(
+        &mut self,
+        max: usize,
+        delivery: Delivery,
+        node_names: Option<&mut NodeNames>,
+        deliver: &mut dyn FnMut(InputItem<'_>),
+    ) -> usize {
+        let mut node_names = if ros_topic(&self.topic).is_some() { node_names } else { None };
+        let mut delivered = 0;
+        while delivered < max && !self.is_catching_up() {
+            if let Some(names) = &mut node_names
+                && let Some(next) = self.held.front_mut()
+                && !names.try_assign(&mut next.info)
+            {
+                break;
+            }
+            if !self.deliver_next(delivery, deliver) {
+                break;
+            }
+            delivered += 1;
+        }
+        delivered
     }
 
-    /// Returns false if no sample is held, or the first one has to wait for the recording.
-    fn deliver_next(&mut self, delivery: Delivery, deliver: &mut dyn FnMut(Item<'_>)) -> bool {
+    fn read_tail(&mut self, delivery: Delivery, deliver: &mut dyn FnMut(InputItem<'_>)) -> usize {
+        let Some((tail, on_bus)) = self.tail.as_mut().zip(self.on_bus.as_ref()) else { return 0 };
+        let batch = tail.read(MAX_SAMPLES_PER_TURN, on_bus);
+        for sample in &batch.new_rows {
+            self.advance_cursor(sample);
+            deliver(InputItem::Sample(sample, delivery));
+        }
+        batch.rows_read
+    }
+
+    fn advance_cursor(&mut self, sample: &Sample) {
+        self.cursors
+            .entry(sample.info.writer)
+            .or_insert(WriterCursor::UNKNOWN)
+            .advance(&sample.info);
+    }
+
+    /// A reader with a time-based filter skips samples on purpose.
+    fn skips_samples(&self) -> bool {
+        self.reader.qos().time_based_filter != tidewire_qos::Duration::ZERO
+    }
+
+    fn is_catching_up(&self) -> bool {
+        self.gap_filler.as_ref().is_some_and(GapFiller::is_reading)
+    }
+
+    /// Delivers the first held sample. Returns false if there is none, or it has to wait for the
+    /// recording.
+    fn deliver_next(&mut self, delivery: Delivery, deliver: &mut dyn FnMut(InputItem<'_>)) -> bool {
         let Some(Sample { info, .. }) = self.held.front() else { return false };
-        let cursor = self.cursors.get(&info.writer).unwrap_or(&Cursor::UNKNOWN);
-        // A time-based filter skips samples on purpose.
-        let is_filtered = || self.reader.qos().time_based_filter != tidewire_qos::Duration::ZERO;
-        let missing = cursor.missing(info).filter(|_| !is_filtered());
-        if missing.is_some()
-            && cursor.sequence != 0
-            && self.asked == 0
-            && self.ask_recording(delivery.now)
-        {
+        let cursor = self.cursors.get(&info.writer).unwrap_or(&WriterCursor::UNKNOWN);
+        let missing = match cursor.gap_before(info) {
+            Some(_) if self.skips_samples() => None,
+            missing => missing,
+        };
+
+        // The recording is asked once for a gap, and only if it is known where the gap begins.
+        let should_ask = missing.is_some() && cursor.sequence != 0 && self.already_asked == 0;
+        if should_ask && self.ask_recording(delivery.now) {
             return false;
         }
+
         let Some(sample) = self.held.pop_front() else { return false };
-        self.held_bytes -= size(&sample);
-        self.asked = self.asked.saturating_sub(1);
+        self.held_bytes -= memory_size(&sample);
+        self.already_asked = self.already_asked.saturating_sub(1);
         if let Some(missing) = missing {
-            self.counts.lost += missing;
-            deliver(Item::Loss(Loss { next: &sample.info, now: delivery.now }));
+            self.missed.lost += missing;
+            deliver(InputItem::Loss(Loss { next: &sample.info, now: delivery.now }));
         }
+
         if self.cursors.len() >= MAX_WRITERS {
             self.cursors.clear();
         }
-        self.cursors.entry(sample.info.writer).or_insert(Cursor::UNKNOWN).advance(&sample.info);
+        self.advance_cursor(&sample);
         self.last_time = sample.info.source_time;
-        deliver(Item::Sample(&sample, delivery));
+        deliver(InputItem::Sample(&sample, delivery));
         true
     }
 
-    /// Begins to read all gaps among the held samples from the recording, if that is possible.
+    /// Begins to read all gaps among the held samples from the recording. Returns whether that has
+    /// begun.
     fn ask_recording(&mut self, now: i64) -> bool {
-        let Some(archive) = self.archive.as_mut().filter(|it| it.is_available(now)) else {
+        let Some(gap_filler) = self.gap_filler.as_mut().filter(|filler| filler.is_available(now))
+        else {
             return false;
         };
-        let (mut ranges, mut ahead) = (HashMap::new(), HashMap::new());
+
+        // Copies of the cursors run ahead over the held samples. Each writer gets one gap, from its
+        // last delivered sample to its last jump.
+        let mut ahead = HashMap::new();
+        let mut gaps = HashMap::new();
         for Sample { info, .. } in &self.held {
             // What a new writer wrote before it was matched is not the detector's concern.
             let Some(delivered) = self.cursors.get(&info.writer) else { continue };
-            let cursor: &mut Cursor = ahead.entry(info.writer).or_insert(*delivered);
-            if cursor.missing(info).is_some() && info.source_time >= delivered.time {
-                ranges.insert(info.writer, Range::new(*delivered, info.source_time));
+            let cursor: &mut WriterCursor = ahead.entry(info.writer).or_insert(*delivered);
+            if cursor.gap_before(info).is_some() && info.source_time >= delivered.time {
+                gaps.insert(info.writer, WriterGap::new(*delivered, info.source_time));
             }
             cursor.advance(info);
         }
-        if !ranges.is_empty() {
-            self.asked = self.held.len();
-            archive.begin(ranges, None, now);
+
+        if !gaps.is_empty() {
+            self.already_asked = self.held.len();
+            gap_filler.begin(gaps, None, now);
         }
-        archive.is_reading()
+        gap_filler.is_reading()
     }
 }

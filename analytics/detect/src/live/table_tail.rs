@@ -1,4 +1,8 @@
 //! Follows the rows that reach the recording without the bus, as over HTTP and gRPC.
+//!
+//! Nothing announces such rows, so a live detector polls for them. [`TailedRecording`] keeps up
+//! with the recorder, and a [`TableTail`] for each watched table reads its newest rows. Series may
+//! lag behind each other, so the reads overlap, and each series remembers its last delivered row.
 
 use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
@@ -12,23 +16,28 @@ use crate::DetectError;
 use crate::arrivals::MAX_CLOCK_SKEW_NS;
 use crate::recording::{RecordedSamples, Recording};
 
-/// It is well below the time for which a row may be under way before its absence counts.
+/// The shortest time between two looks at the recording. It is well below the time for which a row
+/// may be under way before its absence counts.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// After a read it rests this many times as long, so that most of a core is left for detection.
+/// After a read comes a rest that is this many times as long, so that most of a core is left for
+/// detection.
 const REST_FACTOR: u32 = 10;
 /// A series is followed while its rows are at most this far behind the newest of its table.
 const MAX_DELAY_NS: i64 = 300_000_000_000;
-/// Most reads begin where the known series stand. This often, one goes back further and finds new series that are behind.
+/// Most reads begin where the known series stand. This often, one goes back further and finds new
+/// series that are behind.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The recording, for all tails of a detector.
 pub(super) struct TailedRecording<'a> {
     dir: PathBuf,
     types: &'a TypeRegistry,
-    pub open: Option<Recording<'a>>,
+    recording: Option<Recording<'a>>,
     /// The tables that were there before the detector. `None` until the first look.
     earlier_tables: Option<HashSet<String>>,
+    /// The last refresh has failed, and the user has been warned.
     has_failed: bool,
+    /// The earliest time of the next refresh.
     due: Instant,
 }
 
@@ -37,31 +46,36 @@ impl<'a> TailedRecording<'a> {
         Self {
             dir,
             types,
-            open: None,
+            recording: None,
             earlier_tables: None,
             has_failed: false,
             due: Instant::now(),
         }
     }
 
-    /// If it is time, catches up with the recorder and returns the tables.
+    /// If it is time, catches up with the recorder and returns the tables. Otherwise returns none.
     pub fn refresh(&mut self) -> Vec<Source> {
         let began = Instant::now();
         if began < self.due {
             return Vec::new();
         }
+
+        // The recorder may start after the detector.
         let exists = self.dir.join(MANIFEST).exists();
         let tables = if exists { self.read_tables() } else { Ok(Vec::new()) };
         self.due = Instant::now() + POLL_INTERVAL.max(began.elapsed() * REST_FACTOR);
+
         match tables {
             Ok(tables) => {
-                self.earlier_tables
-                    .get_or_insert_with(|| tables.iter().map(Source::name).collect());
+                if self.earlier_tables.is_none() {
+                    self.earlier_tables = Some(tables.iter().map(Source::name).collect());
+                }
                 self.has_failed = false;
                 tables
             }
             Err(error) => {
-                if !std::mem::replace(&mut self.has_failed, true) {
+                if !self.has_failed {
+                    self.has_failed = true;
                     tracing::warn!(%error, "rows over HTTP are not watched until the recording can be read");
                 }
                 Vec::new()
@@ -70,16 +84,22 @@ impl<'a> TailedRecording<'a> {
     }
 
     fn read_tables(&mut self) -> Result<Vec<Source>, DetectError> {
-        let recording = match self.open.take() {
-            Some(recording) => recording,
-            None => Recording::open(&self.dir, self.types)?,
-        };
-        self.open.insert(recording).refresh_tables()
+        Recording::get_or_open(&mut self.recording, &self.dir, self.types)?.refresh_tables()
+    }
+
+    /// Lets the tail of a table begin to read what the last refresh has brought. Creates it first
+    /// if there is none.
+    pub fn follow(&self, source: &Source, tail: &mut Option<TableTail>, now: i64) {
+        let tail = tail.get_or_insert_with(|| self.new_tail(source, now));
+        if let Some(recording) = &self.recording {
+            tail.begin(recording, now);
+        }
     }
 
     /// A tail that begins after the rows that a table had before the detector.
-    pub fn tail(&self, source: &Source, now: i64) -> TableTail {
-        let is_earlier = self.earlier_tables.iter().any(|all| all.contains(&source.name()));
+    fn new_tail(&self, source: &Source, now: i64) -> TableTail {
+        let is_earlier =
+            self.earlier_tables.as_ref().is_some_and(|tables| tables.contains(&source.name()));
         let start = if is_earlier { self.end_of(source).unwrap_or(now).min(now) } else { i64::MIN };
         TableTail {
             source: source.clone(),
@@ -95,21 +115,33 @@ impl<'a> TailedRecording<'a> {
 
     /// The time after the last row of a table.
     fn end_of(&self, source: &Source) -> Option<i64> {
-        source.last_row(&self.open.as_ref()?.reader)?.checked_add(1)
+        let recording = self.recording.as_ref()?;
+        source.last_row(&recording.reader)?.checked_add(1)
     }
 }
 
+/// The result of one [`TableTail::read`].
+#[derive(Default)]
+pub(super) struct TailBatch {
+    /// This includes the rows that were delivered before.
+    pub rows_read: usize,
+    pub new_rows: Vec<Sample>,
+}
+
+/// How far one table has been followed.
 pub(super) struct TableTail {
     source: Source,
-    /// Earlier rows are history.
+    /// Rows before this time were there before the detector, and are not delivered.
     start: i64,
     /// The time of the newest row that was read, but not one in the future.
     newest: i64,
     /// The time of the last delivered row of each series.
     series: HashMap<KeyHash, i64>,
+    /// The rest of the rows of the current read.
     reading: Option<RecordedSamples>,
     /// When the last read began, on the arrival clock.
     read_at: i64,
+    /// The earliest time of the next read, and of the next one that searches for new series.
     due: Instant,
     search_due: Instant,
 }
@@ -126,12 +158,14 @@ impl TableTail {
             && now.saturating_sub(self.read_at) <= 2 * POLL_INTERVAL.as_nanos() as i64
     }
 
-    /// Begins to read the new rows of a recording that was just refreshed, unless it still reads or rests.
-    pub fn begin(&mut self, recording: &Recording<'_>, now: i64) {
+    /// Begins to read the new rows of a recording that was just refreshed, unless it still reads or
+    /// rests.
+    fn begin(&mut self, recording: &Recording<'_>, now: i64) {
         let began = Instant::now();
         if self.reading.is_some() || began < self.due {
             return;
         }
+
         let horizon = self.newest.saturating_sub(MAX_DELAY_NS).max(self.start);
         let followed = self.series.values().copied().filter(|last| *last >= horizon);
         let mut start = followed.fold(self.newest, i64::min);
@@ -139,6 +173,7 @@ impl TableTail {
             start = horizon;
             self.search_due = began + SEARCH_INTERVAL;
         }
+
         let end = Some(now.saturating_add(MAX_CLOCK_SKEW_NS));
         let selection =
             Selection { sources: vec![self.source.clone()], points: None, start: Some(start), end };
@@ -155,20 +190,21 @@ impl TableTail {
         }
     }
 
-    /// Reads up to `max` rows. Returns their number, and the new ones of the series that are not `on_bus`.
-    pub fn read(&mut self, max: usize, on_bus: &HashSet<KeyHash>) -> (usize, Vec<Sample>) {
-        let Some(reading) = &mut self.reading else { return (0, Vec::new()) };
+    /// Reads up to `max` rows, and picks the new ones of the series that are not `on_bus`.
+    pub fn read(&mut self, max: usize, on_bus: &HashSet<KeyHash>) -> TailBatch {
+        let Some(reading) = &mut self.reading else { return TailBatch::default() };
         let began = Instant::now();
         let rows: Vec<_> = reading.take(max).collect();
-        let count = rows.len();
-        if count < max {
+        let rows_read = rows.len();
+        if rows_read < max {
             self.reading = None;
         }
         self.due += began.elapsed() * REST_FACTOR;
         self.search_due += began.elapsed() * REST_FACTOR;
 
-        let mut new = Vec::new();
-        // The recorder's scrub reports damage, which every read would meet again.
+        let mut new_rows = Vec::new();
+        // Damage is skipped silently, since every read would meet it again. The recorder's scrub
+        // reports it.
         for (_, sample) in rows.into_iter().flatten() {
             let time = sample.info.source_time;
             self.newest = self.newest.max(time.min(self.read_at));
@@ -176,9 +212,9 @@ impl TableTail {
                 self.series.remove(&sample.info.key);
             } else if self.series.get(&sample.info.key).is_none_or(|last| time > *last) {
                 self.series.insert(sample.info.key, time);
-                new.push(sample);
+                new_rows.push(sample);
             }
         }
-        (count, new)
+        TailBatch { rows_read, new_rows }
     }
 }

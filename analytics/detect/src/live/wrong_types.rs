@@ -8,18 +8,22 @@ use crate::lane::Lane;
 
 #[derive(Default)]
 pub(super) struct WrongTypes {
-    /// The participant's count of changes at the last check. Listing all topics is costly on a large bus.
+    /// The participant's count of changes at the last check. Listing all topics is costly on a
+    /// large bus.
     checked_at: Option<u64>,
     warned_topics: HashSet<String>,
 }
 
 impl WrongTypes {
+    /// Compares the type of each lane, which is one model on its topic, with those of the topic's
+    /// writers. Each topic gets at most one warning.
     pub fn check(&mut self, participant: &Participant, lanes: &[Lane]) {
         let changes = Some(participant.changes());
         if lanes.is_empty() || self.checked_at == changes {
             return;
         }
         self.checked_at = changes;
+
         for topic in participant.topics().iter().filter(|topic| !topic.writers.is_empty()) {
             for lane in lanes.iter().filter(|lane| lane.topic() == topic.name) {
                 let trained_on = &lane.ty().name;

@@ -1,28 +1,38 @@
-//! Puts what a model and the spectrum have found into words.
+//! Puts what a model and the spectrum have found into words, such as "effort is 45.2 N*m below what
+//! velocity and position predict".
+//!
+//! Each anomalous row offers sentences to the evidence of its anomaly, which keeps the best one for
+//! each field. A *deviation* compares a value with the prediction of a model of relations. A *tone*
+//! is new power at some frequency.
 
 use tidewire_models::relations::{Deviation, Relations};
 use tidewire_novelty::Tone;
 
-use super::series::Context;
+use super::context::SeriesContext;
 use crate::incident::{Evidence, Insight};
 
 /// A number with the few digits that a person reads.
 pub fn short_number(value: f64) -> String {
     let size = value.abs();
-    match size {
-        _ if value == 0.0 => "0".into(),
-        _ if !(1e-3..1e7).contains(&size) => format!("{value:.2e}"),
-        _ if size >= 1000.0 => format!("{value:.0}"),
-        _ if size >= 10.0 => format!("{value:.1}"),
-        _ => format!("{value:.3}"),
+    if value == 0.0 {
+        "0".into()
+    } else if !(1e-3..1e7).contains(&size) {
+        format!("{value:.2e}")
+    } else if size >= 1000.0 {
+        format!("{value:.0}")
+    } else if size >= 10.0 {
+        format!("{value:.1}")
+    } else {
+        format!("{value:.3}")
     }
 }
 
-pub(super) fn tones(context: &Context<'_>, tones: &[Option<Tone>], evidence: &mut Evidence) {
+/// Offers a sentence for each field that has a tone.
+pub(super) fn tones(context: &SeriesContext<'_>, tones: &[Option<Tone>], evidence: &mut Evidence) {
     for (field, tone) in tones.iter().enumerate() {
         let Some(Tone { hertz, factor, score }) = tone else { continue };
-        let name = context.name(field);
-        if let Some(explanation) = evidence.explanation(&name) {
+        let name = context.field_name(field);
+        if let Some(explanation) = evidence.explanation_mut(&name) {
             explanation.offer(Insight::Tone, *score, || {
                 let power = format!("{factor:.0} times the power known there");
                 format!("{name} has a new tone at {hertz:.0} Hz, with {power}")
@@ -31,23 +41,31 @@ pub(super) fn tones(context: &Context<'_>, tones: &[Option<Tone>], evidence: &mu
     }
 }
 
-/// Takes the deviation of each field in the row of this time.
+/// Records what the model expected of each field in one row, and offers a sentence for those that
+/// are too far from it.
 pub(super) fn deviations(
-    context: &Context<'_>,
+    context: &SeriesContext<'_>,
     time: i64,
     row: &[Deviation],
     evidence: &mut Evidence,
 ) {
     let Some(model) = context.relations() else { return };
-    for (field, deviation) in row.iter().enumerate().filter(|(_, it)| it.expected.is_finite()) {
-        let Some(explanation) = evidence.explanation(&context.name(field)) else { continue };
+    for (field, deviation) in row.iter().enumerate() {
+        if !deviation.expected.is_finite() {
+            continue;
+        }
+        let Some(explanation) = evidence.explanation_mut(&context.field_name(field)) else {
+            continue;
+        };
+
         // The chart of a counter shows its total, and not the rate that is predicted.
         if !model.is_counter(field) {
-            explanation.expect(time, deviation.expected);
+            explanation.add_expected(time, deviation.expected);
         }
         if deviation.score >= 1.0 {
             let insight = if deviation.is_sudden { Insight::Jump } else { Insight::Relation };
-            // A change shows at both ends of a fault, and the first tells what happened.
+            // A change shows at both ends of a fault, and the first tells what happened. With equal
+            // ranks, the first sentence stays.
             let rank = if model.predicts_changes(field) { 1.0 } else { deviation.score };
             explanation.offer(insight, rank, || sentence(context, model, field, deviation));
         }
@@ -55,25 +73,30 @@ pub(super) fn deviations(
 }
 
 fn sentence(
-    context: &Context<'_>,
+    context: &SeriesContext<'_>,
     model: &Relations,
     field: usize,
     deviation: &Deviation,
 ) -> String {
-    let mut subject = context.name(field).into_owned();
+    let mut subject = context.field_name(field).into_owned();
     if model.is_counter(field) {
         subject = format!("the increase of {subject} per row");
     }
+
     let difference = deviation.actual - deviation.expected;
     let mut amount = short_number(deviation.scatter.unwrap_or(difference.abs()));
-    if let Some(unit) = context.extractor.and_then(|it| it.unit(&context.fields[field])) {
+    if let Some(unit) =
+        context.extractor.and_then(|extractor| extractor.unit(&context.fields[field]))
+    {
         amount = format!("{amount} {unit}");
     }
+
     let reference = if deviation.is_sudden {
         "what the row before predicts".to_owned()
     } else {
         reference(context, model, field)
     };
+
     match deviation.scatter {
         Some(_) => format!("{subject} swings by {amount} around {reference}"),
         None if model.predicts_changes(field) => {
@@ -85,13 +108,13 @@ fn sentence(
     }
 }
 
-/// What a field is expected from.
-fn reference(context: &Context<'_>, model: &Relations, field: usize) -> String {
+/// Names what the model predicts a field from.
+fn reference(context: &SeriesContext<'_>, model: &Relations, field: usize) -> String {
     if model.explained(field).is_none() {
         return "its usual level".to_owned();
     }
     let leaders: Vec<&str> =
-        model.leaders(field).into_iter().map(|at| &*context.fields[at]).collect();
+        model.leaders(field).into_iter().map(|leader| &*context.fields[leader]).collect();
     match &leaders[..] {
         [] => "what the other fields predict".to_owned(),
         [only] => format!("what {only} predicts"),

@@ -1,102 +1,146 @@
-//! Online detection: each series is compared with its own history, and with a model of relations if it has one.
+//! Online detection: each series is compared with its own history, and with a model of relations if
+//! it has one.
+//!
+//! An [`OnlineDetector`] serves one topic. It reads the numbers out of each sample, finds the
+//! sample's series by its key, and passes the row to that series' own detector. It drops rows that
+//! are duplicates or out of order, and tells the detector of rows that were lost.
+//!
+//! `now` is always on the arrival clock: the host's clock when live, and event time in a recording.
 
+mod anomalies;
+mod context;
 mod explain;
 mod rows;
+mod scope;
 mod series;
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use serde::{Deserialize, Serialize};
-use tidewire_idl::{InstanceState, Sample, TypeHandle};
+use tidewire_idl::{InstanceState, Sample, SampleInfo, TypeHandle};
 use tidewire_models::Model;
 use tidewire_stream::{Extractor, fields_hash};
 use tidewire_types::event::Anomaly;
 
-pub(crate) use crate::arrivals::MAX_CLOCK_SKEW_NS;
-use crate::arrivals::{Arrivals, Continuity, Delivery, InputState};
+use crate::arrivals::{Arrivals, Continuity, Delivery, InputState, MAX_CLOCK_SKEW_NS};
 use crate::event::Detection;
 use crate::fields::LeftOutNotice;
 use crate::incident::Evidence;
+use crate::series_id::SeriesId;
 use crate::{DetectError, DetectOptions, DetectStats, point};
+pub use anomalies::Near;
+use context::SeriesContext;
 pub use explain::short_number;
 pub use rows::{RowFinding, RowScan, scan_rows};
-pub use series::Near;
-use series::{Context, Series};
-
-/// Limits the watched fields, summed over all series, and so the memory.
-const MAX_FIELDS: usize = 5000;
+use scope::MAX_FIELDS;
+pub(crate) use scope::WatchScope;
+use series::SeriesDetector;
 
 /// A detector for a topic or table, which needs no trained model.
 pub struct OnlineDetector {
     ty: TypeHandle,
-    setup: Setup,
-    /// It covers the fields that were known before the first sample.
+    setup: TopicSetup,
+    /// A hash of the type, and of the fields that were known before the first sample.
     fields_hash: String,
-    series: BTreeMap<Key, Watched>,
+    series: BTreeMap<SeriesId, WatchedSeries>,
     /// The highest event time.
     newest: i64,
+    /// A series was refused for the limit of fields, and the user has been warned.
     is_full: bool,
     left_out: LeftOutNotice,
-    /// How many series it has counted as unlike their model.
+    /// This detector's part in the node's count of series that are unlike their model.
     unfit: u64,
 }
 
 /// What all series of a topic share.
-struct Setup {
+struct TopicSetup {
     topic: Arc<str>,
     extractor: Extractor,
     model: Option<Arc<Model>>,
-    alarms: f64,
-    /// In ns of event time.
+    false_alarms: f64,
+    /// An anomaly closes this long after its last finding, in ns of event time.
     cool_down: i64,
 }
 
-impl Setup {
-    fn context<'a>(&'a self, (point, group): &'a Key) -> Context<'a> {
-        Context {
+impl TopicSetup {
+    fn context<'a>(&'a self, id: &'a SeriesId) -> SeriesContext<'a> {
+        SeriesContext {
             topic: &self.topic,
-            point,
-            group,
+            point: &id.point,
+            group: &id.group,
             fields: self.extractor.fields(),
             extractor: Some(&self.extractor),
             model: self.model.as_deref(),
-            alarms: self.alarms,
+            false_alarms: self.false_alarms,
             cool_down: self.cool_down,
         }
     }
 }
 
-/// A collection point, and the group within it.
-type Key = (Arc<str>, Arc<str>);
-
 #[derive(Serialize, Deserialize)]
-struct Watched {
-    series: Series,
+struct WatchedSeries {
+    detector: SeriesDetector,
     arrivals: Arrivals,
 }
 
-/// Which series may be watched.
-#[derive(Debug)]
-pub(crate) struct Scope {
-    /// Collection points; empty: all.
-    pub points: HashSet<String>,
-    /// The number of fields in all series that are compared with their history.
-    pub fields: usize,
-}
-
-impl Scope {
-    pub fn includes(&self, point: &str, tags: &str) -> bool {
-        self.points.is_empty() || point::is_chosen(point, tags, |name| self.points.contains(name))
-    }
-
-    /// Counts the fields of a new series, if they are within the limit.
-    fn admit(&mut self, fields: usize) -> bool {
-        let fits = self.fields + fields <= MAX_FIELDS;
-        self.fields += if fits { fields } else { 0 };
+impl WatchedSeries {
+    /// Makes the series watch so many fields. Returns false if the limit does not allow that.
+    fn try_widen(&mut self, fields: usize, scope: &mut WatchScope) -> bool {
+        let width = self.detector.width();
+        if fields <= width {
+            return true;
+        }
+        let fits = scope.try_reserve(fields - width);
+        if fits {
+            self.detector.widen(fields);
+        }
         fits
     }
+
+    /// Records the arrival of a row, and prepares the detector if it does not follow the last one.
+    fn follow_arrival(
+        &mut self,
+        context: &SeriesContext<'_>,
+        info: &SampleInfo,
+        delivery: Delivery,
+        out: &mut Vec<Detection>,
+    ) -> Continuity {
+        let continuity = self.arrivals.push(info, delivery);
+        match continuity {
+            Continuity::Duplicate | Continuity::Follows => {}
+            Continuity::AfterLoss => self.detector.lose_rows(context, out),
+            Continuity::StartsOver => {
+                tracing::warn!(
+                    topic = context.topic,
+                    point = context.point,
+                    "its times are before the saved ones: it warms up again"
+                );
+                self.detector.finish(context, delivery.now, out);
+                // The new detector takes over the room that the old one has reserved, and no more.
+                let fields = &context.fields[..self.detector.width()];
+                self.detector =
+                    SeriesDetector::new(&SeriesContext { fields, ..*context }, info.source_time);
+            }
+        }
+        continuity
+    }
+}
+
+/// The saved state of a topic. The order of the fields here and in all parts is the file format.
+/// `S` is a [`WatchedSeries`], which is only borrowed for saving.
+#[derive(Serialize, Deserialize)]
+struct SavedTopic<S> {
+    fields: Vec<String>,
+    series: Vec<SavedOnlineSeries<S>>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct SavedOnlineSeries<S> {
+    point: String,
+    group: String,
+    watched: S,
 }
 
 impl OnlineDetector {
@@ -111,21 +155,21 @@ impl OnlineDetector {
         options: &DetectOptions,
     ) -> Result<Self, DetectError> {
         let extractor = crate::fields::growing_extractor(&ty, fields)?;
-        Ok(Self::reading(topic, ty, extractor, options))
+        Ok(Self::with_extractor(topic, ty, extractor, options))
     }
 
-    pub(crate) fn reading(
+    pub(crate) fn with_extractor(
         topic: &str,
         ty: TypeHandle,
         extractor: Extractor,
         options: &DetectOptions,
     ) -> Self {
         let fields_hash = fields_hash(&ty.name, extractor.fields());
-        let setup = Setup {
+        let setup = TopicSetup {
             topic: topic.into(),
             extractor,
             model: None,
-            alarms: options.false_alarms,
+            false_alarms: options.false_alarms,
             cool_down: options.events.cool_down_ns(),
         };
         Self {
@@ -143,22 +187,24 @@ impl OnlineDetector {
     /// Runs a model of relations of the same fields from now on.
     pub(crate) fn set_model(&mut self, model: Arc<Model>) {
         self.setup.model = Some(model);
-        for (key, watched) in &mut self.series {
-            watched.series.follow_model(&self.setup.context(key));
+        for (id, watched) in &mut self.series {
+            watched.detector.follow_model(&self.setup.context(id));
         }
     }
 
     /// Counts the series that have differed from the model for so long that this is accepted.
     pub(crate) fn count_unfit(&mut self, stats: &DetectStats) {
-        let unfit = self.series.values().filter(|it| it.series.is_unfit()).count() as u64;
+        let unfit =
+            self.series.values().filter(|watched| watched.detector.is_unfit()).count() as u64;
+        // Other detectors share the counter, so only the change is applied. One of these two is 0.
         stats.unfit.fetch_add(unfit.saturating_sub(self.unfit), Relaxed);
         stats.unfit.fetch_sub(self.unfit.saturating_sub(unfit), Relaxed);
         self.unfit = unfit;
     }
 
-    /// Takes its series out of the counts.
-    pub(crate) fn release(self, scope: &mut Scope, stats: &DetectStats) {
-        scope.fields -= self.series.values().map(|it| it.series.width()).sum::<usize>();
+    /// Frees the room that the series took in `scope`, and takes them out of the node's counts.
+    pub(crate) fn release(self, scope: &mut WatchScope, stats: &DetectStats) {
+        scope.release(self.series.values().map(|watched| watched.detector.width()).sum());
         stats.unfit.fetch_sub(self.unfit, Relaxed);
     }
 
@@ -174,21 +220,18 @@ impl OnlineDetector {
         self.newest
     }
 
+    /// Takes a sample. Its row may wait for a batch before it is scored.
     pub(crate) fn push(
         &mut self,
         sample: &Sample,
         delivery: Delivery,
-        scope: &mut Scope,
+        scope: &mut WatchScope,
         stats: &DetectStats,
         out: &mut Vec<Detection>,
     ) {
         if sample.info.state != InstanceState::Alive {
-            return self.each(out, |context, watched, out| {
-                if *context.point == *sample.info.point {
-                    watched.series.leave(context, out);
-                    watched.arrivals.leave();
-                }
-            });
+            self.leave(&sample.info.point, out);
+            return;
         }
         let Ok(row) = self.setup.extractor.read(&sample.payload) else {
             stats.undecodable.fetch_add(1, Relaxed);
@@ -196,55 +239,58 @@ impl OnlineDetector {
         };
         let point = point::of_sample(&sample.info, row.point);
         if !row.concerned || !scope.includes(&point, row.group) {
-            return self.say_left_out();
+            self.warn_left_out();
+            return;
         }
-        let (time, now) = (sample.info.source_time, delivery.now);
-        if time.saturating_sub(now) > MAX_CLOCK_SKEW_NS {
+        let time = sample.info.source_time;
+        if time.saturating_sub(delivery.now) > MAX_CLOCK_SKEW_NS {
             stats.late.fetch_add(1, Relaxed);
             return;
         }
-        let (key, values): (Key, _) = ((point.into(), row.group.into()), row.values.to_vec());
-        self.say_left_out();
-        if !self.series.contains_key(&key) && !self.add_series(&key, time, scope) {
+
+        let id = SeriesId::new(&point, row.group);
+        let values = row.values.to_vec();
+        self.warn_left_out();
+        if !self.series.contains_key(&id) && !self.add_series(&id, time, scope) {
             stats.unwatched.fetch_add(1, Relaxed);
             return;
         }
-        let Some(Watched { series, arrivals }) = self.series.get_mut(&key) else { return };
-        let context = self.setup.context(&key);
-        if values.len() > series.width() {
-            if scope.admit(values.len() - series.width()) {
-                series.widen(values.len());
-            } else {
-                stats.unwatched.fetch_add(1, Relaxed);
-            }
+        let Some(watched) = self.series.get_mut(&id) else { return };
+        if !watched.try_widen(values.len(), scope) {
+            // The fields that the series had before are still scored.
+            stats.unwatched.fetch_add(1, Relaxed);
         }
-        match arrivals.push(&sample.info, delivery) {
+
+        let context = self.setup.context(&id);
+        match watched.follow_arrival(&context, &sample.info, delivery, out) {
             Continuity::Duplicate => return,
-            Continuity::Follows => {}
-            Continuity::AfterLoss => series.lose_rows(&context, out),
-            Continuity::StartsOver => {
-                tracing::warn!(
-                    topic = context.topic,
-                    point = context.point,
-                    "its times are before the saved ones: it warms up again"
-                );
-                series.finish(&context, now, out);
-                let fields = &context.fields[..series.width()];
-                *series = Series::new(&Context { fields, ..context }, time);
-                self.newest = time;
-            }
+            Continuity::StartsOver => self.newest = time,
+            Continuity::Follows | Continuity::AfterLoss => {}
         }
-        if time < series.last() {
+        if time < watched.detector.last_time() {
             stats.late.fetch_add(1, Relaxed);
             return;
         }
+
         self.newest = self.newest.max(time);
+        // Here each row is scored, and so counts as a window.
         stats.windows.fetch_add(1, Relaxed);
-        series.push(&context, (time, &values), now, out);
+        watched.detector.push(&context, time, &values, delivery.now, out);
     }
 
-    fn say_left_out(&mut self) {
-        let Setup { topic, extractor, model, .. } = &self.setup;
+    /// Records that the source of a collection point has left cleanly, so its series are not
+    /// silent.
+    fn leave(&mut self, point: &str, out: &mut Vec<Detection>) {
+        self.for_each_series(out, |context, watched, out| {
+            if context.point == point {
+                watched.detector.leave(context, out);
+                watched.arrivals.leave();
+            }
+        });
+    }
+
+    fn warn_left_out(&mut self) {
+        let TopicSetup { topic, extractor, model, .. } = &self.setup;
         if model.is_some() {
             self.left_out.update_for_model(topic, extractor);
         } else {
@@ -252,80 +298,97 @@ impl OnlineDetector {
         }
     }
 
-    /// Adds a series whose first row has the time `first`. Returns whether the limit of fields allows it.
-    fn add_series(&mut self, key: &Key, first: i64, scope: &mut Scope) -> bool {
+    /// Adds a series whose first row has the time `first`. Returns whether the limit of fields
+    /// allows it.
+    fn add_series(&mut self, id: &SeriesId, first: i64, scope: &mut WatchScope) -> bool {
         let fields = self.setup.extractor.fields().len();
-        while !scope.admit(fields) {
-            // A saved series that has not come back makes way.
-            let is_idle = |it: &Arrivals| it.is_restored() && it.awaited_since().is_none();
-            let mut all = self.series.iter().take_while(|_| !self.is_full);
-            let Some(idle) = all.find(|(_, it)| is_idle(&it.arrivals)).map(|it| it.0.clone())
-            else {
-                if !std::mem::replace(&mut self.is_full, true) {
-                    tracing::warn!(
-                        topic = self.topic(),
-                        "it has more than {MAX_FIELDS} fields in all its series: the others are not watched"
-                    );
-                }
+        while !scope.try_reserve(fields) {
+            if self.is_full {
+                return false;
+            }
+            let Some(dormant) = self.remove_dormant_series() else {
+                self.is_full = true;
+                tracing::warn!(
+                    topic = self.topic(),
+                    "it has more than {MAX_FIELDS} fields in all its series: the others are not watched"
+                );
                 return false;
             };
-            scope.fields -= self.series.remove(&idle).map_or(0, |it| it.series.width());
+            scope.release(dormant.detector.width());
         }
-        let series = Series::new(&self.setup.context(key), first);
-        self.series.insert(key.clone(), Watched { series, arrivals: Arrivals::default() });
+
+        let detector = SeriesDetector::new(&self.setup.context(id), first);
+        self.series.insert(id.clone(), WatchedSeries { detector, arrivals: Arrivals::default() });
         true
     }
 
-    /// Visits all series, and sorts their detections.
-    fn each(
+    /// Removes a series that was restored from the saved state and has not come back.
+    fn remove_dormant_series(&mut self) -> Option<WatchedSeries> {
+        let (id, _) = self.series.iter().find(|(_, watched)| watched.arrivals.is_dormant())?;
+        self.series.remove(&id.clone())
+    }
+
+    /// Visits all series, and sorts their detections by when they were noticed.
+    fn for_each_series(
         &mut self,
         out: &mut Vec<Detection>,
-        mut visit: impl FnMut(&Context<'_>, &mut Watched, &mut Vec<Detection>),
+        mut visit: impl FnMut(&SeriesContext<'_>, &mut WatchedSeries, &mut Vec<Detection>),
     ) {
         let before = out.len();
-        for (key, watched) in &mut self.series {
-            visit(&self.setup.context(key), watched, out);
+        for (id, watched) in &mut self.series {
+            visit(&self.setup.context(id), watched, out);
         }
         out[before..].sort_by_key(|detection| detection.noticed);
     }
 
-    fn series_of<'a>(&'a self, point: &str) -> impl Iterator<Item = &'a Series> + use<'a> {
-        let first: Key = (point.into(), "".into());
-        let own = self.series.range(first.clone()..).take_while(move |(key, _)| key.0 == first.0);
-        own.map(|(_, watched)| &watched.series)
+    fn detectors_at<'a>(
+        &'a self,
+        point: &str,
+    ) -> impl Iterator<Item = &'a SeriesDetector> + use<'a> {
+        // The empty group sorts before all others of its collection point.
+        let first = SeriesId::new(point, "");
+        self.series
+            .range(first.clone()..)
+            .take_while(move |(id, _)| id.point == first.point)
+            .map(|(_, watched)| &watched.detector)
     }
 
     /// The most anomalous subsequence of an open or just closed event.
     pub(crate) fn near(&self, anomaly: &Anomaly) -> Option<&Near> {
-        self.series_of(&anomaly.point).find_map(|series| series.near(anomaly))
+        self.detectors_at(&anomaly.point).find_map(|detector| detector.anomalies().near(anomaly))
     }
 
+    /// What each field has contributed to an open or just closed event.
     pub(crate) fn evidence(&self, anomaly: &Anomaly) -> Option<&Evidence> {
-        self.series_of(&anomaly.point).find_map(|series| series.evidence(anomaly))
+        self.detectors_at(&anomaly.point)
+            .find_map(|detector| detector.anomalies().evidence(anomaly))
     }
 
     /// The arrivals of each series, with its collection point.
     pub(crate) fn arrivals(&mut self) -> impl Iterator<Item = (&str, &mut Arrivals)> {
-        self.series.iter_mut().map(|((point, _), watched)| (&**point, &mut watched.arrivals))
+        self.series.iter_mut().map(|(id, watched)| (&*id.point, &mut watched.arrivals))
     }
 
     /// Scores rows that have waited long enough, and looks for silent series.
     pub(crate) fn tick(&mut self, now: i64, input: InputState, out: &mut Vec<Detection>) {
-        self.each(out, |context, Watched { series, arrivals }, out| {
-            series.score_overdue(context, now, out);
+        self.for_each_series(out, |context, WatchedSeries { detector, arrivals }, out| {
+            detector.score_overdue(context, now, out);
             if input == InputState::Gone && arrivals.awaited_since().is_some() {
+                // The topic has just lost its last writer.
                 arrivals.leave();
-                series.leave(context, out);
-                series.close_if_calm(now, out);
-            } else if let Some(silence) = arrivals.silence(now, input) {
-                series.check_silence(context, silence, now, out);
+                detector.leave(context, out);
+                detector.close_if_calm(now, out);
+            } else if let Some(pause) = arrivals.silence(now, input) {
+                detector.check_silence(context, pause, now, out);
             }
         });
     }
 
     /// Ends the stream: closes the open events.
     pub(crate) fn finish(&mut self, now: i64, out: &mut Vec<Detection>) {
-        self.each(out, |context, watched, out| watched.series.finish(context, now, out));
+        self.for_each_series(out, |context, watched, out| {
+            watched.detector.finish(context, now, out)
+        });
     }
 
     /// Saved series fit only a detector with the same fingerprint.
@@ -334,24 +397,33 @@ impl OnlineDetector {
             "novelty {} {} {}",
             tidewire_novelty::STATE_VERSION,
             self.fields_hash,
-            self.setup.alarms
+            self.setup.false_alarms
         )
     }
 
     /// Scores the rows that wait, and returns what has been learned.
     pub(crate) fn save(&mut self, out: &mut Vec<Detection>) -> postcard::Result<Vec<u8>> {
-        self.each(out, |context, watched, out| watched.series.score_pending(context, out));
-        let all = self.series.iter().map(|((point, group), it)| (&**point, &**group, it));
-        postcard::to_allocvec(&(self.setup.extractor.fields(), all.collect::<Vec<_>>()))
+        self.for_each_series(out, |context, watched, out| {
+            watched.detector.score_pending(context, out)
+        });
+
+        let series = self.series.iter().map(|(id, watched)| SavedOnlineSeries {
+            point: id.point.to_string(),
+            group: id.group.to_string(),
+            watched,
+        });
+        let fields = self.setup.extractor.fields().to_vec();
+        postcard::to_allocvec(&SavedTopic { fields, series: series.collect() })
     }
 
-    pub(crate) fn restore(&mut self, saved: &[u8], scope: &mut Scope) -> postcard::Result<()> {
-        let (fields, all): (Vec<String>, Vec<(&str, &str, Watched)>) = postcard::from_bytes(saved)?;
-        self.setup.extractor.continue_with(&fields);
-        for (point, group, mut watched) in all {
-            if scope.includes(point, group) && scope.admit(watched.series.width()) {
+    /// Continues with those of the saved series that are within `scope`.
+    pub(crate) fn restore(&mut self, saved: &[u8], scope: &mut WatchScope) -> postcard::Result<()> {
+        let saved: SavedTopic<WatchedSeries> = postcard::from_bytes(saved)?;
+        self.setup.extractor.continue_with(&saved.fields);
+        for SavedOnlineSeries { point, group, mut watched } in saved.series {
+            if scope.includes(&point, &group) && scope.try_reserve(watched.detector.width()) {
                 watched.arrivals.restore();
-                self.series.insert((point.into(), group.into()), watched);
+                self.series.insert(SeriesId::new(&point, &group), watched);
             }
         }
         Ok(())

@@ -1,10 +1,15 @@
 //! Detection without a model in rows that are in memory, such as those of a CSV file.
+//!
+//! Each collection point is one series. As for a topic, the detector's *findings* are merged into
+//! anomalies, and those into incidents. Unlike for a topic, the single findings are returned too.
 
 use std::collections::{BTreeMap, HashMap};
 
 use tidewire_novelty::Finding;
 
-use super::series::{Context, Series};
+use super::anomalies::SeriesAnomalies;
+use super::context::SeriesContext;
+use super::series::SeriesDetector;
 use crate::DetectOptions;
 use crate::event::{Detection, Phase};
 use crate::incident::{Evidence, Incident, Incidents, Notice};
@@ -22,9 +27,9 @@ pub struct RowFinding {
 /// The result of [`scan_rows`].
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct RowScan {
-    /// Without those that are like an incident marked as normal.
+    /// The findings, without those that are like an incident marked as normal.
     pub findings: Vec<RowFinding>,
-    /// By start time.
+    /// The incidents, in the order of their starts.
     pub incidents: Vec<Incident>,
 }
 
@@ -38,61 +43,98 @@ pub fn scan_rows<'a>(
     incidents: &mut Incidents,
 ) -> RowScan {
     let cool_down = options.events.cool_down_ns();
-    let context = |at: usize| Context {
+    let context = |point: usize| SeriesContext {
         topic: "",
-        point: &points[at],
+        point: &points[point],
         group: "",
         fields,
         extractor: None,
         model: None,
-        alarms: options.false_alarms,
+        false_alarms: options.false_alarms,
         cool_down,
     };
-    let new = |at| Series::new(&context(at), i64::MIN).keep_findings();
-    let mut all: Vec<Series> = (0..points.len()).map(new).collect();
-    // The incident of each reported anomaly, by collection point and start.
-    let (mut reported, mut latest) = (HashMap::new(), BTreeMap::new());
-    let mut out = Vec::new();
-    let mut report = |series: &Series, out: &mut Vec<Detection>, time: i64| {
-        for detection in out.drain(..) {
-            let (anomaly, noticed) = (detection.anomaly.clone(), detection.noticed);
-            let fallback = Evidence::of(&anomaly);
-            let evidence = series.evidence(&anomaly).unwrap_or(&fallback);
-            incidents.advance(|_| noticed);
-            incidents.add(detection, series.near(&anomaly).cloned(), evidence, cool_down);
-        }
-        incidents.advance(|_| time);
-        for notice in incidents.notices() {
-            match notice {
-                Notice::Anomaly {
-                    detection: Detection { phase, anomaly, .. }, incident, ..
-                } => {
-                    if phase == Phase::Closed {
-                        reported.insert((anomaly.point, anomaly.start_ns), incident);
-                    }
-                }
-                Notice::Incident(incident) => drop(latest.insert(incident.id.clone(), incident)),
-            }
-        }
+    let mut detectors: Vec<_> = (0..points.len())
+        .map(|point| SeriesDetector::new(&context(point), i64::MIN).keep_findings())
+        .collect();
+    let mut collector = IncidentCollector {
+        tracker: incidents,
+        cool_down,
+        incident_ids: HashMap::new(),
+        latest: BTreeMap::new(),
     };
+
+    let mut detections = Vec::new();
     for (point, time, values) in rows {
-        all[point].push(&context(point), (time, values), time, &mut out);
-        if !out.is_empty() {
-            report(&all[point], &mut out, time);
+        let detector = &mut detectors[point];
+        // A row's own time stands in for the time of its arrival.
+        detector.push(&context(point), time, values, time, &mut detections);
+        if !detections.is_empty() {
+            collector.add(&mut detections, detector.anomalies());
+            collector.advance(time);
         }
     }
-    for (point, series) in all.iter_mut().enumerate() {
-        series.finish(&context(point), series.last(), &mut out);
-        report(series, &mut out, i64::MAX);
+    for (point, detector) in detectors.iter_mut().enumerate() {
+        detector.finish(&context(point), detector.last_time(), &mut detections);
+        collector.add(&mut detections, detector.anomalies());
+        collector.advance(i64::MAX);
+    }
+    collector.into_scan(points, &mut detectors)
+}
+
+/// Passes detections to the tracker of incidents, and keeps what that reports.
+struct IncidentCollector<'a> {
+    tracker: &'a mut Incidents,
+    cool_down: i64,
+    /// The incident of each reported anomaly, by the anomaly's collection point and start.
+    incident_ids: HashMap<(String, i64), String>,
+    /// The last report of each incident, by id.
+    latest: BTreeMap<String, Incident>,
+}
+
+impl IncidentCollector<'_> {
+    /// Drains the detections of one series into their incidents.
+    fn add(&mut self, detections: &mut Vec<Detection>, details: &SeriesAnomalies) {
+        for detection in detections.drain(..) {
+            let anomaly = &detection.anomaly;
+            let near = details.near(anomaly).cloned();
+            let fallback = Evidence::of(anomaly);
+            let evidence = details.evidence(anomaly).unwrap_or(&fallback);
+            self.tracker.advance(|_| detection.noticed);
+            self.tracker.add(detection, near, evidence, self.cool_down);
+        }
     }
 
-    let mut scan = RowScan { findings: Vec::new(), incidents: latest.into_values().collect() };
-    scan.incidents.sort_by_key(|incident| incident.start_ns);
-    for (point, series) in all.iter_mut().enumerate() {
-        scan.findings.extend(series.take_findings().into_iter().filter_map(|(start, finding)| {
-            let incident = reported.get(&(points[point].clone(), start))?.clone();
-            Some(RowFinding { point, finding, incident })
-        }));
+    /// Ends the incidents that are over at `time`, and takes the tracker's reports.
+    fn advance(&mut self, time: i64) {
+        self.tracker.advance(|_| time);
+        for notice in self.tracker.take_notices() {
+            match notice {
+                Notice::Anomaly { detection, incident, .. } => {
+                    let Detection { phase, anomaly, .. } = detection;
+                    if phase == Phase::Closed {
+                        self.incident_ids.insert((anomaly.point, anomaly.start_ns), incident);
+                    }
+                }
+                Notice::Incident(incident) => {
+                    self.latest.insert(incident.id.clone(), incident);
+                }
+            }
+        }
     }
-    scan
+
+    fn into_scan(self, points: &[String], detectors: &mut [SeriesDetector]) -> RowScan {
+        let mut findings = Vec::new();
+        for (point, detector) in detectors.iter_mut().enumerate() {
+            for (anomaly_start, finding) in detector.take_findings() {
+                // An anomaly that is like a normal incident was never reported.
+                if let Some(id) = self.incident_ids.get(&(points[point].clone(), anomaly_start)) {
+                    findings.push(RowFinding { point, finding, incident: id.clone() });
+                }
+            }
+        }
+
+        let mut incidents: Vec<Incident> = self.latest.into_values().collect();
+        incidents.sort_by_key(|incident| incident.start_ns);
+        RowScan { findings, incidents }
+    }
 }

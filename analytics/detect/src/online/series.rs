@@ -1,152 +1,98 @@
-//! Scores the rows of one series, and merges its findings into anomalies.
-
-use std::borrow::Cow;
-use std::collections::VecDeque;
+//! Scores the rows of one series.
+//!
+//! Rows wait for a small batch. A model of relations, if there is one, predicts their fields, and
+//! the novelty detector ([`Watch`]) scores them together with the model's errors. Its *findings*
+//! are merged into anomalies by [`SeriesAnomalies`].
+//!
+//! `now` is always on the arrival clock: the host's clock when live, and event time in a recording.
 
 use serde::{Deserialize, Serialize};
-use tidewire_models::Model;
-use tidewire_models::relations::{Deviation, Relations, Residuals};
-use tidewire_novelty::{FieldOptions, Finding, Kind, Likeness, Watch};
-use tidewire_stream::{Extractor, SeriesKey};
-use tidewire_types::event::Anomaly;
+use tidewire_models::relations::{Deviation, Residuals};
+use tidewire_novelty::{FieldOptions, Finding, Kind, Watch};
 
+use super::anomalies::SeriesAnomalies;
+use super::context::SeriesContext;
 use super::explain;
-use crate::event::{Detection, MAX_RECENT_EVENTS, Phase};
-use crate::incident::{Evidence, Excursions};
+use crate::arrivals::Pause;
+use crate::event::Detection;
 
 /// Rows are scored in batches, which costs less. These limit a batch's size and delay.
 const MAX_BATCH_ROWS: usize = 64;
 const MAX_BATCH_DELAY_NS: i64 = 100_000_000;
 
-/// The interval between rows is averaged over about this many,
+/// The interval between rows is averaged over about this many rows.
 const STEP_ROWS: f64 = 32.0;
-/// and a pause counts as at most this many intervals.
+/// In that average, a pause counts as at most this many intervals.
 const MAX_STEPS: f64 = 10.0;
 
-/// A state is dated back by up to so many rows, so it may seem to begin before its cause.
-const ONSET_ROWS: i64 = 12;
-
-/// A field's anomalous subsequence, and its nearest earlier neighbour.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Near {
-    pub field: String,
-    /// The two subsequences, and the time of the earlier one.
-    pub like: Likeness,
-}
-
-/// Identifies a series in anomalies, and says when these close.
-#[derive(Clone, Copy)]
-pub(super) struct Context<'a> {
-    pub topic: &'a str,
-    pub point: &'a str,
-    pub group: &'a str,
-    pub fields: &'a [String],
-    /// `None` for the rows of a file.
-    pub extractor: Option<&'a Extractor>,
-    pub model: Option<&'a Model>,
-    /// The target rate of false alarms a day.
-    pub alarms: f64,
-    /// In ns of event time.
-    pub cool_down: i64,
-}
-
-impl Context<'_> {
-    pub fn relations(&self) -> Option<&Relations> {
-        self.model?.relations()
-    }
-
-    /// The `model` of an anomaly of this kind.
-    fn model_and_kind(&self, kind: Kind) -> String {
-        let detector = self.model.map_or("novelty", |model| &model.header().id);
-        format!("{detector}/{}", kind.name())
-    }
-
-    /// The name of the series in a model.
-    fn series(&self) -> String {
-        SeriesKey::new(self.topic, self.point, self.group).name()
-    }
-
-    /// What sets its machine apart from others of the collection point. The keys of a topic name parts of one machine.
-    fn tags(&self) -> &str {
-        if self.extractor.is_some_and(Extractor::is_sparse) { self.group } else { "" }
-    }
-
-    pub fn name(&self, field: usize) -> Cow<'_, str> {
-        match self.group {
-            "" => self.fields[field].as_str().into(),
-            group => format!("{group}/{}", self.fields[field]).into(),
-        }
-    }
-}
-
-/// The detector of one collection point, or of one of its symbols. What it has learned can be saved.
+/// The detector of one series. What it has learned is saved, in the order of these fields.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Series {
+pub(super) struct SeriesDetector {
     watch: Watch,
+    /// The errors of the model's predictions for this series, if there is a model.
     residuals: Option<Residuals>,
-    /// Time of the last row.
-    last: i64,
+    /// The event time of the last row, or `i64::MIN` before the first.
+    last_time: i64,
     /// The mean interval between rows, ns.
     step: f64,
-    /// Rows not scored yet, each with its time.
+    /// The rows that are not scored yet, each with its time.
     #[serde(skip)]
     waiting: Vec<(i64, Vec<f64>)>,
-    /// For each of them its time on the arrival clock, and `step` then.
+    /// One entry for each waiting row.
     #[serde(skip)]
-    arrivals: Vec<(i64, i64)>,
+    arrivals: Vec<RowArrival>,
     #[serde(skip)]
-    events: Events,
+    anomalies: SeriesAnomalies,
 }
 
-#[derive(Default)]
-struct Events {
-    /// Findings in quick succession are merged into the open event.
-    open: Option<Anomaly>,
-    /// The open event began when a sensor got stuck, which explains its other findings.
-    is_caused_by_stuck: bool,
-    /// Of the recent events; the last one may be open.
-    evidence: VecDeque<Evidence>,
-    excursions: Excursions,
-    /// The nearest neighbours of recent events, by start time.
-    near: VecDeque<(i64, Near)>,
-    /// If they are wanted, the findings that have ended, each with the start of its event.
-    findings: Option<Vec<(i64, Finding)>>,
+/// The arrival clock and the mean interval when a row came, so that batching changes no result.
+#[derive(Clone, Copy)]
+struct RowArrival {
+    noticed: i64,
+    step: i64,
 }
 
-impl Series {
-    /// `first` is the time of its first row.
-    pub fn new(context: &Context<'_>, first: i64) -> Self {
-        if context.relations().is_some_and(|model| !model.knows(&context.series())) {
+impl SeriesDetector {
+    /// Starts a series whose first row has the time `first`.
+    pub fn new(context: &SeriesContext<'_>, first: i64) -> Self {
+        if context.relations().is_some_and(|model| !model.knows(&context.series_name())) {
             tracing::warn!(
                 topic = context.topic,
-                series = context.series(),
+                series = context.series_name(),
                 "the model was not trained on this machine, and takes its first rows for healthy: `tidewire train --base` fits it to the machine's own history"
             );
         }
-        let trained =
-            context.relations().map(|it| it.start(&context.series(), first, context.alarms));
-        let (watch, residuals) = trained.unzip();
-        let untrained = || {
-            Watch::new(context.fields.len(), FieldOptions::default()).with_alarms(context.alarms)
+
+        let (watch, residuals) = match context.relations() {
+            Some(model) => {
+                let (watch, residuals) =
+                    model.start(&context.series_name(), first, context.false_alarms);
+                (watch, Some(residuals))
+            }
+            None => {
+                let watch = Watch::new(context.fields.len(), FieldOptions::default());
+                (watch.with_alarms(context.false_alarms), None)
+            }
         };
         Self {
-            watch: watch.unwrap_or_else(untrained),
+            watch,
             residuals,
-            last: i64::MIN,
+            last_time: i64::MIN,
             step: 0.0,
             waiting: Vec::new(),
             arrivals: Vec::new(),
-            events: Events::default(),
+            anomalies: SeriesAnomalies::default(),
         }
     }
 
     /// Continues with the model of the context, which has changed.
-    pub fn follow_model(&mut self, context: &Context<'_>) {
-        self.residuals = context
-            .relations()
-            .map(|it| it.take_over(&context.series(), &mut self.watch, context.alarms));
+    pub fn follow_model(&mut self, context: &SeriesContext<'_>) {
+        self.residuals = context.relations().map(|model| {
+            model.take_over(&context.series_name(), &mut self.watch, context.false_alarms)
+        });
     }
 
+    /// Whether the series has differed from its model for so long that this is no longer reported.
     pub fn is_unfit(&self) -> bool {
         self.residuals.as_ref().is_some_and(Residuals::is_unfit)
     }
@@ -162,71 +108,81 @@ impl Series {
 
     /// Keeps the findings from now on, for [`take_findings`](Self::take_findings).
     pub fn keep_findings(mut self) -> Self {
-        self.events.findings = Some(Vec::new());
+        self.anomalies.ended_findings = Some(Vec::new());
         self
     }
 
     /// The findings that have ended, each with the `start_ns` of its anomaly.
     pub fn take_findings(&mut self) -> Vec<(i64, Finding)> {
-        self.events.findings.take().unwrap_or_default()
+        self.anomalies.ended_findings.take().unwrap_or_default()
     }
 
     /// Time of the last row.
-    pub fn last(&self) -> i64 {
-        self.last
+    pub fn last_time(&self) -> i64 {
+        self.last_time
     }
 
     /// Takes the next row in time, which arrived at `now`.
     pub fn push(
         &mut self,
-        context: &Context<'_>,
-        (time, values): (i64, &[f64]),
+        context: &SeriesContext<'_>,
+        time: i64,
+        values: &[f64],
         now: i64,
         out: &mut Vec<Detection>,
     ) {
-        if self.complete_last_row(time, values) {
+        if self.merge_into_last_row(time, values) {
             return;
         }
         if self.waiting.len() >= MAX_BATCH_ROWS {
             self.score_pending(context, out);
         }
-        if self.last > i64::MIN {
-            let interval = time.saturating_sub(self.last) as f64;
-            self.step = match self.step >= 1.0 {
-                true => self.step + (interval.min(MAX_STEPS * self.step) - self.step) / STEP_ROWS,
-                false => interval,
-            };
+
+        if self.last_time > i64::MIN {
+            self.learn_step(time.saturating_sub(self.last_time) as f64);
         }
-        self.last = time;
+        self.last_time = time;
         self.waiting.push((time, values.to_vec()));
-        self.arrivals.push((now, self.step as i64));
+        self.arrivals.push(RowArrival { noticed: now, step: self.step as i64 });
     }
 
-    /// Lines of one time with different fields are one row, as in their table. Returns whether this is such a line.
-    fn complete_last_row(&mut self, time: i64, values: &[f64]) -> bool {
-        let Some((last, row)) = self.waiting.last_mut() else { return false };
-        if *last != time || row.iter().zip(values).any(|(own, new)| !own.is_nan() && !new.is_nan())
+    fn learn_step(&mut self, interval: f64) {
+        if self.step >= 1.0 {
+            self.step += (interval.min(MAX_STEPS * self.step) - self.step) / STEP_ROWS;
+        } else {
+            self.step = interval;
+        }
+    }
+
+    /// Merges the values into the last waiting row if they have its time and none of its fields.
+    /// Such lines are one row in their table too. Returns whether they were merged.
+    fn merge_into_last_row(&mut self, time: i64, values: &[f64]) -> bool {
+        let Some((last_time, row)) = self.waiting.last_mut() else { return false };
+        if *last_time != time
+            || row.iter().zip(values).any(|(old, new)| !old.is_nan() && !new.is_nan())
         {
             return false;
         }
+
         row.resize(values.len(), f64::NAN);
-        for (own, new) in row.iter_mut().zip(values).filter(|(own, _)| own.is_nan()) {
-            *own = *new;
+        for (old, new) in row.iter_mut().zip(values).filter(|(old, _)| old.is_nan()) {
+            *old = *new;
         }
         true
     }
 
     /// What the model says of each waiting row and field. It is empty without a model.
-    fn deviations(&mut self, context: &Context<'_>) -> Vec<Vec<Deviation>> {
+    fn deviations(&mut self, context: &SeriesContext<'_>) -> Vec<Vec<Deviation>> {
         let Some((residuals, model)) = self.residuals.as_mut().zip(context.relations()) else {
             return Vec::new();
         };
+
         let was_unfit = residuals.is_unfit();
         let deviations = residuals.push_all(model, &self.waiting);
         if residuals.is_unfit() && !was_unfit {
             tracing::warn!(
                 topic = context.topic,
-                series = context.series(),
+                series = context.series_name(),
                 "it has differed from its model for so long that this is no longer reported: if it is healthy, train the model again"
             );
         }
@@ -236,37 +192,42 @@ impl Series {
         })
     }
 
-    pub fn score_pending(&mut self, context: &Context<'_>, out: &mut Vec<Detection>) {
+    /// Scores the waiting rows, and reports the anomalies that they open and close.
+    pub fn score_pending(&mut self, context: &SeriesContext<'_>, out: &mut Vec<Detection>) {
         if self.waiting.is_empty() {
             return;
         }
         let deviations = self.deviations(context);
         let model_score =
             |row: usize, field: usize| deviations.get(row).map_or(0.0, |row| row[field].score);
-        let Self { watch, waiting, arrivals, events, .. } = self;
-        watch.push_all_beside(waiting, &model_score, |at, ended, watch| {
-            let (time, (noticed, step)) = (waiting[at].0, arrivals[at]);
-            let was_open = events.open.is_some();
-            events.excursions.push(&waiting[at].1, was_open);
-            ended.into_iter().for_each(|finding| events.add_ended(context, finding, step));
-            watch.begun().for_each(|finding| events.add(context, finding, step));
-            let Some(open) = &events.open else { return };
-            if !was_open {
-                out.push(Detection { phase: Phase::Opened, noticed, anomaly: open.clone() });
+
+        let Self { watch, waiting, arrivals, anomalies, .. } = self;
+        watch.push_all_beside(waiting, &model_score, |row, ended, watch| {
+            let (time, values) = &waiting[row];
+            let RowArrival { noticed, step } = arrivals[row];
+
+            let was_open = anomalies.open().is_some();
+            anomalies.add_values(values);
+            for finding in ended {
+                anomalies.add_ended_finding(context, finding, step);
             }
+            for finding in watch.begun() {
+                anomalies.add_finding(context, finding, step);
+            }
+            let Some(open) = anomalies.open() else { return };
+            if !was_open {
+                anomalies.report_opened(noticed, out);
+            }
+
             if watch.is_busy() {
-                events.observe(context, time, watch.scores());
-                if let Some(evidence) = events.evidence.back_mut() {
+                anomalies.add_scores(context, *time, watch.scores());
+                if let Some(evidence) = anomalies.latest_evidence_mut() {
+                    let deviations = deviations.get(row).map(Vec::as_slice).unwrap_or_default();
                     explain::tones(context, watch.tones(), evidence);
-                    explain::deviations(
-                        context,
-                        time,
-                        deviations.get(at).map_or(&[], Vec::as_slice),
-                        evidence,
-                    );
+                    explain::deviations(context, *time, deviations, evidence);
                 }
             } else if time.saturating_sub(open.end_ns) >= context.cool_down {
-                events.close(noticed, out);
+                anomalies.close(noticed, out);
             }
         });
         waiting.clear();
@@ -274,176 +235,86 @@ impl Series {
     }
 
     /// Scores the rows that have waited long enough at `now`.
-    pub fn score_overdue(&mut self, context: &Context<'_>, now: i64, out: &mut Vec<Detection>) {
-        let is_overdue = |(first, _): &(i64, i64)| now.saturating_sub(*first) >= MAX_BATCH_DELAY_NS;
-        if self.arrivals.first().is_some_and(is_overdue) {
+    pub fn score_overdue(
+        &mut self,
+        context: &SeriesContext<'_>,
+        now: i64,
+        out: &mut Vec<Detection>,
+    ) {
+        if let Some(oldest) = self.arrivals.first()
+            && now.saturating_sub(oldest.noticed) >= MAX_BATCH_DELAY_NS
+        {
             self.score_pending(context, out);
         }
     }
 
-    /// Reports a pause that still lasts, if it is long enough. Its event grows with each call.
+    /// Reports a pause that still lasts, if it is long enough. The anomaly grows with each call.
     pub fn check_silence(
         &mut self,
-        context: &Context<'_>,
-        (since, pause): (i64, i64),
+        context: &SeriesContext<'_>,
+        pause: Pause,
         now: i64,
         out: &mut Vec<Detection>,
     ) {
-        if self.watch.silence(pause) >= 1.0 {
+        // The waiting rows may teach longer pauses, so a pause that seems too long is judged again
+        // after them.
+        if self.watch.silence(pause.length) >= 1.0 {
             self.score_pending(context, out);
         }
-        let score = self.watch.silence(pause);
+        let score = self.watch.silence(pause.length);
         if score < 1.0 {
             return;
         }
-        let was_open = self.events.open.is_some();
+
+        let was_open = self.anomalies.open().is_some();
         let finding = Finding {
             kind: Kind::Silent,
-            start: since,
-            end: since.saturating_add(pause),
-            peak: since,
+            start: pause.since,
+            end: pause.end(),
+            peak: pause.since,
             score,
             fields: (0..context.fields.len()).collect(),
             like: None,
         };
-        self.events.add(context, &finding, self.step as i64);
-        let open = self.events.open.clone().filter(|_| !was_open);
-        out.extend(open.map(|anomaly| Detection { phase: Phase::Opened, noticed: now, anomaly }));
+        self.anomalies.add_finding(context, &finding, self.step as i64);
+        if !was_open {
+            self.anomalies.report_opened(now, out);
+        }
     }
 
     /// Records that rows are missing before the next one.
-    pub fn lose_rows(&mut self, context: &Context<'_>, out: &mut Vec<Detection>) {
+    pub fn lose_rows(&mut self, context: &SeriesContext<'_>, out: &mut Vec<Detection>) {
         self.score_pending(context, out);
         self.watch.lost_rows();
-        self.residuals.iter_mut().for_each(Residuals::splice);
+        if let Some(residuals) = &mut self.residuals {
+            residuals.splice();
+        }
     }
 
     /// Records that the source has left cleanly: the following pause is no silence.
-    pub fn leave(&mut self, context: &Context<'_>, out: &mut Vec<Detection>) {
+    pub fn leave(&mut self, context: &SeriesContext<'_>, out: &mut Vec<Detection>) {
         self.score_pending(context, out);
         self.watch.leave();
     }
 
-    /// Closes the open event, unless a finding in it still lasts.
+    /// Closes the open anomaly, unless a finding in it still lasts.
     pub fn close_if_calm(&mut self, now: i64, out: &mut Vec<Detection>) {
-        if self.events.open.is_some() && !self.watch.is_busy() {
-            self.events.close(now, out);
+        if self.anomalies.open().is_some() && !self.watch.is_busy() {
+            self.anomalies.close(now, out);
         }
     }
 
-    /// Ends the stream: closes the open event.
-    pub fn finish(&mut self, context: &Context<'_>, now: i64, out: &mut Vec<Detection>) {
+    /// Ends the stream: closes the open anomaly.
+    pub fn finish(&mut self, context: &SeriesContext<'_>, now: i64, out: &mut Vec<Detection>) {
         self.score_pending(context, out);
         for finding in self.watch.end() {
-            self.events.add_ended(context, finding, self.step as i64);
+            self.anomalies.add_ended_finding(context, finding, self.step as i64);
         }
-        self.events.close(now, out);
+        self.anomalies.close(now, out);
     }
 
-    /// The most anomalous subsequence of an open or just closed event.
-    pub fn near(&self, anomaly: &Anomaly) -> Option<&Near> {
-        let is_its = |(start, near): &&(i64, Near)| {
-            *start == anomaly.start_ns && anomaly.fields.first() == Some(&near.field)
-        };
-        self.events.near.iter().rfind(is_its).map(|(_, near)| near)
+    /// The details of the open and the just closed anomalies.
+    pub fn anomalies(&self) -> &SeriesAnomalies {
+        &self.anomalies
     }
-
-    /// The evidence of an open or just closed event.
-    pub fn evidence(&self, anomaly: &Anomaly) -> Option<&Evidence> {
-        self.events.evidence.iter().rfind(|evidence| evidence.belongs_to(anomaly))
-    }
-}
-
-impl Events {
-    fn close(&mut self, noticed: i64, out: &mut Vec<Detection>) {
-        let open = self.open.take();
-        self.is_caused_by_stuck = false;
-        out.extend(open.map(|anomaly| Detection { phase: Phase::Closed, noticed, anomaly }));
-    }
-
-    /// Adds the scores of a row to the evidence of the open event.
-    fn observe(&mut self, context: &Context<'_>, time: i64, scores: &[f64]) {
-        let Some(evidence) = self.evidence.back_mut() else { return };
-        for (field, score) in scores.iter().enumerate().filter(|(_, score)| **score >= 1.0) {
-            evidence.observe(&context.name(field), (time, time), *score);
-        }
-        for (field, excursion) in self.excursions.iter().enumerate() {
-            evidence.measure(&context.name(field), excursion);
-        }
-    }
-
-    fn add_ended(&mut self, context: &Context<'_>, finding: Finding, step: i64) {
-        self.add(context, &finding, step);
-        if let (Some(findings), Some(open)) = (&mut self.findings, &self.open) {
-            findings.push((open.start_ns, finding));
-        }
-    }
-
-    /// Opens an event for a finding, or merges it into the open one.
-    fn add(&mut self, context: &Context<'_>, finding: &Finding, step: i64) {
-        let kind = finding.kind.name();
-        let Self { open, evidence, near, is_caused_by_stuck, .. } = self;
-        let open = open.get_or_insert_with(|| {
-            evidence.push_back(Evidence::new(finding.start, step).of_machine(context.tags()));
-            evidence.drain(..evidence.len().saturating_sub(MAX_RECENT_EVENTS));
-            Anomaly {
-                point: context.point.into(),
-                topic: context.topic.into(),
-                start_ns: finding.start,
-                end_ns: finding.end,
-                score: 0.0,
-                threshold: 1.0,
-                fields: Vec::new(),
-                model: String::new(),
-            }
-        });
-        open.end_ns = open.end_ns.max(finding.end);
-        let own: Vec<String> = finding.fields.iter().map(|at| context.name(*at).into()).collect();
-        if let Some(evidence) = evidence.back_mut() {
-            record(evidence, finding, kind, &own);
-        }
-        if finding.score > open.score {
-            // The highest-scoring field comes first.
-            open.fields.retain(|field| !own.contains(field));
-            open.fields.splice(..0, own);
-            open.score = finding.score;
-            let like = finding.like.clone().zip(open.fields.first().cloned());
-            if let Some((like, field)) = like {
-                near.pop_back_if(|(start, last)| (*start, &last.field) == (open.start_ns, &field));
-                near.push_back((open.start_ns, Near { field, like }));
-                near.drain(..near.len().saturating_sub(MAX_RECENT_EVENTS));
-            }
-            open.model = context.model_and_kind(finding.kind);
-        } else {
-            let more = own.into_iter().filter(|field| !open.fields.contains(field));
-            open.fields.extend(more.collect::<Vec<_>>());
-        }
-        let onset_end = open.start_ns.saturating_add(step.saturating_mul(ONSET_ROWS));
-        *is_caused_by_stuck |= finding.kind == Kind::Stuck && finding.start <= onset_end;
-        if *is_caused_by_stuck && open.model == context.model_and_kind(Kind::State) {
-            open.model = context.model_and_kind(Kind::Stuck);
-        }
-    }
-}
-
-/// Adds a finding, whose fields have these names, to the evidence of its event.
-fn record(evidence: &mut Evidence, finding: &Finding, kind: &str, names: &[String]) {
-    for (rank, name) in names.iter().enumerate() {
-        let leads = rank == 0 || finding.kind == Kind::Silent;
-        // These findings name the fields of their peak: the rows' scores say when each began.
-        let range = match finding.kind {
-            Kind::Event | Kind::State => (finding.peak, finding.peak),
-            Kind::Stuck | Kind::Silent => (finding.start, finding.end),
-        };
-        evidence.observe(name, range, if leads { finding.score } else { 1.0 });
-        if leads {
-            evidence.describe(name, kind, finding.like.as_ref().map_or(0.0, largest_change));
-        }
-    }
-}
-
-/// The largest difference between a subsequence and its neighbour, with its sign.
-fn largest_change(like: &Likeness) -> f64 {
-    let changes = like.now.iter().zip(&like.then).map(|(now, then)| now - then);
-    changes.fold(0.0, |largest: f64, it| if it.abs() > largest.abs() { it } else { largest })
 }
