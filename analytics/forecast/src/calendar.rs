@@ -1,4 +1,8 @@
 //! The values of the last weeks by local time, for the daily and the weekly season.
+//!
+//! A series counts its values by *position*, in equal steps of absolute time. Summer time shifts
+//! the working day against those steps, so the [`Calendar`] keeps the values a second time, in
+//! *slots* of local time. Times and lengths are in nanoseconds.
 
 use std::sync::Arc;
 
@@ -8,16 +12,17 @@ use jiff::tz::TimeZone;
 use crate::grid::{DAY, Grid, MINUTE, RunningMean, SECOND};
 use crate::history::History;
 
-/// Days that are kept.
+/// The weekly season is fitted to four weeks. The calendar keeps one day more.
 const KEPT_DAYS: usize = 29;
 
 /// The time zone whose days and weeks a series follows. The default is UTC.
 #[derive(Clone, Debug)]
-pub struct Zone(Rules);
+pub struct Zone(ZoneRules);
 
 #[derive(Clone, Debug)]
-enum Rules {
+enum ZoneRules {
     Named(TimeZone),
+    /// Each pair is a time and the UTC offset in seconds from then on, in time order.
     Offsets(Arc<[(i64, i32)]>),
 }
 
@@ -29,7 +34,7 @@ impl Default for Zone {
 
 impl From<TimeZone> for Zone {
     fn from(zone: TimeZone) -> Self {
-        Self(Rules::Named(zone))
+        Self(ZoneRules::Named(zone))
     }
 }
 
@@ -39,14 +44,15 @@ impl Zone {
     pub fn of_offsets(mut offsets: Vec<(i64, i32)>) -> Self {
         offsets.sort_unstable();
         offsets.dedup_by_key(|(_, offset)| *offset);
-        Self(Rules::Offsets(offsets.into()))
+        Self(ZoneRules::Offsets(offsets.into()))
     }
 
-    fn local(&self, time: i64) -> i64 {
+    /// Adds the UTC offset that applies at `time`.
+    fn local_time(&self, time: i64) -> i64 {
         let offset = match &self.0 {
-            Rules::Named(zone) => Timestamp::from_second(time.div_euclid(SECOND))
+            ZoneRules::Named(zone) => Timestamp::from_second(time.div_euclid(SECOND))
                 .map_or(0, |time| zone.to_offset(time).seconds()),
-            Rules::Offsets(offsets) => {
+            ZoneRules::Offsets(offsets) => {
                 let later = offsets.partition_point(|(from, _)| *from <= time);
                 offsets.get(later.saturating_sub(1)).map_or(0, |(_, offset)| *offset)
             }
@@ -68,8 +74,7 @@ pub(crate) struct Calendar {
     pub slots_per_day: usize,
     /// The value of each slot.
     pub slots: History,
-    /// The mean in the last slot.
-    mean: RunningMean,
+    last_slot_mean: RunningMean,
 }
 
 impl Calendar {
@@ -79,9 +84,11 @@ impl Calendar {
         if grid.tick.is_some() || step > DAY {
             return None;
         }
+
         let slots_per_day = DAY / step.max(MINUTE);
         // Grid times lie in the middle of their slots, so a shift by summer time moves few.
-        let phase = zone.local(grid.origin).rem_euclid(step) - (step - 1) / 2;
+        let phase = zone.local_time(grid.origin).rem_euclid(step) - (step - 1) / 2;
+        // Two days of margin put slot 0 before the first value, whatever the zone's offset.
         let midnight = (start.div_euclid(DAY) - 2).saturating_mul(DAY);
         Some(Self {
             zone,
@@ -91,12 +98,12 @@ impl Calendar {
             slot_length: DAY / slots_per_day,
             slots_per_day: slots_per_day as usize,
             slots: History::default(),
-            mean: RunningMean::default(),
+            last_slot_mean: RunningMean::default(),
         })
     }
 
     /// How many positions a day has.
-    pub fn day(&self) -> usize {
+    pub fn steps_per_day(&self) -> usize {
         (DAY / self.step) as usize
     }
 
@@ -104,18 +111,20 @@ impl Calendar {
     pub fn slot(&self, position: usize) -> usize {
         let position = i64::try_from(position).unwrap_or(i64::MAX);
         let time = self.start.saturating_add(self.step.saturating_mul(position));
-        (self.zone.local(time).saturating_sub(self.slot_start).max(0) / self.slot_length) as usize
+        (self.zone.local_time(time).saturating_sub(self.slot_start).max(0) / self.slot_length)
+            as usize
     }
 
     /// Takes a value. The hour that repeats when summer time ends keeps its first values.
     pub fn add(&mut self, position: usize, value: f64) {
-        let (slot, end) = (self.slot(position), self.slots.end());
+        let slot = self.slot(position);
+        let end = self.slots.end();
         if slot >= end {
             self.slots.skip(slot - end, KEPT_DAYS * self.slots_per_day);
-            self.mean = RunningMean::default();
-            self.slots.push(self.mean.add(value));
+            self.last_slot_mean = RunningMean::default();
+            self.slots.push(self.last_slot_mean.add(value));
         } else if slot + 1 == end {
-            self.slots.replace_last(self.mean.add(value));
+            self.slots.replace_last(self.last_slot_mean.add(value));
         }
     }
 

@@ -1,4 +1,11 @@
 //! The time grid of a series: equally spaced times that its rows are assigned to.
+//!
+//! The forecasting methods need equally spaced values, but real rows have jitter, pauses and
+//! repeated times. [`Grid::fit`] finds the step behind them, and a [`GridCursor`] moves each row to
+//! its grid time. All times are in nanoseconds.
+//!
+//! A *coarse clock* gives successive rows the same time, as a logger does that writes ten rows a
+//! second but only whole seconds. Each of its rows counts as one step.
 
 use std::f64::consts::TAU;
 
@@ -23,7 +30,7 @@ const PHASE_ROWS: usize = 64;
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Grid {
-    /// One of its times.
+    /// Any one of the grid's times.
     pub(crate) origin: i64,
     step: i64,
     /// The resolution of a clock that is too coarse for its rows: several have the same time.
@@ -31,7 +38,7 @@ pub struct Grid {
 }
 
 impl Grid {
-    /// The last rows that determine a grid.
+    /// [`Self::fit`] looks at this many of the last rows.
     pub const FIT_ROWS: usize = 1024;
 
     /// The grid of rows at these ascending times in ns. Pauses, repeated times and jitter do not
@@ -40,23 +47,28 @@ impl Grid {
         let times = &times[times.len().saturating_sub(Self::FIT_ROWS)..];
         let last = times.last().copied().unwrap_or(0);
         let intervals = sorted_intervals(times, 1);
-        let Some(&long) = intervals.get(intervals.len().saturating_sub(1) * 3 / 4) else {
+        let Some(&upper_quartile) = intervals.get(intervals.len().saturating_sub(1) * 3 / 4) else {
             return Self { origin: last, step: SECOND, tick: None };
         };
         let repeats = times.len() - 1 - intervals.len();
+
         // Rows that follow each other at once belong to one time.
-        let mut intervals = sorted_intervals(times, (long / 8).max(1));
+        let mut intervals = sorted_intervals(times, (upper_quartile / 8).max(1));
         let typical = intervals[(intervals.len() - 1) / 2];
+
+        // If at least every second row repeats a time, the clock is coarse.
         if typical <= SECOND && repeats >= intervals.len() {
             intervals.retain(|interval| *interval <= 2 * typical);
             let step = intervals.iter().sum::<i64>() / (intervals.len() + repeats) as i64;
             return Self { origin: last, step: step.max(1), tick: Some(typical) };
         }
+
         // Leave out the pauses.
         intervals.retain(|interval| interval.abs_diff(typical) <= typical.unsigned_abs() / 4 * 3);
         let exact = intervals.iter().filter(|interval| **interval == typical).count();
-        let step = if 10 * exact >= 9 * intervals.len() { typical } else { round_mean(&intervals) };
-        Self { origin: origin(times, step), step, tick: None }
+        let is_regular = 10 * exact >= 9 * intervals.len();
+        let step = if is_regular { typical } else { round_mean(&intervals) };
+        Self { origin: fit_origin(times, step), step, tick: None }
     }
 
     /// The interval between its times, in ns.
@@ -73,7 +85,8 @@ impl Grid {
     /// The values of rows in time order at the last `max_len` times of the grid: the mean where
     /// there are several, NaN where there is none.
     pub fn resample(&self, rows: impl IntoIterator<Item = (i64, f64)>, max_len: usize) -> Vec<f64> {
-        let (mut cursor, mut values) = (Cursor::new(*self), History::default());
+        let mut cursor = GridCursor::new(*self);
+        let mut values = History::default();
         for (time, value) in rows {
             match cursor.advance(time, value) {
                 (0, mean) => values.replace_last(mean),
@@ -90,18 +103,17 @@ impl Grid {
     /// The nearest time of the grid.
     fn nearest(&self, time: i64) -> i64 {
         let past = (i128::from(time) - i128::from(self.origin)).rem_euclid(self.step.into()) as i64;
-        match past >= self.step - past {
-            true => time.saturating_add(self.step - past),
-            false => time.saturating_sub(past),
-        }
+        let ahead = self.step - past;
+        if past >= ahead { time.saturating_add(ahead) } else { time.saturating_sub(past) }
     }
 }
 
 /// The intervals between rows, without the rows that come within `min` of the one before.
 fn sorted_intervals(times: &[i64], min: i64) -> Vec<i64> {
-    let bursts = times.chunk_by(|one, next| next.saturating_sub(*one) < min);
+    let bursts = times.chunk_by(|time, next| next.saturating_sub(*time) < min);
     let starts: Vec<i64> = bursts.map(|burst| burst[0]).collect();
-    let mut intervals: Vec<i64> = starts.windows(2).map(|it| it[1].saturating_sub(it[0])).collect();
+    let mut intervals: Vec<i64> =
+        starts.windows(2).map(|pair| pair[1].saturating_sub(pair[0])).collect();
     intervals.sort_unstable();
     intervals
 }
@@ -109,40 +121,55 @@ fn sorted_intervals(times: &[i64], min: i64) -> Vec<i64> {
 /// The roundest interval that lies within the uncertainty of the mean: 60 s, not 59.998 s.
 fn round_mean(intervals: &[i64]) -> i64 {
     let count = intervals.len() as f64;
-    let mean = intervals.iter().map(|it| *it as f64).sum::<f64>() / count;
-    let jitter = intervals.iter().map(|it| (*it as f64 - mean).abs()).sum::<f64>() / count;
+    let mean = intervals.iter().map(|interval| *interval as f64).sum::<f64>() / count;
+    let jitter =
+        intervals.iter().map(|interval| (*interval as f64 - mean).abs()).sum::<f64>() / count;
     let tolerance = 3.0 * jitter / count.sqrt();
-    let units = [DAY, 60 * MINUTE, MINUTE, 10 * SECOND].into_iter();
-    let units = units.chain((0..=9).rev().map(|power| 10_i64.pow(power)));
-    let mut round = units.map(|unit| ((mean / unit as f64).round() as i64).saturating_mul(unit));
-    round.find(|step| *step > 0 && (*step as f64 - mean).abs() <= tolerance).unwrap_or(mean as i64)
+
+    let powers_of_ten = (0..=9).rev().map(|power| 10_i64.pow(power));
+    for unit in [DAY, 60 * MINUTE, MINUTE, 10 * SECOND].into_iter().chain(powers_of_ten) {
+        let rounded = ((mean / unit as f64).round() as i64).saturating_mul(unit);
+        if rounded > 0 && (rounded as f64 - mean).abs() <= tolerance {
+            return rounded;
+        }
+    }
+    mean as i64
 }
 
 /// The time of the grid near the last row: that row's own unless the rows have jitter.
-fn origin(times: &[i64], step: i64) -> i64 {
+fn fit_origin(times: &[i64], step: i64) -> i64 {
     let times = &times[times.len().saturating_sub(PHASE_ROWS)..];
     let last = times[times.len() - 1];
-    let phases = || times.iter().map(|time| time.saturating_sub(last).rem_euclid(step));
-    if phases().rev().take(4).all(|phase| phase == 0) {
+    let phases = times.iter().map(|time| time.saturating_sub(last).rem_euclid(step));
+    if phases.clone().rev().take(4).all(|phase| phase == 0) {
         return last;
     }
-    let angles = phases().map(|phase| (phase as f64 / step as f64 * TAU).sin_cos());
-    let (sin, cos) = angles.fold((0.0, 0.0), |sum, own| (sum.0 + own.0, sum.1 + own.1));
-    let mean = last.saturating_add((f64::atan2(sin, cos) / TAU * step as f64) as i64);
+
+    // Phases wrap around at the step, so they are averaged as angles.
+    let mut sin_sum = 0.0;
+    let mut cos_sum = 0.0;
+    for phase in phases {
+        let (sin, cos) = (phase as f64 / step as f64 * TAU).sin_cos();
+        sin_sum += sin;
+        cos_sum += cos;
+    }
+    let mean = last.saturating_add((f64::atan2(sin_sum, cos_sum) / TAU * step as f64) as i64);
+
+    // A multiple of the step, such as the full minute, is preferred if it is near.
     let round = Grid { origin: 0, step, tick: None }.nearest(mean);
     if round.abs_diff(mean) <= step.unsigned_abs() / 10 { round } else { mean }
 }
 
 /// Assigns rows in time order to the times of a grid.
 #[derive(Clone, Debug)]
-pub(crate) struct Cursor {
+pub(crate) struct GridCursor {
     pub grid: Grid,
     /// The grid time of the last row.
     pub time: Option<i64>,
     mean: RunningMean,
 }
 
-impl Cursor {
+impl GridCursor {
     pub fn new(grid: Grid) -> Self {
         Self { grid, time: None, mean: RunningMean::default() }
     }
@@ -158,7 +185,8 @@ impl Cursor {
             (Some(interval), _) => (interval / step).max(0) as usize,
         };
         if steps > 0 {
-            (self.time, self.mean) = (Some(time), RunningMean::default());
+            self.time = Some(time);
+            self.mean = RunningMean::default();
         }
         (steps, self.mean.add(value))
     }

@@ -1,6 +1,9 @@
-//! The recent values of a series.
+//! The recent values of a series, and functions for slices that have missing values.
+//!
+//! NaN stands for a missing value; all finite values are *known*.
 
-/// Equally spaced values; NaN is a missing one. A value's position is the number of values before it.
+/// Equally spaced values; NaN is a missing one. A value's position is the number of values before
+/// it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct History {
     values: Vec<f64>,
@@ -20,8 +23,10 @@ impl History {
 
     /// NaN if the value is missing or no longer kept.
     pub fn get(&self, position: usize) -> f64 {
-        let at = position.checked_sub(self.start);
-        at.and_then(|at| self.values.get(at)).copied().unwrap_or(f64::NAN)
+        let Some(index) = position.checked_sub(self.start) else {
+            return f64::NAN;
+        };
+        self.values.get(index).copied().unwrap_or(f64::NAN)
     }
 
     /// Up to `count` values before the position `end`.
@@ -35,7 +40,9 @@ impl History {
     }
 
     pub fn replace_last(&mut self, value: f64) {
-        self.values.last_mut().into_iter().for_each(|last| *last = value);
+        if let Some(last) = self.values.last_mut() {
+            *last = value;
+        }
     }
 
     /// Appends `count` missing values. If they are more than `kept`, all values are forgotten.
@@ -48,7 +55,8 @@ impl History {
         }
     }
 
-    /// Frees the values before a position, once they are a quarter of all.
+    /// Frees the values before a position, once they are a quarter of all. It waits that long
+    /// because freeing moves all remaining values.
     pub fn forget(&mut self, position: usize) {
         let old = position.saturating_sub(self.start).min(self.values.len());
         if 4 * old > self.values.len() {
@@ -60,26 +68,29 @@ impl History {
 
 /// The values from the first known one on, with each missing one replaced by the one before it.
 pub fn forward_fill(values: &[f64]) -> Vec<f64> {
-    let mut last = f64::NAN;
-    let known = values.iter().skip_while(|value| !value.is_finite());
-    let filled = known.map(|value| {
-        last = if value.is_finite() { *value } else { last };
-        last
-    });
-    filled.collect()
+    let first_known = values.iter().position(|value| value.is_finite()).unwrap_or(values.len());
+    let mut filled = values[first_known..].to_vec();
+    for index in 1..filled.len() {
+        if !filled[index].is_finite() {
+            filled[index] = filled[index - 1];
+        }
+    }
+    filled
 }
 
-/// As [`forward_fill`], but with a straight line across each gap, which keeps a trend.
+/// The values from the first known one on, with a straight line across each gap, which keeps a
+/// trend. A gap at the end repeats the last known value.
 pub(crate) fn interpolate(values: &[f64]) -> Vec<f64> {
     let mut filled = forward_fill(values);
     let values = &values[values.len() - filled.len()..];
-    let mut before = 0;
-    for (at, value) in values.iter().enumerate().filter(|(_, value)| value.is_finite()) {
-        for (step, missing) in filled[before..at].iter_mut().enumerate().skip(1) {
-            let share = step as f64 / (at - before) as f64;
-            *missing = (1.0 - share) * values[before] + share * value;
+
+    let mut previous_known = 0;
+    for (index, value) in values.iter().enumerate().filter(|(_, value)| value.is_finite()) {
+        for (step, missing) in filled[previous_known..index].iter_mut().enumerate().skip(1) {
+            let share = step as f64 / (index - previous_known) as f64;
+            *missing = (1.0 - share) * values[previous_known] + share * value;
         }
-        before = at;
+        previous_known = index;
     }
     filled
 }

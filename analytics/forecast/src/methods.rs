@@ -1,18 +1,31 @@
 //! The built-in forecasting methods of one series.
+//!
+//! Each [`Candidate`] is a method that competes in the forecaster's backtests, and [`Method`] is
+//! the coarser kind that the public API reports. [`Methods`] holds what the candidates have been
+//! fitted to. A *horizon* counts steps ahead, from 1, and a *known* value is one that is not
+//! missing.
 
 use std::fmt;
 use std::sync::Arc;
 
-use crate::decomposition::{Decomposition, Period, Series};
-use crate::history::{count_known, forward_fill, interpolate};
+use crate::decomposition::{Decomposition, Period};
+use crate::history::{History, count_known, forward_fill, interpolate};
 use crate::ridge::Ridge;
 use crate::season::season;
+use crate::series::Series;
 
-/// Values that are searched for a season.
+/// Only this many of the last values are searched for a season.
 const SEASON_SEARCH_VALUES: usize = 2000;
 
 /// The periods that seasonal naive looks back for a value that is not missing.
 const MAX_NAIVE_PERIODS: usize = 4;
+
+/// The regression gets one input for this many known values, so that it has few weights while there
+/// is little data to fit them.
+const VALUES_PER_RIDGE_INPUT: usize = 6;
+
+/// With fewer inputs than this, the regression does not take part.
+const MIN_RIDGE_INPUTS: usize = 4;
 
 /// The kind of a forecasting method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,19 +60,29 @@ pub trait Predictor: fmt::Debug + Send + Sync {
 /// A method that takes part in the backtests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Candidate {
+    /// The naive forecast: the last value again.
     Last,
+    /// A regression on moving averages and the trend.
     Level,
+    /// A ridge regression on the last values.
     Ridge,
+    /// The seasonal naive forecast: the last period again, for a period found in the values.
     LastSeason,
+    /// The typical course of that period, plus the level of what remains.
     Cycle,
+    /// The typical day, plus the level of what remains.
     Daily,
+    /// The typical week, plus the level of what remains.
     Weekly,
+    /// An external [`Predictor`].
     Network,
 }
 
 pub(crate) const CANDIDATES: usize = 8;
 
 impl Candidate {
+    /// The order is that of the declaration, because `candidate as usize` indexes arrays that are
+    /// mapped from this one.
     pub const ALL: [Self; CANDIDATES] = [
         Self::Last,
         Self::Level,
@@ -90,7 +113,7 @@ impl Candidate {
         }
     }
 
-    /// Its expected error relative to the naive forecast's, before any backtest.
+    /// The expected error relative to the naive forecast's, before any backtest.
     pub fn prior_error(self) -> f64 {
         match self {
             Self::Last | Self::LastSeason | Self::Level => 1.0,
@@ -99,6 +122,14 @@ impl Candidate {
             Self::Daily => 0.7,
         }
     }
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct ExternalPredictor {
+    /// The predictor may have been trained on the values before this position, so it must not be
+    /// tested on them.
+    pub usable_from: usize,
+    pub predictor: Arc<dyn Predictor>,
 }
 
 /// The fitted methods.
@@ -113,8 +144,7 @@ pub(crate) struct Methods {
     cycle: Option<Decomposition>,
     daily: Decomposition,
     weekly: Decomposition,
-    /// An external predictor, and the position from which it may be used.
-    pub network: Option<(usize, Arc<dyn Predictor>)>,
+    pub network: Option<ExternalPredictor>,
     /// The number of known values in the last fit.
     fitted_values: usize,
 }
@@ -141,26 +171,32 @@ impl Methods {
         let known = count_known(values);
         // After a long gap, the earlier fit is better than one to the few values since.
         if 4 * known < self.fitted_values {
+            // Each refusal lowers the bar, so that a series that stays sparse is fitted again.
             self.fitted_values /= 2;
             return false;
         }
         self.fitted_values = known;
+
         let values = interpolate(values);
-        // Use fewer weights while there is little data to fit them.
-        let inputs = self.max_inputs.min(known / 6);
-        self.ridge = if inputs >= 4 { Ridge::learn(&values, inputs, self.steps) } else { None };
+        let inputs = self.max_inputs.min(known / VALUES_PER_RIDGE_INPUT);
+        self.ridge = if inputs >= MIN_RIDGE_INPUTS {
+            Ridge::learn(&values, inputs, self.steps)
+        } else {
+            None
+        };
+
         let period = season(&values[values.len().saturating_sub(SEASON_SEARCH_VALUES)..]);
-        let is_new = std::mem::replace(&mut self.period, period) != period;
-        if is_new {
-            // The calendar knows days and weeks better.
-            let day = series.calendar.as_ref().map(|calendar| calendar.day());
-            let is_days =
-                |period: usize| day.is_some_and(|day| day > 1 && period.abs_diff(day) <= day / 20);
-            let period = period.filter(|period| !is_days(*period));
-            self.cycle = period.map(|period| Decomposition::new(Period::Steps(period)));
+        let period_changed = period != self.period;
+        if period_changed {
+            self.period = period;
+            // A period of a day is left to the daily season, which follows the calendar.
+            self.cycle = period
+                .filter(|period| !is_about_a_day(*period, series))
+                .map(|period| Decomposition::new(Period::Steps(period)));
         }
+
         self.update_decompositions(series, end, true);
-        is_new
+        period_changed
     }
 
     /// Takes the values before `end` into account.
@@ -169,10 +205,9 @@ impl Methods {
     }
 
     fn update_decompositions(&mut self, series: &Series, end: usize, refit: bool) {
-        for own in
-            [&mut self.level, &mut self.daily, &mut self.weekly].into_iter().chain(&mut self.cycle)
-        {
-            own.update(series, end, self.steps, refit);
+        let permanent = [&mut self.level, &mut self.daily, &mut self.weekly];
+        for decomposition in permanent.into_iter().chain(&mut self.cycle) {
+            decomposition.update(series, end, self.steps, refit);
         }
     }
 
@@ -182,7 +217,8 @@ impl Methods {
         &self,
         candidate: Candidate,
         series: &Series,
-        (end, last): (usize, f64),
+        end: usize,
+        last: f64,
         horizons: &[usize],
     ) -> Option<Vec<f64>> {
         let history = &series.history;
@@ -192,34 +228,67 @@ impl Methods {
             Candidate::Cycle => self.cycle.as_ref()?.predict(series, end, horizons)?,
             Candidate::Daily => self.daily.predict(series, end, horizons)?,
             Candidate::Weekly => self.weekly.predict(series, end, horizons)?,
-            Candidate::Ridge => {
-                let ridge = self.ridge.as_ref()?;
-                let inputs = ridge.inputs();
-                // Inputs that are mostly filled in would mislead it.
-                if 4 * count_known(history.before(end, inputs)) < 3 * inputs {
-                    return None;
-                }
-                ridge.at(&interpolate(history.before(end, inputs + inputs / 4 + 1)), horizons)?
-            }
-            Candidate::LastSeason => {
-                let period = self.period.filter(|period| history.start() + period <= end)?;
-                let value = |horizon: &usize| {
-                    let next = end + (horizon - 1) % period;
-                    let earlier =
-                        (1..=MAX_NAIVE_PERIODS).map_while(|back| next.checked_sub(back * period));
-                    earlier.map(|at| history.get(at)).find(|it| it.is_finite()).unwrap_or(last)
-                };
-                horizons.iter().map(value).collect()
-            }
-            Candidate::Network => {
-                let (_, network) = self.network.as_ref().filter(|(from, _)| *from <= end)?;
-                let next = network.next(&forward_fill(history.before(end, series.memory)))?;
-                horizons
-                    .iter()
-                    .map(|horizon| next.get(horizon - 1).copied())
-                    .collect::<Option<_>>()?
-            }
+            Candidate::Ridge => self.predict_ridge(history, end, horizons)?,
+            Candidate::LastSeason => self.predict_last_season(history, end, last, horizons)?,
+            Candidate::Network => self.predict_network(series, end, horizons)?,
         };
         values.iter().all(|value| value.is_finite()).then_some(values)
     }
+
+    fn predict_ridge(&self, history: &History, end: usize, horizons: &[usize]) -> Option<Vec<f64>> {
+        let ridge = self.ridge.as_ref()?;
+        let inputs = ridge.inputs();
+        // Too many inputs that are filled in would mislead the regression.
+        if 4 * count_known(history.before(end, inputs)) < 3 * inputs {
+            return None;
+        }
+
+        // Interpolation drops missing values at the start, so it gets some earlier values too.
+        let values = interpolate(history.before(end, inputs + inputs / 4 + 1));
+        ridge.predict(&values, horizons)
+    }
+
+    /// Gives each horizon the latest known value at the same phase of the period, or else `last`.
+    fn predict_last_season(
+        &self,
+        history: &History,
+        end: usize,
+        last: f64,
+        horizons: &[usize],
+    ) -> Option<Vec<f64>> {
+        let period = self.period?;
+        if history.start() + period > end {
+            return None;
+        }
+
+        let values = horizons.iter().map(|horizon| {
+            let same_phase = end + (horizon - 1) % period;
+            (1..=MAX_NAIVE_PERIODS)
+                .map_while(|periods_back| same_phase.checked_sub(periods_back * period))
+                .map(|position| history.get(position))
+                .find(|value| value.is_finite())
+                .unwrap_or(last)
+        });
+        Some(values.collect())
+    }
+
+    fn predict_network(&self, series: &Series, end: usize, horizons: &[usize]) -> Option<Vec<f64>> {
+        let network = self.network.as_ref()?;
+        if end < network.usable_from {
+            return None;
+        }
+
+        let values = forward_fill(series.history.before(end, series.memory));
+        let forecast = network.predictor.next(&values)?;
+        horizons.iter().map(|horizon| forecast.get(horizon - 1).copied()).collect()
+    }
+}
+
+/// Whether `period` steps of the series are within 5 % of a day.
+fn is_about_a_day(period: usize, series: &Series) -> bool {
+    let Some(calendar) = &series.calendar else {
+        return false;
+    };
+    let day = calendar.steps_per_day();
+    day > 1 && period.abs_diff(day) <= day / 20
 }

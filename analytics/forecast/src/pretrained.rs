@@ -1,21 +1,21 @@
-//! The interface of pretrained forecasters.
+//! The interface of pretrained forecasters, such as Chronos-Bolt in `tidewire-models`.
 
 use std::fmt::Debug;
 
-/// A forecast with its prediction interval. The three have one value for each step.
+/// A forecast with its prediction interval. Each member has one value for each step.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Prediction {
     /// The median.
     pub values: Vec<f64>,
     /// The lower end of the 90 % prediction interval.
     pub low: Vec<f64>,
-    /// Its upper end.
+    /// The upper end of that interval.
     pub high: Vec<f64>,
 }
 
 /// A model that forecasts series it was not trained on.
 pub trait Pretrained: Debug + Send + Sync {
-    /// Its name, such as `chronos-bolt-tiny`.
+    /// The model's name, such as `chronos-bolt-tiny`.
     fn name(&self) -> &str;
 
     /// Forecasts the `steps` values after each of `series`. The series are equally spaced and may

@@ -1,9 +1,15 @@
 //! Autoregression with a ridge penalty: the next values as weighted sums of the last ones.
+//!
+//! A *window* is a run of `inputs` values and the `steps` *targets* that follow them. All are taken
+//! as differences from the last input, so that the weights hold at any level of the series.
+
+use crate::linalg::{cholesky_factor, cholesky_solve, dot};
 
 /// The L2 penalty, relative to the mean square of the inputs.
 const PENALTY: f64 = 1e-2;
 
-/// The weights say nothing about inputs that are this many times farther apart than all that they were fitted to.
+/// The weights say nothing about inputs that are this many times farther apart than all that they
+/// were fitted to.
 const MAX_EXTRAPOLATION: f64 = 2.0;
 
 /// Weights for each of the next values.
@@ -19,22 +25,22 @@ pub struct Ridge {
 impl Ridge {
     /// Fits to all sliding windows of `values`. `None` if they are too few or degenerate.
     pub fn learn(values: &[f64], inputs: usize, steps: usize) -> Option<Self> {
-        let sums = NormalEquations::of(values, inputs, steps).filter(|sums| sums.rows >= inputs)?;
-        let trace: f64 = (0..inputs).map(|at| sums.square[at * inputs + at]).sum();
-        sums.solve(inputs, PENALTY * trace / inputs as f64)
+        let equations = NormalEquations::new(values, inputs, steps)?;
+        if equations.windows < inputs {
+            return None;
+        }
+        let trace: f64 = (0..inputs).map(|input| equations.gram[input * inputs + input]).sum();
+        equations.solve(inputs, PENALTY * trace / inputs as f64)
     }
 
     /// Fits to several series on a common scale. `penalty` is the L2 penalty per window.
     pub fn learn_all(series: &[&[f64]], inputs: usize, steps: usize, penalty: f64) -> Option<Self> {
-        let all = series.iter().filter_map(|values| NormalEquations::of(values, inputs, steps));
-        let sums = all.reduce(|mut all, own| {
-            all.square.iter_mut().zip(&own.square).for_each(|(all, own)| *all += own);
-            all.next.iter_mut().zip(&own.next).for_each(|(all, own)| *all += own);
-            let input_range = all.input_range.max(own.input_range);
-            NormalEquations { rows: all.rows + own.rows, input_range, ..all }
-        })?;
-        let penalty = penalty * sums.rows as f64;
-        sums.solve(inputs, penalty)
+        let equations = series
+            .iter()
+            .filter_map(|values| NormalEquations::new(values, inputs, steps))
+            .reduce(NormalEquations::merge)?;
+        let penalty = penalty * equations.windows as f64;
+        equations.solve(inputs, penalty)
     }
 
     /// The weights: one row per step, one column per lag.
@@ -44,89 +50,142 @@ impl Ridge {
 
     /// Predicts the values that follow `values`, from its last ones.
     pub fn next(&self, values: &[f64]) -> Option<Vec<f64>> {
-        let (known, last) = self.known(values)?;
-        Some(self.weights.chunks(self.inputs).map(|own| last + product(own, &known)).collect())
+        let (differences, last) = self.last_inputs(values)?;
+        Some(self.weights.chunks(self.inputs).map(|row| last + dot(row, &differences)).collect())
     }
 
     /// Predicts only the last step of the horizon.
     pub fn farthest(&self, values: &[f64]) -> Option<f64> {
-        let (known, last) = self.known(values)?;
-        self.weights.chunks(self.inputs).next_back().map(|own| last + product(own, &known))
+        let (differences, last) = self.last_inputs(values)?;
+        self.weights.chunks(self.inputs).next_back().map(|row| last + dot(row, &differences))
     }
 
-    /// Predicts the values at these horizons, from 1. `None` if the last values move far more than any in the fit.
-    pub(crate) fn at(&self, values: &[f64], horizons: &[usize]) -> Option<Vec<f64>> {
-        let (known, last) = self.known(values)?;
-        if range(&known) > MAX_EXTRAPOLATION * self.input_range {
+    /// Predicts the values at these horizons, from 1. `None` if the last values move far more than
+    /// any in the fit.
+    pub(crate) fn predict(&self, values: &[f64], horizons: &[usize]) -> Option<Vec<f64>> {
+        let (differences, last) = self.last_inputs(values)?;
+        if range(&differences) > MAX_EXTRAPOLATION * self.input_range {
             return None;
         }
-        let weights = |horizon: usize| self.weights.chunks(self.inputs).nth(horizon - 1);
-        horizons.iter().map(|horizon| Some(last + product(weights(*horizon)?, &known))).collect()
+
+        let forecast = horizons.iter().map(|horizon| {
+            let row = self.weights.chunks(self.inputs).nth(horizon - 1)?;
+            Some(last + dot(row, &differences))
+        });
+        forecast.collect()
     }
 
     pub(crate) fn inputs(&self) -> usize {
         self.inputs
     }
 
-    fn known(&self, values: &[f64]) -> Option<(Vec<f64>, f64)> {
+    /// The last `inputs` values as differences from the very last, and that value. `None` if there
+    /// are too few.
+    fn last_inputs(&self, values: &[f64]) -> Option<(Vec<f64>, f64)> {
         let values = &values[values.len().checked_sub(self.inputs)?..];
         let last = *values.last()?;
         Some((values.iter().map(|value| value - last).collect(), last))
     }
 }
 
+/// The sums over all windows that determine the least-squares weights.
 struct NormalEquations {
-    rows: usize,
-    /// The inputs' Gram matrix.
-    square: Vec<f64>,
-    /// The products of each target with each input.
-    next: Vec<f64>,
+    windows: usize,
+    /// The products of each input with each input.
+    gram: Vec<f64>,
+    /// The products of each target with each input, one row per target.
+    target_products: Vec<f64>,
     input_range: f64,
 }
 
 impl NormalEquations {
-    fn of(values: &[f64], inputs: usize, steps: usize) -> Option<Self> {
-        let rows = values.len().checked_sub(inputs + steps)? + 1;
-        let values: Vec<f64> = values.iter().map(|value| value - values[0]).collect();
-        // The products of column `one` with all later columns. Each follows from that of the two
-        // columns before, so only those of the first column need a pass over the values.
+    /// `None` if the values do not fill one window.
+    fn new(values: &[f64], inputs: usize, steps: usize) -> Option<Self> {
         let width = inputs + steps;
-        let first = (0..width).map(|other| product(&values[..rows], &values[other..other + rows]));
-        let mut products: Vec<f64> = first.collect();
-        for one in 1..inputs {
-            products.resize((one + 1) * width, 0.0);
-            for other in one..width {
-                products[one * width + other] = products[(one - 1) * width + other - 1]
-                    - values[one - 1] * values[other - 1]
-                    + values[one - 1 + rows] * values[other - 1 + rows];
-            }
+        let windows = values.len().checked_sub(width)? + 1;
+        let last_input = inputs.checked_sub(1)?;
+
+        // An offset cancels out below, but a large one would cost precision.
+        let values: Vec<f64> = values.iter().map(|value| value - values[0]).collect();
+        let products = ColumnProducts::new(&values, windows, inputs, width);
+        Some(Self {
+            windows,
+            gram: (0..inputs).flat_map(|input| products.with_inputs(input, last_input)).collect(),
+            target_products: (inputs..width)
+                .flat_map(|target| products.with_inputs(target, last_input))
+                .collect(),
+            input_range: range(&values[..values.len() - steps]),
+        })
+    }
+
+    /// Adds the windows of another series.
+    fn merge(mut self, other: Self) -> Self {
+        for (sum, product) in self.gram.iter_mut().zip(&other.gram) {
+            *sum += product;
         }
-        // The regression is on the differences from the last known value.
-        let raw = |one: usize, other: usize| products[one.min(other) * width + one.max(other)];
-        let last = inputs.checked_sub(1)?;
-        let with_inputs = |other: usize| {
-            (0..inputs).map(move |one| {
-                (raw(one, other) - raw(one, last)) - (raw(last, other) - raw(last, last))
-            })
-        };
-        let square = (0..inputs).flat_map(with_inputs).collect();
-        let next = (inputs..width).flat_map(with_inputs);
-        let input_range = range(&values[..values.len() - steps]);
-        Some(Self { rows, square, next: next.collect(), input_range })
+        for (sum, product) in self.target_products.iter_mut().zip(&other.target_products) {
+            *sum += product;
+        }
+        self.windows += other.windows;
+        self.input_range = self.input_range.max(other.input_range);
+        self
     }
 
     fn solve(mut self, inputs: usize, penalty: f64) -> Option<Ridge> {
         if penalty.is_nan() || penalty <= 0.0 {
             return None;
         }
-        for at in 0..inputs {
-            self.square[at * inputs + at] += penalty;
+        for input in 0..inputs {
+            self.gram[input * inputs + input] += penalty;
         }
-        factor(&mut self.square, inputs)?;
-        for sums in self.next.chunks_mut(inputs) {
-            solve(&self.square, sums);
+        cholesky_factor(&mut self.gram, inputs)?;
+
+        let mut weights = self.target_products;
+        for row in weights.chunks_mut(inputs) {
+            cholesky_solve(&self.gram, row);
         }
-        Some(Ridge { inputs, weights: self.next, input_range: self.input_range })
+        Some(Ridge { inputs, weights, input_range: self.input_range })
+    }
+}
+
+/// The dot products between the columns of the table that has one window in each row.
+struct ColumnProducts {
+    /// The number of columns: the inputs, and then the targets.
+    width: usize,
+    /// One row of `width` products for each input. Only the upper triangle is filled in.
+    products: Vec<f64>,
+}
+
+impl ColumnProducts {
+    fn new(values: &[f64], windows: usize, inputs: usize, width: usize) -> Self {
+        let mut products: Vec<f64> = (0..width)
+            .map(|column| dot(&values[..windows], &values[column..column + windows]))
+            .collect();
+
+        // A column is the one before it, shifted by a value. Each product thus follows from that of
+        // the two columns before, and only the first column needs a pass over the values.
+        for input in 1..inputs {
+            products.resize((input + 1) * width, 0.0);
+            for column in input..width {
+                let previous = products[(input - 1) * width + column - 1];
+                let leaving = values[input - 1] * values[column - 1];
+                let entering = values[input - 1 + windows] * values[column - 1 + windows];
+                products[input * width + column] = previous - leaving + entering;
+            }
+        }
+        Self { width, products }
+    }
+
+    fn get(&self, a: usize, b: usize) -> f64 {
+        self.products[a.min(b) * self.width + a.max(b)]
+    }
+
+    /// The products of `column` with each input, both as differences from the input `last`.
+    fn with_inputs(&self, column: usize, last: usize) -> impl Iterator<Item = f64> {
+        (0..last + 1).map(move |input| {
+            (self.get(input, column) - self.get(input, last))
+                - (self.get(last, column) - self.get(last, last))
+        })
     }
 }
 
@@ -134,49 +193,6 @@ fn range(values: &[f64]) -> f64 {
     let highest = values.iter().copied().fold(f64::MIN, f64::max);
     let lowest = values.iter().copied().fold(f64::MAX, f64::min);
     highest - lowest
-}
-
-pub(crate) fn product(one: &[f64], other: &[f64]) -> f64 {
-    let (ones, rest) = one.as_chunks::<8>();
-    let (others, end) = other.as_chunks::<8>();
-    let mut sums = [0.0; 8];
-    for (one, other) in ones.iter().zip(others) {
-        for ((sum, one), other) in sums.iter_mut().zip(one).zip(other) {
-            *sum += one * other;
-        }
-    }
-    sums.iter().sum::<f64>() + rest.iter().zip(end).map(|(one, other)| one * other).sum::<f64>()
-}
-
-/// Replaces the lower triangle of a matrix with its Cholesky factor.
-pub(crate) fn factor(square: &mut [f64], size: usize) -> Option<()> {
-    for row in 0..size {
-        let (before, own) = square.split_at_mut(row * size);
-        for column in 0..row {
-            let other = &before[column * size..];
-            own[column] = (own[column] - product(&own[..column], &other[..column])) / other[column];
-        }
-        let left = own[row] - product(&own[..row], &own[..row]);
-        if left.is_nan() || left <= 0.0 {
-            return None;
-        }
-        own[row] = left.sqrt();
-    }
-    Some(())
-}
-
-/// Solves the equations with a Cholesky factor, in place.
-pub(crate) fn solve(factor: &[f64], sums: &mut [f64]) {
-    let size = sums.len();
-    for row in 0..size {
-        let known = product(&factor[row * size..row * size + row], &sums[..row]);
-        sums[row] = (sums[row] - known) / factor[row * size + row];
-    }
-    for row in (0..size).rev() {
-        let known: f64 =
-            (row + 1..size).map(|later| factor[later * size + row] * sums[later]).sum();
-        sums[row] = (sums[row] - known) / factor[row * size + row];
-    }
 }
 
 #[cfg(test)]

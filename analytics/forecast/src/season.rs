@@ -1,14 +1,20 @@
-//! Detects the seasonal period of a series.
+//! Detects the seasonal period of a series, in steps, as the peak of its autocorrelation.
+//!
+//! The methods `cycle` and `last season` use it. Days and weeks come from the calendar instead.
 
-use crate::ridge::product;
+use crate::linalg::dot;
 
 const MIN_PERIOD: usize = 4;
 
-/// The autocorrelation at the period: of the first differences, or else of the values.
+/// The values must cover a period this many times.
+const MIN_REPEATS: usize = 3;
+
+/// A period needs this autocorrelation: of the first differences, or else of the values.
 const MIN_CORRELATION_OF_DIFFERENCES: f64 = 0.2;
 const MIN_CORRELATION_OF_VALUES: f64 = 0.5;
 
-/// By chance alone, the highest of many autocorrelations is nearly this over the root of the number of values.
+/// By chance alone, the highest of many autocorrelations is nearly this over the root of the number
+/// of values.
 const CHANCE_DEVIATIONS: f64 = 3.8;
 
 /// A few values that repeat this closely need no further evidence.
@@ -29,27 +35,44 @@ pub fn season(values: &[f64]) -> Option<usize> {
 /// The lag of the autocorrelation's peak, if that is high enough.
 fn peak(values: &[f64], min_correlation: f64) -> Option<usize> {
     let count = values.len();
-    if count < 3 * MIN_PERIOD {
+    if count < MIN_REPEATS * MIN_PERIOD {
         return None;
     }
-    let mean = values.iter().sum::<f64>() / count as f64;
-    let values: Vec<f64> = values.iter().map(|value| value - mean).collect();
-    let along = |lag: usize| product(&values[lag..], &values[..count - lag]) / (count - lag) as f64;
-    let own = along(0);
-    if own <= 0.0 {
-        return None;
-    }
-    let lags = (1..count / 3 + 1).map(|lag| (lag, along(lag) / own));
-    // Short lags correlate too: look only beyond the first zero crossing.
-    let lags = lags.skip_while(|(_, correlation)| *correlation > 0.0);
-    let lags: Vec<(usize, f64)> = lags.filter(|(lag, _)| *lag >= MIN_PERIOD).collect();
-    let &(best, highest) = lags.iter().max_by(|one, other| one.1.total_cmp(&other.1))?;
-    let is_period = |(lag, own): &&(usize, f64)| best % lag == 0 && *own >= PEAK_SHARE * highest;
-    let by_chance = CHANCE_DEVIATIONS / ((count - best) as f64).sqrt();
+
+    let correlations = autocorrelations(values)?;
+    let &(best_lag, highest) = correlations.iter().max_by(|(_, a), (_, b)| a.total_cmp(b))?;
+    let by_chance = CHANCE_DEVIATIONS / ((count - best_lag) as f64).sqrt();
     if highest <= by_chance.clamp(min_correlation, EVIDENT_CORRELATION) {
         return None;
     }
-    lags.iter().find(is_period).map(|(lag, _)| *lag)
+
+    correlations
+        .iter()
+        .find(|(lag, correlation)| best_lag % lag == 0 && *correlation >= PEAK_SHARE * highest)
+        .map(|(lag, _)| *lag)
+}
+
+/// Each lag that could be the period, with its autocorrelation. `None` if the values are constant.
+fn autocorrelations(values: &[f64]) -> Option<Vec<(usize, f64)>> {
+    let count = values.len();
+    let mean = values.iter().sum::<f64>() / count as f64;
+    let centered: Vec<f64> = values.iter().map(|value| value - mean).collect();
+    let variance = autocovariance(&centered, 0);
+    if variance <= 0.0 {
+        return None;
+    }
+
+    // Short lags correlate too: look only beyond the first zero crossing.
+    let correlations = (1..count / MIN_REPEATS + 1)
+        .map(|lag| (lag, autocovariance(&centered, lag) / variance))
+        .skip_while(|(_, correlation)| *correlation > 0.0)
+        .filter(|(lag, _)| *lag >= MIN_PERIOD);
+    Some(correlations.collect())
+}
+
+fn autocovariance(centered: &[f64], lag: usize) -> f64 {
+    let pairs = centered.len() - lag;
+    dot(&centered[lag..], &centered[..pairs]) / pairs as f64
 }
 
 #[cfg(test)]

@@ -1,10 +1,14 @@
 //! Forecasts of values with times: on a grid, with the days and weeks of a time zone.
+//!
+//! [`GridForecaster`] turns rows into the equally spaced values that a [`Forecaster`] takes, and
+//! mixes a pretrained model into the result. A *backtest* is a forecast from an earlier position,
+//! its *origin*. The errors of the backtests decide how much each method and the model count.
 
 use std::sync::Arc;
 
 use crate::calendar::{Calendar, Zone};
 use crate::forecaster::{Earned, ForecastOptions, Forecaster};
-use crate::grid::{Cursor, Grid};
+use crate::grid::{Grid, GridCursor};
 use crate::methods::Predictor;
 use crate::pretrained::{Prediction, Pretrained};
 use crate::transfer::{self, ModelForecast};
@@ -48,7 +52,7 @@ pub struct GridForecast {
 #[derive(Clone, Debug)]
 pub struct GridForecaster {
     inner: Forecaster,
-    cursor: Cursor,
+    cursor: GridCursor,
     zone: Zone,
     /// The name of a pretrained model, and its last forecast.
     model: Option<(Arc<str>, ModelForecast)>,
@@ -60,7 +64,7 @@ impl GridForecaster {
 
     /// Creates a forecaster without history.
     pub fn new(options: ForecastOptions, grid: Grid, zone: Zone) -> Self {
-        Self { inner: Forecaster::new(options), cursor: Cursor::new(grid), zone, model: None }
+        Self { inner: Forecaster::new(options), cursor: GridCursor::new(grid), zone, model: None }
     }
 
     /// Takes the next row in time order; NaN is a missing value. Rows at the same grid time are
@@ -68,34 +72,36 @@ impl GridForecaster {
     pub fn push(&mut self, time: i64, value: f64) {
         let is_first = self.cursor.time.is_none();
         let (steps, value) = self.cursor.advance(time, value);
-        if let Some(start) = self.cursor.time.filter(|_| is_first) {
+        if is_first && let Some(start) = self.cursor.time {
             self.inner.series.calendar = Calendar::new(&self.cursor.grid, start, self.zone.clone());
         }
         self.inner.record(steps, value);
     }
 
-    /// As [`Forecaster::try_too`].
-    pub fn try_too(&mut self, other: Arc<dyn Predictor>) {
-        self.inner.try_too(other);
+    /// Adds an external predictor as a candidate. It must not have been trained on later values.
+    pub fn try_too(&mut self, predictor: Arc<dyn Predictor>) {
+        self.inner.try_too(predictor);
     }
 
-    /// Runs the backtests that are due. After every row, this leaves none out.
+    /// Runs the backtests that are due. Only the recent ones stay due, so call this after every row
+    /// if none may be left out.
     pub fn update(&mut self) {
         self.inner.update();
     }
 
-    /// As [`Forecaster::earned`], over the backtests that were run.
+    /// Simulates trading on the backtests that were run: see [`Forecaster::earned`].
     pub fn earned(&mut self, cost: f64) -> Earned {
         self.update();
         self.inner.earned(cost)
     }
 
-    /// As [`Forecaster::floor`].
+    /// The least value of a forecast: zero, unless the series has been negative.
     pub fn floor(&self) -> f64 {
         self.inner.floor()
     }
 
-    /// As [`Forecaster::farthest`]. `None` if the series has had no value.
+    /// The last step of the forecast, and the half-width of its interval if known. `None` if the
+    /// series has had no value.
     pub fn farthest(&mut self) -> Option<(f64, Option<f64>)> {
         self.update();
         (!self.inner.is_empty()).then(|| self.inner.farthest())
@@ -104,24 +110,31 @@ impl GridForecaster {
     /// Forecasts the values after the last row. `None` if the series has had no value.
     pub fn forecast(&mut self) -> Option<GridForecast> {
         self.update();
-        let made_ns = self.cursor.time.filter(|_| !self.inner.is_empty())?;
+        if self.inner.is_empty() {
+            return None;
+        }
+        let made_ns = self.cursor.time?;
+
         let Forecaster { backtests, weights, .. } = &self.inner;
         let (mut prediction, candidate) = self.inner.predict();
-        let (mut method, mut share) = (candidate.name(), 0.0);
+        let mut method = candidate.name();
+        let mut model_share = 0.0;
         if let Some((name, latest)) = &self.model
             && let Some(model) = latest.current(&self.inner)
         {
-            share = backtests.pretrained_share(weights);
-            prediction = transfer::mix(&prediction, &model, share);
-            if share >= 0.5 {
+            model_share = backtests.pretrained_share(weights);
+            prediction = transfer::mix(&prediction, &model, model_share);
+            if model_share >= 0.5 {
                 method = name.to_string();
             }
         }
+
         let Prediction { values, low, high } = &mut prediction;
         for value in values.iter_mut().chain(low).chain(high) {
             *value = value.max(self.floor());
         }
-        let beside_last = backtests.beside_last(weights, share as f32);
+
+        let beside_last = backtests.relative_error(weights, model_share as f32);
         Some(GridForecast {
             made_ns,
             step_ns: self.cursor.grid.step(),
@@ -138,26 +151,29 @@ impl GridForecaster {
     /// The model fails.
     pub fn run_model(
         model: &dyn Pretrained,
-        all: &mut [&mut Self],
+        forecasters: &mut [&mut Self],
         backtests: usize,
     ) -> Result<(), String> {
         let mut requests = Vec::new();
-        for (series, own) in all.iter_mut().enumerate() {
-            own.update();
-            let origins = transfer::origins(&own.inner, backtests);
+        for (series, forecaster) in forecasters.iter_mut().enumerate() {
+            forecaster.update();
+            let origins = transfer::origins(&forecaster.inner, backtests);
             requests.extend(origins.into_iter().map(|origin| (series, origin)));
         }
+
         let name: Arc<str> = model.name().into();
         for batch in requests.chunks(MODEL_BATCH) {
-            let contexts =
-                batch.iter().map(|(at, origin)| transfer::context(&all[*at].inner, *origin));
-            let contexts: Vec<Vec<f64>> = contexts.collect();
+            let contexts: Vec<Vec<f64>> = batch
+                .iter()
+                .map(|&(series, origin)| transfer::context(&forecasters[series].inner, origin))
+                .collect();
             let contexts: Vec<&[f64]> = contexts.iter().map(Vec::as_slice).collect();
             let predictions = model.predict(&contexts, transfer::MODEL_STEPS)?;
+
             for (&(series, origin), prediction) in batch.iter().zip(predictions) {
-                let own = &mut all[series];
-                if let Some(latest) = transfer::accept(&mut own.inner, origin, &prediction) {
-                    own.model = Some((name.clone(), latest));
+                let forecaster = &mut forecasters[series];
+                if let Some(latest) = transfer::accept(&mut forecaster.inner, origin, &prediction) {
+                    forecaster.model = Some((name.clone(), latest));
                 }
             }
         }
