@@ -3,7 +3,8 @@
 //! Every learning detector reduces a window to a few statistics per field. A chart holds their
 //! baseline (centre and scatter) for each series, smooths their deviations over consecutive windows
 //! (an EWMA chart; Roberts, Technometrics 1959) and compares them with control limits that were
-//! fixed on the training data.
+//! fixed on the training data. A *deviation* is the distance from the centre, in scatters. The
+//! statistics of a window are ordered field by field, with one for each [`Watch`].
 //!
 //! ```
 //! use std::collections::BTreeMap;
@@ -52,19 +53,20 @@ const MIN_LIMIT: f64 = 4.0;
 /// An unseen series starts with the scatter of the trained ones, as if from this many windows.
 const PRIOR_WINDOWS: f64 = 12.0;
 
-/// The baseline follows a calm series no faster than over this many windows,
+/// The baseline follows a calm series no faster than over this many windows.
 const MIN_BASELINE_WINDOWS: usize = 200;
 
-/// and at most this many limits from its trained position: it follows seasons, but not wear.
+/// The baseline moves at most this many limits from its trained position: it follows seasons, but
+/// not wear.
 const MAX_BASELINE_SHIFT: f64 = 2.0;
 
 /// Below this share of its limit a series is calm.
 const CALM_SHARE: f64 = 0.8;
 
-/// Deviations are clipped to this before smoothing,
+/// Deviations are clipped to this before smoothing.
 const CLIP: f64 = 60.0;
 
-/// and to this many limits, so that a past fault is soon forgotten.
+/// Deviations are also clipped to this many limits, so that a past fault is soon forgotten.
 const CLIP_LIMITS: f64 = 4.0;
 
 /// Which way a statistic must go to be suspicious.
@@ -93,10 +95,13 @@ pub struct Base(pub Vec<(f64, f64)>);
 /// The EWMA state of one series: smoothed deviations, and how far its baseline has moved.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Track {
-    /// Not saved: a deviation before a restart must not raise an alarm after it.
+    /// The smoothed deviation of each statistic. It is not saved: a deviation before a restart must
+    /// not raise an alarm after it.
     #[serde(skip)]
     smoothed: Vec<f64>,
+    /// How far the centre of each statistic has moved since training, in scatters.
     moved: Vec<f64>,
+    /// The total weight of the windows so far, where the newest counts 1.
     weight: f64,
 }
 
@@ -106,7 +111,7 @@ pub struct Reading {
     /// The mean over the fields of their shares of a limit or, when it is the more alarming, one
     /// statistic's deviation alone, in standard deviations of training.
     pub value: f64,
-    /// Its limit.
+    /// The limit of `value`.
     pub limit: f64,
     /// For each field, its highest deviation over its limit.
     pub fields: Vec<f64>,
@@ -126,9 +131,11 @@ pub struct Chart {
     watches: Vec<Watch>,
     /// Weight of the newest window.
     alpha: f64,
+    /// The baseline of each trained series.
     series: BTreeMap<String, Base>,
     /// Typical scatter within a series.
     scatter: Vec<f64>,
+    /// The limit of each statistic's smoothed deviation.
     limits: Vec<f64>,
     /// Limit of the mean over the fields of their highest share of a limit.
     overall: f64,
@@ -147,6 +154,7 @@ impl Chart {
         series: &BTreeMap<String, Vec<Vec<f64>>>,
     ) -> Self {
         let count = fields * watches.len();
+        let longest = series.values().map(Vec::len).max().unwrap_or(0);
         let mut chart = Self {
             fields,
             watches: watches.to_vec(),
@@ -155,55 +163,69 @@ impl Chart {
             scatter: vec![0.0; count],
             limits: vec![f64::INFINITY; count],
             overall: f64::INFINITY,
-            memory: series.values().map(Vec::len).max().unwrap_or(0).max(MIN_BASELINE_WINDOWS)
-                as f64,
+            memory: longest.max(MIN_BASELINE_WINDOWS) as f64,
         };
-        let mut windows_seen = 0.0;
-        for (name, windows) in series {
-            let learn = &windows[..(windows.len() * 7 / 10).max(1).min(windows.len())];
-            let column = |i: usize| learn.iter().map(|w| w[i]).collect::<Vec<_>>();
-            let base: Vec<(f64, f64)> = (0..count)
-                .map(|i| {
-                    let (centre, scale) = winsorised(&column(i));
-                    (centre, scale.max(chart.least(i, centre)))
-                })
-                .collect();
-            let n = learn.len() as f64;
-            for (scatter, (_, scale)) in chart.scatter.iter_mut().zip(&base) {
-                *scatter += n * scale * scale;
-            }
-            windows_seen += n;
-            chart.series.insert(name.clone(), Base(base));
-        }
-        for scatter in &mut chart.scatter {
-            *scatter = (*scatter / windows_seen.max(1.0)).sqrt();
-        }
-        chart.set_limits(series);
+
+        // The order matters: the overall score is made of shares of the single limits.
+        chart.fit_baselines(series);
+        chart.limits = chart.single_limits(series);
+        chart.overall = chart.overall_limit(series);
         chart
     }
 
-    fn set_limits(&mut self, series: &BTreeMap<String, Vec<Vec<f64>>>) {
-        let single = self.replay(series, |chart, track| {
-            (0..chart.width()).map(|i| chart.magnitude(i, track)).collect()
-        });
-        let limit = |scores: &Vec<f64>| (MARGIN * tail_limit(scores, RISK)).max(MIN_LIMIT);
-        self.limits = single.iter().map(limit).collect();
-        let overall_score = self.replay(series, |chart, track| vec![chart.overall_score(track)]);
-        let margin = overall_margin(self.fields);
-        let limit = overall_score.first().map_or(f64::INFINITY, |scores| {
-            // Correlated fields do not average out, and a short training leaves their baseline uncertain by a standard error.
-            let error = mean_std(scores).0 / effective_size(scores).max(1.0).sqrt();
-            let limit = tail_limit(scores, RISK);
-            (margin * limit).max(limit + error)
-        });
-        self.overall = limit.max(MIN_OVERALL_SHARE / (self.fields.max(1) as f64).sqrt());
+    /// Sets the baseline of each series, and pools their scatters by their numbers of windows.
+    fn fit_baselines(&mut self, series: &BTreeMap<String, Vec<Vec<f64>>>) {
+        let mut squares = vec![0.0; self.width()];
+        let mut total_windows: f64 = 0.0;
+        for (name, windows) in series {
+            let count = (windows.len() * 7 / 10).max(1).min(windows.len());
+            let base = self.baseline_of(&windows[..count]);
+            for (sum, (_, scatter)) in squares.iter_mut().zip(&base.0) {
+                *sum += count as f64 * scatter * scatter;
+            }
+            total_windows += count as f64;
+            self.series.insert(name.clone(), base);
+        }
+        self.scatter = squares.iter().map(|sum| (sum / total_windows.max(1.0)).sqrt()).collect();
     }
 
-    /// Replays the training data through the chart, and collects `scores` after each window.
+    fn baseline_of(&self, windows: &[Vec<f64>]) -> Base {
+        let base = (0..self.width()).map(|statistic| {
+            let (centre, scatter) = winsorised(&column(windows, statistic));
+            (centre, scatter.max(self.min_scatter(statistic, centre)))
+        });
+        Base(base.collect())
+    }
+
+    fn single_limits(&self, series: &BTreeMap<String, Vec<Vec<f64>>>) -> Vec<f64> {
+        let by_statistic = self.replay(series, |track| {
+            (0..self.width()).map(|statistic| self.magnitude(statistic, track)).collect()
+        });
+        by_statistic
+            .iter()
+            .map(|scores| (MARGIN * tail_limit(scores, RISK)).max(MIN_LIMIT))
+            .collect()
+    }
+
+    fn overall_limit(&self, series: &BTreeMap<String, Vec<Vec<f64>>>) -> f64 {
+        let columns = self.replay(series, |track| vec![self.overall_score(track)]);
+        let Some(scores) = columns.first() else { return f64::INFINITY };
+
+        // Correlated fields do not average out, and a short training leaves their baseline
+        // uncertain by a standard error.
+        let (mean, _) = mean_std(scores);
+        let error = mean / effective_size(scores).max(1.0).sqrt();
+        let tail = tail_limit(scores, RISK);
+        let limit = (overall_margin(self.fields) * tail).max(tail + error);
+        limit.max(MIN_OVERALL_SHARE / (self.fields.max(1) as f64).sqrt())
+    }
+
+    /// Replays the training data through the chart, and collects `scores` after each window, in one
+    /// column for each score.
     fn replay(
         &self,
         series: &BTreeMap<String, Vec<Vec<f64>>>,
-        scores: impl Fn(&Self, &Track) -> Vec<f64>,
+        scores: impl Fn(&Track) -> Vec<f64>,
     ) -> Vec<Vec<f64>> {
         let mut columns: Vec<Vec<f64>> = Vec::new();
         for (name, windows) in series {
@@ -211,12 +233,12 @@ impl Chart {
             let mut track = Track::default();
             for window in windows {
                 self.smooth(&base, window, &mut track);
-                let values = scores(self, &track);
+                let values = scores(&track);
                 columns.resize(values.len(), Vec::new());
                 for (column, value) in columns.iter_mut().zip(values) {
                     column.push(value);
                 }
-                self.follow(&mut track);
+                self.move_baseline(&mut track);
             }
         }
         columns
@@ -235,13 +257,13 @@ impl Chart {
     /// A baseline for a series unseen in training, from its first windows: their own centres, and a
     /// scatter between their own and that of the trained series.
     pub fn calibrate(&self, windows: &[Vec<f64>]) -> Base {
-        let n = windows.len() as f64;
-        let base = (0..self.width()).map(|i| {
-            let column: Vec<f64> = windows.iter().map(|w| w[i]).collect();
-            let (centre, own) = mean_std(&column);
-            let prior = self.scatter[i];
-            let variance = (PRIOR_WINDOWS * prior * prior + n * own * own) / (PRIOR_WINDOWS + n);
-            (centre, variance.sqrt().max(self.least(i, centre)))
+        let count = windows.len() as f64;
+        let base = (0..self.width()).map(|statistic| {
+            let (centre, scatter) = mean_std(&column(windows, statistic));
+            let prior = self.scatter[statistic];
+            let variance = (PRIOR_WINDOWS * prior * prior + count * scatter * scatter)
+                / (PRIOR_WINDOWS + count);
+            (centre, variance.sqrt().max(self.min_scatter(statistic, centre)))
         });
         Base(base.collect())
     }
@@ -249,26 +271,31 @@ impl Chart {
     /// Scores the statistics of a series' next window: all fields together, and each alone.
     pub fn update(&self, base: &Base, window: &[f64], track: &mut Track) -> Reading {
         self.smooth(base, window, track);
-        let per_field = self.watches.len();
-        let mut best = (self.overall_score(track), self.overall);
-        let mut fields = vec![0.0_f64; self.fields];
-        for (i, limit) in self.limits.iter().enumerate() {
-            let value = self.magnitude(i, track);
+
+        let mut reading = Reading {
+            value: self.overall_score(track),
+            limit: self.overall,
+            fields: vec![0.0; self.fields],
+        };
+        for (statistic, limit) in self.limits.iter().enumerate() {
+            let value = self.magnitude(statistic, track);
             let ratio = value / limit;
-            fields[i / per_field] = fields[i / per_field].max(ratio);
-            if ratio / SINGLE_STATISTIC_FACTOR > best.0 / best.1 {
-                best = (value, SINGLE_STATISTIC_FACTOR * limit);
+            let field = statistic / self.watches.len();
+            reading.fields[field] = reading.fields[field].max(ratio);
+            if ratio / SINGLE_STATISTIC_FACTOR > reading.ratio() {
+                reading.value = value;
+                reading.limit = SINGLE_STATISTIC_FACTOR * limit;
             }
         }
-        let reading = Reading { value: best.0, limit: best.1, fields };
+
         if reading.ratio() < CALM_SHARE {
-            self.follow(track);
+            self.move_baseline(track);
         }
         reading
     }
 
     /// Moves the baseline a little towards a calm series' current level.
-    fn follow(&self, track: &mut Track) {
+    fn move_baseline(&self, track: &mut Track) {
         for ((moved, smoothed), limit) in
             track.moved.iter_mut().zip(&mut track.smoothed).zip(&self.limits)
         {
@@ -280,39 +307,54 @@ impl Chart {
         }
     }
 
+    /// Adds the deviations of a window to the track's moving averages.
     fn smooth(&self, base: &Base, window: &[f64], track: &mut Track) {
         track.smoothed.resize(self.width(), 0.0);
         track.moved.resize(self.width(), 0.0);
+
         // A young track is a plain mean, so that its first window does not count for everything.
         track.weight = (1.0 - self.alpha) * track.weight + 1.0;
-        let newest = 1.0 / track.weight;
-        let kept = track.smoothed.iter_mut().zip(&track.moved).zip(&self.limits);
-        for ((((s, moved), limit), v), (centre, scale)) in kept.zip(window).zip(&base.0) {
+        let newest_share = 1.0 / track.weight;
+
+        let deviations =
+            window.iter().zip(&base.0).map(|(value, (centre, scatter))| (value - centre) / scatter);
+        for (statistic, (from_trained, limit)) in deviations.zip(&self.limits).enumerate() {
             let clip = CLIP.min(CLIP_LIMITS * limit);
-            let deviation = ((v - centre) / scale - moved).clamp(-clip, clip);
-            *s += newest * (deviation - *s);
+            let deviation = (from_trained - track.moved[statistic]).clamp(-clip, clip);
+            let smoothed = &mut track.smoothed[statistic];
+            *smoothed += newest_share * (deviation - *smoothed);
         }
     }
 
     /// The minimum scatter of a statistic: the configured bound, and more than rounding noise.
-    fn least(&self, i: usize, centre: f64) -> f64 {
-        self.watches[i % self.watches.len()].least.max(1e-6 * centre.abs().max(1.0))
+    fn min_scatter(&self, statistic: usize, centre: f64) -> f64 {
+        self.watches[statistic % self.watches.len()].least.max(1e-6 * centre.abs().max(1.0))
     }
 
-    fn magnitude(&self, i: usize, track: &Track) -> f64 {
-        match self.watches[i % self.watches.len()].side {
-            Side::Upper => track.smoothed[i].max(0.0),
-            Side::Both => track.smoothed[i].abs(),
+    /// How far a statistic's smoothed deviation goes in a suspicious direction.
+    fn magnitude(&self, statistic: usize, track: &Track) -> f64 {
+        match self.watches[statistic % self.watches.len()].side {
+            Side::Upper => track.smoothed[statistic].max(0.0),
+            Side::Both => track.smoothed[statistic].abs(),
         }
     }
 
     /// Mean over the fields of each one's highest share of its limits: many fields that are a
     /// little off say as much as one that is far off.
     fn overall_score(&self, track: &Track) -> f64 {
-        let per_field = self.watches.len();
-        let share = |i: usize| self.magnitude(i, track) / self.limits[i];
-        let highest =
-            |f: usize| (0..per_field).map(|k| share(f * per_field + k)).fold(0.0, f64::max);
-        (0..self.fields).map(highest).sum::<f64>() / self.fields.max(1) as f64
+        let sum: f64 = (0..self.fields).map(|field| self.highest_share(field, track)).sum();
+        sum / self.fields.max(1) as f64
     }
+
+    fn highest_share(&self, field: usize, track: &Track) -> f64 {
+        let per_field = self.watches.len();
+        (field * per_field..(field + 1) * per_field)
+            .map(|statistic| self.magnitude(statistic, track) / self.limits[statistic])
+            .fold(0.0, f64::max)
+    }
+}
+
+/// One statistic of each window.
+fn column(windows: &[Vec<f64>], statistic: usize) -> Vec<f64> {
+    windows.iter().map(|window| window[statistic]).collect()
 }

@@ -2,8 +2,9 @@
 //!
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
-//! The default model is in [`relations`]. The other kinds are [`detector`]s, which are trained on windows ([`Model::train`]) and
-//! score them ([`Scorer`]). Both are saved as a [`model`]. [`bolt`] is a pretrained forecaster.
+//! The default model is in [`relations`]. The other kinds are [`detector`]s, which are trained on
+//! windows ([`Model::train`]) and score them ([`Scorer`]). Both are saved as a [`model`]. [`bolt`]
+//! is a pretrained forecaster.
 //!
 //! ```
 //! use tidewire_models::Normaliser;

@@ -17,92 +17,134 @@ use rand::{Rng, SeedableRng};
 #[derive(Clone, Debug, PartialEq)]
 pub struct Subspace {
     mean: Vec<f64>,
-    /// Row by row, each of the mean's length.
+    /// The directions, one after another. Each is as long as the mean.
     components: Vec<f64>,
 }
 
 /// Rounds of subspace iteration: enough for the leading directions of smooth spectra.
 const ROUNDS: usize = 12;
 
+/// A direction with less than this share of the variance is only rounding noise.
+const MIN_VARIANCE_SHARE: f64 = 1e-12;
+
+/// A shorter direction cannot be normalised, and becomes zero.
+const MIN_LENGTH: f64 = 1e-300;
+
 impl Subspace {
-    /// Fits to windows of `size` values each, keeping as few components (at most `most`) as explain
-    /// this share of the variance. Orthogonal iteration on the data itself (Golub and Van Loan,
-    /// *Matrix Computations*, 8.2.4), started from seeded noise.
-    pub fn fit(size: usize, windows: &[f64], share: f64, most: usize, seed: u64) -> Self {
+    /// Fits to windows of `size` values each, keeping as few components (at most `max_rank`) as
+    /// explain this share of the variance. Orthogonal iteration on the data itself (Golub and Van
+    /// Loan, *Matrix Computations*, 8.2.4), started from seeded noise.
+    pub fn fit(size: usize, windows: &[f64], share: f64, max_rank: usize, seed: u64) -> Self {
         let count = (windows.len() / size).max(1);
         let mut mean = vec![0.0; size];
         for window in windows.chunks_exact(size) {
-            for (m, v) in mean.iter_mut().zip(window) {
-                *m += v / count as f64;
+            for (mean, value) in mean.iter_mut().zip(window) {
+                *mean += value / count as f64;
             }
         }
         let centred: Vec<f64> = windows
             .chunks_exact(size)
-            .flat_map(|w| w.iter().zip(&mean).map(|(v, m)| v - m))
+            .flat_map(|window| window.iter().zip(&mean).map(|(value, mean)| value - mean))
             .collect();
-        let total: f64 = centred.iter().map(|v| v * v).sum();
-        let rank = most.min(size).min(count).max(1);
-        let mut rng = StdRng::seed_from_u64(seed);
-        let mut basis: Vec<f64> = (0..rank * size).map(|_| rng.random_range(-1.0..1.0)).collect();
-        let mut energy = vec![0.0; rank];
-        orthonormalise(&mut basis, size, &mut energy);
-        for _ in 0..ROUNDS {
-            let mut next = vec![0.0; rank * size];
-            for window in centred.chunks_exact(size) {
-                for (direction, sum) in basis.chunks_exact(size).zip(next.chunks_exact_mut(size)) {
-                    let along = dot(direction, window);
-                    for (s, v) in sum.iter_mut().zip(window) {
-                        *s += along * v;
-                    }
-                }
-            }
-            basis = next;
-            orthonormalise(&mut basis, size, &mut energy);
-        }
-        // After convergence a direction's length before normalising is its eigenvalue.
-        let mut kept = 0;
-        let mut explained = 0.0;
-        while kept < rank && explained < share * total && energy[kept] > 1e-12 * total {
-            explained += energy[kept];
-            kept += 1;
-        }
-        basis.truncate(kept * size);
-        // As a file will hold them, so that a model scores the same before and after.
-        for v in mean.iter_mut().chain(&mut basis) {
-            *v = f64::from(*v as f32);
+
+        let rank = max_rank.min(size).min(count).max(1);
+        let (mut basis, eigenvalues) = leading_directions(&centred, size, rank, seed);
+        let total = dot(&centred, &centred);
+        basis.truncate(needed_components(&eigenvalues, total, share) * size);
+
+        // A file holds f32. Rounding to that now makes a model score the same after it is loaded.
+        for value in mean.iter_mut().chain(&mut basis) {
+            *value = f64::from(*value as f32);
         }
         Self { mean, components: basis }
     }
 
-    /// From what [`weights`](Self::weights) gave; `None` when the lengths do not fit.
+    /// Restores a subspace from what [`weights`](Self::weights) gave; `None` when the lengths do
+    /// not fit.
     pub fn from_weights(size: usize, weights: &[f32]) -> Option<Self> {
         if size == 0 || weights.len() < size || !weights.len().is_multiple_of(size) {
             return None;
         }
-        let wide = |w: &[f32]| w.iter().map(|v| f64::from(*v)).collect::<Vec<_>>();
-        Some(Self { mean: wide(&weights[..size]), components: wide(&weights[size..]) })
+        let widen =
+            |weights: &[f32]| weights.iter().map(|value| f64::from(*value)).collect::<Vec<_>>();
+        Some(Self { mean: widen(&weights[..size]), components: widen(&weights[size..]) })
     }
 
     /// The mean, then the components one after the other.
     pub fn weights(&self) -> Vec<f32> {
-        self.mean.iter().chain(&self.components).map(|v| *v as f32).collect()
+        self.mean.iter().chain(&self.components).map(|value| *value as f32).collect()
     }
 
-    /// Directions kept.
+    /// The number of components.
     pub fn rank(&self) -> usize {
         self.components.len() / self.mean.len().max(1)
     }
 
     /// The reconstruction residual of a window.
     pub fn residual(&self, window: &[f64]) -> Vec<f64> {
-        let mut rest: Vec<f64> = window.iter().zip(&self.mean).map(|(v, m)| v - m).collect();
+        let mut rest: Vec<f64> =
+            window.iter().zip(&self.mean).map(|(value, mean)| value - mean).collect();
         for direction in self.components.chunks_exact(self.mean.len()) {
-            let along = dot(direction, &rest);
-            for (r, d) in rest.iter_mut().zip(direction) {
-                *r -= along * d;
-            }
+            remove_component(&mut rest, direction);
         }
         rest
+    }
+}
+
+/// The `rank` directions in which centred windows vary most, and the eigenvalue of each.
+fn leading_directions(
+    centred: &[f64],
+    size: usize,
+    rank: usize,
+    seed: u64,
+) -> (Vec<f64>, Vec<f64>) {
+    let mut rng = StdRng::seed_from_u64(seed);
+    let mut basis: Vec<f64> = (0..rank * size).map(|_| rng.random_range(-1.0..1.0)).collect();
+    let mut lengths = vec![0.0; rank];
+    orthonormalise(&mut basis, size, &mut lengths);
+
+    for _ in 0..ROUNDS {
+        basis = multiply_by_scatter(&basis, centred, size);
+        orthonormalise(&mut basis, size, &mut lengths);
+    }
+    // After convergence a direction's length before normalising is its eigenvalue.
+    (basis, lengths)
+}
+
+/// Multiplies each direction by the windows' scatter matrix, without forming that matrix.
+fn multiply_by_scatter(basis: &[f64], centred: &[f64], size: usize) -> Vec<f64> {
+    let mut products = vec![0.0; basis.len()];
+    for window in centred.chunks_exact(size) {
+        for (direction, product) in basis.chunks_exact(size).zip(products.chunks_exact_mut(size)) {
+            let along = dot(direction, window);
+            for (sum, value) in product.iter_mut().zip(window) {
+                *sum += along * value;
+            }
+        }
+    }
+    products
+}
+
+/// How many of the first eigenvalues it takes to explain `share` of the `total` sum of squares.
+fn needed_components(eigenvalues: &[f64], total: f64, share: f64) -> usize {
+    let mut kept = 0;
+    let mut explained = 0.0;
+    while kept < eigenvalues.len()
+        && explained < share * total
+        && eigenvalues[kept] > MIN_VARIANCE_SHARE * total
+    {
+        explained += eigenvalues[kept];
+        kept += 1;
+    }
+    kept
+}
+
+/// Subtracts from a vector its projection on a direction of length 1.
+#[inline]
+fn remove_component(vector: &mut [f64], direction: &[f64]) {
+    let along = dot(direction, vector);
+    for (value, coordinate) in vector.iter_mut().zip(direction) {
+        *value -= along * coordinate;
     }
 }
 
@@ -112,19 +154,17 @@ fn dot(a: &[f64], b: &[f64]) -> f64 {
 
 /// Modified Gram-Schmidt; `lengths` takes each direction's length before it is normalised.
 fn orthonormalise(basis: &mut [f64], size: usize, lengths: &mut [f64]) {
-    for (i, slot) in lengths.iter_mut().enumerate() {
-        let (done, rest) = basis.split_at_mut(i * size);
+    for (index, slot) in lengths.iter_mut().enumerate() {
+        let (done, rest) = basis.split_at_mut(index * size);
         let current = &mut rest[..size];
         for earlier in done.chunks_exact(size) {
-            let along = dot(earlier, current);
-            for (c, e) in current.iter_mut().zip(earlier) {
-                *c -= along * e;
-            }
+            remove_component(current, earlier);
         }
+
         let length = dot(current, current).sqrt();
         *slot = length;
-        for c in current.iter_mut() {
-            *c = if length > 1e-300 { *c / length } else { 0.0 };
+        for value in current.iter_mut() {
+            *value = if length > MIN_LENGTH { *value / length } else { 0.0 };
         }
     }
 }

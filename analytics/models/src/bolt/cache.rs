@@ -1,4 +1,5 @@
-//! Names of models, and where downloaded ones are.
+//! The names of pretrained models on the Hugging Face hub, and the folders that hold downloaded
+//! ones.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -17,18 +18,17 @@ impl Name {
     /// Parses `OWNER/NAME`, or a short name such as `chronos-bolt-tiny`.
     ///
     /// # Errors
-    /// It is neither.
+    /// The text is neither.
     pub fn parse(text: &str) -> Result<Self, BoltError> {
-        let is_valid = |part: &str| {
-            part.starts_with(|c: char| c.is_ascii_alphanumeric())
-                && part.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
-        };
         let size = text.strip_prefix("chronos-bolt-");
-        let short = matches!(size, Some("tiny" | "mini" | "small" | "base"));
-        let parts = if short { Some(("amazon", text)) } else { text.split_once('/') };
-        let parts = parts.filter(|(owner, model)| is_valid(owner) && is_valid(model));
-        let (owner, model) = parts.ok_or_else(|| BoltError::BadName(text.into()))?;
-        Ok(Self { owner: owner.into(), model: model.into() })
+        let is_short_name = matches!(size, Some("tiny" | "mini" | "small" | "base"));
+        let parts = if is_short_name { Some(("amazon", text)) } else { text.split_once('/') };
+        match parts {
+            Some((owner, model)) if is_safe(owner) && is_safe(model) => {
+                Ok(Self { owner: owner.into(), model: model.into() })
+            }
+            _ => Err(BoltError::BadName(text.into())),
+        }
     }
 
     /// The name without its owner.
@@ -43,38 +43,68 @@ impl fmt::Display for Name {
     }
 }
 
+/// Whether a part of a name can stand in a path and a URL. The rule for its start excludes `..`.
+fn is_safe(part: &str) -> bool {
+    part.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && part.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
+}
+
 /// The folders in which models are looked up by name.
 #[derive(Clone, Debug, Default)]
 pub struct Cache {
-    /// Tidewire's, with a folder `OWNER/NAME` for each model.
+    /// Tidewire's cache, with a folder `OWNER/NAME` for each model.
     pub own: Option<PathBuf>,
-    /// That of Hugging Face's clients. It is only read.
+    /// The cache of Hugging Face's clients. It is only read.
     pub hugging_face: Option<PathBuf>,
 }
 
 impl Cache {
     /// The caches that `XDG_CACHE_HOME`, `HOME`, `HF_HUB_CACHE` and `HF_HOME` name.
     pub fn of_user() -> Self {
-        let path = |name| std::env::var_os(name).filter(|it| !it.is_empty()).map(PathBuf::from);
-        let root = path("XDG_CACHE_HOME").filter(|it| it.is_absolute());
-        let root = root.or_else(|| Some(path("HOME")?.join(".cache")));
-        let home = path("HF_HOME").or_else(|| Some(root.as_ref()?.join("huggingface")));
+        let root = match env_path("XDG_CACHE_HOME") {
+            Some(root) if root.is_absolute() => Some(root),
+            _ => env_path("HOME").map(|home| home.join(".cache")),
+        };
         Self {
-            own: root.map(|root| root.join("tidewire/models")),
-            hugging_face: path("HF_HUB_CACHE").or_else(|| Some(home?.join("hub"))),
+            own: root.as_ref().map(|root| root.join("tidewire/models")),
+            hugging_face: hugging_face_cache(root.as_deref()),
         }
     }
 
     /// The folder of a model, if a cache has both of its files.
     pub fn find(&self, name: &Name) -> Option<PathBuf> {
-        let is_complete = |dir: &PathBuf| [CONFIG, WEIGHTS].iter().all(|it| dir.join(it).is_file());
-        let theirs = || snapshot(self.hugging_face.as_ref()?, name).filter(is_complete);
-        self.own_folder(name).filter(is_complete).or_else(theirs)
+        if let Some(dir) = self.own_folder(name)
+            && is_complete(&dir)
+        {
+            return Some(dir);
+        }
+        let dir = snapshot(self.hugging_face.as_ref()?, name)?;
+        is_complete(&dir).then_some(dir)
     }
 
     pub(super) fn own_folder(&self, name: &Name) -> Option<PathBuf> {
         Some(self.own.as_ref()?.join(&name.owner).join(&name.model))
     }
+}
+
+/// An empty variable counts as unset.
+fn env_path(variable: &str) -> Option<PathBuf> {
+    std::env::var_os(variable).filter(|value| !value.is_empty()).map(PathBuf::from)
+}
+
+fn hugging_face_cache(cache_root: Option<&Path>) -> Option<PathBuf> {
+    if let Some(cache) = env_path("HF_HUB_CACHE") {
+        return Some(cache);
+    }
+    let home = match env_path("HF_HOME") {
+        Some(home) => home,
+        None => cache_root?.join("huggingface"),
+    };
+    Some(home.join("hub"))
+}
+
+fn is_complete(dir: &Path) -> bool {
+    dir.join(CONFIG).is_file() && dir.join(WEIGHTS).is_file()
 }
 
 /// The snapshot of the main branch in a Hugging Face cache.

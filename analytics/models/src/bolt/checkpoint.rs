@@ -1,4 +1,7 @@
-//! A model's files: `config.json` and `model.safetensors` in one folder, as on the hub.
+//! Reads and writes the files of a Chronos-Bolt model.
+//!
+//! A *checkpoint* is a folder with `config.json` and `model.safetensors`, as on the Hugging Face
+//! hub. It is not a `.twm` file, which holds an anomaly detector.
 
 use std::path::{Path, PathBuf};
 use std::{fmt, fs};
@@ -7,7 +10,7 @@ use serde::Serialize;
 use tidewire_log::files::{OsFiles, if_exists, make_root, replace_via};
 
 use super::cache::{Cache, Name};
-use super::config::Config;
+use super::config::BoltConfig;
 use super::error::BoltError;
 use super::safetensors::Safetensors;
 
@@ -22,8 +25,9 @@ pub(super) const REPORT_KEY: &str = "tidewire.fine_tuned";
 pub struct Checkpoint {
     pub(super) name: String,
     pub(super) dir: PathBuf,
-    pub(super) config: Config,
-    /// Saved as it was read: other programs need keys that [`Config`] lacks.
+    pub(super) config: BoltConfig,
+    /// The file is saved as it was read, because other programs need keys that [`BoltConfig`]
+    /// lacks.
     pub(super) config_text: Vec<u8>,
     pub(super) tensors: Safetensors,
 }
@@ -50,25 +54,30 @@ impl Checkpoint {
     pub fn open(name_or_dir: impl AsRef<Path>) -> Result<Self, BoltError> {
         let path = name_or_dir.as_ref();
         if path.is_dir() {
-            let whole = std::path::absolute(path).map_err(BoltError::io(path))?;
-            let name = whole.file_name().unwrap_or(path.as_os_str()).to_string_lossy();
+            let absolute = std::path::absolute(path).map_err(BoltError::io(path))?;
+            let name = absolute.file_name().unwrap_or(path.as_os_str()).to_string_lossy();
             return Self::read(&name, path);
         }
+
         let text = path.to_string_lossy();
-        let name = Name::parse(&text).ok().filter(|_| !path.exists());
-        let name = name.ok_or_else(|| BoltError::NotFound(text.to_string()))?;
+        let name = match Name::parse(&text) {
+            Ok(name) if !path.exists() => name,
+            _ => return Err(BoltError::NotFound(text.into())),
+        };
         let dir = Cache::of_user().find(&name).ok_or_else(|| BoltError::NotPulled(text.into()))?;
         Self::read(name.model(), &dir)
     }
 
     /// Whether [`open`](Self::open) is meant by this argument, rather than a `.twm` file.
     pub fn is_meant_by(path: &Path) -> bool {
-        // Also a misspelt name, whose error then lists the right ones.
-        let is_name = |text: &str| text.starts_with("chronos") || Name::parse(text).is_ok();
-        let is_name = path.to_str().is_some_and(is_name);
-        let is_twm = path.extension().is_some_and(|it| it == "twm" || it == "previous");
-        let is_part = path.ends_with(CONFIG) || path.ends_with(WEIGHTS);
-        path.is_dir() || is_part || is_name && !is_twm && !path.exists()
+        // A misspelt name counts too, because the error of `open` then lists the right ones.
+        let is_name = path
+            .to_str()
+            .is_some_and(|text| text.starts_with("chronos") || Name::parse(text).is_ok());
+        let is_twm =
+            path.extension().is_some_and(|extension| extension == "twm" || extension == "previous");
+        let is_checkpoint_file = path.ends_with(CONFIG) || path.ends_with(WEIGHTS);
+        path.is_dir() || is_checkpoint_file || (is_name && !is_twm && !path.exists())
     }
 
     /// Whether a folder holds a model already.
@@ -85,15 +94,12 @@ impl Checkpoint {
     }
 
     pub(super) fn read(name: &str, dir: &Path) -> Result<Self, BoltError> {
-        let read = |file: &'static str| {
-            let path = dir.join(file);
-            let bytes = if_exists(fs::read(&path)).map_err(BoltError::io(&path))?;
-            bytes.ok_or_else(|| BoltError::MissingFile { dir: dir.to_owned(), file })
-        };
-        let config_text = read(CONFIG)?;
-        // Before the weights are read: those of another model may be huge.
+        // The configuration is checked first, because the weights of another model may be huge.
+        let config_text = read_file(dir, CONFIG)?;
         let config = parse_config(&config_text, &dir.join(CONFIG).display())?;
-        let tensors = Safetensors::parse(read(WEIGHTS)?).map_err(|what| damaged(dir, what))?;
+
+        let weights = read_file(dir, WEIGHTS)?;
+        let tensors = Safetensors::parse(weights).map_err(|error| damaged(dir, error))?;
         Ok(Self { name: name.into(), dir: dir.into(), config, config_text, tensors })
     }
 
@@ -105,8 +111,8 @@ impl Checkpoint {
         make_root(&OsFiles, dir).map_err(BoltError::io(dir))?;
         let files = [(WEIGHTS, self.tensors.bytes()), (CONFIG, &self.config_text)];
         for (file, bytes) in files {
-            let (path, temp) =
-                (dir.join(file), dir.join(format!("{file}.{}.tmp", std::process::id())));
+            let path = dir.join(file);
+            let temp = dir.join(format!("{file}.{}.tmp", std::process::id()));
             if let Err(error) = replace_via(&OsFiles, &path, &temp, bytes) {
                 let _ = fs::remove_file(temp);
                 return Err(BoltError::io(&path)(error));
@@ -120,7 +126,7 @@ impl Checkpoint {
         &self.dir
     }
 
-    /// Its name and sizes.
+    /// The model's name and sizes.
     pub fn describe(&self) -> Description {
         let report = self.tensors.metadata(REPORT_KEY);
         Description {
@@ -133,6 +139,7 @@ impl Checkpoint {
         }
     }
 
+    /// The values of the tensor `name`, which must have this shape and be finite.
     pub(super) fn values(&self, name: &str, shape: &[usize]) -> Result<Vec<f32>, BoltError> {
         self.tensors.values(name, shape).map_err(|what| damaged(&self.dir, what))
     }
@@ -144,10 +151,21 @@ impl fmt::Debug for Checkpoint {
     }
 }
 
-pub(super) fn parse_config(text: &[u8], place: &dyn fmt::Display) -> Result<Config, BoltError> {
-    Config::parse(text).map_err(|what| BoltError::Unsupported { place: place.to_string(), what })
+fn read_file(dir: &Path, file: &'static str) -> Result<Vec<u8>, BoltError> {
+    let path = dir.join(file);
+    let bytes = if_exists(fs::read(&path)).map_err(BoltError::io(&path))?;
+    bytes.ok_or_else(|| BoltError::MissingFile { dir: dir.to_owned(), file })
 }
 
-pub(super) fn damaged(dir: &Path, what: String) -> BoltError {
-    BoltError::Damaged { place: dir.join(WEIGHTS).display().to_string(), what }
+/// `place` is the path or URL that an error names.
+pub(super) fn parse_config(text: &[u8], place: &dyn fmt::Display) -> Result<BoltConfig, BoltError> {
+    BoltConfig::parse(text).map_err(|error| BoltError::Unsupported {
+        place: place.to_string(),
+        what: error.to_string(),
+    })
+}
+
+/// The error for unusable weights in the folder `dir`.
+pub(super) fn damaged(dir: &Path, what: impl ToString) -> BoltError {
+    BoltError::Damaged { place: dir.join(WEIGHTS).display().to_string(), what: what.to_string() }
 }

@@ -1,4 +1,8 @@
-//! Downloads models from huggingface.co or a mirror of it.
+//! Downloads models from the *hub*: huggingface.co, or a mirror of it.
+//!
+//! A pull first asks for the revision, size and SHA-256 of the weights. It downloads them to a
+//! *part file*, `SHA256.part` in the model's cache folder, which a later pull can resume. That file
+//! gets its final name only when it matches the checksum and loads.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
@@ -6,21 +10,23 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use sha2::{Digest, Sha256};
+use thiserror::Error;
 use tidewire_log::files::{OsFiles, make_root, replace};
 use tidewire_log::{FolderLock, LockError};
 use ureq::config::RedirectAuthHeaders;
-use ureq::http::Response;
+use ureq::http::{Response, StatusCode};
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
 use ureq::typestate::WithoutBody;
 use ureq::{Agent, Body, RequestBuilder};
 
 use super::cache::{Cache, Name};
 use super::checkpoint::{CONFIG, Checkpoint, WEIGHTS, parse_config};
+use super::config::BoltConfig;
 use super::error::BoltError;
-use super::network::Network;
-use super::safetensors::Safetensors;
+use super::network::BoltNetwork;
+use super::safetensors::{Safetensors, SafetensorsError};
 
-const ENDPOINT: &str = "https://huggingface.co";
+const DEFAULT_ENDPOINT: &str = "https://huggingface.co";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 /// A caching mirror may fetch the whole file before it responds.
 const READ_TIMEOUT: Duration = Duration::from_secs(120);
@@ -28,6 +34,7 @@ const MAX_CONFIG_BYTES: u64 = 1 << 20;
 const MAX_REDIRECTS: usize = 5;
 /// Requests for the weights in one pull. Each continues where the one before broke off.
 const MAX_ATTEMPTS: usize = 4;
+const SHA256_HEX_DIGITS: usize = 64;
 
 /// A client of the hub.
 pub struct Hub {
@@ -43,33 +50,116 @@ pub struct Pulled {
     pub dir: PathBuf,
     /// The size of the weights.
     pub bytes: u64,
-    /// Their SHA-256, which the hub has confirmed.
+    /// The SHA-256 of the weights, which the hub has confirmed.
     pub sha256: String,
     /// False if a cache had these files already.
     pub downloaded: bool,
 }
 
 /// What the hub states about the weights.
-struct Remote {
+struct RemoteWeights {
+    /// The commit of the main branch, so that both files come from the same one; else `main`.
     revision: String,
     bytes: u64,
     sha256: String,
 }
 
+impl RemoteWeights {
+    /// Reads the response to a HEAD request. `None` unless it states a size and a SHA-256.
+    fn from_headers(response: &Response<Body>) -> Option<Self> {
+        let etag = header(response, "x-linked-etag").or_else(|| header(response, "etag"))?;
+        let sha256 = etag.trim_start_matches("W/").trim_matches('"');
+        if sha256.len() != SHA256_HEX_DIGITS || !is_hex(sha256) {
+            return None;
+        }
+
+        let size = match header(response, "x-linked-size") {
+            Some(size) => size,
+            // The content length of a redirect is not that of the file.
+            None if response.status().is_redirection() => return None,
+            None => header(response, "content-length")?,
+        };
+        let revision = match header(response, "x-repo-commit") {
+            Some(commit) if !commit.is_empty() && is_hex(commit) => commit,
+            _ => "main",
+        };
+        Some(Self {
+            revision: revision.into(),
+            bytes: size.parse().ok()?,
+            sha256: sha256.to_ascii_lowercase(),
+        })
+    }
+}
+
+/// All that is known of a model on the hub before its weights are downloaded.
+struct RemoteModel {
+    weights: RemoteWeights,
+    config: BoltConfig,
+    config_text: Vec<u8>,
+}
+
+/// Why downloaded weights are not installed.
+#[derive(Debug, Error)]
+enum RejectedWeights {
+    #[error("its SHA-256 is {found}, and the hub states {stated}: pull it again")]
+    Checksum { found: String, stated: String },
+    #[error(transparent)]
+    Format(#[from] SafetensorsError),
+    /// This is [`BoltError::Damaged`] without its path, where the weights are not yet.
+    #[error("{0}")]
+    Damaged(String),
+    #[error(transparent)]
+    Load(BoltError),
+}
+
+impl RemoteModel {
+    /// Whether a folder has exactly these files.
+    fn is_in(&self, dir: &Path) -> bool {
+        fs::read(dir.join(CONFIG)).is_ok_and(|text| text == self.config_text)
+            && fs::read(dir.join(WEIGHTS)).is_ok_and(|bytes| sha256(&bytes) == self.weights.sha256)
+    }
+
+    /// Checks that downloaded weights are those that the hub has stated, and that they load.
+    fn verify(&self, bytes: Vec<u8>, name: &Name, dir: &Path) -> Result<(), RejectedWeights> {
+        let found = sha256(&bytes);
+        if found != self.weights.sha256 {
+            return Err(RejectedWeights::Checksum { found, stated: self.weights.sha256.clone() });
+        }
+
+        let checkpoint = Checkpoint {
+            name: name.to_string(),
+            dir: dir.to_owned(),
+            config: self.config.clone(),
+            config_text: self.config_text.clone(),
+            tensors: Safetensors::parse(bytes)?,
+        };
+        match BoltNetwork::load(&checkpoint) {
+            Ok(_) => Ok(()),
+            Err(BoltError::Damaged { what, .. }) => Err(RejectedWeights::Damaged(what)),
+            Err(other) => Err(RejectedWeights::Load(other)),
+        }
+    }
+}
+
 impl Hub {
     /// The hub that `HF_ENDPOINT` and `HF_TOKEN` name.
     pub fn from_env() -> Self {
-        let var = |name| std::env::var(name).ok().filter(|it| !it.trim().is_empty());
-        Self::new(var("HF_ENDPOINT").as_deref().unwrap_or(ENDPOINT), var("HF_TOKEN").as_deref())
+        let var = |name| std::env::var(name).ok().filter(|value| !value.trim().is_empty());
+        Self::new(
+            var("HF_ENDPOINT").as_deref().unwrap_or(DEFAULT_ENDPOINT),
+            var("HF_TOKEN").as_deref(),
+        )
     }
 
     /// A client that uses the system's certificate authorities and the environment's proxy.
     pub fn new(endpoint: &str, token: Option<&str>) -> Self {
         let system = rustls_native_certs::load_native_certs().certs;
-        let roots = match system.is_empty() {
-            true => RootCerts::WebPki,
-            false => system.iter().map(|der| Certificate::from_der(der).to_owned()).into(),
+        let roots = if system.is_empty() {
+            RootCerts::WebPki
+        } else {
+            system.iter().map(|der| Certificate::from_der(der).to_owned()).into()
         };
+
         let config = Agent::config_builder()
             .proxy(tidewire_proxy::for_url(endpoint.trim()))
             .http_status_as_error(false)
@@ -88,105 +178,97 @@ impl Hub {
         }
     }
 
-    /// Downloads the main branch of a model, unless a cache has the same files. An interrupted download is resumed, and the
-    /// model is installed only when it matches the hub's checksum and loads. `progress` gets the bytes so far and in all.
+    /// Downloads the main branch of a model, unless a cache has the same files. An interrupted
+    /// download is resumed, and the model is installed only when it matches the hub's checksum and
+    /// loads. `progress` gets the bytes so far and in all.
     ///
     /// # Errors
-    /// The hub cannot be reached or refuses, the model is no Chronos-Bolt, or the cache cannot be written.
+    /// The hub cannot be reached or refuses, the model is no Chronos-Bolt, or the cache cannot be
+    /// written.
     pub fn pull(
         &self,
         name: &Name,
         cache: &Cache,
         progress: &mut dyn FnMut(u64, u64),
     ) -> Result<Pulled, BoltError> {
-        let url =
-            |revision: &str, file| format!("{}/{name}/resolve/{revision}/{file}", self.endpoint);
-        let remote = self.head(&url("main", WEIGHTS))?;
-        let (config_url, weights_url) =
-            (url(&remote.revision, CONFIG), url(&remote.revision, WEIGHTS));
-        let mut response = self.send(self.agent.get(&config_url), &config_url)?;
-        let config_text = response.body_mut().with_config().limit(MAX_CONFIG_BYTES).read_to_vec();
-        let config_text = config_text.map_err(|error| failed(&config_url, error))?;
-        let config = parse_config(&config_text, &without_password(&config_url))?;
-        let pulled = |dir, downloaded| Pulled {
-            dir,
-            bytes: remote.bytes,
-            sha256: remote.sha256.clone(),
-            downloaded,
+        let remote = self.look_up(name)?;
+        let cached = cache.find(name).filter(|dir| remote.is_in(dir));
+        let downloaded = cached.is_none();
+        let dir = match cached {
+            Some(dir) => dir,
+            None => self.install(name, &remote, cache, progress)?,
         };
-        let is_current = |dir: &PathBuf| {
-            fs::read(dir.join(CONFIG)).is_ok_and(|it| it == config_text)
-                && fs::read(dir.join(WEIGHTS)).is_ok_and(|it| sha256(&it) == remote.sha256)
-        };
-        if let Some(dir) = cache.find(name).filter(is_current) {
-            return Ok(pulled(dir, false));
-        }
-
-        let no_cache =
-            || failed(&weights_url, "there is no folder for a cache: set XDG_CACHE_HOME");
-        let dir = cache.own_folder(name).ok_or_else(no_cache)?;
-        make_root(&OsFiles, &dir).map_err(BoltError::io(&dir))?;
-        let _lock = lock(&dir, &weights_url)?;
-        let part = dir.join(format!("{}.part", remote.sha256));
-        remove_other_parts(&dir, &part);
-        self.download(&weights_url, &part, remote.bytes, progress)?;
-        let bytes = fs::read(&part).map_err(BoltError::io(&part))?;
-        let check = || {
-            let found = sha256(&bytes);
-            if found != remote.sha256 {
-                let stated = &remote.sha256;
-                return Err(format!(
-                    "its SHA-256 is {found}, and the hub states {stated}: pull it again"
-                ));
-            }
-            let tensors = Safetensors::parse(bytes)?;
-            let (name, dir, config_text) = (name.to_string(), dir.clone(), config_text.clone());
-            match Network::load(&Checkpoint { name, dir, config, config_text, tensors }) {
-                Ok(_) => Ok(()),
-                Err(BoltError::Damaged { what, .. }) => Err(what),
-                Err(other) => Err(other.to_string()),
-            }
-        };
-        if let Err(what) = check() {
-            let _ = fs::remove_file(&part);
-            return Err(failed(&weights_url, what));
-        }
-        fs::rename(&part, dir.join(WEIGHTS)).map_err(BoltError::io(&dir))?;
-        replace(&OsFiles, &dir.join(CONFIG), &config_text).map_err(BoltError::io(&dir))?;
-        Ok(pulled(dir, true))
+        Ok(Pulled { dir, bytes: remote.weights.bytes, sha256: remote.weights.sha256, downloaded })
     }
 
-    /// The hub states size and checksum in its redirect to the content delivery network, so that one is not followed.
-    fn head(&self, url: &str) -> Result<Remote, BoltError> {
-        let mut at = url.to_owned();
+    fn file_url(&self, name: &Name, revision: &str, file: &str) -> String {
+        format!("{}/{name}/resolve/{revision}/{file}", self.endpoint)
+    }
+
+    /// Fetches all but the weights, so that another architecture is refused before a long download.
+    fn look_up(&self, name: &Name) -> Result<RemoteModel, BoltError> {
+        let weights = self.head(&self.file_url(name, "main", WEIGHTS))?;
+
+        let url = self.file_url(name, &weights.revision, CONFIG);
+        let mut response = self.send(self.agent.get(&url), &url)?;
+        let body = response.body_mut().with_config().limit(MAX_CONFIG_BYTES);
+        let config_text = body.read_to_vec().map_err(|error| failed(&url, error))?;
+        let config = parse_config(&config_text, &without_password(&url))?;
+        Ok(RemoteModel { weights, config, config_text })
+    }
+
+    /// Downloads the weights, and puts both files into Tidewire's cache. Returns their folder.
+    fn install(
+        &self,
+        name: &Name,
+        remote: &RemoteModel,
+        cache: &Cache,
+        progress: &mut dyn FnMut(u64, u64),
+    ) -> Result<PathBuf, BoltError> {
+        let url = self.file_url(name, &remote.weights.revision, WEIGHTS);
+        let Some(dir) = cache.own_folder(name) else {
+            return Err(failed(&url, "there is no folder for a cache: set XDG_CACHE_HOME"));
+        };
+        make_root(&OsFiles, &dir).map_err(BoltError::io(&dir))?;
+        let _lock = lock(&dir, &url)?;
+
+        let part = dir.join(format!("{}.part", remote.weights.sha256));
+        remove_other_parts(&dir, &part);
+        self.download(&url, &part, remote.weights.bytes, progress)?;
+
+        let bytes = fs::read(&part).map_err(BoltError::io(&part))?;
+        if let Err(rejection) = remote.verify(bytes, name, &dir) {
+            // The next pull must not resume this file.
+            let _ = fs::remove_file(&part);
+            return Err(failed(&url, rejection));
+        }
+
+        fs::rename(&part, dir.join(WEIGHTS)).map_err(BoltError::io(&dir))?;
+        replace(&OsFiles, &dir.join(CONFIG), &remote.config_text).map_err(BoltError::io(&dir))?;
+        Ok(dir)
+    }
+
+    /// Asks for the size and checksum of the weights. The hub states them in its redirect to the
+    /// content delivery network, so that one is not followed.
+    fn head(&self, url: &str) -> Result<RemoteWeights, BoltError> {
+        let mut location = url.to_owned();
         for _ in 0..=MAX_REDIRECTS {
-            let request = self.agent.head(&at).config().max_redirects(0).build();
+            let request = self.agent.head(&location).config().max_redirects(0).build();
             let response = self.send(request, url)?;
-            let header = |name: &str| response.headers().get(name)?.to_str().ok();
-            let is_redirect = response.status().is_redirection();
-            // A renamed repository.
-            if let Some(path) = header("location").filter(|it| is_redirect && it.starts_with('/'))
-                && header("x-linked-etag").is_none()
-            {
-                let origin: Vec<&str> = self.endpoint.splitn(4, '/').take(3).collect();
-                at = origin.join("/") + path;
+            if let Some(path) = renamed_to(&response) {
+                location = self.origin() + path;
                 continue;
             }
-            let is_hex = |text: &&str| text.bytes().all(|byte| byte.is_ascii_hexdigit());
-            let tag = header("x-linked-etag").or_else(|| header("etag"));
-            let tag = tag.map(|tag| tag.trim_start_matches("W/").trim_matches('"'));
-            let sha256 = tag.filter(|tag| tag.len() == 64).filter(is_hex);
-            let bytes =
-                header("x-linked-size").or(header("content-length").filter(|_| !is_redirect));
-            let (Some(sha256), Some(bytes)) = (sha256, bytes.and_then(|it| it.parse().ok())) else {
-                let what = "the server states no size and SHA-256: check HF_ENDPOINT, or copy the model's folder by other means";
-                return Err(failed(url, what));
-            };
-            let revision = header("x-repo-commit").filter(|it| !it.is_empty()).filter(is_hex);
-            let revision = revision.unwrap_or("main").into();
-            return Ok(Remote { revision, bytes, sha256: sha256.to_ascii_lowercase() });
+            let what = "the server states no size and SHA-256: check HF_ENDPOINT, or copy the model's folder by other means";
+            return RemoteWeights::from_headers(&response).ok_or_else(|| failed(url, what));
         }
         Err(failed(url, "too many redirects: check HF_ENDPOINT"))
+    }
+
+    /// The endpoint without its path: `scheme://host`.
+    fn origin(&self) -> String {
+        let parts: Vec<&str> = self.endpoint.splitn(4, '/').take(3).collect();
+        parts.join("/")
     }
 
     /// Completes `part` to `total` bytes.
@@ -197,38 +279,44 @@ impl Hub {
         total: u64,
         progress: &mut dyn FnMut(u64, u64),
     ) -> Result<(), BoltError> {
-        let io = BoltError::io(part);
-        let mut file = OpenOptions::new().create(true).append(true).open(part).map_err(&io)?;
-        let mut have = file.metadata().map_err(&io)?.len();
-        let mut broken = None;
+        let io_error = BoltError::io(part);
+        let mut file =
+            OpenOptions::new().create(true).append(true).open(part).map_err(&io_error)?;
+        let mut received = file.metadata().map_err(&io_error)?.len();
+
+        let mut connection_error = None;
         for _ in 0..MAX_ATTEMPTS {
-            if have >= total {
+            if received >= total {
                 break;
             }
-            let request = self.agent.get(url).header("range", format!("bytes={have}-"));
+            let request = self.agent.get(url).header("range", format!("bytes={received}-"));
             let response = self.send(request, url)?;
-            // The server ignores ranges.
-            if response.status() != 206 {
-                file.set_len(0).map_err(&io)?;
-                have = 0;
+            // A server that ignores ranges sends the whole file again.
+            if response.status() != StatusCode::PARTIAL_CONTENT {
+                file.set_len(0).map_err(&io_error)?;
+                received = 0;
             }
-            let mut body = response.into_body().into_reader().take(total - have);
+
+            let mut body = response.into_body().into_reader().take(total - received);
             let mut advance = |bytes| {
-                have += bytes;
-                progress(have, total);
+                received += bytes;
+                progress(received, total);
             };
-            broken = copy(&mut body, &mut file, &mut advance).map_err(&io)?;
+            connection_error = copy(&mut body, &mut file, &mut advance).map_err(&io_error)?;
         }
-        if have < total {
-            let why = broken.map_or("the response ended".into(), |error| error.to_string());
+
+        if received < total {
+            let why =
+                connection_error.map_or("the response ended".into(), |error| error.to_string());
             return Err(failed(
                 url,
-                format!("{why}, after {have} of {total} bytes: pull again to resume"),
+                format!("{why}, after {received} of {total} bytes: pull again to resume"),
             ));
         }
-        file.sync_all().map_err(&io)
+        file.sync_all().map_err(&io_error)
     }
 
+    /// Sends a request with the token, and turns a failure into an error with a remedy.
     fn send(
         &self,
         mut request: RequestBuilder<WithoutBody>,
@@ -241,6 +329,7 @@ impl Hub {
             let remedy = "check the network, HF_ENDPOINT, HTTPS_PROXY and SSL_CERT_FILE, or copy the model's folder from another host";
             failed(url, format!("{error}: {remedy}"))
         })?;
+
         let remedy = match response.status().as_u16() {
             ..=399 => return Ok(response),
             // The hub does not reveal whether a private model exists.
@@ -252,7 +341,24 @@ impl Hub {
     }
 }
 
-/// Fails if the file cannot be written. An error of the connection is returned as a value, since a retry may get further.
+fn header<'a>(response: &'a Response<Body>, name: &str) -> Option<&'a str> {
+    response.headers().get(name)?.to_str().ok()
+}
+
+fn is_hex(text: &str) -> bool {
+    text.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+/// The new path on the same host, if the response redirects because a repository was renamed.
+fn renamed_to(response: &Response<Body>) -> Option<&str> {
+    if !response.status().is_redirection() || header(response, "x-linked-etag").is_some() {
+        return None;
+    }
+    header(response, "location").filter(|location| location.starts_with('/'))
+}
+
+/// Appends `body` to `file`. Fails if the file cannot be written. An error of the connection is
+/// returned as a value, since a retry may get further.
 fn copy(
     body: &mut dyn Read,
     file: &mut File,
@@ -271,6 +377,7 @@ fn copy(
     }
 }
 
+/// Keeps a second pull from appending to the same part file.
 fn lock(dir: &Path, url: &str) -> Result<FolderLock, BoltError> {
     FolderLock::exclusive(dir).and_then(FolderLock::with_pid).map_err(|error| match error {
         LockError::Held(pid) => {
@@ -281,9 +388,10 @@ fn lock(dir: &Path, url: &str) -> Result<FolderLock, BoltError> {
 }
 
 /// Removes interrupted downloads of other revisions.
-fn remove_other_parts(dir: &Path, own: &Path) {
-    for path in fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path()) {
-        if path != own && path.extension().is_some_and(|it| it == "part") {
+fn remove_other_parts(dir: &Path, current_part: &Path) {
+    let Ok(entries) = fs::read_dir(dir) else { return };
+    for path in entries.flatten().map(|entry| entry.path()) {
+        if path != current_part && path.extension().is_some_and(|extension| extension == "part") {
             let _ = fs::remove_file(path);
         }
     }
@@ -299,7 +407,10 @@ fn failed(url: &str, what: impl ToString) -> BoltError {
 }
 
 fn without_password(url: &str) -> String {
-    let parts =
-        url.split_once("://").and_then(|(scheme, rest)| Some((scheme, rest.rsplit_once('@')?.1)));
-    parts.map_or_else(|| url.into(), |(scheme, rest)| format!("{scheme}://{rest}"))
+    if let Some((scheme, rest)) = url.split_once("://")
+        && let Some((_credentials, address)) = rest.rsplit_once('@')
+    {
+        return format!("{scheme}://{address}");
+    }
+    url.into()
 }

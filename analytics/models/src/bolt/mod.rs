@@ -26,6 +26,7 @@ mod layers;
 mod network;
 mod predict;
 mod safetensors;
+mod sampling;
 
 pub use cache::{Cache, Name};
 pub use checkpoint::{Checkpoint, Description};

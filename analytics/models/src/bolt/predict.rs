@@ -1,4 +1,7 @@
-//! Forecasts of any horizon, in the units of the series.
+//! Forecasts with Chronos-Bolt: for any horizon, and in the units of the series.
+//!
+//! One *pass* of the network predicts a fixed number of steps. It gives a *path*, a value for each
+//! step, for each quantile *level*, such as 0.5 for the median.
 
 use std::fmt;
 use std::path::Path;
@@ -7,12 +10,13 @@ use std::sync::Arc;
 use tidewire_forecast::{Prediction, Pretrained};
 
 use super::checkpoint::{Checkpoint, damaged};
-use super::context::{Context, last};
+use super::context::{SeriesContext, last};
 use super::error::BoltError;
-use super::network::Network;
+use super::network::BoltNetwork;
 use crate::numeric::stats::quantile_of_sorted;
 
-/// The model's outermost quantiles are 0.1 and 0.9. A normal distribution has those of 0.05 and 0.95 this much further out.
+/// The model's outermost quantiles are 0.1 and 0.9. A normal distribution has those of 0.05 and
+/// 0.95 this much further out.
 const WIDENING: f64 = 1.6449 / 1.2816;
 
 /// For each quantile level, a value for each step.
@@ -23,7 +27,7 @@ type Quantiles = Vec<Vec<f64>>;
 pub struct Bolt {
     name: String,
     dir: Arc<Path>,
-    network: Arc<Network>,
+    network: Arc<BoltNetwork>,
 }
 
 impl Bolt {
@@ -38,7 +42,7 @@ impl Bolt {
     /// # Errors
     /// A tensor is missing, has another shape than the configuration implies, or is not finite.
     pub fn new(checkpoint: &Checkpoint) -> Result<Self, BoltError> {
-        let network = Arc::new(Network::load(checkpoint)?);
+        let network = Arc::new(BoltNetwork::load(checkpoint)?);
         Ok(Self { name: checkpoint.name.clone(), dir: checkpoint.dir().into(), network })
     }
 
@@ -47,56 +51,77 @@ impl Bolt {
         &self.network.config.chronos.quantiles
     }
 
-    /// For each series and quantile level, the next `steps` values. Values that are not finite count as missing, and a series
-    /// without any other gets NaN.
+    /// For each series and quantile level, the next `steps` values. Values that are not finite
+    /// count as missing, and a series without any other gets NaN.
     ///
-    /// Beyond one forward pass this follows the reference implementation: each quantile's path is appended to the history and
-    /// forecast again, and the quantiles of all results are taken. Each further pass so costs one for each level.
+    /// Beyond one forward pass this follows the reference implementation: each quantile's path is
+    /// appended to the history and forecast again, and the quantiles of all results are taken. Each
+    /// further pass so costs one for each level.
     ///
     /// # Errors
     /// The tensor library fails, or damaged weights overflow.
     pub fn quantiles(&self, series: &[&[f64]], steps: usize) -> Result<Vec<Quantiles>, BoltError> {
-        let chronos = &self.network.config.chronos;
-        let (levels, pass) = (self.levels(), chronos.prediction_length);
-        let mut all = self.one_pass(series)?;
-        for (history, paths) in series.iter().zip(&mut all) {
+        let mut forecasts = self.one_pass(series)?;
+        for (history, paths) in series.iter().zip(&mut forecasts) {
+            // The paths of a series without values are NaN, and are only padded.
             while paths[0].len() < steps && paths[0][0].is_finite() {
-                let extend = |path: &Vec<f64>| {
-                    [last(history, chronos.context_length), last(path, chronos.context_length)]
-                        .concat()
-                };
-                let extended: Vec<Vec<f64>> = paths.iter().map(extend).collect();
-                let next =
-                    self.one_pass(&extended.iter().map(Vec::as_slice).collect::<Vec<_>>())?;
-                for step in 0..pass {
-                    let mut samples: Vec<f64> = next.iter().flatten().map(|it| it[step]).collect();
-                    samples.sort_by(f64::total_cmp);
-                    for (path, level) in paths.iter_mut().zip(levels) {
-                        path.push(quantile_of_sorted(&samples, *level));
-                    }
-                }
+                self.extend_paths(history, paths)?;
             }
-            paths.iter_mut().for_each(|path| path.resize(steps, f64::NAN));
+            for path in paths {
+                path.resize(steps, f64::NAN);
+            }
         }
-        Ok(all)
+        Ok(forecasts)
+    }
+
+    /// Appends the steps of one more pass to each path.
+    fn extend_paths(&self, history: &[f64], paths: &mut Quantiles) -> Result<(), BoltError> {
+        let chronos = &self.network.config.chronos;
+        let history = last(history, chronos.context_length);
+        let extended: Vec<Vec<f64>> = paths
+            .iter()
+            .map(|path| [history, last(path, chronos.context_length)].concat())
+            .collect();
+        let extended: Vec<&[f64]> = extended.iter().map(Vec::as_slice).collect();
+        let continuations = self.one_pass(&extended)?;
+
+        for step in 0..chronos.prediction_length {
+            let mut samples: Vec<f64> =
+                continuations.iter().flatten().map(|path| path[step]).collect();
+            samples.sort_by(f64::total_cmp);
+            for (path, level) in paths.iter_mut().zip(self.levels()) {
+                path.push(quantile_of_sorted(&samples, *level));
+            }
+        }
+        Ok(())
     }
 
     fn one_pass(&self, series: &[&[f64]]) -> Result<Vec<Quantiles>, BoltError> {
         let chronos = &self.network.config.chronos;
-        let pass = chronos.prediction_length;
-        let contexts = series.iter().map(|it| Context::of(it, chronos.context_length));
-        let (places, contexts): (Vec<usize>, Vec<Context>) =
-            contexts.enumerate().filter_map(|(at, context)| Some((at, context?))).unzip();
+
+        // Only the series that have a value go through the network.
+        let mut indices = Vec::new();
+        let mut contexts = Vec::new();
+        for (index, values) in series.iter().enumerate() {
+            if let Some(context) = SeriesContext::new(values, chronos.context_length) {
+                indices.push(index);
+                contexts.push(context);
+            }
+        }
         let outputs = self.network.quantiles(&contexts)?;
         if !outputs.iter().flatten().all(|value| value.is_finite()) {
-            return Err(damaged(&self.dir, "the weights give values that are not finite".into()));
+            return Err(damaged(&self.dir, "the weights give values that are not finite"));
         }
-        let mut all = vec![vec![vec![f64::NAN; pass]; self.levels().len()]; series.len()];
-        for ((at, context), output) in places.into_iter().zip(contexts).zip(outputs) {
-            let invert = |path: &[f32]| path.iter().map(|it| context.scale.invert(*it)).collect();
-            all[at] = output.chunks(pass).map(invert).collect();
+
+        let unknown = vec![vec![f64::NAN; chronos.prediction_length]; self.levels().len()];
+        let mut forecasts = vec![unknown; series.len()];
+        for ((index, context), output) in indices.into_iter().zip(contexts).zip(outputs) {
+            forecasts[index] = output
+                .chunks(chronos.prediction_length)
+                .map(|path| path.iter().map(|value| context.scale.invert(*value)).collect())
+                .collect();
         }
-        Ok(all)
+        Ok(forecasts)
     }
 }
 
@@ -106,24 +131,28 @@ impl Pretrained for Bolt {
     }
 
     fn predict(&self, series: &[&[f64]], steps: usize) -> Result<Vec<Prediction>, String> {
-        let all = self.quantiles(series, steps).map_err(|error| error.to_string())?;
+        let forecasts = self.quantiles(series, steps).map_err(|error| error.to_string())?;
+
+        // A configuration without these three levels is refused when it is read.
         let [low, median, high] =
-            [0.1, 0.5, 0.9].map(|it| self.levels().partition_point(|level| *level < it));
-        let prediction = |paths: Quantiles| {
-            // The model's quantiles may cross.
-            let bound = |path: &[f64], side: fn(f64, f64) -> f64| {
-                let widen = |(end, mid): (&f64, &f64)| mid + side(end - mid, 0.0) * WIDENING;
-                path.iter()
-                    .zip(&paths[median])
-                    .map(widen)
-                    .map(|it| it.clamp(f64::MIN, f64::MAX))
-                    .collect()
-            };
-            let (low, high) = (bound(&paths[low], f64::min), bound(&paths[high], f64::max));
-            Prediction { values: paths[median].clone(), low, high }
-        };
-        Ok(all.into_iter().map(prediction).collect())
+            [0.1, 0.5, 0.9].map(|wanted| self.levels().partition_point(|level| *level < wanted));
+        let predictions = forecasts.into_iter().map(|paths| Prediction {
+            values: paths[median].clone(),
+            low: widened(&paths[low], &paths[median], f64::min),
+            high: widened(&paths[high], &paths[median], f64::max),
+        });
+        Ok(predictions.collect())
     }
+}
+
+/// Moves a path away from the median by [`WIDENING`]. The model's quantiles may cross, so `side`
+/// keeps the result below (`f64::min`) or above (`f64::max`) the median.
+fn widened(path: &[f64], median: &[f64], side: fn(f64, f64) -> f64) -> Vec<f64> {
+    let bounds = path.iter().zip(median).map(|(value, median)| {
+        let distance = side(value - median, 0.0);
+        (median + distance * WIDENING).clamp(f64::MIN, f64::MAX)
+    });
+    bounds.collect()
 }
 
 impl fmt::Debug for Bolt {

@@ -1,15 +1,18 @@
-//! A statistic of windows, watched by a control chart.
+//! The training and scoring that the detectors `autoencoder`, `pca`, `drift` and `shock` share.
+//!
+//! Each of them is a [`Statistic`], which reduces a window of rows to a few numbers per field.
+//! [`Charted`] makes a [`Detector`] of it: it normalises each series, and has a control [`Chart`]
+//! compare the numbers with their *baseline* from training. A series without a baseline is first
+//! *calibrated*: its first windows are taken for normal.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use serde_json::json;
-use tidewire_stream::Window;
+use tidewire_stream::{SeriesKey, Window};
 
-use super::{Detector, Kind, Memory, Part, Progress, Score, TrainingSet, corrupt};
-use crate::chart::{Base, Chart, Track, Watch};
+use super::series::{SeriesState, StartupCheck, StartupVerdict};
+use super::{Detector, Kind, Memory, Part, Progress, Score, TrainingSet, corrupt, parameter};
+use crate::chart::{Chart, Watch};
 use crate::network::FitOptions;
 use crate::numeric::quantile;
 use crate::{ModelError, Normaliser};
@@ -22,7 +25,7 @@ pub(crate) trait Statistic: Default + Send + Sync {
     /// The minimum number of training windows.
     const MIN_WINDOWS: usize = 8;
 
-    /// One per statistic of a field.
+    /// How each of a field's statistics is watched.
     fn watches(&self) -> Vec<Watch>;
 
     /// Learns from the training windows that are not held out for the limits.
@@ -37,8 +40,13 @@ pub(crate) trait Statistic: Default + Send + Sync {
     /// `fields x watches` values per window, field by field.
     fn measure(&self, windows: &[(&Window, &Normaliser)]) -> Result<Vec<Vec<f64>>, ModelError>;
 
+    /// The part of the statistic that a model file holds as JSON.
     fn params(&self) -> serde_json::Value;
+
+    /// The part that the file holds in binary.
     fn weights(&self) -> Vec<f32>;
+
+    /// Restores the statistic from those two parts.
     fn load(params: &serde_json::Value, weights: &[f32]) -> Result<Self, ModelError>;
 }
 
@@ -48,82 +56,37 @@ const CALIBRATION_WINDOWS: usize = 24;
 #[derive(Default)]
 pub(crate) struct Charted<S> {
     statistic: S,
-    trained: Option<Trained>,
+    trained: Option<TrainedChart>,
 }
 
-#[derive(Clone, Serialize, Deserialize)]
-struct Trained {
+#[derive(Clone)]
+struct TrainedChart {
     chart: Chart,
+    /// The normaliser of each trained series, by its name.
     normalisers: BTreeMap<String, Normaliser>,
     /// For each field, how much more it varies over the whole training than over a calibration: a
     /// temperature that stands still for a minute is not bound to stand still.
     widening: Vec<f64>,
 }
 
-/// The state of one series in a detector.
-#[derive(Debug)]
-pub(crate) enum SeriesState {
-    Calibrating(Vec<Window>),
-    Known {
-        normaliser: Arc<Normaliser>,
-        base: Arc<Base>,
-        track: Track,
-        first: Option<StartupCheck>,
-    },
-}
-
-/// What a detector has learned about a series since training.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Baseline(Normaliser, Base, Track);
-
-impl SeriesState {
-    /// `None` until the series is calibrated and has passed its start-up check.
-    pub(crate) fn baseline(&self) -> Option<Baseline> {
-        let Self::Known { normaliser, base, track, first: None } = self else { return None };
-        Some(Baseline(Normaliser::clone(normaliser), Base::clone(base), track.clone()))
-    }
-}
-
-impl From<Baseline> for SeriesState {
-    fn from(Baseline(normaliser, base, track): Baseline) -> Self {
-        Self::Known { normaliser: normaliser.into(), base: base.into(), track, first: None }
-    }
-}
-
-/// The first windows of a series known from training. If hardly any matches the baseline, the
-/// machine was remounted or runs at another speed, and the series is recalibrated.
-#[derive(Debug, Default)]
-pub(crate) struct StartupCheck {
-    begun: Option<i64>,
-    count: usize,
-    above: usize,
-}
-
-/// Windows and time needed to decide that a known series has changed: a transient is no change.
-const STARTUP_WINDOWS: usize = 8;
-const STARTUP_NS: i64 = 3_000_000_000;
-
-impl StartupCheck {
-    /// Takes the next window. Returns whether the series has changed, or `None` while undecided.
-    fn push(&mut self, end: i64, above: bool) -> Option<bool> {
-        let begun = *self.begun.get_or_insert(end);
-        self.count += 1;
-        self.above += usize::from(above);
-        let enough = self.count >= STARTUP_WINDOWS && end.saturating_sub(begun) >= STARTUP_NS;
-        enough.then(|| 4 * self.above >= 3 * self.count)
+impl TrainedChart {
+    fn initial_state(&self, series: &SeriesKey) -> SeriesState {
+        let name = series.name();
+        match (self.normalisers.get(&name), self.chart.known(&name)) {
+            (Some(normaliser), Some(base)) => {
+                SeriesState::known(normaliser.clone(), base, Some(StartupCheck::default()))
+            }
+            _ => SeriesState::Calibrating(Vec::new()),
+        }
     }
 }
 
 impl<S: Statistic> Charted<S> {
     pub(crate) fn load(part: &Part) -> Result<Self, ModelError> {
-        fn get<T: DeserializeOwned>(part: &Part, name: &str) -> Result<T, ModelError> {
-            serde_json::from_value(part.params[name].clone())
-                .map_err(|e| corrupt(part.kind, format!("{name}: {e}")))
-        }
-        let trained = Trained {
-            chart: get(part, "chart")?,
-            normalisers: get(part, "normalisers")?,
-            widening: get(part, "widening")?,
+        let trained = TrainedChart {
+            chart: parameter(part.kind, &part.params, "chart")?,
+            normalisers: parameter(part.kind, &part.params, "normalisers")?,
+            widening: parameter(part.kind, &part.params, "widening")?,
         };
         Ok(Self {
             statistic: S::load(&part.params["statistic"], &part.weights)?,
@@ -131,43 +94,65 @@ impl<S: Statistic> Charted<S> {
         })
     }
 
-    fn trained(&self) -> Result<&Trained, ModelError> {
+    fn trained(&self) -> Result<&TrainedChart, ModelError> {
         self.trained.as_ref().ok_or_else(|| corrupt(S::KIND, "it has not been trained"))
     }
 
     /// Returns whether a window's series is calibrated; if not, uses the window for calibration.
     fn ensure_calibrated(&self, window: &Window, memory: &mut Memory) -> Result<bool, ModelError> {
         let trained = self.trained()?;
-        let seen = memory.series.entry(window.series.clone()).or_insert_with(|| {
-            let name = window.series.name();
-            match (trained.normalisers.get(&name), trained.chart.known(&name)) {
-                (Some(normaliser), Some(base)) => SeriesState::Known {
-                    normaliser: Arc::new(normaliser.clone()),
-                    base: Arc::new(base),
-                    track: Track::default(),
-                    first: Some(StartupCheck::default()),
-                },
-                _ => SeriesState::Calibrating(Vec::new()),
-            }
-        });
-        let SeriesState::Calibrating(windows) = seen else { return Ok(true) };
+        let state = memory
+            .series
+            .entry(window.series.clone())
+            .or_insert_with(|| trained.initial_state(&window.series));
+        let SeriesState::Calibrating(windows) = state else { return Ok(true) };
+
         windows.push(window.clone());
         if windows.len() >= CALIBRATION_WINDOWS {
-            let rows: Vec<f64> = windows.iter().flat_map(|w| w.values.iter().copied()).collect();
-            let mut normaliser = Normaliser::fit(window.fields, &rows);
-            for ((_, scale), widening) in normaliser.fields.iter_mut().zip(&trained.widening) {
-                *scale *= widening;
-            }
-            let pairs: Vec<_> = windows.iter().map(|w| (w, &normaliser)).collect();
-            let base = trained.chart.calibrate(&self.statistic.measure(&pairs)?);
-            *seen = SeriesState::Known {
-                normaliser: Arc::new(normaliser),
-                base: Arc::new(base),
-                track: Track::default(),
-                first: None,
-            };
+            *state = self.calibrate(trained, window.fields, windows)?;
         }
         Ok(false)
+    }
+
+    fn calibrate(
+        &self,
+        trained: &TrainedChart,
+        fields: usize,
+        windows: &[Window],
+    ) -> Result<SeriesState, ModelError> {
+        let mut normaliser = fit_normaliser(fields, windows);
+        for ((_, scale), widening) in normaliser.fields.iter_mut().zip(&trained.widening) {
+            *scale *= widening;
+        }
+
+        let inputs: Vec<_> = windows.iter().map(|window| (window, &normaliser)).collect();
+        let base = trained.chart.calibrate(&self.statistic.measure(&inputs)?);
+        Ok(SeriesState::known(normaliser, base, None))
+    }
+
+    /// The index and the statistics of each window whose series is calibrated, measured in one
+    /// batch. The other windows are used for calibration.
+    fn measure_calibrated(
+        &self,
+        windows: &[Window],
+        memory: &mut Memory,
+    ) -> Result<impl Iterator<Item = (usize, Vec<f64>)> + use<S>, ModelError> {
+        let mut calibrated = Vec::new();
+        for (index, window) in windows.iter().enumerate() {
+            if self.ensure_calibrated(window, memory)?
+                && let Some(SeriesState::Known { normaliser, .. }) =
+                    memory.series.get(&window.series)
+            {
+                calibrated.push((index, normaliser.clone()));
+            }
+        }
+
+        let inputs: Vec<_> = calibrated
+            .iter()
+            .map(|(index, normaliser)| (&windows[*index], normaliser.as_ref()))
+            .collect();
+        let measured = self.statistic.measure(&inputs)?;
+        Ok(calibrated.into_iter().map(|(index, _)| index).zip(measured))
     }
 }
 
@@ -192,32 +177,35 @@ impl<S: Statistic> Detector for Charted<S> {
                 needed: S::MIN_WINDOWS,
             });
         }
-        let mut normalisers = BTreeMap::new();
-        for (key, windows) in set.windows.iter().filter(|(_, w)| !w.is_empty()) {
-            let rows: Vec<f64> = windows.iter().flat_map(|w| w.values.iter().copied()).collect();
-            normalisers.insert(key.name(), Normaliser::fit(fields, &rows));
-        }
-        let mut pairs = Vec::with_capacity(windows);
+
+        let normalisers: BTreeMap<String, Normaliser> = set
+            .windows
+            .iter()
+            .filter(|(_, windows)| !windows.is_empty())
+            .map(|(key, windows)| (key.name(), fit_normaliser(fields, windows)))
+            .collect();
+
+        // The statistic learns only some of the windows, but the chart is fitted to all.
+        let mut inputs = Vec::with_capacity(windows);
+        let mut learned = Vec::with_capacity(windows);
         for (key, windows) in &set.windows {
-            if let Some(normaliser) = normalisers.get(&key.name()) {
-                pairs.extend(windows.iter().map(|w| (w, normaliser)));
+            let Some(normaliser) = normalisers.get(&key.name()) else { continue };
+            for (index, window) in windows.iter().enumerate() {
+                inputs.push((window, normaliser));
+                if is_learned(index) {
+                    learned.push((window, normaliser));
+                }
             }
         }
-        let mut learned = Vec::with_capacity(windows);
-        let mut rest = pairs.as_slice();
-        for count in set.windows.values().map(Vec::len).filter(|n| *n > 0) {
-            let (own, others) = rest.split_at(count);
-            learned.extend(own.iter().enumerate().filter(|(i, _)| is_learned(*i)).map(|(_, p)| *p));
-            rest = others;
-        }
         self.statistic.fit(set, &learned, options, progress)?;
+
         let mut measured: BTreeMap<String, Vec<Vec<f64>>> = BTreeMap::new();
-        for ((window, _), values) in pairs.iter().zip(self.statistic.measure(&pairs)?) {
+        for ((window, _), values) in inputs.iter().zip(self.statistic.measure(&inputs)?) {
             measured.entry(window.series.name()).or_default().push(values);
         }
         let widening = widening(fields, set, &normalisers);
         let chart = Chart::fit(fields, &self.statistic.watches(), S::ALPHA, &measured);
-        self.trained = Some(Trained { chart, normalisers, widening });
+        self.trained = Some(TrainedChart { chart, normalisers, widening });
         Ok(())
     }
 
@@ -227,45 +215,41 @@ impl<S: Statistic> Detector for Charted<S> {
         memory: &mut Memory,
     ) -> Result<Vec<Option<Score>>, ModelError> {
         let trained = self.trained()?;
-        let mut chosen = Vec::new();
-        for (i, window) in windows.iter().enumerate() {
-            if self.ensure_calibrated(window, memory)?
-                && let Some(SeriesState::Known { normaliser, .. }) =
-                    memory.series.get(&window.series)
-            {
-                chosen.push((i, normaliser.clone()));
-            }
-        }
-        let pairs: Vec<_> = chosen.iter().map(|(i, n)| (&windows[*i], n.as_ref())).collect();
-        let measured = self.statistic.measure(&pairs)?;
-        let (mut scores, mut changed) = (vec![None; windows.len()], Vec::new());
-        for ((i, _), values) in chosen.iter().zip(measured) {
-            let Some(seen) = memory.series.get_mut(&windows[*i].series) else { continue };
-            let SeriesState::Known { base, track, first, .. } = seen else {
-                changed.push(*i);
+        let mut scores = vec![None; windows.len()];
+        let mut to_repeat = Vec::new();
+        for (index, values) in self.measure_calibrated(windows, memory)? {
+            let window = &windows[index];
+            let Some(state) = memory.series.get_mut(&window.series) else { continue };
+            let SeriesState::Known { base, track, startup, .. } = state else {
+                // An earlier window of this batch has failed the start-up check, so this one was
+                // measured with a normaliser that no longer holds.
+                to_repeat.push(index);
                 continue;
             };
+
             let reading = trained.chart.update(base, &values, track);
-            let above = reading.value > reading.limit;
-            match first.as_mut().and_then(|own| own.push(windows[*i].end, above)) {
-                Some(true) => {
-                    tracing::warn!(series = %windows[*i].series, "it differs from the training data from the start: its current behaviour becomes the baseline");
-                    *seen = SeriesState::Calibrating(Vec::new());
+            if let Some(check) = startup {
+                match check.push(window.end, reading.value > reading.limit) {
+                    StartupVerdict::Undecided => {}
+                    StartupVerdict::AsTrained => *startup = None,
+                    StartupVerdict::Changed => {
+                        tracing::warn!(series = %window.series, "it differs from the training data from the start: its current behaviour becomes the baseline");
+                        *state = SeriesState::Calibrating(Vec::new());
+                    }
                 }
-                Some(false) => *first = None,
-                None => {}
             }
-            scores[*i] = Some(Score {
+            scores[index] = Some(Score {
                 kind: S::KIND,
                 value: reading.value,
                 threshold: reading.limit,
                 contributions: reading.fields,
             });
         }
-        if !changed.is_empty() {
-            let rest: Vec<Window> = changed.iter().map(|i| windows[*i].clone()).collect();
-            for (i, score) in changed.into_iter().zip(self.score(&rest, memory)?) {
-                scores[i] = score;
+
+        if !to_repeat.is_empty() {
+            let rest: Vec<Window> = to_repeat.iter().map(|index| windows[*index].clone()).collect();
+            for (index, score) in to_repeat.into_iter().zip(self.score(&rest, memory)?) {
+                scores[index] = score;
             }
         }
         Ok(scores)
@@ -306,12 +290,21 @@ fn widening(
     for (key, windows) in &set.windows {
         let Some(whole) = normalisers.get(&key.name()) else { continue };
         for stretch in windows.chunks_exact(CALIBRATION_WINDOWS) {
-            let rows: Vec<f64> = stretch.iter().flat_map(|w| w.values.iter().copied()).collect();
-            let part = Normaliser::fit(fields, &rows);
-            for (f, ratios) in ratios.iter_mut().enumerate() {
-                ratios.push(whole.fields[f].1 / part.fields[f].1);
+            let part = fit_normaliser(fields, stretch);
+            for (field, ratios) in ratios.iter_mut().enumerate() {
+                let (_, whole_scale) = whole.fields[field];
+                let (_, part_scale) = part.fields[field];
+                ratios.push(whole_scale / part_scale);
             }
         }
     }
-    ratios.iter().map(|r| if r.is_empty() { 1.0 } else { quantile(r, 0.5).max(1.0) }).collect()
+    ratios
+        .iter()
+        .map(|ratios| if ratios.is_empty() { 1.0 } else { quantile(ratios, 0.5).max(1.0) })
+        .collect()
+}
+
+fn fit_normaliser(fields: usize, windows: &[Window]) -> Normaliser {
+    let rows: Vec<f64> = windows.iter().flat_map(|window| window.values.iter().copied()).collect();
+    Normaliser::fit(fields, &rows)
 }

@@ -1,4 +1,7 @@
-//! Slow change: mean and trend of windows, smoothed over many of them.
+//! The detector `drift`, which finds slow change.
+//!
+//! It measures the mean and the trend of each field in a window. A control chart smooths both over
+//! many windows, and holds all that is learned, so the statistic itself has nothing to fit or save.
 
 use serde_json::json;
 use tidewire_stream::Window;
@@ -7,7 +10,7 @@ use super::charted::Statistic;
 use super::{Kind, Progress, TrainingSet};
 use crate::chart::{Side, Watch};
 use crate::network::FitOptions;
-use crate::numeric::mean_std;
+use crate::numeric::stats::mean;
 use crate::{ModelError, Normaliser};
 
 #[derive(Default)]
@@ -18,7 +21,9 @@ impl Statistic for Drift {
     const ALPHA: f64 = 0.2;
 
     fn watches(&self) -> Vec<Watch> {
-        vec![Watch { side: Side::Both, least: 1.0 }, Watch { side: Side::Both, least: 0.5 }]
+        let mean = Watch { side: Side::Both, least: 1.0 };
+        let trend = Watch { side: Side::Both, least: 0.5 };
+        vec![mean, trend]
     }
 
     fn fit(
@@ -32,19 +37,10 @@ impl Statistic for Drift {
     }
 
     fn measure(&self, windows: &[(&Window, &Normaliser)]) -> Result<Vec<Vec<f64>>, ModelError> {
-        let one = |window: &Window, normaliser: &Normaliser| -> Vec<f64> {
-            let half = window.length() / 2;
-            (0..window.fields)
-                .flat_map(|f| {
-                    let values: Vec<f64> =
-                        window.field(f).map(|v| normaliser.apply(f, v)).collect();
-                    let (early, late) = values.split_at(half);
-                    let trend = mean_std(late).0 - mean_std(early).0;
-                    [mean_std(&values).0, trend]
-                })
-                .collect()
-        };
-        Ok(windows.iter().map(|(w, n)| one(w, n)).collect())
+        Ok(windows
+            .iter()
+            .map(|(window, normaliser)| means_and_trends(window, normaliser))
+            .collect())
     }
 
     fn params(&self) -> serde_json::Value {
@@ -58,4 +54,19 @@ impl Statistic for Drift {
     fn load(_params: &serde_json::Value, _weights: &[f32]) -> Result<Self, ModelError> {
         Ok(Self)
     }
+}
+
+/// For each field its normalised mean, and the rise from the first half of the window to the
+/// second.
+fn means_and_trends(window: &Window, normaliser: &Normaliser) -> Vec<f64> {
+    let half = window.length() / 2;
+    let mut statistics = Vec::with_capacity(2 * window.fields);
+    for field in 0..window.fields {
+        let values: Vec<f64> =
+            window.field(field).map(|value| normaliser.apply(field, value)).collect();
+        let (early, late) = values.split_at(half);
+        statistics.push(mean(&values));
+        statistics.push(mean(late) - mean(early));
+    }
+    statistics
 }

@@ -1,4 +1,8 @@
-//! Stuck sensors: a value that has stood still for longer than it ever does.
+//! The detector `flatline`, which finds stuck sensors.
+//!
+//! A *run* is a number of consecutive rows with the same value. Training sets a limit on the runs
+//! of each field, and one on runs of whole rows. A window scores by the run that is longest for its
+//! limit.
 
 use serde::{Deserialize, Serialize};
 use tidewire_stream::{SeriesProfile, Window};
@@ -13,26 +17,43 @@ pub(crate) struct Flatline {
     /// For each field, rows without a change that are still normal; `None` for fields that stand
     /// still in normal operation.
     limits: Vec<Option<u32>>,
-    /// The same for rows that repeat in all fields: a feed that resends its last sample.
+    /// The limit for rows that repeat in all fields, as from a feed that resends its last sample.
     row_limit: Option<u32>,
 }
 
 /// Fewer equal rows than this are never suspicious.
 const MIN_RUN_ROWS: u32 = 24;
 /// How much longer than the longest run of training a value may stand still, at least.
-const FACTOR: f64 = 2.0;
+const LONGEST_RUN_FACTOR: f64 = 2.0;
 /// Chance of a run of independent repeats that is long enough to be suspicious.
 const RISK: f64 = 1e-9;
 
 /// Rows without a change that are normal, from the longest run and from the share of repeats.
-fn limit(longest: u32, share: f64, rows: u64) -> Option<u32> {
+fn run_limit(longest: u32, share: f64, rows: u64) -> Option<u32> {
     // Half of a recording without a change: standing still is normal here.
     if u64::from(longest) * 2 > rows {
         return None;
     }
+
+    // A run of n repeats has the chance `share` to the power n. This is the n that gives `RISK`.
     let by_chance = if share > 0.0 { RISK.ln() / share.min(0.999_999).ln() } else { 0.0 };
-    let normal = (FACTOR * f64::from(longest)).max(by_chance).min(f64::from(u32::MAX));
+    let normal = (LONGEST_RUN_FACTOR * f64::from(longest)).max(by_chance).min(f64::from(u32::MAX));
     Some((normal.ceil() as u32).max(MIN_RUN_ROWS))
+}
+
+fn field_limit(profile: &SeriesProfile, field: usize) -> Option<u32> {
+    let longest = profile.longest_run().get(field).copied().unwrap_or(1);
+    let share = profile.repeat_shares().get(field).copied().unwrap_or(0.0);
+    run_limit(longest, share, profile.rows())
+}
+
+fn whole_row_limit(profile: &SeriesProfile) -> Option<u32> {
+    run_limit(profile.longest_row_run(), profile.row_repeat_share(), profile.rows())
+}
+
+/// A run divided by its limit, or 0 if it has none.
+fn ratio(run: u32, limit: Option<u32>) -> f64 {
+    limit.map_or(0.0, |limit| f64::from(run) / f64::from(limit))
 }
 
 /// The highest limit among the series; `None` if any has none.
@@ -42,25 +63,30 @@ fn highest_limit(limits: impl Iterator<Item = Option<u32>>) -> Option<u32> {
 
 impl Flatline {
     pub(crate) fn load(part: &Part) -> Result<Self, ModelError> {
-        serde_json::from_value(part.params.clone()).map_err(|e| corrupt(part.kind, e))
+        serde_json::from_value(part.params.clone()).map_err(|error| corrupt(part.kind, error))
     }
 
     fn score_window(&self, window: &Window) -> Option<Score> {
-        let row = window.unchanged.iter().copied().min().unwrap_or(0);
-        let row_ratio = self.row_limit.map_or(0.0, |l| f64::from(row) / f64::from(l));
+        // The whole row has stood still for as long as the field that changed last.
+        let row_run = window.unchanged.iter().copied().min().unwrap_or(0);
+        let row_ratio = ratio(row_run, self.row_limit);
+
         let mut contributions: Vec<f64> = window
             .unchanged
             .iter()
             .zip(&self.limits)
-            .map(|(run, limit)| limit.map_or(0.0, |l| f64::from(*run) / f64::from(l)))
+            .map(|(run, limit)| ratio(*run, *limit))
             .collect();
         let by_ratio = |a: &usize, b: &usize| contributions[*a].total_cmp(&contributions[*b]);
-        let lead = (0..contributions.len()).max_by(by_ratio)?;
-        let (value, threshold) = if row_ratio > contributions[lead] {
-            contributions.iter_mut().for_each(|c| *c = c.max(row_ratio));
-            (row, self.row_limit?)
+        let leading_field = (0..contributions.len()).max_by(by_ratio)?;
+
+        let (value, threshold) = if row_ratio > contributions[leading_field] {
+            for contribution in &mut contributions {
+                *contribution = contribution.max(row_ratio);
+            }
+            (row_run, self.row_limit?)
         } else {
-            (window.unchanged[lead], self.limits[lead]?)
+            (window.unchanged[leading_field], self.limits[leading_field]?)
         };
         Some(Score {
             kind: Kind::Flatline,
@@ -82,17 +108,11 @@ impl Detector for Flatline {
         _options: &FitOptions,
         _progress: &mut dyn FnMut(Progress),
     ) -> Result<(), ModelError> {
-        let profiles = || set.profiles.values();
-        let field = |f: usize| {
-            highest_limit(profiles().map(move |p| {
-                let longest = p.longest_run().get(f).copied().unwrap_or(1);
-                let share = p.repeat_shares().get(f).copied().unwrap_or(0.0);
-                limit(longest, share, p.rows())
-            }))
-        };
-        self.limits = (0..set.fields.len()).map(field).collect();
-        let whole = |p: &SeriesProfile| limit(p.longest_row_run(), p.row_repeat_share(), p.rows());
-        self.row_limit = highest_limit(profiles().map(whole));
+        let profiles = set.profiles.values();
+        self.limits = (0..set.fields.len())
+            .map(|field| highest_limit(profiles.clone().map(|profile| field_limit(profile, field))))
+            .collect();
+        self.row_limit = highest_limit(profiles.map(whole_row_limit));
         Ok(())
     }
 
@@ -101,11 +121,11 @@ impl Detector for Flatline {
         windows: &[Window],
         _memory: &mut Memory,
     ) -> Result<Vec<Option<Score>>, ModelError> {
-        Ok(windows.iter().map(|w| self.score_window(w)).collect())
+        Ok(windows.iter().map(|window| self.score_window(window)).collect())
     }
 
     fn save(&self) -> Result<Part, ModelError> {
-        let params = serde_json::to_value(self).map_err(|e| corrupt(Kind::Flatline, e))?;
+        let params = serde_json::to_value(self).map_err(|error| corrupt(Kind::Flatline, error))?;
         Ok(Part { kind: Kind::Flatline, params, weights: Vec::new(), weight_count: 0 })
     }
 }

@@ -1,4 +1,4 @@
-//! The detectors, behind one trait.
+//! The detectors that score windows of rows, behind one trait.
 //!
 //! | kind | looks at | finds |
 //! |---|---|---|
@@ -24,6 +24,7 @@ mod charted;
 mod drift;
 mod flatline;
 mod reconstruction;
+mod series;
 mod shock;
 mod stale;
 
@@ -31,20 +32,23 @@ use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 use std::str::FromStr;
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tidewire_stream::{SeriesKey, SeriesProfile, Window};
 
 use crate::network::FitOptions;
 use crate::{ModelError, Normaliser};
 
-pub(crate) use charted::{Baseline, Charted};
+pub(crate) use charted::Charted;
 pub(crate) use drift::Drift;
 pub(crate) use flatline::Flatline;
 pub use reconstruction::Start;
 pub(crate) use reconstruction::{Autoencoder, Pca};
+pub(crate) use series::Baseline;
 pub(crate) use shock::Shock;
 pub(crate) use stale::Stale;
 
+/// The kind of a detector.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
@@ -88,14 +92,15 @@ impl fmt::Display for Kind {
 impl FromStr for Kind {
     type Err = String;
 
-    fn from_str(s: &str) -> Result<Self, String> {
-        Self::ALL.into_iter().find(|k| k.name() == s).ok_or_else(|| {
+    fn from_str(text: &str) -> Result<Self, String> {
+        Self::ALL.into_iter().find(|kind| kind.name() == text).ok_or_else(|| {
             let names = Self::ALL.map(Self::name).join(", ");
-            format!("no detector `{s}`; choose one of {names}")
+            format!("no detector `{text}`; choose one of {names}")
         })
     }
 }
 
+/// How far training is. It is reported after each epoch.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Progress {
     /// What is being trained.
@@ -146,6 +151,9 @@ pub struct Score {
     pub contributions: Vec<f64>,
 }
 
+/// If no field exceeds its threshold, those with this share of the highest contribution lead.
+const NEAR_HIGHEST_SHARE: f64 = 0.7;
+
 impl Score {
     /// `value / threshold`: above 1 is an anomaly, comparable between detectors.
     pub fn ratio(&self) -> f64 {
@@ -155,15 +163,17 @@ impl Score {
     /// The fields that lead: those above their own threshold, else those near the highest one.
     pub fn leading(&self) -> Vec<usize> {
         let highest = self.contributions.iter().copied().fold(0.0, f64::max);
-        let bar = if highest >= 1.0 { 1.0 } else { 0.7 * highest };
-        (0..self.contributions.len()).filter(|i| self.contributions[*i] >= bar).collect()
+        let threshold = if highest >= 1.0 { 1.0 } else { NEAR_HIGHEST_SHARE * highest };
+        (0..self.contributions.len())
+            .filter(|field| self.contributions[*field] >= threshold)
+            .collect()
     }
 }
 
 /// A detector's state for each series, kept between windows.
 #[derive(Debug, Default)]
 pub struct Memory {
-    pub(crate) series: HashMap<SeriesKey, charted::SeriesState>,
+    pub(crate) series: HashMap<SeriesKey, series::SeriesState>,
 }
 
 impl Memory {
@@ -176,11 +186,12 @@ impl Memory {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Part {
     pub kind: Kind,
+    /// All that the detector has learned, except for its weights.
     pub params: serde_json::Value,
-    /// Its weights; kept outside the header.
+    /// The weights, which the file holds in binary after the header.
     #[serde(skip)]
     pub weights: Vec<f32>,
-    /// How many there are.
+    /// The number of weights, which tells a reader where the next part's begin.
     pub weight_count: usize,
 }
 
@@ -250,11 +261,23 @@ pub fn new(kind: Kind) -> Box<dyn Detector> {
     }
 }
 
+/// Reads the member `name` of the parameters in a detector's part of a model file.
+fn parameter<T: DeserializeOwned>(
+    kind: Kind,
+    params: &serde_json::Value,
+    name: &str,
+) -> Result<T, ModelError> {
+    serde_json::from_value(params[name].clone())
+        .map_err(|error| corrupt(kind, format!("{name}: {error}")))
+}
+
 pub(crate) fn corrupt(kind: Kind, what: impl fmt::Display) -> ModelError {
     ModelError::Corrupt { place: format!("the {kind} detector's part"), what: what.to_string() }
 }
 
 /// Window values normalised and turned to `[fields, length]`.
 pub(crate) fn normalised(window: &Window, normaliser: &Normaliser) -> Vec<f64> {
-    (0..window.fields).flat_map(|f| window.field(f).map(move |v| normaliser.apply(f, v))).collect()
+    (0..window.fields)
+        .flat_map(|field| window.field(field).map(move |value| normaliser.apply(field, value)))
+        .collect()
 }

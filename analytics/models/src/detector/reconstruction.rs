@@ -1,11 +1,15 @@
-//! Detectors based on reconstruction error, together with the window's spread and level.
+//! The detectors `autoencoder` and `pca`, which compress a window and rebuild it.
+//!
+//! Both learn to rebuild normal windows, so a large error means a shape that training has not seen.
+//! For each field they give a control chart three statistics: that error, and the spread and the
+//! level of the values.
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tidewire_stream::Window;
 
 use super::charted::Statistic;
-use super::{Kind, Progress, TrainingSet, corrupt, normalised};
+use super::{Kind, Progress, TrainingSet, corrupt, normalised, parameter};
 use crate::chart::{Side, Watch};
 use crate::network::{FitOptions, Network, Shape, fit};
 use crate::numeric::mean_std;
@@ -23,16 +27,20 @@ const WATCHES: [Watch; 3] = [
 const EPSILON: f64 = 1e-6;
 
 /// Statistics of one normalised field: logarithms, because errors and spreads vary by factors.
-fn statistics(error: f64, values: &[f64]) -> [f64; 3] {
+fn field_statistics(error: f64, values: &[f64]) -> [f64; 3] {
     let (mean, deviation) = mean_std(values);
     [(error + EPSILON).ln(), (deviation * deviation + EPSILON).ln(), mean]
 }
 
-fn chunked(error: impl Iterator<Item = f64>, window: &[f64], length: usize) -> Vec<f64> {
-    error.zip(window.chunks_exact(length)).flat_map(|(e, values)| statistics(e, values)).collect()
+/// The statistics of all fields, from the error of each and the window as `[fields, length]`.
+fn window_statistics(errors: impl Iterator<Item = f64>, window: &[f64], length: usize) -> Vec<f64> {
+    errors
+        .zip(window.chunks_exact(length))
+        .flat_map(|(error, values)| field_statistics(error, values))
+        .collect()
 }
 
-/// The Burn network.
+/// Rebuilds windows with a convolutional network.
 #[derive(Default)]
 pub(crate) struct Autoencoder {
     network: Option<Network>,
@@ -46,12 +54,30 @@ pub struct Start {
     pub from_other: bool,
     /// Mean squared error on held-out windows after the warm start.
     pub error: f64,
-    /// The same after a cold start.
+    /// The same error after a cold start.
     pub own_error: f64,
 }
 
 /// One in this many windows, at the end, is held out for the comparison.
 const HOLDOUT_RATIO: usize = 5;
+
+/// Trains one network from the weights in `warm` and one from random weights, and compares them.
+fn compare_starts(
+    shape: Shape,
+    learned: &[f32],
+    held_out: &[f32],
+    warm: &FitOptions,
+) -> Result<Start, ModelError> {
+    let cold = FitOptions { from: None, ..warm.clone() };
+    let error = mean_error(&fit(shape, learned, warm, &mut |_| {})?, held_out)?;
+    let own_error = mean_error(&fit(shape, learned, &cold, &mut |_| {})?, held_out)?;
+    Ok(Start { from_other: error < own_error, error, own_error })
+}
+
+fn mean_error(network: &Network, windows: &[f32]) -> Result<f64, ModelError> {
+    let errors = network.errors(windows)?;
+    Ok(errors.iter().map(|error| f64::from(*error)).sum::<f64>() / errors.len() as f64)
+}
 
 impl Autoencoder {
     fn network(&self) -> Result<&Network, ModelError> {
@@ -76,26 +102,24 @@ impl Statistic for Autoencoder {
         progress: &mut dyn FnMut(Progress),
     ) -> Result<(), ModelError> {
         let shape = Shape::new(set.length, set.fields.len())?;
-        let input: Vec<f32> =
-            windows.iter().flat_map(|(w, n)| normalised(w, n)).map(|v| v as f32).collect();
+        let input: Vec<f32> = windows
+            .iter()
+            .flat_map(|(window, normaliser)| normalised(window, normaliser))
+            .map(|value| value as f32)
+            .collect();
+
         let mut options = options.clone();
         if options.from.is_some() {
-            let size = set.length * set.fields.len();
-            let (learned, rest) =
-                input.split_at(windows.len() / HOLDOUT_RATIO * (HOLDOUT_RATIO - 1) * size);
-            let error = |options: &FitOptions| -> Result<f64, ModelError> {
-                let errors = fit(shape, learned, options, &mut |_| {})?.errors(rest)?;
-                Ok(errors.iter().map(|error| f64::from(*error)).sum::<f64>() / errors.len() as f64)
-            };
-            let own = FitOptions { from: None, ..options.clone() };
-            let start =
-                Start { error: error(&options)?, own_error: error(&own)?, from_other: false };
-            let start = Start { from_other: start.error < start.own_error, ..start };
+            let learned_windows = windows.len() / HOLDOUT_RATIO * (HOLDOUT_RATIO - 1);
+            let (learned, held_out) =
+                input.split_at(learned_windows * shape.length * shape.channels);
+            let start = compare_starts(shape, learned, held_out, &options)?;
             if !start.from_other {
-                options = own;
+                options.from = None;
             }
             self.start = Some(start);
         }
+
         self.network = Some(fit(shape, &input, &options, progress)?);
         Ok(())
     }
@@ -103,15 +127,17 @@ impl Statistic for Autoencoder {
     fn measure(&self, windows: &[(&Window, &Normaliser)]) -> Result<Vec<Vec<f64>>, ModelError> {
         let network = self.network()?;
         let Shape { length, channels, .. } = network.shape();
-        let wide: Vec<Vec<f64>> = windows.iter().map(|(w, n)| normalised(w, n)).collect();
-        let narrow: Vec<f32> = wide.iter().flatten().map(|v| *v as f32).collect();
-        let errors = network.errors(&narrow)?;
-        let per_window = errors.chunks_exact(channels);
-        Ok(wide
-            .iter()
-            .zip(per_window)
-            .map(|(w, e)| chunked(e.iter().map(|e| f64::from(*e)), w, length))
-            .collect())
+        let normalised_windows: Vec<Vec<f64>> =
+            windows.iter().map(|(window, normaliser)| normalised(window, normaliser)).collect();
+        let input: Vec<f32> =
+            normalised_windows.iter().flatten().map(|value| *value as f32).collect();
+        let errors = network.errors(&input)?;
+
+        let measured =
+            normalised_windows.iter().zip(errors.chunks_exact(channels)).map(|(window, errors)| {
+                window_statistics(errors.iter().copied().map(f64::from), window, length)
+            });
+        Ok(measured.collect())
     }
 
     fn params(&self) -> serde_json::Value {
@@ -123,12 +149,11 @@ impl Statistic for Autoencoder {
     }
 
     fn weights(&self) -> Vec<f32> {
-        self.network.as_ref().map(|n| n.weights().to_vec()).unwrap_or_default()
+        self.network.as_ref().map(|network| network.weights().to_vec()).unwrap_or_default()
     }
 
     fn load(params: &serde_json::Value, weights: &[f32]) -> Result<Self, ModelError> {
-        let shape: Shape = serde_json::from_value(params["shape"].clone())
-            .map_err(|e| corrupt(Kind::Autoencoder, format!("shape: {e}")))?;
+        let shape: Shape = parameter(Self::KIND, params, "shape")?;
         // Hidden sizes follow from the others: a header with different ones is corrupt.
         if Shape::new(shape.length, shape.channels)? != shape {
             return Err(corrupt(Kind::Autoencoder, "its layer sizes are inconsistent"));
@@ -138,7 +163,7 @@ impl Statistic for Autoencoder {
     }
 }
 
-/// Principal components.
+/// Rebuilds windows from their principal components.
 #[derive(Default)]
 pub(crate) struct Pca {
     length: usize,
@@ -165,10 +190,15 @@ impl Statistic for Pca {
         options: &FitOptions,
         _progress: &mut dyn FnMut(Progress),
     ) -> Result<(), ModelError> {
-        (self.length, self.fields) = (set.length, set.fields.len());
+        self.length = set.length;
+        self.fields = set.fields.len();
+
         let stride = windows.len().div_ceil(options.windows.max(1)).max(1);
-        let input: Vec<f64> =
-            windows.iter().step_by(stride).flat_map(|(w, n)| normalised(w, n)).collect();
+        let input: Vec<f64> = windows
+            .iter()
+            .step_by(stride)
+            .flat_map(|(window, normaliser)| normalised(window, normaliser))
+            .collect();
         let size = self.length * self.fields;
         self.subspace =
             Some(Subspace::fit(size, &input, EXPLAINED_VARIANCE, MAX_COMPONENTS, options.seed));
@@ -178,16 +208,13 @@ impl Statistic for Pca {
     fn measure(&self, windows: &[(&Window, &Normaliser)]) -> Result<Vec<Vec<f64>>, ModelError> {
         let subspace =
             self.subspace.as_ref().ok_or_else(|| corrupt(Kind::Pca, "it has no components"))?;
-        let square =
-            |values: &[f64]| values.iter().map(|v| v * v).sum::<f64>() / values.len() as f64;
-        Ok(windows
-            .iter()
-            .map(|(window, normaliser)| {
-                let values = normalised(window, normaliser);
-                let residual = subspace.residual(&values);
-                chunked(residual.chunks_exact(self.length).map(square), &values, self.length)
-            })
-            .collect())
+        let measured = windows.iter().map(|(window, normaliser)| {
+            let values = normalised(window, normaliser);
+            let residual = subspace.residual(&values);
+            let errors = residual.chunks_exact(self.length).map(mean_square);
+            window_statistics(errors, &values, self.length)
+        });
+        Ok(measured.collect())
     }
 
     fn params(&self) -> serde_json::Value {
@@ -199,14 +226,22 @@ impl Statistic for Pca {
     }
 
     fn load(params: &serde_json::Value, weights: &[f32]) -> Result<Self, ModelError> {
-        let number = |name: &str| {
-            let n = params[name].as_u64().and_then(|n| usize::try_from(n).ok());
-            n.filter(|n| (1..1 << 20).contains(n))
-                .ok_or_else(|| corrupt(Kind::Pca, format!("{name} is missing or out of range")))
-        };
-        let (length, fields) = (number("length")?, number("fields")?);
+        let length = pca_dimension(params, "length")?;
+        let fields = pca_dimension(params, "fields")?;
         let subspace = Subspace::from_weights(length * fields, weights)
             .ok_or_else(|| corrupt(Kind::Pca, "its components have the wrong length"))?;
         Ok(Self { length, fields, subspace: Some(subspace) })
     }
+}
+
+/// Reads a size from a model file. The bound keeps the product of two from overflowing.
+fn pca_dimension(params: &serde_json::Value, name: &str) -> Result<usize, ModelError> {
+    match params[name].as_u64() {
+        Some(size) if (1..1 << 20).contains(&size) => Ok(size as usize),
+        _ => Err(corrupt(Kind::Pca, format!("{name} is missing or out of range"))),
+    }
+}
+
+fn mean_square(values: &[f64]) -> f64 {
+    values.iter().map(|value| value * value).sum::<f64>() / values.len() as f64
 }

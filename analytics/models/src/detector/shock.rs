@@ -1,13 +1,15 @@
-//! Sudden change: the largest move over 1, 2, 4, ... rows.
+//! The detector `shock`, which finds sudden change, such as the crash of a price.
+//!
+//! A *move* is the change of a field over a *horizon* of 1, 2, 4 or more rows. The statistics of a
+//! window, which a control chart watches, are its largest move for each field and horizon.
 
 use std::collections::BTreeMap;
 
-use serde::de::DeserializeOwned;
 use serde_json::json;
 use tidewire_stream::Window;
 
 use super::charted::Statistic;
-use super::{Kind, Progress, TrainingSet, corrupt};
+use super::{Kind, Progress, TrainingSet, parameter};
 use crate::chart::{Side, Watch};
 use crate::network::FitOptions;
 use crate::{ModelError, Normaliser};
@@ -18,10 +20,11 @@ use crate::{ModelError, Normaliser};
 #[derive(Default)]
 pub(crate) struct Shock {
     horizons: Vec<usize>,
+    /// For each field, whether it is compared by ratio.
     logarithmic: Vec<bool>,
-    /// Mean of the windows' largest moves, per field and horizon.
+    /// For each series, the mean of its windows' largest moves, per field and horizon.
     usual: BTreeMap<String, Vec<f64>>,
-    /// The same over all series, for those that training has not seen.
+    /// The same means over all series, for those that training has not seen.
     pooled: Vec<f64>,
 }
 
@@ -33,21 +36,37 @@ impl Shock {
     fn moves(&self, window: &Window, normaliser: &Normaliser) -> Vec<f64> {
         let mut moves = Vec::with_capacity(window.fields * self.horizons.len());
         for field in 0..window.fields {
-            let log = self.logarithmic.get(field).copied().unwrap_or(false);
-            let scale = normaliser.fields[field].1;
-            let level = |v: f64| if log { v.max(f64::MIN_POSITIVE).ln() } else { v / scale };
+            let is_logarithmic = self.logarithmic.get(field).copied().unwrap_or(false);
+            let (_, scale) = normaliser.fields[field];
+            let level = |value: f64| {
+                if is_logarithmic { value.max(f64::MIN_POSITIVE).ln() } else { value / scale }
+            };
             let levels: Vec<f64> = window.field(field).map(level).collect();
-            moves.extend(self.horizons.iter().map(|horizon| {
-                let later = levels.iter().skip(*horizon);
-                levels.iter().zip(later).map(|(a, b)| (b - a).abs()).fold(0.0, f64::max)
-            }));
+            moves.extend(self.horizons.iter().map(|horizon| largest_move(&levels, *horizon)));
         }
         moves
     }
+
+    /// Each largest move as a multiple of the usual one, on a logarithmic scale.
+    fn relative_moves(&self, window: &Window, normaliser: &Normaliser) -> Vec<f64> {
+        let usual = self.usual.get(&window.series.name()).unwrap_or(&self.pooled);
+        let moves = self.moves(window, normaliser).into_iter().zip(usual);
+        moves.map(|(largest, usual)| (largest / usual.max(EPSILON)).ln_1p()).collect()
+    }
+}
+
+fn largest_move(levels: &[f64], horizon: usize) -> f64 {
+    let later = levels.iter().skip(horizon);
+    levels.iter().zip(later).map(|(from, to)| (to - from).abs()).fold(0.0, f64::max)
+}
+
+fn is_always_positive(set: &TrainingSet, field: usize) -> bool {
+    set.profiles.values().all(|profile| profile.positive().get(field).copied().unwrap_or(false))
 }
 
 impl Statistic for Shock {
     const KIND: Kind = Kind::Shock;
+    /// The chart does not smooth: each window is judged alone.
     const ALPHA: f64 = 1.0;
 
     fn watches(&self) -> Vec<Watch> {
@@ -61,12 +80,13 @@ impl Statistic for Shock {
         _options: &FitOptions,
         _progress: &mut dyn FnMut(Progress),
     ) -> Result<(), ModelError> {
-        self.horizons = std::iter::successors(Some(1), |h| Some(h * 2))
-            .take_while(|h| *h < set.length)
+        self.horizons = std::iter::successors(Some(1), |horizon| Some(horizon * 2))
+            .take_while(|horizon| *horizon < set.length)
             .collect();
-        self.logarithmic = (0..set.fields.len())
-            .map(|f| set.profiles.values().all(|p| p.positive().get(f).copied().unwrap_or(false)))
-            .collect();
+        self.logarithmic =
+            (0..set.fields.len()).map(|field| is_always_positive(set, field)).collect();
+
+        // `usual` first collects sums, and is then divided by each series' number of windows.
         let width = set.fields.len() * self.horizons.len();
         let mut counts: BTreeMap<String, f64> = BTreeMap::new();
         self.pooled = vec![0.0; width];
@@ -75,25 +95,25 @@ impl Statistic for Shock {
             *counts.entry(name.clone()).or_default() += 1.0;
             let moves = self.moves(window, normaliser);
             let sums = self.usual.entry(name).or_insert_with(|| vec![0.0; width]);
-            for ((sum, pooled), m) in sums.iter_mut().zip(&mut self.pooled).zip(moves) {
-                *sum += m;
-                *pooled += m / windows.len() as f64;
+            for ((sum, pooled), largest) in sums.iter_mut().zip(&mut self.pooled).zip(moves) {
+                *sum += largest;
+                *pooled += largest / windows.len() as f64;
             }
         }
         for (name, sums) in &mut self.usual {
             let count = counts.get(name).copied().unwrap_or(1.0);
-            sums.iter_mut().for_each(|s| *s /= count);
+            for sum in sums {
+                *sum /= count;
+            }
         }
         Ok(())
     }
 
     fn measure(&self, windows: &[(&Window, &Normaliser)]) -> Result<Vec<Vec<f64>>, ModelError> {
-        let one = |window: &Window, normaliser: &Normaliser| -> Vec<f64> {
-            let usual = self.usual.get(&window.series.name()).unwrap_or(&self.pooled);
-            let moves = self.moves(window, normaliser).into_iter().zip(usual);
-            moves.map(|(m, usual)| (m / usual.max(EPSILON)).ln_1p()).collect()
-        };
-        Ok(windows.iter().map(|(w, n)| one(w, n)).collect())
+        Ok(windows
+            .iter()
+            .map(|(window, normaliser)| self.relative_moves(window, normaliser))
+            .collect())
     }
 
     fn params(&self) -> serde_json::Value {
@@ -110,18 +130,11 @@ impl Statistic for Shock {
     }
 
     fn load(params: &serde_json::Value, _weights: &[f32]) -> Result<Self, ModelError> {
-        fn get<T: DeserializeOwned>(
-            params: &serde_json::Value,
-            name: &str,
-        ) -> Result<T, ModelError> {
-            serde_json::from_value(params[name].clone())
-                .map_err(|e| corrupt(Kind::Shock, format!("{name}: {e}")))
-        }
         Ok(Self {
-            horizons: get(params, "horizons")?,
-            logarithmic: get(params, "logarithmic")?,
-            usual: get(params, "usual")?,
-            pooled: get(params, "pooled")?,
+            horizons: parameter(Self::KIND, params, "horizons")?,
+            logarithmic: parameter(Self::KIND, params, "logarithmic")?,
+            usual: parameter(Self::KIND, params, "usual")?,
+            pooled: parameter(Self::KIND, params, "pooled")?,
         })
     }
 }

@@ -1,4 +1,7 @@
-//! Dead feeds: a silence longer than any that is normal.
+//! The detector `stale`, which finds dead feeds: a silence longer than any that is normal.
+//!
+//! A dead feed gives no windows, so this detector scores none. Its caller asks
+//! [`Detector::silence`] instead, whose score and threshold are in seconds.
 
 use std::collections::BTreeMap;
 
@@ -13,20 +16,20 @@ use crate::network::FitOptions;
 pub(crate) struct Stale {
     /// Longest normal silence of each trained series, ns.
     timeouts: BTreeMap<String, i64>,
-    /// For any other series, ns; 0 when there was no series to learn from.
+    /// The timeout of any other series, in ns; 0 when there was no series to learn from.
     fallback: i64,
 }
 
-/// A silence is normal up to this many typical periods,
-const PERIODS: i64 = 20;
-/// up to this many times the longest one of training,
-const GAPS: i64 = 3;
-/// and below this, which a busy host can cause, ns.
+/// A silence is normal up to this many typical intervals between rows.
+const TIMEOUT_PERIODS: i64 = 20;
+/// A silence is also normal up to this many times the longest one of training.
+const LONGEST_GAP_FACTOR: i64 = 3;
+/// A busy host can cause a shorter silence than this.
 const MIN_TIMEOUT_NS: i64 = 2_000_000_000;
 
 impl Stale {
     pub(crate) fn load(part: &Part) -> Result<Self, ModelError> {
-        serde_json::from_value(part.params.clone()).map_err(|e| corrupt(part.kind, e))
+        serde_json::from_value(part.params.clone()).map_err(|error| corrupt(part.kind, error))
     }
 }
 
@@ -43,9 +46,9 @@ impl Detector for Stale {
     ) -> Result<(), ModelError> {
         for (key, profile) in &set.profiles {
             let Some(period) = profile.period() else { continue };
-            let (periods, gaps) =
-                (period.saturating_mul(PERIODS), profile.longest_gap().saturating_mul(GAPS));
-            let timeout = periods.max(gaps).max(MIN_TIMEOUT_NS);
+            let by_period = period.saturating_mul(TIMEOUT_PERIODS);
+            let by_longest_gap = profile.longest_gap().saturating_mul(LONGEST_GAP_FACTOR);
+            let timeout = by_period.max(by_longest_gap).max(MIN_TIMEOUT_NS);
             self.timeouts.insert(key.name(), timeout);
         }
         self.fallback = self.timeouts.values().copied().max().unwrap_or(0);
@@ -71,7 +74,7 @@ impl Detector for Stale {
     }
 
     fn save(&self) -> Result<Part, ModelError> {
-        let params = serde_json::to_value(self).map_err(|e| corrupt(Kind::Stale, e))?;
+        let params = serde_json::to_value(self).map_err(|error| corrupt(Kind::Stale, error))?;
         Ok(Part { kind: Kind::Stale, params, weights: Vec::new(), weight_count: 0 })
     }
 }

@@ -1,4 +1,7 @@
-//! The model file.
+//! Reads and writes the model file, `.twm`.
+//!
+//! A model of windows has a *part* in the header for each detector, whose weights follow in binary.
+//! A model of relations has no parts: all of it is in the header's member `relations`.
 //!
 //! ```text
 //! offset  bytes  what
@@ -16,7 +19,7 @@ use tidewire_log::files::{OsFiles, replace_via};
 
 use super::{Header, Model};
 use crate::relations::Relations;
-use crate::{Kind, ModelError, detector};
+use crate::{Detector, Kind, ModelError, Part, detector};
 
 const MAGIC: &[u8; 8] = b"TWMODEL\n";
 
@@ -24,9 +27,14 @@ const MAGIC: &[u8; 8] = b"TWMODEL\n";
 pub const FORMAT: u32 = 1;
 
 /// Bytes before the header.
-const HEAD: usize = 20;
+const FORMAT_OFFSET: usize = 8;
+const HEADER_LENGTH_OFFSET: usize = 12;
+const WEIGHT_COUNT_OFFSET: usize = 16;
+const HEADER_OFFSET: usize = 20;
+const WEIGHT_BYTES: usize = 4;
+const CRC_BYTES: usize = 4;
 
-/// The header of a model of relations, which holds all of that.
+/// The header of a model of relations, with the whole model as one more member.
 #[derive(serde::Serialize)]
 struct WithRelations<'a> {
     #[serde(flatten)]
@@ -38,9 +46,81 @@ fn parse_header(json: &[u8]) -> serde_json::Result<(Header, Option<Relations>)> 
     let mut header: serde_json::Map<_, _> = serde_json::from_slice(json)?;
     let relations = header.remove("relations").map(serde_json::from_value).transpose()?;
     if relations.is_some() {
+        // The file says `relations`, which the public enum `Kind` lacks, so a stand-in is parsed.
         header.insert("kind".into(), Kind::Autoencoder.name().into());
     }
     Ok((serde_json::from_value(header.into())?, relations))
+}
+
+/// The contents of a file whose magic, format, length and checksum are right.
+struct FileSections<'a> {
+    header: &'a [u8],
+    weights: &'a [u8],
+}
+
+impl<'a> FileSections<'a> {
+    fn parse(bytes: &'a [u8], place: &str) -> Result<Self, ModelError> {
+        if !bytes.starts_with(MAGIC) {
+            return Err(ModelError::NotAModel { place: place.into() });
+        }
+        let truncated =
+            |expected| ModelError::Truncated { place: place.into(), found: bytes.len(), expected };
+        let number_at = |offset| read_u32(bytes, offset).ok_or_else(|| truncated(HEADER_OFFSET));
+
+        let format = number_at(FORMAT_OFFSET)?;
+        if format > FORMAT {
+            return Err(ModelError::NewerFormat {
+                place: place.into(),
+                found: format,
+                known: FORMAT,
+            });
+        }
+
+        let weights_offset = HEADER_OFFSET + number_at(HEADER_LENGTH_OFFSET)? as usize;
+        let crc_offset = weights_offset + WEIGHT_BYTES * number_at(WEIGHT_COUNT_OFFSET)? as usize;
+        let expected =
+            read_u32(bytes, crc_offset).ok_or_else(|| truncated(crc_offset + CRC_BYTES))?;
+        let found = crc32fast::hash(&bytes[..crc_offset]);
+        if expected != found {
+            return Err(ModelError::Checksum { place: place.into(), found, expected });
+        }
+        Ok(Self {
+            header: &bytes[HEADER_OFFSET..weights_offset],
+            weights: &bytes[weights_offset..crc_offset],
+        })
+    }
+}
+
+fn read_u32(bytes: &[u8], offset: usize) -> Option<u32> {
+    let number = bytes.get(offset..)?.first_chunk()?;
+    Some(u32::from_le_bytes(*number))
+}
+
+/// Gives each part its weights, and builds its detector.
+fn load_detectors(
+    parts: &mut [Part],
+    weights: &[u8],
+    place: &str,
+) -> Result<Vec<Box<dyn Detector>>, ModelError> {
+    if parts.is_empty() {
+        return Err(corrupt(place, "it holds no detector"));
+    }
+
+    let (weights, _) = weights.as_chunks::<WEIGHT_BYTES>();
+    let mut weights = weights.iter().copied().map(f32::from_le_bytes);
+    let mut detectors = Vec::with_capacity(parts.len());
+    for part in parts {
+        part.weights = weights.by_ref().take(part.weight_count).collect();
+        if part.weights.len() != part.weight_count {
+            return Err(corrupt(place, format!("the {} part has too few weights", part.kind)));
+        }
+        detectors.push(detector::load(part)?);
+    }
+    Ok(detectors)
+}
+
+fn corrupt(place: &str, what: impl ToString) -> ModelError {
+    ModelError::Corrupt { place: place.into(), what: what.to_string() }
 }
 
 impl Model {
@@ -58,19 +138,24 @@ impl Model {
     /// # Errors
     /// When the header has no JSON form or exceeds 4 GiB.
     pub fn to_bytes(&self) -> Result<Vec<u8>, ModelError> {
-        let bad = |what: String| ModelError::Corrupt { place: self.header.id.clone(), what };
-        let header = self.header_json().map_err(|e| bad(e.to_string()))?;
-        let weights: usize = self.header.parts.iter().map(|p| p.weights.len()).sum();
-        let length = |n: usize| u32::try_from(n).map_err(|_| bad(format!("{n} is too long")));
-        let mut out = Vec::with_capacity(HEAD + header.len() + 4 * weights + 4);
+        let id = &self.header.id;
+        let header = self.header_json().map_err(|error| corrupt(id, error))?;
+        let weight_count: usize = self.header.parts.iter().map(|part| part.weights.len()).sum();
+        let to_u32 = |count: usize| {
+            u32::try_from(count).map_err(|_| corrupt(id, format!("{count} is too long")))
+        };
+
+        let size = HEADER_OFFSET + header.len() + WEIGHT_BYTES * weight_count + CRC_BYTES;
+        let mut out = Vec::with_capacity(size);
         out.extend_from_slice(MAGIC);
         out.extend_from_slice(&FORMAT.to_le_bytes());
-        out.extend_from_slice(&length(header.len())?.to_le_bytes());
-        out.extend_from_slice(&length(weights)?.to_le_bytes());
+        out.extend_from_slice(&to_u32(header.len())?.to_le_bytes());
+        out.extend_from_slice(&to_u32(weight_count)?.to_le_bytes());
         out.extend_from_slice(&header);
-        for weight in self.header.parts.iter().flat_map(|p| &p.weights) {
+        for weight in self.header.parts.iter().flat_map(|part| &part.weights) {
             out.extend_from_slice(&weight.to_le_bytes());
         }
+
         let crc = crc32fast::hash(&out);
         out.extend_from_slice(&crc.to_le_bytes());
         Ok(out)
@@ -81,53 +166,18 @@ impl Model {
     /// # Errors
     /// When the bytes are no model, of a newer format, cut short or damaged.
     pub fn from_bytes(bytes: &[u8], place: &str) -> Result<Self, ModelError> {
-        let place = place.to_string();
-        if bytes.len() < 8 || bytes[..8] != *MAGIC {
-            return Err(ModelError::NotAModel { place });
-        }
-        let short =
-            |expected| ModelError::Truncated { place: place.clone(), found: bytes.len(), expected };
-        let number = |at: usize| {
-            let four = bytes.get(at..at + 4).and_then(|b| b.try_into().ok());
-            four.map(u32::from_le_bytes).ok_or_else(|| short(HEAD))
-        };
-        let format = number(8)?;
-        if format > FORMAT {
-            return Err(ModelError::NewerFormat { place, found: format, known: FORMAT });
-        }
-        let (header_len, weight_count) = (number(12)? as usize, number(16)? as usize);
-        let weights_at = HEAD + header_len;
-        let crc_at = weights_at + 4 * weight_count;
-        if bytes.len() < crc_at + 4 {
-            return Err(short(crc_at + 4));
-        }
-        let (expected, found) = (number(crc_at)?, crc32fast::hash(&bytes[..crc_at]));
-        if expected != found {
-            return Err(ModelError::Checksum { place, found, expected });
-        }
-        let corrupt = |what: String| ModelError::Corrupt { place: place.clone(), what };
-        let (mut header, relations) =
-            parse_header(&bytes[HEAD..weights_at]).map_err(|e| corrupt(format!("header: {e}")))?;
+        let sections = FileSections::parse(bytes, place)?;
+        let (mut header, relations) = parse_header(sections.header)
+            .map_err(|error| corrupt(place, format!("header: {error}")))?;
+
         if let Some(relations) = relations {
-            if !relations.fits(header.fields.len()) {
-                return Err(corrupt("its relations are for another number of fields".into()));
+            if !relations.is_valid_for(header.fields.len()) {
+                return Err(corrupt(place, "its relations are for another number of fields"));
             }
             return Ok(Self::of_relations(header, relations));
         }
-        let mut weights = bytes[weights_at..crc_at]
-            .chunks_exact(4)
-            .map(|b| f32::from_le_bytes([b[0], b[1], b[2], b[3]]));
-        let mut detectors = Vec::with_capacity(header.parts.len());
-        for part in &mut header.parts {
-            part.weights = weights.by_ref().take(part.weight_count).collect();
-            if part.weights.len() != part.weight_count {
-                return Err(corrupt(format!("the {} part has too few weights", part.kind)));
-            }
-            detectors.push(detector::load(part)?);
-        }
-        if detectors.is_empty() {
-            return Err(corrupt("it holds no detector".into()));
-        }
+
+        let detectors = load_detectors(&mut header.parts, sections.weights, place)?;
         Ok(Self { header, detectors, relations: None })
     }
 
@@ -138,14 +188,14 @@ impl Model {
     pub fn save(&self, path: &Path) -> Result<(), ModelError> {
         let failed = |source| ModelError::Io { path: path.to_path_buf(), source };
         let bytes = self.to_bytes()?;
-        let beside = path.with_extension("twm.tmp");
-        replace_via(&OsFiles, path, &beside, &bytes).map_err(failed)
+        let temporary = path.with_extension("twm.tmp");
+        replace_via(&OsFiles, path, &temporary, &bytes).map_err(failed)
     }
 
     /// Reads a model's file.
     ///
     /// # Errors
-    /// As [`from_bytes`](Self::from_bytes), and when the file cannot be read.
+    /// When the file cannot be read, or [`from_bytes`](Self::from_bytes) refuses it.
     pub fn load(path: &Path) -> Result<Self, ModelError> {
         let bytes = std::fs::read(path)
             .map_err(|source| ModelError::Io { path: path.to_path_buf(), source })?;

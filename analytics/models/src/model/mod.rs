@@ -1,5 +1,8 @@
 //! A trained model: what it was trained on, its detectors, its file.
 //!
+//! A [`Model`] is one of two things. A *model of relations*, the default, wraps [`Relations`]. A
+//! *model of windows* has a main detector and some rule-based ones, which a [`Scorer`] applies:
+//!
 //! ```
 //! use tidewire_models::{Kind, Model, ModelSpec, Scorer, TrainingSet};
 //! use tidewire_stream::{Row, SeriesKey, SeriesProfile, WindowSpec, Windows};
@@ -83,7 +86,7 @@ pub struct Header {
     pub window: WindowSpec,
     /// What it was trained on.
     pub training: TrainingRange,
-    /// Its detectors, the main one first; their weights follow the header in this order.
+    /// The model's detectors, the main one first; their weights follow the header in this order.
     pub parts: Vec<Part>,
 }
 
@@ -102,7 +105,21 @@ pub struct TrainingRange {
     pub loss: Option<f64>,
 }
 
-/// A main detector with rules beside it, ready to score.
+impl TrainingRange {
+    fn of_set(set: &TrainingSet, loss: Option<f64>) -> Self {
+        let ranges = set.profiles.values().filter_map(|profile| profile.range());
+        Self {
+            start: ranges.clone().map(|(start, _)| start).min().unwrap_or(0),
+            end: ranges.map(|(_, end)| end).max().unwrap_or(0),
+            rows: set.profiles.values().map(|profile| profile.rows()).sum(),
+            windows: set.len(),
+            series: set.windows.keys().map(|key| key.name()).collect(),
+            loss,
+        }
+    }
+}
+
+/// A trained model of windows or of relations, ready to score.
 pub struct Model {
     header: Header,
     detectors: Vec<Box<dyn Detector>>,
@@ -123,23 +140,15 @@ impl Model {
     ) -> Result<Self, ModelError> {
         let mut loss = None;
         let mut detectors = Vec::new();
-        for kind in companions(spec.kind) {
+        for kind in with_companions(spec.kind) {
             let mut detector = detector::new(kind);
-            detector.train(set, options, &mut |p| {
-                loss = Some(p.loss);
-                progress(p);
+            detector.train(set, options, &mut |epoch| {
+                loss = Some(epoch.loss);
+                progress(epoch);
             })?;
             detectors.push(detector);
         }
-        let ranges = set.profiles.values().filter_map(|p| p.range());
-        let training = TrainingRange {
-            start: ranges.clone().map(|r| r.0).min().unwrap_or(0),
-            end: ranges.map(|r| r.1).max().unwrap_or(0),
-            rows: set.profiles.values().map(|p| p.rows()).sum(),
-            windows: set.len(),
-            series: set.windows.keys().map(|k| k.name()).collect(),
-            loss,
-        };
+
         let header = Header {
             schema: fields_hash(&spec.type_name, &set.fields),
             id: spec.id,
@@ -148,13 +157,14 @@ impl Model {
             type_name: spec.type_name,
             fields: set.fields.clone(),
             window: spec.window,
-            training,
-            parts: detectors.iter().map(|d| d.save()).collect::<Result<_, _>>()?,
+            training: TrainingRange::of_set(set, loss),
+            parts: detectors.iter().map(|detector| detector.save()).collect::<Result<_, _>>()?,
         };
         Ok(Self { header, detectors, relations: None })
     }
 
-    /// A model of relations. [`Kind`] is closed, so the `kind` of its header means nothing: [`Self::describe`] has the right one.
+    /// A model of relations. The public enum [`Kind`] cannot get another variant, so the `kind` of
+    /// its header means nothing: [`Self::describe`] has the right one.
     pub fn of_relations(header: Header, relations: Relations) -> Self {
         Self { header, detectors: Vec::new(), relations: Some(relations) }
     }
@@ -163,7 +173,7 @@ impl Model {
         self.relations.as_ref()
     }
 
-    /// Its header as JSON.
+    /// The header as JSON, with the true kind.
     pub fn describe(&self) -> serde_json::Value {
         let mut header = serde_json::json!(self.header);
         header["kind"] = self.kind_name().into();
@@ -184,15 +194,17 @@ impl Model {
     /// # Errors
     /// It is not an autoencoder, or has another number of fields or rows.
     pub fn weights_for(&self, fields: usize, length: usize) -> Result<Vec<f32>, ModelError> {
-        let other = |what: String| ModelError::NoStart { id: self.header.id.clone(), what };
-        let part = self.header.parts.iter().find(|part| part.kind == Kind::Autoencoder);
-        let part =
-            part.ok_or_else(|| other(format!("it is a {}, not an autoencoder", self.kind_name())))?;
-        let own = (self.header.fields.len(), self.header.window.length);
-        if own != (fields, length) {
-            return Err(other(format!(
-                "it takes windows of {} rows of {} fields, not of {length} of {fields}",
-                own.1, own.0
+        let refusal = |what: String| ModelError::NoStart { id: self.header.id.clone(), what };
+        let Some(part) = self.autoencoder_part() else {
+            return Err(refusal(format!("it is a {}, not an autoencoder", self.kind_name())));
+        };
+
+        let trained_fields = self.header.fields.len();
+        let trained_length = self.header.window.length;
+        if trained_fields != fields || trained_length != length {
+            return Err(refusal(format!(
+                "it takes windows of {trained_length} rows of {trained_fields} fields, \
+                 not of {length} of {fields}"
             )));
         }
         Ok(part.weights.clone())
@@ -203,11 +215,15 @@ impl Model {
         if let Some(relations) = &self.relations {
             return relations.comparison();
         }
-        let part = self.header.parts.iter().find(|part| part.kind == Kind::Autoencoder)?;
+        let part = self.autoencoder_part()?;
         serde_json::from_value(part.params["statistic"]["start"].clone()).ok()
     }
 
-    /// Its detectors, the main one first.
+    fn autoencoder_part(&self) -> Option<&Part> {
+        self.header.parts.iter().find(|part| part.kind == Kind::Autoencoder)
+    }
+
+    /// The model's detectors, the main one first.
     pub fn detectors(&self) -> &[Box<dyn Detector>] {
         &self.detectors
     }
@@ -240,7 +256,7 @@ impl std::fmt::Debug for Model {
 }
 
 /// The main detector, and the rule-based ones that cover its blind spots.
-fn companions(kind: Kind) -> Vec<Kind> {
+fn with_companions(kind: Kind) -> Vec<Kind> {
     match kind {
         Kind::Autoencoder | Kind::Pca => vec![kind, Kind::Drift, Kind::Flatline, Kind::Stale],
         Kind::Drift | Kind::Shock => vec![kind, Kind::Flatline, Kind::Stale],

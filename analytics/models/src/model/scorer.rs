@@ -1,4 +1,7 @@
 //! Applies a model to the windows of many series.
+//!
+//! The model is shared and does not change. The scorer holds what its detectors learn while they
+//! run: the *baseline* of each series, which says what is normal for it.
 
 use std::sync::Arc;
 
@@ -13,6 +16,7 @@ use crate::{ModelError, Score};
 #[derive(Debug)]
 pub struct Scorer {
     model: Arc<Model>,
+    /// One memory for each of the model's detectors, in their order.
     memories: Vec<Memory>,
 }
 
@@ -44,7 +48,7 @@ impl Scorer {
         for (detector, memory) in self.model.detectors.iter().zip(&mut self.memories) {
             for (best, score) in best.iter_mut().zip(detector.score(windows, memory)?) {
                 let Some(score) = score else { continue };
-                if best.as_ref().is_none_or(|b| score.ratio() > b.ratio()) {
+                if best.as_ref().is_none_or(|best| score.ratio() > best.ratio()) {
                     *best = Some(score);
                 }
             }
@@ -54,22 +58,28 @@ impl Scorer {
 
     /// Scores a silence of `idle` ns.
     pub fn silence(&self, series: &SeriesKey, idle: i64) -> Option<Score> {
-        let scores = self.model.detectors.iter().filter_map(|d| d.silence(series, idle));
+        let scores =
+            self.model.detectors.iter().filter_map(|detector| detector.silence(series, idle));
         scores.max_by(|a, b| a.ratio().total_cmp(&b.ratio()))
     }
 
     /// What has been learned about a series since training.
     pub fn calibration(&self, series: &SeriesKey) -> Calibration {
-        Calibration(self.memories.iter().map(|it| it.series.get(series)?.baseline()).collect())
+        Calibration(
+            self.memories.iter().map(|memory| memory.series.get(series)?.baseline()).collect(),
+        )
     }
 
     /// Continues a series with the calibration that a scorer of the same model gave.
     pub fn restore(&mut self, series: &SeriesKey, calibration: Calibration) {
         for (memory, baseline) in self.memories.iter_mut().zip(calibration.0) {
-            memory.series.extend(baseline.map(|baseline| (series.clone(), baseline.into())));
+            if let Some(baseline) = baseline {
+                memory.series.insert(series.clone(), baseline.into());
+            }
         }
     }
 
+    /// Forgets what has been learned about a series since training.
     pub fn remove(&mut self, series: &SeriesKey) {
         for memory in &mut self.memories {
             memory.remove(series);

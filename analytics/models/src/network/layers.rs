@@ -1,4 +1,8 @@
-//! Forward pass, reconstruction errors, gradients.
+//! Runs the convolutional autoencoder: its forward pass, reconstruction errors and gradients.
+//!
+//! Two strided convolutions compress a window to a *code* of an eighth of its length. Two more
+//! rebuild it: each computes several channels for one, which are then interleaved in time. A
+//! *channel* of the input is one field.
 
 use burn::tensor::activation::relu;
 use burn::tensor::module::conv1d;
@@ -6,6 +10,7 @@ use burn::tensor::ops::ConvOptions;
 use burn::tensor::{Device, Tensor, TensorData};
 
 use super::shape::{Conv, Shape};
+use super::tensors::{take_gradient, to_vec};
 use crate::ModelError;
 
 /// An autoencoder with its weights; cheap to share between threads.
@@ -13,19 +18,19 @@ use crate::ModelError;
 pub struct Network {
     shape: Shape,
     weights: Vec<f32>,
-    layers: Vec<Layer>,
+    layers: Vec<ConvLayer>,
     device: Device,
 }
 
 #[derive(Clone, Debug)]
-struct Layer {
+struct ConvLayer {
     conv: Conv,
     weight: Tensor<3>,
     bias: Tensor<1>,
 }
 
 /// Windows that go through the network at a time.
-const BATCH: usize = 256;
+const BATCH_WINDOWS: usize = 256;
 
 impl Network {
     /// A network for inference.
@@ -33,40 +38,30 @@ impl Network {
     /// # Errors
     /// When the number of weights is not [`Shape::size`].
     pub fn from_weights(shape: Shape, weights: Vec<f32>) -> Result<Self, ModelError> {
-        Self::on(shape, weights, Device::flex())
+        Self::on_device(shape, weights, Device::flex())
     }
 
     /// A network whose next forward pass can be differentiated.
     pub(super) fn trainable(shape: Shape, weights: Vec<f32>) -> Result<Self, ModelError> {
-        Self::on(shape, weights, Device::flex().autodiff())
+        Self::on_device(shape, weights, Device::flex().autodiff())
     }
 
-    fn on(shape: Shape, weights: Vec<f32>, device: Device) -> Result<Self, ModelError> {
+    fn on_device(shape: Shape, weights: Vec<f32>, device: Device) -> Result<Self, ModelError> {
         if weights.len() != shape.size() {
             return Err(ModelError::Corrupt {
                 place: "autoencoder".into(),
                 what: format!("found {} weights, expected {}", weights.len(), shape.size()),
             });
         }
+
+        let mut layers = Vec::new();
         let mut rest = weights.as_slice();
-        let mut take = |n: usize| {
-            let (head, tail) = rest.split_at(n);
-            rest = tail;
-            head.to_vec()
-        };
-        let layers = shape.layers().map(|conv| {
-            let dims = [conv.outputs, conv.inputs, conv.kernel];
-            let weight = TensorData::new(take(conv.weights()), dims);
-            let bias = TensorData::new(take(conv.outputs), [conv.outputs]);
-            let (weight, bias) =
-                (Tensor::<3>::from_data(weight, &device), Tensor::<1>::from_data(bias, &device));
-            if device.is_autodiff() {
-                Layer { conv, weight: weight.require_grad(), bias: bias.require_grad() }
-            } else {
-                Layer { conv, weight, bias }
-            }
-        });
-        Ok(Self { shape, layers: layers.to_vec(), weights, device })
+        for conv in shape.layers() {
+            let (parameters, later) = rest.split_at(conv.size());
+            layers.push(ConvLayer::new(conv, parameters, &device));
+            rest = later;
+        }
+        Ok(Self { shape, layers, weights, device })
     }
 
     /// Sizes of the layers.
@@ -89,13 +84,11 @@ impl Network {
     pub fn errors(&self, windows: &[f32]) -> Result<Vec<f32>, ModelError> {
         let size = self.shape.channels * self.shape.length;
         let mut errors = Vec::with_capacity(windows.len() / self.shape.length);
-        for batch in windows.chunks(size * BATCH) {
+        for batch in windows.chunks(size * BATCH_WINDOWS) {
             let input = self.tensor(batch);
             let difference = self.forward(input.clone()) - input;
             let means = difference.square().mean_dim(2);
-            errors.extend(
-                means.try_into_vec_as::<f32>().map_err(|e| ModelError::Tensor(e.to_string()))?,
-            );
+            errors.extend(to_vec(means)?);
         }
         Ok(errors)
     }
@@ -103,18 +96,15 @@ impl Network {
     /// Loss of a batch and its gradient by every weight, in the order of
     /// [`weights`](Self::weights).
     pub(super) fn gradient(&self, batch: &[f32]) -> Result<(f64, Vec<f32>), ModelError> {
-        let failed = |e: burn::tensor::TensorReadError| ModelError::Tensor(e.to_string());
         let input = self.tensor(batch);
         let loss = (self.forward(input.clone()) - input).square().mean();
         let mut gradients = loss.backward();
-        let value = loss.try_into_vec_as::<f32>().map_err(failed)?[0];
+        let value = to_vec(loss)?[0];
+
         let mut flat = Vec::with_capacity(self.weights.len());
         for layer in &self.layers {
-            let missing = || ModelError::Tensor("a layer has no gradient".into());
-            let weight = layer.weight.grad_remove(&mut gradients).ok_or_else(missing)?;
-            flat.extend(weight.try_into_vec_as::<f32>().map_err(failed)?);
-            let bias = layer.bias.grad_remove(&mut gradients).ok_or_else(missing)?;
-            flat.extend(bias.try_into_vec_as::<f32>().map_err(failed)?);
+            flat.extend(take_gradient(&layer.weight, &mut gradients)?);
+            flat.extend(take_gradient(&layer.bias, &mut gradients)?);
         }
         Ok((f64::from(value), flat))
     }
@@ -134,7 +124,20 @@ impl Network {
     }
 }
 
-impl Layer {
+impl ConvLayer {
+    /// `parameters` has the layer's weights, and then its biases.
+    fn new(conv: Conv, parameters: &[f32], device: &Device) -> Self {
+        let (weights, biases) = parameters.split_at(conv.weights());
+        let dims = [conv.outputs, conv.inputs, conv.kernel];
+        let weight = Tensor::<3>::from_data(TensorData::new(weights.to_vec(), dims), device);
+        let bias = Tensor::<1>::from_data(TensorData::new(biases.to_vec(), [conv.outputs]), device);
+        if device.is_autodiff() {
+            Self { conv, weight: weight.require_grad(), bias: bias.require_grad() }
+        } else {
+            Self { conv, weight, bias }
+        }
+    }
+
     fn forward(&self, input: Tensor<3>) -> Tensor<3> {
         let Conv { stride, padding, .. } = self.conv;
         let options = ConvOptions::new([stride], [padding], [1], 1);
@@ -142,13 +145,10 @@ impl Layer {
     }
 }
 
-/// `[batch, channels * factor, length]` to `[batch, channels, length * factor]`.
+/// Turns `[batch, channels * factor, length]` to `[batch, channels, length * factor]`.
 fn interleave(x: Tensor<3>, factor: usize) -> Tensor<3> {
     let [batch, channels, length] = x.dims();
     let channels = channels / factor;
-    x.reshape([batch, channels, factor, length]).swap_dims(2, 3).reshape([
-        batch,
-        channels,
-        length * factor,
-    ])
+    let by_time = x.reshape([batch, channels, factor, length]).swap_dims(2, 3);
+    by_time.reshape([batch, channels, length * factor])
 }

@@ -12,16 +12,21 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tidewire_forecast::{Predictor, Ridge};
 
-use super::adam::Adam;
+use super::adam::{Adam, cosine_decay};
+use super::tensors::{take_gradient, to_vec};
 use crate::{Kind, ModelError, Progress};
 
-/// The maximum number of inputs (lags), and the number of hidden units.
+/// The network gets one input (lag) for this many values of the longest series, up to a maximum.
+/// With fewer inputs than the minimum, it is not trained.
+const VALUES_PER_INPUT: usize = 10;
+const MIN_INPUTS: usize = 8;
 const MAX_INPUTS: usize = 168;
-const HIDDEN: usize = 48;
+const HIDDEN_UNITS: usize = 48;
 
-/// Training steps, windows per batch, and the initial learning rate.
-const TRAINING_STEPS: usize = 600;
-const BATCH: usize = 128;
+const TRAINING_ROUNDS: usize = 600;
+/// Each round learns this many random windows.
+const BATCH_WINDOWS: usize = 128;
+/// The rate of the first round. It decays to a twentieth.
 const LEARNING_RATE: f64 = 1e-3;
 
 /// The L2 penalty of the initial regression.
@@ -29,25 +34,56 @@ const PENALTY: f64 = 0.03;
 
 /// A trained network. Clones share the weights.
 #[derive(Clone, Debug)]
-pub struct Mixer(Arc<Weights>);
+pub struct Mixer(Arc<MixerWeights>);
 
 #[derive(Debug)]
-struct Weights {
+struct MixerWeights {
+    shape: MixerShape,
+    /// All parameters, in the order of [`MixerShape::dims`].
+    flat: Vec<f32>,
+}
+
+/// The network reads `inputs` values, and predicts the next `steps`.
+#[derive(Clone, Copy, Debug)]
+struct MixerShape {
     inputs: usize,
     steps: usize,
-    /// Hidden x inputs, hidden; steps x hidden, steps; steps x inputs.
-    parts: [Vec<f32>; 5],
+}
+
+impl MixerShape {
+    /// The rows and columns of each parameter: the hidden layer's weights and biases, the output's
+    /// weights and biases, and the weights of the skip connection.
+    fn dims(self) -> [[usize; 2]; 5] {
+        let Self { inputs, steps } = self;
+        [
+            [HIDDEN_UNITS, inputs],
+            [1, HIDDEN_UNITS],
+            [steps, HIDDEN_UNITS],
+            [1, steps],
+            [steps, inputs],
+        ]
+    }
+
+    fn split(self, flat: &[f32]) -> [&[f32]; 5] {
+        let mut rest = flat;
+        self.dims().map(|[rows, columns]| {
+            let (parameter, later) = rest.split_at(rows * columns);
+            rest = later;
+            parameter
+        })
+    }
 }
 
 /// The network, applied to a series with its own scale.
 #[derive(Debug)]
-struct Scaled {
+struct ScaledMixer {
     mixer: Mixer,
     scale: f64,
 }
 
 impl Mixer {
-    /// Learns from series, each with the same weight whatever its size. `None` if there is too little to learn from.
+    /// Learns from series, each with the same weight whatever its size. `None` if there is too
+    /// little to learn from.
     ///
     /// # Errors
     /// When the loss is not finite or the tensor library fails.
@@ -58,142 +94,165 @@ impl Mixer {
         progress: &mut dyn FnMut(Progress),
     ) -> Result<Option<Self>, ModelError> {
         let longest = series.iter().map(Vec::len).max().unwrap_or_default();
-        let inputs = MAX_INPUTS.min(longest / 10);
-        let even: Vec<Vec<f64>> = series
+        let inputs = MAX_INPUTS.min(longest / VALUES_PER_INPUT);
+        if inputs < MIN_INPUTS {
+            return Ok(None);
+        }
+
+        let scaled: Vec<Vec<f64>> = series
             .iter()
             .filter(|values| values.len() > 2 * (inputs + steps))
-            .filter_map(|values| {
-                let scale = scale(values).filter(|scale| *scale > 0.0)?;
-                Some(values.iter().map(|value| value / scale).collect())
-            })
+            .filter_map(|values| at_unit_scale(values))
             .collect();
-        let parts: Vec<&[f64]> = even.iter().map(Vec::as_slice).collect();
-        let first =
-            if inputs < 8 { None } else { Ridge::learn_all(&parts, inputs, steps, PENALTY) };
-        let Some(first) = first else { return Ok(None) };
+        let scaled: Vec<&[f64]> = scaled.iter().map(Vec::as_slice).collect();
+        let Some(ridge) = Ridge::learn_all(&scaled, inputs, steps, PENALTY) else {
+            return Ok(None);
+        };
+
+        let shape = MixerShape { inputs, steps };
         let mut rng = StdRng::seed_from_u64(seed);
-        let bound = 1.0 / (inputs as f32).sqrt();
-        let mut weights: Vec<f32> =
-            (0..HIDDEN * (inputs + 1)).map(|_| rng.random_range(-bound..bound)).collect();
-        // The hidden layer's output weights start at zero.
-        weights.resize(weights.len() + steps * (HIDDEN + 1), 0.0);
-        weights.extend(first.weights().iter().map(|weight| *weight as f32));
-        let mut adam = Adam::new(weights.len());
-        let (mut input, mut truth) = (Vec::new(), Vec::new());
-        for round in 0..TRAINING_STEPS {
-            input.clear();
-            truth.clear();
-            for _ in 0..BATCH {
-                let own = &even[rng.random_range(0..even.len())];
-                let start = rng.random_range(0..=own.len() - inputs - steps);
-                let (known, next) = own[start..start + inputs + steps].split_at(inputs);
-                let last = known[inputs - 1];
-                input.extend(known.iter().map(|value| (value - last) as f32));
-                truth.extend(next.iter().map(|value| (value - last) as f32));
-            }
-            let (loss, gradient) = gradient(&weights, &input, &truth, (inputs, steps))?;
+        let mut weights = MixerWeights::initial(shape, &ridge, &mut rng);
+        let mut adam = Adam::new(weights.flat.len());
+        let mut batch = WindowBatch::default();
+        for round in 0..TRAINING_ROUNDS {
+            batch.draw(&scaled, shape, &mut rng);
+            let (loss, gradient) = weights.gradient(&batch)?;
             if !loss.is_finite() {
                 return Err(ModelError::Diverged { kind: "network", loss });
             }
-            let left =
-                0.5 * (1.0 + (std::f64::consts::PI * round as f64 / TRAINING_STEPS as f64).cos());
-            adam.step(&mut weights, &gradient, (LEARNING_RATE * (0.05 + 0.95 * left)) as f32);
+
+            let rate = LEARNING_RATE * (0.05 + 0.95 * cosine_decay(round, TRAINING_ROUNDS));
+            adam.step(&mut weights.flat, &gradient, rate as f32);
+            // `Kind` has no variant for this network.
             progress(Progress {
                 kind: Kind::Autoencoder,
                 epoch: round + 1,
-                epochs: TRAINING_STEPS,
+                epochs: TRAINING_ROUNDS,
                 loss,
             });
         }
-        let parts = split(&weights, (inputs, steps)).map(<[f32]>::to_vec);
-        Ok(Some(Self(Arc::new(Weights { inputs, steps, parts }))))
+        Ok(Some(Self(Arc::new(weights))))
     }
 
     /// The network as a predictor for a series. `None` if the series is constant.
     pub fn of(&self, values: &[f64]) -> Option<Arc<dyn Predictor>> {
-        let scale = scale(values).filter(|scale| *scale > 0.0)?;
-        Some(Arc::new(Scaled { mixer: self.clone(), scale }))
+        let scale = scale(values)?;
+        Some(Arc::new(ScaledMixer { mixer: self.clone(), scale }))
     }
 }
 
-/// The spread of values around their mean.
+/// The standard deviation of the values that are not missing, if it is positive and finite.
 fn scale(values: &[f64]) -> Option<f64> {
-    let known = || values.iter().filter(|value| value.is_finite());
-    let count = known().count() as f64;
-    let mean = known().sum::<f64>() / count;
-    let variance = known().map(|value| (value - mean).powi(2)).sum::<f64>() / count;
-    Some(variance.sqrt()).filter(|scale| scale.is_finite())
+    let known = values.iter().filter(|value| value.is_finite());
+    let count = known.clone().count() as f64;
+    let mean = known.clone().sum::<f64>() / count;
+    let variance = known.map(|value| (value - mean).powi(2)).sum::<f64>() / count;
+    let deviation = variance.sqrt();
+    (deviation.is_finite() && deviation > 0.0).then_some(deviation)
 }
 
-fn sizes((inputs, steps): (usize, usize)) -> [usize; 5] {
-    [HIDDEN * inputs, HIDDEN, steps * HIDDEN, steps, steps * inputs]
+fn at_unit_scale(values: &[f64]) -> Option<Vec<f64>> {
+    let scale = scale(values)?;
+    Some(values.iter().map(|value| value / scale).collect())
 }
 
-fn split(weights: &[f32], size: (usize, usize)) -> [&[f32]; 5] {
-    let mut rest = weights;
-    sizes(size).map(|size| {
-        let (own, others) = rest.split_at(size);
-        rest = others;
-        own
-    })
+/// The windows of one round, one after another, as differences from each one's last input.
+#[derive(Default)]
+struct WindowBatch {
+    inputs: Vec<f32>,
+    targets: Vec<f32>,
 }
 
-/// The mean squared error of a batch, and its gradient by every weight.
-fn gradient(
-    weights: &[f32],
-    input: &[f32],
-    truth: &[f32],
-    (inputs, steps): (usize, usize),
-) -> Result<(f64, Vec<f32>), ModelError> {
-    let device = Device::flex().autodiff();
-    let dims = [[HIDDEN, inputs], [1, HIDDEN], [steps, HIDDEN], [1, steps], [steps, inputs]];
-    let mut at = 0;
-    let own = split(weights, (inputs, steps)).map(|part| {
-        let data = TensorData::new(part.to_vec(), dims[at]);
-        at += 1;
-        Tensor::<2>::from_data(data, &device).require_grad()
-    });
-    let rows = input.len() / inputs;
-    let x = Tensor::<2>::from_data(TensorData::new(input.to_vec(), [rows, inputs]), &device);
-    let y = Tensor::<2>::from_data(TensorData::new(truth.to_vec(), [rows, steps]), &device);
-    let hidden = relu(x.clone().matmul(own[0].clone().transpose()) + own[1].clone());
-    let next = hidden.matmul(own[2].clone().transpose())
-        + own[3].clone()
-        + x.matmul(own[4].clone().transpose());
-    let loss = (next - y).square().mean();
-    let mut gradients = loss.backward();
-    let failed = |error: burn::tensor::TensorReadError| ModelError::Tensor(error.to_string());
-    let value = loss.try_into_vec_as::<f32>().map_err(failed)?[0];
-    let mut flat = Vec::with_capacity(weights.len());
-    for part in &own {
-        let part = part.grad_remove(&mut gradients);
-        let part = part.ok_or_else(|| ModelError::Tensor("a layer has no gradient".into()))?;
-        flat.extend(part.try_into_vec_as::<f32>().map_err(failed)?);
+impl WindowBatch {
+    /// Replaces the windows with random ones.
+    fn draw(&mut self, series: &[&[f64]], shape: MixerShape, rng: &mut StdRng) {
+        let MixerShape { inputs, steps } = shape;
+        self.inputs.clear();
+        self.targets.clear();
+        for _ in 0..BATCH_WINDOWS {
+            let values = series[rng.random_range(0..series.len())];
+            let start = rng.random_range(0..=values.len() - inputs - steps);
+            let (past, future) = values[start..start + inputs + steps].split_at(inputs);
+
+            let last = past[inputs - 1];
+            self.inputs.extend(past.iter().map(|value| (value - last) as f32));
+            self.targets.extend(future.iter().map(|value| (value - last) as f32));
+        }
     }
-    Ok((f64::from(value), flat))
 }
 
-impl Predictor for Scaled {
+impl MixerWeights {
+    /// A network that predicts just what `ridge` does, because its output layer is zero.
+    fn initial(shape: MixerShape, ridge: &Ridge, rng: &mut StdRng) -> Self {
+        let hidden_layer_size = HIDDEN_UNITS * (shape.inputs + 1);
+        let output_layer_size = shape.steps * (HIDDEN_UNITS + 1);
+        let bound = 1.0 / (shape.inputs as f32).sqrt();
+
+        let mut flat: Vec<f32> =
+            (0..hidden_layer_size).map(|_| rng.random_range(-bound..bound)).collect();
+        flat.resize(hidden_layer_size + output_layer_size, 0.0);
+        flat.extend(ridge.weights().iter().map(|weight| *weight as f32));
+        Self { shape, flat }
+    }
+
+    /// The mean squared error of a batch, and its gradient by every weight.
+    fn gradient(&self, batch: &WindowBatch) -> Result<(f64, Vec<f32>), ModelError> {
+        let device = Device::flex().autodiff();
+        let values = self.shape.split(&self.flat);
+        let dims = self.shape.dims();
+        let parameters: [Tensor<2>; 5] =
+            std::array::from_fn(|index| matrix(values[index], dims[index], &device).require_grad());
+        let inputs = matrix(&batch.inputs, [BATCH_WINDOWS, self.shape.inputs], &device);
+        let targets = matrix(&batch.targets, [BATCH_WINDOWS, self.shape.steps], &device);
+
+        let [hidden_weights, hidden_biases, output_weights, output_biases, skip_weights] =
+            parameters.clone();
+        let hidden = relu(inputs.clone().matmul(hidden_weights.transpose()) + hidden_biases);
+        let predicted = hidden.matmul(output_weights.transpose())
+            + output_biases
+            + inputs.matmul(skip_weights.transpose());
+        let loss = (predicted - targets).square().mean();
+
+        let mut gradients = loss.backward();
+        let loss = to_vec(loss)?[0];
+        let mut flat = Vec::with_capacity(self.flat.len());
+        for parameter in &parameters {
+            flat.extend(take_gradient(parameter, &mut gradients)?);
+        }
+        Ok((f64::from(loss), flat))
+    }
+}
+
+fn matrix(values: &[f32], dims: [usize; 2], device: &Device) -> Tensor<2> {
+    Tensor::from_data(TensorData::new(values.to_vec(), dims), device)
+}
+
+impl Predictor for ScaledMixer {
+    /// This is the forward pass of [`MixerWeights::gradient`] for one window, without tensors.
     fn next(&self, values: &[f64]) -> Option<Vec<f64>> {
-        let Weights { inputs, steps, parts } = &*self.mixer.0;
-        let values = &values[values.len().checked_sub(*inputs)?..];
+        let MixerWeights { shape, flat } = &*self.mixer.0;
+        let values = &values[values.len().checked_sub(shape.inputs)?..];
         let last = *values.last()?;
-        let known: Vec<f32> =
+        let inputs: Vec<f32> =
             values.iter().map(|value| ((value - last) / self.scale) as f32).collect();
-        let product =
-            |one: &[f32], other: &[f32]| one.iter().zip(other).map(|(a, b)| a * b).sum::<f32>();
-        let [to_hidden, bias, from_hidden, end, straight] = parts;
-        let hidden: Vec<f32> = to_hidden
-            .chunks(*inputs)
-            .zip(bias)
-            .map(|(weights, bias)| (product(weights, &known) + bias).max(0.0))
+
+        let [hidden_weights, hidden_biases, output_weights, output_biases, skip_weights] =
+            shape.split(flat);
+        let hidden: Vec<f32> = (0..HIDDEN_UNITS)
+            .map(|unit| (dot_row(hidden_weights, unit, &inputs) + hidden_biases[unit]).max(0.0))
             .collect();
-        let next = (0..*steps).map(|step| {
-            let own = product(&from_hidden[step * HIDDEN..(step + 1) * HIDDEN], &hidden);
-            let sum =
-                own + end[step] + product(&straight[step * inputs..(step + 1) * inputs], &known);
-            last + f64::from(sum) * self.scale
+        let forecast = (0..shape.steps).map(|step| {
+            let change = dot_row(output_weights, step, &hidden)
+                + output_biases[step]
+                + dot_row(skip_weights, step, &inputs);
+            last + f64::from(change) * self.scale
         });
-        Some(next.collect())
+        Some(forecast.collect())
     }
+}
+
+/// The dot product of a vector with one row of a matrix that is as wide.
+fn dot_row(matrix: &[f32], row: usize, vector: &[f32]) -> f32 {
+    let weights = &matrix[row * vector.len()..][..vector.len()];
+    weights.iter().zip(vector).map(|(weight, value)| weight * value).sum()
 }

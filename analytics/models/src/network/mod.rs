@@ -1,9 +1,9 @@
-//! The convolutional autoencoder and the network for forecasts.
+//! The convolutional autoencoder, [`Network`], and the network for forecasts, [`Mixer`].
 //!
-//! A window of `length` rows x `channels` goes through two strided convolutions to a code about six
-//! times smaller and back through two sub-pixel convolutions (Shi et al., CVPR 2016: convolve at
-//! low resolution, then interleave channels in time). What it cannot rebuild is what it has never
-//! seen.
+//! In the autoencoder, a window of `length` rows x `channels` goes through two strided convolutions
+//! to a code about six times smaller and back through two sub-pixel convolutions (Shi et al., CVPR
+//! 2016: convolve at low resolution, then interleave channels in time). What it cannot rebuild is
+//! what it has never seen.
 //!
 //! ```
 //! use tidewire_models::network::{Network, Shape};
@@ -19,6 +19,7 @@ pub(crate) mod adam;
 mod layers;
 mod mixer;
 mod shape;
+pub(crate) mod tensors;
 mod train;
 
 pub use layers::Network;

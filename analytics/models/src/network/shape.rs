@@ -1,4 +1,6 @@
-//! Sizes of the layers and where their weights lie.
+//! The sizes of the autoencoder's layers, and where their weights lie in one flat vector.
+//!
+//! The *code* is the compressed window between the encoder and the decoder.
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -30,10 +32,12 @@ pub(super) struct Conv {
 }
 
 impl Conv {
+    /// The number of weights, without the biases.
     pub(super) fn weights(&self) -> usize {
         self.outputs * self.inputs * self.kernel
     }
 
+    /// The number of weights and biases.
     pub(super) fn size(&self) -> usize {
         self.weights() + self.outputs
     }
@@ -48,25 +52,22 @@ impl Shape {
         if length < 16 || !length.is_multiple_of(8) {
             return Err(ModelError::BadLength { length });
         }
+
+        // IMPORTANT: a model file is refused unless its sizes match these formulas.
         let hidden = (4 * channels).clamp(12, 48);
         let code = (4 * channels).div_ceil(3).clamp(2, 24);
         Ok(Self { length, channels, hidden, code })
     }
 
-    /// Encoder down to a quarter and an eighth of the length, decoder back up by 2 and by 4.
+    /// The encoder's two layers shorten a window to a quarter and an eighth. The decoder's two give
+    /// 2 and 4 times the channels that are needed, which the network interleaves in time.
     pub(super) fn layers(&self) -> [Conv; 4] {
-        let conv = |inputs, outputs, kernel, stride, padding| Conv {
-            outputs,
-            inputs,
-            kernel,
-            stride,
-            padding,
-        };
+        let Self { channels, hidden, code, .. } = *self;
         [
-            conv(self.channels, self.hidden, 8, 4, 2),
-            conv(self.hidden, self.code, 4, 2, 1),
-            conv(self.code, 2 * self.hidden, 3, 1, 1),
-            conv(self.hidden, 4 * self.channels, 3, 1, 1),
+            Conv { inputs: channels, outputs: hidden, kernel: 8, stride: 4, padding: 2 },
+            Conv { inputs: hidden, outputs: code, kernel: 4, stride: 2, padding: 1 },
+            Conv { inputs: code, outputs: 2 * hidden, kernel: 3, stride: 1, padding: 1 },
+            Conv { inputs: hidden, outputs: 4 * channels, kernel: 3, stride: 1, padding: 1 },
         ]
     }
 

@@ -1,14 +1,20 @@
-//! Mini-batch training, deterministic for a given seed.
+//! Trains the autoencoder in mini-batches. The result is deterministic for a given seed.
 
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use serde::{Deserialize, Serialize};
 
-use super::adam::Adam;
+use super::adam::{Adam, cosine_decay};
 use super::layers::Network;
 use super::shape::Shape;
 use crate::{Kind, ModelError, Progress};
+
+/// Unless the options give a number of epochs, training takes about this many steps, within these
+/// bounds on the epochs.
+const DEFAULT_STEPS: usize = 1500;
+const MIN_DEFAULT_EPOCHS: usize = 4;
+const MAX_DEFAULT_EPOCHS: usize = 200;
 
 /// Hyperparameters of training.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -49,34 +55,40 @@ pub fn fit(
     let count = windows.len() / size;
     let stride = count.div_ceil(options.windows.max(1)).max(1);
     let mut order: Vec<usize> = (0..count).step_by(stride).collect();
+
     let batch = options.batch.clamp(1, order.len().max(1));
     let steps_per_epoch = order.len().div_ceil(batch).max(1);
     let epochs = match options.epochs {
-        0 => 1500_usize.div_ceil(steps_per_epoch).clamp(4, 200),
-        n => n,
+        0 => DEFAULT_STEPS.div_ceil(steps_per_epoch).clamp(MIN_DEFAULT_EPOCHS, MAX_DEFAULT_EPOCHS),
+        epochs => epochs,
     };
-    let steps = (epochs * steps_per_epoch) as f64;
+    let steps = epochs * steps_per_epoch;
+
+    let mut weights = match &options.from {
+        Some(weights) if weights.len() == shape.size() => weights.clone(),
+        _ => shape.initial_weights(options.seed),
+    };
     let mut rng = StdRng::seed_from_u64(options.seed);
-    let known = options.from.as_ref().filter(|weights| weights.len() == shape.size());
-    let mut weights = known.cloned().unwrap_or_else(|| shape.initial_weights(options.seed));
     let mut adam = Adam::new(weights.len());
     let mut input = Vec::with_capacity(batch * size);
-    let mut step = 0.0;
+    let mut step = 0;
     for epoch in 1..=epochs {
         order.shuffle(&mut rng);
-        let mut sum = 0.0;
+        let mut total_loss = 0.0;
         for chosen in order.chunks(batch) {
             input.clear();
-            for i in chosen {
-                input.extend_from_slice(&windows[i * size..(i + 1) * size]);
+            for window in chosen {
+                input.extend_from_slice(&windows[window * size..(window + 1) * size]);
             }
+
             let (loss, gradient) = Network::trainable(shape, weights.clone())?.gradient(&input)?;
-            let cosine = 0.5 * (1.0 + (std::f64::consts::PI * step / steps).cos());
-            adam.step(&mut weights, &gradient, (options.rate * (0.1 + 0.9 * cosine)) as f32);
-            sum += loss;
-            step += 1.0;
+            let rate = options.rate * (0.1 + 0.9 * cosine_decay(step, steps));
+            adam.step(&mut weights, &gradient, rate as f32);
+            total_loss += loss;
+            step += 1;
         }
-        let loss = sum / steps_per_epoch as f64;
+
+        let loss = total_loss / steps_per_epoch as f64;
         if !loss.is_finite() {
             return Err(ModelError::Diverged { kind: Kind::Autoencoder.name(), loss });
         }

@@ -1,5 +1,12 @@
-//! Predictors for a history, and the limits that their residuals in it give.
+//! One attempt at a model of relations: two predictors, and the alarm limits that they need.
+//!
+//! Training builds several candidates, from scratch or from a base model, and keeps the best.
+//!
+//! A *fleet* has one series of rows for each machine. A *signal* is a standardised field, and a
+//! *residual* is a signal minus its prediction. The *lasting* predictor does not see a field's own
+//! past, and the *sudden* one does. A *track* is the residuals of one field by one predictor.
 
+use super::calibration::{Calibration, stretches};
 use super::examples::{Examples, MIN_ROWS};
 use super::limits::{HEALTHY_SHARE, Limits, statistics_of, unit_of};
 use super::matrix::Matrix;
@@ -9,8 +16,7 @@ use super::predictor::Predictor;
 use super::rare_loads::UsualLoad;
 use super::ridge::OwnPast;
 use super::signals::FleetSignals;
-use super::sizes::{Calibration, stretches};
-use super::{Fleet, Relations};
+use super::{Fleet, Relations, SUDDEN, track_index};
 use crate::numeric::quantile;
 use crate::{FitOptions, ModelError};
 
@@ -21,82 +27,99 @@ const MAX_ALIKE_ERROR: f32 = 2.0;
 
 pub struct Candidate {
     pub signals: FleetSignals,
+    /// The deviation of each signal within a series.
     pub spreads: Vec<f32>,
+    /// The lasting predictor, and the sudden one.
     pub predictors: [Predictor; 2],
+    /// The limits of each track.
     pub limits: Vec<Limits>,
+    /// The noise profile of each track.
     pub noise: Vec<NoiseProfile>,
     /// There is one for each series.
     pub machines: Vec<MachineFit>,
     pub history: HealthyExamples,
 }
 
-/// What sets the residuals of one series apart. All but `means` are in the order of the limits.
+/// What sets the residuals of one machine apart from those of its fleet.
 #[derive(Default)]
 pub struct MachineFit {
-    /// Whether it has had enough examples to tell.
+    /// Whether the machine has had enough examples for the other members to mean anything.
     pub is_known: bool,
     /// The mean of each standardised signal.
     pub means: Vec<f32>,
+    /// The mean residual of each track.
     pub offsets: Vec<f32>,
+    /// The slope and the size of the residuals of each track.
     pub calibrations: Vec<Calibration>,
 }
 
-/// Whom the predictors have learned from.
+/// Whose rows the predictors were fitted to. If other machines had a part, a machine's residuals
+/// may have a slope of their own.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Teacher {
+enum LearnedFrom {
     SameMachine,
     OtherMachines,
 }
 
 impl Candidate {
+    /// Trains both predictors. `progress` gets the share that is done.
     pub fn from_scratch(
         fleet: &Fleet,
         signals: FleetSignals,
         options: &FitOptions,
         progress: &mut dyn FnMut(f64),
     ) -> Result<Self, ModelError> {
-        let mut history = HealthyExamples::without_stops(Examples::of(fleet, &signals)?, &signals);
-        let mut finished = 0.0;
+        let mut history =
+            HealthyExamples::without_stops(Examples::read(fleet, &signals)?, &signals);
+        let mut finished_fits = 0.0;
         let mut fit = |examples: &Examples, own_past| {
-            let mut report = |done| progress((finished + done) / MAX_FITS);
+            let mut report = |done| progress((finished_fits + done) / MAX_FITS);
             let fitted = Predictor::fit(examples, own_past, options, &mut report);
-            finished += 1.0;
+            finished_fits += 1.0;
             fitted
         };
+
         let (mut lasting, mut lasting_residuals) = fit(&history.examples, OwnPast::Hidden)?;
         if history.leave_out_faults(&lasting_residuals) {
             (lasting, lasting_residuals) = fit(&history.examples, OwnPast::Hidden)?;
         }
         let (sudden, sudden_residuals) = fit(&history.examples, OwnPast::Seen)?;
+
         let spreads = history.examples.spreads();
         let mut candidate = Self::new(signals, spreads, [lasting, sudden], history);
-        let teacher = if fleet.len() > 1 { Teacher::OtherMachines } else { Teacher::SameMachine };
-        candidate.calibrate(&[lasting_residuals, sudden_residuals], teacher)?;
+        let learned_from =
+            if fleet.len() > 1 { LearnedFrom::OtherMachines } else { LearnedFrom::SameMachine };
+        candidate.calibrate(&[lasting_residuals, sudden_residuals], learned_from)?;
         Ok(candidate)
     }
 
+    /// Keeps the predictors of `base`, and fits only the limits and what sets each machine apart.
     pub fn from_base(
         fleet: &Fleet,
         signals: FleetSignals,
         base: &Relations,
     ) -> Result<Self, ModelError> {
-        let mut history = HealthyExamples::without_stops(Examples::of(fleet, &signals)?, &signals);
+        let mut history =
+            HealthyExamples::without_stops(Examples::read(fleet, &signals)?, &signals);
         let [lasting, sudden] = &base.predictors;
         let Examples { inputs, ranges, .. } = &history.examples;
         let centred = lasting.residuals(inputs)?.centred(ranges, base.signals.len());
         history.leave_out_faults(&centred);
+
         let inputs = &history.examples.inputs;
         let residuals = [lasting.residuals(inputs)?, sudden.residuals(inputs)?];
         let mut candidate =
             Self::new(signals, base.spreads.clone(), base.predictors.clone(), history);
-        candidate.calibrate(&residuals, Teacher::OtherMachines)?;
+        candidate.calibrate(&residuals, LearnedFrom::OtherMachines)?;
+
         candidate.noise.clone_from(&base.noise);
-        for (own, of_base) in candidate.limits.iter_mut().zip(&base.limits) {
-            own.adapt_to(*of_base);
+        for (limits, base_limits) in candidate.limits.iter_mut().zip(&base.limits) {
+            limits.adapt_to(*base_limits);
         }
         Ok(candidate)
     }
 
+    /// A candidate without limits. [`Self::calibrate`] must follow.
     fn new(
         signals: FleetSignals,
         spreads: Vec<f32>,
@@ -121,16 +144,22 @@ impl Candidate {
         }
     }
 
-    /// Sets the limits from each predictor's residuals of unseen examples.
-    fn calibrate(&mut self, unseen: &[Matrix; 2], teacher: Teacher) -> Result<(), ModelError> {
+    /// Sets the limits. `unseen` has each predictor's residuals as they are on examples that it was
+    /// not fitted to.
+    fn calibrate(
+        &mut self,
+        unseen: &[Matrix; 2],
+        learned_from: LearnedFrom,
+    ) -> Result<(), ModelError> {
         let fields = self.spreads.len();
         let mut highest_scores = vec![0.0f64; self.history.examples.inputs.height()];
         for (predictor, unseen) in unseen.iter().enumerate() {
             let fitted = self.predictors[predictor].residuals(&self.history.examples.inputs)?;
             for field in 0..fields {
-                let residuals = self.calibrate_machines(field, &fitted, unseen, teacher);
+                let residuals = self.calibrate_machines(field, &fitted, unseen, learned_from);
                 let examples = &self.history.examples;
                 let limits = Limits::fit(&residuals, examples.rows_per_day);
+
                 let rows = examples.with_value(field, 0..unseen.height());
                 for (row, statistics) in rows.zip(statistics_of(&residuals)) {
                     let score = limits.excess(&statistics).score;
@@ -139,7 +168,9 @@ impl Candidate {
                 self.limits.push(limits);
             }
         }
-        // Each of many fields exceeds its limits now and then, but a healthy row should exceed none.
+
+        // Each of many fields exceeds its limits now and then, but a healthy row should exceed
+        // none.
         let factor = quantile(&highest_scores, HEALTHY_SHARE).max(1.0);
         for (track, limits) in self.limits.iter_mut().enumerate() {
             limits.widen(factor as f32);
@@ -150,49 +181,51 @@ impl Candidate {
         Ok(())
     }
 
-    /// Notes what sets each machine apart in one field, and returns the residuals of all as a usual machine would have them.
+    /// Appends the next track's noise profile, and its offset and calibration for each machine.
+    /// Returns the residuals of all machines, as a usual machine at a usual load would have them.
     fn calibrate_machines(
         &mut self,
         field: usize,
         fitted: &Matrix,
         unseen: &Matrix,
-        teacher: Teacher,
+        learned_from: LearnedFrom,
     ) -> Vec<f32> {
         let examples = &self.history.examples;
         let spread = self.spreads[field];
-        let mut tracks = Vec::new();
+        let mut by_machine = Vec::new();
         for (machine, range) in self.machines.iter_mut().zip(&examples.ranges) {
-            let rows = || examples.with_value(field, range.clone());
-            let mean = unseen.mean_of(field, rows());
-            let mut track = MachineResiduals {
-                signals: rows().map(|row| examples.inputs.row(row)[field]).collect(),
-                residuals: rows().map(|row| unseen.row(row)[field] - mean).collect(),
-                load: UsualLoad::of(machine.means[field], spread),
+            let rows = examples.with_value(field, range.clone());
+            let mean = unseen.mean_of(field, rows.clone());
+            let mut residuals = MachineResiduals {
+                signals: rows.clone().map(|row| examples.inputs.row(row)[field]).collect(),
+                residuals: rows.clone().map(|row| unseen.row(row)[field] - mean).collect(),
+                load: UsualLoad::new(machine.means[field], spread),
                 calibration: Calibration::default(),
             };
-            if teacher == Teacher::OtherMachines {
-                track.remove_slope(spread);
+            if learned_from == LearnedFrom::OtherMachines {
+                residuals.remove_slope(spread);
             }
-            machine.offsets.push(fitted.mean_of(field, rows()));
-            tracks.push(track);
+            // The offset comes from the fitted predictor, because that is the one that detection
+            // uses.
+            machine.offsets.push(fitted.mean_of(field, rows));
+            by_machine.push(residuals);
         }
 
-        let stretches = stretches(&Vec::from_iter(tracks.iter().map(|it| &it.residuals[..])));
-        let mut pooled = Vec::new();
-        for (track, stretch) in tracks.iter_mut().zip(stretches) {
-            track.calibration.stretch = stretch;
-            pooled.extend(track.residuals.iter().map(|residual| residual / stretch));
+        let pooled = pool_at_usual_size(&mut by_machine);
+        for (machine, residuals) in self.machines.iter_mut().zip(&by_machine) {
+            machine.calibrations.push(residuals.calibration);
         }
-        for (machine, track) in self.machines.iter_mut().zip(&tracks) {
-            machine.calibrations.push(track.calibration);
-        }
-        let predictions: Vec<f32> = tracks.iter().flat_map(MachineResiduals::predictions).collect();
+
+        let predictions: Vec<f32> =
+            by_machine.iter().flat_map(MachineResiduals::predictions).collect();
         self.noise.push(NoiseProfile::fit(&predictions, &pooled));
+
         let unit = unit_of(&pooled);
-        tracks.iter().flat_map(|track| track.at_usual_load(unit)).collect()
+        by_machine.iter().flat_map(|residuals| residuals.at_usual_load(unit)).collect()
     }
 
-    /// Whether each field that follows others in a base model does so about as closely here. It has to have the base's signals.
+    /// Whether each field that follows others in a base model does so about as closely here. The
+    /// candidate must have the base's signals.
     pub fn is_as_exact_as(&self, base: &Relations) -> bool {
         let mut followers =
             (0..self.spreads.len()).filter(|field| base.explained(*field).is_some());
@@ -206,13 +239,27 @@ impl Candidate {
         let mut sum = 0.0;
         for (series, machine) in self.machines.iter().enumerate() {
             for (field, signal) in self.signals.of_series(series).iter().enumerate() {
-                let track = fields + field;
+                let track = track_index(SUDDEN, field, fields);
                 let unit = self.limits[track].unit() * machine.calibrations[track].stretch;
                 sum += (f64::from(unit) * signal.scale).ln();
             }
         }
         (sum / (fields * self.machines.len()) as f64).exp()
     }
+}
+
+/// Sets each machine's stretch, the factor by which its residuals exceed a usual machine's, and
+/// returns all residuals divided by it. One noisy machine thus does not widen its fleet's limits.
+fn pool_at_usual_size(machines: &mut [MachineResiduals]) -> Vec<f32> {
+    let residuals: Vec<&[f32]> = machines.iter().map(|machine| &machine.residuals[..]).collect();
+    let stretches = stretches(&residuals);
+
+    let mut pooled = Vec::new();
+    for (machine, stretch) in machines.iter_mut().zip(stretches) {
+        machine.calibration.stretch = stretch;
+        pooled.extend(machine.residuals.iter().map(|residual| residual / stretch));
+    }
+    pooled
 }
 
 /// The residuals of one machine and field, whose mean is 0.
@@ -228,6 +275,7 @@ impl MachineResiduals {
         self.signals.iter().zip(&self.residuals).map(|(signal, residual)| signal - residual)
     }
 
+    /// Takes out the part of the residuals that grows with the prediction.
     fn remove_slope(&mut self, spread: f32) {
         let predictions: Vec<f32> = self.predictions().collect();
         self.calibration = Calibration::fit(&predictions, &self.residuals, spread);
@@ -236,6 +284,7 @@ impl MachineResiduals {
         }
     }
 
+    /// Scales down the residuals at rare loads. `unit` is the usual size of the fleet's residuals.
     fn at_usual_load(&self, unit: f32) -> impl Iterator<Item = f32> {
         self.signals.iter().zip(&self.residuals).map(move |(signal, residual)| {
             let stretch = self.calibration.stretch;

@@ -1,35 +1,41 @@
-//! The examples that a model learns from.
+//! The examples that a model of relations learns from.
+//!
+//! A *signal* is a standardised field. An *example* has the signals of one row, then those of the
+//! row before it, and then a constant 1. The examples of all series of a *fleet*, one series for
+//! each machine, are stacked in one matrix.
 
 use std::ops::Range;
 
 use super::limits::HEALTHY_SHARE;
 use super::matrix::Matrix;
-use super::reader::{ExampleReader, MAX_STANDARD, example_width};
+use super::reader::{Example, ExampleReader, MAX_STANDARD, example_width};
 use super::signals::FleetSignals;
 use super::{Fleet, KIND};
 use crate::ModelError;
 
 /// Fewer rows say nothing about the limits.
 pub const MIN_ROWS: usize = 32;
-/// Of a longer history, evenly spaced runs of rows are learned.
+/// A longer history is thinned out to about this many examples, in evenly spaced runs of rows.
 const MAX_EXAMPLES: usize = 60_000;
 const RUN_ROWS: usize = 500;
 
 /// The examples of all series.
 pub struct Examples {
+    /// One example in each row.
     pub inputs: Matrix,
     /// The time of each example.
     pub times: Vec<i64>,
-    /// For each example and field, whether the row had a value.
+    /// For each example and field, whether the row had a value. If not, `inputs` holds an earlier
+    /// one.
     is_present: Vec<bool>,
-    /// The examples of each series.
+    /// The indices of each series' examples.
     pub ranges: Vec<Range<usize>>,
     /// The rate of the fastest series.
     pub rows_per_day: f64,
 }
 
 impl Examples {
-    fn new(fields: usize) -> Self {
+    fn empty(fields: usize) -> Self {
         let inputs = Matrix::zeros(0, example_width(fields));
         Self {
             inputs,
@@ -40,25 +46,27 @@ impl Examples {
         }
     }
 
-    pub fn of(fleet: &Fleet, signals: &FleetSignals) -> Result<Self, ModelError> {
+    /// Turns the rows of a fleet into examples. Fails if there are fewer than [`MIN_ROWS`].
+    pub fn read(fleet: &Fleet, signals: &FleetSignals) -> Result<Self, ModelError> {
         let stride = fleet.values().map(Vec::len).sum::<usize>().div_ceil(MAX_EXAMPLES);
-        let mut all = Self::new(signals.usual.len());
+        let mut examples = Self::empty(signals.usual.len());
         for (series, rows) in fleet.values().enumerate() {
             let signals = signals.of_series(series);
-            let start = all.inputs.height();
+            let start = examples.inputs.height();
             let mut reader = ExampleReader::new(signals.len());
-            for (at, example) in rows.iter().filter_map(|row| reader.read(signals, row)).enumerate()
-            {
-                if (at / RUN_ROWS).is_multiple_of(stride) {
-                    all.inputs.values.extend(example.inputs);
-                    all.times.push(example.time);
-                    all.is_present.extend(example.actual.iter().map(|value| !value.is_nan()));
+            let series_examples = rows.iter().filter_map(|row| reader.read(signals, row));
+            for (index, example) in series_examples.enumerate() {
+                let run = index / RUN_ROWS;
+                if run.is_multiple_of(stride) {
+                    examples.push(example);
                 }
             }
-            all.ranges.push(start..all.inputs.height());
-            all.rows_per_day = all.rows_per_day.max(reader.rows_per_day());
+            examples.ranges.push(start..examples.inputs.height());
+            examples.rows_per_day = examples.rows_per_day.max(reader.rows_per_day());
         }
-        let windows = all.inputs.height();
+
+        // The error counts windows, and an example is a window of two rows.
+        let windows = examples.inputs.height();
         if windows < MIN_ROWS {
             return Err(ModelError::TooLittleData {
                 kind: KIND,
@@ -67,15 +75,24 @@ impl Examples {
                 needed: MIN_ROWS,
             });
         }
-        Ok(all.without_glitches())
+        Ok(examples.without_glitches())
     }
 
-    /// One value such as a logger's -9999 weighs as much as 900 others in a regression. Many such values are no glitches.
+    fn push(&mut self, example: Example) {
+        self.inputs.values.extend(example.inputs);
+        self.times.push(example.time);
+        self.is_present.extend(example.actual.iter().map(|value| !value.is_nan()));
+    }
+
+    /// Leaves out the examples with a clipped signal, if they are rare. One value such as a
+    /// logger's -9999 weighs as much as 900 others in a regression. Many such values are no
+    /// glitches.
     fn without_glitches(self) -> Self {
         let is_clipped = |input: &f32| f64::from(input.abs()) >= MAX_STANDARD;
         let examples = self.inputs.values.chunks(self.inputs.width);
         let has_glitch: Vec<bool> = examples.map(|inputs| inputs.iter().any(is_clipped)).collect();
         let count = has_glitch.iter().filter(|has_glitch| **has_glitch).count();
+
         // A value is an input of two examples.
         let is_rare = count as f64 <= 2.0 * (1.0 - HEALTHY_SHARE) * has_glitch.len() as f64;
         if count > 0 && is_rare { self.without(&has_glitch) } else { self }
@@ -98,8 +115,12 @@ impl Examples {
         values.all(|value| value == first || value == second).then_some((second - first).abs())
     }
 
-    /// Those of some examples whose rows had a value of a field.
-    pub fn with_value(&self, field: usize, rows: Range<usize>) -> impl Iterator<Item = usize> + '_ {
+    /// The examples among `rows` in which the field was not missing.
+    pub fn with_value(
+        &self,
+        field: usize,
+        rows: Range<usize>,
+    ) -> impl Iterator<Item = usize> + Clone + '_ {
         let fields = self.fields();
         rows.filter(move |row| self.is_present[row * fields + field])
     }
@@ -119,7 +140,8 @@ impl Examples {
         (0..self.fields()).map(|field| within_series.rms(field)).collect()
     }
 
-    /// The inputs less the means of their series. That one machine is both warmer and faster than another is no relation of its fields.
+    /// The inputs less the means of their series. That one machine is both warmer and faster than
+    /// another is no relation of its fields.
     pub fn within_series(&self) -> Matrix {
         self.inputs.clone().centred(&self.ranges, 2 * self.fields())
     }
@@ -127,7 +149,7 @@ impl Examples {
     /// The examples that are not marked.
     pub fn without(&self, is_marked: &[bool]) -> Self {
         let fields = self.fields();
-        let mut kept = Self { rows_per_day: self.rows_per_day, ..Self::new(fields) };
+        let mut kept = Self { rows_per_day: self.rows_per_day, ..Self::empty(fields) };
         for range in &self.ranges {
             let start = kept.inputs.height();
             for row in range.clone().filter(|row| !is_marked[*row]) {

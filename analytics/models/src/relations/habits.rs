@@ -1,4 +1,8 @@
-//! Tells the stops that are part of a machine's work from its outages.
+//! Tells the stops that are part of a machine's work, its *habits*, from its outages.
+//!
+//! Training leaves outages out, but has to learn habits such as nights off. A series and each of
+//! its stops are given as ranges of indices into the training examples, which have one entry per
+//! row.
 
 use std::ops::Range;
 
@@ -7,15 +11,17 @@ use crate::numeric::quantile;
 
 /// A machine that stands still for more of its time does so on purpose.
 pub const MAX_STOPPED_SHARE: f64 = 0.35;
-/// So does one that stops more often than once in so many rows,
+/// A machine that stops more often than once in this many rows does so on purpose.
 const MIN_ROWS_PER_STOP: usize = 100;
-/// or at intervals that mostly differ by less than this share.
+/// Stops are regular if most of their intervals are within this share of the median.
 const SCHEDULE_TOLERANCE: f64 = 0.05;
+/// It takes this many stops, days or weeks to recognise a schedule.
 const MIN_SCHEDULED_STOPS: usize = 3;
 /// Shifts repeat each day or each week.
 const CALENDAR_HOURS: [usize; 2] = [24, 168];
 const HOUR_NS: i64 = 3_600_000_000_000;
-/// Stops follow the calendar if this share of their rows is in hours in which the machine stands still for this share of the time.
+/// Stops follow the calendar if this share of their rows is in hours in which the machine stands
+/// still for this share of the time.
 const CALENDAR_SHARE: f64 = 0.7;
 
 pub fn row_count(periods: &[Range<usize>]) -> usize {
@@ -32,11 +38,13 @@ pub fn is_habit(examples: &Examples, series: &Range<usize>, stops: &[Range<usize
     is_long || is_frequent || is_on_calendar || is_regular(stops)
 }
 
+/// Whether the stops begin at even intervals.
 fn is_regular(stops: &[Range<usize>]) -> bool {
     let intervals: Vec<f64> =
         stops.windows(2).map(|pair| (pair[1].start - pair[0].start) as f64).collect();
     let usual = quantile(&intervals, 0.5);
-    let on_time = intervals.iter().filter(|it| (*it - usual).abs() <= SCHEDULE_TOLERANCE * usual);
+    let on_time =
+        intervals.iter().filter(|interval| (*interval - usual).abs() <= SCHEDULE_TOLERANCE * usual);
     stops.len() >= MIN_SCHEDULED_STOPS && 2 * on_time.count() > intervals.len()
 }
 
@@ -51,10 +59,12 @@ fn has_fixed_hours(
     if last.saturating_sub(first) / HOUR_NS < (MIN_SCHEDULED_STOPS * hours) as i64 {
         return false;
     }
-    let all = count_by_hour(series.clone().map(|row| times[row]), hours);
+
+    let total = count_by_hour(series.clone().map(|row| times[row]), hours);
     let stopped = count_by_hour(stops.iter().cloned().flatten().map(|row| times[row]), hours);
-    let idle_hours = (0..hours).filter(|hour| stopped[*hour] >= CALENDAR_SHARE * all[*hour]);
-    idle_hours.map(|hour| stopped[hour]).sum::<f64>() >= CALENDAR_SHARE * row_count(stops) as f64
+    let idle_hours = (0..hours).filter(|hour| stopped[*hour] >= CALENDAR_SHARE * total[*hour]);
+    let stopped_in_idle_hours: f64 = idle_hours.map(|hour| stopped[hour]).sum();
+    stopped_in_idle_hours >= CALENDAR_SHARE * row_count(stops) as f64
 }
 
 fn count_by_hour(times: impl Iterator<Item = i64>, hours: usize) -> Vec<f64> {

@@ -1,4 +1,7 @@
-//! A matrix as a model file holds it.
+//! A dense matrix for the examples, residuals and weights of a model of relations.
+//!
+//! It is plain data, so that a model file can hold it, and becomes a Burn tensor for
+//! multiplication.
 
 use std::ops::Range;
 
@@ -6,12 +9,13 @@ use burn::tensor::{Device, Tensor, TensorData};
 use serde::{Deserialize, Serialize};
 
 use crate::ModelError;
-use crate::numeric::mean_std;
+use crate::network::tensors::to_vec;
+use crate::numeric::stats::mean;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Matrix {
     pub width: usize,
-    /// Row after row.
+    /// The values, row after row.
     pub values: Vec<f32>,
 }
 
@@ -20,10 +24,9 @@ impl Matrix {
         Self { width, values: vec![0.0; height * width] }
     }
 
-    pub fn of(tensor: Tensor<2>) -> Result<Self, ModelError> {
+    pub fn from_tensor(tensor: Tensor<2>) -> Result<Self, ModelError> {
         let [_, width] = tensor.dims();
-        let values = tensor.try_into_vec_as::<f32>();
-        Ok(Self { width, values: values.map_err(|error| ModelError::Tensor(error.to_string()))? })
+        Ok(Self { width, values: to_vec(tensor)? })
     }
 
     pub fn tensor(&self, device: &Device) -> Tensor<2> {
@@ -33,7 +36,7 @@ impl Matrix {
     /// For each pair of columns, the sum of their products.
     pub fn products(&self) -> Result<Self, ModelError> {
         let tensor = self.tensor(&Device::flex());
-        Self::of(tensor.clone().transpose().matmul(tensor))
+        Self::from_tensor(tensor.clone().transpose().matmul(tensor))
     }
 
     pub fn height(&self) -> usize {
@@ -52,14 +55,14 @@ impl Matrix {
         &mut self.values[row * self.width..][..self.width]
     }
 
-    pub fn column(&self, column: usize) -> impl Iterator<Item = f32> + '_ {
+    pub fn column(&self, column: usize) -> impl Iterator<Item = f32> + Clone + '_ {
         self.values.iter().skip(column).step_by(self.width).copied()
     }
 
     /// The mean of a column in some rows.
     pub fn mean_of(&self, column: usize, rows: impl Iterator<Item = usize>) -> f32 {
         let values: Vec<f64> = rows.map(|row| self.row(row)[column].into()).collect();
-        mean_std(&values).0 as f32
+        mean(&values) as f32
     }
 
     /// The root mean square of a column.
@@ -73,7 +76,9 @@ impl Matrix {
         for rows in ranges {
             for column in 0..columns {
                 let mean = self.mean_of(column, rows.clone());
-                rows.clone().for_each(|row| self.row_mut(row)[column] -= mean);
+                for row in rows.clone() {
+                    self.row_mut(row)[column] -= mean;
+                }
             }
         }
         self

@@ -1,8 +1,18 @@
 //! The default model: it predicts each field from the others, and watches the residuals.
 //!
-//! `reader` turns rows into examples. A `predictor` is a `ridge` regression, and a `network` that learns what that leaves. `limits`
-//! says how large healthy residuals get, and [`Residuals`] scores a series against them. The model runs beside the detector without
-//! training, which starts with the model's `experience`. `docs/decisions/0041-model-of-relations.md` has the reasons.
+//! It runs beside the *detector without training*, a [`Watch`], and hands that a score for each
+//! value. `docs/decisions/0041-model-of-relations.md` has the reasons for the design.
+//!
+//! | term | meaning | module |
+//! |---|---|---|
+//! | fleet | the training rows, with one *series* for each machine | `fit` |
+//! | signal | what is predicted of a field, such as a counter's rate, standardised | `signals` |
+//! | example | the signals of a row and of the row before it | `reader` |
+//! | predictor | a ridge regression, and a network that learns what that leaves | `predictor` |
+//! | residual | a signal minus its prediction | `residuals` |
+//! | track | the residuals of one field by one of the two predictors | `residuals` |
+//! | limits | how large the residuals of a track get in healthy rows | `limits` |
+//! | experience | what the model keeps of one series | `experience` |
 //!
 //! ```
 //! use tidewire_models::FitOptions;
@@ -20,7 +30,9 @@
 //! # Ok::<(), tidewire_models::ModelError>(())
 //! ```
 
+mod calibration;
 mod candidate;
+mod correction;
 mod directions;
 mod examples;
 mod experience;
@@ -39,6 +51,7 @@ mod ridge;
 mod signals;
 mod sizes;
 mod stops;
+mod track;
 mod trial;
 mod twins;
 
@@ -64,9 +77,22 @@ pub const KIND: &str = "relations";
 
 /// A field follows the others if they explain this share of its variance.
 const MIN_EXPLAINED: f32 = 0.25;
-/// The deviation of a direction that may point anywhere, in turns.
+/// The deviation of a direction that may point anywhere, in turns: that of a uniform distribution.
 const DIRECTION_SPREAD: f64 = 0.289;
+/// A scan passes this many rows through the predictors at once.
 const BATCH_ROWS: usize = 256;
+
+/// The index of the predictor that does not see a field's own past, so a lasting fault stays
+/// visible.
+const LASTING: usize = 0;
+/// The index of the predictor that sees a field's own past. It is the more exact, but follows a
+/// lasting fault.
+const SUDDEN: usize = 1;
+
+/// Tracks are ordered by predictor, and then by field.
+fn track_index(predictor: usize, field: usize, fields: usize) -> usize {
+    predictor * fields + field
+}
 
 /// A time in ns, and a value for each field. NaN is a missing value.
 pub type TimedRow = (i64, Vec<f64>);
@@ -74,28 +100,34 @@ pub type TimedRow = (i64, Vec<f64>);
 /// The rows of each series in order of time, by the name of the series.
 pub type Fleet = BTreeMap<String, Vec<TimedRow>>;
 
+/// A trained model of how the fields of a machine depend on each other.
+///
 /// IMPORTANT: its JSON is part of the model file, and has to stay readable.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Relations {
+    /// The signal of each field, for a machine of the usual size.
     signals: Vec<Signal>,
     /// The deviation of each standardised signal within a series.
     spreads: Vec<f32>,
-    /// The first does not see a field's own past, so a lasting fault stays visible. The second does, and is the more exact.
+    /// The predictors [`LASTING`] and [`SUDDEN`].
     predictors: [Predictor; 2],
-    /// For each predictor, those of each field.
+    /// The limits of each track.
     limits: Vec<Limits>,
-    /// They are in the order of the limits.
+    /// The noise profile of each track. Older files have none.
     #[serde(default)]
     noise: Vec<NoiseProfile>,
+    /// How far the detector without training must raise its thresholds to pass the healthy rows.
     tolerance: Tolerance,
     series: BTreeMap<String, Experience>,
+    /// How a base model compared with training from scratch, if there was one.
     start: Option<Start>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     outages: Option<Outages>,
 }
 
 impl Relations {
-    /// Begins to watch a series whose first row has the time `first`, with `per_day` false alarms allowed.
+    /// Begins to watch a series whose first row has the time `first`, with `per_day` false alarms
+    /// allowed.
     pub fn start(&self, series: &str, first: i64, per_day: f64) -> (Watch, Residuals) {
         let mut watch =
             Watch::new(self.signals.len(), FieldOptions::default()).with_alarms(per_day);
@@ -114,14 +146,14 @@ impl Relations {
         watch.expect_directions(&turns(&self.signals));
         let predicted = (0..self.signals.len()).map(|field| self.explained(field).is_some());
         watch.expect_predictions(&Vec::from_iter(predicted));
-        watch.expect_curves(self.predictors[0].has_curves());
-        for (field, bands) in experience.iter().flat_map(|it| &it.bands) {
+        watch.expect_curves(self.predictors[LASTING].has_curves());
+        for (field, bands) in experience.iter().flat_map(|experience| &experience.bands) {
             watch.set_bands(*field, bands.clone());
         }
         Residuals::new(self, experience, per_day, watch.strictness())
     }
 
-    /// What it finds in the rows of a series, together with the detector without training.
+    /// What the model finds in the rows of a series, together with the detector without training.
     ///
     /// # Errors
     /// The tensor library fails.
@@ -137,7 +169,8 @@ impl Relations {
         Ok(found)
     }
 
-    /// Calls `each` after each row, with the findings that have ended. Returns those that are open at the end.
+    /// Calls `on_row` after each row, with the findings that have ended. Returns those that are
+    /// open at the end.
     ///
     /// # Errors
     /// The tensor library fails.
@@ -146,14 +179,14 @@ impl Relations {
         series: &str,
         rows: &[TimedRow],
         per_day: f64,
-        each: &mut dyn FnMut(Vec<Finding>, &Watch),
+        on_row: &mut dyn FnMut(Vec<Finding>, &Watch),
     ) -> Result<Vec<Finding>, ModelError> {
         let Some((first, _)) = rows.first() else { return Ok(Vec::new()) };
         let (mut watch, mut residuals) = self.start(series, *first, per_day);
         for batch in rows.chunks(BATCH_ROWS) {
             let deviations = residuals.push_all(self, batch)?;
             let score = |row: usize, field: usize| deviations[row][field].score;
-            watch.push_all_beside(batch, &score, |_, ended, watch| each(ended, watch));
+            watch.push_all_beside(batch, &score, |_, ended, watch| on_row(ended, watch));
         }
         Ok(watch.end())
     }
@@ -161,20 +194,25 @@ impl Relations {
     /// The share of a field's variance that the other fields explain, if it follows them.
     pub fn explained(&self, field: usize) -> Option<f32> {
         let signal = &self.signals[field];
-        let spread = match signal.alignment.and(signal.treatment.turn()) {
-            Some(turn) => (DIRECTION_SPREAD * turn / signal.scale) as f32,
-            None => self.spreads[field],
+        // The signal of an aligned direction is only its angle to the other, which has already
+        // taken out most of the field's variance.
+        let spread = match signal.treatment.turn() {
+            Some(turn) if signal.alignment.is_some() => {
+                (DIRECTION_SPREAD * turn / signal.scale) as f32
+            }
+            _ => self.spreads[field],
         };
         let share = 1.0 - (self.limits[field].unit() / spread).powi(2);
         let varies = signal.treatment != Treatment::Constant;
         (varies && share >= MIN_EXPLAINED).then_some(share)
     }
 
-    /// The few fields that a field mostly follows, the strongest first. It is empty if they are many.
+    /// The few fields that a field mostly follows, the strongest first. It is empty if they are
+    /// many.
     pub fn leaders(&self, field: usize) -> Vec<usize> {
         match self.signals[field].alignment {
             Some(alignment) => vec![alignment.field],
-            None => self.predictors[0].leaders(field),
+            None => self.predictors[LASTING].leaders(field),
         }
     }
 
@@ -189,19 +227,21 @@ impl Relations {
         self.signals[field].is_change()
     }
 
-    /// The series whose machines are much larger or smaller than the others, and are scaled to match.
+    /// The series whose machines are much larger or smaller than the others, and are scaled to
+    /// match.
     #[doc(hidden)]
     pub fn resized_series(&self) -> impl Iterator<Item = &str> {
         let resized = self.series.iter().filter(|(_, series)| series.signals.is_some());
         resized.map(|(name, _)| name.as_str())
     }
 
-    /// Whether it was trained on a series. It takes the first rows of another one for healthy.
+    /// Whether the model was trained on a series. It takes the first rows of another one for
+    /// healthy.
     pub fn knows(&self, series: &str) -> bool {
         self.series.contains_key(series)
     }
 
-    /// Whether it knows the spectrum of a field.
+    /// Whether the model knows the spectrum of a field.
     pub fn has_bands(&self, field: usize) -> bool {
         self.series.values().any(|series| series.bands.contains_key(&field))
     }
@@ -216,16 +256,19 @@ impl Relations {
         self.start
     }
 
-    /// Whether all its parts are for this many fields, which a file may not be.
-    pub(crate) fn fits(&self, fields: usize) -> bool {
+    /// Whether all parts of the model are for this many fields. Those of a damaged file may not be.
+    pub(crate) fn is_valid_for(&self, fields: usize) -> bool {
+        let tracks = self.predictors.len() * fields;
+        let mut alignments = self.signals.iter().flat_map(|signal| signal.alignment);
+        let mut resized_signals = self.series.values().flat_map(|series| &series.signals);
         fields > 0
             && self.signals.len() == fields
-            && self.signals.iter().flat_map(|it| it.alignment).all(|it| it.field < fields)
-            && self.series.values().flat_map(|it| &it.signals).all(|own| own.len() == fields)
+            && alignments.all(|alignment| alignment.field < fields)
+            && resized_signals.all(|signals| signals.len() == fields)
             && self.spreads.len() == fields
             && self.outages.is_none_or(|outages| outages.field < fields)
-            && self.limits.len() == self.predictors.len() * fields
-            && self.predictors.iter().all(|predictor| predictor.fits(fields))
-            && self.series.values().all(|series| series.offsets.len() == self.limits.len())
+            && self.limits.len() == tracks
+            && self.predictors.iter().all(|predictor| predictor.is_valid_for(fields))
+            && self.series.values().all(|series| series.offsets.len() == tracks)
     }
 }

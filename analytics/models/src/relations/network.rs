@@ -1,6 +1,10 @@
 //! The Burn network that learns the curved part of the relations, such as a turbine's power curve.
 //!
-//! One network serves all fields. The fields are divided into groups, and it predicts each group from an example in which that is hidden.
+//! An *example* has the standardised fields of a row, then those of the row before it, and a 1.
+//!
+//! One network serves all fields. It must not see what it predicts, so the fields are divided into
+//! *groups*, and an example passes the network once for each. In that pass the group's fields are
+//! *hidden* (set to zero), an extra input names the group, and only the group's outputs count.
 
 use burn::tensor::activation::relu;
 use burn::tensor::{Device, Tensor};
@@ -13,28 +17,39 @@ use super::reader::example_width;
 use super::ridge::OwnPast;
 use crate::ModelError;
 use crate::network::adam::Adam;
+use crate::network::tensors::take_gradient;
 
 const HIDDEN_UNITS: usize = 64;
 /// A row passes the network once for each group.
 pub const MAX_GROUPS: usize = 8;
 const BATCH_EXAMPLES: usize = 128;
-/// Inputs are clipped to this, since the network knows nothing of values far from those of training.
+/// Inputs are clipped to this, since the network knows nothing of values far from those of
+/// training.
 const MAX_INPUT: f32 = 6.0;
-/// An error counts at most this much in a gradient, as in Huber's loss, so that a fault among the examples bends no curve.
+/// An error counts at most this much in a gradient, as in Huber's loss, so that a fault among the
+/// examples bends no curve.
 const MAX_ERROR: f32 = 1.0;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct MaskedNetwork {
     /// The group of each field.
     groups: Vec<usize>,
+    /// Whether the previous values of the hidden fields stay visible.
     sees_own_past: bool,
-    /// The weights of the first layer, the weights and biases of the second, and those of the output. The inputs that name the
-    /// group are the first layer's biases.
+    /// The weights of the first layer, the weights and biases of the second, and those of the
+    /// output. The inputs that name the group are the first layer's biases.
     parameters: [Matrix; 5],
 }
 
+/// One pass through the network: an example in which a group is hidden.
+#[derive(Clone, Copy)]
+struct MaskedPass {
+    example: usize,
+    group: usize,
+}
+
 /// The height and width of each of the parameters.
-fn sizes(fields: usize) -> [(usize, usize); 5] {
+fn parameter_sizes(fields: usize) -> [(usize, usize); 5] {
     let inputs = example_width(fields) + MAX_GROUPS;
     [
         (inputs, HIDDEN_UNITS),
@@ -56,7 +71,8 @@ impl MaskedNetwork {
     /// A network whose output is 0 at first.
     pub fn new(groups: Vec<usize>, own_past: OwnPast, random: &mut impl Rng) -> Self {
         let mut parameters =
-            sizes(groups.len()).map(|(height, width)| Matrix::zeros(height, width));
+            parameter_sizes(groups.len()).map(|(height, width)| Matrix::zeros(height, width));
+        // Only the weights of the two hidden layers start at random.
         for layer in &mut parameters[..2] {
             let bound = (3.0 / layer.height() as f32).sqrt();
             layer.values.fill_with(|| random.random_range(-bound..bound));
@@ -64,8 +80,9 @@ impl MaskedNetwork {
         Self { groups, sees_own_past: own_past == OwnPast::Seen, parameters }
     }
 
-    pub fn fits(&self, fields: usize) -> bool {
-        let mut layers = self.parameters.iter().zip(sizes(fields));
+    /// Whether all parts are for this many fields. Those of a damaged file may not be.
+    pub fn is_valid_for(&self, fields: usize) -> bool {
+        let mut layers = self.parameters.iter().zip(parameter_sizes(fields));
         self.groups.len() == fields
             && self.groups.iter().all(|group| *group < self.group_count())
             && layers.all(|(layer, (height, width))| layer.has_size(height, width))
@@ -80,10 +97,10 @@ impl MaskedNetwork {
     }
 
     /// The inputs for some examples, each with a group hidden.
-    fn masked(&self, examples: &Matrix, chosen: &[(usize, usize)]) -> Matrix {
-        let mut all = Matrix::zeros(chosen.len(), examples.width + MAX_GROUPS);
-        for (at, &(example, group)) in chosen.iter().enumerate() {
-            let inputs = all.row_mut(at);
+    fn masked(&self, examples: &Matrix, passes: &[MaskedPass]) -> Matrix {
+        let mut masked = Matrix::zeros(passes.len(), examples.width + MAX_GROUPS);
+        for (row, &MaskedPass { example, group }) in passes.iter().enumerate() {
+            let inputs = masked.row_mut(row);
             for (input, value) in inputs.iter_mut().zip(examples.row(example)) {
                 *input = value.clamp(-MAX_INPUT, MAX_INPUT);
             }
@@ -95,37 +112,42 @@ impl MaskedNetwork {
                 }
             }
         }
-        all
+        masked
     }
 
-    /// Its output for each example and field.
+    /// The network's output for each example and field.
     pub fn predict(&self, examples: &Matrix) -> Result<Matrix, ModelError> {
         let device = Device::flex();
         let parameters = self.parameters.each_ref().map(|layer| layer.tensor(&device));
         let groups = self.group_count();
-        let passes: Vec<_> =
-            (0..examples.height() * groups).map(|at| (at / groups, at % groups)).collect();
-        let mut all = Matrix::zeros(0, self.groups.len());
+        let passes: Vec<_> = (0..examples.height() * groups)
+            .map(|index| MaskedPass { example: index / groups, group: index % groups })
+            .collect();
+
+        let mut predictions = Matrix::zeros(0, self.groups.len());
         for batch in passes.chunks(BATCH_EXAMPLES * groups) {
             let inputs = self.masked(examples, batch).tensor(&device);
-            let outputs = Matrix::of(forward(parameters.clone(), inputs))?;
-            for first in (0..batch.len()).step_by(groups) {
-                let own = self.groups.iter().enumerate();
-                all.values.extend(own.map(|(field, group)| outputs.row(first + group)[field]));
+            let outputs = Matrix::from_tensor(forward(parameters.clone(), inputs))?;
+
+            // An example's passes are adjacent. Each field is read from the one that hid it.
+            for first_pass in (0..batch.len()).step_by(groups) {
+                for (field, group) in self.groups.iter().enumerate() {
+                    predictions.values.push(outputs.row(first_pass + group)[field]);
+                }
             }
         }
-        Ok(all)
+        Ok(predictions)
     }
 }
 
 /// A network in training.
-pub struct Learner {
+pub struct NetworkTrainer {
     pub network: MaskedNetwork,
     optimisers: [Adam; 5],
     random: StdRng,
 }
 
-impl Learner {
+impl NetworkTrainer {
     pub fn new(network: MaskedNetwork, random: StdRng) -> Self {
         let optimisers = network.parameters.each_ref().map(|layer| Adam::new(layer.values.len()));
         Self { network, optimisers, random }
@@ -140,8 +162,12 @@ impl Learner {
     ) -> Result<(), ModelError> {
         let groups = self.network.group_count();
         let batch: Vec<_> = (0..BATCH_EXAMPLES)
-            .map(|at| (self.random.random_range(0..examples.height()), at % groups))
+            .map(|row| MaskedPass {
+                example: self.random.random_range(0..examples.height()),
+                group: row % groups,
+            })
             .collect();
+
         let device = Device::flex().autodiff();
         let parameters =
             self.network.parameters.each_ref().map(|layer| layer.tensor(&device).require_grad());
@@ -149,22 +175,21 @@ impl Learner {
             forward(parameters.clone(), self.network.masked(examples, &batch).tensor(&device));
 
         // Only the hidden fields count: the others could be copied from the inputs.
-        let predicted = Matrix::of(outputs.clone())?;
-        let mut slopes = Matrix::zeros(batch.len(), targets.width);
-        for (at, &(example, group)) in batch.iter().enumerate() {
+        let predicted = Matrix::from_tensor(outputs.clone())?;
+        let mut loss_slopes = Matrix::zeros(batch.len(), targets.width);
+        for (row, &MaskedPass { example, group }) in batch.iter().enumerate() {
             for field in self.network.members(group) {
-                let error = predicted.row(at)[field] - targets.row(example)[field];
-                slopes.row_mut(at)[field] = error.clamp(-MAX_ERROR, MAX_ERROR);
+                let error = predicted.row(row)[field] - targets.row(example)[field];
+                loss_slopes.row_mut(row)[field] = error.clamp(-MAX_ERROR, MAX_ERROR);
             }
         }
-        let mut gradients = (outputs * slopes.tensor(&device)).sum().backward();
+        // The slopes are constants in this sum, so by the chain rule it has the loss's gradient.
+        let mut gradients = (outputs * loss_slopes.tensor(&device)).sum().backward();
 
         let layers = self.network.parameters.iter_mut().zip(&mut self.optimisers);
         for ((layer, optimiser), tensor) in layers.zip(parameters) {
-            let gradient = tensor.grad_remove(&mut gradients);
-            let gradient =
-                gradient.ok_or_else(|| ModelError::Tensor("a layer has no gradient".into()))?;
-            optimiser.step(&mut layer.values, &Matrix::of(gradient)?.values, rate);
+            let gradient = take_gradient(&tensor, &mut gradients)?;
+            optimiser.step(&mut layer.values, &gradient, rate);
         }
         Ok(())
     }

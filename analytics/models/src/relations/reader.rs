@@ -1,4 +1,9 @@
-//! Turns the rows of a series into examples: the standardised signals of a row, those of the row before it, and a 1.
+//! Turns the rows of a series into the examples that the predictors take, in training and
+//! detection.
+//!
+//! A *signal* is what is predicted of a field, such as its value or its rate, standardised. An
+//! *example* has the signals of a row, then those of the row before it, and a constant 1. The
+//! readers are serialised as part of a detector's saved state.
 
 use serde::{Deserialize, Serialize};
 use tidewire_novelty::{Cadence, Counter, nearest_equal};
@@ -14,17 +19,20 @@ pub const MAX_STANDARD: f64 = 30.0;
 const MAX_MAGNITUDE: f64 = 1e100;
 const SECONDS_PER_DAY: f64 = 86_400.0;
 
-pub struct Reading {
+/// One field of a row. Its signal is `value - level`, before standardisation.
+pub struct FieldReading {
     /// The value of a field, or the rate of a counter.
     pub value: f64,
-    /// What is subtracted from it.
+    /// The recent level of a field that wanders, the expected value of an aligned direction, or 0.
     pub level: f64,
 }
 
+/// Follows one field through the rows of a series.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct FieldReader {
     cadence: Cadence,
     counter: Counter,
+    /// The moving average of a field that wanders or is a direction.
     level: Option<f64>,
     /// The last standardised signal, which holds while values are missing.
     held: Option<f32>,
@@ -35,35 +43,51 @@ impl FieldReader {
         Self { cadence: Cadence::default(), counter: Counter::known(), level: None, held: None }
     }
 
+    /// Takes the next row. `None` if the field is missing, or a counter's rate is unknown.
     pub fn read(
         &mut self,
         signal: &Signal,
         (time, row): &TimedRow,
         field: usize,
-    ) -> Option<Reading> {
+    ) -> Option<FieldReading> {
         let value = value_in(row, field)?;
         let interval = self.cadence.push(*time);
-        if let Some((alignment, turn)) = signal.alignment.zip(signal.treatment.turn()) {
+        if let Some(alignment) = signal.alignment
+            && let Some(turn) = signal.treatment.turn()
+        {
             let expected = value_in(row, alignment.field)? + alignment.angle;
-            return Some(Reading { value, level: nearest_equal(expected, value, turn) });
+            return Some(FieldReading { value, level: nearest_equal(expected, value, turn) });
         }
+
         match signal.treatment {
-            Treatment::Value | Treatment::Constant => Some(Reading { value, level: 0.0 }),
+            Treatment::Value | Treatment::Constant => Some(FieldReading { value, level: 0.0 }),
             Treatment::Counter => {
                 let rate = self.counter.push(value, interval.length)?;
                 // The mean rate over a gap has nothing to do with the other fields of this row.
                 let is_current = !interval.is_gap && !interval.is_zero;
                 (self.counter.is_counter() && is_current)
-                    .then_some(Reading { value: rate, level: 0.0 })
+                    .then_some(FieldReading { value: rate, level: 0.0 })
             }
             Treatment::Wanderer | Treatment::Degrees | Treatment::Radians => {
-                let before = if interval.is_gap { value } else { self.level.unwrap_or(value) };
-                let turn = signal.treatment.turn();
-                let before = turn.map_or(before, |turn| nearest_equal(before, value, turn));
+                let mut before = if interval.is_gap { value } else { self.level.unwrap_or(value) };
+                if let Some(turn) = signal.treatment.turn() {
+                    // Whole turns are taken out, so that passing north is no jump.
+                    before = nearest_equal(before, value, turn);
+                }
                 let level = before + LEVEL_WEIGHT * (value - before);
                 self.level = Some(level);
-                Some(Reading { value, level })
+                Some(FieldReading { value, level })
             }
+        }
+    }
+
+    /// Decides which signal stands in for a row that has `value`, but gave no reading.
+    fn hold_without_reading(&mut self, treatment: Treatment, value: f64) {
+        if treatment == Treatment::Counter && value.is_finite() {
+            // The counter's last rate may be far from the one that is unknown now.
+            self.held = if self.counter.is_counter() { None } else { Some(0.0) };
+        } else if treatment == Treatment::Constant {
+            self.held.get_or_insert(0.0);
         }
     }
 }
@@ -90,6 +114,7 @@ pub struct Example {
 pub struct ExampleReader {
     cadence: Cadence,
     fields: Vec<FieldReader>,
+    /// The signals of the last row, unless a gap or a loss follows it.
     previous: Option<Vec<f32>>,
 }
 
@@ -116,29 +141,28 @@ impl ExampleReader {
         }
     }
 
-    /// `None` for a row that follows no other, and until each field has had a value.
+    /// Takes the next row. Returns `None` for a row that follows no other, and until each field has
+    /// had a value.
     pub fn read(&mut self, signals: &[Signal], timed: &TimedRow) -> Option<Example> {
         let (time, row) = timed;
         if self.cadence.push(*time).is_gap {
             self.previous = None;
         }
+
         let mut actual = vec![f64::NAN; signals.len()];
         let mut origins = actual.clone();
-        for (at, ((field, signal), value)) in
-            self.fields.iter_mut().zip(signals).zip(row).enumerate()
-        {
-            if let Some(reading) = field.read(signal, timed, at) {
-                actual[at] = reading.value;
-                origins[at] = reading.level + signal.centre;
-                let standard = (actual[at] - origins[at]) / signal.scale;
-                field.held = Some(standard.clamp(-MAX_STANDARD, MAX_STANDARD) as f32);
-            } else if signal.treatment == Treatment::Counter && value.is_finite() {
-                // Its last rate may be far from the one that is unknown now.
-                field.held = if field.counter.is_counter() { None } else { Some(0.0) };
-            } else if signal.treatment == Treatment::Constant {
-                field.held.get_or_insert(0.0);
-            }
+        let fields = self.fields.iter_mut().zip(signals).zip(row);
+        for (field, ((reader, signal), value)) in fields.enumerate() {
+            let Some(reading) = reader.read(signal, timed, field) else {
+                reader.hold_without_reading(signal.treatment, *value);
+                continue;
+            };
+            actual[field] = reading.value;
+            origins[field] = reading.level + signal.centre;
+            let standard = (actual[field] - origins[field]) / signal.scale;
+            reader.held = Some(standard.clamp(-MAX_STANDARD, MAX_STANDARD) as f32);
         }
+
         let current: Option<Vec<f32>> = self.fields.iter().map(|field| field.held).collect();
         let previous = std::mem::replace(&mut self.previous, current.clone());
         let inputs = [current?, previous?, vec![1.0]].concat();

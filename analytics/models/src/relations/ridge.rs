@@ -1,4 +1,10 @@
 //! The ridge regressions of all fields on the others, from the inverse of one matrix.
+//!
+//! An *example* has the standardised fields of a row, then those of the row before it, and a 1. The
+//! *precision matrix* is the inverse of the examples' second moments. Its row for a field, divided
+//! by the diagonal entry, has the weight 1 for that field and minus the regression's weight for
+//! each other input. It thus turns an example into the field's *residual*, the error of its
+//! prediction.
 
 use burn::tensor::Device;
 use tidewire_novelty::invert;
@@ -7,7 +13,7 @@ use super::matrix::Matrix;
 use super::twins::Twins;
 use crate::ModelError;
 
-/// The penalty is this times the inputs per example, but at least the second number.
+/// The penalty is this times the ratio of inputs to examples, and at least [`MIN_PENALTY`].
 const PENALTY: f64 = 0.3;
 const MIN_PENALTY: f64 = 1e-3;
 /// The penalty is relative to an input's variance, which counts as at least this.
@@ -28,11 +34,13 @@ pub fn fit(examples: &Matrix, own_past: OwnPast, twins: &Twins) -> Result<Matrix
     let fields = examples.width / 2;
     let mut weights = Matrix::zeros(examples.width, fields);
     for field in 0..fields {
+        // A field must not be predicted from its twins, which measure nearly the same.
         let twins = twins.hidden_from(field).iter();
         let mut hidden: Vec<usize> = twins.flat_map(|twin| [*twin, fields + twin]).collect();
         if own_past == OwnPast::Hidden {
             hidden.push(fields + field);
         }
+
         let row = row_without(&precision, field, &hidden);
         for (input, weight) in row.iter().enumerate() {
             weights.row_mut(input)[field] = (weight / row[field]) as f32;
@@ -41,24 +49,29 @@ pub fn fit(examples: &Matrix, own_past: OwnPast, twins: &Twins) -> Result<Matrix
     Ok(weights)
 }
 
-/// A field's row of a precision matrix as it is without some inputs. One step of Gaussian elimination takes out each.
+/// A field's row of a precision matrix as it is without some inputs. One step of Gaussian
+/// elimination takes out each.
 fn row_without(precision: &[Vec<f64>], field: usize, hidden: &[usize]) -> Vec<f64> {
-    let mut own = precision[field].clone();
+    let mut field_row = precision[field].clone();
     let mut pivots: Vec<_> =
         hidden.iter().map(|input| (*input, precision[*input].clone())).collect();
     while let Some((input, pivot)) = pivots.pop() {
-        for row in pivots.iter_mut().map(|(_, row)| row).chain([&mut own]) {
+        for row in pivots.iter_mut().map(|(_, row)| row).chain([&mut field_row]) {
             let factor = row[input] / pivot[input];
-            row.iter_mut().zip(&pivot).for_each(|(value, by)| *value -= factor * by);
+            for (value, pivot_value) in row.iter_mut().zip(&pivot) {
+                *value -= factor * pivot_value;
+            }
         }
     }
-    own
+    field_row
 }
 
+/// The precision matrix, with the ridge penalty added to the diagonal before the inversion.
 fn precision(examples: &Matrix) -> Result<Vec<Vec<f64>>, ModelError> {
     let count = examples.height() as f64;
     let products = examples.products()?;
     let penalty = MIN_PENALTY.max(PENALTY * examples.width as f64 / count);
+
     let mut moments = Vec::with_capacity(examples.width);
     for input in 0..examples.width {
         let mut row: Vec<f64> =
@@ -71,7 +84,7 @@ fn precision(examples: &Matrix) -> Result<Vec<Vec<f64>>, ModelError> {
 
 pub fn residuals(weights: &Matrix, examples: &Matrix) -> Result<Matrix, ModelError> {
     let device = Device::flex();
-    Matrix::of(examples.tensor(&device).matmul(weights.tensor(&device)))
+    Matrix::from_tensor(examples.tensor(&device).matmul(weights.tensor(&device)))
 }
 
 /// The residuals of all examples, each from a fit that has not seen it.
@@ -81,13 +94,12 @@ pub fn cross_validate(
     twins: &Twins,
 ) -> Result<Matrix, ModelError> {
     let count = examples.height();
-    let mut all = Matrix::zeros(0, examples.width / 2);
+    let mut unseen = Matrix::zeros(0, examples.width / 2);
     for fold in 0..FOLDS {
         let held_back = fold * count / FOLDS..(fold + 1) * count / FOLDS;
         let others = examples.select((0..count).filter(|row| !held_back.contains(row)));
-        all.values.extend(
-            residuals(&fit(&others, own_past, twins)?, &examples.select(held_back))?.values,
-        );
+        let weights = fit(&others, own_past, twins)?;
+        unseen.values.extend(residuals(&weights, &examples.select(held_back))?.values);
     }
-    Ok(all)
+    Ok(unseen)
 }

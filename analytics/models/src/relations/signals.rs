@@ -1,4 +1,11 @@
-//! Decides what is predicted of each field, and how that is standardised.
+//! Decides what a model of relations predicts of each field, and how that is standardised.
+//!
+//! Not every field can be predicted as it is: a counter only grows, and a direction wraps around. A
+//! field's [`Treatment`] says what is predicted in its place, and its [`Signal`] adds a centre and
+//! a scale. The model file holds both.
+//!
+//! The training rows are a *fleet*, with one series for each machine. A machine's *size* shows in
+//! the *span* of a signal, the range of nearly all its values.
 
 use std::collections::BTreeMap;
 use std::f64::consts::TAU;
@@ -6,48 +13,54 @@ use std::f64::consts::TAU;
 use serde::{Deserialize, Serialize};
 use tidewire_novelty::Counter;
 
-use super::directions::{Alignment, goes_round};
+use super::directions::{Alignment, are_directions};
 use super::reader::FieldReader;
 use super::sizes::Span;
 use super::{Fleet, TimedRow};
+use crate::numeric::stats::mean;
 use crate::numeric::{mean_std, quantile};
 
 /// A field wanders if the means of the quarters of its history have this share of its variance.
 const WANDER_SHARE: f64 = 0.3;
-/// It has modes instead if it crosses this share of its range within two of so many parts of its history.
+/// A field has operating modes, and does not wander, if it crosses this share of its range within
+/// two of so many parts of its history.
 const STEP_SHARE: f64 = 0.7;
 const STEP_PARTS: usize = 40;
 const DEGREES_PER_TURN: f64 = 360.0;
+/// A deviation below this share of the mean is only rounding noise.
+const MIN_RELATIVE_SCALE: f64 = 1e-9;
 
 /// What is predicted of a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Treatment {
     Value,
-    /// Its value, which has never changed.
+    /// The value, which has never changed.
     Constant,
-    /// Its rate.
+    /// The rate at which the field grows.
     Counter,
-    /// Its distance from its recent level, since training has not seen how far that goes.
+    /// The distance from the field's recent level, since training has not seen how far that goes.
     Wanderer,
-    /// The same for a direction in degrees, for which 359 is next to 0.
+    /// The distance from the recent level of a direction in degrees, for which 359 is next to 0.
     Degrees,
-    /// The same for a direction in radians.
+    /// The distance from the recent level of a direction in radians.
     Radians,
 }
 
 impl Treatment {
+    /// Chooses the first treatment that suits the field in at least half of the machines.
     fn fit(fleet: &Fleet, field: usize) -> Self {
         let plain = Signal::unscaled(Self::Value);
         let columns: Vec<Vec<f64>> = fleet.values().map(|rows| plain.values(rows, field)).collect();
         let is_common = |test: fn(&[f64]) -> bool| {
-            2 * columns.iter().filter(|it| test(it)).count() >= columns.len()
+            2 * columns.iter().filter(|column| test(column)).count() >= columns.len()
         };
-        if is_common(counts) {
+
+        if is_common(is_counter) {
             Self::Counter
-        } else if is_common(|values| goes_round(values, DEGREES_PER_TURN)) {
+        } else if is_common(|values| are_directions(values, DEGREES_PER_TURN)) {
             Self::Degrees
-        } else if is_common(|values| goes_round(values, TAU)) {
+        } else if is_common(|values| are_directions(values, TAU)) {
             Self::Radians
         } else if is_common(wanders) {
             Self::Wanderer
@@ -66,10 +79,12 @@ impl Treatment {
     }
 }
 
+/// How one field becomes a standardised value: `(treated value - centre) / scale`.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Signal {
     pub treatment: Treatment,
-    /// A direction that follows another is taken against that, and not against its own recent level.
+    /// A direction that follows another is taken against that, and not against its own recent
+    /// level.
     #[serde(default)]
     pub alignment: Option<Alignment>,
     pub centre: f64,
@@ -84,7 +99,7 @@ impl Signal {
         Self { treatment, alignment: None, centre: 0.0, scale: 1.0, span: Span::default() }
     }
 
-    /// `earlier` has the signals of the fields before this one.
+    /// Fits the signal of the next field. `earlier` has the signals of all fields before it.
     fn fit(fleet: &Fleet, earlier: &[Self]) -> Self {
         let field = earlier.len();
         let mut signal = Self::unscaled(Treatment::fit(fleet, field));
@@ -96,14 +111,15 @@ impl Signal {
             let spans = fleet.values().map(|rows| Span::of(signal.values(rows, field)));
             signal.span = Span::typical(&Vec::from_iter(spans));
         }
-        signal.standardising(fleet.values().flat_map(|rows| signal.values(rows, field)).collect())
+        signal
+            .standardised_for(fleet.values().flat_map(|rows| signal.values(rows, field)).collect())
     }
 
-    /// The same with the centre and the scale of these values.
-    fn standardising(mut self, mut values: Vec<f64>) -> Self {
+    /// Sets the centre and the scale to the mean and the deviation of these values.
+    fn standardised_for(mut self, mut values: Vec<f64>) -> Self {
         clip_glitches(&mut values);
         (self.centre, self.scale) = mean_std(&values);
-        if self.scale <= 1e-9 * self.centre.abs() {
+        if self.scale <= MIN_RELATIVE_SCALE * self.centre.abs() {
             self.scale = if self.centre == 0.0 { 1.0 } else { self.centre.abs() };
             if self.treatment == Treatment::Value {
                 self.treatment = Treatment::Constant;
@@ -112,25 +128,27 @@ impl Signal {
         self
     }
 
-    /// Whether it is the distance of its field from that field's recent level.
+    /// Whether the signal is the distance of its field from that field's recent level.
     pub fn is_change(&self) -> bool {
         let has_level = self.treatment == Treatment::Wanderer || self.treatment.turn().is_some();
         has_level && self.alignment.is_none()
     }
 
-    /// Its values in some rows before they are standardised, without the missing ones.
+    /// The treated values in some rows before they are standardised, without the missing ones.
     fn values(&self, rows: &[TimedRow], field: usize) -> Vec<f64> {
         let mut reader = FieldReader::new();
         let readings = rows.iter().filter_map(|row| reader.read(self, row, field));
         readings.map(|reading| reading.value - reading.level).collect()
     }
 
-    /// The same as a machine of the usual size would have them.
+    /// The treated values as a machine of the usual size would have them.
     fn values_at_usual_size(&self, rows: &[TimedRow], field: usize) -> Vec<f64> {
         let mut values = self.values(rows, field);
-        let own = Span::of(values.clone());
-        if own.differs_from(self.span) {
-            values.iter_mut().for_each(|value| *value = own.map_to(self.span, *value));
+        let span = Span::of(values.clone());
+        if span.differs_from(self.span) {
+            for value in &mut values {
+                *value = span.map_to(self.span, *value);
+            }
         }
         values
     }
@@ -149,9 +167,9 @@ impl Signal {
 
 /// The signals of all machines.
 pub struct FleetSignals {
-    /// Those of a machine of the usual size.
+    /// The signals of a machine of the usual size.
     pub usual: Vec<Signal>,
-    /// Those of the other machines, by the index of their series.
+    /// The signals of the other machines, by the index of their series.
     pub resized: BTreeMap<usize, Vec<Signal>>,
 }
 
@@ -174,8 +192,9 @@ impl FleetSignals {
         let mut resized = BTreeMap::new();
         for (series, rows) in fleet.values().enumerate() {
             for (field, signal) in usual.iter().enumerate() {
-                if let Some(own) = signal.resized(rows, field) {
-                    resized.entry(series).or_insert_with(|| usual.clone())[field] = own;
+                if let Some(resized_signal) = signal.resized(rows, field) {
+                    let signals = resized.entry(series).or_insert_with(|| usual.clone());
+                    signals[field] = resized_signal;
                 }
             }
         }
@@ -186,7 +205,7 @@ impl FleetSignals {
     pub fn at_usual_size(&self, fleet: &Fleet) -> Vec<Signal> {
         let signals = self.usual.iter().enumerate().map(|(field, signal)| {
             let values = fleet.values().flat_map(|rows| signal.values_at_usual_size(rows, field));
-            signal.standardising(values.collect())
+            signal.standardised_for(values.collect())
         });
         signals.collect()
     }
@@ -202,11 +221,13 @@ fn clip_glitches(values: &mut [f64]) {
     let high = quantile(values, 0.995);
     let margin = 3.0 * (high - low);
     if margin > 0.0 {
-        values.iter_mut().for_each(|value| *value = value.clamp(low - margin, high + margin));
+        for value in values {
+            *value = value.clamp(low - margin, high + margin);
+        }
     }
 }
 
-fn counts(values: &[f64]) -> bool {
+fn is_counter(values: &[f64]) -> bool {
     let mut counter = Counter::default();
     for value in values {
         counter.push(*value, 1.0);
@@ -214,12 +235,14 @@ fn counts(values: &[f64]) -> bool {
     counter.is_counter()
 }
 
+/// Whether the level moves slowly throughout the history, and not in steps.
 fn wanders(values: &[f64]) -> bool {
     if values.len() < STEP_PARTS {
         return false;
     }
     let (_, overall) = mean_std(values);
     let (_, between_quarters) = mean_std(&means_of_parts(values, 4));
+
     let parts = means_of_parts(values, STEP_PARTS);
     let range = quantile(&parts, 1.0) - quantile(&parts, 0.0);
     let has_step = parts.windows(3).any(|near| (near[2] - near[0]).abs() >= STEP_SHARE * range);
@@ -227,7 +250,7 @@ fn wanders(values: &[f64]) -> bool {
 }
 
 fn means_of_parts(values: &[f64], parts: usize) -> Vec<f64> {
-    values.chunks_exact(values.len() / parts).map(|part| mean_std(part).0).collect()
+    values.chunks_exact(values.len() / parts).map(mean).collect()
 }
 
 /// The full circle of each field that is a direction.

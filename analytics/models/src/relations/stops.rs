@@ -1,7 +1,13 @@
-//! Finds the stops in a history: a field rests at its lowest value, although another field that it follows asks for more.
+//! Finds the stops in a history, which training leaves out.
 //!
-//! A prediction from all other fields cannot find them. If speed and power both fall to 0, each explains the other, and the stop looks
-//! like a mode. So a field is compared with one other field at a time, by a curve of medians that the stops cannot bend.
+//! A field *rests* while it is at the lower end of its *span*, the range of nearly all its values,
+//! and *runs* while it is above. A *stop* is a rest although the field's *driver*, another field
+//! that it follows, asks for more: no power in strong wind. Rows are given by their indices in the
+//! training examples.
+//!
+//! A prediction from all other fields cannot find stops. If speed and power both fall to 0, each
+//! explains the other, and the stop looks like an operating mode. So a field is compared with one
+//! other field at a time, by a *curve* of medians that the stops cannot bend.
 
 use std::ops::Range;
 
@@ -12,14 +18,15 @@ use crate::numeric::quantile;
 
 /// A field rests while it is within this share of its span from the lower end.
 const REST_SHARE: f64 = 0.02;
-/// It has stopped if its curve is higher by this share of its span.
+/// A resting field has stopped if its curve is higher by this share of its span.
 const DEMAND_SHARE: f64 = 0.08;
 /// A stop is clear if the curve has risen by this share of its own span.
 const LOADED_SHARE: f64 = 0.25;
-/// A curve is close if it misses nine in ten of the running rows by less than this share of the span.
+/// A curve is close if it misses nine in ten of the running rows by less than this share of the
+/// span.
 const MAX_ERROR_SHARE: f64 = 0.12;
 const CLOSE_ROWS_SHARE: f64 = 0.9;
-/// It must also leave at most this share of the error that a flat line has.
+/// A close curve must also leave at most this share of the error that a flat line has.
 const MAX_ERROR_LEFT: f64 = 0.35;
 /// A curve has so many points, and is drawn from at most so many rows.
 const CURVE_POINTS: usize = 32;
@@ -31,13 +38,16 @@ const COMMAND_SHARE: f64 = 0.9;
 
 /// The examples of one series in which a field has stopped.
 pub fn find_stops(examples: &Examples, series: &Range<usize>, field: usize) -> Vec<Range<usize>> {
-    let history = FieldHistory::of(examples, series, field);
+    let history = FieldHistory::new(examples, series, field);
     if !history.has_rests() || examples.flag_step(field).is_some() {
         return Vec::new();
     }
-    // The fields that fall with it ask for nothing, so the one that shows the most stops is the cause of its load.
+
+    // The fields that fall with this one ask for nothing, so the one that shows the most stops is
+    // the cause of its load.
     let others = (0..examples.fields()).filter(|other| *other != field);
-    let stops = others.map(|driver| history.stops_against(driver)).max_by_key(|it| row_count(it));
+    let stops =
+        others.map(|driver| history.stops_against(driver)).max_by_key(|stops| row_count(stops));
     let stops = stops.unwrap_or_default();
     if is_habit(examples, series, &stops) || history.is_commanded(&stops) {
         Vec::new()
@@ -51,32 +61,38 @@ struct FieldHistory<'a> {
     examples: &'a Examples,
     field: usize,
     span: Span,
+    /// The examples in which the field rests.
     resting: Vec<usize>,
-    /// An even sample of the other examples.
+    /// An even sample of the examples in which the field runs.
     running: Vec<usize>,
 }
 
 impl<'a> FieldHistory<'a> {
-    fn of(examples: &'a Examples, series: &Range<usize>, field: usize) -> Self {
+    fn new(examples: &'a Examples, series: &Range<usize>, field: usize) -> Self {
         let span = Span::of(series.clone().map(|row| examples.value(row, field)).collect());
         let rest = span.low + REST_SHARE * span.width();
         let (mut resting, running): (Vec<usize>, Vec<usize>) =
             series.clone().partition(|row| examples.value(*row, field) <= rest);
         // A value far below the lower end is a fault of another kind.
         resting.retain(|row| examples.value(*row, field) >= span.low - REST_SHARE * span.width());
+
         let stride = running.len().div_ceil(MAX_CURVE_ROWS).max(1);
         let running = running.into_iter().step_by(stride).collect();
         Self { examples, field, span, resting, running }
     }
 
+    /// Whether the field has a lasting rest, and has run for long enough to draw a curve.
     fn has_rests(&self) -> bool {
         self.running.len() >= CURVE_POINTS * MIN_STOP_ROWS
             && lasting_runs(&self.resting).next().is_some()
     }
 
+    /// The rests during which `driver` asks for more. There are none unless the field follows it
+    /// closely.
     fn stops_against(&self, driver: usize) -> Vec<Range<usize>> {
         let Some(curve) = self.close_curve(driver) else { return Vec::new() };
         let demand = self.span.low + DEMAND_SHARE * self.span.width();
+
         let mut stops = Vec::new();
         let mut clear_stops = Vec::new();
         for rest in lasting_runs(&self.resting) {
@@ -86,25 +102,28 @@ impl<'a> FieldHistory<'a> {
             if asked.len() < MIN_STOP_ROWS {
                 continue;
             }
+
             let stop = asked[0]..asked[asked.len() - 1] + 1;
             if asked.iter().any(|row| curve.is_loaded(self.examples.value(*row, driver))) {
                 clear_stops.push(stop.clone());
             }
             stops.push(stop);
         }
-        // In a calm the wind rests and the power does too, which says nothing about how low the wind should be. So stops at a low
-        // load count only for a field that mostly has clear ones.
+
+        // In a calm the wind rests and the power does too, which says nothing about how low the
+        // wind should be. So stops at a low load count only for a field that mostly has clear ones.
         if 2 * row_count(&clear_stops) > row_count(&stops) { stops } else { clear_stops }
     }
 
     /// The curve of the running field over another, if it follows that closely.
-    fn close_curve(&self, driver: usize) -> Option<Curve> {
+    fn close_curve(&self, driver: usize) -> Option<MedianCurve> {
         let points = self.running.iter().map(|row| CurvePoint {
             driver: self.examples.value(*row, driver),
             value: self.examples.value(*row, self.field),
         });
         let mut points: Vec<CurvePoint> = points.collect();
-        let curve = Curve::through(&mut points);
+        let curve = MedianCurve::through(&mut points);
+
         let error = usual_error(&points, |driver| curve.at(driver));
         let level = CurvePoint::median_of(&points).value;
         let is_close = error < MAX_ERROR_SHARE * self.span.width()
@@ -124,14 +143,16 @@ impl<'a> FieldHistory<'a> {
         })
     }
 
+    /// The share of `rows` in which the field `flag` has this value.
     fn share_with(&self, rows: &[usize], flag: usize, value: f64) -> f64 {
         let count = rows.iter().filter(|row| self.examples.value(**row, flag) == value).count();
         count as f64 / rows.len() as f64
     }
 }
 
+/// The sequences of adjacent rows that are long enough for a stop.
 fn lasting_runs(rows: &[usize]) -> impl Iterator<Item = &[usize]> {
-    rows.chunk_by(|one, next| one + 1 == *next).filter(|run| run.len() >= MIN_STOP_ROWS)
+    rows.chunk_by(|row, next| row + 1 == *next).filter(|run| run.len() >= MIN_STOP_ROWS)
 }
 
 fn usual_error(points: &[CurvePoint], predict: impl Fn(f64) -> f64) -> f64 {
@@ -148,28 +169,30 @@ struct CurvePoint {
 impl CurvePoint {
     fn median_of(points: &[Self]) -> Self {
         Self {
-            driver: quantile(&Vec::from_iter(points.iter().map(|it| it.driver)), 0.5),
-            value: quantile(&Vec::from_iter(points.iter().map(|it| it.value)), 0.5),
+            driver: quantile(&Vec::from_iter(points.iter().map(|point| point.driver)), 0.5),
+            value: quantile(&Vec::from_iter(points.iter().map(|point| point.value)), 0.5),
         }
     }
 }
 
-struct Curve {
-    /// They ascend by their driver.
+/// A field's typical value as a piecewise linear function of its driver.
+struct MedianCurve {
+    /// The corners of the curve, in ascending order of the driver.
     medians: Vec<CurvePoint>,
     /// The values of the driver at which the field has run.
     known: Span,
 }
 
-impl Curve {
-    /// There must be a point.
+impl MedianCurve {
+    /// Sorts the points, and takes the medians of equal parts of them. There must be a point.
     fn through(points: &mut [CurvePoint]) -> Self {
-        points.sort_unstable_by(|one, other| one.driver.total_cmp(&other.driver));
+        points.sort_unstable_by(|a, b| a.driver.total_cmp(&b.driver));
         let parts = points.chunks(points.len().div_ceil(CURVE_POINTS));
         let known = Span::of(points.iter().map(|point| point.driver).collect());
         Self { medians: parts.map(CurvePoint::median_of).collect(), known }
     }
 
+    /// Interpolates between the medians. Beyond them, the curve is flat.
     fn at(&self, driver: f64) -> f64 {
         let next = self.medians.partition_point(|point| point.driver <= driver);
         let left = self.medians[next.saturating_sub(1)];
@@ -186,7 +209,8 @@ impl Curve {
         self.at(driver) > values.low + LOADED_SHARE * values.width()
     }
 
-    /// Where the field has never run, as in a storm or below a pump's lowest speed, it is right to rest.
+    /// Whether the curve exceeds `demand`. Where the field has never run, as in a storm or below a
+    /// pump's lowest speed, it is right to rest.
     fn asks_for(&self, driver: f64, demand: f64) -> bool {
         (self.known.low..=self.known.high).contains(&driver) && self.at(driver) > demand
     }

@@ -1,4 +1,7 @@
-//! Tries a model on healthy rows that it has not seen, beside the detector without training.
+//! Counts a model's false alarms on healthy rows that it has not seen.
+//!
+//! A trial trains a model of its own on the first rows of each series, and scans the rest. For
+//! comparison, it scans the same rows with the detector without training, a plain [`Watch`].
 
 use serde::Serialize;
 use tidewire_novelty::{DEFAULT_SENSITIVITY, FieldOptions, Finding, Watch};
@@ -9,7 +12,8 @@ use crate::{FitOptions, ModelError};
 
 /// The last of so many parts of each series is held back.
 const PARTS: usize = 5;
-/// These bound the time of a trial: the series that are tried, and their values before and after the split.
+/// These bound the time of a trial: the series that are tried, and their values before and after
+/// the split.
 const MAX_SERIES: usize = 8;
 const MAX_VALUES: usize = 300_000;
 
@@ -17,10 +21,12 @@ const MAX_VALUES: usize = 300_000;
 pub struct FalseAlarms {
     /// Findings that overlap are one alarm.
     pub alarms: usize,
+    /// The number of rows within the alarms.
     pub rows: usize,
 }
 
 impl FalseAlarms {
+    /// Counts the findings that fall in these healthy rows.
     fn add(&mut self, rows: &[TimedRow], found: &[Finding]) {
         let mut is_in_alarm = vec![false; rows.len()];
         for finding in found {
@@ -35,6 +41,7 @@ impl FalseAlarms {
     }
 }
 
+/// The false alarms with and without a model.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Trial {
     /// The rows that were held back.
@@ -59,6 +66,7 @@ impl Trial {
             Err(ModelError::TooLittleData { .. }) => return Ok(None),
             model => model?,
         };
+
         let fields = model.signals.len();
         let max_rows = MAX_VALUES / fields / fleet.len().min(MAX_SERIES);
         let mut trial = Self::default();
@@ -68,21 +76,25 @@ impl Trial {
             trial.rows += held_back.len();
             trial.trained.add(held_back, &model.scan(name, held_back, DEFAULT_SENSITIVITY)?);
 
-            let mut watch =
-                Watch::new(fields, FieldOptions::default()).with_alarms(DEFAULT_SENSITIVITY);
-            let mut found = Vec::new();
-            for batch in
-                last_rows(before, max_rows).chunks(BATCH_ROWS).chain(held_back.chunks(BATCH_ROWS))
-            {
-                watch.push_all(batch, |_, ended, _| found.extend(ended));
-            }
-            found.extend(watch.end());
+            let found = scan_untrained(fields, last_rows(before, max_rows), held_back);
             trial.untrained.add(held_back, &found);
         }
         Ok((trial.rows > 0).then_some(trial))
     }
 }
 
+/// What the detector without training finds in `warm_up` and the `rows` that follow.
+fn scan_untrained(fields: usize, warm_up: &[TimedRow], rows: &[TimedRow]) -> Vec<Finding> {
+    let mut watch = Watch::new(fields, FieldOptions::default()).with_alarms(DEFAULT_SENSITIVITY);
+    let mut found = Vec::new();
+    for batch in warm_up.chunks(BATCH_ROWS).chain(rows.chunks(BATCH_ROWS)) {
+        watch.push_all(batch, |_, ended, _| found.extend(ended));
+    }
+    found.extend(watch.end());
+    found
+}
+
+/// The rows to train on, and the rows to hold back.
 fn split(rows: &[TimedRow]) -> (&[TimedRow], &[TimedRow]) {
     rows.split_at(rows.len() - rows.len() / PARTS)
 }

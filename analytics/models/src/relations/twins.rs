@@ -1,7 +1,8 @@
-//! Finds fields that measure nearly the same, such as power and current.
+//! Finds *twins*: fields that measure nearly the same, such as power and current.
 //!
-//! Twins predict each other perfectly, and so hide a fault that lowers both. The first of them is therefore predicted without the others,
-//! from whatever drives them. The others are predicted from it, so that a fault of one sensor still shows.
+//! Twins predict each other perfectly, and so hide a fault that lowers both. The first of them is
+//! therefore predicted without the others, from whatever drives them. The others are predicted from
+//! it, so that a fault of one sensor still shows.
 
 use std::collections::BTreeMap;
 
@@ -10,10 +11,12 @@ use super::matrix::Matrix;
 use super::ridge::{self, OwnPast};
 use crate::ModelError;
 
+/// Two fields are twins if their correlation exceeds this, with either sign.
 const MIN_CORRELATION: f32 = 0.99;
 /// In fewer examples, fields may go together by chance.
 const MIN_EXAMPLES: usize = 1000;
-/// Twins have a driver if a regression on the other fields leaves at most this share of their deviation.
+/// Twins have a driver if a regression on the other fields leaves at most this share of their
+/// deviation.
 const MAX_ERROR_SHARE: f32 = 0.5;
 /// A field follows twins if they have this weight in its regression.
 const MIN_FOLLOWER_WEIGHT: f32 = 0.7;
@@ -24,34 +27,49 @@ pub struct Twins(BTreeMap<usize, Vec<usize>>);
 
 impl Twins {
     pub fn find(examples: &Examples) -> Result<Self, ModelError> {
-        let mut twins = Self::default();
         if examples.inputs.height() < MIN_EXAMPLES {
-            return Ok(twins);
+            return Ok(Self::default());
         }
         let centred = examples.within_series();
-        let products = centred.products()?;
-        // A flag that goes with a field is its switch, and no second sensor.
-        let mut single: Vec<usize> =
-            (0..examples.fields()).filter(|field| examples.flag_step(*field).is_none()).collect();
-        while !single.is_empty() {
-            let first = single.remove(0);
-            let later: Vec<usize> =
-                single.extract_if(.., |other| are_twins(&products, first, *other)).collect();
-            if !later.is_empty() {
-                twins.0.insert(first, later);
-            }
-        }
+        let mut twins = Self::by_correlation(examples, &centred.products()?);
         if twins.0.is_empty() {
             return Ok(twins);
         }
-        let usual = ridge::fit(&centred, OwnPast::Hidden, &Self::default())?;
-        twins.0.retain(|first, later| !is_followed(&usual, &[&[*first], &later[..]].concat()));
+
+        // Twins need not be hidden if a third field follows them, and so shows their faults.
+        let plain_weights = ridge::fit(&centred, OwnPast::Hidden, &Self::default())?;
+        twins.0.retain(|first, later| {
+            let members = [&[*first], &later[..]].concat();
+            !is_followed(&plain_weights, &members)
+        });
+
+        // Hiding them is of use only if the remaining fields can predict the first.
         let weights = ridge::fit(&centred, OwnPast::Hidden, &twins)?;
         let residuals = ridge::residuals(&weights, &centred)?;
         twins.0.retain(|first, _| residuals.rms(*first) <= MAX_ERROR_SHARE * centred.rms(*first));
         Ok(twins)
     }
 
+    /// Groups all fields that correlate closely. `products` has the sums of products of the centred
+    /// fields.
+    fn by_correlation(examples: &Examples, products: &Matrix) -> Self {
+        // A flag that goes with a field is its switch, and no second sensor.
+        let mut ungrouped: Vec<usize> =
+            (0..examples.fields()).filter(|field| examples.flag_step(*field).is_none()).collect();
+
+        let mut groups = BTreeMap::new();
+        while !ungrouped.is_empty() {
+            let first = ungrouped.remove(0);
+            let later: Vec<usize> =
+                ungrouped.extract_if(.., |other| are_twins(products, first, *other)).collect();
+            if !later.is_empty() {
+                groups.insert(first, later);
+            }
+        }
+        Self(groups)
+    }
+
+    /// The twins that this field is predicted without.
     pub fn hidden_from(&self, field: usize) -> &[usize] {
         self.0.get(&field).map_or(&[], Vec::as_slice)
     }
