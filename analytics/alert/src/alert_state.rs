@@ -1,6 +1,12 @@
 //! The life cycle of alerts: pending, firing, resolved.
+//!
+//! Each evaluation of a rule gives *findings*, one for each set of labels that meets its condition.
+//! A new finding starts a *pending* alert, which *fires* once it has been found for long enough,
+//! and is *resolved* when it is no longer found. An alert is *withdrawn* if it ends for another
+//! reason, such as the removal of its rule. Times are in ns since the Unix epoch.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry::{Occupied, Vacant};
 
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +26,7 @@ pub(crate) struct Origin {
 }
 
 impl Origin {
+    /// The origin of a rule's own alerts.
     pub fn of(rule: &str) -> Self {
         Self { rule: rule.to_owned(), failure: false, no_data: false }
     }
@@ -27,19 +34,20 @@ impl Origin {
 
 /// Prometheus's `for` and `keep_firing_for`, in ns.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Timing {
+pub(crate) struct AlertTiming {
     pub pending_for: i64,
-    pub keep: i64,
+    pub keep_firing_for: i64,
 }
 
 /// All alerts that are pending or firing, by their labels.
 #[derive(Debug, Default)]
 pub(crate) struct ActiveAlerts {
     entries: BTreeMap<Labels, Entry>,
-    /// Incremented whenever something changes that should survive a restart.
+    /// This is incremented whenever something changes that should survive a restart.
     pub changes: u64,
 }
 
+/// An alert that is pending or firing. The state file holds it under these field names.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Entry {
     origin: Origin,
@@ -47,14 +55,17 @@ pub(crate) struct Entry {
     since: i64,
     /// When it was last met.
     seen: i64,
+    /// When it began to fire. `None` while it is pending.
     fired: Option<i64>,
+    /// Within [`ActiveAlerts::step`], this marks the entries that the evaluation has found.
     #[serde(skip)]
     met: bool,
+    /// The latest finding.
     finding: Finding,
 }
 
 impl Entry {
-    fn alert(&self, starts: i64, ends: Option<i64>) -> Notification {
+    fn notification(&self, starts: i64, ends: Option<i64>) -> Notification {
         let Finding { labels, annotations, values, place, .. } = self.finding.clone();
         Notification {
             alert: Alert { labels, annotations, values, starts, ends },
@@ -69,54 +80,94 @@ impl ActiveAlerts {
     pub fn step(
         &mut self,
         origin: &Origin,
-        timing: Timing,
+        timing: AlertTiming,
         findings: Vec<Finding>,
         now: i64,
         out: &mut Vec<Notification>,
     ) {
-        let Self { entries, changes } = self;
         for finding in findings {
-            let entry = entries.entry(finding.labels.clone()).or_insert_with(|| {
-                *changes += 1;
-                Entry {
+            self.mark_met(origin, timing, finding, now, out);
+        }
+        self.end_unmet(origin, timing, now, out);
+    }
+
+    /// Starts or renews the alert of a finding, and fires it if it has been pending for long
+    /// enough.
+    fn mark_met(
+        &mut self,
+        origin: &Origin,
+        timing: AlertTiming,
+        finding: Finding,
+        now: i64,
+        out: &mut Vec<Notification>,
+    ) {
+        let entry = match self.entries.entry(finding.labels.clone()) {
+            Occupied(slot) => {
+                let entry = slot.into_mut();
+                entry.finding = finding;
+                entry.seen = now;
+                entry.met = true;
+                entry
+            }
+            Vacant(slot) => {
+                self.changes += 1;
+                slot.insert(Entry {
                     origin: origin.clone(),
                     since: now,
                     seen: now,
                     fired: None,
                     met: true,
-                    finding: Finding::default(),
-                }
-            });
-            (entry.finding, entry.seen, entry.met) = (finding, now, true);
-            if entry.fired.is_none() && now.saturating_sub(entry.since) >= timing.pending_for {
-                entry.fired = Some(now);
-                *changes += 1;
-                out.push(entry.alert(now, None));
+                    finding,
+                })
             }
+        };
+
+        if entry.fired.is_none() && now.saturating_sub(entry.since) >= timing.pending_for {
+            entry.fired = Some(now);
+            self.changes += 1;
+            out.push(entry.notification(now, None));
         }
-        entries.retain(|_, entry| {
-            if entry.origin != *origin || std::mem::take(&mut entry.met) {
+    }
+
+    /// Ends the origin's alerts that are not marked as met, and clears the marks of the others.
+    fn end_unmet(
+        &mut self,
+        origin: &Origin,
+        timing: AlertTiming,
+        now: i64,
+        out: &mut Vec<Notification>,
+    ) {
+        self.entries.retain(|_, entry| {
+            if entry.origin != *origin {
                 return true;
             }
-            if entry.fired.is_some() && now.saturating_sub(entry.seen) < timing.keep {
+            if entry.met {
+                entry.met = false;
                 return true;
             }
-            out.extend(entry.fired.map(|fired| entry.alert(fired, Some(now))));
-            *changes += 1;
+
+            // A pending alert ends at once, and no receiver has heard of it.
+            if let Some(fired) = entry.fired {
+                if now.saturating_sub(entry.seen) < timing.keep_firing_for {
+                    return true;
+                }
+                out.push(entry.notification(fired, Some(now)));
+            }
+            self.changes += 1;
             false
         });
     }
 
     pub fn firing(&self) -> impl Iterator<Item = Notification> {
-        self.entries.values().filter_map(|entry| Some(entry.alert(entry.fired?, None)))
+        self.entries.values().filter_map(|entry| Some(entry.notification(entry.fired?, None)))
     }
 
-    /// Each starts when its condition was first met.
+    /// The pending alerts. Each starts when its condition was first met.
     pub fn pending(&self) -> impl Iterator<Item = Notification> {
         self.entries
             .values()
             .filter(|entry| entry.fired.is_none())
-            .map(|entry| entry.alert(entry.since, None))
+            .map(|entry| entry.notification(entry.since, None))
     }
 
     /// The latest findings of an origin's firing alerts.
@@ -127,22 +178,23 @@ impl ActiveAlerts {
             .map(|entry| &entry.finding)
     }
 
-    /// Ends alerts whose condition can no longer be known. `reason` is a sentence for those who were notified.
+    /// Ends alerts whose condition can no longer be known. `reason` is a sentence for those who
+    /// were notified.
     pub fn withdraw(
         &mut self,
-        is_meant: impl Fn(&Origin, &Finding) -> bool,
+        should_end: impl Fn(&Origin, &Finding) -> bool,
         reason: &str,
         now: i64,
         out: &mut Vec<Notification>,
     ) {
-        for (_, entry) in
-            self.entries.extract_if(.., |_, entry| is_meant(&entry.origin, &entry.finding))
-        {
+        let withdrawn =
+            self.entries.extract_if(.., |_, entry| should_end(&entry.origin, &entry.finding));
+        for (_, entry) in withdrawn {
             self.changes += 1;
-            let ended = entry.fired.map(|fired| entry.alert(fired, Some(now)));
-            out.extend(
-                ended.map(|ended| Notification { withdrawn: Some(reason.to_owned()), ..ended }),
-            );
+            if let Some(fired) = entry.fired {
+                let ended = entry.notification(fired, Some(now));
+                out.push(Notification { withdrawn: Some(reason.to_owned()), ..ended });
+            }
         }
     }
 
@@ -161,12 +213,12 @@ impl ActiveAlerts {
     pub fn restore(
         &mut self,
         entries: Vec<Entry>,
-        is_known: impl Fn(&str) -> bool,
+        rule_exists: impl Fn(&str) -> bool,
         now: i64,
         out: &mut Vec<Notification>,
     ) {
         self.entries.extend(entries.into_iter().map(|entry| (entry.finding.labels.clone(), entry)));
-        self.withdraw(|origin, _| !is_known(&origin.rule), "Its rule was removed.", now, out);
+        self.withdraw(|origin, _| !rule_exists(&origin.rule), "Its rule was removed.", now, out);
     }
 }
 
@@ -179,7 +231,7 @@ mod tests {
     }
 
     /// A rule whose notifications are formatted as `firing p1 @ 3`.
-    struct Rule(ActiveAlerts, Timing);
+    struct Rule(ActiveAlerts, AlertTiming);
 
     impl Rule {
         fn step(&mut self, now: i64, points: &[&str]) -> Vec<String> {
@@ -195,7 +247,8 @@ mod tests {
 
     #[test]
     fn an_alert_is_pending_then_firing_then_resolved() {
-        let mut rule = Rule(ActiveAlerts::default(), Timing { pending_for: 30, keep: 0 });
+        let mut rule =
+            Rule(ActiveAlerts::default(), AlertTiming { pending_for: 30, keep_firing_for: 0 });
         assert!(rule.step(0, &["p1"]).is_empty());
         assert_eq!(rule.0.counts(), (1, 0));
         assert!(rule.step(29, &["p1", "p2"]).is_empty());
@@ -211,7 +264,8 @@ mod tests {
 
     #[test]
     fn an_alert_may_fire_for_longer_than_its_condition_holds() {
-        let mut rule = Rule(ActiveAlerts::default(), Timing { pending_for: 0, keep: 10 });
+        let mut rule =
+            Rule(ActiveAlerts::default(), AlertTiming { pending_for: 0, keep_firing_for: 10 });
         assert_eq!(rule.step(5, &["p1"]), ["firing p1 @ 5"]);
         assert!(rule.step(5, &[]).is_empty() && rule.step(14, &[]).is_empty());
         assert!(rule.step(14, &["p1"]).is_empty() && rule.step(23, &[]).is_empty());
@@ -220,7 +274,8 @@ mod tests {
 
     #[test]
     fn alerts_are_restored_after_a_restart() {
-        let mut rule = Rule(ActiveAlerts::default(), Timing { pending_for: 10, keep: 0 });
+        let mut rule =
+            Rule(ActiveAlerts::default(), AlertTiming { pending_for: 10, keep_firing_for: 0 });
         rule.step(0, &["p1"]);
         rule.step(10, &["p1", "p2"]);
         let saved = serde_json::to_string(&rule.0.entries()).unwrap();

@@ -1,8 +1,8 @@
-//! Anomalies from the bus, as rows.
+//! Reads anomalies from the bus, and gives rules the open ones as rows, like the result of a query.
 //!
 //! A detector writes an anomaly when it opens and again, with the same start, when it closes. It is
 //! open between these two samples, or until its detector leaves the bus. In between, only its
-//! incident tells how its score grows.
+//! *incident*, which the detector publishes on a topic of its own, tells how its score grows.
 
 use std::collections::BTreeMap;
 
@@ -12,13 +12,14 @@ use tidewire_bus::{Guid, Participant, Reader, now_ns};
 use tidewire_qos::Qos;
 use tidewire_types::event::{Anomaly, Incident};
 
+use crate::alert::Labels;
 use crate::error::AlertError;
 use crate::find::Finding;
 use crate::notification::Place;
-use crate::result::{Column, Kind, ResultSet};
+use crate::result::{Column, ColumnKind, ResultSet};
 
 /// Tracks the open anomalies of a topic.
-pub(crate) struct Anomalies {
+pub(crate) struct AnomalyReader {
     reader: Reader<Anomaly>,
     /// Permissions may allow only the topic of anomalies.
     incident_reader: Option<Reader<Incident>>,
@@ -29,7 +30,7 @@ pub(crate) struct Anomalies {
     since: i64,
 }
 
-impl Anomalies {
+impl AnomalyReader {
     pub fn new(participant: &Participant, topic: &str, qos: &Qos) -> Result<Self, AlertError> {
         let reader = participant.reader(topic, qos)?;
         let incident_qos = Qos { partition: qos.partition.clone(), ..Qos::event() };
@@ -52,44 +53,50 @@ impl Anomalies {
 
     /// Returns the successive states of the open set since the last call; empty if unchanged.
     pub fn take(&mut self, participant: &Participant) -> Vec<ResultSet> {
-        let (mut states, mut history) = (Vec::new(), false);
+        let mut states = Vec::new();
+        let mut has_history = false;
         loop {
-            match self.reader.take() {
-                Ok(Some(mut sample)) => {
-                    // Detectors of several sites may report the same point.
-                    let point = point_of_key(&sample.info.point, &sample.data.point).into_owned();
-                    sample.data.point = point;
-                    let is_live = sample.info.source_time >= self.since;
-                    let passed = self.open.apply(sample.info.writer, sample.data);
-                    history |= !is_live;
-                    if is_live {
-                        states.extend(passed);
-                        states.push(self.open.result());
-                    }
-                }
+            let mut sample = match self.reader.take() {
+                Ok(Some(sample)) => sample,
                 Ok(None) => break,
                 Err(error) => {
                     tracing::warn!(topic = self.topic(), %error, "cannot decode an anomaly");
                     break;
                 }
+            };
+            // Detectors of several sites may report the same point.
+            sample.data.point = point_of_key(&sample.info.point, &sample.data.point).into_owned();
+
+            let before_closing = self.open.apply(sample.info.writer, sample.data);
+            if sample.info.source_time >= self.since {
+                // Rules see each state, so they miss no anomaly that opens and closes between two
+                // calls.
+                states.extend(before_closing);
+                states.push(self.open.result());
+            } else {
+                has_history = true;
             }
         }
+
         let has_grown = self.follow_incidents(participant);
-        if self.open.close_orphans(|writer| participant.is_there(writer)) || history || has_grown {
+        let had_orphans = self.open.close_orphans(|writer| participant.is_there(writer));
+        if had_orphans || has_history || has_grown {
             states.push(self.open.result());
         }
         states
     }
 
-    /// Returns whether the score of an open anomaly has grown.
+    /// Reads the new incidents. Returns whether the score of an open anomaly has grown.
     fn follow_incidents(&mut self, participant: &Participant) -> bool {
         let Some(reader) = &self.incident_reader else { return false };
         while let Ok(Some(mut sample)) = reader.take() {
             sample.data.point = point_of_key(&sample.info.point, &sample.data.point).into_owned();
             self.incidents.insert((sample.info.writer, sample.data.id.clone()), sample.data);
         }
-        // They are kept, because an incident may arrive before its anomaly.
-        self.incidents.retain(|(writer, _), it| it.ongoing && participant.is_there(writer));
+        // Ongoing incidents are kept, because an incident may arrive before its anomaly.
+        self.incidents
+            .retain(|(writer, _), incident| incident.ongoing && participant.is_there(writer));
+
         let mut has_grown = false;
         for incident in self.incidents.values() {
             has_grown |= self.open.raise_score(incident);
@@ -108,16 +115,26 @@ fn incident_topic(anomaly_topic: &str) -> String {
 
 /// Anomalies that have opened and not closed.
 #[derive(Debug, Default)]
-struct OpenAnomalies(BTreeMap<Origin, Anomaly>);
+struct OpenAnomalies(BTreeMap<AnomalyKey, Anomaly>);
 
-/// A detector has one anomaly at a time for each machine and topic.
+/// Identifies an open anomaly: a detector has one at a time for each machine and topic. `point` and
+/// `topic` come first, so that their anomalies are adjacent in a map.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-struct Origin {
+struct AnomalyKey {
     point: String,
     topic: String,
     writer: Guid,
     model: String,
     tags: String,
+}
+
+impl AnomalyKey {
+    fn equals_except_for_tags(&self, other: &Self) -> bool {
+        self.point == other.point
+            && self.topic == other.topic
+            && self.writer == other.writer
+            && self.model == other.model
+    }
 }
 
 /// The tags of an anomaly's machine, which precede the name of each field: `oven=a/celsius`.
@@ -132,51 +149,62 @@ impl OpenAnomalies {
     /// Applies a sample. If it closes an anomaly, returns the open set just before, with that
     /// anomaly's final values.
     fn apply(&mut self, writer: Guid, anomaly: Anomaly) -> Option<ResultSet> {
+        let key = self.key_of(writer, &anomaly);
+        let start = anomaly.start_ns;
+        let previous = self.0.insert(key.clone(), anomaly)?;
+        if previous.start_ns != start {
+            // The end of the previous anomaly was lost, and this one takes its place.
+            return None;
+        }
+
+        let before_closing = self.result();
+        self.0.remove(&key);
+        Some(before_closing)
+    }
+
+    /// The key under which this anomaly was opened, or else a new one.
+    fn key_of(&self, writer: Guid, anomaly: &Anomaly) -> AnomalyKey {
         // The kind of the highest-scoring detector follows the last `/`, and may change.
         let model = anomaly.model.rsplit_once('/').map_or(&*anomaly.model, |(model, _)| model);
-        let mut key = Origin {
+        let key = AnomalyKey {
             point: anomaly.point.clone(),
             topic: anomaly.topic.clone(),
             writer,
             model: model.to_owned(),
             tags: anomaly.fields.first().map_or("", |field| tags_of(field)).to_owned(),
         };
-        // Its leading field may have changed, and a slash in that field's name looks like a part of the tags.
-        let opened = self.0.iter().find(|(own, open)| {
-            open.start_ns == anomaly.start_ns
-                && open.fields.iter().all(|field| anomaly.fields.contains(field))
-                && **own == Origin { tags: own.tags.clone(), ..key.clone() }
-        });
-        if let Some((own, _)) = opened {
-            key = own.clone();
+
+        // The tags may differ from those of the opening sample: the leading field may have changed,
+        // and a slash in that field's name looks like a part of the tags.
+        for (open_key, open) in &self.0 {
+            let is_same_anomaly = open.start_ns == anomaly.start_ns
+                && open.fields.iter().all(|field| anomaly.fields.contains(field));
+            if is_same_anomaly && open_key.equals_except_for_tags(&key) {
+                return open_key.clone();
+            }
         }
-        let start = anomaly.start_ns;
-        let before = self.0.insert(key.clone(), anomaly);
-        before.filter(|before| before.start_ns == start).map(|_| {
-            let last = self.result();
-            self.0.remove(&key);
-            last
-        })
+        key
     }
 
-    /// Gives an incident's score to the anomaly of its leading field. Returns whether that is more than it had.
+    /// Gives an incident's score to the anomaly of its leading field. Returns whether that is more
+    /// than it had.
     fn raise_score(&mut self, incident: &Incident) -> bool {
         let Some(field) = incident.fields.first() else { return false };
-        let first = Origin {
+        let first = AnomalyKey {
             point: incident.point.clone(),
             topic: field.topic.clone(),
-            ..Origin::default()
+            ..AnomalyKey::default()
         };
         let of_topic = self
             .0
             .range_mut(first..)
-            .take_while(|(it, _)| it.point == incident.point && it.topic == field.topic);
+            .take_while(|(key, _)| key.point == incident.point && key.topic == field.topic);
+
         let mut has_grown = false;
-        for (origin, anomaly) in of_topic {
+        for (key, anomaly) in of_topic {
             // An incident's score is a multiple of the threshold.
             let score = incident.score * anomaly.threshold;
-            let is_part =
-                origin.tags == tags_of(&field.name) && anomaly.start_ns <= incident.end_ns;
+            let is_part = key.tags == tags_of(&field.name) && anomaly.start_ns <= incident.end_ns;
             if is_part && score > anomaly.score {
                 anomaly.score = score;
                 has_grown = true;
@@ -188,7 +216,7 @@ impl OpenAnomalies {
     /// Closes the anomalies whose detector is gone. Returns whether there were any.
     fn close_orphans(&mut self, is_alive: impl Fn(&Guid) -> bool) -> bool {
         let before = self.0.len();
-        self.0.retain(|origin, _| is_alive(&origin.writer));
+        self.0.retain(|key, _| is_alive(&key.writer));
         self.0.len() < before
     }
 
@@ -200,15 +228,15 @@ impl OpenAnomalies {
 /// The columns that rules on anomalies see: those in SQL, and the machine's tags.
 pub(crate) fn columns() -> Vec<Column> {
     let columns = [
-        ("point", Kind::Text),
-        ("topic", Kind::Text),
-        ("start_ns", Kind::Integer),
-        ("end_ns", Kind::Integer),
-        ("score", Kind::Number),
-        ("threshold", Kind::Number),
-        ("fields", Kind::Formatted),
-        ("model", Kind::Formatted),
-        ("tags", Kind::Text),
+        ("point", ColumnKind::Text),
+        ("topic", ColumnKind::Text),
+        ("start_ns", ColumnKind::Integer),
+        ("end_ns", ColumnKind::Integer),
+        ("score", ColumnKind::Number),
+        ("threshold", ColumnKind::Number),
+        ("fields", ColumnKind::Formatted),
+        ("model", ColumnKind::Formatted),
+        ("tags", ColumnKind::Text),
     ];
     columns.map(|(name, kind)| Column { name: name.to_owned(), kind }).into()
 }
@@ -222,11 +250,12 @@ pub(crate) fn place_of(finding: &Finding) -> Place {
         machine: format!("{point} {tags}").trim().to_owned(),
         table,
         fields: fields.split_terminator(", ").take(1).map(str::to_owned).collect(),
-        tags: (!point.is_empty()).then(|| ("point".to_owned(), point)).into_iter().collect(),
+        tags: if point.is_empty() { Labels::new() } else { [("point".to_owned(), point)].into() },
     }
 }
 
-fn row((origin, anomaly): (&Origin, &Anomaly)) -> Vec<Value> {
+/// The values are in the order of [`columns`].
+fn row((key, anomaly): (&AnomalyKey, &Anomaly)) -> Vec<Value> {
     vec![
         anomaly.point.clone().into(),
         anomaly.topic.clone().into(),
@@ -236,7 +265,7 @@ fn row((origin, anomaly): (&Origin, &Anomaly)) -> Vec<Value> {
         anomaly.threshold.into(),
         anomaly.fields.join(", ").into(),
         anomaly.model.clone().into(),
-        origin.tags.clone().into(),
+        key.tags.clone().into(),
     ]
 }
 

@@ -1,4 +1,7 @@
-//! `when`: a DDS filter expression, evaluated on rows.
+//! Evaluates a rule's `when`, which is a DDS content filter, on the rows of a result.
+//!
+//! A filter works on serialised samples of a known type. So the columns are described as a struct
+//! with optional members, and each row is encoded in CDR before it is tested.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,10 +9,10 @@ use serde_json::Value;
 use tidewire_filter::{Filter, FilterError};
 use tidewire_idl::{
     CdrError, Codec, Definition, Encoding, Extensibility, Member, Primitive, TypeDescriptor,
-    TypeRef, Value as Field,
+    TypeRef, Value as IdlValue,
 };
 
-use crate::result::{Column, Kind};
+use crate::result::{Column, ColumnKind};
 
 /// An expression compiled for a set of columns.
 pub(crate) struct Condition {
@@ -19,9 +22,9 @@ pub(crate) struct Condition {
 }
 
 impl Condition {
-    /// Checks an expression against columns. `rows` names the rows in errors.
-    pub fn new(expression: &str, rows: &str, columns: &[Column]) -> Result<Self, FilterError> {
-        let ty = describe(rows, columns);
+    /// Checks an expression against columns. `type_name` names the rows in errors.
+    pub fn new(expression: &str, type_name: &str, columns: &[Column]) -> Result<Self, FilterError> {
+        let ty = row_type(type_name, columns);
         let filter = Filter::new(&ty, expression, &[])?;
         Ok(Self { filter, codec: Codec::new(&ty)?, columns: columns.to_vec() })
     }
@@ -29,23 +32,27 @@ impl Condition {
     /// Whether a row meets the condition. A null matches nothing.
     pub fn holds(&self, row: &[Value]) -> Result<bool, CdrError> {
         let fields = self.columns.iter().zip(row);
-        let fields = fields.map(|(column, value)| (column.name.clone(), field(column.kind, value)));
-        let payload = self.codec.encode(&Field::Struct(fields.collect()), Encoding::default())?;
+        let fields =
+            fields.map(|(column, value)| (column.name.clone(), to_idl(column.kind, value)));
+        let payload =
+            self.codec.encode(&IdlValue::Struct(fields.collect()), Encoding::default())?;
         self.filter.matches(&payload)
     }
 }
 
 /// A type with a member for each column.
-fn describe(rows: &str, columns: &[Column]) -> TypeDescriptor {
+fn row_type(type_name: &str, columns: &[Column]) -> TypeDescriptor {
     let members = columns.iter().enumerate().map(|(id, column)| Member {
         name: column.name.clone(),
         id: id as u32,
         ty: match column.kind {
-            Kind::Text | Kind::Formatted | Kind::Other => TypeRef::String { bound: None },
-            Kind::Integer => TypeRef::Primitive(Primitive::I64),
-            Kind::Unsigned => TypeRef::Primitive(Primitive::U64),
-            Kind::Number => TypeRef::Primitive(Primitive::F64),
-            Kind::Boolean => TypeRef::Primitive(Primitive::Bool),
+            ColumnKind::Text | ColumnKind::Formatted | ColumnKind::Other => {
+                TypeRef::String { bound: None }
+            }
+            ColumnKind::Integer => TypeRef::Primitive(Primitive::I64),
+            ColumnKind::Unsigned => TypeRef::Primitive(Primitive::U64),
+            ColumnKind::Number => TypeRef::Primitive(Primitive::F64),
+            ColumnKind::Boolean => TypeRef::Primitive(Primitive::Bool),
         },
         key: false,
         optional: true,
@@ -59,25 +66,27 @@ fn describe(rows: &str, columns: &[Column]) -> TypeDescriptor {
         members: members.collect(),
     };
     TypeDescriptor {
-        name: rows.to_owned(),
-        types: BTreeMap::from([(rows.to_owned(), row)]),
+        name: type_name.to_owned(),
+        types: BTreeMap::from([(type_name.to_owned(), row)]),
         inexact: BTreeSet::new(),
     }
 }
 
-fn field(kind: Kind, value: &Value) -> Field {
-    let found = match kind {
+/// A null, or a value that does not fit its column, becomes an absent member.
+fn to_idl(kind: ColumnKind, value: &Value) -> IdlValue {
+    let converted = match kind {
         // A CDR string ends at its first NUL.
-        Kind::Text | Kind::Formatted => {
-            value.as_str().map(|text| Field::String(text.replace('\0', " ")))
+        ColumnKind::Text | ColumnKind::Formatted => {
+            value.as_str().map(|text| IdlValue::String(text.replace('\0', " ")))
         }
-        Kind::Integer => value.as_i64().map(Field::I64),
-        Kind::Unsigned => value.as_u64().map(Field::U64),
-        Kind::Number => value.as_f64().map(Field::F64),
-        Kind::Boolean => value.as_bool().map(Field::Bool),
-        Kind::Other => Some(Field::String(value.to_string())).filter(|_| !value.is_null()),
+        ColumnKind::Integer => value.as_i64().map(IdlValue::I64),
+        ColumnKind::Unsigned => value.as_u64().map(IdlValue::U64),
+        ColumnKind::Number => value.as_f64().map(IdlValue::F64),
+        ColumnKind::Boolean => value.as_bool().map(IdlValue::Bool),
+        ColumnKind::Other if value.is_null() => None,
+        ColumnKind::Other => Some(IdlValue::String(value.to_string())),
     };
-    found.unwrap_or_default()
+    converted.unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -90,11 +99,11 @@ mod tests {
     fn an_expression_chooses_among_rows() {
         let column = |name: &str, kind| Column { name: name.into(), kind };
         let columns = [
-            column("point", Kind::Text),
-            column("celsius", Kind::Number),
-            column("n", Kind::Integer),
-            column("on", Kind::Boolean),
-            column("time", Kind::Formatted),
+            column("point", ColumnKind::Text),
+            column("celsius", ColumnKind::Number),
+            column("n", ColumnKind::Integer),
+            column("on", ColumnKind::Boolean),
+            column("time", ColumnKind::Formatted),
         ];
         let holds = |expression: &str, row: Value| {
             let condition = Condition::new(expression, "result", &columns).unwrap();

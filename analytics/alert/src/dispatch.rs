@@ -1,4 +1,8 @@
-//! The loop that the alert node and the server share: evaluate, silence, send, and save.
+//! The work that the alert node and the server share: evaluate, silence, send, and save.
+//!
+//! Both call [`Dispatcher::round`] in a loop. A *change* is an alert that has begun to fire or has
+//! ended. In a cluster every recorder evaluates the rules, but only one sends: the others are on
+//! *standby*, ready to take over.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -7,7 +11,7 @@ use std::time::{Duration, Instant};
 use tidewire_bus::{Participant, now_ns};
 use tidewire_qos::{Profile, Qos};
 
-use crate::anomalies::Anomalies;
+use crate::anomalies::AnomalyReader;
 use crate::error::AlertError;
 use crate::evaluator::Evaluator;
 use crate::notification::Notification;
@@ -21,9 +25,11 @@ use crate::status::Status;
 /// How long receivers get for their last notifications.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A recorder that takes over sends the changes of this time again, since the former sender may have died before it could.
+/// A recorder that takes over sends the changes of this time again, since the former sender may
+/// have died before it could.
 const HANDOVER_TIME: Duration = Duration::from_secs(30);
 
+/// The history keeps this many of the latest changes.
 const MAX_HISTORY: usize = 100;
 
 pub(crate) struct Dispatcher {
@@ -34,16 +40,19 @@ pub(crate) struct Dispatcher {
     pub history: VecDeque<Notification>,
     /// Another recorder of the cluster sends the notifications.
     pub is_standby: bool,
+    /// The changes of the last [`HANDOVER_TIME`] that were not sent on standby, with their times.
     left_to_others: VecDeque<(Instant, Notification)>,
-    anomalies: BTreeMap<String, Anomalies>,
-    /// The changes since the last round.
+    /// The readers of anomalies, by topic.
+    anomalies: BTreeMap<String, AnomalyReader>,
+    /// The changes that arose outside a round, when rules were removed. The next round sends them.
     changes: Vec<Notification>,
     file: Option<StateFile>,
-    /// The sum of all counters of changes when the file was last written.
+    /// The sum of all counters of changes when the file was last written. `None` forces a write.
     saved_version: Option<u64>,
 }
 
 impl Dispatcher {
+    /// Starts the receivers, and resumes from the contents of a state file, if there is one.
     pub fn start(
         rules: Arc<Rules>,
         recording: Recording,
@@ -52,13 +61,18 @@ impl Dispatcher {
     ) -> Result<Self, AlertError> {
         let (file, saved) = state.unzip();
         let saved = saved.unwrap_or_default();
+
         let mut changes = Vec::new();
         let mut evaluator = Evaluator::new(rules.clone(), recording);
         evaluator.restore(saved.alerts, saved.series, now_ns(), &mut changes);
+
         let mut firing: Vec<Notification> = evaluator.alert_state.firing().collect();
         let receivers = Receivers::start(&rules.send, pauses, saved.waiting, &firing)?;
         if let Some(known) = &saved.receivers {
-            firing.retain(|alert| saved.withheld.iter().all(|it| it.labels != alert.labels));
+            // A withheld alert reaches all receivers when its silence ends.
+            firing.retain(|alert| {
+                saved.withheld.iter().all(|withheld| withheld.labels != alert.labels)
+            });
             receivers.enqueue_for_new(known, &firing);
         }
         Ok(Self {
@@ -91,7 +105,8 @@ impl Dispatcher {
         for topic in topics {
             if !self.anomalies.contains_key(topic) {
                 let qos = profile.map_or_else(Qos::event, |profile| profile.reader_qos(topic));
-                self.anomalies.insert(topic.to_owned(), Anomalies::new(participant, topic, &qos)?);
+                self.anomalies
+                    .insert(topic.to_owned(), AnomalyReader::new(participant, topic, &qos)?);
             }
         }
         Ok(())
@@ -100,31 +115,45 @@ impl Dispatcher {
     /// Does what is due. Returns the alerts that have fired or ended, or `None` if nothing was due.
     pub fn round(&mut self, participant: Option<&Participant>) -> Option<Vec<Notification>> {
         let mut changes = std::mem::take(&mut self.changes);
-        for anomalies in self.anomalies.values_mut() {
-            for open in participant.map(|it| anomalies.take(it)).unwrap_or_default() {
-                self.evaluator.found(anomalies.topic(), &open, now_ns(), &mut changes);
-            }
+        if let Some(participant) = participant {
+            self.evaluate_anomalies(participant, &mut changes);
         }
         let has_evaluated = self.evaluator.evaluate_due(now_ns(), &mut changes);
+        let has_news = has_evaluated || !changes.is_empty();
+
         let due = self.silencer.pass(&changes, now_ns());
         if !due.is_empty() {
+            // The silencer may have released changes, and has no counter that would show it.
             self.saved_version = None;
         }
         self.send(due);
-        if has_evaluated || !changes.is_empty() {
+        if has_news {
             let firing = self.evaluator.alert_state.firing();
-            self.receivers
-                .refresh(firing.filter(|it| !self.silencer.is_silenced(&it.labels, now_ns())));
+            let unsilenced =
+                firing.filter(|alert| !self.silencer.is_silenced(&alert.labels, now_ns()));
+            self.receivers.refresh(unsilenced);
         }
-        changes.iter().for_each(|change| self.history.push_front(change.clone()));
+
+        for change in &changes {
+            self.history.push_front(change.clone());
+        }
         self.history.truncate(MAX_HISTORY);
         self.save_if_changed();
-        (has_evaluated || !changes.is_empty()).then_some(changes)
+        has_news.then_some(changes)
+    }
+
+    fn evaluate_anomalies(&mut self, participant: &Participant, changes: &mut Vec<Notification>) {
+        for reader in self.anomalies.values_mut() {
+            for open in reader.take(participant) {
+                self.evaluator.evaluate_topic(reader.topic(), &open, now_ns(), changes);
+            }
+        }
     }
 
     fn send(&mut self, due: Vec<Notification>) {
         // Alertmanager drops the duplicates of several senders itself.
         self.receivers.notify_alertmanagers(&due);
+
         self.left_to_others.retain(|(since, _)| since.elapsed() < HANDOVER_TIME);
         if self.is_standby {
             self.left_to_others.extend(due.into_iter().map(|change| (Instant::now(), change)));
@@ -136,9 +165,12 @@ impl Dispatcher {
 
     fn save_if_changed(&mut self) {
         let version = self.evaluator.alert_state.changes + self.receivers.changes();
-        if self.saved_version.replace(version) != Some(version)
-            && let Some(file) = &mut self.file
-        {
+        if self.saved_version == Some(version) {
+            return;
+        }
+        self.saved_version = Some(version);
+
+        if let Some(file) = &mut self.file {
             file.save(&Saved {
                 alerts: self.evaluator.alert_state.entries(),
                 waiting: self.receivers.waiting(),
@@ -150,6 +182,7 @@ impl Dispatcher {
         }
     }
 
+    /// Gives the receivers a moment to deliver, and then saves what they have left.
     pub fn close(&mut self) {
         self.receivers.close(SHUTDOWN_TIMEOUT);
         self.saved_version = None;

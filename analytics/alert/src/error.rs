@@ -4,7 +4,9 @@ use std::path::PathBuf;
 
 use thiserror::Error;
 use tidewire_bus::BusError;
+use tidewire_idl::CdrError;
 use tidewire_qos::QosError;
+use tidewire_query::QueryError;
 use tidewire_yaml::Problem;
 
 /// What [`crate::Rules::load`] and [`crate::Rules::parse`] refuse.
@@ -42,4 +44,28 @@ pub enum AlertError {
     /// A thread could not be spawned.
     #[error("cannot start a thread: {0}")]
     Thread(std::io::Error),
+}
+
+/// Why one evaluation of one rule has failed. The text goes into the status and into an alert.
+#[derive(Debug, Error)]
+pub(crate) enum EvaluationError {
+    #[error("{}", on_one_line(.0))]
+    Query(#[from] QueryError),
+    /// The result lacks the rows of other replica groups, as the query engine's note says.
+    #[error("{0}")]
+    MissingGroups(String),
+    #[error("`by` names `{name}`; the result has {available}")]
+    UnknownLabelColumn { name: String, available: String },
+    #[error("`when`: {explanation}")]
+    InvalidCondition { explanation: String },
+    #[error("`when` cannot be evaluated: {0}")]
+    ConditionFailed(#[from] CdrError),
+    #[error("more than {limit} alerts at once; group the rows in the query")]
+    TooManyAlerts { limit: usize },
+}
+
+fn on_one_line(error: &QueryError) -> String {
+    let text = error.to_string();
+    let lines: Vec<&str> = text.lines().map(str::trim).collect();
+    lines.join("; ")
 }

@@ -1,17 +1,22 @@
-//! Turns the rows of a query result into findings, one per alert.
+//! Turns the rows of a result into *findings*: one for each alert whose condition is met now.
+//!
+//! A row's *label columns*, its strings unless the rule's `by` names others, identify its alert.
+//! The other columns become the alert's values. Whether a finding fires yet is up to `alert_state`.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+use tidewire_filter::FilterError;
 
-use crate::alert::{Labels, NAME, SUMMARY};
+use crate::alert::{Labels, NAME_LABEL, SUMMARY};
 use crate::condition::Condition;
+use crate::error::EvaluationError;
 use crate::hold::Evidence;
 use crate::notification::Place;
-use crate::result::{Kind, ResultSet};
-use crate::rules::{Missing, Rule};
-use crate::template::text;
+use crate::result::{ColumnKind, ResultSet};
+use crate::rules::{MissingPolicy, Rule};
+use crate::template::format_value;
 
 /// Limits the alerts of one rule: more are of no use to an operator.
 pub(crate) const MAX_ALERTS_PER_RULE: usize = 1_000;
@@ -24,59 +29,61 @@ pub(crate) struct Finding {
     pub values: Map<String, Value>,
     #[serde(default)]
     pub place: Place,
-    /// The evaluation whose query has returned it.
+    /// The time of the last evaluation whose query has returned the row.
     #[serde(default)]
     pub met_at: i64,
-    /// If it is [held](crate::hold), the first evaluation that has missed it.
+    /// If the alert is [held](crate::hold), that is kept firing because its series has gone quiet,
+    /// the time of the first evaluation that has missed it.
     #[serde(default)]
     pub missed_at: Option<i64>,
 }
 
 /// The rows that meet the rule's condition. Of rows with equal labels the first is kept.
-pub(crate) fn find(rule: &Rule, result: &ResultSet) -> Result<Vec<Finding>, String> {
-    if result.rows.is_empty() && rule.missing == Missing::Fire {
-        return Ok(vec![no_data(rule)]);
+pub(crate) fn find(rule: &Rule, result: &ResultSet) -> Result<Vec<Finding>, EvaluationError> {
+    if result.rows.is_empty() && rule.missing == MissingPolicy::Fire {
+        return Ok(vec![no_rows(rule)]);
     }
     // An InfluxQL result without rows has no columns either.
     if result.columns.is_empty() {
         return Ok(Vec::new());
     }
-    let by = label_columns(rule, result)?;
-    let condition = rule.when.as_deref().map(|when| {
-        Condition::new(when, "result", &result.columns)
-            .map_err(|error| filter_error(&error, result))
-    });
-    let condition = condition.transpose()?;
+
+    let labelled = label_columns(rule, result)?;
+    let condition = match &rule.when {
+        Some(when) => Some(compile_condition(when, result)?),
+        None => None,
+    };
+
     let mut found = BTreeMap::new();
     for row in &result.rows {
         if let Some(condition) = &condition
-            && !condition
-                .holds(row)
-                .map_err(|error| format!("`when` cannot be evaluated: {error}"))?
+            && !condition.holds(row)?
         {
             continue;
         }
-        let labels = labels(rule, result, &by, row);
-        found.entry(labels.clone()).or_insert_with(|| finding(rule, result, &by, row, labels));
+        let labels = row_labels(rule, result, &labelled, row);
+        found
+            .entry(labels.clone())
+            .or_insert_with(|| finding(rule, result, &labelled, row, labels));
         if found.len() > MAX_ALERTS_PER_RULE {
-            return Err(format!(
-                "more than {MAX_ALERTS_PER_RULE} alerts at once; group the rows in the query"
-            ));
+            return Err(EvaluationError::TooManyAlerts { limit: MAX_ALERTS_PER_RULE });
         }
     }
     Ok(found.into_values().collect())
 }
 
-/// What the rows of a result say about the alerts with their labels, should those not meet the condition.
+/// What the rows of a result say about the alerts with their labels, should those not meet the
+/// condition.
 pub(crate) fn evidence(rule: &Rule, result: &ResultSet) -> BTreeMap<Labels, Evidence> {
-    let by = label_columns(rule, result).unwrap_or_default();
+    let labelled = label_columns(rule, result).unwrap_or_default();
     let tested: Vec<usize> = rule.words_of_when().filter_map(|word| result.column(word)).collect();
+
     let mut evidence = BTreeMap::new();
     for row in &result.rows {
-        let labels = labels(rule, result, &by, row);
-        if tested.iter().any(|at| row[*at].is_null()) {
+        let labels = row_labels(rule, result, &labelled, row);
+        if tested.iter().any(|index| row[*index].is_null()) {
             evidence.entry(labels).or_insert(Evidence::Null);
-        } else if !by.is_empty() {
+        } else if !labelled.is_empty() {
             // A row without labels sums up a table, and says nothing of a series that has left it.
             evidence.insert(labels, Evidence::Healthy);
         }
@@ -85,87 +92,104 @@ pub(crate) fn evidence(rule: &Rule, result: &ResultSet) -> BTreeMap<Labels, Evid
 }
 
 /// The columns that become labels, and so identify an alert.
-fn label_columns(rule: &Rule, result: &ResultSet) -> Result<Vec<usize>, String> {
+fn label_columns(rule: &Rule, result: &ResultSet) -> Result<Vec<usize>, EvaluationError> {
     if rule.by.is_empty() {
         let texts =
-            result.columns.iter().enumerate().filter(|(_, column)| column.kind == Kind::Text);
-        return Ok(texts.map(|(at, _)| at).collect());
+            result.columns.iter().enumerate().filter(|(_, column)| column.kind == ColumnKind::Text);
+        return Ok(texts.map(|(index, _)| index).collect());
     }
     let named = rule.by.iter().map(|name| {
-        let missing = || format!("`by` names `{name}`; the result has {}", result.names());
-        result.column(name).ok_or_else(missing)
+        result.column(name).ok_or_else(|| EvaluationError::UnknownLabelColumn {
+            name: name.clone(),
+            available: result.names(),
+        })
     });
     named.collect()
 }
 
-fn filter_error(error: &tidewire_filter::FilterError, result: &ResultSet) -> String {
+fn compile_condition(when: &str, result: &ResultSet) -> Result<Condition, EvaluationError> {
+    Condition::new(when, "result", &result.columns)
+        .map_err(|error| EvaluationError::InvalidCondition { explanation: explain(&error, result) })
+}
+
+/// Puts an error in a condition on one line, with its remedies.
+fn explain(error: &FilterError, result: &ResultSet) -> String {
     let what = match error.diagnostic() {
-        Some(wrong) => match &wrong.help {
-            Some(help) => format!("{}; {help}", wrong.message),
-            None => wrong.message.clone(),
+        Some(diagnostic) => match &diagnostic.help {
+            Some(help) => format!("{}; {help}", diagnostic.message),
+            None => diagnostic.message.clone(),
         },
         None => error.to_string(),
     };
-    let plain = |name: &str| name.chars().all(|c| c.is_alphanumeric() || c == '_');
-    match result.columns.iter().find(|column| !plain(&column.name)) {
-        Some(odd) => {
-            format!("`when`: {what}; give a column a plain name with `{} AS name`", odd.name)
+
+    // A condition cannot name a column such as `max(celsius)`, which may be what it was meant to
+    // do.
+    let is_plain = |name: &str| name.chars().all(|c| c.is_alphanumeric() || c == '_');
+    match result.columns.iter().find(|column| !is_plain(&column.name)) {
+        Some(column) => {
+            format!("{what}; give a column a plain name with `{} AS name`", column.name)
         }
-        None => format!("`when`: {what}"),
+        None => what,
     }
 }
 
 /// The rule's labels, those of the row, and the rule's name.
-fn labels(rule: &Rule, result: &ResultSet, by: &[usize], row: &[Value]) -> Labels {
+fn row_labels(rule: &Rule, result: &ResultSet, labelled: &[usize], row: &[Value]) -> Labels {
     let mut labels = rule.labels.clone();
-    for &at in by {
-        if let Some(text) = label_value(&row[at]) {
-            labels.insert(label(&result.columns[at].name), text);
+    for &index in labelled {
+        if let Some(text) = label_value(&row[index]) {
+            labels.insert(label_name(&result.columns[index].name), text);
         }
     }
-    labels.insert(NAME.to_owned(), rule.name.clone());
+    labels.insert(NAME_LABEL.to_owned(), rule.name.clone());
     labels
 }
 
-/// Alertmanager treats an empty label as absent.
+/// The label for a value. `None` if that is null or empty, since Alertmanager treats an empty label
+/// as absent.
 pub(crate) fn label_value(value: &Value) -> Option<String> {
-    let text = text(value, None);
+    let text = format_value(value, None);
     (!value.is_null() && !text.is_empty()).then_some(text)
 }
 
-/// Turns a column's name into a valid label name.
-pub(crate) fn label(name: &str) -> String {
-    let fits = |c: char| if c.is_ascii_alphanumeric() { c } else { '_' };
-    let first = name.starts_with(|c: char| c.is_ascii_digit()).then_some('_');
-    first.into_iter().chain(name.chars().map(fits)).collect()
+/// Turns any name into one that Prometheus allows for a label: `a.unit` becomes `a_unit`.
+pub(crate) fn label_name(name: &str) -> String {
+    let name = name.replace(|c: char| !c.is_ascii_alphanumeric(), "_");
+    if name.starts_with(|c: char| c.is_ascii_digit()) { format!("_{name}") } else { name }
 }
 
 fn finding(
     rule: &Rule,
     result: &ResultSet,
-    by: &[usize],
+    labelled: &[usize],
     row: &[Value],
     labels: Labels,
 ) -> Finding {
-    let value = |name: &str| match result.column(name) {
-        Some(at) => Some(row[at].clone()),
+    let mut values = Map::new();
+    for (index, (column, value)) in result.columns.iter().zip(row).enumerate() {
+        if !labelled.contains(&index) {
+            values.insert(column.name.clone(), value.clone());
+        }
+    }
+
+    // A placeholder names a column, or else a label.
+    let look_up = |name: &str| match result.column(name) {
+        Some(index) => Some(row[index].clone()),
         None => labels.get(name).cloned().map(Value::String),
     };
-    let others = result.columns.iter().zip(row).enumerate().filter(|(at, _)| !by.contains(at));
-    let values: Map<String, Value> =
-        others.map(|(_, (column, value))| (column.name.clone(), value.clone())).collect();
-    let mut annotations: Labels =
-        rule.annotations.iter().map(|(name, text)| (name.clone(), text.fill(value))).collect();
+    let mut annotations: Labels = rule
+        .annotations
+        .iter()
+        .map(|(name, template)| (name.clone(), template.fill(look_up)))
+        .collect();
     let summary = match &rule.text {
-        Some(text) => text.fill(value),
-        None => {
-            let text_parts =
-                values.iter().map(|(name, value)| format!("{name} = {}", text(value, None)));
-            [rule.name.clone()].into_iter().chain(text_parts).collect::<Vec<_>>().join(", ")
-        }
+        Some(template) => template.fill(look_up),
+        None => default_summary(rule, &values),
     };
     annotations.insert(SUMMARY.to_owned(), summary);
-    let names: Vec<String> = by.iter().filter_map(|at| label_value(&row[*at])).collect();
+
+    let names: Vec<String> =
+        labelled.iter().filter_map(|index| label_value(&row[*index])).collect();
     Finding {
         labels,
         annotations,
@@ -175,17 +199,26 @@ fn finding(
     }
 }
 
+/// The rule's name and all values, as in `hot, celsius = 99`.
+fn default_summary(rule: &Rule, values: &Map<String, Value>) -> String {
+    let mut summary = rule.name.clone();
+    for (name, value) in values {
+        summary += &format!(", {name} = {}", format_value(value, None));
+    }
+    summary
+}
+
 /// The first placeholder in the rule's templates that has no value.
-pub(crate) fn unknown<'r>(rule: &'r Rule, result: &ResultSet) -> Option<&'r str> {
+pub(crate) fn undefined_placeholder<'r>(rule: &'r Rule, result: &ResultSet) -> Option<&'r str> {
     let texts = rule.text.iter().chain(rule.annotations.iter().map(|(_, text)| text));
     let mut names = texts.flat_map(|text| text.names());
     names.find(|name| result.column(name).is_none() && !rule.labels.contains_key(*name))
 }
 
 /// The finding for a query that returns no rows.
-fn no_data(rule: &Rule) -> Finding {
+fn no_rows(rule: &Rule) -> Finding {
     let mut labels = rule.labels.clone();
-    labels.insert(NAME.to_owned(), rule.name.clone());
+    labels.insert(NAME_LABEL.to_owned(), rule.name.clone());
     let summary = format!("{}: its query returns no rows", rule.name);
     let annotations = Labels::from([(SUMMARY.to_owned(), summary)]);
     Finding { labels, annotations, ..Finding::default() }
@@ -203,10 +236,10 @@ mod tests {
         let column = |name: &str, kind| Column { name: name.into(), kind };
         ResultSet {
             columns: vec![
-                column("point", Kind::Text),
-                column("a.unit", Kind::Text),
-                column("celsius", Kind::Number),
-                column("id", Kind::Integer),
+                column("point", ColumnKind::Text),
+                column("a.unit", ColumnKind::Text),
+                column("celsius", ColumnKind::Number),
+                column("id", ColumnKind::Integer),
             ],
             rows: rows.iter().map(|row| row.as_array().unwrap().clone()).collect(),
         }
@@ -215,7 +248,7 @@ mod tests {
     fn found(rule: &str, result: &ResultSet) -> Result<Vec<Finding>, String> {
         let text = format!("alerts: {{hot: {{query: SELECT 1, {rule}}}}}");
         let rules = Rules::parse("r.yaml", &text).unwrap_or_else(|error| panic!("{error}"));
-        find(&rules.rules[0], result)
+        find(&rules.rules[0], result).map_err(|error| error.to_string())
     }
 
     #[test]

@@ -3,9 +3,10 @@
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
 //! A rule queries a recording periodically, or reads the anomalies of detectors. Each matching row
-//! is an alert: pending, then firing, then resolved. Alerts are sent by e-mail, to Slack and Teams, to the bus,
-//! to webhooks and to Prometheus's Alertmanager. Start at [`Rules`] for the file, `evaluator` for evaluation,
-//! `alert_state` for an alert's life cycle and `receivers` for notifications.
+//! is an alert: pending, then firing, then resolved. Alerts are sent by e-mail, to Slack and Teams,
+//! to the bus, to webhooks and to Prometheus's Alertmanager. Start at [`Rules`] for the file,
+//! `evaluator` for evaluation, `alert_state` for an alert's life cycle and `receivers` for
+//! notifications.
 //!
 //! ```
 //! use tidewire_alert::{Rules, once};

@@ -8,15 +8,16 @@ use url::form_urlencoded::Serializer;
 use crate::alert::{Alert, Labels};
 
 /// A chart shows this much time before and after its alert, in µs.
-const CHART_MARGIN: i64 = 15 * 60 * 1_000_000;
+const CHART_MARGIN_US: i64 = 15 * 60 * 1_000_000;
 
+/// An alert as receivers, the history and the state file get it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Notification {
     #[serde(flatten)]
     pub alert: Alert,
     #[serde(default)]
     pub place: Place,
-    /// Why it has ended, if not because its condition has passed.
+    /// Why the alert has ended, if not because its condition has passed.
     #[serde(default)]
     pub withdrawn: Option<String>,
 }
@@ -26,9 +27,11 @@ pub(crate) struct Notification {
 pub(crate) struct Place {
     /// The values that name its series. It is empty for an alert about a whole table.
     pub machine: String,
-    /// It is empty if the rule reads none.
+    /// The table that the chart shows. It is empty if the rule reads none.
     pub table: String,
+    /// The fields that the chart shows.
     pub fields: Vec<String>,
+    /// The tags that narrow the chart to the alert's series.
     pub tags: Labels,
 }
 
@@ -58,10 +61,12 @@ impl Notification {
     pub fn chart_url(&self, dashboard: &str) -> String {
         let Place { table, fields, tags, .. } = &self.place;
         if table.is_empty() {
-            return format!("{dashboard}#/alerts");
+            return alerts_url(dashboard);
         }
-        let from = self.starts / 1000 - CHART_MARGIN;
-        let to = self.ends.unwrap_or(self.starts) / 1000 + CHART_MARGIN;
+
+        // Alerts have their times in ns, and the dashboard takes µs.
+        let from = self.starts / 1000 - CHART_MARGIN_US;
+        let to = self.ends.unwrap_or(self.starts) / 1000 + CHART_MARGIN_US;
         let query = Serializer::new(String::new())
             .append_pair("table", table)
             .extend_pairs(fields.iter().map(|field| ("field", field)))
@@ -71,4 +76,9 @@ impl Notification {
             .finish();
         format!("{dashboard}#/look?{query}")
     }
+}
+
+/// The address of the dashboard's page that lists all alerts and silences.
+pub(crate) fn alerts_url(dashboard: &str) -> String {
+    format!("{dashboard}#/alerts")
 }

@@ -1,10 +1,10 @@
-//! A single evaluation of all rules: what would fire.
+//! Evaluates all rules a single time, to show what would fire. Nothing is sent or saved.
 
 use std::path::Path;
 
 use crate::alert::Alert;
-use crate::alert_state::{ActiveAlerts, Origin, Timing};
-use crate::find::find;
+use crate::alert_state::{ActiveAlerts, AlertTiming, Origin};
+use crate::find::{Finding, find};
 use crate::recording::Recording;
 use crate::rules::{RuleSource, Rules};
 
@@ -12,7 +12,8 @@ use crate::rules::{RuleSource, Rules};
 #[derive(Clone, Debug)]
 pub struct RuleResult {
     pub rule: String,
-    /// Its alerts, as if their condition had held for long enough; or why it cannot be evaluated.
+    /// The rule's alerts, as if their condition had held for long enough; or why it cannot be
+    /// evaluated.
     pub alerts: Result<Vec<Alert>, String>,
 }
 
@@ -20,20 +21,28 @@ pub struct RuleResult {
 pub fn once(rules: &Rules, dir: Option<&Path>) -> Vec<RuleResult> {
     let now = tidewire_bus::now_ns();
     let mut recording = Recording::new(dir);
-    let queries = rules.rules.iter().filter_map(|rule| match &rule.rule_source {
-        RuleSource::Query { language, text } => Some((rule, *language, text)),
-        RuleSource::Anomalies(_) => None,
-    });
-    queries
-        .map(|(rule, language, text)| {
-            let found = recording.execute(language, text).and_then(|result| find(rule, &result));
-            let alerts = found.map(|found| {
-                let (mut alert_state, mut alerts) = (ActiveAlerts::default(), Vec::new());
-                let origin = Origin::of(&rule.name);
-                alert_state.step(&origin, Timing::default(), found, now, &mut alerts);
-                alerts.into_iter().map(|it| it.alert).collect()
-            });
-            RuleResult { rule: rule.name.clone(), alerts }
-        })
-        .collect()
+    let mut results = Vec::new();
+    for rule in &rules.rules {
+        let RuleSource::Query { language, text } = &rule.rule_source else { continue };
+        let found = recording.execute(*language, text).and_then(|result| find(rule, &result));
+        let alerts = match found {
+            Ok(findings) => Ok(fire_at_once(&rule.name, findings, now)),
+            Err(error) => Err(error.to_string()),
+        };
+        results.push(RuleResult { rule: rule.name.clone(), alerts });
+    }
+    results
+}
+
+fn fire_at_once(rule: &str, findings: Vec<Finding>, now: i64) -> Vec<Alert> {
+    // The default timing has no pending period.
+    let mut fired = Vec::new();
+    ActiveAlerts::default().step(
+        &Origin::of(rule),
+        AlertTiming::default(),
+        findings,
+        now,
+        &mut fired,
+    );
+    fired.into_iter().map(|notification| notification.alert).collect()
 }

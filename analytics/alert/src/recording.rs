@@ -1,4 +1,7 @@
-//! The recording that rules query.
+//! Runs the queries of rules on a recording, and looks up the tables that they read.
+//!
+//! The query engine is opened by the first query, and by later ones until that succeeds, so
+//! alerting can start before the recording exists.
 
 use std::path::{Path, PathBuf};
 use std::pin::pin;
@@ -10,13 +13,15 @@ use tidewire_query::outline::Outline;
 use tidewire_query::{Engine, QueryError, ReadScope, Table, TableSchema};
 use tidewire_store::replication::shards::Share;
 
+use crate::error::EvaluationError;
 use crate::result::ResultSet;
-use crate::rules::Language;
+use crate::rules::QueryLanguage;
 
 /// How long the columns of tables are cached.
-const SCHEMA_AGE: Duration = Duration::from_secs(10);
+const MAX_SCHEMA_AGE: Duration = Duration::from_secs(10);
 
-/// Queries run one after the other, so in a server a slow one must not keep the other rules waiting for ever.
+/// Queries run one after the other, so in a server a slow one must not keep the other rules waiting
+/// for ever.
 const SERVER_TIME_LIMIT: Duration = Duration::from_secs(60);
 
 /// How often a running query checks whether it should stop.
@@ -29,15 +34,33 @@ pub(crate) struct Recording {
     dir: PathBuf,
     open: OpenEngine,
     engine: Option<Engine>,
-    schema: Option<(Instant, Vec<TableSchema>)>,
+    schema: Option<CachedSchema>,
     /// A server sets this when it stops.
     server_stop: Option<Arc<AtomicBool>>,
+}
+
+struct CachedSchema {
+    read_at: Instant,
+    tables: Vec<TableSchema>,
+}
+
+impl CachedSchema {
+    /// An exact match of the name takes precedence over one that differs in case.
+    fn table(&self, name: &str) -> Option<&TableSchema> {
+        let exact = self.tables.iter().find(|table| table.name == name);
+        exact.or_else(|| self.tables.iter().find(|table| table.name.eq_ignore_ascii_case(name)))
+    }
+
+    /// A table that the cache lacks may have been created since it was read.
+    fn is_current_for(&self, name: &str) -> bool {
+        self.read_at.elapsed() < MAX_SCHEMA_AGE && self.table(name).is_some()
+    }
 }
 
 /// A table that a rule reads.
 pub(crate) struct StoredTable {
     pub schema: TableSchema,
-    /// Its rows come when something happens, so their absence is no fault.
+    /// The table's rows come when something happens, so their absence is no fault.
     pub has_events: bool,
 }
 
@@ -54,47 +77,52 @@ impl Recording {
         }
     }
 
+    /// The recording of a server. Its queries have a time limit, and end when `stop` is set.
     pub fn of_server(dir: &Path, open: OpenEngine, stop: Arc<AtomicBool>) -> Self {
         Self { open, server_stop: Some(stop), ..Self::new(Some(dir)) }
     }
 
-    /// Runs a query on the current data. An error is returned as one line.
-    pub fn execute(&mut self, language: Language, query: &str) -> Result<ResultSet, String> {
-        let table = self.run(language, query).map_err(|error| {
-            let text = error.to_string();
-            let lines: Vec<&str> = text.lines().map(str::trim).collect();
-            lines.join("; ")
-        })?;
-        // Without the other groups, their alerts would resolve.
+    /// Runs a query on the current data.
+    pub fn execute(
+        &mut self,
+        language: QueryLanguage,
+        query: &str,
+    ) -> Result<ResultSet, EvaluationError> {
+        let table = self.run(language, query)?;
+
+        // In a sharded cluster, a result without the rows of the other replica groups would resolve
+        // their alerts.
         if !table.damaged().is_empty()
             && let Some(lacks) = Share::lacks(&self.dir)
             && let Some(why) = table.damaged().iter().find(|part| part.contains(&lacks))
         {
-            return Err(why.clone());
+            return Err(EvaluationError::MissingGroups(why.clone()));
         }
         // A partial result is still worth an alert; `tidewire verify` reports the damage.
-        table.damaged().iter().for_each(|part| tracing::debug!(query, part, "damaged"));
+        for part in table.damaged() {
+            tracing::debug!(query, part, "damaged");
+        }
+
         let result = ResultSet::from(&table);
         // Without rows, InfluxQL does not say which columns it would have.
-        let is_blank = language == Language::InfluxQl && result.rows.is_empty();
+        let is_blank = language == QueryLanguage::InfluxQl && result.rows.is_empty();
         Ok(if is_blank { ResultSet::default() } else { result })
     }
 
+    /// Whether the server is stopping, which cuts queries short.
     pub fn is_closing(&self) -> bool {
         self.server_stop.as_ref().is_some_and(|stop| stop.load(Ordering::Relaxed))
     }
 
-    /// The outline itself, or one for each table that its pattern matches.
+    /// An outline says what a query reads of one table. If it names tables by a pattern, this gives
+    /// an outline for each match.
     pub fn expand(&self, outline: &Outline) -> Vec<Outline> {
         if !outline.has_pattern() {
             return vec![outline.clone()];
         }
-        let schema = self.engine.as_ref().and_then(|engine| engine.schema(&ReadScope::all()).ok());
-        schema
-            .iter()
-            .flat_map(|(tables, _)| tables)
-            .filter_map(|table| outline.for_match(table))
-            .collect()
+        let Some(engine) = &self.engine else { return Vec::new() };
+        let Ok((tables, _)) = engine.schema(&ReadScope::all()) else { return Vec::new() };
+        tables.iter().filter_map(|table| outline.for_match(table)).collect()
     }
 
     /// Finds a table by the name that a query has used for it.
@@ -102,24 +130,26 @@ impl Recording {
         let engine = self.engine.as_ref()?;
         let handle = engine.table(name).ok();
         let name = handle.as_ref().map_or(name, |handle| handle.name());
-        let is_usable = |(read, tables): &(Instant, Vec<TableSchema>)| {
-            read.elapsed() < SCHEMA_AGE && named(tables, name).is_some()
-        };
-        if !self.schema.as_ref().is_some_and(is_usable) {
-            self.schema = Some((Instant::now(), engine.schema(&ReadScope::all()).ok()?.0));
+
+        if !self.schema.as_ref().is_some_and(|cached| cached.is_current_for(name)) {
+            let read_at = Instant::now();
+            let (tables, _) = engine.schema(&ReadScope::all()).ok()?;
+            self.schema = Some(CachedSchema { read_at, tables });
         }
-        let schema = named(&self.schema.as_ref()?.1, name)?.clone();
+        let schema = self.schema.as_ref()?.table(name)?.clone();
+
         let has_event_type =
-            schema.type_name.as_ref().is_some_and(|it| it.starts_with("tidewire::event::"));
-        let is_event_table = handle.is_some_and(|it| it.is_events());
+            schema.type_name.as_ref().is_some_and(|name| name.starts_with("tidewire::event::"));
+        let is_event_table = handle.is_some_and(|handle| handle.is_events());
         Some(StoredTable { has_events: has_event_type || is_event_table, schema })
     }
 
-    fn run(&mut self, language: Language, query: &str) -> Result<Table, QueryError> {
+    fn run(&mut self, language: QueryLanguage, query: &str) -> Result<Table, QueryError> {
         let engine = match &mut self.engine {
             Some(engine) => engine,
-            none => none.insert((self.open)()?),
+            None => self.engine.insert((self.open)()?),
         };
+
         let began = Instant::now();
         let server_stop = self.server_stop.as_deref();
         let must_stop = || {
@@ -128,17 +158,13 @@ impl Recording {
             })
         };
         match language {
-            Language::Sql => sql_until(engine, query, must_stop),
-            Language::InfluxQl => engine.influxql_until(query, &ReadScope::all(), &must_stop),
+            QueryLanguage::Sql => sql_until(engine, query, must_stop),
+            QueryLanguage::InfluxQl => engine.influxql_until(query, &ReadScope::all(), &must_stop),
         }
     }
 }
 
-fn named<'a>(tables: &'a [TableSchema], name: &str) -> Option<&'a TableSchema> {
-    let exact = tables.iter().find(|table| table.name == name);
-    exact.or_else(|| tables.iter().find(|table| table.name.eq_ignore_ascii_case(name)))
-}
-
+/// Runs a SQL query, and drops it as soon as `must_stop` says so.
 fn sql_until(
     engine: &Engine,
     query: &str,

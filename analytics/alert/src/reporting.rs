@@ -1,4 +1,8 @@
 //! Remembers the series of a rule, and notices those that stop reporting.
+//!
+//! At each evaluation a query lists the time of each series' latest row. A series *reports* when
+//! that time changes. If the query has a *window*, a condition on time, a series has *stopped* once
+//! it is no longer listed. Without a window it stays listed, and has stopped once it is overdue.
 
 use std::collections::BTreeMap;
 
@@ -11,38 +15,42 @@ const MINUTE_NS: i64 = 60_000_000_000;
 /// A series is given up after this long, so that machines that were retired do not pile up.
 const FORGET_AFTER_NS: i64 = 7 * 24 * 60 * MINUTE_NS;
 
-/// If a query has no window, a series has stopped after this many times its longest pause, and a minute at least.
+/// If a query has no window, a series has stopped after this many times its longest pause, and a
+/// minute at least.
 const OVERDUE_PAUSES: i64 = 5;
 
 /// The longest pause says little until a series has reported this often.
 const MIN_REPORTS: u64 = 3;
 
-/// The series that a rule has seen, by their labels.
+/// The series that a rule has seen, by their labels. The state file holds them as a list, because
+/// the keys of a JSON object can only be strings.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(from = "Vec<(Labels, Reporter)>", into = "Vec<(Labels, Reporter)>")]
 pub(crate) struct Reporters(BTreeMap<Labels, Reporter>);
 
-/// Its times are those of evaluations, so the sensor's clock does not matter.
+/// One series. The times in ns are those of evaluations, so the sensor's clock does not matter.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Reporter {
     /// The time of its latest row, as the query has returned it.
     pub latest_row: String,
     /// When that row was first seen.
     pub reported_at: i64,
+    /// How often the latest row has changed.
     reports: u64,
     longest_pause: i64,
+    /// When the series was first seen to have stopped. `None` while it reports.
     pub stopped_at: Option<i64>,
 }
 
 impl From<Vec<(Labels, Reporter)>> for Reporters {
-    fn from(all: Vec<(Labels, Reporter)>) -> Self {
-        Self(all.into_iter().collect())
+    fn from(reporters: Vec<(Labels, Reporter)>) -> Self {
+        Self(reporters.into_iter().collect())
     }
 }
 
 impl From<Reporters> for Vec<(Labels, Reporter)> {
-    fn from(all: Reporters) -> Self {
-        all.0.into_iter().collect()
+    fn from(reporters: Reporters) -> Self {
+        reporters.0.into_iter().collect()
     }
 }
 
@@ -52,8 +60,9 @@ impl Reporter {
             return;
         }
         if self.reports > 0 {
-            // An outage may be a slow series' habit, but one long outage must not hide all later ones.
-            let limit = if self.stopped_at.is_some() { self.patience() } else { i64::MAX };
+            // An outage may be a slow series' habit, but one long outage must not hide all later
+            // ones.
+            let limit = if self.stopped_at.is_some() { self.timeout() } else { i64::MAX };
             self.longest_pause = self.longest_pause.max(limit.min(now - self.reported_at));
         }
         self.latest_row = latest_row;
@@ -61,16 +70,22 @@ impl Reporter {
         self.reports += 1;
     }
 
-    fn patience(&self) -> i64 {
+    /// The pause after which the series is overdue.
+    fn timeout(&self) -> i64 {
         self.longest_pause.saturating_mul(OVERDUE_PAUSES).max(MINUTE_NS)
     }
 
+    /// Whether the series has reported often enough for its pauses to be known.
     pub fn has_rhythm(&self) -> bool {
         self.reports >= MIN_REPORTS
     }
 
     fn is_overdue(&self, now: i64) -> bool {
-        self.has_rhythm() && now - self.reported_at > self.patience()
+        self.has_rhythm() && now - self.reported_at > self.timeout()
+    }
+
+    fn is_given_up(&self, now: i64) -> bool {
+        self.stopped_at.is_some_and(|stopped_at| now - stopped_at > FORGET_AFTER_NS)
     }
 }
 
@@ -82,21 +97,24 @@ impl Reporters {
         has_window: bool,
         now: i64,
     ) -> Vec<Labels> {
+        // Each listed series moves back from `absent`, which leaves those that are not listed.
         let mut absent = std::mem::take(&mut self.0);
         for (series, latest_row) in reports {
             let mut reporter = absent.remove(&series).unwrap_or_default();
             reporter.see(latest_row, now);
-            let has_stopped = !has_window && reporter.is_overdue(now);
-            reporter.stopped_at = has_stopped.then(|| reporter.stopped_at.unwrap_or(now));
+            if !has_window && reporter.is_overdue(now) {
+                reporter.stopped_at.get_or_insert(now);
+            } else {
+                reporter.stopped_at = None;
+            }
             self.0.insert(series, reporter);
         }
         for (series, mut reporter) in absent {
             reporter.stopped_at.get_or_insert(now);
             self.0.insert(series, reporter);
         }
-        let given_up = self
-            .0
-            .extract_if(.., |_, it| it.stopped_at.is_some_and(|at| now - at > FORGET_AFTER_NS));
+
+        let given_up = self.0.extract_if(.., |_, reporter| reporter.is_given_up(now));
         given_up.map(|(series, _)| series).collect()
     }
 

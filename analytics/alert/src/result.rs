@@ -13,12 +13,12 @@ pub(crate) struct ResultSet {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Column {
     pub name: String,
-    pub kind: Kind,
+    pub kind: ColumnKind,
 }
 
 /// A column's data type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum ColumnKind {
     /// Strings, which become the labels of an alert.
     Text,
     /// Timestamps and other values that are formatted as strings.
@@ -55,15 +55,15 @@ impl From<&Table> for ResultSet {
     }
 }
 
-fn kind(ty: &DataType) -> Kind {
+fn kind(ty: &DataType) -> ColumnKind {
     match ty {
-        DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View => Kind::Text,
+        DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View => ColumnKind::Text,
         DataType::Dictionary(_, value) => kind(value),
-        DataType::Boolean => Kind::Boolean,
-        DataType::UInt64 => Kind::Unsigned,
-        ty if ty.is_integer() => Kind::Integer,
-        ty if ty.is_floating() || ty.is_decimal() => Kind::Number,
-        DataType::Timestamp(..) | DataType::Date32 | DataType::Date64 => Kind::Formatted,
-        _ => Kind::Other,
+        DataType::Boolean => ColumnKind::Boolean,
+        DataType::UInt64 => ColumnKind::Unsigned,
+        ty if ty.is_integer() => ColumnKind::Integer,
+        ty if ty.is_floating() || ty.is_decimal() => ColumnKind::Number,
+        DataType::Timestamp(..) | DataType::Date32 | DataType::Date64 => ColumnKind::Formatted,
+        _ => ColumnKind::Other,
     }
 }

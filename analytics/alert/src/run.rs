@@ -6,11 +6,12 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use tidewire_bus::Participant;
+use tidewire_qos::Profile;
 
 use crate::alert::Alert;
 use crate::dispatch::Dispatcher;
 use crate::error::AlertError;
-use crate::receivers::{Pauses, Topic};
+use crate::receivers::{AlertTopic, Pauses};
 use crate::recording::Recording;
 use crate::rules::Rules;
 use crate::state::StateFile;
@@ -55,52 +56,77 @@ pub fn run(
     mut notify: impl FnMut(&Alert),
 ) -> Result<(), AlertError> {
     let rules = Arc::new(options.rules.clone());
-    let first = |on_bus| rules.rules.iter().find(|rule| rule.topic().is_some() == on_bus);
-    if let (Some(rule), None) = (first(false), &options.dir) {
-        return Err(AlertError::NoRecording { rule: rule.name.clone() });
-    }
-    if let (Some(rule), None) = (first(true), participant) {
-        return Err(AlertError::NoBus { rule: rule.name.clone() });
-    }
-    let profile = options.qos.as_deref().map(|spec| {
-        tidewire_qos::load(spec).map_err(|source| AlertError::Qos { spec: spec.to_owned(), source })
-    });
-    let profile = profile.transpose()?;
+    check_inputs(options, participant)?;
+
+    let profile = options.qos.as_deref().map(load_profile).transpose()?;
     let mut topic = match (participant, &options.output) {
         (Some(participant), Some(output)) => {
-            Some(Topic::new(participant, output, profile.as_ref())?)
+            Some(AlertTopic::new(participant, output, profile.as_ref())?)
         }
         _ => None,
     };
+
     let state = options.state.as_deref().map(StateFile::open).transpose()?;
     let mut dispatcher =
         Dispatcher::start(rules, Recording::new(options.dir.as_deref()), options.pauses, state)?;
-    if let Some(participant) = participant {
-        dispatcher.subscribe(participant, profile.as_ref()).inspect_err(|_| dispatcher.close())?;
+    if let Some(participant) = participant
+        && let Err(error) = dispatcher.subscribe(participant, profile.as_ref())
+    {
+        // The receivers' threads are already running.
+        dispatcher.close();
+        return Err(error);
     }
     // The samples of the previous process are gone from the topic: write them again.
     if let Some(topic) = &mut topic {
         topic.notify(&Vec::from_iter(dispatcher.evaluator.alert_state.firing()));
     }
+
     while !stop.load(Relaxed) {
+        // The epoch is read before the round, so a sample that arrives during it ends the wait
+        // below.
         let epoch = participant.map(Participant::epoch);
         let changes = dispatcher.round(participant).unwrap_or_default();
         if let Some(topic) = &mut topic {
             topic.notify(&changes);
         }
-        changes.iter().for_each(|change| notify(change));
+        for change in &changes {
+            notify(change);
+        }
         stats.set(status(&dispatcher, topic.as_ref()));
-        match (participant, epoch) {
-            (Some(participant), Some(epoch)) => drop(participant.wait_since(epoch, POLL_INTERVAL)),
-            _ => std::thread::sleep(POLL_INTERVAL),
+
+        if let (Some(participant), Some(epoch)) = (participant, epoch) {
+            participant.wait_since(epoch, POLL_INTERVAL);
+        } else {
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
+
     dispatcher.close();
     stats.set(status(&dispatcher, topic.as_ref()));
     Ok(())
 }
 
-fn status(dispatcher: &Dispatcher, topic: Option<&Topic>) -> Status {
+/// Checks that each rule has what it reads: a recording, or the bus.
+fn check_inputs(options: &Options, participant: Option<&Participant>) -> Result<(), AlertError> {
+    let rules = &options.rules.rules;
+    if options.dir.is_none()
+        && let Some(rule) = rules.iter().find(|rule| rule.topic().is_none())
+    {
+        return Err(AlertError::NoRecording { rule: rule.name.clone() });
+    }
+    if participant.is_none()
+        && let Some(rule) = rules.iter().find(|rule| rule.topic().is_some())
+    {
+        return Err(AlertError::NoBus { rule: rule.name.clone() });
+    }
+    Ok(())
+}
+
+fn load_profile(spec: &str) -> Result<Profile, AlertError> {
+    tidewire_qos::load(spec).map_err(|source| AlertError::Qos { spec: spec.to_owned(), source })
+}
+
+fn status(dispatcher: &Dispatcher, topic: Option<&AlertTopic>) -> Status {
     Status {
         written: topic.map_or(0, |topic| topic.written),
         refused: topic.map_or(0, |topic| topic.refused),

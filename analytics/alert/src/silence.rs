@@ -1,14 +1,18 @@
 //! Silences, and the notifications that they hold back.
+//!
+//! A silenced alert is evaluated as usual, but its *changes*, that it fires or ends, are withheld.
+//! When the silence ends, receivers are told only if the alert's state is not the one they know.
 
 use std::collections::BTreeMap;
 
-use crate::alert::{Labels, NAME, RULE};
+use crate::alert::{Labels, NAME_LABEL, RULE_LABEL};
 use crate::notification::Notification;
 
 /// Keeps the alerts that match it from being sent, for a time.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Silence {
-    /// An alert matches if it has all of these. `alertname` also matches the alerts about that rule.
+    /// An alert matches if it has all of these. `alertname` also matches the alerts about that
+    /// rule.
     pub labels: Labels,
     /// The silence ends at this time, in ns since the Unix epoch.
     pub until: i64,
@@ -17,7 +21,9 @@ pub struct Silence {
 impl Silence {
     fn matches(&self, labels: &Labels) -> bool {
         self.labels.iter().all(|(name, value)| {
-            labels.get(name) == Some(value) || name == NAME && labels.get(RULE) == Some(value)
+            // `NoData` and `RuleError` name their rule in a label of its own.
+            let is_about_rule = name == NAME_LABEL && labels.get(RULE_LABEL) == Some(value);
+            labels.get(name) == Some(value) || is_about_rule
         })
     }
 }
@@ -33,7 +39,7 @@ impl Silencer {
     pub fn new(withheld: Vec<Notification>) -> Self {
         Self {
             silences: Vec::new(),
-            withheld: withheld.into_iter().map(|it| (it.labels.clone(), it)).collect(),
+            withheld: withheld.into_iter().map(|change| (change.labels.clone(), change)).collect(),
         }
     }
 
@@ -45,11 +51,13 @@ impl Silencer {
         is_silenced(&self.silences, labels, now)
     }
 
-    /// Takes new changes, and returns those that are due.
+    /// Takes new changes, and returns those to send now: first the withheld ones whose silence has
+    /// ended, then the new ones that are not silenced.
     pub fn pass(&mut self, changes: &[Notification], now: i64) -> Vec<Notification> {
         let released =
             self.withheld.extract_if(.., |labels, _| !is_silenced(&self.silences, labels, now));
         let mut due: Vec<Notification> = released.map(|(_, change)| change).collect();
+
         for change in changes {
             if !self.is_silenced(&change.labels, now) {
                 due.push(change.clone());

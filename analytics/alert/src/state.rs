@@ -1,4 +1,7 @@
-//! The state file, which keeps alerts across restarts.
+//! The state file, which keeps alerts across restarts, so that no notification is repeated or lost.
+//!
+//! It is one JSON object, [`Saved`]. The members with a default may be missing from the file of an
+//! earlier release.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::{self, OpenOptions};
@@ -11,7 +14,7 @@ use tidewire_log::files::{OsFiles, sync_parent};
 
 use crate::alert_state::Entry;
 use crate::error::AlertError;
-use crate::evaluator::Watched;
+use crate::evaluator::WatchedSeries;
 use crate::notification::Notification;
 
 /// The contents of the state file.
@@ -19,17 +22,18 @@ use crate::notification::Notification;
 pub(crate) struct Saved {
     /// Alerts that are pending or firing.
     pub alerts: Vec<Entry>,
-    /// Notifications that receivers have not taken yet.
+    /// Notifications that receivers have not taken yet, by each receiver's key.
     pub waiting: BTreeMap<String, Vec<Notification>>,
     /// The keys of the receivers that know these alerts. Earlier releases did not list them.
     #[serde(default)]
     pub receivers: Option<Vec<String>>,
     /// The series of each rule.
     #[serde(default)]
-    pub series: BTreeMap<String, Watched>,
+    pub series: BTreeMap<String, WatchedSeries>,
     /// Notifications that wait for the end of a silence.
     #[serde(default)]
     pub withheld: Vec<Notification>,
+    /// The alerts that have fired or ended lately, the newest first.
     #[serde(default)]
     pub history: VecDeque<Notification>,
 }
@@ -43,11 +47,13 @@ pub(crate) struct StateFile {
 impl StateFile {
     /// Opens the file and reads its contents, if it exists.
     pub fn open(path: &Path) -> Result<(Self, Saved), AlertError> {
-        let wrong = |reason: String| AlertError::State { path: path.to_owned(), reason };
+        let unusable = |reason: String| AlertError::State { path: path.to_owned(), reason };
         let saved = match fs::read(path) {
-            Ok(text) => serde_json::from_slice(&text).map_err(|error| wrong(error.to_string()))?,
+            Ok(text) => {
+                serde_json::from_slice(&text).map_err(|error| unusable(error.to_string()))?
+            }
             Err(error) if error.kind() == ErrorKind::NotFound => Saved::default(),
-            Err(error) => return Err(wrong(error.to_string())),
+            Err(error) => return Err(unusable(error.to_string())),
         };
         Ok((Self::at(path), saved))
     }
@@ -59,26 +65,31 @@ impl StateFile {
 
     /// Rewrites the file. A failure does not stop alerting.
     pub fn save(&mut self, saved: &Saved) {
-        match self.write(saved) {
-            Ok(()) => self.failed = false,
-            Err(error) => {
-                if !std::mem::replace(&mut self.failed, true) {
-                    let path = self.path.display();
-                    tracing::warn!(%path, %error, "alert state will not survive a restart");
-                }
-            }
+        let written = self.write(saved);
+        if let Err(error) = &written
+            && !self.failed
+        {
+            let path = self.path.display();
+            tracing::warn!(%path, %error, "alert state will not survive a restart");
         }
+        self.failed = written.is_err();
     }
 
     /// Replaces the file atomically.
     fn write(&self, saved: &Saved) -> std::io::Result<()> {
-        let mut name = self.path.clone().into_os_string();
-        name.push(".new");
-        let mut file =
-            OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&name)?;
+        let mut temporary = self.path.clone().into_os_string();
+        temporary.push(".new");
+        let mut file = OpenOptions::new()
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .mode(0o600)
+            .open(&temporary)?;
         file.write_all(&serde_json::to_vec(saved)?)?;
+
+        // The data must be on disk before the rename, or a power cut could leave an empty file.
         file.sync_data()?;
-        fs::rename(&name, &self.path)?;
+        fs::rename(&temporary, &self.path)?;
         sync_parent(&OsFiles, &self.path)
     }
 }

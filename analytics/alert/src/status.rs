@@ -30,7 +30,7 @@ pub struct Status {
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct ReceiverStatus {
-    /// Its host and port, without what may be a secret.
+    /// The receiver's host and port, without what may be a secret.
     pub to: String,
     /// Notifications not delivered yet.
     pub waiting: usize,

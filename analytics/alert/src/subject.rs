@@ -1,22 +1,32 @@
-//! What a rule watches: its query's outline, matched with the columns of its table.
+//! Works out what a rule watches in one table: its *subject*.
+//!
+//! An [`Outline`] says what the text of a query reads. Matched with the table's columns, it gives
+//! the rule's *series*, the machines that it tells apart, and its *signals*, the measured fields.
+//! From those, a subject builds a second query that lists which series still *report* (get new
+//! rows), and the link to an alert's chart.
 
 use serde_json::Value;
-use tidewire_query::TableSchema;
 use tidewire_query::outline::{Outline, OutlineCondition, OutputColumn, quote_influxql};
+use tidewire_query::{FieldSchema, TableSchema};
 
 use crate::alert::Labels;
-use crate::find::{label, label_value};
+use crate::find::{label_name, label_value};
 use crate::notification::Place;
 use crate::recording::StoredTable;
-use crate::result::{Kind, ResultSet};
-use crate::rules::{Language, Missing, Rule};
+use crate::result::{ColumnKind, ResultSet};
+use crate::rules::{MissingPolicy, QueryLanguage, Rule};
 
 /// More fields would crowd a chart.
 const MAX_CHART_FIELDS: usize = 4;
 
+/// Fields of these types hold measured values.
+const SIGNAL_KINDS: [&str; 4] = ["float", "decimal", "integer", "boolean"];
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Subject {
+    /// The name of the table in the recording.
     table: String,
+    /// The table as the query's FROM clause has it.
     from: String,
     /// The numbers and flags that the rule looks at.
     signals: Vec<String>,
@@ -37,6 +47,7 @@ pub(crate) struct Subject {
 #[derive(Clone, Debug)]
 struct SeriesColumn {
     column: String,
+    /// The name of the label that holds the column's value.
     label: String,
     /// Whether the rule's own alerts have this label, and not only that of a stopped series.
     is_in_result: bool,
@@ -44,11 +55,12 @@ struct SeriesColumn {
 
 impl SeriesColumn {
     fn outside_result(column: &str) -> Self {
-        Self { column: column.to_owned(), label: label(column), is_in_result: false }
+        Self { column: column.to_owned(), label: label_name(column), is_in_result: false }
     }
 }
 
 impl Subject {
+    /// `result` is that of the rule's query, and shows which columns become labels.
     pub fn new(rule: &Rule, outline: &Outline, table: &StoredTable, result: &ResultSet) -> Self {
         let schema = &table.schema;
         let mut subject = Self {
@@ -62,30 +74,23 @@ impl Subject {
             subject.add_condition(condition, schema);
         }
 
-        // The fields that `when` names come first, since the first one decides whether a series reports.
-        let typed: Vec<&str> =
-            outline.used_columns.iter().filter_map(|name| column_of(schema, name)).collect();
-        let tested =
-            rule.words_of_when().filter(|word| outline.has_wildcard || typed.contains(word));
-        let mut reads_list = false;
-        for name in tested.chain(typed.iter().copied()) {
-            let Some(field) = schema.fields.iter().find(|field| field.name == name) else {
-                continue;
-            };
-            reads_list |= field.kind == "list";
-            let is_signal = ["float", "decimal", "integer", "boolean"].contains(&field.kind)
-                && !subject.names_series(name);
+        let fields = read_fields(rule, outline, schema);
+        for field in &fields {
+            let is_signal =
+                SIGNAL_KINDS.contains(&field.kind) && !subject.names_series(&field.name);
             if is_signal && !subject.signals.contains(&field.name) {
                 subject.signals.push(field.name.clone());
             }
         }
+        let reads_list = fields.iter().any(|field| field.kind == "list");
+
         // An import without `--tag` makes events of the readings of several machines.
         let names_machines_in_field = schema.tags.is_empty() && !subject.series.is_empty();
         let has_readings = !table.has_events || names_machines_in_field;
         subject.expects_reports = match rule.missing {
-            Missing::Ignore => false,
-            Missing::Series => true,
-            Missing::Automatic | Missing::Fire => {
+            MissingPolicy::Ignore => false,
+            MissingPolicy::Series => true,
+            MissingPolicy::Automatic | MissingPolicy::Fire => {
                 has_readings && (reads_list || !subject.signals.is_empty())
             }
         };
@@ -93,18 +98,19 @@ impl Subject {
     }
 
     fn names_series(&self, column: &str) -> bool {
-        self.series.iter().any(|it| it.column == column)
+        self.series.iter().any(|key| key.column == column)
     }
 
+    /// Takes a condition of the query into the scope, if it tests only the time and the series.
     fn add_condition(&mut self, condition: &OutlineCondition, schema: &TableSchema) {
         let columns: Option<Vec<&str>> =
             condition.columns.iter().map(|name| column_of(schema, name)).collect();
         let Some(columns) = columns else { return };
-        let selects_series =
-            |column: &str| schema.tags.iter().any(|tag| tag == column) || self.names_series(column);
+        let selects_series = |column: &str| is_tag(schema, column) || self.names_series(column);
         if !columns.iter().all(|column| *column == "time" || selects_series(column)) {
             return;
         }
+
         self.scope.push(format!("({})", condition.text));
         if columns.contains(&"time") {
             self.has_window = true;
@@ -115,30 +121,39 @@ impl Subject {
 
     /// Whether the labels of an alert say which series it is about.
     pub fn labels_name_series(&self) -> bool {
-        self.series.iter().all(|it| it.is_in_result)
+        self.series.iter().all(|key| key.is_in_result)
     }
 
-    /// Those of an alert's labels that have the names of the series' columns, whatever their values come from.
+    /// The labels of an alert that have the names of the series' columns, whatever their values
+    /// come from.
     pub fn likely_series_of(&self, labels: &Labels) -> Labels {
         let mut series = labels.clone();
-        series.retain(|name, _| self.series.iter().any(|it| it.label == *name));
+        series.retain(|name, _| self.series.iter().any(|key| key.label == *name));
         series
     }
 
-    /// Those of an alert's labels that name its series.
+    /// The labels of an alert that are known to come from the series' columns.
     pub fn series_of(&self, labels: &Labels) -> Labels {
         self.series
             .iter()
-            .filter(|it| it.is_in_result)
-            .filter_map(|it| Some((it.label.clone(), labels.get(&it.label)?.clone())))
+            .filter(|key| key.is_in_result)
+            .filter_map(|key| Some((key.label.clone(), labels.get(&key.label)?.clone())))
             .collect()
     }
 
+    /// The machine and the chart of the series with these labels.
     pub fn place_of(&self, labels: &Labels) -> Place {
-        let own = self.series.iter().filter_map(|it| Some((&it.column, labels.get(&it.label)?)));
-        let fixed =
-            self.fixed_tags.iter().filter(|(tag, _)| own.clone().all(|(column, _)| column != *tag));
-        let tags: Vec<(&String, &String)> = fixed.chain(own.clone()).collect();
+        let series_tags: Vec<(&String, &String)> = self
+            .series
+            .iter()
+            .filter_map(|key| Some((&key.column, labels.get(&key.label)?)))
+            .collect();
+
+        // The tags that the query fixes come first, unless the series has them too.
+        let mut tags: Vec<(&String, &String)> = self.fixed_tags.iter().collect();
+        tags.retain(|(tag, _)| series_tags.iter().all(|(column, _)| column != tag));
+        tags.extend(series_tags);
+
         Place {
             machine: Vec::from_iter(tags.iter().map(|(_, value)| value.as_str())).join(" "),
             table: self.table.clone(),
@@ -148,17 +163,24 @@ impl Subject {
     }
 
     /// The query for the time of each series' latest report, within the rule's window.
-    pub fn reports_query(&self, language: Language) -> String {
-        let keys: Vec<String> = self.series.iter().map(|it| quoted(&it.column, language)).collect();
+    pub fn reports_query(&self, language: QueryLanguage) -> String {
+        let keys: Vec<String> =
+            self.series.iter().map(|key| quoted(&key.column, language)).collect();
         let signal = self.signals.first().map(|signal| quoted(signal, language));
+
         let mut conditions = self.scope.clone();
         let selected = match language {
-            Language::Sql => {
-                conditions.extend(signal.map(|signal| format!("{signal} IS NOT NULL")));
-                [&keys[..], &["max(time) AS time".to_owned()]].concat().join(", ")
+            QueryLanguage::Sql => {
+                if let Some(signal) = signal {
+                    conditions.push(format!("{signal} IS NOT NULL"));
+                }
+                let mut columns = keys.clone();
+                columns.push("max(time) AS time".to_owned());
+                columns.join(", ")
             }
-            Language::InfluxQl => format!("last({})", signal.as_deref().unwrap_or("*")),
+            QueryLanguage::InfluxQl => format!("last({})", signal.as_deref().unwrap_or("*")),
         };
+
         let mut query = format!("SELECT {selected} FROM {}", self.from);
         if !conditions.is_empty() {
             query += &format!(" WHERE {}", conditions.join(" AND "));
@@ -171,34 +193,72 @@ impl Subject {
 
     /// Each series in the result of [`Self::reports_query`], with the time of its latest report.
     pub fn reports(&self, result: &ResultSet) -> Vec<(Labels, String)> {
-        let report = |row: &Vec<Value>| {
-            let time = row[result.column("time")?].as_str()?;
-            let series = self.series.iter().filter_map(|it| {
-                Some((it.label.clone(), label_value(&row[result.column(&it.column)?])?))
-            });
-            Some((series.collect(), time.to_owned()))
-        };
-        result.rows.iter().filter_map(report).collect()
+        let Some(time_column) = result.column("time") else { return Vec::new() };
+        let mut reports = Vec::new();
+        for row in &result.rows {
+            if let Some(time) = row[time_column].as_str() {
+                reports.push((self.series_in_row(result, row), time.to_owned()));
+            }
+        }
+        reports
+    }
+
+    fn series_in_row(&self, result: &ResultSet, row: &[Value]) -> Labels {
+        let mut series = Labels::new();
+        for key in &self.series {
+            if let Some(index) = result.column(&key.column)
+                && let Some(value) = label_value(&row[index])
+            {
+                series.insert(key.label.clone(), value);
+            }
+        }
+        series
     }
 }
 
-fn quoted(name: &str, language: Language) -> String {
+/// The fields that a rule reads, some perhaps twice. Those that its `when` names come first, since
+/// the first signal decides whether a series reports.
+fn read_fields<'a>(
+    rule: &Rule,
+    outline: &Outline,
+    schema: &'a TableSchema,
+) -> Vec<&'a FieldSchema> {
+    let used: Vec<&str> =
+        outline.used_columns.iter().filter_map(|name| column_of(schema, name)).collect();
+    let tested = rule.words_of_when().filter(|word| outline.has_wildcard || used.contains(word));
+    tested
+        .chain(used.iter().copied())
+        .filter_map(|name| schema.fields.iter().find(|field| field.name == name))
+        .collect()
+}
+
+fn is_tag(schema: &TableSchema, column: &str) -> bool {
+    schema.tags.iter().any(|tag| tag == column)
+}
+
+fn quoted(name: &str, language: QueryLanguage) -> String {
     match language {
-        Language::Sql => format!("\"{}\"", name.replace('"', "\"\"")),
-        Language::InfluxQl => quote_influxql(name),
+        QueryLanguage::Sql => format!("\"{}\"", name.replace('"', "\"\"")),
+        QueryLanguage::InfluxQl => quote_influxql(name),
     }
 }
 
 /// The column that a query means by a name, which may differ in case or have its table in front.
-fn column_of<'a>(schema: &'a TableSchema, typed: &str) -> Option<&'a str> {
+fn column_of<'a>(schema: &'a TableSchema, name: &str) -> Option<&'a str> {
     let fields = schema.fields.iter().map(|field| &field.name);
     let mut columns = schema.tags.iter().chain(fields).map(String::as_str).chain(["time"]);
-    let exact = columns.clone().find(|column| *column == typed);
-    let found = exact.or_else(|| columns.find(|column| column.eq_ignore_ascii_case(typed)));
-    found.or_else(|| column_of(schema, typed.split_once('.')?.1))
+    if let Some(exact) = columns.clone().find(|column| *column == name) {
+        return Some(exact);
+    }
+    if let Some(other_case) = columns.find(|column| column.eq_ignore_ascii_case(name)) {
+        return Some(other_case);
+    }
+    let (_table, unqualified) = name.split_once('.')?;
+    column_of(schema, unqualified)
 }
 
-/// The tags by which the query tells rows apart. Without any, the fields that it groups by take their place, or else all tags.
+/// The tags by which the query tells rows apart. Without any, the fields that it groups by take
+/// their place, or else all tags.
 fn series_columns(
     rule: &Rule,
     outline: &Outline,
@@ -211,19 +271,22 @@ fn series_columns(
             schema.tags.iter().map(|tag| OutputColumn { column: tag.clone(), alias: None }),
         );
     }
+
     let labelled = outputs.iter().filter_map(|output| {
         let column = column_of(schema, &output.column)?;
         let label = label_of(rule, output.alias.as_deref().unwrap_or(column), result)?;
         Some(SeriesColumn { column: column.to_owned(), label, is_in_result: true })
     });
     let (mut tags, fields): (Vec<_>, Vec<_>) =
-        labelled.partition(|it| schema.tags.contains(&it.column));
+        labelled.partition(|key| schema.tags.contains(&key.column));
+
+    // A tag that the query groups or joins by tells series apart, even if it is not selected.
     for column in outline.shaping_columns.iter().filter_map(|name| column_of(schema, name)) {
-        if schema.tags.iter().any(|tag| tag == column) && tags.iter().all(|it| it.column != column)
-        {
+        if is_tag(schema, column) && tags.iter().all(|key| key.column != column) {
             tags.push(SeriesColumn::outside_result(column));
         }
     }
+
     if !tags.is_empty() {
         return tags;
     }
@@ -236,12 +299,16 @@ fn series_columns(
 /// The label that a column of the result becomes, if any.
 fn label_of(rule: &Rule, output: &str, result: &ResultSet) -> Option<String> {
     // An InfluxQL result without rows has no columns, but its tags are always strings.
-    let (name, kind) = match result.columns.iter().find(|it| it.name.eq_ignore_ascii_case(output)) {
-        Some(column) => (&*column.name, column.kind),
-        None if result.columns.is_empty() => (output, Kind::Text),
-        None => return None,
+    let (name, kind) =
+        match result.columns.iter().find(|column| column.name.eq_ignore_ascii_case(output)) {
+            Some(column) => (&*column.name, column.kind),
+            None if result.columns.is_empty() => (output, ColumnKind::Text),
+            None => return None,
+        };
+    let is_label = if rule.by.is_empty() {
+        kind == ColumnKind::Text
+    } else {
+        rule.by.iter().any(|by| by == name)
     };
-    let is_label =
-        if rule.by.is_empty() { kind == Kind::Text } else { rule.by.iter().any(|by| by == name) };
-    is_label.then(|| label(name))
+    is_label.then(|| label_name(name))
 }

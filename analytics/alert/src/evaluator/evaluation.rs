@@ -1,4 +1,13 @@
 //! One evaluation of one rule: its alerts, its stopped series, and its failure.
+//!
+//! A *finding* is a row that meets the rule's condition. Its absence does not prove recovery: with
+//! `WHERE celsius > 90`, a sensor that has cooled down and one that has died are both absent. So
+//! for each table that the rule reads, its *subject*, a second query lists the series that still
+//! report. A series that has *stopped* raises `NoData`, and its firing alerts are *held*: they keep
+//! firing. A query's *window* is its condition on time.
+//!
+//! The evaluator calls [`Evaluation::query`] or [`Evaluation::find_anomalies`], and passes the
+//! result to [`Evaluation::finish`].
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -6,17 +15,18 @@ use std::time::Duration;
 
 use tidewire_text::duration::saturating_nanos;
 
-use super::{RuleProgress, Watched};
-use crate::alert::{Labels, NAME, RULE, SUMMARY};
-use crate::alert_state::{ActiveAlerts, Origin, Timing};
+use super::{RuleProgress, WatchedSeries};
+use crate::alert::{Labels, NAME_LABEL, RULE_LABEL, SUMMARY};
+use crate::alert_state::{ActiveAlerts, AlertTiming, Origin};
 use crate::anomalies;
-use crate::find::{Finding, MAX_ALERTS_PER_RULE, evidence, find, unknown};
+use crate::error::EvaluationError;
+use crate::find::{Finding, MAX_ALERTS_PER_RULE, evidence, find, undefined_placeholder};
 use crate::hold::{Evidence, MissedAlert};
 use crate::notification::{Notification, Place};
 use crate::recording::Recording;
 use crate::reporting::Reporter;
 use crate::result::ResultSet;
-use crate::rules::{Language, Rule};
+use crate::rules::{QueryLanguage, Rule};
 use crate::subject::Subject;
 
 /// The name of the alert that reports a series which has stopped.
@@ -28,22 +38,27 @@ const FAILURE_ALERT: &str = "RuleError";
 /// A rule that fails for this long raises an alert. A table may not exist until its first row.
 const FAILURE_PENDING_PERIOD: Duration = Duration::from_secs(60);
 
-/// By the query that lists their series.
+/// The subjects whose series should keep reporting, by the query that lists those series.
 type WatchedSubjects = BTreeMap<String, Subject>;
 
+/// The parts of the evaluator that one rule works on.
 pub(super) struct Evaluation<'a> {
     pub rule: &'a Rule,
     pub now: i64,
     pub progress: &'a mut RuleProgress,
-    pub watched: &'a mut Watched,
+    /// The series that the rule has seen, by the query that lists them.
+    pub watched: &'a mut WatchedSeries,
     pub alerts: &'a mut ActiveAlerts,
     pub recording: &'a mut Recording,
+    /// The alerts that fire or end are appended here.
     pub out: &'a mut Vec<Notification>,
 }
 
 impl Evaluation<'_> {
-    pub fn find_anomalies(&mut self, open: &ResultSet) -> Result<Vec<Finding>, String> {
-        self.keep_watching(&BTreeMap::new());
+    /// The findings among the open anomalies.
+    pub fn find_anomalies(&mut self, open: &ResultSet) -> Result<Vec<Finding>, EvaluationError> {
+        // Anomalies have no series to watch, but the rule may have been a query before.
+        self.forget_other_queries(&BTreeMap::new());
         let mut found = self.find(open)?;
         for finding in &mut found {
             finding.place = anomalies::place_of(finding);
@@ -51,13 +66,20 @@ impl Evaluation<'_> {
         Ok(found)
     }
 
-    pub fn query(&mut self, language: Language, text: &str) -> Result<Vec<Finding>, String> {
+    /// Runs the rule's query. Returns the findings of the held alerts, and then the new ones.
+    pub fn query(
+        &mut self,
+        language: QueryLanguage,
+        text: &str,
+    ) -> Result<Vec<Finding>, EvaluationError> {
         let result = self.recording.execute(language, text)?;
         let mut found = self.find(&result)?;
+
         self.update_subjects(&result);
         let subjects = self.subjects_to_watch(language);
-        self.keep_watching(&subjects);
-        // IMPORTANT: after the rule's own query. A series that has left its window by then is missing here, too.
+        self.forget_other_queries(&subjects);
+        // IMPORTANT: these queries run after the rule's own. A series that has left its window by
+        // then is missing here, too.
         for (query, subject) in &subjects {
             self.update_reporters(language, query, subject);
         }
@@ -72,34 +94,50 @@ impl Evaluation<'_> {
         Ok(held)
     }
 
+    /// Matches what the query reads with the current tables. A table that cannot be found now keeps
+    /// its former subject.
     fn update_subjects(&mut self, result: &ResultSet) {
-        for (at, typed) in self.rule.outlines.iter().enumerate() {
-            for outline in self.recording.expand(typed) {
+        for (index, written) in self.rule.outlines.iter().enumerate() {
+            for outline in self.recording.expand(written) {
                 if let Some(table) = self.recording.table(&outline.table) {
                     let subject = Subject::new(self.rule, &outline, &table, result);
-                    self.progress.subjects.insert((at, outline.table), subject);
+                    self.progress.subjects.insert((index, outline.table), subject);
                 }
             }
         }
     }
 
-    fn subjects_to_watch(&self, language: Language) -> WatchedSubjects {
-        let all = self.progress.subjects.values();
+    fn subjects_to_watch(&self, language: QueryLanguage) -> WatchedSubjects {
+        let subjects = self.progress.subjects.values();
         // Beside a table whose recent rows are read, one that is read whole holds names or limits.
-        let has_window = all.clone().any(|it| it.has_window);
-        let watched = all.filter(|it| it.expects_reports && it.has_window == has_window);
-        watched.map(|it| (it.reports_query(language), it.clone())).collect()
+        let has_window = subjects.clone().any(|subject| subject.has_window);
+        let watched =
+            subjects.filter(|subject| subject.expects_reports && subject.has_window == has_window);
+        watched.map(|subject| (subject.reports_query(language), subject.clone())).collect()
     }
 
-    /// Of several tables, the chart shows one that has the alert's series.
+    /// Of several tables, an alert's chart shows one that has its series, or else the first.
+    fn subject_of<'s>(
+        &'s self,
+        finding: &Finding,
+        subjects: &'s WatchedSubjects,
+    ) -> Option<&'s Subject> {
+        for (query, subject) in subjects {
+            if self.watched[query].get(&subject.series_of(&finding.labels)).is_some() {
+                return Some(subject);
+            }
+        }
+        subjects.values().chain(self.progress.subjects.values()).next()
+    }
+
+    /// The machine and the chart that a finding's notification names.
     fn place_of(&self, finding: &Finding, subjects: &WatchedSubjects) -> Place {
-        let with_series = subjects.iter().find_map(|(query, subject)| {
-            self.watched[query].get(&subject.series_of(&finding.labels)).map(|_| subject)
-        });
-        let subject =
-            with_series.or(subjects.values().next()).or(self.progress.subjects.values().next());
-        let Some(subject) = subject else { return finding.place.clone() };
+        let Some(subject) = self.subject_of(finding, subjects) else {
+            return finding.place.clone();
+        };
         let mut place = subject.place_of(&subject.series_of(&finding.labels));
+
+        // `finding.place` names the machine by the labels of its row.
         let row_says_more = place.machine.is_empty() || !subject.labels_name_series();
         if row_says_more && !finding.place.machine.is_empty() {
             place.machine.clone_from(&finding.place.machine);
@@ -107,7 +145,8 @@ impl Evaluation<'_> {
         place
     }
 
-    /// The firing alerts that are not among `found`, although nothing says that their series have recovered.
+    /// The firing alerts that are not among `found`, although nothing says that their series have
+    /// recovered.
     fn held_alerts(
         &self,
         subjects: &WatchedSubjects,
@@ -115,29 +154,31 @@ impl Evaluation<'_> {
         found: &[Finding],
     ) -> Vec<Finding> {
         let origin = Origin::of(&self.rule.name);
-        let met: BTreeSet<&Labels> = found.iter().map(|it| &it.labels).collect();
+        let met: BTreeSet<&Labels> = found.iter().map(|finding| &finding.labels).collect();
+        // This takes a pass over all rows, and is needed only if an alert was missed.
         let evidence = LazyCell::new(|| evidence(self.rule, result));
+
         let mut held = Vec::new();
-        for finding in self.alerts.firing_of(&origin).filter(|it| !met.contains(&it.labels)) {
+        for finding in self.alerts.firing_of(&origin).filter(|alert| !met.contains(&alert.labels)) {
             let missed = MissedAlert {
                 finding,
                 missed_at: finding.missed_at.unwrap_or(self.now),
                 evidence: evidence.get(&finding.labels).copied().unwrap_or(Evidence::Absent),
             };
-            if subjects
+            let is_held = subjects
                 .iter()
-                .any(|(query, subject)| missed.is_held_by(subject, &self.watched[query]))
-            {
+                .any(|(query, subject)| missed.is_held_by(subject, &self.watched[query]));
+            if is_held {
                 held.push(Finding { missed_at: Some(missed.missed_at), ..finding.clone() });
             }
         }
         held
     }
 
-    fn find(&mut self, result: &ResultSet) -> Result<Vec<Finding>, String> {
+    fn find(&mut self, result: &ResultSet) -> Result<Vec<Finding>, EvaluationError> {
         let found = find(self.rule, result)?;
         if !found.is_empty()
-            && let Some(name) = unknown(self.rule, result)
+            && let Some(name) = undefined_placeholder(self.rule, result)
         {
             self.warn_once(
                 "has an undefined name in a template",
@@ -148,10 +189,10 @@ impl Evaluation<'_> {
     }
 
     /// Forgets the series of other queries, which the rule had before it was changed.
-    fn keep_watching(&mut self, subjects: &WatchedSubjects) {
+    fn forget_other_queries(&mut self, subjects: &WatchedSubjects) {
         let mut stopped = Vec::new();
-        for (_, reporters) in self.watched.extract_if(.., |query, _| !subjects.contains_key(query))
-        {
+        let obsolete = self.watched.extract_if(.., |query, _| !subjects.contains_key(query));
+        for (_, reporters) in obsolete {
             stopped.extend(reporters.stopped().map(|(series, _)| series.clone()));
         }
         self.withdraw(&stopped, "Its rule was changed.");
@@ -159,38 +200,44 @@ impl Evaluation<'_> {
 
     /// Ends the alerts that report these stopped series, and those that are held for them.
     fn withdraw(&mut self, series: &[Labels], reason: &str) {
-        let is_meant = |origin: &Origin, finding: &Finding| {
-            let may_be_of = |series: &Labels| {
-                series
-                    .iter()
-                    .all(|(name, value)| finding.labels.get(name).is_none_or(|own| own == value))
-            };
+        let should_end = |origin: &Origin, finding: &Finding| {
+            let is_held = finding.missed_at.is_some();
             origin.rule == self.rule.name
-                && (origin.no_data || finding.missed_at.is_some())
-                && series.iter().any(may_be_of)
+                && (origin.no_data || is_held)
+                && series.iter().any(|series| may_be_about(finding, series))
         };
-        self.alerts.withdraw(is_meant, reason, self.now, self.out);
+        self.alerts.withdraw(should_end, reason, self.now, self.out);
     }
 
-    fn update_reporters(&mut self, language: Language, query: &str, subject: &Subject) {
+    /// Runs the query that lists a subject's series, and notes which of them still report.
+    fn update_reporters(&mut self, language: QueryLanguage, query: &str, subject: &Subject) {
         let reporters = self.watched.entry(query.to_owned()).or_default();
         let result = match self.recording.execute(language, query) {
             Ok(result) => result,
             Err(_) if self.recording.is_closing() => return,
-            Err(why) => return self.warn_once("cannot tell whether its series still report", &why),
+            Err(error) => {
+                self.warn_once("cannot tell whether its series still report", &error.to_string());
+                return;
+            }
         };
+
         let count_before = reporters.count();
         let given_up = reporters.update(subject.reports(&result), subject.has_window, self.now);
-        self.alerts.changes += u64::from(reporters.count() != count_before);
+        if reporters.count() != count_before {
+            // The state file holds the series too.
+            self.alerts.changes += 1;
+        }
         self.withdraw(
             &given_up,
             "Its series has not reported for a week, and is no longer watched.",
         );
     }
 
+    /// Raises `NoData` for each series that has stopped, and resolves it for those that are back.
     fn report_stopped(&mut self, subjects: &WatchedSubjects) {
         let mut findings = Vec::new();
         for (query, subject) in subjects {
+            // One more than the limit is enough to show that it is exceeded.
             let stopped = self.watched[query].stopped().take(MAX_ALERTS_PER_RULE + 1);
             findings.extend(
                 stopped.map(|(series, reporter)| no_data(self.rule, subject, series, reporter)),
@@ -203,35 +250,55 @@ impl Evaluation<'_> {
                 &format!("the limit is {MAX_ALERTS_PER_RULE}"),
             );
         }
-        // It takes a second evaluation, which gives writers time to come back after the recorder's own restart.
-        let timing = Timing { pending_for: saturating_nanos(self.rule.every), keep: 0 };
+
+        // The alert fires only in a second evaluation, which gives writers time to come back after
+        // the recorder's own restart.
+        let timing =
+            AlertTiming { pending_for: saturating_nanos(self.rule.every), keep_firing_for: 0 };
         let origin = Origin { no_data: true, ..Origin::of(&self.rule.name) };
         self.alerts.step(&origin, timing, findings, self.now, self.out);
     }
 
-    pub fn finish(self, found: Result<Vec<Finding>, String>) {
-        let Self { rule, now, progress, alerts, out, .. } = self;
-        let origin = Origin::of(&rule.name);
-        let timing = Timing {
-            pending_for: saturating_nanos(rule.pending_for),
-            keep: saturating_nanos(rule.keep),
-        };
-        // After an error the rule's alerts keep firing, since their state is unknown.
-        let error = found.map(|found| alerts.step(&origin, timing, found, now, out)).err();
+    /// Advances the rule's alerts by its findings, or reports its failure.
+    pub fn finish(mut self, found: Result<Vec<Finding>, EvaluationError>) {
+        match found {
+            Ok(findings) => {
+                let timing = AlertTiming {
+                    pending_for: saturating_nanos(self.rule.pending_for),
+                    keep_firing_for: saturating_nanos(self.rule.keep_firing_for),
+                };
+                let origin = Origin::of(&self.rule.name);
+                self.alerts.step(&origin, timing, findings, self.now, self.out);
+                self.report_failure(None);
+            }
+            // The rule's alerts keep firing, since their state is unknown.
+            Err(error) => self.report_failure(Some(error.to_string())),
+        }
+    }
 
+    /// Logs each change of the rule's error, and raises or resolves its `RuleError`.
+    fn report_failure(&mut self, error: Option<String>) {
+        let rule = self.rule;
         let summary =
             error.as_ref().map(|why| format!("the alert {} cannot be evaluated: {why}", rule.name));
-        if progress.error != error {
+        if self.progress.error != error {
             match &summary {
                 Some(summary) => tracing::warn!("{summary}"),
                 None => tracing::warn!("the alert {} is being evaluated again", rule.name),
             }
         }
-        progress.error = error;
-        let failure =
-            summary.map(|summary| about_rule(rule, FAILURE_ALERT, &Labels::new(), summary));
-        let timing = Timing { pending_for: saturating_nanos(FAILURE_PENDING_PERIOD), keep: 0 };
-        alerts.step(&Origin { failure: true, ..origin }, timing, Vec::from_iter(failure), now, out);
+        self.progress.error = error;
+
+        let findings = match summary {
+            Some(summary) => vec![about_rule(rule, FAILURE_ALERT, &Labels::new(), summary)],
+            None => Vec::new(),
+        };
+        let origin = Origin { failure: true, ..Origin::of(&rule.name) };
+        let timing = AlertTiming {
+            pending_for: saturating_nanos(FAILURE_PENDING_PERIOD),
+            keep_firing_for: 0,
+        };
+        self.alerts.step(&origin, timing, findings, self.now, self.out);
     }
 
     fn warn_once(&mut self, what: &'static str, details: &str) {
@@ -241,12 +308,17 @@ impl Evaluation<'_> {
     }
 }
 
+/// Whether no label of the finding contradicts the series. A finding need not have all its labels.
+fn may_be_about(finding: &Finding, series: &Labels) -> bool {
+    series.iter().all(|(name, value)| finding.labels.get(name).is_none_or(|label| label == value))
+}
+
 /// An alert about a rule has that rule's labels, so that it is routed like the rule's own alerts.
 fn about_rule(rule: &Rule, name: &str, series: &Labels, summary: String) -> Finding {
     let mut labels = rule.labels.clone();
     labels.extend(series.clone());
-    labels.insert(RULE.to_owned(), rule.name.clone());
-    labels.insert(NAME.to_owned(), name.to_owned());
+    labels.insert(RULE_LABEL.to_owned(), rule.name.clone());
+    labels.insert(NAME_LABEL.to_owned(), name.to_owned());
     Finding { labels, annotations: [(SUMMARY.to_owned(), summary)].into(), ..Finding::default() }
 }
 

@@ -1,4 +1,8 @@
 //! Evaluates each rule when it is due.
+//!
+//! A rule with a query runs at its interval. A rule on anomalies runs whenever they change, and on
+//! a timer. This file keeps the schedule and what the rules remember, and `evaluation` does the
+//! work. Methods append the alerts that fire or end to `out`. Times are in ns since the Unix epoch.
 
 mod evaluation;
 
@@ -24,8 +28,8 @@ const ANOMALY_EVAL_INTERVAL: Duration = Duration::from_millis(250);
 pub(crate) struct Evaluator {
     pub rules: Arc<Rules>,
     pub alert_state: ActiveAlerts,
-    /// By the name of their rule.
-    pub watched: BTreeMap<String, Watched>,
+    /// The series that each rule has seen, by its name. They show when a series stops reporting.
+    pub watched: BTreeMap<String, WatchedSeries>,
     recording: Recording,
     /// Each rule has one entry, at its own index.
     progress: Vec<RuleProgress>,
@@ -34,15 +38,17 @@ pub(crate) struct Evaluator {
 }
 
 /// The series of a rule, by the query that lists them.
-pub(crate) type Watched = BTreeMap<String, Reporters>;
+pub(crate) type WatchedSeries = BTreeMap<String, Reporters>;
 
+/// What a rule remembers between evaluations, until it is changed or the process ends.
 #[derive(Clone, Default)]
 struct RuleProgress {
     /// When the rule is due, ns since the Unix epoch.
-    next: i64,
-    /// The latest subjects that could be determined, by the index of their outline and their table.
+    due_at: i64,
+    /// What the rule watches in each table, as last determined. The key is an index into the rule's
+    /// `outlines`, and the table's name.
     subjects: BTreeMap<(usize, String), Subject>,
-    /// Why it cannot be evaluated.
+    /// Why the rule cannot be evaluated.
     error: Option<String>,
     /// The warnings that have been logged, so that each is logged once.
     warned: BTreeSet<&'static str>,
@@ -64,7 +70,7 @@ impl Evaluator {
     pub fn restore(
         &mut self,
         alerts: Vec<Entry>,
-        watched: BTreeMap<String, Watched>,
+        watched: BTreeMap<String, WatchedSeries>,
         now: i64,
         out: &mut Vec<Notification>,
     ) {
@@ -74,61 +80,69 @@ impl Evaluator {
         self.watched.retain(|name, _| names.contains(name.as_str()));
     }
 
-    /// Rules that are new or changed are due at once. The others keep their schedule.
+    /// Replaces the rules. Those that are new or changed are due at once. The others keep their
+    /// schedule.
     pub fn set_rules(&mut self, rules: Arc<Rules>, now: i64, out: &mut Vec<Notification>) {
         let progress = rules.rules.iter().map(|rule| {
             let unchanged = self.rules.rules.iter().position(|known| known == rule);
-            unchanged.map(|at| self.progress[at].clone()).unwrap_or_default()
+            unchanged.map(|index| self.progress[index].clone()).unwrap_or_default()
         });
         self.progress = progress.collect();
         self.anomalies
             .retain(|topic, _| rules.rules.iter().any(|rule| rule.topic() == Some(topic)));
         self.rules = rules;
+
+        // This restores nothing, but drops the alerts and series of the rules that are gone.
         self.restore(Vec::new(), BTreeMap::new(), now, out);
     }
 
     /// Evaluates the rules that are due at `now`, and appends alerts that fire or resolve to `out`.
     /// Returns whether any rule was due.
     pub fn evaluate_due(&mut self, now: i64, out: &mut Vec<Notification>) -> bool {
-        let mut any = false;
-        for (at, rule) in self.rules.clone().rules.iter().enumerate() {
-            let every = saturating_nanos(if rule.topic().is_some() {
-                ANOMALY_EVAL_INTERVAL
-            } else {
-                rule.every
-            });
-            // A longer wait means that the clock was set back.
-            let is_waiting = (1..=every).contains(&(self.progress[at].next - now));
+        let mut has_evaluated = false;
+        for (index, rule) in self.rules.clone().rules.iter().enumerate() {
+            let interval = if rule.topic().is_some() { ANOMALY_EVAL_INTERVAL } else { rule.every };
+            let interval_ns = saturating_nanos(interval);
+
+            // A wait of more than the interval means that the clock was set back.
+            let wait = self.progress[index].due_at - now;
+            let is_waiting = (1..=interval_ns).contains(&wait);
             if !is_waiting {
-                self.progress[at].next = now.saturating_add(every);
-                self.evaluate(at, rule, now, out);
-                any = true;
+                self.progress[index].due_at = now.saturating_add(interval_ns);
+                self.evaluate(index, rule, now, out);
+                has_evaluated = true;
             }
         }
-        any
+        has_evaluated
     }
 
     /// Evaluates the rules on a topic with its open anomalies at `now`.
-    pub fn found(&mut self, topic: &str, open: &ResultSet, now: i64, out: &mut Vec<Notification>) {
+    pub fn evaluate_topic(
+        &mut self,
+        topic: &str,
+        open: &ResultSet,
+        now: i64,
+        out: &mut Vec<Notification>,
+    ) {
         self.anomalies.insert(topic.to_owned(), open.clone());
-        for (at, rule) in self.rules.clone().rules.iter().enumerate() {
+        for (index, rule) in self.rules.clone().rules.iter().enumerate() {
             if rule.topic() == Some(topic) {
-                self.evaluate(at, rule, now, out);
+                self.evaluate(index, rule, now, out);
             }
         }
     }
 
     /// Each rule that cannot be evaluated, and why.
     pub fn failures(&self) -> impl Iterator<Item = (&str, &str)> {
-        let all = self.rules.rules.iter().zip(&self.progress);
-        all.filter_map(|(rule, progress)| Some((rule.name.as_str(), progress.error.as_deref()?)))
+        let rules = self.rules.rules.iter().zip(&self.progress);
+        rules.filter_map(|(rule, progress)| Some((rule.name.as_str(), progress.error.as_deref()?)))
     }
 
-    fn evaluate(&mut self, at: usize, rule: &Rule, now: i64, out: &mut Vec<Notification>) {
+    fn evaluate(&mut self, index: usize, rule: &Rule, now: i64, out: &mut Vec<Notification>) {
         let mut evaluation = Evaluation {
             rule,
             now,
-            progress: &mut self.progress[at],
+            progress: &mut self.progress[index],
             watched: self.watched.entry(rule.name.clone()).or_default(),
             alerts: &mut self.alert_state,
             recording: &mut self.recording,
@@ -140,6 +154,7 @@ impl Evaluator {
             }
             RuleSource::Query { language, text } => evaluation.query(*language, text),
         };
+
         // A query that the server's stop has cut short is no failure of its rule.
         if !evaluation.recording.is_closing() {
             evaluation.finish(found);

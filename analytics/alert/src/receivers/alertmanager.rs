@@ -1,5 +1,7 @@
-//! The Alertmanager receiver. Like Prometheus, it resends firing alerts periodically and sends
-//! resolved ones once.
+//! The outbox for Prometheus's Alertmanager: it decides what a sender thread posts next.
+//!
+//! Like Prometheus, it resends firing alerts periodically and sends resolved ones once. It
+//! therefore keeps only the latest state of each alert, and not a queue of changes.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -8,6 +10,7 @@ use serde_json::Value;
 
 use super::sender::Outbox;
 use crate::alert::{Alert, Labels};
+use crate::find::label_name;
 use crate::notification::Notification;
 
 /// API v2, which Alertmanager has since 0.16.
@@ -23,18 +26,34 @@ const MAX_BATCH_ALERTS: usize = 64;
 #[derive(Default)]
 pub(super) struct ResendQueue {
     dashboard: String,
-    alerts: BTreeMap<Labels, Scheduled>,
-    /// The alerts in flight, and whether each was firing when it was sent.
-    sending: Vec<(Labels, bool)>,
+    alerts: BTreeMap<Labels, ScheduledAlert>,
+    /// The alerts of the request that is on its way.
+    in_flight: Vec<SentAlert>,
     dropped: u64,
-    /// Set after a rejection: before 0.27, annotation names may have only letters, digits and `_`.
+    /// This is set after a rejection. Before version 0.27, Alertmanager takes only *classic* names
+    /// of annotations, which have letters, digits and `_`.
     needs_classic_names: bool,
 }
 
-struct Scheduled {
+struct ScheduledAlert {
     alert: Notification,
     /// When it is sent next; `None` means now.
     next: Option<Instant>,
+}
+
+impl ScheduledAlert {
+    fn due_now(alert: &Notification) -> Self {
+        Self { alert: alert.clone(), next: None }
+    }
+
+    fn is_due(&self, now: Instant) -> bool {
+        self.next.is_none_or(|next| next <= now)
+    }
+}
+
+struct SentAlert {
+    labels: Labels,
+    was_firing: bool,
 }
 
 impl ResendQueue {
@@ -45,54 +64,60 @@ impl ResendQueue {
     /// Queues alerts that started firing or were resolved.
     pub fn notify(&mut self, changed: &[Notification]) {
         for alert in changed {
-            self.alerts
-                .insert(alert.labels.clone(), Scheduled { alert: alert.clone(), next: None });
+            self.alerts.insert(alert.labels.clone(), ScheduledAlert::due_now(alert));
         }
     }
 
-    /// Updates the annotations and values of firing alerts.
+    /// Updates the annotations and values of firing alerts, without sending known ones any sooner.
     pub fn refresh(&mut self, firing: &[Notification]) {
         for alert in firing {
-            let scheduled = self.alerts.entry(alert.labels.clone());
-            let scheduled =
-                scheduled.or_insert_with(|| Scheduled { alert: alert.clone(), next: None });
+            let scheduled = self
+                .alerts
+                .entry(alert.labels.clone())
+                .or_insert_with(|| ScheduledAlert::due_now(alert));
             scheduled.alert.clone_from(alert);
         }
+    }
+
+    fn encode(&self, alert: &Notification, until: i64) -> Value {
+        let chart_url = alert.chart_url(&self.dashboard);
+        if self.needs_classic_names {
+            with_classic_names(alert).to_alertmanager(until, &chart_url)
+        } else {
+            alert.to_alertmanager(until, &chart_url)
+        }
+    }
+
+    fn has_only_classic_names(&self, sent: &[SentAlert]) -> bool {
+        sent.iter()
+            .filter_map(|sent| self.alerts.get(&sent.labels))
+            .flat_map(|scheduled| scheduled.alert.annotations.keys())
+            .all(|name| classic_name(name) == *name)
     }
 }
 
 /// `runbook-url` becomes `runbook_url`.
-fn classic(name: &str) -> String {
-    let name = name.replace(|c: char| !c.is_ascii_alphanumeric(), "_");
-    if name.starts_with(|c: char| !c.is_ascii_digit()) { name } else { format!("_{name}") }
+fn classic_name(name: &str) -> String {
+    if name.is_empty() { "_".to_owned() } else { label_name(name) }
 }
 
 fn with_classic_names(alert: &Alert) -> Alert {
-    let annotations = alert.annotations.iter().map(|(name, text)| (classic(name), text.clone()));
+    let annotations =
+        alert.annotations.iter().map(|(name, text)| (classic_name(name), text.clone()));
     Alert { annotations: annotations.collect(), ..alert.clone() }
 }
 
 impl Outbox for ResendQueue {
     fn next(&mut self, now: Instant) -> Option<Vec<u8>> {
-        let due = self
-            .alerts
-            .iter()
-            .filter(|(_, scheduled)| scheduled.next.is_none_or(|next| next <= now));
-        let due: Vec<_> = due.take(MAX_BATCH_ALERTS).collect();
         let until = tidewire_bus::now_ns().saturating_add(RESOLVE_TIMEOUT_NS);
-        let encode = |alert: &Notification| {
-            let chart_url = alert.chart_url(&self.dashboard);
-            if self.needs_classic_names {
-                with_classic_names(alert).to_alertmanager(until, &chart_url)
-            } else {
-                alert.to_alertmanager(until, &chart_url)
-            }
-        };
-        let body: Vec<Value> = due.iter().map(|(_, scheduled)| encode(&scheduled.alert)).collect();
-        self.sending = due
-            .into_iter()
-            .map(|(labels, scheduled)| (labels.clone(), scheduled.alert.fires()))
-            .collect();
+        let due = self.alerts.iter().filter(|(_, scheduled)| scheduled.is_due(now));
+
+        self.in_flight.clear();
+        let mut body = Vec::new();
+        for (labels, ScheduledAlert { alert, .. }) in due.take(MAX_BATCH_ALERTS) {
+            body.push(self.encode(alert, until));
+            self.in_flight.push(SentAlert { labels: labels.clone(), was_firing: alert.fires() });
+        }
         (!body.is_empty()).then(|| Value::Array(body).to_string().into_bytes())
     }
 
@@ -101,28 +126,24 @@ impl Outbox for ResendQueue {
     }
 
     fn acknowledge(&mut self, accepted: bool, now: Instant) {
-        let sent = std::mem::take(&mut self.sending);
-        let has_other_names = |(labels, _): &(Labels, bool)| {
-            let mut names = self
-                .alerts
-                .get(labels)
-                .into_iter()
-                .flat_map(|scheduled| scheduled.alert.annotations.keys());
-            names.any(|name| classic(name) != *name)
-        };
-        if !accepted && !self.needs_classic_names && sent.iter().any(has_other_names) {
-            // They stay due.
+        let sent = std::mem::take(&mut self.in_flight);
+        if !accepted && !self.needs_classic_names && !self.has_only_classic_names(&sent) {
+            // The alerts stay due, and get one more attempt with classic names.
             self.needs_classic_names = true;
             return;
         }
-        for (labels, fired) in sent {
+
+        for SentAlert { labels, was_firing } in sent {
             self.dropped += u64::from(!accepted);
             let Some(scheduled) = self.alerts.get_mut(&labels) else { continue };
-            match (fired, scheduled.alert.fires()) {
-                (true, true) => scheduled.next = Some(now + RESEND_INTERVAL),
-                (false, false) => drop(self.alerts.remove(&labels)),
-                // It has changed meanwhile.
-                _ => {}
+            if scheduled.alert.fires() != was_firing {
+                // The alert has changed while the request was on its way, so it stays due.
+                continue;
+            }
+            if was_firing {
+                scheduled.next = Some(now + RESEND_INTERVAL);
+            } else {
+                self.alerts.remove(&labels);
             }
         }
     }

@@ -1,9 +1,7 @@
 //! The words of a notification for people, which e-mail, Slack and Teams share.
 
-use jiff::Timestamp;
-
-use crate::alert::{NAME, SUMMARY};
-use crate::notification::Notification;
+use crate::alert::{NAME_LABEL, SUMMARY, timestamp};
+use crate::notification::{Notification, alerts_url};
 
 /// A title names this many machines, and counts the others.
 const MACHINES_IN_TITLE: usize = 3;
@@ -15,12 +13,12 @@ const MAX_TITLE_BYTES: usize = 150;
 const MAX_TEXT_BYTES: usize = 1200;
 const MAX_URL_BYTES: usize = 2000;
 
-/// About alerts of one rule that have fired or ended together.
+/// A message about alerts of one rule that have fired or ended together.
 pub(super) struct Message {
     pub title: String,
     pub is_firing: bool,
     pub items: Vec<MessageItem>,
-    /// Tells of notifications that were lost.
+    /// A sentence about notifications that were lost.
     pub warning: Option<String>,
     /// The page on which alerts are silenced.
     pub alerts_url: String,
@@ -35,7 +33,7 @@ pub(super) struct MessageItem {
 }
 
 impl Message {
-    /// There must be at least one alert.
+    /// There must be at least one alert. `dropped` counts the earlier ones that were lost.
     pub fn new(alerts: &[&Notification], dropped: u64, dashboard: &str) -> Self {
         Self {
             title: shortened(title(alerts), MAX_TITLE_BYTES),
@@ -43,11 +41,12 @@ impl Message {
             items: alerts.iter().map(|alert| MessageItem::new(alert, dashboard)).collect(),
             warning: (dropped > 0)
                 .then(|| format!("Earlier notifications that could not be delivered: {dropped}.")),
-            alerts_url: format!("{dashboard}#/alerts"),
+            alerts_url: alerts_url(dashboard),
         }
     }
 }
 
+/// A title such as `[Firing] hot: p1, p2, p3 and 2 more`.
 fn title(alerts: &[&Notification]) -> String {
     let first = alerts[0];
     let state = match (&first.withdrawn, first.ends) {
@@ -56,8 +55,9 @@ fn title(alerts: &[&Notification]) -> String {
         (None, None) => "Firing",
     };
     let mut title = format!("[{state}] {}", first.rule());
+
     let mut machines: Vec<&str> =
-        alerts.iter().map(|it| it.place.name()).filter(|it| !it.is_empty()).collect();
+        alerts.iter().map(|alert| alert.place.name()).filter(|name| !name.is_empty()).collect();
     machines.dedup();
     let (named, others) = machines.split_at(machines.len().min(MACHINES_IN_TITLE));
     if !named.is_empty() {
@@ -66,48 +66,57 @@ fn title(alerts: &[&Notification]) -> String {
     if !others.is_empty() {
         title += &format!(" and {} more", others.len());
     }
+
+    // Names come from the data, and a line break would end the subject of a mail.
     title.replace(char::is_control, " ")
 }
 
 impl MessageItem {
     fn new(alert: &Notification, dashboard: &str) -> Self {
-        let machine = alert.place.name();
-        let mut text = if alert.text().is_empty() { alert.rule() } else { alert.text() }.to_owned();
-        if !text.starts_with(machine) {
-            text = format!("{machine}: {text}");
+        let mut chart_url = alert.chart_url(dashboard);
+        if chart_url.len() > MAX_URL_BYTES {
+            chart_url = alerts_url(dashboard);
         }
-        let mut details = vec![format!("Since {}", clock(alert.starts))];
-        if let Some(ends) = alert.ends {
-            text = format!(
-                "{} The alert was: {text}",
-                alert.withdrawn.as_deref().unwrap_or("It is over.")
-            );
-            details[0] = format!("From {} to {}", clock(alert.starts), clock(ends));
-        }
-        let others = alert
-            .labels
-            .iter()
-            .chain(&alert.annotations)
-            .filter(|(name, _)| ![NAME, SUMMARY].contains(&name.as_str()));
-        details.extend(others.map(|(name, value)| format!("{name}: {value}")));
-        let chart_url = alert.chart_url(dashboard);
         Self {
-            text: shortened(text, MAX_TEXT_BYTES),
-            details: shortened(details.join(" · "), MAX_TEXT_BYTES),
-            chart_url: if chart_url.len() <= MAX_URL_BYTES {
-                chart_url
-            } else {
-                format!("{dashboard}#/alerts")
-            },
+            text: shortened(item_text(alert), MAX_TEXT_BYTES),
+            details: shortened(item_details(alert), MAX_TEXT_BYTES),
+            chart_url,
         }
     }
 }
 
-fn clock(ns: i64) -> String {
-    Timestamp::from_nanosecond(ns.into())
-        .unwrap_or(Timestamp::MAX)
-        .strftime("%F %T UTC")
-        .to_string()
+fn item_text(alert: &Notification) -> String {
+    let machine = alert.place.name();
+    let summary = if alert.text().is_empty() { alert.rule() } else { alert.text() };
+    let text = if summary.starts_with(machine) {
+        summary.to_owned()
+    } else {
+        format!("{machine}: {summary}")
+    };
+    if alert.fires() {
+        return text;
+    }
+
+    let ending = alert.withdrawn.as_deref().unwrap_or("It is over.");
+    format!("{ending} The alert was: {text}")
+}
+
+fn item_details(alert: &Notification) -> String {
+    let mut details = match alert.ends {
+        Some(ends) => format!("From {} to {}", utc_text(alert.starts), utc_text(ends)),
+        None => format!("Since {}", utc_text(alert.starts)),
+    };
+    for (name, value) in alert.labels.iter().chain(&alert.annotations) {
+        // The title and the text already have these two.
+        if name != NAME_LABEL && name != SUMMARY {
+            details += &format!(" · {name}: {value}");
+        }
+    }
+    details
+}
+
+fn utc_text(ns: i64) -> String {
+    timestamp(ns).strftime("%F %T UTC").to_string()
 }
 
 fn shortened(mut text: String, max_bytes: usize) -> String {

@@ -1,4 +1,9 @@
-//! Receivers of notifications: e-mail, Slack, Teams, webhooks and Alertmanagers, each with its own thread, and a topic of the bus.
+//! The receivers of notifications.
+//!
+//! E-mail, Slack, Teams and webhooks get each *change*, an alert that fires or ends, once and in
+//! order. An Alertmanager instead gets the firing alerts again and again. Each of these receivers
+//! has a sender thread of its own, so one that is down delays neither the rules nor the others. The
+//! bus, [`AlertTopic`], is written without a thread.
 
 mod alertmanager;
 mod email;
@@ -15,7 +20,7 @@ mod webhook;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use crate::alert::Alert;
+use crate::alert::{Labels, fingerprint};
 use crate::error::AlertError;
 use crate::notification::Notification;
 use crate::rules::Destinations;
@@ -23,22 +28,39 @@ use crate::status::ReceiverStatus;
 
 use alertmanager::ResendQueue;
 use email::Mailer;
-use post::Post;
-use queue::{Format, Queue};
+use post::HttpPost;
+use queue::{ChangeQueue, MessageFormat};
 pub use sender::Pauses;
-use sender::Sender;
-pub(crate) use topic::Topic;
+use sender::SenderThread;
+pub(crate) use topic::AlertTopic;
 
 /// All receivers but the bus.
 #[derive(Default)]
 pub(crate) struct Receivers {
-    /// Those that get each change once, with their keys in the state file.
-    queued: Vec<(String, Sender<Queue>)>,
-    alertmanagers: Vec<Sender<ResendQueue>>,
+    queued: Vec<QueuedReceiver>,
+    alertmanagers: Vec<SenderThread<ResendQueue>>,
+}
+
+/// A receiver that gets each change once.
+struct QueuedReceiver {
+    /// This identifies the receiver in the state file.
+    key: String,
+    sender: SenderThread<ChangeQueue>,
+}
+
+impl QueuedReceiver {
+    fn enqueue(&self, changes: &[Notification]) {
+        self.sender.change(|queue| {
+            for change in changes {
+                queue.push(change.clone());
+            }
+        });
+    }
 }
 
 impl Receivers {
-    /// Starts a thread per receiver. `waiting` is an earlier result of [`Receivers::waiting`].
+    /// Starts a thread per receiver. `waiting` is an earlier result of [`Receivers::waiting`], and
+    /// `firing` has the alerts that were firing then.
     pub fn start(
         send: &Destinations,
         pauses: Pauses,
@@ -48,35 +70,42 @@ impl Receivers {
         let dashboard = send.dashboard_url();
         let mut receivers = Self::default();
         let mut restored_queue = |format, key: &str| {
-            Queue::new(format, &dashboard, waiting.remove(key).unwrap_or_default(), firing)
+            ChangeQueue::new(format, &dashboard, waiting.remove(key).unwrap_or_default(), firing)
         };
+
         for (format, endpoints) in [
-            (Format::Webhook, &send.webhooks),
-            (Format::Slack, &send.slack),
-            (Format::Teams, &send.teams),
+            (MessageFormat::Webhook, &send.webhooks),
+            (MessageFormat::Slack, &send.slack),
+            (MessageFormat::Teams, &send.teams),
         ] {
             for endpoint in endpoints {
                 let key = state_key(endpoint.url.to_string());
-                let sender =
-                    Sender::start(restored_queue(format, &key), Post::to(endpoint, ""), pauses)?;
-                receivers.queued.push((key, sender));
+                let sender = SenderThread::start(
+                    restored_queue(format, &key),
+                    HttpPost::to(endpoint, ""),
+                    pauses,
+                )?;
+                receivers.queued.push(QueuedReceiver { key, sender });
             }
         }
+
         for settings in &send.emails {
             for recipient in &settings.to {
                 let key = state_key(format!("mailto:{}", recipient.email));
                 let mailer = Mailer { settings: settings.clone(), recipient: recipient.clone() };
-                let sender = Sender::start(restored_queue(Format::Email, &key), mailer, pauses)?;
-                receivers.queued.push((key, sender));
+                let sender = SenderThread::start(
+                    restored_queue(MessageFormat::Email, &key),
+                    mailer,
+                    pauses,
+                )?;
+                receivers.queued.push(QueuedReceiver { key, sender });
             }
         }
+
         for endpoint in &send.alertmanagers {
-            let post = Post::to(endpoint, alertmanager::PATH);
-            receivers.alertmanagers.push(Sender::start(
-                ResendQueue::new(&dashboard),
-                post,
-                pauses,
-            )?);
+            let post = HttpPost::to(endpoint, alertmanager::PATH);
+            let sender = SenderThread::start(ResendQueue::new(&dashboard), post, pauses)?;
+            receivers.alertmanagers.push(sender);
         }
         Ok(receivers)
     }
@@ -86,20 +115,23 @@ impl Receivers {
         if changes.is_empty() {
             return;
         }
-        for (_, sender) in &self.queued {
-            sender.change(|queue| changes.iter().for_each(|change| queue.push(change.clone())));
+        for receiver in &self.queued {
+            receiver.enqueue(changes);
         }
     }
 
     /// Tells the receivers that were added since the last run what is firing already.
     pub fn enqueue_for_new(&self, known_keys: &[String], firing: &[Notification]) {
-        for (_, sender) in self.queued.iter().filter(|(key, _)| !known_keys.contains(key)) {
-            sender.change(|queue| firing.iter().for_each(|alert| queue.push(alert.clone())));
+        for receiver in &self.queued {
+            if !known_keys.contains(&receiver.key) {
+                receiver.enqueue(firing);
+            }
         }
     }
 
+    /// The keys of the queued receivers, by which the next run can tell the new ones.
     pub fn keys(&self) -> Vec<String> {
-        self.queued.iter().map(|(key, _)| key.clone()).collect()
+        self.queued.iter().map(|receiver| receiver.key.clone()).collect()
     }
 
     pub fn notify_alertmanagers(&self, changes: &[Notification]) {
@@ -124,41 +156,53 @@ impl Receivers {
 
     /// The notifications that receivers have not taken yet.
     pub fn waiting(&self) -> BTreeMap<String, Vec<Notification>> {
-        let queued = self.queued.iter();
-        let waiting = queued.map(|(name, sender)| (name.clone(), sender.inspect(Queue::waiting)));
+        let waiting = self
+            .queued
+            .iter()
+            .map(|receiver| (receiver.key.clone(), receiver.sender.inspect(ChangeQueue::waiting)));
         waiting.filter(|(_, alerts)| !alerts.is_empty()).collect()
     }
 
     /// A counter of changes to the queues.
     pub fn changes(&self) -> u64 {
-        self.queued.iter().map(|(_, sender)| sender.inspect(|queue| queue.changes)).sum()
+        self.queued.iter().map(|receiver| receiver.sender.inspect(|queue| queue.changes)).sum()
     }
 
     pub fn status(&self) -> Vec<ReceiverStatus> {
-        let queued = self.queued.iter().map(|(_, sender)| sender.status());
-        queued.chain(self.alertmanagers.iter().map(Sender::status)).collect()
+        let queued = self.queued.iter().map(|receiver| receiver.sender.status());
+        queued.chain(self.alertmanagers.iter().map(SenderThread::status)).collect()
     }
 
     /// How many messages each has accepted, in the order of [`Self::status`].
     pub fn sent(&self) -> impl Iterator<Item = u64> {
         self.queued
             .iter()
-            .map(|(_, sender)| sender.sent())
-            .chain(self.alertmanagers.iter().map(Sender::sent))
+            .map(|receiver| receiver.sender.sent())
+            .chain(self.alertmanagers.iter().map(SenderThread::sent))
     }
 
     /// Makes a last attempt to deliver pending notifications, for at most `timeout`.
     pub fn close(&self, timeout: Duration) {
         let until = Instant::now() + timeout;
-        self.queued.iter().for_each(|(_, sender)| sender.stop());
-        self.alertmanagers.iter().for_each(Sender::stop);
-        self.queued.iter().for_each(|(_, sender)| sender.wait(until));
-        self.alertmanagers.iter().for_each(|alertmanager| alertmanager.wait(until));
+
+        // All are told to stop before any is awaited, so that their last attempts run side by side.
+        for receiver in &self.queued {
+            receiver.sender.stop();
+        }
+        for alertmanager in &self.alertmanagers {
+            alertmanager.stop();
+        }
+
+        for receiver in &self.queued {
+            receiver.sender.wait(until);
+        }
+        for alertmanager in &self.alertmanagers {
+            alertmanager.wait(until);
+        }
     }
 }
 
-/// A receiver's key in the state file: its URL may be a secret.
+/// A receiver's key in the state file is a hash, because its URL may be a secret.
 fn state_key(url: String) -> String {
-    let url = [("url".to_owned(), url)];
-    Alert { labels: url.into(), ..Alert::default() }.id()
+    fingerprint(&Labels::from([("url".to_owned(), url)]))
 }

@@ -1,11 +1,12 @@
-//! An HTTP POST to a receiver.
+//! Delivers notifications by HTTP POST: to webhooks, Slack, Teams and Alertmanager.
 
 use std::time::Duration;
 
 use ureq::Agent;
+use ureq::http::StatusCode;
 use ureq::http::header::{HeaderName, HeaderValue};
 
-use super::sender::{Reply, Transport};
+use super::sender::{DeliveryOutcome, Transport};
 use crate::rules::Endpoint;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -14,7 +15,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_ERROR_BODY_BYTES: u64 = 500;
 
 /// Posts JSON to one URL.
-pub(super) struct Post {
+pub(super) struct HttpPost {
     agent: Agent,
     url: String,
     headers: Vec<(HeaderName, HeaderValue)>,
@@ -22,7 +23,7 @@ pub(super) struct Post {
     receiver: String,
 }
 
-impl Post {
+impl HttpPost {
     /// Appends `path` to the endpoint's URL, unless the URL already ends with it.
     pub fn to(endpoint: &Endpoint, path: &str) -> Self {
         let url = endpoint.url.to_string();
@@ -33,28 +34,29 @@ impl Post {
             .max_redirects(0)
             .timeout_global(Some(REQUEST_TIMEOUT))
             .user_agent(concat!("tidewire/", env!("CARGO_PKG_VERSION")));
-        let url = match path.is_empty() || url.ends_with(path) {
-            true => url,
-            false => url.trim_end_matches('/').to_owned() + path,
-        };
+
+        let is_complete = path.is_empty() || url.ends_with(path);
+        let url = if is_complete { url } else { url.trim_end_matches('/').to_owned() + path };
         let headers = endpoint.headers.clone();
         Self { agent: config.build().into(), url, headers, receiver: endpoint.origin() }
     }
 }
 
-impl Transport for Post {
+impl Transport for HttpPost {
     fn receiver(&self) -> String {
         self.receiver.clone()
     }
 
-    fn send(&self, body: &[u8]) -> Reply {
-        let request = self.agent.post(&self.url).content_type("application/json");
-        let headers = self.headers.iter();
-        let request = headers.fold(request, |request, (name, value)| request.header(name, value));
+    fn send(&self, body: &[u8]) -> DeliveryOutcome {
+        let mut request = self.agent.post(&self.url).content_type("application/json");
+        for (name, value) in &self.headers {
+            request = request.header(name, value);
+        }
         let mut response = match request.send(body) {
             Ok(response) => response,
-            Err(error) => return Reply::Retry(error.to_string()),
+            Err(error) => return DeliveryOutcome::Retry(error.to_string()),
         };
+
         let status = response.status();
         // Reading the body to its end lets the connection be reused.
         let detail = response
@@ -64,14 +66,24 @@ impl Transport for Post {
             .lossy_utf8(true)
             .read_to_string();
         if status.is_success() {
-            return Reply::Accepted;
+            return DeliveryOutcome::Accepted;
         }
-        let detail: String =
-            detail.unwrap_or_default().split_whitespace().collect::<Vec<_>>().join(" ");
-        let why = format!("HTTP {status}{}{detail}", if detail.is_empty() { "" } else { ": " });
+
+        let why = describe_failure(status, &detail.unwrap_or_default());
         match status.as_u16() {
-            408 | 425 | 429 | 500.. => Reply::Retry(why),
-            _ => Reply::Rejected(why),
+            // Request Timeout, Too Early, Too Many Requests and the server's own errors may pass.
+            408 | 425 | 429 | 500.. => DeliveryOutcome::Retry(why),
+            _ => DeliveryOutcome::Rejected(why),
         }
+    }
+}
+
+/// The status and the body of a response, on one line.
+fn describe_failure(status: StatusCode, body: &str) -> String {
+    let words: Vec<&str> = body.split_whitespace().collect();
+    if words.is_empty() {
+        format!("HTTP {status}")
+    } else {
+        format!("HTTP {status}: {}", words.join(" "))
     }
 }

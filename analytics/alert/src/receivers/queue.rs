@@ -1,4 +1,7 @@
-//! The changes that wait for one receiver. Each is sent once, in order.
+//! The *changes*, alerts that have fired or ended, that wait for one receiver.
+//!
+//! The receiver's sender thread takes them in order, a batch for each request. A batch stays in the
+//! queue until it is accepted or rejected for good, so a retry or a restart finds it there.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Instant;
@@ -15,7 +18,7 @@ const MAX_QUEUED_ALERTS: usize = 1_000;
 const MAX_BATCH_ALERTS: usize = 64;
 
 #[derive(Clone, Copy, Default, PartialEq)]
-pub(super) enum Format {
+pub(super) enum MessageFormat {
     #[default]
     Webhook,
     Email,
@@ -24,33 +27,39 @@ pub(super) enum Format {
 }
 
 #[derive(Default)]
-pub(super) struct Queue {
-    format: Format,
+pub(super) struct ChangeQueue {
+    format: MessageFormat,
+    /// The address that links in messages start with.
     dashboard: String,
     alerts: VecDeque<Notification>,
     /// How many alerts at the front are in flight.
-    sending: usize,
+    in_flight: usize,
     dropped: u64,
     /// Alerts dropped since the last accepted request.
     unreported_drops: u64,
-    /// The firing alerts of each rule, among those that have left the queue.
+    /// The firing alerts of each rule, by the changes that have left the queue. A webhook's
+    /// `status` depends on them.
     firing: BTreeMap<String, BTreeSet<Labels>>,
-    /// Incremented whenever the queue changes.
+    /// This is incremented whenever the queue changes, so that the state file is written again.
     pub changes: u64,
 }
 
-impl Queue {
-    /// `firing` holds the alerts that were firing when `alerts` were saved.
+impl ChangeQueue {
+    /// Restores a queue. `firing` holds the alerts that were firing when `alerts` were saved.
     pub fn new(
-        format: Format,
+        format: MessageFormat,
         dashboard: &str,
         alerts: Vec<Notification>,
         firing: &[Notification],
     ) -> Self {
         let mut queue = Self::default();
-        firing.iter().for_each(|alert| queue.set_firing(alert, true));
+        for alert in firing {
+            queue.set_firing(alert, true);
+        }
         // Rewind to the state before the first queued alert.
-        alerts.iter().rev().for_each(|alert| queue.set_firing(alert, !alert.fires()));
+        for alert in alerts.iter().rev() {
+            queue.set_firing(alert, !alert.fires());
+        }
         Self { format, dashboard: dashboard.to_owned(), alerts: alerts.into(), ..queue }
     }
 
@@ -63,7 +72,8 @@ impl Queue {
         }
     }
 
-    /// A group fires while any of its alerts does, as in Alertmanager.
+    /// A webhook's `status` for the *group* of all alerts of the batch's rule. A group fires while
+    /// any of its alerts does, as in Alertmanager.
     fn status_after(&self, batch: &[&Notification]) -> &'static str {
         let is_in_batch = |labels: &Labels| batch.iter().any(|alert| alert.labels == *labels);
         let group = batch.first().and_then(|alert| self.firing.get(alert.rule()));
@@ -71,12 +81,13 @@ impl Queue {
         if others_fire || batch.iter().any(|alert| alert.fires()) { "firing" } else { "resolved" }
     }
 
+    /// Appends a change. A full queue drops its oldest change that is not in flight.
     pub fn push(&mut self, alert: Notification) {
         if self.alerts.len() >= MAX_QUEUED_ALERTS
-            && let Some(oldest) = self.alerts.remove(self.sending)
+            && let Some(oldest) = self.alerts.remove(self.in_flight)
         {
             self.set_firing(&oldest, oldest.fires());
-            self.lose(1);
+            self.count_dropped(1);
         }
         self.alerts.push_back(alert);
         self.changes += 1;
@@ -89,44 +100,51 @@ impl Queue {
     fn encode(&self, batch: &[&Notification]) -> String {
         let message = || Message::new(batch, self.unreported_drops, &self.dashboard);
         match self.format {
-            Format::Webhook => webhook::encode(
-                batch,
-                self.status_after(batch),
-                self.unreported_drops,
-                &self.dashboard,
-            )
-            .to_string(),
-            Format::Email => email::encode(&message()),
-            Format::Slack => slack::encode(&message()).to_string(),
-            Format::Teams => teams::encode(&message()).to_string(),
+            MessageFormat::Webhook => {
+                let status = self.status_after(batch);
+                webhook::encode(batch, status, self.unreported_drops, &self.dashboard).to_string()
+            }
+            MessageFormat::Email => email::encode(&message()),
+            MessageFormat::Slack => slack::encode(&message()).to_string(),
+            MessageFormat::Teams => teams::encode(&message()).to_string(),
         }
     }
 
-    fn lose(&mut self, count: usize) {
+    fn count_dropped(&mut self, count: usize) {
         self.dropped += count as u64;
         self.unreported_drops += count as u64;
     }
 }
 
-impl Outbox for Queue {
-    /// Alerts of one rule that fire or resolve together share a request.
+/// Alerts of one rule that fire or end in the same way share a request.
+fn can_share_request(first: &Notification, next: &Notification) -> bool {
+    next.rule() == first.rule()
+        && next.fires() == first.fires()
+        && next.withdrawn == first.withdrawn
+}
+
+impl Outbox for ChangeQueue {
     fn next(&mut self, _: Instant) -> Option<Vec<u8>> {
         let first = self.alerts.front()?;
-        let is_alike = |it: &&Notification| {
-            it.rule() == first.rule()
-                && it.fires() == first.fires()
-                && it.withdrawn == first.withdrawn
-        };
         let max_alerts =
-            if self.format == Format::Slack { slack::MAX_ALERTS } else { MAX_BATCH_ALERTS };
-        let mut batch: Vec<&Notification> =
-            self.alerts.iter().take(max_alerts).take_while(is_alike).collect();
+            if self.format == MessageFormat::Slack { slack::MAX_ALERTS } else { MAX_BATCH_ALERTS };
+        let mut batch: Vec<&Notification> = self
+            .alerts
+            .iter()
+            .take(max_alerts)
+            .take_while(|alert| can_share_request(first, alert))
+            .collect();
+
+        // Teams limits the size of a message, which is known only once it is encoded.
         let mut body = self.encode(&batch);
-        while self.format == Format::Teams && body.len() > teams::MAX_BYTES && batch.len() > 1 {
+        while self.format == MessageFormat::Teams
+            && body.len() > teams::MAX_BYTES
+            && batch.len() > 1
+        {
             batch.truncate(batch.len() / 2);
             body = self.encode(&batch);
         }
-        self.sending = batch.len();
+        self.in_flight = batch.len();
         Some(body.into_bytes())
     }
 
@@ -135,15 +153,16 @@ impl Outbox for Queue {
     }
 
     fn acknowledge(&mut self, accepted: bool, _: Instant) {
-        let sent = std::mem::take(&mut self.sending);
+        let sent = std::mem::take(&mut self.in_flight);
         for alert in self.alerts.drain(..sent).collect::<Vec<_>>() {
             self.set_firing(&alert, alert.fires());
         }
         self.changes += 1;
+
         if accepted {
             self.unreported_drops = 0;
         } else {
-            self.lose(sent);
+            self.count_dropped(sent);
         }
     }
 
@@ -165,13 +184,13 @@ mod tests {
         Alert { labels: labels.into(), ends, ..Alert::default() }.into()
     }
 
-    fn next(queue: &mut Queue) -> Value {
+    fn next(queue: &mut ChangeQueue) -> Value {
         serde_json::from_slice(&queue.next(Instant::now()).expect("something waits")).unwrap()
     }
 
     #[test]
     fn changes_go_in_order_and_alike_ones_together() {
-        let mut queue = Queue::default();
+        let mut queue = ChangeQueue::default();
         for (rule, point, ends) in [
             ("hot", "p1", None),
             ("hot", "p2", None),
@@ -202,7 +221,7 @@ mod tests {
 
     #[test]
     fn the_oldest_are_dropped_and_counted() {
-        let mut queue = Queue::default();
+        let mut queue = ChangeQueue::default();
         queue.push(alert("first", "p", None));
         next(&mut queue);
         (0..MAX_QUEUED_ALERTS + 9).for_each(|i| queue.push(alert("hot", &format!("p{i}"), None)));

@@ -1,4 +1,7 @@
-//! A thread that sends an outbox to one receiver, and retries with exponential backoff.
+//! A thread that delivers notifications to one receiver, and retries with exponential backoff.
+//!
+//! An [`Outbox`] decides what is sent, and a [`Transport`] how. The thread releases the outbox's
+//! lock during each request, so a slow receiver never blocks the evaluation of rules.
 
 use std::sync::Arc;
 use std::thread;
@@ -29,10 +32,10 @@ impl Default for Pauses {
 pub(super) trait Transport: Send + 'static {
     /// Names the receiver in messages, and so must contain no secret.
     fn receiver(&self) -> String;
-    fn send(&self, body: &[u8]) -> Reply;
+    fn send(&self, body: &[u8]) -> DeliveryOutcome;
 }
 
-pub(super) enum Reply {
+pub(super) enum DeliveryOutcome {
     Accepted,
     /// A permanent failure, with the reason.
     Rejected(String),
@@ -52,40 +55,49 @@ pub(super) trait Outbox: Send + 'static {
     fn counts(&self) -> (usize, u64);
 }
 
-pub(super) struct Sender<O>(Arc<Shared<O>>);
+/// The handle of a sender thread. Dropping it does not stop the thread.
+pub(super) struct SenderThread<O>(Arc<SenderContext<O>>);
 
-struct Shared<O> {
+/// What the handle and the thread share.
+struct SenderContext<O> {
     receiver: String,
-    state: Mutex<State<O>>,
+    state: Mutex<SenderState<O>>,
+    /// This wakes the thread when it has work or should stop, and the handle when the thread has
+    /// ended.
     wakeup: Condvar,
 }
 
-struct State<O> {
+struct SenderState<O> {
     outbox: O,
     stopping: bool,
     ended: bool,
     /// The messages that the receiver has accepted.
     sent: u64,
+    /// Why the last request failed, if it did.
     trouble: Option<String>,
 }
 
-impl<O: Outbox> Sender<O> {
+impl<O: Outbox> SenderThread<O> {
     pub fn start(outbox: O, transport: impl Transport, pauses: Pauses) -> Result<Self, AlertError> {
-        let state = State { outbox, stopping: false, ended: false, sent: 0, trouble: None };
-        let shared =
-            Shared { receiver: transport.receiver(), state: state.into(), wakeup: Condvar::new() };
-        let shared = Arc::new(shared);
-        let work = shared.clone();
+        let state = SenderState { outbox, stopping: false, ended: false, sent: 0, trouble: None };
+        let context = SenderContext {
+            receiver: transport.receiver(),
+            state: state.into(),
+            wakeup: Condvar::new(),
+        };
+        let context = Arc::new(context);
+
+        let thread_context = context.clone();
         let send_loop = move || {
-            work.send_loop(&transport, pauses);
-            work.state.lock().ended = true;
-            work.wakeup.notify_all();
+            thread_context.send_loop(&transport, pauses);
+            thread_context.state.lock().ended = true;
+            thread_context.wakeup.notify_all();
         };
         thread::Builder::new()
             .name("alerts".into())
             .spawn(send_loop)
             .map_err(AlertError::Thread)?;
-        Ok(Self(shared))
+        Ok(Self(context))
     }
 
     /// Modifies the outbox and wakes the thread.
@@ -119,14 +131,14 @@ impl<O: Outbox> Sender<O> {
         self.0.wakeup.notify_all();
     }
 
-    /// Waits for the thread to exit.
+    /// Waits for the thread to exit, but not beyond `until`.
     pub fn wait(&self, until: Instant) {
         let mut state = self.0.state.lock();
-        while !state.ended && !self.0.wakeup.wait_until(&mut state, until).timed_out() {}
+        self.0.wakeup.wait_while_until(&mut state, |state| !state.ended, until);
     }
 }
 
-impl<O: Outbox> Shared<O> {
+impl<O: Outbox> SenderContext<O> {
     fn send_loop(&self, transport: &impl Transport, pauses: Pauses) {
         let backoff = Backoff { initial: pauses.first, max: pauses.most };
         let mut retries = 0u32;
@@ -137,38 +149,46 @@ impl<O: Outbox> Shared<O> {
                     return;
                 }
                 match state.outbox.next_due() {
-                    Some(time) => drop(self.wakeup.wait_until(&mut state, time)),
+                    Some(time) => {
+                        self.wakeup.wait_until(&mut state, time);
+                    }
                     None => self.wakeup.wait(&mut state),
                 }
                 continue;
             };
+
             let reply = MutexGuard::unlocked(&mut state, || transport.send(&body));
-            let (trouble, accepted) = match reply {
-                Reply::Accepted => (None, true),
-                Reply::Rejected(why) => (Some(why), false),
-                Reply::Retry(why) => {
-                    self.log_health(&mut state, Some(why));
+            match reply {
+                DeliveryOutcome::Accepted => {
+                    state.sent += 1;
+                    state.outbox.acknowledge(true, Instant::now());
+                    self.set_trouble(&mut state, None);
+                    retries = 0;
+                }
+                DeliveryOutcome::Rejected(why) => {
+                    state.outbox.acknowledge(false, Instant::now());
+                    self.set_trouble(&mut state, Some(why));
+                    retries = 0;
+                }
+                DeliveryOutcome::Retry(why) => {
+                    self.set_trouble(&mut state, Some(why));
                     if state.stopping {
                         return;
                     }
+                    // New alerts do not cut the pause short. A stop does, for one last attempt.
                     let until = Instant::now() + backoff.delay(retries);
-                    while !state.stopping && !self.wakeup.wait_until(&mut state, until).timed_out()
-                    {
-                    }
+                    self.wakeup.wait_while_until(&mut state, |state| !state.stopping, until);
                     retries = retries.saturating_add(1);
-                    continue;
                 }
-            };
-            state.sent += u64::from(accepted);
-            state.outbox.acknowledge(accepted, Instant::now());
-            self.log_health(&mut state, trouble);
-            retries = 0;
+            }
         }
     }
 
-    /// Logs once when a receiver starts failing, and once when it recovers.
-    fn log_health(&self, state: &mut State<O>, trouble: Option<String>) {
-        let (to, (waiting, dropped)) = (&self.receiver, state.outbox.counts());
+    /// Notes the outcome of a request. Logs once when a receiver starts failing, and once when it
+    /// recovers.
+    fn set_trouble(&self, state: &mut SenderState<O>, trouble: Option<String>) {
+        let to = &self.receiver;
+        let (waiting, dropped) = state.outbox.counts();
         match (&state.trouble, &trouble) {
             (None, Some(why)) => {
                 tracing::warn!(waiting, dropped, "cannot deliver alerts to {to}: {why}")

@@ -11,11 +11,14 @@ pub(super) fn encode(message: &Message) -> Value {
     let mut blocks = vec![json!({"type": "header", "text": plain(&message.title)})];
     for item in &message.items {
         blocks.push(json!({"type": "section", "text": plain(&item.text)}));
-        blocks.push(json!({"type": "context", "elements": [link(&item.chart_url, "Open the chart"), plain(&item.details)]}));
+        let chart = link(&item.chart_url, "Open the chart");
+        blocks.push(json!({"type": "context", "elements": [chart, plain(&item.details)]}));
     }
+
     let mut footer = vec![link(&message.alerts_url, "All alerts and silences")];
     footer.extend(message.warning.as_deref().map(plain));
     blocks.push(json!({"type": "context", "elements": footer}));
+
     // `text` is what a phone shows in its notification.
     json!({"text": escaped(&message.title), "mrkdwn": false, "blocks": blocks})
 }

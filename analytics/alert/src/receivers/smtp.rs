@@ -11,10 +11,12 @@ use rustls::pki_types::ServerName;
 use rustls::{ClientConnection, RootCertStore, StreamOwned};
 use thiserror::Error;
 
-use crate::rules::{Credentials, Email, Encryption};
+use crate::rules::{Credentials, EmailSettings, Encryption};
 
+/// This applies to each attempt to connect, each read and each write.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
+/// This bounds the memory that a server can take with a reply that never ends.
 const MAX_REPLY_BYTES: u64 = 16 << 10;
 
 /// The reply of a server that wants a login or TLS first.
@@ -32,14 +34,18 @@ pub(super) enum SmtpError {
     Refused { code: u16, text: String },
 }
 
-pub(super) fn submit(settings: &Email, recipient: &str, mail: &str) -> Result<(), SmtpError> {
-    let mut dialogue = Dialogue::open(settings)?;
-    dialogue.command(&format!("MAIL FROM:<{}>", settings.from.email))?;
-    dialogue.command(&format!("RCPT TO:<{recipient}>"))?;
-    dialogue.command("DATA")?;
-    dialogue.command(&terminated(mail))?;
+pub(super) fn submit(
+    settings: &EmailSettings,
+    recipient: &str,
+    mail: &str,
+) -> Result<(), SmtpError> {
+    let mut session = SmtpSession::open(settings)?;
+    session.command(&format!("MAIL FROM:<{}>", settings.from.email))?;
+    session.command(&format!("RCPT TO:<{recipient}>"))?;
+    session.command("DATA")?;
+    session.command(&terminated(mail))?;
     // The server has the mail, so an error from here on must not cause a second one.
-    let _ = dialogue.command("QUIT");
+    let _ = session.command("QUIT");
     Ok(())
 }
 
@@ -49,52 +55,63 @@ fn terminated(mail: &str) -> String {
     lines.join("\r\n").replace("\n.", "\n..") + "\r\n."
 }
 
-trait Stream: Read + Write {}
+/// A connection with or without TLS.
+trait SmtpStream: Read + Write {}
 
-impl<S: Read + Write> Stream for S {}
+impl<S: Read + Write> SmtpStream for S {}
 
-struct Dialogue(BufReader<Box<dyn Stream>>);
+struct SmtpSession(BufReader<Box<dyn SmtpStream>>);
 
-impl Dialogue {
+impl SmtpSession {
     /// Connects, encrypts and logs in, as far as the settings ask for it.
-    fn open(settings: &Email) -> Result<Self, SmtpError> {
+    fn open(settings: &EmailSettings) -> Result<Self, SmtpError> {
         let socket = connect(&settings.host, settings.port)?;
         let hello = match socket.local_addr()?.ip() {
             IpAddr::V4(ip) => format!("EHLO [{ip}]"),
             IpAddr::V6(ip) => format!("EHLO [IPv6:{ip}]"),
         };
-        let mut dialogue = Self(BufReader::new(Box::new(socket)));
+
+        let mut session = Self(BufReader::new(Box::new(socket)));
         if settings.encryption == Encryption::Tls {
-            dialogue = dialogue.encrypted(&settings.host)?;
+            session = session.encrypted(&settings.host)?;
         }
-        dialogue.reply()?;
-        let mut extensions = dialogue.command(&hello)?;
+
+        // The server speaks first.
+        session.reply()?;
+        let mut extensions = session.command(&hello)?;
         match settings.encryption {
             Encryption::StartTls | Encryption::IfOffered if offers(&extensions, "STARTTLS") => {
-                dialogue.command("STARTTLS")?;
-                dialogue = dialogue.encrypted(&settings.host)?;
-                extensions = dialogue.command(&hello)?;
+                session.command("STARTTLS")?;
+                session = session.encrypted(&settings.host)?;
+                // The server may offer other extensions over TLS, such as a login.
+                extensions = session.command(&hello)?;
             }
             Encryption::StartTls => return Err(SmtpError::NoTls),
             _ => {}
         }
-        match settings.login.as_ref().map(|login| dialogue.log_in(login, &extensions)) {
-            Some(Err(SmtpError::Refused { code, text })) => Err(SmtpError::Login { code, text }),
-            Some(Err(error)) => Err(error),
-            Some(Ok(())) | None => Ok(dialogue),
+
+        let Some(login) = &settings.login else { return Ok(session) };
+        match session.log_in(login, &extensions) {
+            Ok(()) => Ok(session),
+            // Unlike a refused mail, a refused login is retried, so it needs an error of its own.
+            Err(SmtpError::Refused { code, text }) => Err(SmtpError::Login { code, text }),
+            Err(error) => Err(error),
         }
     }
 
-    /// It trusts the system's authorities, among which a company's own can be.
+    /// Continues over TLS. The client trusts the system's authorities, among which a company's own
+    /// can be.
     fn encrypted(self, host: &str) -> io::Result<Self> {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
         let config = tidewire_tls::client(rustls::DEFAULT_VERSIONS).map_err(io::Error::other)?;
         let config = config.with_root_certificates(roots).with_no_client_auth();
+
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
         let connection = ClientConnection::new(Arc::new(config), name).map_err(io::Error::other)?;
         // IMPORTANT: what was read ahead is discarded, since anybody could have inserted it.
-        Ok(Self(BufReader::new(Box::new(StreamOwned::new(connection, self.0.into_inner())))))
+        let socket = self.0.into_inner();
+        Ok(Self(BufReader::new(Box::new(StreamOwned::new(connection, socket)))))
     }
 
     fn log_in(&mut self, login: &Credentials, extensions: &[String]) -> Result<(), SmtpError> {
@@ -109,6 +126,7 @@ impl Dialogue {
         self.command(&BASE64_STANDARD.encode(password)).map(drop)
     }
 
+    /// Sends a line, and returns the texts of the reply if that is positive.
     fn command(&mut self, line: &str) -> Result<Vec<String>, SmtpError> {
         let stream = self.0.get_mut();
         stream.write_all(format!("{line}\r\n").as_bytes())?;
@@ -116,25 +134,28 @@ impl Dialogue {
         self.reply()
     }
 
-    /// The texts of a positive reply. Each of its lines starts with a code, and a hyphen after that announces another line.
+    /// The texts of a positive reply. Each of its lines starts with a code, and a hyphen after that
+    /// announces another line.
     fn reply(&mut self) -> Result<Vec<String>, SmtpError> {
         let mut texts = Vec::new();
         for line in self.0.by_ref().take(MAX_REPLY_BYTES).split(b'\n') {
             let line = String::from_utf8_lossy(&line?).into_owned();
             let Some(code) = line.get(..3).and_then(|code| code.parse::<u16>().ok()) else { break };
             texts.push(line.get(4..).unwrap_or_default().trim().to_owned());
-            match code {
-                _ if line[3..].starts_with('-') => {}
-                200..400 => return Ok(texts),
-                LOGIN_REQUIRED => return Err(SmtpError::Login { code, text: texts.join(" ") }),
-                _ => return Err(SmtpError::Refused { code, text: texts.join(" ") }),
+            if line[3..].starts_with('-') {
+                continue;
             }
+            return match code {
+                200..400 => Ok(texts),
+                LOGIN_REQUIRED => Err(SmtpError::Login { code, text: texts.join(" ") }),
+                _ => Err(SmtpError::Refused { code, text: texts.join(" ") }),
+            };
         }
         Err(io::Error::other("the server has sent no SMTP reply").into())
     }
 }
 
-/// The first line of the reply to EHLO is a greeting.
+/// Whether the reply to EHLO has a keyword. Its first line is only a greeting.
 fn offers(extensions: &[String], keyword: &str) -> bool {
     extensions
         .iter()
@@ -143,11 +164,16 @@ fn offers(extensions: &[String], keyword: &str) -> bool {
         .any(|word| word.eq_ignore_ascii_case(keyword))
 }
 
+/// Tries the addresses of the host in turn. If all fail, it returns the last error.
 fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
     let mut connected = Err(io::Error::from(ErrorKind::NotFound));
     for address in (host, port).to_socket_addrs()? {
-        connected = connected.or_else(|_| TcpStream::connect_timeout(&address, TIMEOUT));
+        connected = TcpStream::connect_timeout(&address, TIMEOUT);
+        if connected.is_ok() {
+            break;
+        }
     }
+
     let socket = connected?;
     socket.set_read_timeout(Some(TIMEOUT))?;
     socket.set_write_timeout(Some(TIMEOUT))?;

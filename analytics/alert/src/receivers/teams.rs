@@ -9,20 +9,18 @@ pub(super) const MAX_BYTES: usize = 13_000;
 
 pub(super) fn encode(message: &Message) -> Value {
     let color = if message.is_firing { "Attention" } else { "Good" };
-    let mut body = vec![paragraph(
-        &message.title,
-        json!({"weight": "Bolder", "size": "Medium", "color": color}),
-    )];
+    let title_style = json!({"weight": "Bolder", "size": "Medium", "color": color});
+    let mut body = vec![paragraph(&message.title, title_style)];
     for item in &message.items {
         body.push(paragraph(&item.text, json!({})));
         body.push(paragraph(&item.details, json!({"size": "Small", "isSubtle": true})));
-        body.push(
-            json!({"type": "ActionSet", "actions": [button(&item.chart_url, "Open the chart")]}),
-        );
+        let chart = button(&item.chart_url, "Open the chart");
+        body.push(json!({"type": "ActionSet", "actions": [chart]}));
     }
-    body.extend(
-        message.warning.iter().map(|warning| paragraph(warning, json!({"color": "Warning"}))),
-    );
+    if let Some(warning) = &message.warning {
+        body.push(paragraph(warning, json!({"color": "Warning"})));
+    }
+
     json!({
         "type": "message",
         "summary": message.title,

@@ -8,7 +8,7 @@ use crate::alert::Alert;
 use crate::error::AlertError;
 use crate::notification::Notification;
 
-pub(crate) struct Topic {
+pub(crate) struct AlertTopic {
     writer: Writer<event::Alert>,
     /// The collection point of alerts that have none.
     node: String,
@@ -16,15 +16,17 @@ pub(crate) struct Topic {
     pub refused: u64,
 }
 
-impl Topic {
-    /// RELIABLE, TRANSIENT_LOCAL and KEEP_LAST(1), unless a profile says otherwise.
+impl AlertTopic {
+    /// The writer is RELIABLE, TRANSIENT_LOCAL and KEEP_LAST(1), unless a profile says otherwise.
     pub fn new(
         participant: &Participant,
         topic: &str,
         profile: Option<&Profile>,
     ) -> Result<Self, AlertError> {
-        let usual = || Qos { history: History::KeepLast(1), ..Qos::event() };
-        let qos = profile.map_or_else(usual, |profile| profile.writer_qos(topic));
+        let qos = match profile {
+            Some(profile) => profile.writer_qos(topic),
+            None => Qos { history: History::KeepLast(1), ..Qos::event() },
+        };
         let writer = participant.writer(topic, &qos)?;
         Ok(Self { writer, node: participant.name().to_owned(), written: 0, refused: 0 })
     }

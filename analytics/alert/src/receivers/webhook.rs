@@ -1,23 +1,20 @@
-//! Version 4 of Alertmanager's webhook payload, plus `values`.
+//! The JSON that a webhook gets: version 4 of Alertmanager's payload, plus each alert's `values`.
 
 use serde_json::{Value, json};
 
 use crate::alert::{Alert, Labels};
 use crate::notification::Notification;
 
+/// Encodes alerts of one rule. `status` is that of the whole rule, and `dropped` counts the earlier
+/// alerts that were lost.
 pub(super) fn encode(
     alerts: &[&Notification],
     status: &str,
     dropped: u64,
     dashboard: &str,
 ) -> Value {
-    let common = |texts: fn(&Alert) -> &Labels| -> Labels {
-        let first = alerts.first().map(|alert| texts(alert)).into_iter().flatten();
-        let everywhere = |(name, text): &(&String, &String)| {
-            alerts.iter().all(|alert| texts(alert).get(*name) == Some(*text))
-        };
-        first.filter(everywhere).map(|(name, text)| (name.clone(), text.clone())).collect()
-    };
+    let encoded: Vec<Value> =
+        alerts.iter().map(|alert| alert.to_webhook(&alert.chart_url(dashboard))).collect();
     let rule = alerts.first().map_or("", |alert| alert.rule());
     json!({
         "version": "4",
@@ -26,9 +23,17 @@ pub(super) fn encode(
         "status": status,
         "receiver": "tidewire",
         "groupLabels": { "alertname": rule },
-        "commonLabels": common(|alert| &alert.labels),
-        "commonAnnotations": common(|alert| &alert.annotations),
+        "commonLabels": common(alerts, |alert| &alert.labels),
+        "commonAnnotations": common(alerts, |alert| &alert.annotations),
         "externalURL": dashboard,
-        "alerts": alerts.iter().map(|alert| alert.to_webhook(&alert.chart_url(dashboard))).collect::<Vec<_>>(),
+        "alerts": encoded,
     })
+}
+
+/// The labels or annotations, as `select` chooses, that have the same value in all alerts.
+fn common(alerts: &[&Notification], select: fn(&Alert) -> &Labels) -> Labels {
+    let Some((first, others)) = alerts.split_first() else { return Labels::new() };
+    let mut common = select(first).clone();
+    common.retain(|name, value| others.iter().all(|alert| select(alert).get(name) == Some(value)));
+    common
 }

@@ -1,4 +1,7 @@
-//! `send: {email: …}`: an SMTP server, and the addresses.
+//! Reads `send: {email: …}` of a rules file: an SMTP server, and the addresses.
+//!
+//! The readers add each mistake to `problems`, and go on where they can, so that a user sees many
+//! at once. They return `None` for what is absent or unusable.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -6,7 +9,7 @@ use std::net::IpAddr;
 use tidewire_yaml::{Fields, Node, Problems, Value};
 use url::Url;
 
-use super::send::text;
+use super::env::expanded_text;
 
 const EXAMPLE: &str = "write `email: {to: ops@example.com, from: tidewire@example.com, smtp: \"smtp://mail.example.com:587\"}`";
 
@@ -16,7 +19,7 @@ const SUBMISSION_PORT: u16 = 587;
 const RELAY_PORT: u16 = 25;
 
 #[derive(Clone, Debug)]
-pub(crate) struct Email {
+pub(crate) struct EmailSettings {
     pub to: Vec<Mailbox>,
     pub from: Mailbox,
     pub host: String,
@@ -34,18 +37,23 @@ pub(crate) struct Mailbox {
 impl Mailbox {
     /// Reads `ops@example.com` or `Operators <ops@example.com>`.
     fn parse(text: &str) -> Option<Self> {
-        let named = text.trim().strip_suffix('>').and_then(|rest| rest.split_once('<'));
-        let email = named.map_or(text.trim(), |(_, email)| email);
-        let name = named.map(|(name, _)| name.trim().trim_matches('"').to_owned());
-        let is_part = |part: &str| {
-            !part.is_empty() && part.chars().all(|c| c.is_ascii_graphic() && !"@<>,;:".contains(c))
+        let text = text.trim();
+        let (name, email) = match text.strip_suffix('>').and_then(|rest| rest.split_once('<')) {
+            Some((name, email)) => (Some(name.trim().trim_matches('"')), email),
+            None => (None, text),
         };
+
         let (user, domain) = email.split_once('@')?;
-        let is_valid = is_part(user)
-            && is_part(domain)
-            && name.as_ref().is_none_or(|name| !name.contains(['@', '\r', '\n']));
-        is_valid.then(|| Self { name, email: email.to_owned() })
+        let is_valid = is_address_part(user)
+            && is_address_part(domain)
+            && name.is_none_or(|name| !name.contains(['@', '\r', '\n']));
+        is_valid.then(|| Self { name: name.map(str::to_owned), email: email.to_owned() })
     }
+}
+
+/// An address goes into SMTP commands as it is, so it must have no space, line break or delimiter.
+fn is_address_part(part: &str) -> bool {
+    !part.is_empty() && part.chars().all(|c| c.is_ascii_graphic() && !"@<>,;:".contains(c))
 }
 
 #[derive(Clone)]
@@ -54,6 +62,7 @@ pub(crate) struct Credentials {
     pub password: String,
 }
 
+/// This leaves out the password.
 impl fmt::Debug for Credentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Credentials").field("user", &self.user).finish_non_exhaustive()
@@ -63,44 +72,68 @@ impl fmt::Debug for Credentials {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Encryption {
     None,
+    /// STARTTLS is used if the server offers it.
     IfOffered,
+    /// STARTTLS is required.
     StartTls,
+    /// The connection is encrypted from the start.
     Tls,
 }
 
-pub(super) fn read(node: &Node, problems: &mut Problems) -> Option<Email> {
+impl Encryption {
+    /// `tls` is the value of the key of that name, if the file has it.
+    fn choose(server: &Url, tls: Option<bool>, has_remote_login: bool) -> Self {
+        if server.scheme() == "smtps" || server.port() == Some(TLS_PORT) {
+            return Self::Tls;
+        }
+        match tls {
+            Some(false) => Self::None,
+            Some(true) => Self::StartTls,
+            // A password crosses the network in the clear only if the file says so.
+            None if has_remote_login => Self::StartTls,
+            None => Self::IfOffered,
+        }
+    }
+
+    fn default_port(self) -> u16 {
+        match self {
+            Self::Tls => TLS_PORT,
+            Self::StartTls => SUBMISSION_PORT,
+            Self::None | Self::IfOffered => RELAY_PORT,
+        }
+    }
+}
+
+pub(super) fn read(node: &Node, problems: &mut Problems) -> Option<EmailSettings> {
     if !matches!(node.value, Value::Map(_)) {
         problems.add(&node.span, "`email` needs a sender and a server, too", EXAMPLE);
         return None;
     }
     let fields =
         problems.fields(node, "`email`", &["to", "from", "smtp", "user", "password", "tls"])?;
-    if let Some(key) = ["to", "from", "smtp"]
-        .into_iter()
-        .find(|key| fields.get(key).is_none_or(|it| it.list().is_empty()))
-    {
-        problems.add(&node.span, format!("`email` has no `{key}`"), EXAMPLE);
-        return None;
+    for key in ["to", "from", "smtp"] {
+        if fields.get(key).is_none_or(|value| value.list().is_empty()) {
+            problems.add(&node.span, format!("`email` has no `{key}`"), EXAMPLE);
+            return None;
+        }
     }
+
     let to = fields.get("to")?.list().iter().filter_map(|node| mailbox(node, problems)).collect();
     let from = mailbox(fields.get("from")?, problems);
     let login = login(&fields, problems);
     let url = server(fields.get("smtp")?, problems)?;
+    // A URL has an IPv6 address in brackets.
     let host = url.host_str()?.trim_matches(['[', ']']).to_owned();
+
     let is_local = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
-    let (encryption, usual_port) = match wants_tls(&fields, problems) {
-        _ if url.scheme() == "smtps" || url.port() == Some(TLS_PORT) => (Encryption::Tls, TLS_PORT),
-        Some(false) => (Encryption::None, RELAY_PORT),
-        Some(true) => (Encryption::StartTls, SUBMISSION_PORT),
-        // A password crosses the network in the clear only if the file says so.
-        None if login.is_some() && !is_local => (Encryption::StartTls, SUBMISSION_PORT),
-        None => (Encryption::IfOffered, RELAY_PORT),
-    };
-    Some(Email { to, from: from?, host, port: url.port().unwrap_or(usual_port), encryption, login })
+    let tls = wants_tls(&fields, problems);
+    let encryption = Encryption::choose(&url, tls, login.is_some() && !is_local);
+    let port = url.port().unwrap_or(encryption.default_port());
+    Some(EmailSettings { to, from: from?, host, port, encryption, login })
 }
 
 fn mailbox(node: &Node, problems: &mut Problems) -> Option<Mailbox> {
-    let text = text(node, "an address", problems)?;
+    let text = expanded_text(node, "an address", problems)?;
     let found = Mailbox::parse(&text);
     if found.is_none() {
         problems.add(
@@ -113,7 +146,7 @@ fn mailbox(node: &Node, problems: &mut Problems) -> Option<Mailbox> {
 }
 
 fn server(node: &Node, problems: &mut Problems) -> Option<Url> {
-    let text = text(node, "`smtp`", problems)?;
+    let text = expanded_text(node, "`smtp`", problems)?;
     if text.contains('@') {
         problems.add(
             &node.span,
@@ -122,14 +155,9 @@ fn server(node: &Node, problems: &mut Problems) -> Option<Url> {
         );
         return None;
     }
-    let whole = if text.contains("://") { text.clone() } else { format!("smtp://{text}") };
-    let is_server = |url: &Url| {
-        ["smtp", "smtps"].contains(&url.scheme())
-            && url.has_host()
-            && url.path().len() <= 1
-            && url.query().is_none()
-    };
-    let url = Url::parse(&whole).ok().filter(is_server);
+
+    let with_scheme = if text.contains("://") { text.clone() } else { format!("smtp://{text}") };
+    let url = Url::parse(&with_scheme).ok().filter(is_server);
     if url.is_none() {
         problems.add(
             &node.span,
@@ -140,11 +168,19 @@ fn server(node: &Node, problems: &mut Problems) -> Option<Url> {
     url
 }
 
+/// Whether the URL names an SMTP server, without a path or a query.
+fn is_server(url: &Url) -> bool {
+    ["smtp", "smtps"].contains(&url.scheme())
+        && url.has_host()
+        && url.path().len() <= 1
+        && url.query().is_none()
+}
+
 fn login(fields: &Fields, problems: &mut Problems) -> Option<Credentials> {
     match (fields.get("user"), fields.get("password")) {
         (Some(user), Some(password)) => Some(Credentials {
-            user: text(user, "`user`", problems)?,
-            password: text(password, "`password`", problems)?,
+            user: expanded_text(user, "`user`", problems)?,
+            password: expanded_text(password, "`password`", problems)?,
         }),
         (None, None) => None,
         _ => {
@@ -160,6 +196,6 @@ fn login(fields: &Fields, problems: &mut Problems) -> Option<Credentials> {
 
 fn wants_tls(fields: &Fields, problems: &mut Problems) -> Option<bool> {
     let node = fields.get("tls")?;
-    let text = text(node, "`tls`", problems)?;
+    let text = expanded_text(node, "`tls`", problems)?;
     problems.choice(&text, &node.span, "value of `tls`", &[("true", true), ("false", false)])
 }

@@ -1,8 +1,13 @@
 //! The rules file: alerting rules and their receivers.
+//!
+//! This file has the types. `read` parses the YAML, with `rule` for each entry of `alerts:` and
+//! `send` for the receivers. `docs/reference/alerts.md` describes the keys.
 
 mod email;
+mod env;
 mod query;
 mod read;
+mod rule;
 mod send;
 
 use std::path::Path;
@@ -16,7 +21,7 @@ use crate::alert::Labels;
 use crate::error::RulesError;
 use crate::template::Template;
 
-pub(crate) use email::{Credentials, Email, Encryption, Mailbox};
+pub(crate) use email::{Credentials, EmailSettings, Encryption, Mailbox};
 pub(crate) use send::{Destinations, Endpoint};
 
 /// The contents of a rules file.
@@ -43,34 +48,38 @@ pub struct Rules {
 pub(crate) struct Rule {
     pub name: String,
     pub rule_source: RuleSource,
-    /// What its query reads.
+    /// What the query reads of each table, as far as its text tells.
     pub outlines: Vec<Outline>,
     /// A filter expression; without one each row counts.
     pub when: Option<String>,
     /// How long the condition holds before the alert fires.
     pub pending_for: Duration,
     /// How long the alert fires after the condition was last met.
-    pub keep: Duration,
+    pub keep_firing_for: Duration,
     /// The evaluation interval of a query.
     pub every: Duration,
     /// The columns that become labels; empty means all string columns.
     pub by: Vec<String>,
+    /// The labels that all alerts of the rule have.
     pub labels: Labels,
+    /// The template of an alert's summary.
     pub text: Option<Template>,
     pub annotations: Vec<(String, Template)>,
-    pub missing: Missing,
+    pub missing: MissingPolicy,
 }
 
 /// What the absence of rows means to a rule.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Missing {
-    /// As `Series` if the rule looks at measured values, and as `Ignore` if it looks at events or counts rows.
+pub(crate) enum MissingPolicy {
+    /// This acts as `Series` if the rule looks at measured values, and as `Ignore` if it looks at
+    /// events or counts rows.
     #[default]
     Automatic,
     /// A series that stops raises an alert of its own.
     Series,
-    /// As `Automatic`, and a result without rows raises the rule's alert.
+    /// This acts as `Automatic`, and a result without rows raises the rule's alert.
     Fire,
+    /// Series are not watched, and an alert resolves when its series leaves the result.
     Ignore,
 }
 
@@ -78,13 +87,13 @@ pub(crate) enum Missing {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum RuleSource {
     /// A query on a recording.
-    Query { language: Language, text: String },
+    Query { language: QueryLanguage, text: String },
     /// A topic of `Anomaly` samples.
     Anomalies(String),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Language {
+pub(crate) enum QueryLanguage {
     Sql,
     InfluxQl,
 }
@@ -100,7 +109,7 @@ impl Rules {
             Unreadable::System(source) => RulesError::Read { path: path.to_owned(), source },
             Unreadable::Text(problem) => RulesError::Invalid { problems: vec![*problem] },
         })?;
-        Self::of(&source)
+        Self::from_source(&source)
     }
 
     /// Reads the text of a rules file; `name` stands for the file in errors.
@@ -108,7 +117,7 @@ impl Rules {
     /// # Errors
     /// [`RulesError::Invalid`] with every problem found.
     pub fn parse(name: &str, text: &str) -> Result<Self, RulesError> {
-        Self::of(&Source::new(name, text))
+        Self::from_source(&Source::new(name, text))
     }
 
     /// Whether a file holds alert rules, valid or not, rather than a launch graph.
@@ -116,7 +125,7 @@ impl Rules {
         Source::read(path.as_ref()).is_ok_and(|source| read::has_rules(&source))
     }
 
-    fn of(source: &Arc<Source>) -> Result<Self, RulesError> {
+    fn from_source(source: &Arc<Source>) -> Result<Self, RulesError> {
         read::file(source).map_err(invalid)
     }
 
@@ -151,6 +160,7 @@ impl Rules {
     }
 }
 
+/// Lists the problems in the order of the file.
 fn invalid(mut problems: Vec<Problem>) -> RulesError {
     problems.sort_by_key(|problem| (problem.span.line, problem.span.column));
     RulesError::Invalid { problems }

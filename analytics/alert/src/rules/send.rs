@@ -1,17 +1,21 @@
-//! `send:`, the receivers.
+//! Reads `send:` of a rules file, which names the receivers of notifications.
+//!
+//! The readers add each mistake to `problems`, and go on where they can. A file with any problem is
+//! refused as a whole, so what they return after one is never used.
 
-use tidewire_yaml::{Node, Problems, Span, Value};
+use tidewire_yaml::{Node, Problems, Value};
 use ureq::http::header::{HeaderName, HeaderValue};
 use ureq::http::uri::{Scheme, Uri};
 
-use super::email::{self, Email};
+use super::email::{self, EmailSettings};
+use super::env::expanded_text;
 
 /// Where `tidewire serve` listens unless it is told otherwise.
 const DEFAULT_DASHBOARD: &str = "http://127.0.0.1:8080";
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Destinations {
-    pub emails: Vec<Email>,
+    pub emails: Vec<EmailSettings>,
     pub slack: Vec<Endpoint>,
     pub teams: Vec<Endpoint>,
     pub webhooks: Vec<Endpoint>,
@@ -25,7 +29,7 @@ impl Destinations {
         self.emails.is_empty()
             && [&self.slack, &self.teams, &self.webhooks, &self.alertmanagers]
                 .iter()
-                .all(|it| it.is_empty())
+                .all(|endpoints| endpoints.is_empty())
     }
 
     /// The start of links, which ends with a slash.
@@ -55,6 +59,8 @@ pub(super) fn read(node: &Node, problems: &mut Problems) -> Destinations {
     let Some(fields) = problems.fields(node, "`send`", &keys) else {
         return Destinations::default();
     };
+
+    // Each key takes one receiver or a list.
     let listed = |name: &str| fields.get(name).map(Node::list).unwrap_or_default();
     let mut endpoints = |name: &str| {
         listed(name).iter().filter_map(|node| endpoint(node, name, problems)).collect()
@@ -72,7 +78,7 @@ pub(super) fn read(node: &Node, problems: &mut Problems) -> Destinations {
     }
 }
 
-/// `URL`, or `{url, headers}`.
+/// Reads `URL`, or `{url, headers}`. `name` is the key that it stands under.
 fn endpoint(node: &Node, name: &str, problems: &mut Problems) -> Option<Endpoint> {
     if !matches!(node.value, Value::Map(_)) {
         return Some(Endpoint { url: url(node, name, problems)?, headers: Vec::new() });
@@ -82,12 +88,21 @@ fn endpoint(node: &Node, name: &str, problems: &mut Problems) -> Option<Endpoint
         problems.add(&node.span, format!("`{name}` has no URL"), "add `url: http://…`");
         return None;
     };
-    let headers = fields.get("headers").and_then(|node| problems.map(node, "`headers`"));
-    let mut read = Vec::new();
-    for (key, node) in headers.map(|headers| headers.entries).unwrap_or_default() {
-        let Some(text) = text(&node, "a header", problems) else { continue };
+
+    let headers = match fields.get("headers") {
+        Some(node) => headers(node, problems),
+        None => Vec::new(),
+    };
+    Some(Endpoint { url: url(address, name, problems)?, headers })
+}
+
+fn headers(node: &Node, problems: &mut Problems) -> Vec<(HeaderName, HeaderValue)> {
+    let Some(fields) = problems.map(node, "`headers`") else { return Vec::new() };
+    let mut headers = Vec::new();
+    for (key, node) in fields.entries {
+        let Some(text) = expanded_text(&node, "a header", problems) else { continue };
         match (HeaderName::try_from(&key.text), HeaderValue::try_from(text)) {
-            (Ok(name), Ok(value)) => read.push((name, value)),
+            (Ok(name), Ok(value)) => headers.push((name, value)),
             (Err(_), _) => {
                 let what = format!("`{}` is not a valid header name", key.text);
                 problems.add(&key.span, what, "write it as in `Authorization: Bearer …`");
@@ -97,65 +112,33 @@ fn endpoint(node: &Node, name: &str, problems: &mut Problems) -> Option<Endpoint
             }
         }
     }
-    Some(Endpoint { url: url(address, name, problems)?, headers: read })
+    headers
 }
 
 fn url(node: &Node, name: &str, problems: &mut Problems) -> Option<Uri> {
-    let text = text(node, &format!("`{name}`"), problems)?;
-    let url: Option<Uri> = text.parse().ok();
-    let is_http = |url: &Uri| {
-        let scheme = url.scheme();
-        let known = scheme == Some(&Scheme::HTTP) || scheme == Some(&Scheme::HTTPS);
-        // `Uri` silently drops an invalid port.
-        let whole = url.authority().is_some_and(|it| {
-            it.as_str().contains('@') || it.as_str() == it.host() || it.port_u16().is_some()
-        });
-        known && whole && url.host().is_some_and(|host| !host.is_empty())
-    };
-    let url = url.filter(is_http);
-    match &url {
-        None => {
-            let what = format!("`{text}` is not a valid receiver URL");
-            problems.add(&node.span, what, "write a full URL: http://127.0.0.1:9000/hook");
-        }
-        Some(url) if url.authority().is_some_and(|authority| authority.as_str().contains('@')) => {
-            let remedy = "write `{url: …, headers: {Authorization: Basic …}}`";
-            problems.add(&node.span, "the URL must not contain a user name or password", remedy);
-        }
-        Some(_) => {}
-    }
-    url
-}
-
-/// Reads a value and expands environment variables, so that secrets stay out of the file.
-pub(super) fn text(node: &Node, what: &str, problems: &mut Problems) -> Option<String> {
-    let text = &problems.scalar(node, what)?.text;
-    let (mut out, mut rest) = (String::new(), text.as_str());
-    while let Some((before, after)) = rest.split_once("${") {
-        out.push_str(before);
-        let Some((name, after)) = after.split_once('}') else {
-            problems.add(&node.span, "`${` without its `}`", "close it: `${env:NAME}`");
-            return None;
-        };
-        out.push_str(&variable(name, &node.span, problems)?);
-        rest = after;
-    }
-    Some(out + rest)
-}
-
-fn variable(name: &str, span: &Span, problems: &mut Problems) -> Option<String> {
-    let Some(variable) = name.strip_prefix("env:") else {
-        problems.add(span, format!("`${{{name}}}` is undefined here"), "write `${env:NAME}`");
+    let text = expanded_text(node, &format!("`{name}`"), problems)?;
+    let Some(url) = text.parse().ok().filter(is_http) else {
+        let what = format!("`{text}` is not a valid receiver URL");
+        problems.add(&node.span, what, "write a full URL: http://127.0.0.1:9000/hook");
         return None;
     };
-    let (variable, usual) = match variable.split_once(":-") {
-        Some((variable, usual)) => (variable, Some(usual)),
-        None => (variable, None),
-    };
-    let value = std::env::var(variable).ok().or_else(|| usual.map(str::to_owned));
-    if value.is_none() {
-        let remedy = format!("set it, or give a default: `${{env:{variable}:-…}}`");
-        problems.add(span, format!("the environment has no variable `{variable}`"), remedy);
+    if has_credentials(&url) {
+        let remedy = "write `{url: …, headers: {Authorization: Basic …}}`";
+        problems.add(&node.span, "the URL must not contain a user name or password", remedy);
     }
-    value
+    Some(url)
+}
+
+/// Whether this is a full HTTP or HTTPS URL. One with credentials passes, to get its own message.
+fn is_http(url: &Uri) -> bool {
+    let Some(authority) = url.authority() else { return false };
+    let has_http_scheme =
+        url.scheme() == Some(&Scheme::HTTP) || url.scheme() == Some(&Scheme::HTTPS);
+    // `Uri` silently drops an invalid port.
+    let is_port_valid = authority.as_str() == authority.host() || authority.port_u16().is_some();
+    has_http_scheme && !authority.host().is_empty() && (is_port_valid || has_credentials(url))
+}
+
+fn has_credentials(url: &Uri) -> bool {
+    url.authority().is_some_and(|authority| authority.as_str().contains('@'))
 }

@@ -1,4 +1,8 @@
 //! Alerting inside a server, whose rules and silences change while it runs.
+//!
+//! Rules come from the server's file, and from users who save them through its API. Receivers come
+//! only from the file, so that no request can make the server call a new address. [`AlertService`]
+//! sends commands to a worker thread, and reads the [`Overview`] that the worker publishes.
 
 mod overview;
 mod worker;
@@ -14,7 +18,7 @@ pub use overview::Overview;
 use parking_lot::Mutex;
 use thiserror::Error;
 use tidewire_bus::Participant;
-use worker::{Command, Worker};
+use worker::{AlertWorker, WorkerCommand};
 
 use crate::error::{AlertError, RulesError};
 pub use crate::recording::OpenEngine;
@@ -54,6 +58,7 @@ struct ServiceContext {
     file: Rules,
     has_bus: bool,
     overview: Mutex<Overview>,
+    /// This ends a running query, during which the worker reads no commands.
     stop: Arc<AtomicBool>,
 }
 
@@ -73,7 +78,7 @@ impl ServiceContext {
 /// Evaluates rules on a thread of its own, from the first [`Self::configure`] until [`Self::stop`].
 pub struct AlertService {
     context: Arc<ServiceContext>,
-    commands: Sender<Command>,
+    commands: Sender<WorkerCommand>,
     thread: Mutex<Option<JoinHandle<()>>>,
 }
 
@@ -81,21 +86,21 @@ impl AlertService {
     /// # Errors
     /// No thread can be started.
     pub fn start(mut options: ServiceOptions) -> Result<Self, AlertError> {
+        let file = options.file.take().unwrap_or_else(Rules::none);
         let context = Arc::new(ServiceContext {
-            file: options
-                .file
-                .take()
-                .unwrap_or_else(Rules::none)
-                .with_default_dashboard(&options.dashboard),
+            file: file.with_default_dashboard(&options.dashboard),
             has_bus: options.participant.is_some(),
             overview: Mutex::default(),
             stop: Arc::default(),
         });
+
         let (commands, received) = channel();
-        let worker = Worker::new(context.clone(), received);
-        let thread =
-            std::thread::Builder::new().name("alert-rules".into()).stack_size(worker::STACK_BYTES);
-        let thread = thread.spawn(move || worker.run(options)).map_err(AlertError::Thread)?;
+        let worker = AlertWorker::new(context.clone(), received);
+        let thread = std::thread::Builder::new()
+            .name("alert-rules".into())
+            .stack_size(worker::STACK_BYTES)
+            .spawn(move || worker.run(options))
+            .map_err(AlertError::Thread)?;
         Ok(Self { context, commands, thread: Mutex::new(Some(thread)) })
     }
 
@@ -109,12 +114,12 @@ impl AlertService {
 
     /// Sets the rules that apply beside those of the file, by name, and the silences.
     pub fn configure(&self, rules: BTreeMap<String, String>, silences: Vec<Silence>) {
-        self.tell(Command::Configure { rules, silences });
+        self.send_command(WorkerCommand::Configure { rules, silences });
     }
 
-    /// Sends each receiver a notification that says it is a test.
+    /// Sends each receiver but Alertmanager a notification that says it is a test.
     pub fn send_test(&self) {
-        self.tell(Command::SendTest);
+        self.send_command(WorkerCommand::SendTest);
     }
 
     pub fn overview(&self) -> Overview {
@@ -124,12 +129,17 @@ impl AlertService {
     /// Ends a running query, and gives receivers a moment for their last notifications.
     pub fn stop(&self) {
         self.context.stop.store(true, Ordering::Relaxed);
-        self.tell(Command::Stop);
-        // An error is a panic, which was already logged.
-        self.thread.lock().take().map(JoinHandle::join);
+        self.send_command(WorkerCommand::Stop);
+
+        // The lock is held during the join, so that a second caller waits for the thread too.
+        let mut thread = self.thread.lock();
+        if let Some(handle) = thread.take() {
+            // An error is a panic, which was already logged.
+            let _ = handle.join();
+        }
     }
 
-    fn tell(&self, command: Command) {
+    fn send_command(&self, command: WorkerCommand) {
         // It fails only once the thread has stopped.
         let _ = self.commands.send(command);
     }

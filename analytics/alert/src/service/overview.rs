@@ -1,4 +1,7 @@
 //! The rules, alerts and receivers of a server, as `GET /api/v1/alerts` lists them.
+//!
+//! The worker thread builds this snapshot, so that a request never waits for a rule's query. The
+//! names of the fields are the keys of the JSON.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -22,8 +25,9 @@ pub(super) struct SavedRule {
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Overview {
     pub rules: Vec<ListedRule>,
-    /// Those that are pending or firing.
+    /// The alerts that are pending or firing.
     pub alerts: Vec<ListedAlert>,
+    /// The alerts that have fired or ended lately, the newest first.
     history: Vec<ListedAlert>,
     pub receivers: Vec<ListedReceiver>,
 }
@@ -34,7 +38,7 @@ pub struct ListedRule {
     /// The rule reads this query, or this topic of anomalies.
     source: String,
     when: Option<String>,
-    /// Its YAML, if it was saved through the server and can be changed there.
+    /// The rule's YAML, if it was saved through the server and can be changed there.
     text: Option<String>,
     pub error: Option<String>,
 }
@@ -42,6 +46,7 @@ pub struct ListedRule {
 #[derive(Clone, Debug, Serialize)]
 pub struct ListedAlert {
     rule: String,
+    /// `pending`, `firing`, `resolved` or `withdrawn`.
     pub state: &'static str,
     machine: String,
     text: String,
@@ -49,7 +54,7 @@ pub struct ListedAlert {
     /// When it took this state, in µs since the Unix epoch.
     since: i64,
     silenced: bool,
-    /// Relative to the dashboard.
+    /// The address of the alert's chart, relative to the dashboard.
     chart: String,
 }
 
@@ -69,37 +74,35 @@ impl Overview {
         saved: &BTreeMap<String, SavedRule>,
     ) -> Self {
         let failures: HashMap<&str, &str> = dispatcher.evaluator.failures().collect();
-        let mut rules: Vec<ListedRule> =
-            file.rules.iter().map(|rule| ListedRule::of(rule, &failures)).collect();
-        for (name, rule) in saved {
-            let listed = match &rule.parsed {
-                Ok(parsed) => ListedRule::of(parsed, &failures),
-                Err(refusal) => ListedRule {
-                    name: name.clone(),
-                    error: Some(refusal.to_string()),
-                    ..ListedRule::default()
-                },
-            };
-            rules.push(ListedRule { text: Some(rule.text.clone()), ..listed });
-        }
+        let file_rules = file.rules.iter().map(|rule| ListedRule::of(rule, &failures));
+        let saved_rules =
+            saved.iter().map(|(name, rule)| ListedRule::of_saved(name, rule, &failures));
+        let rules = file_rules.chain(saved_rules).collect();
+
         let active = &dispatcher.evaluator.alert_state;
-        let firing = active.firing().map(|it| ListedAlert::of(&it, dispatcher));
+        let firing = active.firing().map(|alert| ListedAlert::of(&alert, dispatcher));
         let pending = active
             .pending()
-            .map(|it| ListedAlert { state: "pending", ..ListedAlert::of(&it, dispatcher) });
+            .map(|alert| ListedAlert { state: "pending", ..ListedAlert::of(&alert, dispatcher) });
+
         let mut overview = Self {
             rules,
             alerts: firing.chain(pending).collect(),
-            history: dispatcher.history.iter().map(|it| ListedAlert::of(it, dispatcher)).collect(),
+            history: dispatcher
+                .history
+                .iter()
+                .map(|alert| ListedAlert::of(alert, dispatcher))
+                .collect(),
             receivers: Vec::new(),
         };
         overview.update_receivers(dispatcher);
         overview
     }
 
+    /// Refreshes only the receivers, whose threads also make progress between evaluations.
     pub(super) fn update_receivers(&mut self, dispatcher: &Dispatcher) {
-        let all = dispatcher.receivers.status().into_iter().zip(dispatcher.receivers.sent());
-        let listed = all.map(|(ReceiverStatus { to, waiting, dropped, trouble }, sent)| {
+        let statuses = dispatcher.receivers.status().into_iter().zip(dispatcher.receivers.sent());
+        let listed = statuses.map(|(ReceiverStatus { to, waiting, dropped, trouble }, sent)| {
             ListedReceiver { to, sent, waiting, dropped, error: trouble }
         });
         self.receivers = listed.collect();
@@ -107,6 +110,7 @@ impl Overview {
 }
 
 impl ListedRule {
+    /// `failures` has the error of each rule that cannot be evaluated, by its name.
     fn of(rule: &Rule, failures: &HashMap<&str, &str>) -> Self {
         let (RuleSource::Query { text: source, .. } | RuleSource::Anomalies(source)) =
             &rule.rule_source;
@@ -117,6 +121,16 @@ impl ListedRule {
             text: None,
             error: failures.get(&*rule.name).map(|why| (*why).to_owned()),
         }
+    }
+
+    fn of_saved(name: &str, rule: &SavedRule, failures: &HashMap<&str, &str>) -> Self {
+        let listed = match &rule.parsed {
+            Ok(parsed) => Self::of(parsed, failures),
+            Err(refusal) => {
+                Self { name: name.to_owned(), error: Some(refusal.to_string()), ..Self::default() }
+            }
+        };
+        Self { text: Some(rule.text.clone()), ..listed }
     }
 }
 

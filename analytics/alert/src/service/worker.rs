@@ -1,4 +1,8 @@
 //! The thread of an [`AlertService`](super::AlertService).
+//!
+//! It sleeps until the server has any use for alerts. From then on it takes turns between a round
+//! of the [`Dispatcher`], which evaluates rules and sends notifications, and the service's
+//! commands.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -10,7 +14,7 @@ use tidewire_bus::{Participant, now_ns};
 
 use super::overview::{Overview, SavedRule};
 use super::{ServiceContext, ServiceOptions};
-use crate::alert::{Alert, NAME, SUMMARY};
+use crate::alert::{Alert, NAME_LABEL, SUMMARY};
 use crate::dispatch::Dispatcher;
 use crate::notification::Notification;
 use crate::receivers::Pauses;
@@ -22,113 +26,127 @@ use crate::state::{Saved, StateFile};
 /// InfluxQL recurses on the caller's thread.
 pub(super) const STACK_BYTES: usize = 16 << 20;
 
+/// The worker waits this long for a command between two rounds.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// This file in the recording keeps the alerts across restarts.
 const STATE_FILE: &str = "alerts.json";
 
-pub(super) enum Command {
+pub(super) enum WorkerCommand {
     Configure { rules: BTreeMap<String, String>, silences: Vec<Silence> },
     SendTest,
     Stop,
 }
 
-pub(super) struct Worker {
+pub(super) struct AlertWorker {
     context: Arc<ServiceContext>,
-    commands: Receiver<Command>,
+    commands: Receiver<WorkerCommand>,
+    /// The rules that were saved through the server, by name. They apply beside those of its file.
     saved: BTreeMap<String, SavedRule>,
 }
 
-impl Worker {
-    pub fn new(context: Arc<ServiceContext>, commands: Receiver<Command>) -> Self {
+impl AlertWorker {
+    pub fn new(context: Arc<ServiceContext>, commands: Receiver<WorkerCommand>) -> Self {
         Self { context, commands, saved: BTreeMap::new() }
     }
 
     pub fn run(mut self, options: ServiceOptions) {
         let state_file = options.dir.join(STATE_FILE);
         let Some(silences) = self.wait_until_needed(&state_file) else { return };
+
         let recording =
             Recording::of_server(&options.dir, options.open_engine, self.context.stop.clone());
-        let mut dispatcher = match Dispatcher::start(
-            self.rules(),
-            recording,
-            Pauses::default(),
-            Some(open_state(&state_file)),
-        ) {
+        let state = open_state(&state_file);
+        let started = Dispatcher::start(self.rules(), recording, Pauses::default(), Some(state));
+        let mut dispatcher = match started {
             Ok(dispatcher) => dispatcher,
-            Err(error) => return tracing::error!("alert rules are not evaluated: {error}"),
+            Err(error) => {
+                tracing::error!("alert rules are not evaluated: {error}");
+                return;
+            }
         };
         let participant = options.participant.as_ref();
-        self.apply(&mut dispatcher, silences, participant);
+        self.reconfigure(&mut dispatcher, silences, participant);
+
         loop {
             dispatcher.is_standby = (options.is_standby)();
             match dispatcher.round(participant) {
                 Some(changes) => {
                     changes.iter().for_each(log);
-                    self.publish(&dispatcher);
+                    self.publish_overview(&dispatcher);
                 }
                 None => self.context.overview.lock().update_receivers(&dispatcher),
             }
-            if !self.obey(&mut dispatcher, participant) {
-                return dispatcher.close();
+            if !self.handle_commands(&mut dispatcher, participant) {
+                dispatcher.close();
+                return;
             }
         }
     }
 
-    /// A server without alerts neither polls nor writes a state file. Returns `None` if it stops first.
+    /// A server without alerts neither polls nor writes a state file. Returns the silences of the
+    /// first configuration that needs the worker, or `None` if the server stops first.
     fn wait_until_needed(&mut self, state_file: &Path) -> Option<Vec<Silence>> {
         loop {
             match self.commands.recv().ok()? {
-                Command::Configure { rules, silences } => {
+                WorkerCommand::Configure { rules, silences } => {
                     self.read_rules(rules);
-                    if !self.saved.is_empty()
-                        || !self.context.file.is_empty()
-                        || state_file.exists()
-                    {
+                    let is_configured = !self.saved.is_empty() || !self.context.file.is_empty();
+                    // A state file may hold alerts of removed rules, which have to be withdrawn.
+                    if is_configured || state_file.exists() {
                         return Some(silences);
                     }
                 }
-                Command::SendTest => {}
-                Command::Stop => return None,
+                WorkerCommand::SendTest => {}
+                WorkerCommand::Stop => return None,
             }
         }
     }
 
     /// Waits a moment, and carries out all commands that have come. Returns whether to go on.
-    fn obey(&mut self, dispatcher: &mut Dispatcher, participant: Option<&Participant>) -> bool {
+    fn handle_commands(
+        &mut self,
+        dispatcher: &mut Dispatcher,
+        participant: Option<&Participant>,
+    ) -> bool {
         let mut wait = POLL_INTERVAL;
         loop {
-            match self.commands.recv_timeout(std::mem::take(&mut wait)) {
-                Ok(Command::Configure { rules, silences }) => {
+            match self.commands.recv_timeout(wait) {
+                Ok(WorkerCommand::Configure { rules, silences }) => {
                     self.read_rules(rules);
-                    self.apply(dispatcher, silences, participant);
+                    self.reconfigure(dispatcher, silences, participant);
                 }
-                Ok(Command::SendTest) => send_test(dispatcher),
+                Ok(WorkerCommand::SendTest) => send_test(dispatcher),
                 Err(RecvTimeoutError::Timeout) => return true,
-                Ok(Command::Stop) | Err(RecvTimeoutError::Disconnected) => return false,
+                Ok(WorkerCommand::Stop) | Err(RecvTimeoutError::Disconnected) => return false,
             }
+            // Only the first command is waited for.
+            wait = Duration::ZERO;
         }
     }
 
+    /// Replaces the saved rules, and parses only those whose text has changed.
     fn read_rules(&mut self, texts: BTreeMap<String, String>) {
         let mut known = std::mem::take(&mut self.saved);
         for (name, text) in texts {
-            let unchanged = known.remove(&name).filter(|rule| rule.text == text);
-            let rule = unchanged.unwrap_or_else(|| SavedRule {
-                parsed: self.context.read_rule(&name, &text),
-                text,
-            });
+            let rule = match known.remove(&name) {
+                Some(unchanged) if unchanged.text == text => unchanged,
+                _ => SavedRule { parsed: self.context.read_rule(&name, &text), text },
+            };
             self.saved.insert(name, rule);
         }
     }
 
+    /// The rules of the file, and the saved ones that this server can evaluate.
     fn rules(&self) -> Arc<Rules> {
         let mut rules = self.context.file.clone();
-        rules.rules.extend(self.saved.values().flat_map(|rule| &rule.parsed).cloned());
+        rules
+            .rules
+            .extend(self.saved.values().filter_map(|rule| rule.parsed.as_ref().ok()).cloned());
         Arc::new(rules)
     }
 
-    fn apply(
+    fn reconfigure(
         &self,
         dispatcher: &mut Dispatcher,
         silences: Vec<Silence>,
@@ -136,13 +154,15 @@ impl Worker {
     ) {
         dispatcher.silencer.silences = silences;
         dispatcher.set_rules(self.rules());
-        if let Some(Err(error)) = participant.map(|it| dispatcher.subscribe(it, None)) {
+        if let Some(participant) = participant
+            && let Err(error) = dispatcher.subscribe(participant, None)
+        {
             tracing::error!("alert rules cannot read their anomalies: {error}");
         }
-        self.publish(dispatcher);
+        self.publish_overview(dispatcher);
     }
 
-    fn publish(&self, dispatcher: &Dispatcher) {
+    fn publish_overview(&self, dispatcher: &Dispatcher) {
         *self.context.overview.lock() = Overview::of(dispatcher, &self.context.file, &self.saved);
     }
 }
@@ -170,7 +190,7 @@ fn log(change: &Notification) {
 
 fn send_test(dispatcher: &Dispatcher) {
     let alert = Alert {
-        labels: [(NAME.to_owned(), "Test".to_owned())].into(),
+        labels: [(NAME_LABEL.to_owned(), "Test".to_owned())].into(),
         annotations: [(SUMMARY.to_owned(), "This is a test from Tidewire's dashboard.".to_owned())]
             .into(),
         starts: now_ns(),
