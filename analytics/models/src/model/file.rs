@@ -26,7 +26,7 @@ const MAGIC: &[u8; 8] = b"TWMODEL\n";
 /// The format this build writes, and the newest it reads.
 pub const FORMAT: u32 = 1;
 
-/// Bytes before the header.
+// These offsets and sizes, in bytes, are those of the layout in the module comment.
 const FORMAT_OFFSET: usize = 8;
 const HEADER_LENGTH_OFFSET: usize = 12;
 const WEIGHT_COUNT_OFFSET: usize = 16;
