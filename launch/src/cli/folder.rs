@@ -1,4 +1,6 @@
-//! The option `-d`, for commands that also take the recording as an argument.
+//! The option `-d`, for commands that also accept the recording as a positional argument.
+//!
+//! `tidewire info run1` is the older spelling of `tidewire info -d run1`. It is hidden from help.
 
 use std::path::{Path, PathBuf};
 
@@ -13,6 +15,7 @@ pub struct Folder {
 }
 
 impl Folder {
+    /// The folder, in whichever spelling the user gave it.
     pub fn path(&self) -> &Path {
         // The parser requires one of them.
         self.dir.as_deref().or(self.old_dir.as_deref()).unwrap_or(Path::new(""))

@@ -1,4 +1,8 @@
-//! Runs a node in the foreground, as a subcommand.
+//! Runs a built-in node in the foreground, for commands such as `tidewire record`.
+//!
+//! The node is the same code that `tidewire up` runs from a launch file. Here it gets a thread, and
+//! the calling thread polls its report ([`Counts`]), shows the progress and enforces `--for`. An
+//! [`Activity`] is the sentence that tells the user what has started and what will end it.
 
 use std::sync::mpsc::{Sender, channel};
 use std::time::{Duration, Instant};
@@ -8,6 +12,9 @@ use crate::kinds;
 
 /// A node that is not ready after this time says so.
 const SLOW_START: Duration = Duration::from_secs(1);
+
+/// How often the report of the node is read, and the time limit checked.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The option `--for`.
 #[derive(Clone, Copy, Debug, clap::Args)]
@@ -19,13 +26,15 @@ pub struct TimeLimit {
 }
 
 impl TimeLimit {
-    /// An activity with this limit.
+    /// An activity that ends at this limit. `doing` begins with a participle: `recording run1`.
     pub fn of(self, doing: String) -> Activity {
         Activity::new(doing).lasting(self.for_)
     }
 }
 
-/// Runs a node within the limit of its activity, announces that, and passes its reports to `watch`.
+/// Runs the node of `spec` until it ends, `stop` is set, or the activity's time is over.
+///
+/// While the node is ready, `watch` gets the time since it first was, and its latest report.
 pub fn run(
     spec: &NodeSpec,
     stop: &Stop,
@@ -36,7 +45,7 @@ pub fn run(
     run_with(|| kinds::run(spec, stop, counts), stop, counts, activity, watch)
 }
 
-/// As [`run`], for a node that the caller starts itself.
+/// Does what [`run`] does, but the node is the function `node`.
 pub fn run_with(
     node: impl FnOnce() -> anyhow::Result<()> + Send,
     stop: &Stop,
@@ -47,30 +56,36 @@ pub fn run_with(
     std::thread::scope(|scope| {
         let node = scope.spawn(node);
         // The clock starts when the node is ready, not while it waits for the bus.
-        let (mut since, mut spawned) = (None, Some(Instant::now()));
-        let limit = activity.limit;
+        let mut ready_since = None;
+        let spawned_at = Instant::now();
+        let mut has_announced_delay = false;
+
         while !node.is_finished() {
             let report = counts.get();
             if report.ready {
-                let since = *since.get_or_insert_with(|| {
+                if ready_since.is_none() {
                     activity.announce();
-                    Instant::now()
-                });
+                }
+                let since = *ready_since.get_or_insert_with(Instant::now);
                 watch(since.elapsed(), &report);
-                if !limit.is_zero() && since.elapsed() >= limit {
+                if !activity.limit.is_zero() && since.elapsed() >= activity.limit {
                     stop.set();
                 }
-            } else if since.is_none() && spawned.take_if(|at| at.elapsed() >= SLOW_START).is_some()
+            } else if ready_since.is_none()
+                && !has_announced_delay
+                && spawned_at.elapsed() >= SLOW_START
             {
+                has_announced_delay = true;
                 activity.announce_delay();
             }
-            std::thread::sleep(Duration::from_millis(20));
+            std::thread::sleep(POLL_INTERVAL);
         }
         node.join().map_err(|_| anyhow::anyhow!("the node panicked"))?
     })
 }
 
-/// As [`run_with`], for a node that sends events to `print`. A progress line below them shows the time and `status`.
+/// Runs a node that sends events, and passes them to `print` on the calling thread. A progress line
+/// below them shows the elapsed time and `status`.
 pub fn run_printing<T: Send>(
     node: impl FnOnce(Sender<T>) -> anyhow::Result<()> + Send,
     stop: &Stop,
@@ -91,6 +106,8 @@ pub fn run_printing<T: Send>(
     };
     let outcome = run_with(|| node(sender), stop, counts, activity, watch);
     progress.clear();
+
+    // The node may have sent more events since the last poll.
     events.try_iter().for_each(print);
     outcome
 }

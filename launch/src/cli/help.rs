@@ -1,4 +1,5 @@
-//! The layout of `--help`: commands grouped by task, and examples that fit the width and can be copied.
+//! The layout of `--help`: commands grouped by task, and examples that fit the width and can be
+//! copied into a shell.
 
 use std::fmt::Write;
 
@@ -28,40 +29,54 @@ pub const GROUPS: [(&str, &[&str]); 9] = [
 
 /// Lays out the help of the root command and of all below it.
 pub fn laid_out(root: Command) -> Command {
-    let (header, commands) = (*root.get_styles().get_header(), grouped(&root));
+    let header = *root.get_styles().get_header();
+    let commands = list_by_task(&root);
+    // Clap fills in the doubled braces. `{header}` turns a style on, and `{header:#}` turns it off.
     let template = format!(
-        "{{about}}\n\n{{usage-heading}} {{usage}}\n\n{commands}{header}Options:{header:#}\n{{options}}{{after-help}}"
+        "{{about}}\n\n{{usage-heading}} \
+         {{usage}}\n\n{commands}{header}Options:{header:#}\n{{options}}{{after-help}}"
     );
-    fitted(root.help_template(template).max_term_width(DEFAULT_COLUMNS))
+    fit_after_help(root.help_template(template).max_term_width(DEFAULT_COLUMNS))
 }
 
-fn grouped(root: &Command) -> String {
-    let (header, literal) = (root.get_styles().get_header(), root.get_styles().get_literal());
-    let longest = root.get_subcommands().map(|it| it.get_name().len()).max().unwrap_or(0);
+/// The list of commands, under the headings of [`GROUPS`].
+fn list_by_task(root: &Command) -> String {
+    let header = root.get_styles().get_header();
+    let literal = root.get_styles().get_literal();
+    let name_width =
+        root.get_subcommands().map(|command| command.get_name().len()).max().unwrap_or(0);
     let mut text = String::new();
     for (task, names) in GROUPS {
         let _ = writeln!(text, "{header}{task}:{header:#}");
         for command in names.iter().filter_map(|name| root.find_subcommand(name)) {
-            let (name, about) = (command.get_name(), command.get_about().unwrap_or_default());
-            let _ = writeln!(text, "  {literal}{name:longest$}{literal:#}  {about}");
+            let name = command.get_name();
+            let about = command.get_about().unwrap_or_default();
+            let _ = writeln!(text, "  {literal}{name:name_width$}{literal:#}  {about}");
         }
         text.push('\n');
     }
     text
 }
 
-fn fitted(command: Command) -> Command {
+/// Applies [`fit`] to the text below the options, in a command and all its subcommands.
+fn fit_after_help(command: Command) -> Command {
     let text = command.get_after_help().map(|text| fit(&text.to_string()));
-    let command = command.mut_subcommands(fitted);
+    let command = command.mut_subcommands(fit_after_help);
     match text {
         Some(text) => command.after_help(text),
         None => command,
     }
 }
 
-/// Indented lines are examples, and the others prose.
+/// Fits a text to the width of help. Prose is refilled, and an example is continued with
+/// backslashes, as in a shell.
 fn fit(text: &str) -> String {
-    let is_prose = |line: &str| !line.is_empty() && !line.starts_with(' ');
+    let lines: Vec<String> = join_sentences(text).iter().map(|line| fit_line(line)).collect();
+    lines.join("\n")
+}
+
+/// The lines of a text, without the line breaks that stand within a sentence of prose.
+fn join_sentences(text: &str) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for line in text.lines() {
         match lines.last_mut() {
@@ -71,11 +86,20 @@ fn fit(text: &str) -> String {
             _ => lines.push(line.to_owned()),
         }
     }
-    let fit = |line: &String| match is_prose(line) {
-        true => wrap::lines(line, DEFAULT_COLUMNS, DEFAULT_COLUMNS).join("\n"),
-        false => wrap::continued(line, DEFAULT_COLUMNS),
-    };
-    lines.iter().map(fit).collect::<Vec<_>>().join("\n")
+    lines
+}
+
+fn fit_line(line: &str) -> String {
+    if is_prose(line) {
+        wrap::lines(line, DEFAULT_COLUMNS, DEFAULT_COLUMNS).join("\n")
+    } else {
+        wrap::continued(line, DEFAULT_COLUMNS)
+    }
+}
+
+/// Indented lines are examples, and the others are prose.
+fn is_prose(line: &str) -> bool {
+    !line.is_empty() && !line.starts_with(' ')
 }
 
 #[cfg(test)]

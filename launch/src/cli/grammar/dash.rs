@@ -1,4 +1,10 @@
-//! Gives `-` its meaning in every command: standard input or output in place of a file, and a refusal in place of a folder.
+//! Gives `-` its meaning in every command: standard input or output in place of a file, and a
+//! refusal in place of a folder.
+//!
+//! Commands need no code of their own for this. [`resolve`] finds each `-` in the parsed command
+//! line, connects the streams, and parses the line again with `/dev/stdin` or `/dev/stdout` in its
+//! place. Here a command is named by its words (`topic pub`), and an argument by its clap id, which
+//! is the name of its field.
 
 use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
@@ -12,29 +18,32 @@ use crate::cli::Cli;
 
 /// What `-` stands for as the value of an argument.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Meaning {
+enum DashMeaning {
+    /// The command reads a copy of standard input, as it would read a file.
     Input,
     /// The command reads standard input by itself, as it arrives.
     Stream,
+    /// The command writes its file to standard output.
     Output(WhenUnread),
     /// It stands for nothing, for this reason.
     Refused(&'static str),
 }
 
-const FOLDER: Meaning = Meaning::Refused("it names a folder");
+const REFUSED_AS_FOLDER: DashMeaning = DashMeaning::Refused("it names a folder");
 
-/// The meaning for an argument that is a path. One that is not listed is refused, so no command creates a file named `-`.
-fn meaning_for_path(command: &str, id: &str) -> Meaning {
+/// The meaning for an argument that is a path. One that is not listed is refused, so no command
+/// creates a file named `-`.
+fn meaning_for_path(command: &str, id: &str) -> DashMeaning {
     match (command, id) {
-        ("write", "files") => Meaning::Stream,
-        ("export", "output") | ("view", "save") => Meaning::Output(WhenUnread::Exit),
+        ("write", "files") => DashMeaning::Stream,
+        ("export", "output") | ("view", "save") => DashMeaning::Output(WhenUnread::Exit),
         ("init" | "train", "output") | (_, "html" | "rejected" | "idl_out") => {
-            Meaning::Output(WhenUnread::Continue)
+            DashMeaning::Output(WhenUnread::Continue)
         }
-        ("init", "source") => Meaning::Refused("the launch file has to name the table's file"),
-        ("up" | "demo", "types") => Meaning::Refused("each node reads the types by itself"),
+        ("init", "source") => DashMeaning::Refused("the launch file has to name the table's file"),
+        ("up" | "demo", "types") => DashMeaning::Refused("each node reads the types by itself"),
         ("agent", "key") | ("alert", "state") | ("model swap" | "model back", "model") => {
-            Meaning::Refused("that file is both read and written")
+            DashMeaning::Refused("that file is both read and written")
         }
         (
             "query" | "sql" | "info" | "export" | "replay" | "view" | "train" | "detect"
@@ -42,19 +51,21 @@ fn meaning_for_path(command: &str, id: &str) -> Meaning {
             "dir" | "old_dir",
         )
         | (_, "file" | "files" | "paths" | "types" | "rules" | "alerts" | "mapping")
-        | (_, "models" | "new" | "base" | "qos_profile_overrides_path") => Meaning::Input,
-        _ if id.ends_with("_file") || id.starts_with("tls_") => Meaning::Input,
-        _ => FOLDER,
+        | (_, "models" | "new" | "base" | "qos_profile_overrides_path") => DashMeaning::Input,
+        _ if id.ends_with("_file") || id.starts_with("tls_") => DashMeaning::Input,
+        _ => REFUSED_AS_FOLDER,
     }
 }
 
 /// The meaning for an argument that is text. For most, `-` is a value like any other.
-fn meaning_for_text(command: &str, arg: &Arg) -> Option<Meaning> {
+fn meaning_for_text(command: &str, arg: &Arg) -> Option<DashMeaning> {
     let value_name = arg.get_value_names().and_then(<[_]>::first).map_or("", |name| name.as_str());
     match (command, arg.get_id().as_str()) {
-        ("query", "sql" | "influxql") | ("topic pub", "value") => Some(Meaning::Stream),
-        ("qos check", "writer" | "reader") | (_, "qos") => Some(Meaning::Input),
-        _ if value_name.starts_with("PLACE") || value_name.ends_with("DIR") => Some(FOLDER),
+        ("query", "sql" | "influxql") | ("topic pub", "value") => Some(DashMeaning::Stream),
+        ("qos check", "writer" | "reader") | (_, "qos") => Some(DashMeaning::Input),
+        _ if value_name.starts_with("PLACE") || value_name.ends_with("DIR") => {
+            Some(REFUSED_AS_FOLDER)
+        }
         _ => None,
     }
 }
@@ -78,36 +89,52 @@ struct Dash {
     /// The argument as messages name it.
     name: String,
     is_path: bool,
-    meaning: Meaning,
+    meaning: DashMeaning,
 }
 
-/// Connects the standard streams that a valid command line asks for, and returns the command with their paths in place of `-`.
+/// The subcommand that a command line calls.
+struct Invocation<'command, 'matches> {
+    /// The names that lead to it, such as `["topic", "pub"]`.
+    words: Vec<&'matches str>,
+    called: &'command Command,
+    matches: &'matches ArgMatches,
+}
+
+impl<'command, 'matches> Invocation<'command, 'matches> {
+    fn innermost(root: &'command Command, mut matches: &'matches ArgMatches) -> Self {
+        let mut words = Vec::new();
+        let mut called = root;
+        while let Some((word, inner)) = matches.subcommand() {
+            words.push(word);
+            called = called.find_subcommand(word).unwrap_or(called);
+            matches = inner;
+        }
+        Self { words, called, matches }
+    }
+}
+
+/// Connects the standard streams that a valid command line asks for, and returns the command with
+/// their paths in place of `-`.
 pub fn resolve(cli: Cli, args: &[OsString]) -> anyhow::Result<(Cli, Option<FileOutput>)> {
-    // Most command lines have none, and are spared a second parse.
+    // Most command lines have no dash, and are spared a second parse.
     let data_dir = std::env::var_os("TIDEWIRE_DATA_DIR");
     if !args.iter().chain(&data_dir).any(|word| may_hold_dash(word)) {
         return Ok((cli, None));
     }
+
     let root = Cli::command();
     let all_matches = root.clone().try_get_matches_from(args)?;
-    let mut words = Vec::new();
-    let mut called = &root;
-    let mut matches = &all_matches;
-    while let Some((word, inner)) = matches.subcommand() {
-        words.push(word);
-        called = called.find_subcommand(word).unwrap_or(called);
-        matches = inner;
-    }
+    let Invocation { words, called, matches } = Invocation::innermost(&root, &all_matches);
     let command = words.join(" ");
-    let dashes = find(&command, called, matches);
+    let dashes = find_dashes(&command, called, matches);
     check(&dashes, implicit_input(&command, matches))?;
 
     let mut output = None;
     for dash in &dashes {
         match dash.meaning {
-            Meaning::Input => stdio::spool_input()?,
-            Meaning::Output(when_unread) => output = Some(FileOutput::start(when_unread)?),
-            Meaning::Stream | Meaning::Refused(_) => {}
+            DashMeaning::Input => stdio::spool_input()?,
+            DashMeaning::Output(when_unread) => output = Some(FileOutput::start(when_unread)?),
+            DashMeaning::Stream | DashMeaning::Refused(_) => {}
         }
     }
     let replaced = with_stream_paths(root, &words, &dashes).try_get_matches_from(args)?;
@@ -125,7 +152,7 @@ fn begins_with_dash(text: &str) -> bool {
     text == "-" || text.starts_with("-::") || text.starts_with("-=")
 }
 
-fn find(command: &str, called: &Command, matches: &ArgMatches) -> Vec<Dash> {
+fn find_dashes(command: &str, called: &Command, matches: &ArgMatches) -> Vec<Dash> {
     let mut dashes = Vec::new();
     for arg in called.get_arguments() {
         let id = arg.get_id().as_str();
@@ -139,14 +166,19 @@ fn find(command: &str, called: &Command, matches: &ArgMatches) -> Vec<Dash> {
                 None
             };
             if let Some(meaning) = meaning {
-                dashes.push(Dash { id: arg.get_id().clone(), name: name(arg), is_path, meaning });
+                dashes.push(Dash {
+                    id: arg.get_id().clone(),
+                    name: display_name(arg),
+                    is_path,
+                    meaning,
+                });
             }
         }
     }
     dashes
 }
 
-fn name(arg: &Arg) -> String {
+fn display_name(arg: &Arg) -> String {
     match (arg.get_long(), arg.get_value_names()) {
         (Some(long), _) => format!("--{long}"),
         (None, Some([value_name, ..])) => format!("<{value_name}>"),
@@ -154,17 +186,19 @@ fn name(arg: &Arg) -> String {
     }
 }
 
+/// Refuses a `-` that stands for nothing, and two arguments that both need standard input.
 fn check(dashes: &[Dash], implicit_input: Option<&str>) -> Result<(), Usage> {
     let mut readers = Vec::new();
     for Dash { name, meaning, .. } in dashes {
         match meaning {
-            Meaning::Refused(reason) => {
+            DashMeaning::Refused(reason) => {
                 return Err(Usage(format!(
-                    "{name} cannot be `-`, which is standard input or output, because {reason}: give a path"
+                    "{name} cannot be `-`, which is standard input or output, because {reason}: \
+                     give a path"
                 )));
             }
-            Meaning::Input | Meaning::Stream => readers.push(name.as_str()),
-            Meaning::Output(_) => {}
+            DashMeaning::Input | DashMeaning::Stream => readers.push(name.as_str()),
+            DashMeaning::Output(_) => {}
         }
     }
     readers.extend(implicit_input);
@@ -176,7 +210,8 @@ fn check(dashes: &[Dash], implicit_input: Option<&str>) -> Result<(), Usage> {
     Ok(())
 }
 
-/// Makes the parser of the subcommand at `words` replace the dashes. Only the parser knows which words are values of what.
+/// Makes the parser of the subcommand at `words` replace the dashes. Only the parser knows which
+/// words are values of what.
 fn with_stream_paths(command: Command, words: &[&str], dashes: &[Dash]) -> Command {
     if let [word, rest @ ..] = words {
         return command.mut_subcommand(word, |inner| with_stream_paths(inner, rest, dashes));
@@ -187,11 +222,12 @@ fn with_stream_paths(command: Command, words: &[&str], dashes: &[Dash]) -> Comma
     })
 }
 
+/// Gives an argument a value parser that turns `-` into the path of its stream.
 fn with_stream_path(arg: Arg, dash: &Dash) -> Arg {
     let stream = match dash.meaning {
-        Meaning::Input => stdio::INPUT,
-        Meaning::Output(_) => stdio::OUTPUT,
-        Meaning::Stream | Meaning::Refused(_) => return arg,
+        DashMeaning::Input => stdio::INPUT,
+        DashMeaning::Output(_) => stdio::OUTPUT,
+        DashMeaning::Stream | DashMeaning::Refused(_) => return arg,
     };
     if dash.is_path {
         let replace =

@@ -1,4 +1,6 @@
-//! Walks all commands.
+//! Checks that all commands share one grammar, and that their help fits and has valid examples.
+//!
+//! The tests walk clap's tree of commands, so they cover a new command without a change.
 
 use super::*;
 use crate::base::wrap::width;
@@ -7,17 +9,18 @@ use crate::base::wrap::width;
 fn commands() -> Vec<(String, Command)> {
     let mut root = command();
     root.build();
-    let mut all = vec![(String::new(), root)];
+    let mut found = vec![(String::new(), root)];
     let mut next = 0;
-    while let Some((path, command)) = all.get(next).cloned() {
-        let visible = command.get_subcommands().filter(|it| !it.is_hide_set());
-        all.extend(
-            visible.map(|it| (format!("{path} {}", it.get_name()).trim().into(), it.clone())),
-        );
+    while let Some((path, command)) = found.get(next).cloned() {
+        let visible = command.get_subcommands().filter(|child| !child.is_hide_set());
+        found
+            .extend(visible.map(|child| {
+                (format!("{path} {}", child.get_name()).trim().into(), child.clone())
+            }));
         next += 1;
     }
-    assert!(all.len() > 80, "{}", all.len());
-    all
+    assert!(found.len() > 80, "{}", found.len());
+    found
 }
 
 fn parsed(line: &str) -> Result<Cli, Usage> {
@@ -33,7 +36,8 @@ fn an_option_means_the_same_in_every_command() {
         for arg in command.get_arguments().filter(|arg| !arg.is_hide_set()) {
             let place = format!("`{path}`: {arg}");
             let help = arg.get_help().unwrap_or_default().to_string().to_lowercase();
-            let value = arg.get_value_names().and_then(<[_]>::first).map_or("", |it| it.as_str());
+            let value =
+                arg.get_value_names().and_then(<[_]>::first).map_or("", |name| name.as_str());
             let is_folder = arg.get_id() == "dir"
                 || arg.get_short() == Some('d')
                 || arg.get_long() == Some("dir")
@@ -74,7 +78,7 @@ fn every_time_range_takes_the_same_forms() {
     ];
     for (path, command) in commands() {
         for option in
-            command.get_arguments().filter(|it| !it.is_hide_set()).filter_map(Arg::get_long)
+            command.get_arguments().filter(|arg| !arg.is_hide_set()).filter_map(Arg::get_long)
         {
             if !["from", "to"].contains(&option) {
                 continue;
@@ -112,14 +116,15 @@ fn two_spellings_of_one_option_are_refused() {
 
 #[test]
 fn every_command_is_in_one_group() {
-    let mut grouped: Vec<&str> = help::GROUPS.iter().flat_map(|it| it.1).copied().collect();
+    let mut grouped: Vec<&str> =
+        help::GROUPS.iter().flat_map(|(_, names)| *names).copied().collect();
     let mut root = command();
     let help = root.render_help().to_string();
-    let mut all: Vec<&str> = root.get_subcommands().map(Command::get_name).collect();
+    let mut declared: Vec<&str> = root.get_subcommands().map(Command::get_name).collect();
     grouped.sort_unstable();
-    all.sort_unstable();
-    assert_eq!(grouped, all);
-    for name in all {
+    declared.sort_unstable();
+    assert_eq!(grouped, declared);
+    for name in declared {
         assert_eq!(help.matches(&format!("\n  {name} ")).count(), 1, "{name}: {help}");
     }
     assert!(help.contains("dashboard"), "{help}");
@@ -128,17 +133,43 @@ fn every_command_is_in_one_group() {
 /// The words of a shell command up to a pipe, a redirection or a comment.
 fn words(line: &str) -> Vec<String> {
     let word = regex::Regex::new(r#"'([^']*)'|"([^"]*)"|(\S+)"#).unwrap();
-    let all = word
+    let before_operator = word
         .captures_iter(line)
-        .take_while(|it| !["|", ">", ">>", "#", "&", "&&"].contains(&&it[0]));
-    all.filter_map(|it| Some(it.iter().skip(1).flatten().next()?.as_str().to_owned())).collect()
+        .take_while(|groups| !["|", ">", ">>", "#", "&", "&&"].contains(&&groups[0]));
+    // Exactly one of the three groups has matched.
+    before_operator
+        .filter_map(|groups| Some(groups.iter().skip(1).flatten().next()?.as_str().to_owned()))
+        .collect()
+}
+
+fn assert_parses_in_current_spelling(root: &Command, line: &str) {
+    let words = words(&line.replace("\\\n", ""));
+    let root_matches =
+        command().try_get_matches_from(&words).unwrap_or_else(|error| panic!("{line}: {error}"));
+
+    let mut matches = &root_matches;
+    let mut called = root;
+    while let Some((name, inner)) = matches.subcommand() {
+        matches = inner;
+        called = called.find_subcommand(name).unwrap();
+    }
+
+    for arg in called.get_arguments() {
+        let id = arg.get_id().as_str();
+        let is_hidden = id.starts_with("old_") && matches.contains_id(id);
+        let has_alias = arg.get_visible_aliases().is_none_or(|visible| visible.is_empty())
+            && aliases(arg).iter().any(|alias| words.contains(alias));
+        assert!(!is_hidden && !has_alias, "{line}: an older spelling of {arg}");
+    }
 }
 
 #[test]
 fn help_fits_80_columns_and_its_examples_parse_and_have_one_spelling() {
     let example = regex::Regex::new(r"(?m)(?:^  |\| )(tidewire .*(?:\n    .*)*)").unwrap();
-    let (all, mut examples) = (commands(), 0);
-    for (path, mut command) in all.clone() {
+    let commands = commands();
+    let (_, root) = &commands[0];
+    let mut examples = 0;
+    for (path, mut command) in commands.clone() {
         for help in [command.render_help(), command.render_long_help()] {
             for line in help.to_string().lines() {
                 assert!(width(line) <= 80, "`{path}`: {line}");
@@ -148,20 +179,7 @@ fn help_fits_80_columns_and_its_examples_parse_and_have_one_spelling() {
         // The parser would break a longer line, so that it could not be copied.
         assert!(text.lines().all(|line| width(line) <= 80), "`{path}`: {text}");
         for found in example.captures_iter(&text) {
-            let (line, words) = (&found[1], words(&found[1].replace("\\\n", "")));
-            let root = super::command().try_get_matches_from(&words);
-            let root = root.unwrap_or_else(|error| panic!("{line}: {error}"));
-            let (mut matches, mut called) = (&root, &all[0].1);
-            while let Some((name, inner)) = matches.subcommand() {
-                (matches, called) = (inner, called.find_subcommand(name).unwrap());
-            }
-            for arg in called.get_arguments() {
-                let id = arg.get_id().as_str();
-                let is_hidden = id.starts_with("old_") && matches.contains_id(id);
-                let has_alias = arg.get_visible_aliases().is_none_or(|it| it.is_empty())
-                    && aliases(arg).iter().any(|alias| words.contains(alias));
-                assert!(!is_hidden && !has_alias, "{line}: an older spelling of {arg}");
-            }
+            assert_parses_in_current_spelling(root, &found[1]);
             examples += 1;
         }
     }
