@@ -1,14 +1,20 @@
-//! `tidewire bench`: benchmarks against other software, in one run.
+//! `tidewire bench`: measures Tidewire and other software side by side, in one run.
+//!
+//! The crate `tidewire-bench` measures; this file chooses the benchmark and prints its figures. A
+//! *peer* is the software that a figure compares Tidewire with. A benchmark that needs a second
+//! process, its *far end*, starts this executable again with the hidden option `--far-end`.
 
 use std::path::PathBuf;
 use std::process::Command;
 
 use clap::ValueEnum;
-use tidewire_bench::Figure;
 use tidewire_bench::cluster::Scale;
+use tidewire_bench::{Figure, detect};
 
+use super::harness::{format_measurement, print_json_lines, print_note, run_with_programs};
 use super::{flow, tsdb};
 use crate::base::{Progress, Remedy, Usage, output};
+use crate::kinds::python::interpreter;
 
 #[derive(Debug, clap::Args)]
 #[command(
@@ -21,7 +27,7 @@ use crate::base::{Progress, Remedy, Usage, output};
 pub struct Args {
     /// What to measure
     #[arg(value_enum)]
-    pub name: Name,
+    pub name: Benchmark,
     /// Be the second process of a bus benchmark
     #[arg(long, hide = true, value_name = "JOB")]
     pub far_end: Option<String>,
@@ -53,7 +59,7 @@ pub struct Args {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Name {
+pub enum Benchmark {
     /// Latency and throughput against raw iceoryx2, raw RustDDS and, if built in, raw Cyclone DDS
     Bus,
     /// The Cyclone backend, if built in, against Cyclone DDS's own ddsperf
@@ -86,129 +92,137 @@ pub enum Name {
     Python,
 }
 
-/// All benchmarks but that of Python, which every build has.
+/// The entry point of all benchmarks but that of Python, which every build has.
+///
+/// It is passed as a value, so that the linker can leave the benchmarks out of the Python package.
 #[derive(Clone, Copy)]
 pub struct Benches(pub(crate) fn(&Args, bool) -> anyhow::Result<()>);
 
 pub fn run(args: &Args, json: bool, benches: Option<Benches>) -> anyhow::Result<()> {
     // One round of `flow` takes minutes, and already shows losses.
-    let min_runs = if args.name == Name::Flow { 1 } else { 5 };
+    let min_runs = if args.name == Benchmark::Flow { 1 } else { 5 };
     if args.runs < min_runs {
         let text = format!("--runs {} is too few for a median: give {min_runs} or more", args.runs);
         return Err(Usage(text).into());
     }
     match (args.name, benches) {
-        (Name::Python, _) => python(args, json),
+        (Benchmark::Python, _) => measure_python(args, json),
         (_, Some(Benches(measure))) => measure(args, json),
         (_, None) => Err(anyhow::anyhow!("the Python package has no benchmark but `python`"))
             .remedy("build the binary, which has all: `make build` in a checkout"),
     }
 }
 
-fn python(args: &Args, json: bool) -> anyhow::Result<()> {
-    let (python, mut line) = (crate::kinds::python::interpreter(), Progress::new(json));
-    let mut progress = |what: &str| line.show(|| what.to_owned());
+fn measure_python(args: &Args, json: bool) -> anyhow::Result<()> {
+    let python = interpreter();
+    let mut progress_line = Progress::new(json);
+    let mut progress = |step: &str| progress_line.show(|| step.to_owned());
     let figures =
         tidewire_bench::python::run(&python, &args.dir, args.runs, &args.only, &mut progress);
-    line.clear();
+    progress_line.clear();
     print(&figures?, json)
 }
 
+/// Runs the benchmark that `args` names, and prints its figures. [`Benches`] points here.
 pub fn measure(args: &Args, json: bool) -> anyhow::Result<()> {
     if let Some(job) = &args.far_end {
-        match args.name {
-            Name::Dds => tidewire_bench::dds::far_end(job)?,
-            Name::Flow => tidewire_bench::flow::far_end(job)?,
-            Name::Robot => tidewire_bench::robot::write_mcap(job.as_ref())?,
-            _ => tidewire_bench::bus::far_end(job)?,
-        }
-        return Ok(());
+        return run_far_end(args.name, job);
     }
-    let this = std::env::current_exe()?;
-    let name = if matches!(args.name, Name::Dds) { "dds" } else { "bus" };
-    let far = |job: &str| {
-        let mut command = Command::new(&this);
+
+    let tidewire = std::env::current_exe()?;
+    let name = if matches!(args.name, Benchmark::Dds) { "dds" } else { "bus" };
+    let far_end = |job: &str| {
+        let mut command = Command::new(&tidewire);
         command.args(["bench", name, "--far-end", job]);
         command
     };
-    let mut line = Progress::new(json);
-    let mut progress = |what: &str| line.show(|| what.to_owned());
-    let mut note = |what: &str| output::note(&format!("note: {what}"));
+    let mut progress_line = Progress::new(json);
+    let mut progress = |step: &str| progress_line.show(|| step.to_owned());
+
     let Args { runs, ref only, ref dir, .. } = *args;
+
     let figures = match args.name {
-        Name::Bus => tidewire_bench::bus::run(runs, only, &far, &mut progress)?,
-        Name::Dds => {
+        Benchmark::Bus => tidewire_bench::bus::run(runs, only, &far_end, &mut progress)?,
+        Benchmark::Dds => {
             let ddsperf = args.ddsperf.as_deref();
-            tidewire_bench::dds::run(runs, only, ddsperf, &far, &mut progress, &mut note)?
+            tidewire_bench::dds::run(runs, only, ddsperf, &far_end, &mut progress, &mut print_note)?
         }
-        Name::Flow => return flow::run(args, &this, json),
-        Name::Store => tidewire_bench::store::run(dir, args.samples, runs, &mut progress)?,
-        Name::Robot => tidewire_bench::robot::run(&this, dir, runs, &mut progress)?,
-        Name::Files => tidewire_bench::files::run(dir, runs, &mut progress)?,
-        Name::Ingress => tidewire_bench::ingress::run(runs, only, &mut progress, &mut note)?,
-        Name::Server => tsdb::beside(&this, json, |programs, listener| {
+        Benchmark::Flow => return flow::run(args, &tidewire, json),
+        Benchmark::Store => tidewire_bench::store::run(dir, args.samples, runs, &mut progress)?,
+        Benchmark::Robot => tidewire_bench::robot::run(&tidewire, dir, runs, &mut progress)?,
+        Benchmark::Files => tidewire_bench::files::run(dir, runs, &mut progress)?,
+        Benchmark::Ingress => {
+            tidewire_bench::ingress::run(runs, only, &mut progress, &mut print_note)?
+        }
+        Benchmark::Server => run_with_programs(&tidewire, json, |programs, listener| {
             tidewire_bench::server::run(runs, only, programs, dir, listener)
         })?,
-        Name::Cluster => tsdb::beside(&this, json, |programs, listener| {
+        Benchmark::Cluster => run_with_programs(&tidewire, json, |programs, listener| {
             let scale = Scale { rows: args.rows as usize, rest: args.tsdb.rest };
             tidewire_bench::cluster::run_at(scale, runs, only, programs, dir, listener)
         })?,
-        Name::Sites => tidewire_bench::sites::run(&this, dir, runs, only, &mut progress)?,
-        Name::Path => tidewire_bench::path::run(&this, dir, runs, only, &mut progress, &mut note)?,
-        Name::Detect => {
-            use tidewire_bench::detect;
+        Benchmark::Sites => tidewire_bench::sites::run(&tidewire, dir, runs, only, &mut progress)?,
+        Benchmark::Path => {
+            tidewire_bench::path::run(&tidewire, dir, runs, only, &mut progress, &mut print_note)?
+        }
+        Benchmark::Detect => {
             let mut figures = detect::run(&args.data, runs, only, &mut progress)?;
-            let python = crate::kinds::python::interpreter();
-            figures.extend(detect::bolt::run(&python, runs, only, &mut progress, &mut note)?);
+            figures.extend(detect::bolt::run(
+                &interpreter(),
+                runs,
+                only,
+                &mut progress,
+                &mut print_note,
+            )?);
             figures
         }
-        Name::Tsdb => return tsdb::run(args, &this, json),
-        Name::Sql => {
-            let python = crate::kinds::python::interpreter();
+        Benchmark::Tsdb => return tsdb::run(args, &tidewire, json),
+        Benchmark::Sql => {
+            let rows = args.rows as usize;
             tidewire_bench::sql::run(
-                &this,
-                &python,
+                &tidewire,
+                &interpreter(),
                 dir,
-                args.rows as usize,
+                rows,
                 runs,
                 only,
                 &mut progress,
             )?
         }
-        Name::Python => return python(args, json),
+        Benchmark::Python => return measure_python(args, json),
     };
-    line.clear();
+    progress_line.clear();
     print(&figures, json)
+}
+
+fn run_far_end(benchmark: Benchmark, job: &str) -> anyhow::Result<()> {
+    match benchmark {
+        Benchmark::Dds => tidewire_bench::dds::far_end(job)?,
+        Benchmark::Flow => tidewire_bench::flow::far_end(job)?,
+        Benchmark::Robot => tidewire_bench::robot::write_mcap(job.as_ref())?,
+        _ => tidewire_bench::bus::far_end(job)?,
+    }
+    Ok(())
 }
 
 fn print(figures: &[Figure], json: bool) -> anyhow::Result<()> {
     if json {
-        for figure in figures {
-            output::say(&serde_json::to_string(figure)?);
-        }
-        return Ok(());
+        return print_json_lines(figures);
     }
-    let rows = figures.iter().map(|f| {
-        vec![
-            f.name.clone(),
-            f.unit.to_owned(),
-            measured(f.ours, digits(f)),
-            f.peer.to_owned(),
-            measured(f.theirs, digits(f)),
-            measured(f.ratio, 2),
-            f.ratio_range.map(|ratio| measured(ratio, 2)).join(" to "),
-        ]
-    });
     let columns = ["WHAT", "UNIT", ">OURS", "PEER", ">THEIRS", ">RATIO", "INTERQUARTILE RANGE"];
-    output::print(&output::table(&columns, rows));
+    output::print(&output::table(&columns, figures.iter().map(row)));
     Ok(())
 }
 
-fn digits(figure: &Figure) -> usize {
-    if figure.ours.abs() < 10.0 { 3 } else { 1 }
-}
-
-/// Formats a measurement; NaN means that the peer was not available.
-pub fn measured(value: f64, digits: usize) -> String {
-    if value.is_nan() { "not measured".into() } else { format!("{value:.digits$}") }
+fn row(figure: &Figure) -> Vec<String> {
+    let decimals = if figure.ours.abs() < 10.0 { 3 } else { 1 };
+    vec![
+        figure.name.clone(),
+        figure.unit.to_owned(),
+        format_measurement(figure.ours, decimals),
+        figure.peer.to_owned(),
+        format_measurement(figure.theirs, decimals),
+        format_measurement(figure.ratio, 2),
+        figure.ratio_range.map(|ratio| format_measurement(ratio, 2)).join(" to "),
+    ]
 }

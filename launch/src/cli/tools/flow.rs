@@ -1,12 +1,15 @@
-//! `tidewire bench flow`: the recorder, replay and the bridges between another vendor's programs.
+//! `tidewire bench flow`: measures the recorder, replay and the bridges between two programs on
+//! Cyclone DDS, against a direct connection of the same programs.
+//!
+//! `tidewire_bench::flow` measures. This file has the options and prints the table.
 
 use std::path::Path;
 
 use clap::builder::RangedU64ValueParser;
 use tidewire_bench::flow::{self, Options, Outcome};
 
-use super::bench::{self, measured};
-use super::tsdb::beside;
+use super::bench;
+use super::harness::{format_measurement, print_json_lines, run_with_programs};
 use crate::base::output;
 
 const COLUMNS: [&str; 8] = [
@@ -34,23 +37,23 @@ pub struct Args {
     pub sizes: Vec<usize>,
 }
 
-pub fn run(all: &bench::Args, this: &Path, json: bool) -> anyhow::Result<()> {
+/// `tidewire` is the path of this executable.
+pub fn run(args: &bench::Args, tidewire: &Path, json: bool) -> anyhow::Result<()> {
     let options = Options {
-        runs: all.runs,
-        seconds: all.flow.seconds,
-        sizes: all.flow.sizes.clone(),
-        only: all.only.clone(),
-        ddsperf: all.ddsperf.clone(),
+        runs: args.runs,
+        seconds: args.flow.seconds,
+        sizes: args.flow.sizes.clone(),
+        only: args.only.clone(),
+        ddsperf: args.ddsperf.clone(),
     };
     let mut outcomes = Vec::new();
-    let result = beside(this, json, |programs, listener| {
-        flow::run(&options, programs, &all.dir, listener, &mut outcomes)
+    let result = run_with_programs(tidewire, json, |programs, listener| {
+        flow::run(&options, programs, &args.dir, listener, &mut outcomes)
     });
+
     // What was measured before a failure took minutes, and still holds.
     if json {
-        for outcome in &outcomes {
-            output::say(&serde_json::to_string(outcome)?);
-        }
+        print_json_lines(&outcomes)?;
     } else if !outcomes.is_empty() {
         output::print(&output::table(&COLUMNS, outcomes.iter().map(row)));
         output::say(
@@ -62,15 +65,13 @@ pub fn run(all: &bench::Args, this: &Path, json: bool) -> anyhow::Result<()> {
 
 fn row(outcome: &Outcome) -> Vec<String> {
     let figure = &outcome.figure;
+    // A rate has the unit `1/s`, and is shown as `2,000 /s`.
+    let unit = figure.unit.trim_start_matches('1');
     vec![
         figure.name.clone(),
-        format!(
-            "{} {}",
-            output::count(figure.ours.round() as u64),
-            figure.unit.trim_start_matches('1')
-        ),
-        measured(figure.ratio, 2),
-        figure.ratio_range.map(|ratio| measured(ratio, 2)).join(" to "),
+        format!("{} {unit}", output::count(figure.ours.round() as u64)),
+        format_measurement(figure.ratio, 2),
+        figure.ratio_range.map(|ratio| format_measurement(ratio, 2)).join(" to "),
         outcome.lost.map(output::count).unwrap_or_default(),
         outcome.out_of_order.map(output::count).unwrap_or_default(),
         format!("{:.1} s", outcome.cpu_seconds),

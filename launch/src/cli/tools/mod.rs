@@ -4,5 +4,6 @@ pub mod bench;
 pub mod completion;
 pub mod doctor;
 mod flow;
+mod harness;
 pub mod man;
 mod tsdb;

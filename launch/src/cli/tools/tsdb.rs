@@ -1,14 +1,19 @@
-//! `tidewire bench tsdb`: HTTP writes and queries, against other time-series databases.
+//! `tidewire bench tsdb`: HTTP writes and queries, against other time-series databases (*peers*).
+//!
+//! `tidewire_bench::tsdb` measures. This file has the options and prints the table.
 
 use std::path::Path;
-use std::process::Command;
+
 use std::time::Duration;
 
-use tidewire_bench::BenchError;
-use tidewire_bench::tsdb::{self, Comparison, Listener, Load, Options, Programs};
+use tidewire_bench::tsdb::{self, Comparison, Load, Options};
 
-use super::bench::{self, measured};
-use crate::base::{Progress, Stop, Usage, output, time};
+use super::bench;
+use super::harness::{format_measurement, print_json_lines, run_with_programs};
+use crate::base::{Usage, output, time};
+
+/// The rows span at most ten years.
+const MAX_HOURS: f64 = 87_600.0;
 
 /// The workload.
 #[derive(Debug, clap::Args)]
@@ -46,17 +51,10 @@ pub struct Args {
     pub rest: Duration,
 }
 
-pub fn run(all: &bench::Args, this: &Path, json: bool) -> anyhow::Result<()> {
-    let args = &all.tsdb;
-    let positive = |ok: bool, option: &str| {
-        if ok { Ok(()) } else { Err(Usage(format!("--{option}: give 1 or more"))) }
-    };
-    positive(args.hosts > 0, "hosts")?;
-    positive(args.clients > 0, "clients")?;
-    positive(args.batch.iter().all(|rows| *rows > 0), "batch")?;
-    if !(args.hours > 0.0 && args.hours <= 87_600.0) {
-        return Err(Usage(format!("--hours {}: give more than 0, up to 87600", args.hours)).into());
-    }
+/// `tidewire` is the path of this executable.
+pub fn run(bench_args: &bench::Args, tidewire: &Path, json: bool) -> anyhow::Result<()> {
+    let args = &bench_args.tsdb;
+    check_ranges(args)?;
     let load = Load {
         hosts: args.hosts,
         hours: args.hours,
@@ -71,68 +69,68 @@ pub fn run(all: &bench::Args, this: &Path, json: bool) -> anyhow::Result<()> {
         clients: args.clients,
         questions: args.questions,
         rest: args.rest,
-        only: all.only.clone(),
+        only: bench_args.only.clone(),
     };
-    let found =
-        beside(this, json, |programs, listener| tsdb::run(&options, programs, &all.dir, listener))?;
+    let comparisons = run_with_programs(tidewire, json, |programs, listener| {
+        tsdb::run(&options, programs, &bench_args.dir, listener)
+    })?;
     if json {
-        for comparison in &found {
-            output::say(&serde_json::to_string(comparison)?);
-        }
-        return Ok(());
+        return print_json_lines(&comparisons);
     }
-    output::print(&table(&found));
+    output::print(&table(&comparisons));
     Ok(())
 }
 
-/// Runs a benchmark with the programs of this machine, until it ends or the user interrupts it.
-pub fn beside<T>(
-    this: &Path,
-    json: bool,
-    measure: impl FnOnce(&Programs<'_>, &mut Listener<'_>) -> Result<T, BenchError>,
-) -> anyhow::Result<T> {
-    // As nodes of `tidewire up`: they end when this process does.
-    let run = |words: &[String]| {
-        let mut command = Command::new(this);
-        command.args(["node", "exec", "--"]).args(words);
-        command
-    };
-    let stop = Stop::at_keyboard()?;
-    let mut line = Progress::new(json);
-    let mut listener = Listener {
-        progress: &mut |what: &str| line.show(|| what.to_owned()),
-        note: &mut |what: &str| output::note(&format!("note: {what}")),
-        stop: stop.flag(),
-    };
-    let found = measure(&Programs { tidewire: this, run: &run }, &mut listener);
-    line.clear();
-    if stop.is_set() {
-        // Its folders are gone by now.
-        std::process::exit(130);
+/// Checks the limits that the parser does not.
+fn check_ranges(args: &Args) -> Result<(), Usage> {
+    refuse_zero(args.hosts, "hosts")?;
+    refuse_zero(args.clients, "clients")?;
+    for &rows in &args.batch {
+        refuse_zero(rows, "batch")?;
     }
-    Ok(found?)
+    // In this form the condition also refuses NaN.
+    if !(args.hours > 0.0 && args.hours <= MAX_HOURS) {
+        return Err(Usage(format!("--hours {}: give more than 0, up to {MAX_HOURS}", args.hours)));
+    }
+    Ok(())
 }
 
-fn table(found: &[Comparison]) -> String {
+fn refuse_zero(value: usize, option: &str) -> Result<(), Usage> {
+    if value == 0 {
+        return Err(Usage(format!("--{option}: give 1 or more")));
+    }
+    Ok(())
+}
+
+/// A table with a column for each peer. All comparisons have the same peers.
+fn table(comparisons: &[Comparison]) -> String {
     let peers: Vec<&str> =
-        found.first().map(|first| first.peers.keys().copied().collect()).unwrap_or_default();
-    let upper: Vec<String> = peers.iter().map(|peer| format!(">{}", peer.to_uppercase())).collect();
-    let mut head = vec!["WHAT", "UNIT", ">TIDEWIRE"];
-    head.extend(upper.iter().map(String::as_str));
-    head.extend([">RATIO TO BEST", "ANSWERS"]);
-    let rows = found.iter().map(|comparison| {
-        let figure = &comparison.figure;
-        let digits = if figure.unit == "1/s" { 0 } else { 2 };
-        let mut row =
-            vec![figure.name.clone(), figure.unit.to_owned(), measured(figure.ours, digits)];
-        row.extend(peers.iter().map(|peer| measured(comparison.peers[*peer], digits)));
-        row.push(measured(figure.ratio, 2));
-        row.push(match comparison.agree {
-            Some(true) => "agree".to_owned(),
-            Some(false) => "DIFFER".to_owned(),
-            None => String::new(),
-        });
-        row
-    });
-    output::table(&head, rows)
+        comparisons.first().map(|first| first.peers.keys().copied().collect()).unwrap_or_default();
+    let peer_headers: Vec<String> =
+        peers.iter().map(|peer| format!(">{}", peer.to_uppercase())).collect();
+
+    let mut headers = vec!["WHAT", "UNIT", ">TIDEWIRE"];
+    headers.extend(peer_headers.iter().map(String::as_str));
+    headers.extend([">RATIO TO BEST", "ANSWERS"]);
+    output::table(&headers, comparisons.iter().map(|comparison| row(comparison, &peers)))
+}
+
+fn row(comparison: &Comparison, peers: &[&str]) -> Vec<String> {
+    let figure = &comparison.figure;
+    let decimals = if figure.unit == "1/s" { 0 } else { 2 };
+    let answers = match comparison.agree {
+        Some(true) => "agree",
+        Some(false) => "DIFFER",
+        None => "",
+    };
+
+    let mut row = vec![
+        figure.name.clone(),
+        figure.unit.to_owned(),
+        format_measurement(figure.ours, decimals),
+    ];
+    row.extend(peers.iter().map(|peer| format_measurement(comparison.peers[*peer], decimals)));
+    row.push(format_measurement(figure.ratio, 2));
+    row.push(answers.to_owned());
+    row
 }
