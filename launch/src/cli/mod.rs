@@ -1,4 +1,11 @@
 //! The command line: arguments and printing, with one folder per subject and one file per command.
+//!
+//! This file lists the commands and dispatches to them. The module of a command has its clap
+//! arguments (`Args`, or `Command` for subcommands) and a function `run`, whose parameter `json` is
+//! the global option `--json`. A new command also needs a place in `help::GROUPS`.
+//!
+//! Doc comments on clap's types and fields are the text of `--help`, so notes for maintainers stand
+//! there as plain comments.
 
 mod analytics;
 pub mod bus;
@@ -7,9 +14,11 @@ mod foreground;
 pub mod grammar;
 mod help;
 mod launch;
+mod paths;
 mod query;
 pub mod recording;
 mod server;
+mod style;
 pub mod tools;
 
 use clap::{Parser, Subcommand};
@@ -20,7 +29,8 @@ use self::bus::{bridge, idl, ingress, node, qos, sim, topic, why};
 use self::launch::{agent, check, demo, graph, init, latency, up};
 use self::query::{sql, stream};
 use self::recording::{
-    backup, compact, delete, export, import, info, prune, record, repair, replay, tier, verify,
+    backup, compact, delete, export, import, info, prune, record, repair, replay, restore, tier,
+    verify,
 };
 use self::server::{cluster, rules, serve, token, write};
 use self::tools::{bench, completion, doctor, man};
@@ -50,7 +60,7 @@ pub struct Cli {
     pub json: bool,
 
     /// DDS implementation: cyclone or rustdds [default: cyclone, if built in]
-    #[arg(long, global = true, value_name = "NAME", env = BACKEND_VARIABLE, hide_env_values = true, value_parser = backend, help_heading = "Global options")]
+    #[arg(long, global = true, value_name = "NAME", env = BACKEND_VARIABLE, hide_env_values = true, value_parser = parse_backend, help_heading = "Global options")]
     pub dds: Option<Backend>,
 
     /// Log more (-v: info, -vv: debug); RUST_LOG sets it in detail
@@ -106,7 +116,7 @@ pub enum Command {
     /// Back up a recording, also while it is written
     Backup(backup::BackupArgs),
     /// Restore a backup into a folder or a running server
-    Restore(backup::RestoreArgs),
+    Restore(restore::RestoreArgs),
     /// Remove old backups
     Prune(prune::Args),
     /// Run a full compaction of a recording
@@ -167,7 +177,7 @@ pub enum Command {
 }
 
 impl Command {
-    /// Whether the launcher has started it.
+    /// Whether the launcher behind `tidewire up` has started this process, and reads its output.
     fn is_launched(&self) -> bool {
         match self {
             Self::Node(command) => {
@@ -178,7 +188,8 @@ impl Command {
         }
     }
 
-    /// Whether its exit code is its result, as for a check.
+    /// Whether the exit code is the command's result, as for a check. Such a command runs to its
+    /// end even if its output cannot be written.
     fn exit_code_is_result(&self) -> bool {
         match self {
             Self::Demo(_)
@@ -203,16 +214,21 @@ impl Command {
 }
 
 impl Cli {
+    /// Runs the command. `benches` is `None` in a program that is built without the benchmarks.
     pub fn run(self, benches: Option<bench::Benches>) -> anyhow::Result<()> {
         let json = self.json;
-        output::set_reader(match (self.command.is_launched(), json) {
-            (true, _) => Reader::Launcher,
-            (false, true) => Reader::Json,
-            (false, false) => Reader::Person,
-        });
+        let reader = if self.command.is_launched() {
+            Reader::Launcher
+        } else if json {
+            Reader::Json
+        } else {
+            Reader::Person
+        };
+        output::set_reader(reader);
         if self.command.exit_code_is_result() {
             output::set_exit_code_is_result();
         }
+
         match self.command {
             Command::Demo(args) => demo::run(&args, json),
             Command::Init(args) => init::run(&args, json),
@@ -232,9 +248,9 @@ impl Cli {
             Command::Rules(command) => rules::run(&command, json),
             Command::Info(args) => info::run(&args, json),
             Command::Verify(args) => verify::run(&args, json),
-            Command::Backup(args) => backup::backup(&args, json),
+            Command::Backup(args) => backup::run(&args, json),
             Command::Prune(args) => prune::run(&args, json),
-            Command::Restore(args) => backup::restore(&args, json),
+            Command::Restore(args) => restore::run(&args, json),
             Command::Repair(args) => repair::run(&args, json),
             Command::Compact(args) => compact::run(&args, json),
             Command::Delete(args) => delete::run(&args, json),
@@ -265,8 +281,8 @@ impl Cli {
     }
 }
 
-/// A DDS backend that this build has.
-fn backend(name: &str) -> Result<Backend, BusError> {
+/// Parses the value of `--dds`, and refuses a backend that this build lacks.
+fn parse_backend(name: &str) -> Result<Backend, BusError> {
     let backend: Backend = name.parse()?;
     if backend.is_built_in() { Ok(backend) } else { Err(BusError::NotBuiltIn(backend)) }
 }

@@ -1,4 +1,7 @@
-//! `tidewire alert`: alert rules, evaluated until stopped or once.
+//! `tidewire alert`: evaluates a file of alert rules.
+//!
+//! It runs the node kind `alert` in the foreground, and prints each alert that fires or is
+//! resolved. With `--once` it only runs each rule's query, and notifies no receiver.
 
 use std::sync::mpsc::Sender;
 
@@ -33,19 +36,22 @@ pub struct Args {
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let rules = alert::load_rules(&args.params.rules)?;
     if rules.needs_recording() && args.params.dir.is_none() {
-        let what = "the rules query a recording: name its folder with -d DIR";
-        return Err(Usage(what.to_owned()).into());
+        let message = "the rules query a recording: name its folder with -d DIR";
+        return Err(Usage(message.to_owned()).into());
     }
-    if args.once { evaluate_once(args, &rules, json) } else { live(args, json) }
+    if args.once { evaluate_once(args, &rules, json) } else { evaluate_continuously(args, json) }
 }
 
-fn live(args: &Args, json: bool) -> anyhow::Result<()> {
+fn evaluate_continuously(args: &Args, json: bool) -> anyhow::Result<()> {
     let spec = NodeSpec::of(&args.bus, "alert", alert::KIND.name, args.params.to_params()?);
     let stop = Stop::at_keyboard()?;
     let counts = Counts::default();
-    let say = |alert: Alert| match json {
-        true => output::say(&value(&alert).to_string()),
-        false => output::event(&alert::line(&alert)),
+    let print = |alert: Alert| {
+        if json {
+            output::say(&alert_json(&alert).to_string());
+        } else {
+            output::event(&alert::line(&alert));
+        }
     };
     let node = |sender: Sender<Alert>| {
         // The receiver outlives the node.
@@ -53,41 +59,45 @@ fn live(args: &Args, json: bool) -> anyhow::Result<()> {
     };
     let status = |report: &Report| report.note.clone();
     let activity = args.limit.of(format!("evaluating {}", args.params.rules.display()));
-    foreground::run_printing(node, &stop, &counts, &activity, json, say, status)
+    foreground::run_printing(node, &stop, &counts, &activity, json, print, status)
 }
 
 fn evaluate_once(args: &Args, rules: &Rules, json: bool) -> anyhow::Result<()> {
-    let found = once(rules, args.params.dir.as_deref());
-    let (evaluated, mut alerts) = (found.len(), Vec::new());
+    let results = once(rules, args.params.dir.as_deref());
+    let evaluated = results.len();
+    let mut alerts = Vec::new();
     let mut failed = 0;
-    for found in found {
-        match found.alerts {
-            Ok(more) => alerts.extend(more),
-            Err(why) => {
+    for result in results {
+        match result.alerts {
+            Ok(firing) => alerts.extend(firing),
+            Err(error) => {
                 failed += 1;
                 output::note(&format!(
-                    "error: the alert {} cannot be evaluated: {why}",
-                    found.rule
+                    "error: the alert {} cannot be evaluated: {error}",
+                    result.rule
                 ));
             }
         }
     }
+
     if json {
-        output::json(&alerts.iter().map(value).collect::<Vec<_>>())?;
-    } else if alerts.is_empty() && failed == 0 {
-        output::say(&format!("{}: nothing would fire", number(evaluated as u64, "rule")));
+        output::json(&alerts.iter().map(alert_json).collect::<Vec<_>>())?;
     } else if !alerts.is_empty() {
-        let labels = |alert: &Alert| {
-            let labels = alert.labels.iter().filter(|(name, _)| *name != "alertname");
-            labels.map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(" ")
-        };
-        let rows = alerts.iter().map(|a| vec![a.rule().to_owned(), labels(a), a.text().to_owned()]);
-        output::print(&output::table(&["ALERT", "LABELS", "TEXT"], rows));
+        output::print(&output::table(&["ALERT", "LABELS", "TEXT"], alerts.iter().map(row)));
+    } else if failed == 0 {
+        output::say(&format!("{}: nothing would fire", number(evaluated as u64, "rule")));
     }
     if alerts.is_empty() && failed == 0 { Ok(()) } else { Err(AlreadyReported.into()) }
 }
 
-fn value(alert: &Alert) -> Value {
+fn row(alert: &Alert) -> Vec<String> {
+    // The label `alertname` is the rule's name, which has a column of its own.
+    let labels = alert.labels.iter().filter(|(name, _)| *name != "alertname");
+    let labels: Vec<String> = labels.map(|(name, value)| format!("{name}={value}")).collect();
+    vec![alert.rule().to_owned(), labels.join(" "), alert.text().to_owned()]
+}
+
+fn alert_json(alert: &Alert) -> Value {
     json!({
         "rule": alert.rule(),
         "id": alert.id(),

@@ -1,4 +1,7 @@
 //! `tidewire train --base NAME|DIR`: fine-tunes a pretrained forecaster on a recording.
+//!
+//! A forecaster is a folder, called a *checkpoint*. The fine-tuned one is kept only if it beats its
+//! base on held-out rows.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -11,85 +14,111 @@ use tidewire_models::bolt::{self, Checkpoint, FineTuned, MIN_STEPS, Stage, TuneO
 use super::train::Args;
 use crate::base::{Progress, Remedy, Usage, error, output, stdio};
 
-pub fn run(args: &Args, from: &Path, json: bool) -> anyhow::Result<()> {
+pub fn run(args: &Args, base_path: &Path, json: bool) -> anyhow::Result<()> {
     if let Some(option) = args.detector_option() {
-        let what =
+        let message =
             format!("{option} is for anomaly models: leave it out to fine-tune a forecaster");
-        return Err(Usage(what).into());
+        return Err(Usage(message).into());
     }
-    let start = Checkpoint::open(from)?;
-    if stdio::is_output(&args.output) {
-        return Err(Usage(
-            "--output cannot be `-`, because a forecaster is a folder: give a path".into(),
-        )
-        .into());
-    }
-    let has_model = Checkpoint::is_in(&args.output)
-        .remedy("give -o a new folder, or that of a fine-tuned model")
-        .with_context(|| format!("cannot write a model to {}", args.output.display()))?;
+    let base = Checkpoint::open(base_path)?;
+    let has_model = check_output(&args.output)?;
+
     let failed = || format!("cannot train on {}", args.dir.display());
     let stats = Arc::new(DetectStats::default());
     let recording = args.machines.recording(&args.dir, json).with_context(failed)?;
     let topic = args.topic_in(&recording)?;
-    let series = read(args, &recording, &topic, &stats).with_context(failed)?;
-    let values: Vec<&[f64]> = series.iter().map(|it| it.values.as_slice()).collect();
+    let series = read_series(args, &recording, &topic, &stats).with_context(failed)?;
+    let values: Vec<&[f64]> = series.iter().map(|series| series.values.as_slice()).collect();
 
+    let tuned = fine_tune(args, &base, &values, json).with_context(failed)?;
+
+    // The folder is usable afterwards, and a model in it is replaced only by a fine-tuned one.
+    let bytes = match &tuned.checkpoint {
+        Some(improved) => improved.save(&args.output)?,
+        None if has_model => 0,
+        None => base.save(&args.output)?,
+    };
+
+    let dir = args.output.display().to_string();
+    if json {
+        let model = Checkpoint::open(&args.output)?.describe();
+        output::json(&json!({
+            "file": dir,
+            "bytes": bytes,
+            "model": model,
+            "kept": tuned.checkpoint.is_some(),
+            "fine_tuning": tuned.report,
+        }))?;
+    } else {
+        print_result(&tuned, &dir, &topic, bytes, has_model);
+    }
+    error::left_out(stats.snapshot().damaged, &args.dir)
+}
+
+/// Fails unless a forecaster may be written to `dir`, and returns whether that has one already.
+fn check_output(dir: &Path) -> anyhow::Result<bool> {
+    if stdio::is_output(dir) {
+        let message = "--output cannot be `-`, because a forecaster is a folder: give a path";
+        return Err(Usage(message.into()).into());
+    }
+    Checkpoint::is_in(dir)
+        .remedy("give -o a new folder, or that of a fine-tuned model")
+        .with_context(|| format!("cannot write a model to {}", dir.display()))
+}
+
+fn fine_tune(
+    args: &Args,
+    base: &Checkpoint,
+    series: &[&[f64]],
+    json: bool,
+) -> anyhow::Result<FineTuned> {
     let mut options = TuneOptions { seed: args.seed, ..TuneOptions::default() };
     if args.epochs > 0 {
         options.epochs = args.epochs;
     }
-    let mut line = Progress::new(json);
-    let tuned = bolt::fine_tune(&start, &values, options, &mut |stage| {
-        line.show(|| match stage {
+    let mut progress = Progress::new(json);
+    let tuned = bolt::fine_tune(base, series, options, &mut |stage| {
+        progress.show(|| match stage {
             Stage::Encoding { done, windows } => format!("encoding window {done} of {windows}"),
             Stage::Training { epoch, epochs, loss } => {
                 format!("pass {epoch} of {epochs}, loss {loss:.5}")
             }
         });
     });
-    line.clear();
-    let FineTuned { checkpoint, report } = tuned.with_context(failed)?;
+    progress.clear();
+    Ok(tuned?)
+}
 
-    // The folder is usable afterwards, and a model in it is replaced only by a fine-tuned one.
-    let written = checkpoint.as_ref().or((!has_model).then_some(&start));
-    let bytes = written.map(|it| it.save(&args.output)).transpose()?.unwrap_or(0);
-    let (dir, kept) = (args.output.display().to_string(), checkpoint.is_some());
-    if json {
-        let model = Checkpoint::open(&args.output)?.describe();
-        let result = json!({ "file": dir, "bytes": bytes, "model": model, "kept": kept, "fine_tuning": report });
-        output::json(&result)?;
+fn print_result(tuned: &FineTuned, dir: &str, topic: &str, bytes: u64, had_model: bool) {
+    let report = &tuned.report;
+    let base = &report.from;
+    let result = if tuned.checkpoint.is_some() {
+        format!(
+            "{dir}: {base} fine-tuned on {} series of {topic}, {}",
+            report.series,
+            output::bytes(bytes)
+        )
+    } else if had_model {
+        format!("{dir}: left as it was, since fine-tuning did not improve {base}")
     } else {
-        let from = &report.from;
-        let used = report.series;
-        output::say(&match (kept, has_model) {
-            (true, _) => {
-                format!(
-                    "{dir}: {from} fine-tuned on {used} series of {topic}, {}",
-                    output::bytes(bytes)
-                )
-            }
-            (false, true) => {
-                format!("{dir}: left as it was, since fine-tuning did not improve {from}")
-            }
-            (false, false) => {
-                format!("{dir}: a copy of {from}, since fine-tuning did not improve it")
-            }
-        });
-        let (loss, before) = (report.loss, report.loss_before);
-        output::say(&format!(
-            "quantile loss on held-out rows: {loss:.4} fine-tuned, {before:.4} before"
+        format!("{dir}: a copy of {base}, since fine-tuning did not improve it")
+    };
+    output::say(&result);
+    output::say(&format!(
+        "quantile loss on held-out rows: {:.4} fine-tuned, {:.4} before",
+        report.loss, report.loss_before
+    ));
+
+    let skipped = report.skipped_series;
+    if skipped > 0 {
+        output::note(&format!(
+            "note: {skipped} series skipped: constant, or under {MIN_STEPS} steps"
         ));
-        if let skipped @ 1.. = report.skipped_series {
-            output::note(&format!(
-                "note: {skipped} series skipped: constant, or under {MIN_STEPS} steps"
-            ));
-        }
     }
-    error::left_out(stats.snapshot().damaged, &args.dir)
 }
 
 /// The chosen series, on the time grid that `forecast -d` uses.
-fn read(
+fn read_series(
     args: &Args,
     dir: &Path,
     topic: &str,
@@ -102,9 +131,9 @@ fn read(
     };
     options.every_ms = args.every_ms.unwrap_or(options.every_ms);
     let (start, end) = args.times()?;
-    let part = (start, end, &args.point[..]);
+    let selection = (start, end, &args.point[..]);
     let types = crate::base::bus::registry(&args.types)?;
-    let series = tidewire_detect::recorded_series(dir, &types, &options, part, stats)?;
+    let series = tidewire_detect::recorded_series(dir, &types, &options, selection, stats)?;
     anyhow::ensure!(
         !series.is_empty(),
         "{topic} has no rows there: check --point, --from and --to"

@@ -6,6 +6,7 @@ pub mod detect;
 mod fine_tune;
 pub mod forecast;
 pub mod incident;
+pub mod input;
 pub mod machines;
 pub mod model;
 pub mod series;

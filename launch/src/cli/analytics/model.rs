@@ -1,4 +1,9 @@
-//! `tidewire model`: inspects models, downloads pretrained ones, and swaps files under running detectors.
+//! `tidewire model`: inspects models, downloads pretrained ones, and swaps files under running
+//! detectors.
+//!
+//! A *detector* model is a `.twm` file, which running detectors reload when it changes. A swap
+//! keeps the old one beside it, as `NAME.previous`. A *forecaster* is a folder, called a
+//! checkpoint.
 
 use std::path::{Path, PathBuf};
 
@@ -53,50 +58,63 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
         Command::Show { models } => show(models, json),
         Command::Pull { name } => pull(name, json),
         Command::Swap { model, .. } | Command::Back { model } if model.is_dir() => {
-            let what = "is a folder, and only .twm files are swapped: restart a forecaster to change its model";
-            Err(Usage(format!("{} {what}", model.display())).into())
+            let reason = "is a folder, and only .twm files are swapped: restart a forecaster to \
+                 change its model";
+            Err(Usage(format!("{} {reason}", model.display())).into())
         }
-        Command::Swap { model, new } => {
-            let (old, next) = (Model::load(model)?, Model::load(new)?);
-            let header = next.header();
-            old.check_schema(&header.type_name, &header.fields)
-                .with_context(|| format!("{} cannot replace {}", new.display(), model.display()))?;
-            anyhow::ensure!(
-                old.header().topic == header.topic,
-                "{} is for topic {}, and {} for {}",
-                new.display(),
-                header.topic,
-                model.display(),
-                old.header().topic
-            );
-            old.save(&previous(model))?;
-            next.save(model)?;
-            print_active(model, &next, json)
-        }
-        Command::Back { model } => {
-            let before = previous(model);
-            let old = Model::load(&before)
-                .with_context(|| format!("{} has no previous model", model.display()))?;
-            // Renaming also works for a model that cannot be read.
-            let (aside, failed) = (model.with_extension("twm.aside"), |error| {
-                format!("cannot move {}: {error}", model.display())
-            });
-            std::fs::rename(model, &aside).map_err(failed).map_err(anyhow::Error::msg)?;
-            std::fs::rename(&before, model).map_err(failed).map_err(anyhow::Error::msg)?;
-            std::fs::rename(&aside, &before).map_err(failed).map_err(anyhow::Error::msg)?;
-            print_active(model, &old, json)
-        }
+        Command::Swap { model, new } => swap(model, new, json),
+        Command::Back { model } => roll_back(model, json),
     }
+}
+
+/// Replaces `model` with `new`, which must be for the same topic, type and fields.
+fn swap(model: &Path, new: &Path, json: bool) -> anyhow::Result<()> {
+    let old = Model::load(model)?;
+    let replacement = Model::load(new)?;
+    let header = replacement.header();
+    old.check_schema(&header.type_name, &header.fields)
+        .with_context(|| format!("{} cannot replace {}", new.display(), model.display()))?;
+    anyhow::ensure!(
+        old.header().topic == header.topic,
+        "{} is for topic {}, and {} for {}",
+        new.display(),
+        header.topic,
+        model.display(),
+        old.header().topic
+    );
+
+    old.save(&previous_path(model))?;
+    replacement.save(model)?;
+    print_active(model, &replacement, json)
+}
+
+/// Exchanges a model with the previous one, so that a second rollback undoes the first.
+fn roll_back(model: &Path, json: bool) -> anyhow::Result<()> {
+    let previous = previous_path(model);
+    let old = Model::load(&previous)
+        .with_context(|| format!("{} has no previous model", model.display()))?;
+
+    // Renaming also works for a model that cannot be read.
+    let rename = |from: &Path, to: &Path| {
+        std::fs::rename(from, to)
+            .map_err(|error| anyhow::anyhow!("cannot move {}: {error}", model.display()))
+    };
+    let aside = model.with_extension("twm.aside");
+    rename(model, &aside)?;
+    rename(&previous, model)?;
+    rename(&aside, &previous)?;
+    print_active(model, &old, json)
 }
 
 fn pull(given: &str, json: bool) -> anyhow::Result<()> {
     let name = Name::parse(given).map_err(|error| Usage(error.to_string()))?;
-    let mut line = Progress::new(json);
+    let mut progress = Progress::new(json);
     let pulled = Hub::from_env().pull(&name, &Cache::of_user(), &mut |done, total| {
-        line.show(|| format!("{name}: {} of {}", output::bytes(done), output::bytes(total)));
+        progress.show(|| format!("{name}: {} of {}", output::bytes(done), output::bytes(total)));
     });
-    line.clear();
+    progress.clear();
     let pulled = pulled?;
+
     if json {
         return output::json(&json!({
             "name": name.to_string(),
@@ -107,14 +125,15 @@ fn pull(given: &str, json: bool) -> anyhow::Result<()> {
         }));
     }
     let state = if pulled.downloaded { "downloaded to" } else { "up to date in" };
-    let (size, dir) = (output::bytes(pulled.bytes), pulled.dir.display());
+    let size = output::bytes(pulled.bytes);
+    let dir = pulled.dir.display();
     output::say(&format!("{name} ({size}): {state} {dir}"));
     output::note(&format!("use it with `tidewire forecast --model {given}`"));
     Ok(())
 }
 
 /// The path of the previous model.
-fn previous(model: &Path) -> PathBuf {
+fn previous_path(model: &Path) -> PathBuf {
     let mut name = model.as_os_str().to_owned();
     name.push(".previous");
     name.into()
@@ -130,42 +149,52 @@ fn print_active(file: &Path, model: &Model, json: bool) -> anyhow::Result<()> {
 }
 
 fn show(files: &[PathBuf], json: bool) -> anyhow::Result<()> {
-    let (mut detectors, mut forecasters, mut all) = (Vec::new(), Vec::new(), Vec::new());
+    let mut detectors = Vec::new();
+    let mut forecasters = Vec::new();
+    let mut objects = Vec::new();
     for file in files {
         if Checkpoint::is_meant_by(file) {
             let checkpoint = Checkpoint::open(file)?;
-            // Checks every tensor.
+            // Building the network checks every tensor.
             Bolt::new(&checkpoint)?;
-            let (dir, about) = (checkpoint.dir().display().to_string(), checkpoint.describe());
-            all.push(json!({ "file": dir, "model": about }));
-            forecasters.push((dir, about));
+            let dir = checkpoint.dir().display().to_string();
+            let description = checkpoint.describe();
+            objects.push(json!({ "file": dir, "model": description }));
+            forecasters.push((dir, description));
         } else {
             let model = Model::load(file)?;
-            all.push(json!({ "file": file.to_string_lossy(), "model": model.describe() }));
+            objects.push(json!({ "file": file.to_string_lossy(), "model": model.describe() }));
             detectors.push((file.as_path(), model));
         }
     }
     if json {
-        return output::json(&all);
+        return output::json(&objects);
     }
-    let tables = [
-        (!detectors.is_empty()).then(|| detector_table(&detectors)),
-        (!forecasters.is_empty()).then(|| forecaster_table(&forecasters)),
-    ];
-    output::print(&tables.into_iter().flatten().collect::<Vec<_>>().join("\n"));
-    if let [(_, model)] = &detectors[..] {
-        TrainingReport::of(model, None).iter().for_each(TrainingReport::print_learned);
+
+    let mut tables = Vec::new();
+    if !detectors.is_empty() {
+        tables.push(detector_table(&detectors));
+    }
+    if !forecasters.is_empty() {
+        tables.push(forecaster_table(&forecasters));
+    }
+    output::print(&tables.join("\n"));
+    if let [(_, model)] = &detectors[..]
+        && let Some(report) = TrainingReport::of(model, None)
+    {
+        report.print_learned();
     }
     Ok(())
 }
 
 fn forecaster_table(models: &[(String, Description)]) -> String {
-    let rows = models.iter().map(|(dir, about)| {
-        let from = about.fine_tuned.as_ref().and_then(|report| report["from"].as_str());
+    let rows = models.iter().map(|(dir, description)| {
+        let from = description.fine_tuned.as_ref().and_then(|report| report["from"].as_str());
         let [parameters, context, horizon] =
-            [about.parameters, about.context, about.horizon].map(|it| output::count(it as u64));
+            [description.parameters, description.context, description.horizon]
+                .map(|size| output::count(size as u64));
         let from = from.unwrap_or("-").into();
-        vec![dir.clone(), about.id.clone(), parameters, context, horizon, from]
+        vec![dir.clone(), description.id.clone(), parameters, context, horizon, from]
     });
     let headers = ["FOLDER", "MODEL", ">PARAMETERS", ">CONTEXT", ">HORIZON", "FINE-TUNED FROM"];
     output::table(&headers, rows)
@@ -183,7 +212,7 @@ fn detector_table(models: &[(&Path, Model)]) -> String {
             output::time(training.start),
             output::time(training.end),
             output::count(training.rows),
-            some(&training.series),
+            abbreviated(&training.series),
         ]
     });
     let headers = ["FILE", "MODEL", "TOPIC", "FIELDS", "TRAINED FROM", "TO", ">ROWS", "POINTS"];
@@ -191,10 +220,10 @@ fn detector_table(models: &[(&Path, Model)]) -> String {
 }
 
 /// The first of many names, and how many more there are.
-fn some(names: &[String]) -> String {
+fn abbreviated(names: &[String]) -> String {
     const MAX_NAMES: usize = 3;
-    match names.len().checked_sub(MAX_NAMES + 1) {
-        Some(more) => format!("{} and {} more", names[..MAX_NAMES].join(", "), more + 1),
-        None => names.join(", "),
+    if names.len() <= MAX_NAMES {
+        return names.join(", ");
     }
+    format!("{} and {} more", names[..MAX_NAMES].join(", "), names.len() - MAX_NAMES)
 }

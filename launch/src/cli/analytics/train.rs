@@ -1,17 +1,24 @@
-//! `tidewire train`: a model of normal operation from a recording, or a fine-tuned forecaster.
+//! `tidewire train`: learns a model of normal operation from a recording, for `tidewire detect`.
+//!
+//! A model of *relations* predicts each field of a row from the others. The models of *windows*
+//! judge several successive rows at once. If `--base` names a pretrained forecaster, the command
+//! fine-tunes that instead, in [`super::fine_tune`].
 
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use serde_json::json;
 use tidewire_detect::{TrainOptions, Trained, TrainedRelations};
+use tidewire_idl::TypeRegistry;
 use tidewire_models::bolt::Checkpoint;
+use tidewire_models::relations::Trial;
 use tidewire_models::{Kind, Model, relations};
 
 use super::training_report::TrainingReport;
 use crate::base::time::{Range, instant, millis};
 use crate::base::{Progress, Usage, error, output, stdio};
 use crate::cli::analytics::machines::{MachineColumns, table_of_file};
+use crate::cli::paths::is_same_file;
 
 #[derive(Debug, clap::Args)]
 #[command(
@@ -91,6 +98,8 @@ enum TimeOrModel {
     Model(PathBuf),
 }
 
+/// A model that exists wins over a time. What is neither, but looks like the path or name of a
+/// model, counts as a model, so that the error says that this is missing.
 fn time_or_model(text: &str) -> Result<TimeOrModel, Usage> {
     let path = Path::new(text);
     let is_model = path.is_file() || Checkpoint::is_in(path).unwrap_or(false);
@@ -115,10 +124,9 @@ impl Args {
 
     fn check_output(&self) -> Result<(), Usage> {
         stdio::refuse_terminal(&self.output, "a model")?;
-        let Ok(output) = self.output.canonicalize() else { return Ok(()) };
-        if self.dir.canonicalize().is_ok_and(|input| input == output) {
-            let what = "has the data to train on: give -o another name, such as model.twm";
-            return Err(Usage(format!("{} {what}", self.output.display())));
+        if is_same_file(&self.output, &self.dir) {
+            let message = "has the data to train on: give -o another name, such as model.twm";
+            return Err(Usage(format!("{} {message}", self.output.display())));
         }
         Ok(())
     }
@@ -143,13 +151,17 @@ impl Args {
         let has_windows = self.window > 0 || self.hop > 0 || self.decimate > 0;
         match self.kind.as_deref() {
             Some(relations::KIND) if has_windows => {
-                let what = "a model of relations takes rows as they are: leave out --window, --hop and --decimate";
-                Err(Usage(what.into()).into())
+                let message = "a model of relations takes rows as they are: leave out --window, \
+                     --hop and --decimate";
+                Err(Usage(message.into()).into())
             }
             Some(relations::KIND) => Ok(None),
-            Some(kind) => Ok(Some(
-                kind.parse().map_err(|what| Usage(format!("{what}, {}", relations::KIND)))?,
-            )),
+            Some(kind) => {
+                // The error ends with a list of the kinds, which lacks that of relations.
+                let kind =
+                    kind.parse().map_err(|error| Usage(format!("{error}, {}", relations::KIND)))?;
+                Ok(Some(kind))
+            }
             None => {
                 let base = base.map(Model::load).transpose()?;
                 let is_of_windows =
@@ -174,15 +186,18 @@ impl Args {
 }
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    let (base, (start, end)) = (args.base()?, args.times()?);
+    let base = args.base()?;
+    let (start, end) = args.times()?;
     if let Some(base) = base.filter(|base| Checkpoint::is_meant_by(base)) {
         return super::fine_tune::run(args, base, json);
     }
     args.check_output()?;
     if args.every_ms.is_some() {
-        let what = "--every is for fine-tuning a forecaster with --base: for an anomaly model use --decimate";
-        return Err(Usage(what.into()).into());
+        let message = "--every is for fine-tuning a forecaster with --base: for an anomaly model \
+             use --decimate";
+        return Err(Usage(message.into()).into());
     }
+
     let window_kind = args.window_kind(base)?;
     let types = crate::base::bus::registry(&args.types)?;
     let dir = args.machines.recording(&args.dir, json)?;
@@ -202,67 +217,105 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     };
     options.fit.epochs = args.epochs;
     options.fit.seed = args.seed;
-    let mut line = Progress::new(json);
-    let trained = if let Some(kind) = window_kind {
-        let trained =
-            tidewire_detect::learn(&dir, &types, &TrainOptions { kind, ..options }, &mut |p| {
-                line.show(|| {
-                    format!("{}: pass {} of {}, loss {:.5}", p.kind, p.epoch, p.epochs, p.loss)
-                });
+
+    let (Trained { model, damaged }, trial) = train(&dir, &types, options, window_kind, json)
+        .with_context(|| format!("cannot train on {}", args.dir.display()))?;
+    let bytes = save(&model, &args.output)?;
+    let report = TrainingReport::of(&model, trial);
+    if json {
+        output::json(&json!({
+            "file": args.output,
+            "bytes": bytes,
+            "model": model.describe(),
+            "report": report,
+        }))?;
+    } else {
+        print_result(&model, report.as_ref(), &args.output, bytes);
+    }
+    error::left_out(damaged, &args.dir)
+}
+
+/// Trains a model of `window_kind`, or else of relations. Only that has a trial on held-back rows.
+fn train(
+    dir: &Path,
+    types: &TypeRegistry,
+    options: TrainOptions,
+    window_kind: Option<Kind>,
+    json: bool,
+) -> anyhow::Result<(Trained, Option<Trial>)> {
+    let mut progress = Progress::new(json);
+    let outcome = if let Some(kind) = window_kind {
+        let options = TrainOptions { kind, ..options };
+        let trained = tidewire_detect::learn(dir, types, &options, &mut |pass| {
+            progress.show(|| {
+                format!(
+                    "{}: pass {} of {}, loss {:.5}",
+                    pass.kind, pass.epoch, pass.epochs, pass.loss
+                )
             });
+        });
         trained.map(|trained| (trained, None)).map_err(Into::into)
     } else {
-        line.show(|| format!("reading {}", options.topic));
-        let trained = tidewire_detect::learn_relations(&dir, &types, &options, &mut |done| {
-            line.show(|| format!("training: {:.0} %", 100.0 * done));
+        progress.show(|| format!("reading {}", options.topic));
+        let trained = tidewire_detect::learn_relations(dir, types, &options, &mut |done| {
+            progress.show(|| format!("training: {:.0} %", 100.0 * done));
         });
         trained.map(|TrainedRelations { trained, trial }| (trained, trial))
     };
-    line.clear();
-    let (Trained { model, damaged }, trial) =
-        trained.with_context(|| format!("cannot train on {}", args.dir.display()))?;
-    let bytes = if stdio::is_output(&args.output) {
+    progress.clear();
+    Ok(outcome?)
+}
+
+/// Writes a model, and returns its size.
+fn save(model: &Model, file: &Path) -> anyhow::Result<u64> {
+    // `Model::save` renames a file into place, which must not happen to standard output.
+    if stdio::is_output(file) {
         let content = model.to_bytes()?;
-        std::fs::write(&args.output, &content)?;
-        content.len() as u64
-    } else {
-        model.save(&args.output)?;
-        std::fs::metadata(&args.output).map_or(0, |m| m.len())
-    };
-    let header = model.header();
-    let report = TrainingReport::of(&model, trial);
-    if json {
-        output::json(
-            &json!({ "file": args.output, "bytes": bytes, "model": model.describe(), "report": report }),
-        )?;
-        return error::left_out(damaged, &args.dir);
+        std::fs::write(file, &content)?;
+        return Ok(content.len() as u64);
     }
+    model.save(file)?;
+    Ok(std::fs::metadata(file).map_or(0, |metadata| metadata.len()))
+}
+
+fn print_result(model: &Model, report: Option<&TrainingReport<'_>>, file: &Path, bytes: u64) {
+    let header = model.header();
     output::say(&format!(
         "{}: {} on {} ({}), {}",
-        args.output.display(),
+        file.display(),
         header.id,
         header.topic,
         header.fields.join(", "),
         output::bytes(bytes)
     ));
-    report.iter().for_each(TrainingReport::print);
-    if let Some(start) = model.start() {
-        let (error, own) = (start.error, start.own_error);
-        output::say(&if start.from_other {
-            let taken = if report.is_some() { "kept the relations of" } else { "fine-tuned from" };
-            format!(
-                "{taken} the other model: error {error:.4} on held-out rows, {own:.4} from scratch"
-            )
-        } else {
-            format!(
-                "trained from scratch: error {own:.4} on held-out rows, {error:.4} with the other model"
-            )
-        });
-        if start.from_other && error > own {
-            output::say(
-                "the other model is less exact here, but knows conditions that a short history lacks",
-            );
-        }
+    if let Some(report) = report {
+        report.print();
     }
-    error::left_out(damaged, &args.dir)
+    print_comparison_with_base(model);
+}
+
+/// With `--base`, says whether training started from that model or from scratch, and both errors.
+fn print_comparison_with_base(model: &Model) {
+    let Some(start) = model.start() else { return };
+    let with_base = start.error;
+    let from_scratch = start.own_error;
+    if !start.from_other {
+        output::say(&format!(
+            "trained from scratch: error {from_scratch:.4} on held-out rows, {with_base:.4} with \
+             the other model"
+        ));
+        return;
+    }
+
+    let verb =
+        if model.relations().is_some() { "kept the relations of" } else { "fine-tuned from" };
+    output::say(&format!(
+        "{verb} the other model: error {with_base:.4} on held-out rows, {from_scratch:.4} from \
+         scratch"
+    ));
+    if with_base > from_scratch {
+        output::say(
+            "the other model is less exact here, but knows conditions that a short history lacks",
+        );
+    }
 }

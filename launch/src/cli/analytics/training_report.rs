@@ -1,4 +1,9 @@
-//! What `tidewire train` says about a model of relations: what it has learned, and whether that is worth having.
+//! What `tidewire train` says about a model of relations: what it has learned, and whether that is
+//! worth having.
+//!
+//! Such a model predicts each field from the fields that it *follows*. A [`Trial`] runs it on rows
+//! that were held back from training, and compares its false alarms with those of an untrained
+//! detector. The structs are also the output of `--json`.
 
 use serde::Serialize;
 use tidewire_models::Model;
@@ -10,23 +15,24 @@ const MAX_SHOWN_RELATIONS: usize = 10;
 
 #[derive(Serialize)]
 pub struct TrainingReport<'a> {
-    /// The closest comes first.
+    /// The best explained field comes first.
     relations: Vec<Relation<'a>>,
-    /// The fields whose spectrum it knows.
+    /// The fields whose spectrum the model knows.
     spectra: Vec<&'a str>,
     outages: Option<Outages<'a>>,
     /// The machines that are much larger or smaller than the others.
     other_sizes: Vec<&'a str>,
     held_back: Option<Trial>,
+    /// The model has learned neither relations nor spectra, and has not lowered the false alarms.
     adds_nothing: bool,
 }
 
 #[derive(Serialize)]
 struct Relation<'a> {
     field: &'a str,
-    /// The share of its variance.
+    /// The share of the field's variance that the others explain.
     explained: f32,
-    /// It is empty if they are many.
+    /// The fields that it follows. The list is empty if they are many.
     follows: Vec<&'a str>,
 }
 
@@ -39,23 +45,24 @@ struct Outages<'a> {
 }
 
 impl<'a> TrainingReport<'a> {
-    /// `None` for another kind of model.
+    /// Returns `None` unless the model is one of relations.
     pub fn of(model: &'a Model, held_back: Option<Trial>) -> Option<Self> {
         let learned = model.relations()?;
         let fields = &model.header().fields;
         let mut relations = Vec::new();
         let mut spectra = Vec::new();
-        for (at, field) in fields.iter().enumerate() {
-            if let Some(explained) = learned.explained(at) {
+        for (index, field) in fields.iter().enumerate() {
+            if let Some(explained) = learned.explained(index) {
                 let follows =
-                    learned.leaders(at).into_iter().map(|other| &*fields[other]).collect();
+                    learned.leaders(index).into_iter().map(|other| &*fields[other]).collect();
                 relations.push(Relation { field, explained, follows });
             }
-            if learned.has_bands(at) {
+            if learned.has_bands(index) {
                 spectra.push(field.as_str());
             }
         }
         relations.sort_by(|one, other| other.explained.total_cmp(&one.explained));
+
         let is_quieter = held_back.is_some_and(|trial| trial.trained.rows < trial.untrained.rows);
         let adds_nothing = relations.is_empty() && spectra.is_empty() && !is_quieter;
         let outages = learned.outages().map(|found| Outages {
@@ -85,7 +92,9 @@ impl<'a> TrainingReport<'a> {
                 output::plain(&self.spectra.join(", "))
             ));
         }
-        self.outages.iter().for_each(Outages::print);
+        if let Some(outages) = &self.outages {
+            outages.print();
+        }
         if !self.other_sizes.is_empty() {
             let names = self.other_sizes.iter().map(|series| machine_name(series));
             let names = Vec::from_iter(names).join(", ");
@@ -94,6 +103,7 @@ impl<'a> TrainingReport<'a> {
         }
     }
 
+    /// Prints what the model has learned, its trial, and whether it adds anything.
     pub fn print(&self) {
         self.print_learned();
         match &self.held_back {
@@ -107,15 +117,18 @@ impl<'a> TrainingReport<'a> {
         }
         if self.adds_nothing {
             output::say(
-                "no field follows the others: the model adds nothing to `tidewire detect` but a start without warm-up",
+                "no field follows the others: the model adds nothing to `tidewire detect` but a \
+                 start without warm-up",
             );
         } else if self.relations.is_empty() && self.spectra.is_empty() {
             output::say(
-                "no field follows the others: the model adds nothing to `tidewire detect` but fewer false alarms",
+                "no field follows the others: the model adds nothing to `tidewire detect` but \
+                 fewer false alarms",
             );
         }
     }
 
+    /// Gives the likely reason if the model has more rows in alarm than an untrained detector.
     fn explain_alarms(&self, trial: &Trial) {
         if trial.trained.rows <= trial.untrained.rows {
             return;
@@ -123,7 +136,8 @@ impl<'a> TrainingReport<'a> {
         output::note(if self.outages.is_some() {
             "stops and faults in the held-back rows count as false alarms here"
         } else {
-            "the last rows are unlike the earlier ones: if the machine was healthy, train on a longer time"
+            "the last rows are unlike the earlier ones: if the machine was healthy, train on a \
+             longer time"
         });
     }
 }
@@ -134,7 +148,8 @@ impl Outages<'_> {
         let periods = output::number(self.periods as u64, "period");
         let field = output::plain(self.field);
         output::say(&format!(
-            "not learned, as stops or faults: {rows} in {periods}, where {field} is far from what the others predict"
+            "not learned, as stops or faults: {rows} in {periods}, where {field} is far from \
+             what the others predict"
         ));
     }
 }
@@ -147,7 +162,8 @@ impl Relation<'_> {
     }
 }
 
-/// The series of a file have no collection point before their tags, and its only machine has no name.
+/// The series of a file have no collection point before their tags, and its only machine has no
+/// name.
 fn machine_name(series: &str) -> &str {
     match series.trim_start_matches('/') {
         "" => "this one",
@@ -156,8 +172,8 @@ fn machine_name(series: &str) -> &str {
 }
 
 fn print_trial(trial: &Trial) {
-    let both = [("with the model", trial.trained), ("untrained", trial.untrained)];
-    let rows = both.map(|(detector, FalseAlarms { alarms, rows })| {
+    let detectors = [("with the model", trial.trained), ("untrained", trial.untrained)];
+    let rows = detectors.map(|(detector, FalseAlarms { alarms, rows })| {
         let share = 100.0 * rows as f64 / trial.rows as f64;
         vec![detector.to_owned(), alarms.to_string(), format!("{share:.1} %")]
     });

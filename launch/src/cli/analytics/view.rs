@@ -1,4 +1,7 @@
-//! `tidewire view`: samples and anomalies in Rerun, live or from a recording.
+//! `tidewire view`: shows samples and anomalies in the viewer Rerun, live or from a recording.
+//!
+//! The node kind `view` reads from the bus. So a recording is replayed into a private domain on
+//! this host, which the node then watches. Only `--save` converts a recording directly.
 
 use std::path::{Path, PathBuf};
 
@@ -10,12 +13,20 @@ use crate::base::bus::Network;
 use crate::base::time::Range;
 use crate::base::{Activity, Bus, Counts, NodeSpec, Report, Stop, Usage, output};
 use crate::cli::foreground;
+use crate::cli::recording::import_cache;
 use crate::kinds::params::Declared;
 use crate::kinds::shared::rerun;
 use crate::kinds::{self, view};
 
 /// The replay that feeds the viewer stays on this host: a recording may hold commands for a robot.
 const LOOPBACK: &str = "127.0.0.1";
+
+/// The replay takes one of these high domains, which are seldom used.
+const FIRST_PRIVATE_DOMAIN: u16 = 190;
+const PRIVATE_DOMAINS: u32 = 40;
+
+/// How long the replay waits for the viewer's readers.
+const READER_TIMEOUT_S: f64 = 10.0;
 
 #[derive(Debug, clap::Args)]
 #[command(
@@ -55,26 +66,30 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         ))
         .into());
     }
-    let path = args.dir.as_ref().or(args.old_dir.as_ref());
-    args.range.needs(path.map(PathBuf::as_path))?;
-    let dir =
-        path.map(|path| crate::cli::recording::import_cache::folder(path, json)).transpose()?;
-    let name = path.map(|path| {
-        rerun::name(&if path.is_file() { path.with_extension("") } else { path.clone() })
-    });
-    let name = name.unwrap_or_default();
+
+    let path = args.dir.as_deref().or(args.old_dir.as_deref());
+    args.range.needs(path)?;
+    let dir = path.map(|path| import_cache::folder(path, json)).transpose()?;
+    let name = path.map(name_in_viewer).unwrap_or_default();
     if let (Some(dir), Some(file)) = (&dir, &args.params.target.save) {
-        return save((dir, &name), file, args, json);
+        return save(dir, &name, file, args, json);
     }
+
     let stop = Stop::at_keyboard()?;
     let counts = Counts::default();
     let mut params = args.params.to_params()?;
     params["name"] = json!(args.bus.name);
     if dir.is_some() {
         // Only this process is in that domain.
-        params["sites"] = json!([{ "name": name, "domain": private_domain(), "interfaces": [LOOPBACK], "peers": [] }]);
+        params["sites"] = json!([{
+            "name": name,
+            "domain": private_domain(),
+            "interfaces": [LOOPBACK],
+            "peers": [],
+        }]);
     }
     let spec = NodeSpec::of(&args.bus, "view", view::KIND.name, params);
+
     let shown = match path {
         Some(path) => path.display().to_string(),
         None if args.params.sites.is_empty() => format!("domain {}", args.bus.domain),
@@ -92,22 +107,29 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// The viewer shows a recording under the name of its folder, or of its file without the extension.
+fn name_in_viewer(path: &Path) -> String {
+    if path.is_file() { rerun::name(&path.with_extension("")) } else { rerun::name(path) }
+}
+
 /// Writes an .rrd file directly, without a replay.
-fn save((dir, name): (&Path, &str), file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
+fn save(dir: &Path, name: &str, file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
     let recording = tidewire_store::StoreReader::open(dir)?;
     crate::base::shards::warn_if_share(dir);
-    let sees = |topic: &str| {
-        !args.params.exclude.iter().any(|other| tidewire_qos::names::is_called(topic, other))
+    let is_shown = |topic: &str| {
+        !args.params.exclude.iter().any(|excluded| tidewire_qos::names::is_called(topic, excluded))
     };
     let types = args.bus.registry()?;
     let (from, to) = args.range.times()?;
     let times = from.unwrap_or(i64::MIN)..=to.map_or(i64::MAX, |to| to.saturating_sub(1));
-    let unknown =
-        Recorded { sees: &sees, types, times, ..Recorded::all(name) }.save(&recording, file)?;
+    let undecoded =
+        Recorded { sees: &is_shown, types, times, ..Recorded::all(name) }.save(&recording, file)?;
+
     let mut note = format!("wrote {}", file.display());
-    if unknown > 0 {
+    if undecoded > 0 {
         note.push_str(&format!(
-            " ({unknown} samples not shown: they are malformed, or their types are unknown and need --types)"
+            " ({undecoded} samples not shown: they are malformed, or their types are unknown and \
+             need --types)"
         ));
     }
     output::note(&note);
@@ -128,6 +150,7 @@ fn play(
     // Fail before a viewer opens: a folder that is not a recording is the likeliest error.
     tidewire_store::StoreReader::open(dir)?;
     let (from, to) = args.range.times()?;
+
     std::thread::scope(|scope| {
         let viewer = scope.spawn(|| kinds::run(spec, stop, counts));
         stop.wait_or(|| viewer.is_finished() || counts.get().ready);
@@ -137,7 +160,7 @@ fn play(
                 to,
                 rate: args.rate,
                 keep_timestamps: true,
-                wait: 10.0,
+                wait: READER_TIMEOUT_S,
                 ..ReplayOptions::new(dir)
             };
             let network = Network { interfaces: vec![LOOPBACK.into()], peers: Vec::new() };
@@ -156,9 +179,11 @@ fn play(
     })
 }
 
-/// High domains are seldom used; the process id keeps two viewers apart. The ROS 2 nodes of this host must not hear the replay.
+/// The process id keeps two viewers apart. The ROS 2 nodes of this host must not hear the replay,
+/// so their domain is skipped.
 fn private_domain() -> u16 {
-    let domain = 190 + (std::process::id() % 40) as u16;
-    let is_of_ros = crate::base::ros::domain().is_ok_and(|of_ros| of_ros == Some(domain));
-    if is_of_ros { domain + 1 } else { domain }
+    let domain = FIRST_PRIVATE_DOMAIN + (std::process::id() % PRIVATE_DOMAINS) as u16;
+    let is_used_by_ros =
+        crate::base::ros::domain().is_ok_and(|ros_domain| ros_domain == Some(domain));
+    if is_used_by_ros { domain + 1 } else { domain }
 }

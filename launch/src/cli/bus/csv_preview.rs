@@ -1,39 +1,61 @@
-//! `tidewire sim csv --head`: what a file would publish.
+//! `tidewire sim csv --head`: shows what a CSV file would publish.
+//!
+//! Each row becomes a sample of an IDL type, and each column one of that type's *members*.
 
-use serde_json::json;
+use serde_json::{Value, json};
 use tidewire_sim::csv::{Options, Preview};
 
 use crate::base::table::Column;
 use crate::base::{Bus, output};
 
-/// In ns. Times that do not count from 1970 are smaller.
-const YEAR: i64 = 365 * 86_400 * 1_000_000_000;
+/// A file whose times all fall within the first year after 1970 does not count them from 1970.
+const YEAR_NS: i64 = 365 * 86_400 * 1_000_000_000;
 
 /// Prints how the file is read and its first `rows`; publishes nothing.
 pub fn run(options: Options, bus: &Bus, rows: usize, json: bool) -> anyhow::Result<()> {
     let preview = Preview::new(&options, &bus.registry()?, rows)?;
-    let (first, last) = preview.span;
     if json {
-        let members = preview.members.iter().map(|member| {
-            json!({ "member": member.member, "type": member.kind, "column": member.column, "unit": member.unit })
-        });
-        let samples = preview.first.iter().map(|(time, value)| {
+        return output::json(&to_json(&options, &preview));
+    }
+    print_overview(&options, &preview);
+    output::print(&format!("\n{}", member_table(&preview)));
+    if !preview.first.is_empty() {
+        output::print(&format!("\n{}", sample_table(&preview)));
+    }
+    Ok(())
+}
+
+fn to_json(options: &Options, preview: &Preview) -> Value {
+    let (first, last) = preview.span;
+    let members = preview.members.iter().map(|member| {
+        json!({
+            "member": member.member,
+            "type": member.kind,
+            "column": member.column,
+            "unit": member.unit,
+        })
+    });
+    let samples = preview.first.iter().map(|(time, value)| {
             json!({ "time": output::time(*time), "time_ns": time, "value": value.to_json() })
         });
-        let facts = preview.facts.iter().map(|(name, fact)| ((*name).to_owned(), json!(fact)));
-        return output::json(&json!({
-            "topic": options.topic,
-            "type": preview.type_name,
-            "members": members.collect::<Vec<_>>(),
-            "labels": preview.labels,
-            "samples": preview.samples,
-            "first_ns": first,
-            "last_ns": last,
-            "reading": facts.collect::<serde_json::Map<_, _>>(),
-            "guesses": preview.guesses,
-            "first": samples.collect::<Vec<_>>(),
-        }));
-    }
+    let facts = preview.facts.iter().map(|(name, fact)| ((*name).to_owned(), json!(fact)));
+    json!({
+        "topic": options.topic,
+        "type": preview.type_name,
+        "members": members.collect::<Vec<_>>(),
+        "labels": preview.labels,
+        "samples": preview.samples,
+        "first_ns": first,
+        "last_ns": last,
+        "reading": facts.collect::<serde_json::Map<_, _>>(),
+        "guesses": preview.guesses,
+        "first": samples.collect::<Vec<_>>(),
+    })
+}
+
+/// Prints what was detected about the file's layout, and what had to be guessed.
+fn print_overview(options: &Options, preview: &Preview) {
+    let (first, last) = preview.span;
     output::say(&format!(
         "{}: {} samples of {}, {} to {}",
         output::plain(&options.topic),
@@ -48,14 +70,17 @@ pub fn run(options: Options, bus: &Bus, rows: usize, json: bool) -> anyhow::Resu
     for guess in &preview.guesses {
         output::say(&format!("  note: {}", output::plain(guess)));
     }
-    if last < YEAR {
+    if last < YEAR_NS {
         output::say("  note: `--stamp-now` stamps the samples with the time of writing");
     }
     if !preview.labels.is_empty() {
         let labels = preview.labels.join(", ");
         output::say(&format!("  labels, on {}_label: {}", options.topic, output::plain(&labels)));
     }
-    let members = preview.members.iter().map(|member| {
+}
+
+fn member_table(preview: &Preview) -> String {
+    let rows = preview.members.iter().map(|member| {
         let column = member.column.clone().unwrap_or_else(|| "--point".into());
         let column = match &member.unit {
             Some(unit) if !column.contains(unit.as_str()) => format!("{column} [{unit}]"),
@@ -63,20 +88,26 @@ pub fn run(options: Options, bus: &Bus, rows: usize, json: bool) -> anyhow::Resu
         };
         vec![member.member.clone(), member.kind.to_owned(), column]
     });
-    output::print(&format!("\n{}", output::table(&["MEMBER", "TYPE", "COLUMN"], members)));
-    let names: Vec<_> = preview.members.iter().map(|it| output::plain(&it.member)).collect();
-    let titles = ["time"].into_iter().chain(names.iter().map(|name| &**name));
-    let titles: Vec<_> = titles.map(|title| Column::named(title, false)).collect();
-    let samples = preview.first.iter().map(|(time, value)| {
-        let values =
-            preview.members.iter().map(|it| match value.get(&it.member).map(|it| it.to_json()) {
-                Some(serde_json::Value::String(text)) => output::plain(&text).into_owned(),
-                other => other.map(|it| it.to_string()).unwrap_or_default(),
+    output::table(&["MEMBER", "TYPE", "COLUMN"], rows)
+}
+
+fn sample_table(preview: &Preview) -> String {
+    let names: Vec<_> =
+        preview.members.iter().map(|member| output::plain(&member.member)).collect();
+    let mut titles = vec![Column::named("time", false)];
+    titles.extend(names.iter().map(|name| Column::named(name, false)));
+
+    let mut rows = Vec::new();
+    for (time, sample) in &preview.first {
+        let mut row = vec![output::time(*time)];
+        for member in &preview.members {
+            row.push(match sample.get(&member.member).map(|value| value.to_json()) {
+                Some(Value::String(text)) => output::plain(&text).into_owned(),
+                Some(other) => other.to_string(),
+                None => String::new(),
             });
-        [output::time(*time)].into_iter().chain(values).collect()
-    });
-    if !preview.first.is_empty() {
-        output::print(&format!("\n{}", output::table_of(&titles, &samples.collect::<Vec<_>>())));
+        }
+        rows.push(row);
     }
-    Ok(())
+    output::table_of(&titles, &rows)
 }

@@ -1,4 +1,6 @@
-//! `tidewire idl`: checks and prints types.
+//! `tidewire idl`: checks files of IDL and ROS 2 types, and prints types.
+//!
+//! The *shipped* types are those that are built into Tidewire.
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
@@ -7,7 +9,11 @@ use anyhow::Context;
 use serde_json::json;
 use tidewire_idl::IdlError;
 
+use super::type_outline::describe;
 use crate::base::{AlreadyReported, Remedy, output};
+
+/// The error for an unknown type names at most this many similar ones.
+const MAX_SUGGESTIONS: usize = 3;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
@@ -45,10 +51,13 @@ fn check(paths: &[PathBuf], json: bool) -> anyhow::Result<()> {
     let mut results = Vec::new();
     let mut failed = false;
     let mut reported = HashSet::new();
+
+    // The files of one folder may include those of another.
     let mut shipped = tidewire_types::registry();
     for folder in paths.iter().filter(|path| path.is_dir()) {
         shipped.include_dir(folder);
     }
+
     for path in paths {
         if json {
             // In JSON, each path has its own result.
@@ -61,30 +70,42 @@ fn check(paths: &[PathBuf], json: bool) -> anyhow::Result<()> {
         let error = (!errors.is_empty()).then(|| render_errors(&errors, &mut reported));
         failed |= error.is_some();
         if !json {
-            match &error {
-                Some(error) if error.is_empty() => {}
-                Some(error) => output::note(error),
-                None => {
-                    let plural = if types.len() == 1 { "" } else { "s" };
-                    let (path, count) = (path.display(), types.len());
-                    output::say(&format!("{path}: fine, {count} type{plural}"));
-                }
-            }
+            print_result(path, types.len(), error.as_deref());
         }
         results
             .push(json!({ "path": path, "ok": error.is_none(), "types": types, "error": error }));
     }
+
     if json {
         output::json(&results)?;
     }
     if failed { Err(AlreadyReported.into()) } else { Ok(()) }
 }
 
-/// Renders each error once. An error in an included file is found again with every file that includes it.
-fn render_errors(
-    errors: &[IdlError],
-    reported: &mut HashSet<(PathBuf, usize, usize, String)>,
-) -> String {
+fn print_result(path: &Path, type_count: usize, errors: Option<&str>) {
+    match errors {
+        // All its errors have been printed for an earlier path.
+        Some("") => {}
+        Some(errors) => output::note(errors),
+        None => {
+            let plural = if type_count == 1 { "" } else { "s" };
+            output::say(&format!("{}: fine, {type_count} type{plural}", path.display()));
+        }
+    }
+}
+
+/// Identifies a diagnostic, by whichever path its file was reached.
+#[derive(PartialEq, Eq, Hash)]
+struct DiagnosticKey {
+    file: PathBuf,
+    line: usize,
+    column: usize,
+    message: String,
+}
+
+/// Renders each error once. An error in an included file is found again with every file that
+/// includes it.
+fn render_errors(errors: &[IdlError], reported: &mut HashSet<DiagnosticKey>) -> String {
     let mut texts = Vec::new();
     for error in errors {
         if error.diagnostics().is_empty() {
@@ -94,12 +115,13 @@ fn render_errors(
             // An included file has an absolute path, other files the path as given.
             let file = Path::new(&diagnostic.file);
             let file = file.canonicalize().unwrap_or_else(|_| file.to_owned());
-            if reported.insert((
+            let key = DiagnosticKey {
                 file,
-                diagnostic.line,
-                diagnostic.column,
-                diagnostic.message.clone(),
-            )) {
+                line: diagnostic.line,
+                column: diagnostic.column,
+                message: diagnostic.message.clone(),
+            };
+            if reported.insert(key) {
                 texts.push(diagnostic.to_string());
             }
         }
@@ -116,105 +138,46 @@ fn print(name: Option<&str>, types: &[PathBuf], json: bool) -> anyhow::Result<()
         if json {
             return output::json(&names);
         }
-        names.iter().for_each(|name| output::say(name));
+        for name in &names {
+            output::say(name);
+        }
         return Ok(());
     };
-    let desc = registry
+
+    let descriptor = registry
         .get(name)
         .with_context(|| format!("no type `{name}`"))
-        .remedy(alike(name, &registry.names()))?;
+        .remedy(suggest_types(name, &registry.names()))?;
     if json {
-        return output::json(&*desc);
+        return output::json(&*descriptor);
     }
-    output::print(&describe(&desc));
+    output::print(&describe(&descriptor));
     Ok(())
 }
 
-/// The remedy for an unknown type name: types that have it after a module or before `_Request`.
-fn alike(name: &str, names: &[String]) -> String {
-    let last = |name: &str| name.rsplit([':', '/', '.']).next().unwrap_or_default().to_lowercase();
-    let wanted = last(name);
-    let is_alike = |other: &&String| {
-        last(other)
+/// The remedy for an unknown type name. It suggests the types that have that name in any module,
+/// also with a suffix such as `_Request`.
+fn suggest_types(name: &str, known: &[String]) -> String {
+    let wanted = base_name(name);
+    let is_similar = |other: &&String| {
+        base_name(other)
             .strip_prefix(&wanted)
-            .is_some_and(|rest| rest.is_empty() || rest.starts_with('_'))
+            .is_some_and(|suffix| suffix.is_empty() || suffix.starts_with('_'))
     };
-    let found: Vec<String> =
-        names.iter().filter(is_alike).take(3).map(|name| format!("`{name}`")).collect();
-    match found.is_empty() {
-        true => "`tidewire idl print` lists the names; give the folder of other types with --types"
-            .into(),
-        false => format!("there is {}", found.join(", ")),
+    let similar: Vec<String> = known
+        .iter()
+        .filter(is_similar)
+        .take(MAX_SUGGESTIONS)
+        .map(|name| format!("`{name}`"))
+        .collect();
+    if similar.is_empty() {
+        "`tidewire idl print` lists the names; give the folder of other types with --types".into()
+    } else {
+        format!("there is {}", similar.join(", "))
     }
 }
 
-/// The type and its members, one per line.
-pub fn describe(desc: &tidewire_idl::TypeDescriptor) -> String {
-    use tidewire_idl::{Definition, FixedType};
-    let mut text = String::new();
-    for (name, definition) in &desc.types {
-        match definition {
-            _ if FixedType::named(name).is_some() => {}
-            Definition::Struct { extensibility, base, members } => {
-                let base = base.as_ref().map_or_else(String::new, |b| format!(" : {b}"));
-                text.push_str(&format!(
-                    "struct {name}{base} ({})\n",
-                    format!("{extensibility:?}").to_lowercase()
-                ));
-                for m in members {
-                    text.push_str(&format!("  {}\n", member(m)));
-                }
-            }
-            Definition::Union { discriminator, cases, .. } => {
-                text.push_str(&format!("union {name} switch {}\n", type_text(discriminator)));
-                for case in cases {
-                    let labels: Vec<_> = case.labels.iter().map(ToString::to_string).collect();
-                    let labels =
-                        if case.is_default { "default".to_owned() } else { labels.join(", ") };
-                    text.push_str(&format!("  {labels}: {}\n", member(&case.member)));
-                }
-            }
-            Definition::Enum { literals, .. } => {
-                text.push_str(&format!("enum {name}\n"));
-                literals.iter().for_each(|(literal, value)| {
-                    text.push_str(&format!("  {literal} = {value}\n"))
-                });
-            }
-            Definition::Bitmask { flags, .. } => {
-                text.push_str(&format!("bitmask {name}\n"));
-                flags
-                    .iter()
-                    .for_each(|(flag, bit)| text.push_str(&format!("  {flag} @ bit {bit}\n")));
-            }
-        }
-    }
-    text
-}
-
-fn member(m: &tidewire_idl::Member) -> String {
-    let key = if m.key { "@key " } else { "" };
-    let optional = if m.optional { "@optional " } else { "" };
-    let unit = m.unit.as_ref().map_or_else(String::new, |unit| format!("  [{unit}]"));
-    format!("{key}{optional}{} {}{unit}", type_text(&m.ty), m.name)
-}
-
-fn type_text(ty: &tidewire_idl::TypeRef) -> String {
-    use tidewire_idl::TypeRef;
-    let bounded = |name: &str, bound: &Option<u32>| {
-        bound.map_or_else(|| name.to_owned(), |b| format!("{name}<{b}>"))
-    };
-    match ty {
-        TypeRef::Primitive(p) => format!("{p:?}").to_lowercase(),
-        TypeRef::String { bound } => bounded("string", bound),
-        TypeRef::WString { bound } => bounded("wstring", bound),
-        TypeRef::Sequence { element, bound } => match bound {
-            Some(bound) => format!("sequence<{}, {bound}>", type_text(element)),
-            None => format!("sequence<{}>", type_text(element)),
-        },
-        TypeRef::Array { element, dims } => {
-            let dims: String = dims.iter().map(|d| format!("[{d}]")).collect();
-            format!("{}{dims}", type_text(element))
-        }
-        TypeRef::Named(name) => name.clone(),
-    }
+/// A type's name without its modules, in lower case.
+fn base_name(name: &str) -> String {
+    name.rsplit([':', '/', '.']).next().unwrap_or_default().to_lowercase()
 }

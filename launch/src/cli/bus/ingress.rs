@@ -1,4 +1,8 @@
-//! `tidewire ingress`: samples from programs that link no Tidewire library.
+//! `tidewire ingress`: publishes data from programs that link no Tidewire library. They send it
+//! over Unix sockets, UDP or an MQTT broker.
+//!
+//! The command runs the node kind `ingress` in the foreground. It learns of the node's endpoints
+//! and brokers from `details`, the free-form JSON in the node's report.
 
 use std::time::Duration;
 
@@ -6,13 +10,13 @@ use serde_json::{Value, json};
 use tidewire_ingress::mqtt::PreviewRow;
 
 use super::written;
-use crate::base::{Bus, Counts, NodeSpec, Progress, Stop, Usage, output};
+use crate::base::{Bus, Counts, NodeSpec, Progress, Report, Stop, Usage, output};
 use crate::cli::foreground::{self, TimeLimit};
 use crate::kinds::ingress;
 use crate::kinds::params::Declared;
 
 /// A recorder that is running finds a new table well within this time.
-const RECORDER_PATIENCE: Duration = Duration::from_secs(5);
+const RECORDER_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, clap::Args)]
 #[command(
@@ -44,9 +48,11 @@ pub struct Args {
 
 /// Listens until the time is up or Ctrl-C.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    if let Some(text) = args.params.measurements.iter().find(|it| ingress::mapping(it).is_none()) {
-        let what = format!("--map {text}: give MEASUREMENT=TYPE or MEASUREMENT=TYPE@TOPIC");
-        return Err(Usage(what).into());
+    if let Some(text) =
+        args.params.measurements.iter().find(|text| ingress::mapping(text).is_none())
+    {
+        let message = format!("--map {text}: give MEASUREMENT=TYPE or MEASUREMENT=TYPE@TOPIC");
+        return Err(Usage(message).into());
     }
     let spec = NodeSpec {
         wait_for: args.wait_for.clone(),
@@ -56,66 +62,94 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     if args.dry_run {
         return dry_run(&spec, &stop, args.limit, json);
     }
+
     let counts = Counts::default();
     let mut progress = Progress::new(json);
     let activity = args.limit.of(format!("publishing what arrives in domain {}", spec.domain));
     let mut announced = false;
-    let mut last_recorded = Duration::ZERO;
-    let mut has_warned = false;
+    let mut recorder_watch = RecorderWatch::default();
     let outcome = foreground::run(&spec, &stop, &counts, &activity, |elapsed, report| {
-        if !std::mem::replace(&mut announced, true) {
-            for endpoint in report.details["endpoints"].as_array().into_iter().flatten() {
-                let rung = endpoint["rung"].as_str().map(|rung| format!(": {rung}"));
-                let (at, rung) = (endpoint["endpoint"].as_str(), rung.unwrap_or_default());
-                if let Some(at) = at.filter(|at| !tidewire_ingress::mqtt::is_url(at)) {
-                    output::note(&format!("listening on {at}{rung}"));
-                }
-            }
+        if !announced {
+            announced = true;
+            print_endpoints(&report.details);
             print_subscriptions(&report.details);
         }
-        let mut brokers = report.details["mqtt"].as_array().into_iter().flatten();
-        if !brokers.any(|broker| broker["awaits_recorder"] == true) {
-            last_recorded = elapsed;
-        } else if elapsed - last_recorded >= RECORDER_PATIENCE && !has_warned {
-            has_warned = true;
-            progress.clear();
-            output::note(
-                "note: no recorder stores these rows: start `tidewire record`, or use `tidewire serve --mqtt URL` in place of the ingress",
-            );
-        }
-        progress.show(|| {
-            let topics = written::by_topic(report);
-            let seconds = elapsed.as_secs_f64();
-            match topics.is_empty() {
-                true => format!("{seconds:.0} s  {}", report.note),
-                false => format!("{seconds:.0} s  written: {}  {}", topics, report.note),
-            }
-        });
+        recorder_watch.check(elapsed, &report.details, &mut progress);
+        progress.show(|| progress_line(elapsed, report));
     });
     progress.clear();
     outcome?;
+
     let report = counts.get();
     if json {
         return output::json(&report);
     }
-    for (topic, t) in &report.topics {
-        output::say(&written::line(topic, t.written, t.unread, spec.domain));
-    }
+    written::print_totals(&report, spec.domain);
     if !report.note.is_empty() {
         output::say(&output::plain(&report.note));
     }
     Ok(())
 }
 
-/// Prints the filters that the brokers in a node's report have accepted.
-pub fn print_subscriptions(details: &Value) {
-    for broker in details["mqtt"].as_array().into_iter().flatten() {
-        let [at, version, id] =
-            ["broker", "version", "client_id"].map(|key| broker[key].as_str().unwrap_or_default());
-        for filter in broker["subscribed"].as_array().into_iter().flatten() {
-            output::note(&format!("subscribed to {filter} at {at} (MQTT {version}) as {id}"));
+/// Warns once if rows from MQTT have waited for a recorder for too long.
+#[derive(Default)]
+struct RecorderWatch {
+    /// The last time, since the node's start, at which no rows were waiting.
+    last_recorded: Duration,
+    has_warned: bool,
+}
+
+impl RecorderWatch {
+    fn check(&mut self, elapsed: Duration, details: &Value, progress: &mut Progress) {
+        if !items(&details["mqtt"]).any(|broker| broker["awaits_recorder"] == true) {
+            self.last_recorded = elapsed;
+        } else if elapsed - self.last_recorded >= RECORDER_TIMEOUT && !self.has_warned {
+            self.has_warned = true;
+            progress.clear();
+            output::note(
+                "note: no recorder stores these rows: start `tidewire record`, or use `tidewire \
+                 serve --mqtt URL` in place of the ingress",
+            );
         }
     }
+}
+
+fn progress_line(elapsed: Duration, report: &Report) -> String {
+    let topics = written::by_topic(report);
+    let seconds = elapsed.as_secs_f64();
+    if topics.is_empty() {
+        format!("{seconds:.0} s  {}", report.note)
+    } else {
+        format!("{seconds:.0} s  written: {topics}  {}", report.note)
+    }
+}
+
+/// Prints the sockets that the node listens on, each with its receive method (`rung`).
+fn print_endpoints(details: &Value) {
+    for endpoint in items(&details["endpoints"]) {
+        let Some(address) = endpoint["endpoint"].as_str() else { continue };
+        if !tidewire_ingress::mqtt::is_url(address) {
+            let method =
+                endpoint["rung"].as_str().map(|method| format!(": {method}")).unwrap_or_default();
+            output::note(&format!("listening on {address}{method}"));
+        }
+    }
+}
+
+/// Prints the filters that the brokers in a node's report have accepted.
+pub fn print_subscriptions(details: &Value) {
+    for broker in items(&details["mqtt"]) {
+        let [address, version, id] =
+            ["broker", "version", "client_id"].map(|key| broker[key].as_str().unwrap_or_default());
+        for filter in items(&broker["subscribed"]) {
+            output::note(&format!("subscribed to {filter} at {address} (MQTT {version}) as {id}"));
+        }
+    }
+}
+
+/// The items of a JSON array. Any other value has none.
+fn items(array: &Value) -> impl Iterator<Item = &Value> {
+    array.as_array().into_iter().flatten()
 }
 
 fn dry_run(spec: &NodeSpec, stop: &Stop, limit: TimeLimit, json: bool) -> anyhow::Result<()> {
@@ -131,10 +165,12 @@ fn dry_run(spec: &NodeSpec, stop: &Stop, limit: TimeLimit, json: bool) -> anyhow
     let node = || ingress::dry_run(spec, stop, &counts, &show);
     let mut announced = false;
     foreground::run_with(node, stop, &counts, &activity, |_, report| {
-        if !std::mem::replace(&mut announced, true) {
+        if !announced {
+            announced = true;
             print_subscriptions(&report.details);
         }
     })?;
+
     let note = counts.get().note;
     if !note.is_empty() {
         output::note(&note);

@@ -9,5 +9,6 @@ pub mod qos;
 pub mod ros;
 pub mod sim;
 pub mod topic;
+mod type_outline;
 pub mod why;
 mod written;

@@ -1,4 +1,9 @@
-//! `tidewire node`: the participants of a domain, and the hidden subcommands that `tidewire up` starts its nodes with.
+//! `tidewire node`: shows the participants of a DDS domain. It also has the hidden subcommands that
+//! `tidewire up` starts its nodes with.
+//!
+//! A *participant* is a program's membership of a domain, and is identified by the *prefix* that
+//! the GUIDs of all its writers and readers share. One participant may hold several ROS 2 nodes,
+//! which ROS 2 announces separately; a [`Graph`] collects those announcements.
 
 use std::time::Duration;
 
@@ -76,36 +81,58 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
     }
 }
 
-/// A participant with its endpoints and their topics.
-struct Member {
+/// A participant of another process, with its endpoints.
+struct DiscoveredNode {
     info: ParticipantInfo,
-    ros: Vec<String>,
-    writers: Vec<(String, EndpointInfo)>,
-    readers: Vec<(String, EndpointInfo)>,
+    ros_nodes: Vec<String>,
+    writers: Vec<TopicEndpoint>,
+    readers: Vec<TopicEndpoint>,
 }
 
-fn members(participant: &Participant, topics: &[TopicInfo], graph: &Graph) -> Vec<Member> {
-    let mut infos: Vec<_> = participant.participants().into_iter().filter(|p| !p.own).collect();
-    infos.sort_by(|a, b| a.name.cmp(&b.name).then(a.prefix.cmp(&b.prefix)));
-    let of = |info: &ParticipantInfo, side: fn(&TopicInfo) -> &[EndpointInfo]| {
-        let ends = topics.iter().flat_map(|t| side(t).iter().map(|e| (t.name.clone(), e.clone())));
-        ends.filter(|(_, e)| e.guid.prefix() == info.prefix).collect()
-    };
-    infos
+struct TopicEndpoint {
+    topic: String,
+    info: EndpointInfo,
+}
+
+/// All participants but this command's own, sorted by name.
+fn discovered_nodes(
+    participant: &Participant,
+    topics: &[TopicInfo],
+    graph: &Graph,
+) -> Vec<DiscoveredNode> {
+    let mut others: Vec<_> =
+        participant.participants().into_iter().filter(|other| !other.own).collect();
+    others.sort_by(|a, b| a.name.cmp(&b.name).then(a.prefix.cmp(&b.prefix)));
+    others
         .into_iter()
-        .map(|info| Member {
-            writers: of(&info, |topic| &topic.writers),
-            readers: of(&info, |topic| &topic.readers),
-            ros: graph.nodes_in(&info.prefix).into_iter().map(str::to_owned).collect(),
+        .map(|info| DiscoveredNode {
+            writers: endpoints_of(&info, topics, |topic| &topic.writers),
+            readers: endpoints_of(&info, topics, |topic| &topic.readers),
+            ros_nodes: graph.nodes_in(&info.prefix).into_iter().map(str::to_owned).collect(),
             info,
         })
         .collect()
 }
 
+/// The writers or the readers of `owner`, whichever `side` selects from a topic.
+fn endpoints_of(
+    owner: &ParticipantInfo,
+    topics: &[TopicInfo],
+    side: fn(&TopicInfo) -> &[EndpointInfo],
+) -> Vec<TopicEndpoint> {
+    let mut endpoints = Vec::new();
+    for topic in topics {
+        for info in side(topic).iter().filter(|info| info.guid.prefix() == owner.prefix) {
+            endpoints.push(TopicEndpoint { topic: topic.name.clone(), info: info.clone() });
+        }
+    }
+    endpoints
+}
+
 /// Whether `name` refers to the participant.
 fn is_called(name: &str, info: &ParticipantInfo, graph: &Graph) -> bool {
     *info.name == *name
-        || hex(info).starts_with(name)
+        || prefix_text(info).starts_with(name)
         || graph.nodes_in(&info.prefix).contains(&name)
 }
 
@@ -116,134 +143,166 @@ fn list(args: &List, json: bool) -> anyhow::Result<()> {
         Activity::new(format!("watching the nodes of domain {}", args.bus.domain)).announce();
         // ROS 2 processes announce their nodes with a delay: a later redraw shows them.
         let mut graph = Graph::default();
-        return discovery::redrawn(&stop, || {
+        return discovery::redraw_until_stopped(&stop, || {
             let topics = participant.topics();
             graph.take(&participant, &topics)?;
-            let members = members(&participant, &topics, &graph);
-            match json {
-                true => Ok(serde_json::to_string(&values(&members))? + "\n"),
-                false => Ok(text(args, &members)),
+            let nodes = discovered_nodes(&participant, &topics, &graph);
+            if json {
+                Ok(serde_json::to_string(&list_json(&nodes))? + "\n")
+            } else {
+                Ok(list_text(args, &nodes))
             }
         });
     }
-    let topics = discovery::settled(&participant, args.timeout, &stop);
+
+    let topics = discovery::wait_for_topics(&participant, args.timeout, &stop);
     let graph = read_graph(&participant, &topics, &stop)?;
-    let members = members(&participant, &topics, &graph);
+    let nodes = discovered_nodes(&participant, &topics, &graph);
     if json {
-        return output::json(&values(&members));
+        return output::json(&list_json(&nodes));
     }
-    output::print(&text(args, &members));
+    output::print(&list_text(args, &nodes));
     Ok(())
 }
 
-fn values(members: &[Member]) -> Vec<Value> {
-    let value = |m: &Member| {
-        let mut object = head(m);
-        object["writers"] = json!(m.writers.len());
-        object["readers"] = json!(m.readers.len());
+fn list_json(nodes: &[DiscoveredNode]) -> Vec<Value> {
+    let value = |node: &DiscoveredNode| {
+        let mut object = identity_json(node);
+        object["writers"] = json!(node.writers.len());
+        object["readers"] = json!(node.readers.len());
         object
     };
-    members.iter().map(value).collect()
+    nodes.iter().map(value).collect()
 }
 
-fn text(args: &List, members: &[Member]) -> String {
-    if members.is_empty() {
+fn list_text(args: &List, nodes: &[DiscoveredNode]) -> String {
+    if nodes.is_empty() {
         return output::prose(&format!(
-            "no other participant in domain {}; `--domain N` selects another one, `tidewire doctor` checks multicast",
+            "no other participant in domain {}; `--domain N` selects another one, `tidewire \
+             doctor` checks multicast",
             args.bus.domain
         ));
     }
-    let ros = members.iter().any(|m| !m.ros.is_empty());
-    let rows = members.iter().map(|m| {
+
+    let has_ros_nodes = nodes.iter().any(|node| !node.ros_nodes.is_empty());
+    let rows = nodes.iter().map(|node| {
         let mut row = vec![
-            m.info.name.to_string(),
-            hex(&m.info),
-            place(&m.info).to_owned(),
-            vendor(&m.info),
-            m.writers.len().to_string(),
-            m.readers.len().to_string(),
+            node.info.name.to_string(),
+            prefix_text(&node.info),
+            location(&node.info).to_owned(),
+            vendor(&node.info),
+            node.writers.len().to_string(),
+            node.readers.len().to_string(),
         ];
-        row.extend(ros.then(|| m.ros.join(", ")));
+        if has_ros_nodes {
+            row.push(node.ros_nodes.join(", "));
+        }
         row
     });
-    let mut head = vec!["NODE", "GUID PREFIX", "WHERE", "VENDOR", ">WRITERS", ">READERS"];
-    head.extend(ros.then_some("ROS 2 NODES"));
-    output::table(&head, rows)
+    let mut headers = vec!["NODE", "GUID PREFIX", "WHERE", "VENDOR", ">WRITERS", ">READERS"];
+    if has_ros_nodes {
+        headers.push("ROS 2 NODES");
+    }
+    output::table(&headers, rows)
 }
 
 fn info(args: &Info, json: bool) -> anyhow::Result<()> {
     let participant = args.bus.participant("node-info")?;
     let stop = Stop::at_keyboard()?;
+
+    // The name may be that of a ROS 2 node, so the graph is read during the wait.
     let mut graph = Graph::default();
     let mut outcome = Ok(());
-    let topics = discovery::found(&participant, args.timeout, &stop, |topics| {
+    let topics = discovery::wait_for(&participant, args.timeout, &stop, |topics| {
         outcome = graph.take(&participant, topics);
-        let is_it = |p: &ParticipantInfo| !p.own && is_called(&args.node, p, &graph);
-        outcome.is_err() || participant.participants().iter().any(is_it)
+        let is_wanted =
+            |other: &ParticipantInfo| !other.own && is_called(&args.node, other, &graph);
+        outcome.is_err() || participant.participants().iter().any(is_wanted)
     });
     outcome?;
     await_graph(&mut graph, &participant, &topics, &stop)?;
-    let members = members(&participant, &topics, &graph);
-    let is_it = |member: &&Member| is_called(&args.node, &member.info, &graph);
-    let found: Vec<&Member> = members.iter().filter(is_it).collect();
+
+    let nodes = discovered_nodes(&participant, &topics, &graph);
+    let is_wanted = |node: &&DiscoveredNode| is_called(&args.node, &node.info, &graph);
+    let found: Vec<&DiscoveredNode> = nodes.iter().filter(is_wanted).collect();
     if found.is_empty() {
-        let mut names: Vec<String> = members.iter().map(|m| m.info.name.to_string()).collect();
-        names.extend(members.iter().flat_map(|m| m.ros.iter().cloned()));
-        let there = if names.is_empty() {
-            "there is no other participant".to_owned()
-        } else {
-            format!("there are: {}", names.join(", "))
-        };
-        bail!("no node `{}` in domain {}; {there}", args.node, args.bus.domain);
+        bail!("no node `{}` in domain {}; {}", args.node, args.bus.domain, alternatives(&nodes));
     }
     if json {
-        let end = |(topic, e): &(String, EndpointInfo)| json!({ "topic": topic, "type": e.type_name, "guid": e.guid.to_string(), "qos": e.qos });
-        let value = |member: &&Member| {
-            let mut object = head(member);
-            object["writers"] = member.writers.iter().map(end).collect();
-            object["readers"] = member.readers.iter().map(end).collect();
-            object
-        };
-        return output::json_lines(&found.iter().map(value).collect::<Vec<_>>());
+        return output::json_lines(&found.into_iter().map(details_json).collect::<Vec<_>>());
     }
-    for member in found {
-        let i = &member.info;
-        output::say(&format!("node: {}", plain(&i.name)));
-        output::say(&format!("guid prefix: {}, {}, {}", hex(i), place(i), vendor(i)));
-        if !member.ros.is_empty() {
-            output::say(&format!("ROS 2 nodes: {}", plain(&member.ros.join(", "))));
-        }
-        for (title, ends) in [("writes", &member.writers), ("reads", &member.readers)] {
-            output::say(&format!("{title}: {}", ends.len()));
-            for (topic, e) in ends {
-                let policies = output::policies(&e.qos);
-                output::say(&format!("  {}  {}  {policies}", plain(topic), plain(&e.type_name)));
-            }
-        }
-    }
+    found.into_iter().for_each(print_details);
     Ok(())
 }
 
-fn head(member: &Member) -> Value {
-    let info = &member.info;
+/// The names that the user could have asked for.
+fn alternatives(nodes: &[DiscoveredNode]) -> String {
+    let mut names: Vec<String> = nodes.iter().map(|node| node.info.name.to_string()).collect();
+    names.extend(nodes.iter().flat_map(|node| node.ros_nodes.iter().cloned()));
+    if names.is_empty() {
+        "there is no other participant".to_owned()
+    } else {
+        format!("there are: {}", names.join(", "))
+    }
+}
+
+fn print_details(node: &DiscoveredNode) {
+    let info = &node.info;
+    output::say(&format!("node: {}", plain(&info.name)));
+    output::say(&format!(
+        "guid prefix: {}, {}, {}",
+        prefix_text(info),
+        location(info),
+        vendor(info)
+    ));
+    if !node.ros_nodes.is_empty() {
+        output::say(&format!("ROS 2 nodes: {}", plain(&node.ros_nodes.join(", "))));
+    }
+    for (title, endpoints) in [("writes", &node.writers), ("reads", &node.readers)] {
+        output::say(&format!("{title}: {}", endpoints.len()));
+        for TopicEndpoint { topic, info } in endpoints {
+            let policies = output::policies(&info.qos);
+            output::say(&format!("  {}  {}  {policies}", plain(topic), plain(&info.type_name)));
+        }
+    }
+}
+
+fn details_json(node: &DiscoveredNode) -> Value {
+    let mut object = identity_json(node);
+    object["writers"] = node.writers.iter().map(endpoint_json).collect();
+    object["readers"] = node.readers.iter().map(endpoint_json).collect();
+    object
+}
+
+fn endpoint_json(TopicEndpoint { topic, info }: &TopicEndpoint) -> Value {
     json!({
-        "node": info.name,
-        "prefix": hex(info),
-        "local": info.local,
-        "vendor": vendor(info),
-        "ros_nodes": member.ros,
+        "topic": topic,
+        "type": info.type_name,
+        "guid": info.guid.to_string(),
+        "qos": info.qos,
     })
 }
 
-fn hex(info: &ParticipantInfo) -> String {
+fn identity_json(node: &DiscoveredNode) -> Value {
+    let info = &node.info;
+    json!({
+        "node": info.name,
+        "prefix": prefix_text(info),
+        "local": info.local,
+        "vendor": vendor(info),
+        "ros_nodes": node.ros_nodes,
+    })
+}
+
+fn prefix_text(info: &ParticipantInfo) -> String {
     tidewire_bus::Guid::prefix_text(&info.prefix)
 }
 
-fn place(info: &ParticipantInfo) -> &'static str {
+fn location(info: &ParticipantInfo) -> &'static str {
     if info.local { "this host" } else { "remote" }
 }
 
-/// The name of its DDS vendor, by the vendor ids that the OMG has assigned.
+/// The name of a participant's DDS vendor, by the vendor ids that the OMG has assigned.
 fn vendor(info: &ParticipantInfo) -> String {
     match info.vendor {
         None => "shared memory only".to_owned(),

@@ -1,13 +1,18 @@
-//! `tidewire qos`: checks whether two profiles match, and which policies the bus supports.
+//! `tidewire qos`: checks whether two QoS profiles match, and shows which policies the bus
+//! supports.
+//!
+//! The table of support has an [`Entry`] for each value of a policy, each transport, and each of
+//! four kinds of endpoints: typed or raw, with or without a key. One cell sums up those four.
 
-use serde_json::json;
-use tidewire_qos::Qos;
+use serde_json::{Value, json};
+use tidewire_qos::Mismatch;
 use tidewire_qos::support::{self, Entry, Support};
 
 use crate::base::output::{self, paint};
 use crate::base::{AlreadyReported, Usage, wrap};
+use crate::cli::style::{DIM, GREEN, RED, YELLOW};
 
-/// Leaves the transports their columns.
+/// The name of a policy wraps at this width, to leave room for the columns of the transports.
 const POLICY_WIDTH: usize = 26;
 
 #[derive(Debug, clap::Subcommand)]
@@ -26,11 +31,11 @@ pub enum Command {
                   table is what the conformance suite of the bus finds: every policy on every transport, \
                   typed and raw, with and without a key."
     )]
-    Support(SupportOf),
+    Support(SupportArgs),
 }
 
 #[derive(Debug, clap::Args)]
-pub struct SupportOf {
+pub struct SupportArgs {
     /// Only policies whose name contains this, such as `LIFESPAN`
     #[arg(long, value_name = "TEXT", default_value = "")]
     pub policy: String,
@@ -58,118 +63,150 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
             if json {
                 return output::json(&names);
             }
-            names.iter().for_each(|name| output::say(name));
+            for name in &names {
+                output::say(name);
+            }
             Ok(())
         }
     }
 }
 
 fn check(args: &Check, json: bool) -> anyhow::Result<()> {
-    let side = |spec: &str| crate::base::bus::profile(Some(spec));
-    let (Some(offered), Some(requested)) = (side(&args.offered)?, side(&args.requested)?) else {
+    let load = |spec: &str| crate::base::bus::profile(Some(spec));
+    let (Some(offered), Some(requested)) = (load(&args.offered)?, load(&args.requested)?) else {
         return Err(Usage("give the writer's and the reader's profile".into()).into());
     };
-    let (offered, requested): (Qos, Qos) =
-        (offered.writer_qos(&args.topic), requested.reader_qos(&args.topic));
-    let mismatches = tidewire_qos::check(&offered, &requested);
+    let mismatches =
+        tidewire_qos::check(&offered.writer_qos(&args.topic), &requested.reader_qos(&args.topic));
+
     if json {
-        let list: Vec<_> = mismatches
-            .iter()
-            .map(|m| {
-                json!({
-                    "policy": m.policy.to_string(),
-                    "offered": m.offered,
-                    "requested": m.requested,
-                    "remedy": m.remedy,
-                })
-            })
-            .collect();
+        let list: Vec<_> = mismatches.iter().map(mismatch_json).collect();
         output::json(&json!({ "match": list.is_empty(), "mismatches": list }))?;
     } else if mismatches.is_empty() {
         output::say(&format!(
             "{}: a writer with {} serves a reader with {}",
-            paint("32", "match"),
+            paint(GREEN, "match"),
             args.offered,
             args.requested
         ));
     } else {
-        for m in &mismatches {
+        for mismatch in &mismatches {
             output::say(&format!(
                 "{}: offered {}, requested {}",
-                paint("31", &m.policy.to_string()),
-                m.offered,
-                m.requested
+                paint(RED, &mismatch.policy.to_string()),
+                mismatch.offered,
+                mismatch.requested
             ));
-            output::say(&format!("  {}", m.remedy));
+            output::say(&format!("  {}", mismatch.remedy));
         }
     }
     if mismatches.is_empty() { Ok(()) } else { Err(AlreadyReported.into()) }
 }
 
+fn mismatch_json(mismatch: &Mismatch) -> Value {
+    json!({
+        "policy": mismatch.policy.to_string(),
+        "offered": mismatch.offered,
+        "requested": mismatch.requested,
+        "remedy": mismatch.remedy,
+    })
+}
+
 /// One line per value of a policy, one column per transport.
-fn support(args: &SupportOf, json: bool) -> anyhow::Result<()> {
+fn support(args: &SupportArgs, json: bool) -> anyhow::Result<()> {
     let wanted = args.policy.to_uppercase();
-    let found: Vec<_> =
-        support::table().iter().filter(|e| e.policy.name().contains(&wanted)).collect();
-    if found.is_empty() {
+    let entries: Vec<_> =
+        support::table().iter().filter(|entry| entry.policy.name().contains(&wanted)).collect();
+    if entries.is_empty() {
         return Err(
             Usage(format!("unknown policy `{}`: see `tidewire qos support`", args.policy)).into()
         );
     }
     if json {
-        return output::json(&found);
+        return output::json(&entries);
     }
-    let unique = |of: &dyn Fn(&Entry) -> String| {
-        let mut values: Vec<String> = Vec::new();
-        for value in found.iter().map(|entry| of(entry)) {
-            if !values.contains(&value) {
-                values.push(value);
-            }
-        }
-        values
-    };
-    let transports = unique(&|e| e.transport.clone());
-    let title = |e: &Entry| format!("{} {}", e.policy, e.value).trim_end().to_owned();
-    let titles = unique(&title);
-    let (mut rows, mut notes) = (Vec::new(), Vec::<&str>::new());
-    for line in titles {
-        let parts = wrap::lines(&line, POLICY_WIDTH, POLICY_WIDTH - 2);
-        let (mut row, mut marks) = (vec![parts[0].to_owned()], Vec::new());
+    print_support_table(&entries);
+    Ok(())
+}
+
+fn print_support_table(entries: &[&Entry]) {
+    let transports = distinct(entries.iter().map(|entry| entry.transport.as_str()));
+    let mut footnotes = Footnotes::default();
+    let mut rows = Vec::new();
+    for title in distinct(entries.iter().copied().map(row_title)) {
+        let title_lines = wrap::lines(&title, POLICY_WIDTH, POLICY_WIDTH - 2);
+        let mut row = vec![title_lines[0].to_owned()];
+        let mut note_numbers = Vec::new();
         for transport in &transports {
-            let is_meant = |e: &&Entry| e.transport == *transport && title(e) == line;
-            let of_cell: Vec<&Entry> = found.iter().copied().filter(is_meant).collect();
-            row.push(paint(colour(&of_cell), &cell(&of_cell)));
-            let noted = |e: &&Entry| e.support != Support::NotApplicable && !e.note.is_empty();
-            for entry in of_cell.into_iter().filter(noted) {
-                let at = notes.iter().position(|note| *note == entry.note).unwrap_or(notes.len());
-                notes.extend((at == notes.len()).then_some(&*entry.note));
-                marks.extend((!marks.contains(&at)).then_some(at));
+            let is_in_cell =
+                |entry: &&Entry| entry.transport == *transport && row_title(entry) == title;
+            let cell_entries: Vec<&Entry> = entries.iter().copied().filter(is_in_cell).collect();
+            row.push(paint(colour(&cell_entries), &cell(&cell_entries)));
+            for entry in cell_entries {
+                if entry.support != Support::NotApplicable && !entry.note.is_empty() {
+                    note_numbers.push(footnotes.add(&entry.note).to_string());
+                }
             }
         }
-        row.push(marks.iter().map(|at| (at + 1).to_string()).collect::<Vec<_>>().join(","));
+        row.push(distinct(note_numbers).join(","));
         rows.push(row);
-        rows.extend(parts[1..].iter().map(|part| vec![format!("  {part}")]));
+        rows.extend(title_lines[1..].iter().map(|line| vec![format!("  {line}")]));
     }
-    let transports = transports.iter().map(String::as_str);
+
     let headers: Vec<&str> = ["policy"].into_iter().chain(transports).chain(["notes"]).collect();
     output::print(&output::painted_table(&headers, rows));
     output::say("\nOf two words, the first is for typed and the second for raw endpoints.");
-    for (at, note) in notes.iter().enumerate() {
-        output::say(&format!("{:2}  {note}", at + 1));
+    footnotes.print();
+}
+
+/// The notes below the table, numbered from 1.
+#[derive(Default)]
+struct Footnotes<'a> {
+    notes: Vec<&'a str>,
+}
+
+impl<'a> Footnotes<'a> {
+    /// Adds a note unless it is there already, and returns its number.
+    fn add(&mut self, note: &'a str) -> usize {
+        if let Some(index) = self.notes.iter().position(|known| *known == note) {
+            return index + 1;
+        }
+        self.notes.push(note);
+        self.notes.len()
     }
-    Ok(())
+
+    fn print(&self) {
+        for (index, note) in self.notes.iter().enumerate() {
+            output::say(&format!("{:2}  {note}", index + 1));
+        }
+    }
+}
+
+/// Each value once, in the order of first appearance.
+fn distinct<T: PartialEq>(values: impl IntoIterator<Item = T>) -> Vec<T> {
+    let mut distinct = Vec::new();
+    for value in values {
+        if !distinct.contains(&value) {
+            distinct.push(value);
+        }
+    }
+    distinct
+}
+
+fn row_title(entry: &Entry) -> String {
+    format!("{} {}", entry.policy, entry.value).trim_end().to_owned()
 }
 
 /// What the four kinds of endpoints on a transport have in common, or how they differ.
 fn cell(entries: &[&Entry]) -> String {
     let applicable: Vec<_> =
-        entries.iter().filter(|e| e.support != Support::NotApplicable).collect();
+        entries.iter().filter(|entry| entry.support != Support::NotApplicable).collect();
     let Some(first) = applicable.first() else { return Support::NotApplicable.to_string() };
-    if applicable.iter().all(|e| e.support == first.support) {
+    if applicable.iter().all(|entry| entry.support == first.support) {
         return first.support.to_string();
     }
-    let raw = applicable.iter().find(|e| !e.typed && e.keyed);
-    match (applicable.iter().find(|e| e.typed), raw) {
+    let raw = applicable.iter().find(|entry| !entry.typed && entry.keyed);
+    match (applicable.iter().find(|entry| entry.typed), raw) {
         (Some(typed), Some(raw)) => format!("{}/{}", typed.support, raw.support),
         _ => "differs: --json".to_owned(),
     }
@@ -177,10 +214,12 @@ fn cell(entries: &[&Entry]) -> String {
 
 fn colour(entries: &[&Entry]) -> &'static str {
     match entries.iter().map(|entry| entry.support).max() {
-        Some(Support::Refused) if entries.iter().any(|e| e.support == Support::Kept) => "33",
-        Some(Support::Refused) => "31",
-        Some(Support::Mostly) => "33",
-        Some(Support::Hint) => "2",
-        _ => "32",
+        Some(Support::Refused) if entries.iter().any(|entry| entry.support == Support::Kept) => {
+            YELLOW
+        }
+        Some(Support::Refused) => RED,
+        Some(Support::Mostly) => YELLOW,
+        Some(Support::Hint) => DIM,
+        _ => GREEN,
     }
 }

@@ -1,10 +1,12 @@
-//! `tidewire sim`: a simulator or a CSV file as a collection point.
+//! `tidewire sim`: publishes the signals of a simulated machine, or the rows of a CSV file.
+//!
+//! Each subcommand runs the built-in node kind of the same name in the foreground.
 
 use serde_json::json;
 use tidewire_sim::fault::Plan;
 
 use super::{csv_preview, written};
-use crate::base::{Activity, Bus, Counts, NodeSpec, Progress, Stop, output, process};
+use crate::base::{Activity, Bus, Counts, NodeSpec, Progress, Report, Stop, output, process};
 use crate::cli::foreground::{self, TimeLimit};
 use crate::kinds::kind::Kind;
 use crate::kinds::params::Declared;
@@ -77,6 +79,7 @@ pub fn run(command: Command, json: bool) -> anyhow::Result<()> {
     }
 }
 
+/// Runs a simulator. It injects the kinds of `default_faults` unless the user has named others.
 fn simulate(
     kind: &Kind,
     args: &SimulatorArgs<impl Declared>,
@@ -90,15 +93,17 @@ fn simulate(
     let activity = args
         .limit
         .of(format!("publishing a simulated {} in domain {}", kind.name, args.bus.domain));
-    source(&NodeSpec::of(&args.bus, kind.name, kind.name, params), &activity, json)
+    run_source(&NodeSpec::of(&args.bus, kind.name, kind.name, params), &activity, json)
 }
 
 fn play(args: Csv, json: bool) -> anyhow::Result<()> {
-    let (name, params) = (csv::KIND.name, args.params.to_params()?);
+    let name = csv::KIND.name;
+    let params = args.params.to_params()?;
     if let Some(rows) = args.head {
         let options = csv::options(&params).map_err(anyhow::Error::msg)?;
         return csv_preview::run(options, &args.bus, rows, json);
     }
+
     let csv::Params { file, topic, r#loop: repeats, .. } = &args.params;
     let mut doing =
         format!("playing {} on `{topic}` in domain {}", file.display(), args.bus.domain);
@@ -107,35 +112,30 @@ fn play(args: Csv, json: bool) -> anyhow::Result<()> {
     }
     let activity = Activity::new(doing).ending((!repeats).then_some("at the end"));
     let spec = NodeSpec { wait_for: args.wait_for, ..NodeSpec::of(&args.bus, name, name, params) };
-    source(&spec, &activity, json)
+    run_source(&spec, &activity, json)
 }
 
-fn source(spec: &NodeSpec, activity: &Activity, json: bool) -> anyhow::Result<()> {
+/// Runs a node that only writes, and prints how much it has written.
+fn run_source(spec: &NodeSpec, activity: &Activity, json: bool) -> anyhow::Result<()> {
     process::warn_plainly();
     let stop = Stop::at_keyboard()?;
     let counts = Counts::default();
     let mut progress = Progress::new(json);
     let outcome = foreground::run(spec, &stop, &counts, activity, |elapsed, report| {
-        progress.show(|| {
-            let total: u64 = report.topics.values().map(|t| t.written).sum();
-            let topics = written::by_topic(report);
-            format!(
-                "{:.0} s  {} samples written: {}",
-                elapsed.as_secs_f64(),
-                output::count(total),
-                topics
-            )
-        });
+        progress.show(|| format!("{:.0} s  {}", elapsed.as_secs_f64(), progress_text(report)));
     });
     progress.clear();
     outcome?;
+
     let report = counts.get();
     if json {
-        output::json(&report)?;
-    } else {
-        for (topic, t) in &report.topics {
-            output::say(&written::line(topic, t.written, t.unread, spec.domain));
-        }
+        return output::json(&report);
     }
+    written::print_totals(&report, spec.domain);
     Ok(())
+}
+
+fn progress_text(report: &Report) -> String {
+    let total: u64 = report.topics.values().map(|topic| topic.written).sum();
+    format!("{} samples written: {}", output::count(total), written::by_topic(report))
 }

@@ -1,10 +1,20 @@
-//! The final report of a command that writes samples.
+//! The sample counts that commands which write to the bus show while they run, and at their end.
+//!
+//! A sample is *unread* if no reader matched its writer when it was written.
 
 use crate::base::{Report, output};
 
+/// Prints a line for each topic of a node's final report.
+pub fn print_totals(report: &Report, domain: u16) {
+    for (topic, counts) in &report.topics {
+        output::say(&line(topic, counts.written, counts.unread, domain));
+    }
+}
+
 /// How many samples were written to a topic, and how many of them had no reader.
-pub fn line(topic: &str, written: u64, unread: u64, domain: u16) -> String {
-    let (topic, samples) = (output::plain(topic), output::number(written, "sample"));
+fn line(topic: &str, written: u64, unread: u64, domain: u16) -> String {
+    let topic = output::plain(topic);
+    let samples = output::number(written, "sample");
     format!("{topic}: {samples} written{}", unread_suffix(&topic, written, unread, domain))
 }
 
@@ -14,14 +24,16 @@ pub fn unread_suffix(topic: &str, written: u64, unread: u64, domain: u16) -> Str
         return String::new();
     }
     let count = output::count(unread);
-    let then = if unread == written { "" } else { " at that time" };
-    format!(", {count} unread: no reader for `{topic}` on domain {domain}{then}")
+    let qualifier = if unread == written { "" } else { " at that time" };
+    format!(", {count} unread: no reader for `{topic}` on domain {domain}{qualifier}")
 }
 
 /// The samples written to each topic, for a progress line.
 pub fn by_topic(report: &Report) -> String {
-    let topics =
-        report.topics.iter().map(|(name, t)| format!("{name} {}", output::count(t.written)));
+    let topics = report
+        .topics
+        .iter()
+        .map(|(name, counts)| format!("{name} {}", output::count(counts.written)));
     topics.collect::<Vec<_>>().join(", ")
 }
 

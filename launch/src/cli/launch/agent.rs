@@ -1,10 +1,13 @@
-//! `tidewire agent`: runs nodes for launchers on other hosts.
+//! `tidewire agent`: runs nodes on this host for launchers (`tidewire up`) on other hosts.
+//!
+//! The agent accepts connections from holders of a shared key. For each launcher it starts a
+//! *session*: a process `tidewire agent --stdio`, which supervises that launcher's nodes.
 
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use serde_json::json;
@@ -36,56 +39,80 @@ pub struct Args {
 }
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    let is_new = args.key.as_ref().is_some_and(|file| !file.exists());
-    let key = args.key.as_deref().map(if is_new { Key::create } else { Key::read }).transpose()?;
-    let entered =
-        std::fs::create_dir_all(&args.dir).and_then(|()| std::env::set_current_dir(&args.dir));
-    entered
-        .with_context(|| format!("cannot work in {}", args.dir.display()))
-        .remedy("name a folder that this user may write to")?;
-    let Some((key, file)) = key.zip(args.key.as_ref()) else { return session::run() };
+    // The parser requires a key unless this process is a session.
+    let Some(key_file) = &args.key else {
+        enter(&args.dir)?;
+        return session::run();
+    };
+
+    // The key comes first, because its path may be relative to the present working directory.
+    let is_new_key = !key_file.exists();
+    let key = if is_new_key { Key::create(key_file)? } else { Key::read(key_file)? };
+    enter(&args.dir)?;
+
     let listener = Listener::open(&args.listen, &key)
         .remedy("name an address of this host, and a free port: --listen ADDRESS:PORT")?;
     let address = listener.address();
     tidewire_resources::host::delegate_cgroups();
-    if json {
-        output::say(&json!({ "listen": address, "key": file, "new_key": is_new }).to_string());
-    } else {
-        if is_new {
-            output::say(&format!(
-                "created the key {}: copy it to where `tidewire up` runs",
-                shell_word(&file.display().to_string())
-            ));
-        }
-        let only = if address.ip().is_loopback() {
-            ", for this host only: name another address with --listen"
-        } else {
-            ""
-        };
-        output::say(&format!("listening on {address}{only}"));
-        Activity::new("waiting for launchers").announce();
-    }
+    print_start(address, key_file, is_new_key, json);
     listener.serve(move |socket, from| {
-        start_session(socket, from, json)
-            .unwrap_or_else(|error| tracing::error!(%from, "{error:#}"))
+        if let Err(error) = start_session(socket, from, json) {
+            tracing::error!(%from, "{error:#}");
+        }
     })
 }
 
-/// Each launcher gets a process of its own. It stops its nodes when its socket closes, as it does when this one ends.
-fn start_session(socket: UnixStream, from: SocketAddr, json: bool) -> anyhow::Result<()> {
+/// Makes `dir` the working directory, and creates it if it is missing.
+fn enter(dir: &Path) -> anyhow::Result<()> {
+    std::fs::create_dir_all(dir)
+        .and_then(|()| std::env::set_current_dir(dir))
+        .with_context(|| format!("cannot work in {}", dir.display()))
+        .remedy("name a folder that this user may write to")
+}
+
+fn print_start(address: SocketAddr, key_file: &Path, is_new_key: bool, json: bool) {
+    if json {
+        output::say(
+            &json!({ "listen": address, "key": key_file, "new_key": is_new_key }).to_string(),
+        );
+        return;
+    }
+    if is_new_key {
+        let file = shell_word(&key_file.display().to_string());
+        output::say(&format!("created the key {file}: copy it to where `tidewire up` runs"));
+    }
+    let hint = if address.ip().is_loopback() {
+        ", for this host only: name another address with --listen"
+    } else {
+        ""
+    };
+    output::say(&format!("listening on {address}{hint}"));
+    Activity::new("waiting for launchers").announce();
+}
+
+/// Starts the process that serves one launcher. The session stops its nodes when its socket closes,
+/// which also happens when the agent ends.
+fn start_session(socket: UnixStream, launcher: SocketAddr, json: bool) -> anyhow::Result<()> {
     let mut command = crate::base::process::self_command()?;
     command
         .args(["agent", "--stdio"])
         .stdin(OwnedFd::from(socket.try_clone()?))
         .stdout(OwnedFd::from(socket));
     let mut session = command.process_group(0).spawn().context("cannot serve a launcher")?;
-    let log_event = move |what: &str| match json {
-        true => output::say(&json!({ "launcher": from, "event": what }).to_string()),
-        false => output::note(&format!("the launcher at {from} has {what}")),
-    };
-    log_event("come");
-    std::thread::Builder::new()
-        .name("session".into())
-        .spawn(move || session.wait().map(|_| log_event("gone")))?;
+    print_event(launcher, "come", json);
+
+    std::thread::Builder::new().name("session".into()).spawn(move || {
+        if session.wait().is_ok() {
+            print_event(launcher, "gone", json);
+        }
+    })?;
     Ok(())
+}
+
+fn print_event(launcher: SocketAddr, event: &str, json: bool) {
+    if json {
+        output::say(&json!({ "launcher": launcher, "event": event }).to_string());
+    } else {
+        output::note(&format!("the launcher at {launcher} has {event}"));
+    }
 }

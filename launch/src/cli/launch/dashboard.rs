@@ -1,4 +1,7 @@
-//! Keeps the dashboards of a run up after its end.
+//! Keeps the dashboards of `tidewire up` and `tidewire demo` available after the run.
+//!
+//! During a run the recorders serve them. Afterwards a `serve` node takes the place of each
+//! recorder, on a thread of this process.
 
 use serde_json::json;
 
@@ -9,15 +12,17 @@ use crate::kinds::shared::http::Access;
 use crate::kinds::{self, serve};
 use crate::up::run::Dashboard;
 
-/// Serves each recording at the address that its recorder had, until `stop` is set.
+/// Serves each recording at the address that its recorder had, until `stop` is set. The printed
+/// links open the page of charts named `board`.
 pub fn keep(dashboards: &[Dashboard], board: Option<&str>, stop: &Stop) {
-    let servers: Vec<_> =
-        dashboards.iter().filter_map(|it| Some((it, server(it)?, Counts::default()))).collect();
     std::thread::scope(|scope| {
         let mut urls = Vec::new();
-        for (dashboard, spec, counts) in &servers {
+        for dashboard in dashboards {
+            let Some(spec) = server_spec(dashboard) else { continue };
+            let counts = Counts::default();
+            let server_counts = counts.clone();
             let thread = scope.spawn(move || {
-                if let Err(error) = kinds::run(spec, stop, counts) {
+                if let Err(error) = kinds::run(&spec, stop, &server_counts) {
                     output::note(&format!("warning: the dashboard of {}: {error:#}", spec.name));
                 }
             });
@@ -32,16 +37,25 @@ pub fn keep(dashboards: &[Dashboard], board: Option<&str>, stop: &Stop) {
     });
 }
 
-/// A `serve` node with the recorder's folder, address and access, but not its retention.
-fn server(dashboard: &Dashboard) -> Option<NodeSpec> {
-    let own = dashboard.spec.params.as_object().filter(|params| !is_clustered(params))?;
-    let mut params = json!({ "dir": own.get("dir")?, "http": dashboard.address });
+/// A `serve` node with the recorder's folder, address and access, but not its retention. A member
+/// of a cluster gets none.
+fn server_spec(dashboard: &Dashboard) -> Option<NodeSpec> {
+    let recorder_params = dashboard.spec.params.as_object()?;
+    if is_clustered(recorder_params) {
+        return None;
+    }
+
+    let mut params = json!({ "dir": recorder_params.get("dir")?, "http": dashboard.address });
     // Every series has stopped with the run, and nobody needs to be notified of that.
     for key in Access::keys().iter().filter(|key| key.spec.name != "alerts") {
-        if let Some(value) = own.get(key.spec.name) {
+        if let Some(value) = recorder_params.get(key.spec.name) {
             params[key.spec.name] = value.clone();
         }
     }
-    let (name, kind) = (dashboard.spec.name.clone(), serve::KIND.name.into());
-    Some(NodeSpec { name, kind, params, ..NodeSpec::default() })
+    Some(NodeSpec {
+        name: dashboard.spec.name.clone(),
+        kind: serve::KIND.name.into(),
+        params,
+        ..NodeSpec::default()
+    })
 }

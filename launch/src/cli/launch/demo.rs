@@ -1,4 +1,7 @@
 //! `tidewire demo`: runs the demo's launch file, which is embedded in the binary.
+//!
+//! The file is unpacked into the folder of the run, with its models and *boards* (the dashboard's
+//! pages of charts), and then runs as under `tidewire up`.
 
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
@@ -6,11 +9,11 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use tidewire_server::SavedBoards;
 
-use super::up::{self, Run};
+use super::up::{self, RunArgs};
 use crate::base::output;
 use crate::up::run::{Dashboard, Display};
 
-/// The link opens the board of the README's picture.
+/// The printed link opens this board, which is the one in the README's picture.
 const BOARD: &str = "pumps";
 
 /// `launch/demo.yaml` and the files it names, by their paths beside it.
@@ -34,21 +37,23 @@ const FILES: [(&str, &[u8]); 9] = [
 )]
 pub struct Args {
     #[command(flatten)]
-    run: Run,
+    run: RunArgs,
 }
 
-/// Writes the launch file and its models into the run's folder, unless they exist, and runs it from there.
+/// Writes the launch file and its models into the run's folder, unless they exist, and runs it from
+/// there.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    let output =
+    let run_dir =
         args.run.output.clone().unwrap_or_else(|| up::default_output(Path::new("demo.yaml")));
-    let launch = output.join("launch");
-    let is_first_run = !output.join("logs").exists();
-    write(&launch).with_context(|| {
+    let launch_dir = run_dir.join("launch");
+    let is_first_run = !run_dir.join("logs").exists();
+    unpack(&launch_dir).with_context(|| {
         format!(
             "cannot write to {}; name a folder that you may write to: tidewire demo -o DIR",
-            launch.display()
+            launch_dir.display()
         )
     })?;
+
     let is_verbose = tracing::enabled!(tracing::Level::INFO);
     let display = Display {
         quiet: json,
@@ -57,12 +62,14 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         resources: is_verbose,
         steps: is_verbose,
     };
-    let has_user = !json && std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
-    let finished = up::launch(&launch.join("demo.yaml"), &output, &args.run, display)?;
-    // The recording of an earlier run has its boards already, and the user may have changed them there.
+    let is_interactive = !json && std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
+    let finished = up::launch(&launch_dir.join("demo.yaml"), &run_dir, &args.run, display)?;
+
+    // The recording of an earlier run has its boards already, and the user may have changed them
+    // there.
     let new_recordings = if is_first_run { finished.dashboards.as_slice() } else { &[] };
     save_boards(new_recordings);
-    if has_user {
+    if is_interactive {
         finished.keep_dashboards(Some(BOARD));
         // The dashboard has saved the user's changes in the folder.
         save_boards(new_recordings);
@@ -70,14 +77,16 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     finished.result()
 }
 
-/// Copies the boards into the recordings, where `tidewire serve` finds them. No recorder may be running.
+/// Copies the boards into the recordings, where `tidewire serve` finds them. No recorder may be
+/// running.
 fn save_boards(dashboards: &[Dashboard]) {
     for dashboard in dashboards {
         let Some(folder) = dashboard.boards() else { continue };
         let Some(recording) = dashboard.spec.params["dir"].as_str() else { continue };
         if let Err(error) = copy_boards(folder, Path::new(recording)) {
             output::note(&format!(
-                "warning: cannot save the boards in {recording}: {error:#}; serve it with --boards {}",
+                "warning: cannot save the boards in {recording}: {error:#}; serve it with \
+                 --boards {}",
                 folder.display()
             ));
         }
@@ -96,7 +105,7 @@ fn copy_boards(folder: &Path, recording: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn write(folder: &Path) -> std::io::Result<()> {
+fn unpack(folder: &Path) -> std::io::Result<()> {
     for (name, content) in FILES {
         let path: PathBuf = folder.join(name);
         std::fs::create_dir_all(path.parent().unwrap_or(folder))?;
@@ -115,7 +124,7 @@ mod tests {
     #[test]
     fn the_launch_file_finds_its_models() {
         let folder = tempfile::tempdir().unwrap();
-        write(folder.path()).unwrap();
+        unpack(folder.path()).unwrap();
         let graph = crate::up::load::load(&folder.path().join("demo.yaml"), &[]).unwrap();
         assert_eq!(graph.graph.sites.len(), 2);
     }

@@ -1,4 +1,8 @@
-//! `tidewire latency`: how long the samples of a run took.
+//! `tidewire latency`: shows how long the samples of a run took.
+//!
+//! A [`Report`] has a histogram for each node, topic and *stage*: a part of a sample's way, such as
+//! the bus. `tidewire up` saves one with [`save`]. For a plain recording, the report is computed
+//! from the timestamps of the samples.
 
 use std::path::{Path, PathBuf};
 
@@ -12,9 +16,12 @@ use crate::base::wrap::wrap;
 use crate::base::{Progress, Remedy};
 use crate::cli::folder::Folder;
 
-/// What `tidewire up` leaves in the folder of a run.
-const DATA: &str = "latency.json";
-pub const PAGE: &str = "latency.html";
+/// The files with the report that `tidewire up` leaves in the folder of a run.
+const JSON_FILE: &str = "latency.json";
+pub const HTML_FILE: &str = "latency.html";
+
+/// Updating the progress line reads the clock, so it is tried only once in this many samples.
+const SAMPLES_PER_PROGRESS_UPDATE: u64 = 4096;
 
 #[derive(Debug, clap::Args)]
 #[command(
@@ -31,20 +38,7 @@ pub struct Args {
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let dir = args.folder.path();
-    let data = dir.join(DATA);
-    let report = if data.exists() {
-        let read = std::fs::read(&data)
-            .map_err(anyhow::Error::from)
-            .and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
-        read.with_context(|| format!("cannot read {}", data.display()))
-            .remedy("name one of the run's recordings in its place")?
-    } else if dir.join("tidewire.json").exists() {
-        of_recording(dir, json)?
-    } else {
-        let neither = anyhow!("{} is neither the folder of a run nor a recording", dir.display());
-        return Err(neither)
-            .remedy("name the folder that `tidewire up` or `tidewire record` has written");
-    };
+    let report = load(dir, json)?;
     if let Some(file) = &args.html {
         write(file, &report.html(&dir.display().to_string()))?;
     }
@@ -55,10 +49,28 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
+fn load(dir: &Path, json: bool) -> anyhow::Result<Report> {
+    let saved = dir.join(JSON_FILE);
+    if saved.exists() {
+        return read_saved(&saved)
+            .with_context(|| format!("cannot read {}", saved.display()))
+            .remedy("name one of the run's recordings in its place");
+    }
+    if dir.join("tidewire.json").exists() {
+        return measure_recording(dir, json);
+    }
+    Err(anyhow!("{} is neither the folder of a run nor a recording", dir.display()))
+        .remedy("name the folder that `tidewire up` or `tidewire record` has written")
+}
+
+fn read_saved(file: &Path) -> anyhow::Result<Report> {
+    Ok(serde_json::from_slice(&std::fs::read(file)?)?)
+}
+
 /// Leaves the report in the folder of its run.
 pub fn save(report: &Report, dir: &Path) -> anyhow::Result<()> {
-    write(&dir.join(DATA), &serde_json::to_string(report)?)?;
-    write(&dir.join(PAGE), &report.html(&dir.display().to_string()))
+    write(&dir.join(JSON_FILE), &serde_json::to_string(report)?)?;
+    write(&dir.join(HTML_FILE), &report.html(&dir.display().to_string()))
 }
 
 fn write(file: &Path, text: &str) -> anyhow::Result<()> {
@@ -66,16 +78,19 @@ fn write(file: &Path, text: &str) -> anyhow::Result<()> {
 }
 
 /// A recording knows when each sample was written, and when its recorder took it.
-fn of_recording(dir: &Path, json: bool) -> anyhow::Result<Report> {
+fn measure_recording(dir: &Path, json: bool) -> anyhow::Result<Report> {
     crate::base::shards::warn_if_share(dir);
-    let (reader, mut report, mut progress) =
-        (StoreReader::open(dir)?, Report::default(), Progress::new(json));
+    let reader = StoreReader::open(dir)?;
+    let mut report = Report::default();
+    let mut progress = Progress::new(json);
     for topic in reader.topics() {
-        let (name, mut times) = (&topic.meta.name, Histogram::default());
+        let name = &topic.meta.name;
+        let mut times = Histogram::default();
         for sample in reader.merged_at(&[name], None, None, None)? {
-            let info = sample?.1.info;
+            let (_, sample) = sample?;
+            let info = sample.info;
             times.record(info.reception_time.saturating_sub(info.source_time));
-            if times.count().is_multiple_of(4096) {
+            if times.count().is_multiple_of(SAMPLES_PER_PROGRESS_UPDATE) {
                 progress.show(|| {
                     format!("{name}: {} of {} samples", count(times.count()), count(topic.samples))
                 });
@@ -87,47 +102,70 @@ fn of_recording(dir: &Path, json: bool) -> anyhow::Result<Report> {
     Ok(report)
 }
 
-/// A table for each stage of each node, and one of the deadlines.
+/// The report as text: a table for each stage of each node, one of the deadlines, and a legend.
 pub fn table(report: &Report) -> String {
     let mut lines = report.lines();
     if lines.is_empty() {
         return "No samples were timed.\n".to_owned();
     }
-    lines.sort_by(|one, other| (one.stage, &one.node).cmp(&(other.stage, &other.node)));
-    let topic = |line: &Line| if line.topic.is_empty() { "all" } else { &line.topic }.to_owned();
+    lines.sort_by(|one, other| stage_and_node(one).cmp(&stage_and_node(other)));
+
+    let mut text = String::new();
+    for group in lines.chunk_by(|one, other| stage_and_node(one) == stage_and_node(other)) {
+        let (stage, node) = stage_and_node(&group[0]);
+        text +=
+            &format!("{}: {}\n{}\n", stage.name(), output::plain(node), percentile_table(group));
+    }
+
+    let deadlines: Vec<_> = lines.iter().filter_map(deadline_row).collect();
+    if !deadlines.is_empty() {
+        text += &output::table(&["STAGE", "NODE", "TOPIC", ">TOO LATE"], deadlines);
+        text.push('\n');
+    }
+
+    for group in lines.chunk_by(|one, other| one.stage == other.stage) {
+        let stage = group[0].stage;
+        text += &format!("{:5} {}\n", stage.name(), meaning(stage));
+    }
+
+    let early: u64 = lines.iter().map(|line| line.early).sum();
+    if early > 0 {
+        let early = output::number(early, "sample");
+        let note = format!(
+            "{early} arrived before their source time, and count as 0: the clocks of the hosts \
+             disagree\n"
+        );
+        text += &wrap(&note, output::columns());
+    }
+    text
+}
+
+fn stage_and_node(line: &Line) -> (Stage, &str) {
+    (line.stage, &line.node)
+}
+
+fn percentile_table(lines: &[Line]) -> String {
+    // `>` aligns a column to the right, and `?` lets a narrow terminal leave it out.
     let percentiles = PERCENTILES.map(|name| {
         let optional = if ["p50", "p99"].contains(&name) { "" } else { "?" };
         format!(">{}{optional}", name.to_uppercase())
     });
-    let headers = ["TOPIC", ">SAMPLES"].into_iter().chain(percentiles.iter().map(String::as_str));
-    let headers: Vec<&str> = headers.chain([">SLOWEST"]).collect();
-    let mut text = String::new();
-    for own in lines.chunk_by(|one, other| (one.stage, &one.node) == (other.stage, &other.node)) {
-        let rows = own.iter().map(|line| {
-            [topic(line), count(line.samples)].into_iter().chain(line.cells()).collect()
-        });
-        let title = format!("{}: {}", own[0].stage.name(), output::plain(&own[0].node));
-        text += &format!("{title}\n{}\n", output::table(&headers, rows));
-    }
-    let deadline = |line: &Line| {
-        let (stage, missed) = (line.stage.name().to_owned(), count(line.missed?));
-        Some(vec![stage, line.node.clone(), topic(line), missed])
-    };
-    let deadlines: Vec<_> = lines.iter().filter_map(deadline).collect();
-    if !deadlines.is_empty() {
-        text += &(output::table(&["STAGE", "NODE", "TOPIC", ">TOO LATE"], deadlines) + "\n");
-    }
-    for stage in lines.chunk_by(|one, other| one.stage == other.stage) {
-        text.push_str(&format!("{:5} {}\n", stage[0].stage.name(), meaning(stage[0].stage)));
-    }
-    match lines.iter().map(|line| line.early).sum() {
-        0 => text,
-        early => {
-            let early = output::number(early, "sample");
-            let note = format!(
-                "{early} arrived before their source time, and count as 0: the clocks of the hosts disagree\n"
-            );
-            text + wrap(&note, output::columns()).as_str()
-        }
-    }
+    let mut headers = vec!["TOPIC", ">SAMPLES"];
+    headers.extend(percentiles.iter().map(String::as_str));
+    headers.push(">SLOWEST");
+
+    let rows = lines.iter().map(|line| {
+        [topic_cell(line), count(line.samples)].into_iter().chain(line.cells()).collect()
+    });
+    output::table(&headers, rows)
+}
+
+/// Returns `None` for a line without a deadline.
+fn deadline_row(line: &Line) -> Option<Vec<String>> {
+    let missed = line.missed?;
+    Some(vec![line.stage.name().to_owned(), line.node.clone(), topic_cell(line), count(missed)])
+}
+
+fn topic_cell(line: &Line) -> String {
+    if line.topic.is_empty() { "all".to_owned() } else { line.topic.clone() }
 }

@@ -1,4 +1,4 @@
-//! Commands for launch files.
+//! Commands that write, check, draw and run launch files, which describe a system of nodes in YAML.
 
 pub mod agent;
 pub mod check;
@@ -7,5 +7,7 @@ pub mod demo;
 pub mod graph;
 pub mod init;
 pub mod latency;
+mod next_commands;
+mod summary;
 pub mod up;
 mod verdict;

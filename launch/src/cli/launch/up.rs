@@ -1,29 +1,21 @@
-//! `tidewire up`: runs a launch file.
+//! `tidewire up`: runs a launch file, and prints a summary.
+//!
+//! The module `crate::up` plans and supervises the nodes. This file has the options, and the steps
+//! of a run, which `tidewire demo` shares through [`launch`]. The *resource manager* is the part of
+//! the launcher that adapts the nodes' CPU and memory to the load.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use serde_json::json;
 use tidewire_graph::Graph;
-use tidewire_store::{StoreReader, TopicSummary};
 
-use super::{dashboard, latency, verdict};
-use crate::base::output::{self, count, paint, plain, shell_word};
-use crate::base::wrap::continued;
-use crate::base::{Activity, AlreadyReported, Stop, time};
+use super::{dashboard, latency, next_commands, summary, verdict};
+use crate::base::{Activity, AlreadyReported, Stop, output, stdio, time};
 use crate::up::file_staging::Folders;
-use crate::up::load;
-use crate::up::plan::{self, Plan};
+use crate::up::plan::Plan;
 use crate::up::protocol::Management;
-use crate::up::ros;
-use crate::up::run::{self, Dashboard, Display, Outcome};
-use crate::up::supervisor::STEPS;
-
-const DAY_S: i64 = 86_400;
-
-/// The `time` of an anomaly is that of its publication, and all its columns are too wide for most terminals.
-const ANOMALIES: &str = "SELECT to_timestamp_nanos(start_ns) AS start, point, topic, score\n     \
-                         FROM anomaly ORDER BY start LIMIT 10";
+use crate::up::run::{self, Dashboard, Display};
+use crate::up::{load, ros};
 
 #[derive(Debug, clap::Args)]
 #[command(
@@ -35,7 +27,7 @@ pub struct Args {
     /// The launch file
     pub file: PathBuf,
     #[command(flatten)]
-    run: Run,
+    run: RunArgs,
     /// After the run, keep its dashboards up until Ctrl-C
     #[arg(long)]
     keep_dashboard: bool,
@@ -43,7 +35,7 @@ pub struct Args {
 
 /// What every run of a launch file takes.
 #[derive(Debug, clap::Args)]
-pub struct Run {
+pub struct RunArgs {
     /// Values for the file's arguments
     #[arg(value_name = "NAME:=VALUE")]
     pub args: Vec<String>,
@@ -70,12 +62,24 @@ pub struct Run {
     pub latency: bool,
 }
 
+impl RunArgs {
+    fn management(&self) -> Management {
+        if self.unmanaged {
+            Management::Off
+        } else if self.frozen {
+            Management::Frozen
+        } else {
+            Management::Adaptive
+        }
+    }
+}
+
 /// Runs the launch file and prints the summary.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    let output = args.run.output.clone().unwrap_or_else(|| default_output(&args.file));
+    let run_dir = args.run.output.clone().unwrap_or_else(|| default_output(&args.file));
     let steps = tracing::enabled!(tracing::Level::INFO);
     let display = Display { quiet: json, links_first: false, board: None, resources: true, steps };
-    let finished = launch(&args.file, &output, &args.run, display)?;
+    let finished = launch(&args.file, &run_dir, &args.run, display)?;
     if args.keep_dashboard {
         finished.keep_dashboards(None);
     }
@@ -97,258 +101,74 @@ impl FinishedRun {
         }
     }
 
+    /// The result of the command. The summary has already explained a failure.
     pub fn result(&self) -> anyhow::Result<()> {
         if self.is_success { Ok(()) } else { Err(AlreadyReported.into()) }
     }
 }
 
-/// Runs a launch file; recordings and logs go to `output`. A quiet display ends with JSON.
+/// Runs a launch file to its end, and prints the summary: as JSON if the display is quiet.
+/// Recordings and logs go to `run_dir`.
 pub fn launch(
     file: &Path,
-    output: &Path,
-    args: &Run,
+    run_dir: &Path,
+    args: &RunArgs,
     display: Display,
 ) -> anyhow::Result<FinishedRun> {
-    let all = load::load(file, &args.args)?;
-    for warning in &all.warnings {
+    let deployment = load::load(file, &args.args)?;
+    for warning in &deployment.warnings {
         output::note(&format!("warning: {warning}\n"));
     }
-    let management = match (args.unmanaged, args.frozen) {
-        (true, _) => Management::Off,
-        (_, true) => Management::Frozen,
-        _ => Management::Adaptive,
+
+    let graph = &deployment.graph;
+    let management = args.management();
+    let folders = Folders {
+        launch: folder_of(file)?,
+        output: run_dir.to_owned(),
+        remote: default_output(file),
     };
-    let launch = if crate::base::stdio::is_input(file) {
-        std::env::current_dir()?
-    } else {
-        std::path::absolute(file)?.parent().map(Path::to_owned).unwrap_or_default()
-    };
-    let mut plan = Plan::new(
-        &all,
-        Folders { launch, output: output.to_owned(), remote: default_output(file) },
-        &args.types,
-        management,
-    );
-    let graph = &all.graph;
+    let mut plan = Plan::new(&deployment, folders, &args.types, management);
     ros::prepare(graph, &mut plan)?;
-    let activity =
-        Activity::new(format!("running {} into {}", load::size(graph), output.display()))
-            .lasting(args.for_)
-            .ending(plan.has_finite_sources().then_some("when its sources end"));
-    // A signal that ends the run ends the command.
+    let activity = activity(graph, &plan, run_dir).lasting(args.for_);
+
+    // The flag is registered before the run, so that a signal that ends the run ends the command.
     let stop = Stop::on_signals()?;
     let outcome = run::run(plan, management, &activity, display)?;
     let is_success = verdict::is_success(&outcome, args.allow_gaps);
-    latency::save(&outcome.latencies, output)
-        .unwrap_or_else(|error| output::note(&format!("warning: {error:#}")));
+    if let Err(error) = latency::save(&outcome.latencies, run_dir) {
+        output::note(&format!("warning: {error:#}"));
+    }
+
     if display.quiet {
-        let mut summary = json!(outcome.summary);
-        summary["ok"] = json!(is_success);
-        summary["failures"] = json!(outcome.failures);
-        summary["nodes"] = json!(outcome.nodes);
-        summary["steps"] = json!(outcome.changes);
-        if args.latency {
-            summary["latency"] = json!(outcome.latencies.lines());
-        }
-        output::say(&summary.to_string());
-        for line in notes(&outcome) {
-            output::note(&line);
-        }
+        summary::print_json(&outcome, is_success, args.latency);
     } else {
         if args.latency {
             output::print(&format!("\n{}", latency::table(&outcome.latencies)));
         }
-        print_summary(&outcome, output, display);
-        print_next(&outcome, graph);
+        summary::print_text(&outcome, run_dir, display);
+        next_commands::print(&outcome, graph);
         output::say(&format!("\n{}", verdict::last_line(&outcome, is_success)));
     }
     Ok(FinishedRun { dashboards: outcome.dashboards, stop, is_success })
 }
 
-/// `recordings/demo-20261122-001530`.
+/// The folder that holds a launch file. For standard input it is the working directory.
+fn folder_of(file: &Path) -> std::io::Result<PathBuf> {
+    if stdio::is_input(file) {
+        return std::env::current_dir();
+    }
+    Ok(std::path::absolute(file)?.parent().map(Path::to_owned).unwrap_or_default())
+}
+
+fn activity(graph: &Graph, plan: &Plan, run_dir: &Path) -> Activity {
+    Activity::new(format!("running {} into {}", load::size(graph), run_dir.display()))
+        .ending(plan.has_finite_sources().then_some("when its sources end"))
+}
+
+/// The folder of a run without `-o`, such as `recordings/demo-20261122-001530`.
 pub fn default_output(file: &Path) -> PathBuf {
-    let stem = file.file_stem().map_or_else(|| "run".into(), |s| s.to_string_lossy().into_owned());
+    let stem =
+        file.file_stem().map_or_else(|| "run".into(), |stem| stem.to_string_lossy().into_owned());
     let now = jiff::Zoned::now().strftime("%Y%m%d-%H%M%S").to_string();
     PathBuf::from("recordings").join(format!("{stem}-{now}"))
-}
-
-fn notes(outcome: &Outcome) -> Vec<String> {
-    let mut lines = outcome.why_empty.clone();
-    for gap in &outcome.gaps {
-        let again = match gap.again {
-            0 => String::new(),
-            n => format!(", {} recorded twice (TRANSIENT_LOCAL history)", count(n)),
-        };
-        lines.push(format!(
-            "{} was down for {:.1} s: {} samples not recorded{again}",
-            gap.node,
-            gap.down.as_secs_f64(),
-            count(gap.missing)
-        ));
-    }
-    lines.extend(outcome.warnings.iter().cloned());
-    for line in outcome.latencies.lines() {
-        let Some(missed) = line.missed.filter(|missed| *missed > 0) else { continue };
-        let what = if line.topic.is_empty() {
-            "cycles".to_owned()
-        } else {
-            format!("samples of {}", line.topic)
-        };
-        lines.push(format!(
-            "{} missed its deadline for {} of {} {what}",
-            line.node,
-            count(missed),
-            count(line.samples)
-        ));
-    }
-    lines.extend(outcome.failures.iter().map(|failure| failure.text.clone()));
-    lines.extend(outcome.problems.iter().map(|p| format!("could not be queried: {p}")));
-    lines
-}
-
-fn print_counts(outcome: &Outcome) {
-    let summary = &outcome.summary;
-    let rows = summary.topics.iter().map(|b| {
-        let verdict = if b.counts_match() { paint("32", "balanced") } else { paint("31", "OFF") };
-        vec![
-            b.site.clone(),
-            plain(&b.topic).into_owned(),
-            count(b.written),
-            count(b.received),
-            count(b.recorded),
-            count(b.queried),
-            verdict,
-        ]
-    });
-    let headers = ["SITE", "TOPIC", ">WRITTEN", ">RECEIVED", ">RECORDED", ">QUERIED", ""];
-    output::print(&format!("\n{}", output::painted_table(&headers, rows)));
-    let score = &summary.anomalies;
-    let delay =
-        score.delay_ms_p50.map_or_else(String::new, |ms| format!(", median delay {ms:.0} ms"));
-    output::say(&format!(
-        "\n{:.0} samples/s, {:.1} bytes per sample on disk",
-        summary.samples_per_s, summary.bytes_per_sample,
-    ));
-    output::say(&match score.injected {
-        // Data with labels of its own, or no data at all: nothing here is false or missed.
-        0 if score.false_alarms == 1 => {
-            "1 anomaly; no injected fault to compare it with".to_owned()
-        }
-        0 => format!("{} anomalies; no injected fault to compare them with", score.false_alarms),
-        injected => format!(
-            "{} injected: {} found, {} missed; {}{delay}",
-            output::number(injected as u64, "fault"),
-            score.found,
-            score.missed,
-            output::number(score.false_alarms as u64, "false alarm"),
-        ),
-    });
-}
-
-fn print_summary(outcome: &Outcome, folder: &Path, display: Display) {
-    if outcome.summary.topics.is_empty() {
-        output::say("");
-    } else {
-        print_counts(outcome);
-    }
-    for line in notes(outcome) {
-        output::say(&paint("33", &output::plain_lines(&line)));
-    }
-    for line in &outcome.served {
-        output::say(&plain(line));
-    }
-    if display.resources && outcome.changes > 0 {
-        let steps = output::number(outcome.changes, "step");
-        output::say(&format!(
-            "the resource manager made {steps} after the start: {}",
-            folder.join(STEPS).display()
-        ));
-    }
-    if !outcome.latencies.lines().is_empty() {
-        output::say(&format!("latency report: {}", folder.join(latency::PAGE).display()));
-    }
-}
-
-/// Prints commands that show the first recording.
-fn print_next(outcome: &Outcome, graph: &Graph) {
-    let summary = &outcome.summary;
-    if summary.topics.is_empty() {
-        return;
-    }
-    if let Some((site, dir)) = outcome.recordings.first() {
-        // So that the replay printed goes where the data came from.
-        let known = graph.nodes.iter().find(|node| {
-            node.site.as_deref().unwrap_or_default() == site && plan::records_topics(node)
-        });
-        let interfaces = known.iter().flat_map(|node| &node.interfaces);
-        let interfaces: String =
-            interfaces.map(|name| format!(" --interface {}", shell_word(name))).collect();
-        let domain = known.map_or(0, |node| node.domain);
-        let topics = StoreReader::open(dir).map(|reader| reader.topics()).unwrap_or_default();
-        let replay_offsets = replay_offsets(&topics);
-        // A viewer shows events at their own timestamps, once it has received them.
-        let rate = if replay_offsets.is_empty() { "" } else { " --rate inf" };
-        let dir = shell_word(&dir.display().to_string());
-        let topic = summary.topics.iter().filter(|b| b.site == *site).max_by_key(|b| b.recorded);
-        let topic = topic.map_or("vibration", |b| b.topic.as_str());
-        let anomaly = summary.topics.iter().any(|b| b.site == *site && b.topic == "anomaly");
-        let sql = match anomaly {
-            true => ANOMALIES.to_owned(),
-            false => format!("SELECT * FROM \"{}\" LIMIT 10", plain(topic)),
-        };
-        output::say("\nTry next:");
-        for command in [
-            format!("query -d {dir} {}", shell_word(&sql)),
-            format!("replay -d {dir} --domain {domain}{interfaces}{replay_offsets}"),
-            format!("view -d {dir}{rate}"),
-        ] {
-            output::print(&(continued(&format!("  tidewire {command}"), output::columns()) + "\n"));
-        }
-    }
-}
-
-/// Options that limit a replay to the time range of the busiest topic, if other topics lie more than a day from it. Otherwise today's
-/// anomalies about a file from another year would play years later.
-fn replay_offsets(topics: &[TopicSummary]) -> String {
-    let busiest = topics.iter().max_by_key(|t| t.samples).and_then(|t| t.first.zip(t.last));
-    let begin = topics.iter().filter_map(|t| t.first).min();
-    let end = topics.iter().filter_map(|t| t.last).max();
-    let (Some((first, last)), Some(begin), Some(end)) = (busiest, begin, end) else {
-        return String::new();
-    };
-    let seconds = |from: i64, to: i64| to.saturating_sub(from) / 1_000_000_000;
-    let mut options = String::new();
-    if seconds(begin, first) > DAY_S {
-        options.push_str(&format!(" --start-offset {}", seconds(begin, first)));
-    }
-    if seconds(last, end) > DAY_S {
-        options.push_str(&format!(" --end-offset {}", seconds(begin, last) + 1));
-    }
-    options
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-
-    use tidewire_store::TopicMeta;
-
-    use super::*;
-
-    fn topic(samples: u64, seconds: [i64; 2]) -> TopicSummary {
-        let [first, last] = seconds.map(|second| Some(second * 1_000_000_000));
-        let meta = Arc::new(TopicMeta::raw("topic", "Type"));
-        TopicSummary { meta, samples, alive: samples, bytes: 0, first, last, points: Vec::new() }
-    }
-
-    #[test]
-    fn the_replay_to_try_next_waits_for_no_other_year() {
-        let year = 365 * DAY_S;
-        let (file, report) = (topic(900, [0, 600]), topic(5, [year, year + 9]));
-        assert_eq!(replay_offsets(&[file.clone(), topic(5, [300, 700])]), "");
-        assert_eq!(replay_offsets(&[report, file]), " --end-offset 601");
-        let (old, live) = (topic(5, [0, 9]), topic(900, [year, year + 600]));
-        assert_eq!(replay_offsets(&[old, live]), format!(" --start-offset {year}"));
-        assert_eq!(replay_offsets(&[]), "");
-    }
 }

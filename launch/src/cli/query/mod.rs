@@ -1,9 +1,13 @@
-//! `tidewire query`: SQL and InfluxQL over a recording, finished or growing.
+//! `tidewire query`: runs one SQL or InfluxQL statement on a recording, finished or growing, or on
+//! a server. The submodules are the interactive shell ([`sql`]) and continuous queries
+//! ([`stream`]).
+//!
+//! If a part of the recording is damaged, the command prints what it can read, and then fails.
 
 pub mod sql;
 pub mod stream;
 
-use std::io::{self, BufWriter, ErrorKind, IsTerminal, Read, Write};
+use std::io::{self, BufWriter, ErrorKind, IsTerminal, Write};
 use std::sync::Arc;
 
 use anyhow::Context;
@@ -13,7 +17,7 @@ use signal_hook::iterator::Signals;
 use tidewire_query::{Engine, QueryError, ReadScope, Table};
 
 use self::sql::show;
-use self::sql::source::{self, Source, SourceArgs};
+use self::sql::source::{self, QuerySource, SourceArgs};
 use crate::base::Usage;
 
 #[derive(Debug, clap::Args)]
@@ -56,7 +60,7 @@ pub enum Format {
 
 impl Format {
     /// The format of a result; `--json` turns a table into JSON.
-    pub fn of(self, json: bool) -> tidewire_query::Format {
+    pub fn resolve(self, json: bool) -> tidewire_query::Format {
         match self {
             Self::Table if json => tidewire_query::Format::Json,
             Self::Table => tidewire_query::Format::Table,
@@ -67,45 +71,24 @@ impl Format {
 }
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    let format = args.format.of(json);
-    let Some(mut text) = args.influxql.clone().or(args.sql.clone()) else {
-        if io::stdin().is_terminal() && io::stdout().is_terminal() {
-            return sql::run(
-                &sql::Args { source_args: args.source_args.clone(), format: args.format },
-                json,
-            );
-        }
-        return Err(Usage("the statement is missing: give it after the options, or `-` to read it from standard input".into()).into());
+    let format = args.format.resolve(json);
+    let Some(argument) = args.influxql.as_deref().or(args.sql.as_deref()) else {
+        return open_shell(args, json);
     };
-    if text == "-" {
-        text.clear();
-        std::io::stdin()
-            .read_to_string(&mut text)
-            .context("cannot read the statement from standard input")?;
-    }
-    if text.trim().is_empty() {
-        return Err(Usage("the statement is empty".into()).into());
-    }
+    let statement = read_statement(argument)?;
+
     let source = args.source_args.open(json)?;
     let mut out = BufWriter::new(io::stdout().lock());
     let written = match &source {
-        Source::Server(client) => source::write(client, &text, format, args.partial, &mut out),
-        Source::Folder(engine) => {
+        QuerySource::Server(client) => {
+            source::query_server(client, &statement, format, args.partial, &mut out)
+        }
+        QuerySource::Folder(engine) => {
             clean_up_on_signals(engine, &[SIGINT, SIGTERM])?;
-            match args.influxql {
-                _ if args.partial => {
-                    write_partial(engine, &text, args.influxql.is_some(), format, &mut out)
-                }
-                Some(_) => engine
-                    .influxql_past_damage(&text)
-                    .and_then(|it| write_whole(it, format, &mut out)),
-                None if format == tidewire_query::Format::Table => {
-                    engine.sql_past_damage(&text).and_then(|it| write_whole(it, format, &mut out))
-                }
-                None => engine.write_blocking(&text, format, &mut out).map(drop),
-            }
+            query_recording(engine, &statement, args, format, &mut out)
         }
     };
+
     // Print the partial result before the error.
     let flushed = out.flush().map_err(QueryError::from);
     match written.and(flushed) {
@@ -116,38 +99,92 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     }
 }
 
+/// Without a statement, a user at a terminal gets `tidewire sql`.
+fn open_shell(args: &Args, json: bool) -> anyhow::Result<()> {
+    if io::stdin().is_terminal() && io::stdout().is_terminal() {
+        let shell_args = sql::Args { source_args: args.source_args.clone(), format: args.format };
+        return sql::run(&shell_args, json);
+    }
+    let message = "the statement is missing: give it after the options, or `-` to read it from \
+         standard input";
+    Err(Usage(message.into()).into())
+}
+
+/// The statement is the argument itself, or standard input if the argument is `-`.
+fn read_statement(argument: &str) -> anyhow::Result<String> {
+    let statement = if argument == "-" {
+        io::read_to_string(io::stdin()).context("cannot read the statement from standard input")?
+    } else {
+        argument.to_owned()
+    };
+    if statement.trim().is_empty() {
+        return Err(Usage("the statement is empty".into()).into());
+    }
+    Ok(statement)
+}
+
+fn query_recording(
+    engine: &Engine,
+    statement: &str,
+    args: &Args,
+    format: tidewire_query::Format,
+    out: &mut dyn Write,
+) -> Result<(), QueryError> {
+    let is_influxql = args.influxql.is_some();
+    if args.partial {
+        write_partial(engine, statement, is_influxql, format, out)
+    } else if is_influxql {
+        write_whole(engine.influxql_past_damage(statement)?, format, out)
+    } else if format == tidewire_query::Format::Table {
+        write_whole(engine.sql_past_damage(statement)?, format, out)
+    } else {
+        // CSV and JSON need no column widths, so their rows are written as they come.
+        engine.write_blocking(statement, format, out).map(drop)
+    }
+}
+
+/// Writes a result, and then fails if damage has left it incomplete.
 fn write_whole(
     table: Table,
     format: tidewire_query::Format,
     out: &mut dyn Write,
 ) -> Result<(), QueryError> {
-    if format != tidewire_query::Format::Table {
-        // Neither CSV nor JSON has a place for them.
-        table.notes().iter().for_each(|note| tracing::warn!("{note}"));
-    }
+    warn_of_notes(&table, format);
     show::write(&table, format, out)?;
-    // Report damage only after the result.
     table.whole().map(drop)
 }
 
-/// What is missing becomes a warning. The whole result is held in memory.
+/// Runs a statement for `--partial`: what is missing becomes a warning. The whole result is held in
+/// memory.
 fn write_partial(
     engine: &Engine,
-    text: &str,
+    statement: &str,
     is_influxql: bool,
     format: tidewire_query::Format,
     out: &mut dyn Write,
 ) -> Result<(), QueryError> {
     let run = if is_influxql { Engine::influxql_for } else { Engine::sql_for };
-    let table = run(engine, text, &ReadScope::all().partial(true))?;
+    let table = run(engine, statement, &ReadScope::all().partial(true))?;
     show::write(&table, format, out)?;
-    let notes = table.notes().iter().filter(|_| format != tidewire_query::Format::Table);
-    notes.chain(table.damaged()).for_each(|note| tracing::warn!("{note}"));
+    warn_of_notes(&table, format);
+    for note in table.damaged() {
+        tracing::warn!("{note}");
+    }
     Ok(())
+}
+
+/// A table shows the notes of a result in its footer. Neither CSV nor JSON has a place for them.
+fn warn_of_notes(table: &Table, format: tidewire_query::Format) {
+    if format != tidewire_query::Format::Table {
+        for note in table.notes() {
+            tracing::warn!("{note}");
+        }
+    }
 }
 
 /// On these signals, removes the running query's temporary files and exits.
 pub fn clean_up_on_signals(engine: &Arc<Engine>, signals: &[i32]) -> anyhow::Result<()> {
+    // The thread outlives the query, and must not keep the engine from being dropped.
     let engine = Arc::downgrade(engine);
     let mut signals = Signals::new(signals)?;
     std::thread::spawn(move || {
@@ -155,6 +192,7 @@ pub fn clean_up_on_signals(engine: &Arc<Engine>, signals: &[i32]) -> anyhow::Res
             if let Some(engine) = engine.upgrade() {
                 engine.abandon();
             }
+            // This is the code that shells report for a process that a signal has ended.
             std::process::exit(128 + signal);
         }
     });

@@ -1,18 +1,30 @@
-//! `tidewire stream`: a continuous SQL query.
+//! `tidewire stream`: runs a continuous SQL query, and prints its rows as they come.
+//!
+//! The query always follows a growing recording. Without `-d`, the command records the live topics
+//! into a temporary folder, on a second thread, and follows that.
 
-use std::path::PathBuf;
+use std::path::Path;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 use tidewire_standing::Row;
 
+use super::sql::show::value_text;
 use crate::base::output::{self, paint};
-use crate::base::{Bus, Counts, NodeSpec, Report, Stop, time};
-use crate::cli::analytics::series;
+use crate::base::{Activity, Bus, Counts, NodeSpec, Report, Stop, time};
+use crate::cli::analytics::input;
 use crate::cli::foreground::{self, TimeLimit};
+use crate::cli::style::YELLOW;
 use crate::kinds::params::Declared;
 use crate::kinds::{self, stream};
+
+/// The prefix of the folders of temporary recordings.
+const TEMP_PREFIX: &str = "tidewire-stream-";
+
+/// Old samples are of no use, so a temporary recording keeps them only this long, or as long as
+/// the query accepts late ones.
+const MIN_RETENTION_S: u64 = 3600;
 
 #[derive(Debug, clap::Args)]
 #[command(
@@ -35,66 +47,73 @@ pub struct Args {
 }
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    args.params.dir.as_deref().map(series::is_folder).transpose()?;
+    match &args.params.dir {
+        Some(dir) => follow_recording(args, dir, json),
+        None => follow_live_topics(args, json),
+    }
+}
+
+fn follow_recording(args: &Args, dir: &Path, json: bool) -> anyhow::Result<()> {
+    input::refuse_file_as_recording(dir)?;
     let stop = Stop::at_keyboard()?;
-    let scratch = match args.params.dir {
-        Some(_) => None,
-        None => {
-            remove_stale_recordings();
-            Some(tempfile::Builder::new().prefix(TEMP_PREFIX).tempdir()?)
-        }
-    };
-    let dir = match (&args.params.dir, &scratch) {
-        (Some(dir), _) => dir.clone(),
-        (None, Some(scratch)) => scratch.path().join("recording"),
-        (None, None) => PathBuf::new(),
-    };
-    let params = stream::Params {
-        dir: Some(dir.clone()),
-        begins: scratch.is_some(),
-        since_ns: args.params.since_ns.or(args.old_since_ns.map(tidewire_standing::ago)),
-        ..args.params.clone()
-    };
-    let activity = args.limit.of(match scratch {
-        Some(_) => format!("waiting for rows from domain {}", args.bus.domain),
-        None => format!("waiting for rows from {}", dir.display()),
-    });
-    let spec = NodeSpec::of(&args.bus, "stream", stream::KIND.name, params.to_params()?);
-    let counts = Counts::default();
+    let activity = args.limit.of(format!("waiting for rows from {}", dir.display()));
+    run_query(&query_spec(args, dir)?, &stop, &activity, json)
+}
+
+fn follow_live_topics(args: &Args, json: bool) -> anyhow::Result<()> {
+    let stop = Stop::at_keyboard()?;
+    remove_stale_recordings();
+    let scratch = tempfile::Builder::new().prefix(TEMP_PREFIX).tempdir()?;
+    let dir = scratch.path().join("recording");
+    let activity = args.limit.of(format!("waiting for rows from domain {}", args.bus.domain));
+    let query_spec = query_spec(args, &dir)?;
+    let recorder_spec = recorder_spec(args, &dir);
+
+    // Whichever of the two nodes ends first stops the other.
     std::thread::scope(|scope| {
-        let recorder = scratch.as_ref().map(|_| {
-            // Old samples are of no use here.
-            let keep = (args.params.late_ms.unwrap_or_default() / 1000).max(3600);
-            let params = json!({ "dir": dir, "keep": [format!("{keep}s")], "drain_ms": 0 });
-            let spec = NodeSpec::of(&args.bus, "stream-recorder", kinds::record::KIND.name, params);
-            let stop = &stop;
-            scope.spawn(move || {
-                let outcome = kinds::run(&spec, stop, &Counts::default());
-                stop.set();
-                outcome
-            })
+        let recorder = scope.spawn(|| {
+            let outcome = kinds::run(&recorder_spec, &stop, &Counts::default());
+            stop.set();
+            outcome
         });
-        let work = |sender: Sender<Row>| {
-            stream::run(&spec, &stop, &counts, |row| {
-                let _ = sender.send(row.clone());
-            })
-        };
-        let (print, status) = (|row: Row| say(&row, json), |report: &Report| report.note.clone());
-        let outcome =
-            foreground::run_printing(work, &stop, &counts, &activity, json, print, status);
-        stop.set();
-        let recorded = recorder.map(|recorder| recorder.join());
-        outcome?;
-        match recorded {
-            Some(Ok(outcome)) => outcome,
-            Some(Err(_)) => anyhow::bail!("the recorder panicked"),
-            None => Ok(()),
-        }
+        let queried = run_query(&query_spec, &stop, &activity, json);
+        let recorded = recorder.join();
+        queried?;
+        recorded.map_err(|_| anyhow::anyhow!("the recorder panicked"))?
     })
 }
 
-/// The prefix of the folders of temporary recordings.
-const TEMP_PREFIX: &str = "tidewire-stream-";
+fn query_spec(args: &Args, dir: &Path) -> anyhow::Result<NodeSpec> {
+    let params = stream::Params {
+        dir: Some(dir.to_owned()),
+        // A temporary recording starts in the middle of the query's first window.
+        begins: args.params.dir.is_none(),
+        since_ns: args.params.since_ns.or(args.old_since_ns.map(tidewire_standing::ago)),
+        ..args.params.clone()
+    };
+    Ok(NodeSpec::of(&args.bus, "stream", stream::KIND.name, params.to_params()?))
+}
+
+fn recorder_spec(args: &Args, dir: &Path) -> NodeSpec {
+    let retention_s = (args.params.late_ms.unwrap_or_default() / 1000).max(MIN_RETENTION_S);
+    let params = json!({ "dir": dir, "keep": [format!("{retention_s}s")], "drain_ms": 0 });
+    NodeSpec::of(&args.bus, "stream-recorder", kinds::record::KIND.name, params)
+}
+
+/// Prints the rows of the query until it ends, and then sets `stop`.
+fn run_query(spec: &NodeSpec, stop: &Stop, activity: &Activity, json: bool) -> anyhow::Result<()> {
+    let counts = Counts::default();
+    let node = |sender: Sender<Row>| {
+        stream::run(spec, stop, &counts, |row| {
+            let _ = sender.send(row.clone());
+        })
+    };
+    let print = |row: Row| if json { print_json(&row) } else { print_text(&row) };
+    let status = |report: &Report| report.note.clone();
+    let outcome = foreground::run_printing(node, stop, &counts, activity, json, print, status);
+    stop.set();
+    outcome
+}
 
 /// Removes the temporary recordings of killed processes, which no process has open.
 fn remove_stale_recordings() {
@@ -111,24 +130,26 @@ fn remove_stale_recordings() {
     }
 }
 
-fn say(row: &Row, json: bool) {
-    let Row { time, again, keys, values } = row;
-    if json {
-        let all = keys.iter().chain(values).map(|(name, value)| (name.clone(), value.clone()));
-        let all: serde_json::Map<String, Value> = all.collect();
-        return output::say(&json!({ "time_ns": time, "again": again, "row": all }).to_string());
-    }
-    let text = |value: &Value| match value {
-        Value::String(text) => text.clone(),
-        other => other.to_string(),
-    };
-    let cells = keys.iter().chain(values).filter(|(_, value)| !value.is_null());
-    let cells: Vec<String> = cells.map(|(name, value)| format!("{name}={}", text(value))).collect();
-    let line = format!("{}  {}", output::time(*time), cells.join("  "));
+fn print_json(row: &Row) {
+    let columns: serde_json::Map<String, Value> = row
+        .keys
+        .iter()
+        .chain(&row.values)
+        .map(|(name, value)| (name.clone(), value.clone()))
+        .collect();
+    output::say(&json!({ "time_ns": row.time, "again": row.again, "row": columns }).to_string());
+}
+
+fn print_text(row: &Row) {
+    let columns = row.keys.iter().chain(&row.values).filter(|(_, value)| !value.is_null());
+    let cells: Vec<String> =
+        columns.map(|(name, value)| format!("{name}={}", value_text(value))).collect();
+    let line = format!("{}  {}", output::time(row.time), cells.join("  "));
     let line = output::plain(&line);
-    output::event(&if *again {
-        format!("{line}  {}", paint("33", "changed"))
+    // A row comes again if a late sample has changed it.
+    if row.again {
+        output::event(&format!("{line}  {}", paint(YELLOW, "changed")));
     } else {
-        line.into_owned()
-    });
+        output::event(&line);
+    }
 }

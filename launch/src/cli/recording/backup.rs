@@ -1,4 +1,8 @@
-//! `tidewire backup` and `tidewire restore`.
+//! `tidewire backup`: backs up a recording into a *repository*, a folder or bucket of backups.
+//!
+//! The recording may be in use, and may belong to a cluster. In a sharded cluster each replica
+//! *group* holds a share of the data, and one backup covers all groups. The helpers for printing a
+//! backup also serve `tidewire restore`.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -6,13 +10,11 @@ use std::time::Duration;
 
 use anyhow::Context;
 use serde_json::{Value, json};
-use tidewire_backup::{Backup, Repository};
+use tidewire_backup::{Backup, BackupReport, Repository};
 use tidewire_cluster::{BackupClient, ShardClient};
 use tidewire_store::replication::shards::Share;
 use tidewire_store::volumes::RemoteVolumes;
 
-use super::restore_into_server::{self, ServerArgs};
-use super::verify;
 use crate::base::output::{self, bytes};
 use crate::base::shards::{SECRET_ENV, secret};
 use crate::base::{AlreadyReported, Progress, time};
@@ -40,108 +42,112 @@ pub struct BackupArgs {
     pub own_group: bool,
 }
 
-#[derive(Debug, clap::Args)]
-#[command(
-    after_help = "Examples:\n  tidewire restore --repository /mnt/backups/plant -d plant\n  tidewire restore --repository /mnt/backups/plant --list\n  \
-                  tidewire restore --repository /mnt/backups/plant --table pump --server http://127.0.0.1:8080\n  \
-                  tidewire restore --repository s3://backups/plant --id 20261226T183000.123Z --dry-run\n\n\
-                  For a cluster: restore one folder, start it with --cluster, and let the others join with empty folders.\n\
-                  With several groups, each gets a subfolder: start one with --cluster, and the others with --join."
-)]
-pub struct RestoreArgs {
-    /// Where the backups are: a folder, or s3://bucket/prefix
-    #[arg(long, alias = "from", value_name = "PLACE")]
-    pub repository: String,
-    /// New or empty folder for the recording
-    #[arg(short, long, value_name = "DIR", required_unless_present_any = ["list", "dry_run", "server"])]
-    pub dir: Option<PathBuf>,
-    /// Which backup [default: the latest]
-    #[arg(long)]
-    pub id: Option<String>,
-    /// Only this group, into DIR itself or the server [default: each group into DIR/NAME]
-    #[arg(long, value_name = "NAME")]
-    pub group: Option<String>,
-    /// List the backups
-    #[arg(long, conflicts_with_all = ["dir", "id", "dry_run", "group"])]
-    pub list: bool,
-    /// Read the whole backup and compare its checksums; write nothing
-    #[arg(long)]
-    pub dry_run: bool,
-    #[command(flatten)]
-    into: ServerArgs,
+/// A callback that shows how many bytes have been copied.
+pub(super) fn show_bytes(progress: &mut Progress) -> impl FnMut(tidewire_backup::Progress) {
+    |copied| progress.show(|| format!("{} of {}", bytes(copied.done), bytes(copied.total)))
 }
 
-pub(super) fn show(line: &mut Progress) -> impl FnMut(tidewire_backup::Progress) {
-    |it| line.show(|| format!("{} of {}", bytes(it.done), bytes(it.total)))
-}
-
-pub(super) fn object(backup: &Backup) -> Value {
-    let mut object = json!({ "id": backup.id, "source": backup.source, "bytes": backup.bytes(), "damage": backup.damage });
+pub(super) fn backup_json(backup: &Backup) -> Value {
+    let mut object = json!({
+        "id": backup.id,
+        "source": backup.source,
+        "bytes": backup.bytes(),
+        "damage": backup.damage,
+    });
     if backup.groups().next().is_some() {
         object["groups"] = backup.groups().collect();
     }
     object
 }
 
-/// `, in groups a, b`, if it has any.
-fn in_groups(backup: &Backup) -> String {
+/// The end of a sentence on a backup of a sharded cluster: `, in groups a, b`. Others get none.
+pub(super) fn in_groups(backup: &Backup) -> String {
     let names = backup.groups().collect::<Vec<_>>().join(", ");
     if names.is_empty() { names } else { format!(", in groups {names}") }
 }
 
-pub fn backup(args: &BackupArgs, json: bool) -> anyhow::Result<()> {
-    let old = args.old_repository.as_deref();
-    if let Some(name) = old.filter(|it| time::instant(it).is_ok() && !Path::new(it).exists()) {
-        output::note(&format!(
-            "warning: --to is the older spelling of --repository here, so this backs up everything into a new folder \
-             `{name}`; for a time range use `tidewire export`"
-        ));
+pub fn run(args: &BackupArgs, json: bool) -> anyhow::Result<()> {
+    if let Some(place) = &args.old_repository {
+        warn_if_time(place);
     }
-    let place = args.repository.as_deref().or(old).unwrap_or_default();
-    let (repository, mut line) = (Repository::open(place)?, Progress::new(json));
-    let (dir, secret) = (&args.dir, secret().unwrap_or_default());
+    let place = args.repository.as_deref().or(args.old_repository.as_deref()).unwrap_or_default();
+    let repository = Repository::open(place)?;
+    let mut progress = Progress::new(json);
+
+    // There is a client only if the recording belongs to a cluster.
+    let dir = &args.dir;
+    let secret = secret().unwrap_or_default();
     let client = BackupClient::of(dir, &secret)?;
-    let lag = client.as_ref().map(|client| catch_up(client, dir)).transpose()?.flatten();
-    let is_sharded = !args.own_group && Share::read(dir)?.is_some_and(|it| it.map.groups.len() > 1);
-    let shards = ShardClient::of(dir, &secret)?.filter(|_| is_sharded);
-    let made = if let Some(shards) = shards {
-        repository.back_up_groups(dir, &shards, MOVE_TIMEOUT, &mut show(&mut line))
+    let lag_warning = match &client {
+        Some(client) => catch_up(client, dir)?,
+        None => None,
+    };
+
+    let is_sharded =
+        !args.own_group && Share::read(dir)?.is_some_and(|share| share.map.groups.len() > 1);
+    let shards = ShardClient::of(dir, &secret)?;
+    let outcome = if let Some(shards) = shards
+        && is_sharded
+    {
+        repository.back_up_groups(dir, &shards, MOVE_TIMEOUT, &mut show_bytes(&mut progress))
     } else {
         let remote = client.as_ref().map(|client| client as &dyn RemoteVolumes);
-        repository.back_up(dir, remote, &mut show(&mut line))
+        repository.back_up(dir, remote, &mut show_bytes(&mut progress))
     };
-    line.clear();
-    let made = made.with_context(|| format!("cannot back up {}", dir.display()))?;
-    // With several groups, any recorder may have sent the files.
-    let warnings = lag.into_iter().filter(|_| !is_sharded).chain(made.warnings);
-    let warning = warnings.reduce(|all, next| format!("{all}; {next}"));
-    let backup = &made.backup;
-    if json {
-        let mut report = object(backup);
-        report["new_bytes"] = made.new_bytes.into();
-        report["warning"] = json!(warning);
-        output::json(&report)?;
-    } else {
-        let (all, new) = (bytes(backup.bytes()), bytes(made.new_bytes));
-        output::say(&format!(
-            "backup {} is in {}: {all}{}, of which {new} are new",
-            backup.id,
-            repository.address(),
-            in_groups(backup)
-        ));
-        warning.iter().for_each(|warning| output::note(&format!("warning: {warning}")));
-        backup
-            .damage
-            .iter()
-            .for_each(|damage| output::note(&format!("damaged, and backed up as it is: {damage}")));
+    progress.clear();
+    let mut report = outcome.with_context(|| format!("cannot back up {}", dir.display()))?;
+
+    // With several groups, any recorder may have sent the files, so the lag of this one says
+    // nothing.
+    if !is_sharded && let Some(warning) = lag_warning {
+        report.warnings.insert(0, warning);
     }
-    if backup.damage.is_empty() { Ok(()) } else { Err(AlreadyReported.into()) }
+    print_report(&report, &repository, json)?;
+    if report.backup.damage.is_empty() { Ok(()) } else { Err(AlreadyReported.into()) }
+}
+
+/// In other commands `--to` ends a time range, so a user may mean that here too.
+fn warn_if_time(name: &str) {
+    if time::instant(name).is_ok() && !Path::new(name).exists() {
+        output::note(&format!(
+            "warning: --to is the older spelling of --repository here, so this backs up \
+             everything into a new folder `{name}`; for a time range use `tidewire export`"
+        ));
+    }
+}
+
+fn print_report(report: &BackupReport, repository: &Repository, json: bool) -> anyhow::Result<()> {
+    let backup = &report.backup;
+    let warning = if report.warnings.is_empty() { None } else { Some(report.warnings.join("; ")) };
+    if json {
+        let mut object = backup_json(backup);
+        object["new_bytes"] = report.new_bytes.into();
+        object["warning"] = json!(warning);
+        return output::json(&object);
+    }
+
+    let total = bytes(backup.bytes());
+    let new = bytes(report.new_bytes);
+    output::say(&format!(
+        "backup {} is in {}: {total}{}, of which {new} are new",
+        backup.id,
+        repository.address(),
+        in_groups(backup)
+    ));
+    if let Some(warning) = warning {
+        output::note(&format!("warning: {warning}"));
+    }
+    for damage in &backup.damage {
+        output::note(&format!("damaged, and backed up as it is: {damage}"));
+    }
+    Ok(())
 }
 
 /// Has the recorder apply all that its cluster has committed. Returns a warning if it cannot.
 fn catch_up(client: &BackupClient, dir: &Path) -> anyhow::Result<Option<String>> {
-    let why = match client.flush() {
+    let reason = match client.flush() {
         Ok(()) => return Ok(None),
+        // An earlier release cannot parse the request, and all that comes back is serde's message.
         Err(error) if error.to_string().contains("unknown variant") => {
             "its recorder runs an earlier release".to_owned()
         }
@@ -158,76 +164,5 @@ fn catch_up(client: &BackupClient, dir: &Path) -> anyhow::Result<Option<String>>
             });
         }
     };
-    Ok(Some(format!("the backup may lack the newest rows of the cluster: {why}")))
-}
-
-pub fn restore(args: &RestoreArgs, json: bool) -> anyhow::Result<()> {
-    let (repository, mut line) = (Repository::open(&args.repository)?, Progress::new(json));
-    if args.list {
-        return list(&repository, json);
-    }
-    let whole = repository.find(args.id.as_deref())?;
-    let failed = || format!("cannot restore backup {}", whole.id);
-    let backup =
-        args.group.as_ref().map_or(Ok(&whole), |name| whole.group(name)).with_context(failed)?;
-    if let Some(server) = args.into.server() {
-        return restore_into_server::run(&repository, backup, &server, &args.into, json)
-            .with_context(failed);
-    }
-    let dir = args.dir.as_ref().filter(|_| !args.dry_run);
-    let done = match dir {
-        Some(dir) => repository.restore(backup, dir, &mut show(&mut line)),
-        None => repository.check(backup, &mut show(&mut line)).map(|()| Vec::new()),
-    };
-    line.clear();
-    let problems = done.with_context(failed)?;
-    if json {
-        let mut report = object(backup);
-        report["dir"] = json!(dir);
-        report["problems"] = problems.iter().map(verify::object).collect();
-        output::json(&report)?;
-    } else {
-        let place =
-            dir.map_or_else(|| "intact".to_owned(), |dir| format!("restored in {}", dir.display()));
-        let (size, groups) = (bytes(backup.bytes()), in_groups(backup));
-        output::say(&format!("backup {} is {place}: {size}{groups}", backup.id));
-        dir.and_then(|dir| Share::lacks(dir)).iter().for_each(|lacks| output::note(lacks));
-        problems.iter().for_each(|problem| output::note(&problem.to_string()));
-        if problems.is_empty() {
-            backup
-                .damage
-                .iter()
-                .for_each(|it| output::note(&format!("damaged before the backup: {it}")));
-        }
-    }
-    if problems.is_empty() && backup.damage.is_empty() {
-        Ok(())
-    } else {
-        Err(AlreadyReported.into())
-    }
-}
-
-fn list(repository: &Repository, json: bool) -> anyhow::Result<()> {
-    let (mut objects, mut rows, mut is_whole) = (Vec::new(), Vec::new(), true);
-    for id in repository.ids()? {
-        match repository.read(&id) {
-            Ok(backup) => {
-                objects.push(object(&backup));
-                let source = output::plain(&backup.source).into_owned();
-                rows.push(vec![id, bytes(backup.bytes()), backup.damage.len().to_string(), source]);
-            }
-            Err(error) => {
-                is_whole = false;
-                output::note(&error.to_string());
-            }
-        }
-    }
-    if json {
-        output::json(&json!({ "backups": objects }))?;
-    } else if rows.is_empty() {
-        output::say(&format!("{} has no backup", repository.address()));
-    } else {
-        output::print(&output::table(&["ID", "SIZE", "DAMAGED FILES", "RECORDING"], rows));
-    }
-    if is_whole { Ok(()) } else { Err(AlreadyReported.into()) }
+    Ok(Some(format!("the backup may lack the newest rows of the cluster: {reason}")))
 }

@@ -1,4 +1,4 @@
-//! `tidewire compact`: a full compaction of a recording.
+//! `tidewire compact`: merges the files of a recording in a full compaction.
 
 use anyhow::Context;
 use serde_json::json;
@@ -19,28 +19,29 @@ pub struct Args {
 /// Compacts, and prints the sizes before and after.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let dir = args.folder.path();
-    let mut line = Progress::new(json);
-    let done = compact(dir, |files| {
-        line.show(|| format!("{} left", number(files as u64, "file")));
+    let mut progress = Progress::new(json);
+    let compacted = compact(dir, |files| {
+        progress.show(|| format!("{} left", number(files as u64, "file")));
     });
-    line.clear();
-    let done = done.with_context(|| format!("cannot compact {}", dir.display()))?;
+    progress.clear();
+    let compacted = compacted.with_context(|| format!("cannot compact {}", dir.display()))?;
+
     if json {
         return output::json(&json!({
             "dir": dir,
-            "bytes_before": done.before,
-            "bytes_after": done.after,
-            "files_before": done.files_before,
-            "files_after": done.files_after,
+            "bytes_before": compacted.before,
+            "bytes_after": compacted.after,
+            "files_before": compacted.files_before,
+            "files_after": compacted.files_after,
         }));
     }
     output::say(&format!(
         "{}: {} in {}; before {} in {}",
         dir.display(),
-        bytes(done.after),
-        number(done.files_after as u64, "file"),
-        bytes(done.before),
-        number(done.files_before as u64, "file"),
+        bytes(compacted.after),
+        number(compacted.files_after as u64, "file"),
+        bytes(compacted.before),
+        number(compacted.files_before as u64, "file"),
     ));
     Ok(())
 }

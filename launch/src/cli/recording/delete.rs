@@ -1,4 +1,7 @@
 //! `tidewire delete`: deletes rows of a table or samples of a topic from a recording.
+//!
+//! The options are turned into an InfluxQL `DELETE`. The command first counts what matches, and
+//! then deletes it. That includes *windows of rollups*: stored aggregates of those rows.
 
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
@@ -15,6 +18,9 @@ use crate::base::output::{self, number};
 use crate::base::time::Range;
 use crate::base::{Remedy, Usage, shards};
 use crate::cli::server::cluster::ensure_standalone;
+
+const CLUSTER_REMEDY: &str =
+    "send the statement to one of its recorders: DELETE FROM … WHERE …, over HTTP";
 
 #[derive(Debug, clap::Args)]
 #[command(
@@ -46,13 +52,16 @@ pub struct Args {
     pub dry_run: bool,
 }
 
+/// The store has two ways to remove rows.
 enum Removal {
+    /// The condition is on tags and time alone.
     ByTags(Deletion),
+    /// The condition is also on the values of fields.
     ByValue(Correction),
 }
 
 impl Removal {
-    /// The rows, and the windows of rollups.
+    /// Counts the rows, and the windows of rollups, that would be removed.
     fn count(&self, table: &TableHandle, reader: &StoreReader) -> Result<(u64, u64), StoreError> {
         match self {
             Self::ByTags(deletion) => table.count_deleted(deletion, reader),
@@ -62,61 +71,82 @@ impl Removal {
             }
         }
     }
+
+    fn apply(&self, store: &Store) -> Result<(), StoreError> {
+        match self {
+            Self::ByTags(deletion) => store.delete_where(deletion),
+            Self::ByValue(correction) => store.correct(correction),
+        }
+    }
 }
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let Args { dir, table: name, .. } = args;
-    let (from, to) = args.range.times()?;
-    if !args.all && args.r#where.is_none() && from.or(to).is_none() {
-        let what = format!(
-            "this would delete all of `{name}`: pass --all, or select a part with --where, --from or --to"
-        );
-        return Err(Usage(what).into());
-    }
-    let times = from.unwrap_or(i64::MIN)..=to.map_or(i64::MAX, |to| to.saturating_sub(1));
+    let times = selected_times(args)?;
     let failed = || format!("cannot delete from {}", dir.display());
-    shards::refuse_share(
-        dir,
-        "send the statement to one of its recorders: DELETE FROM … WHERE …, over HTTP",
-    )?;
+    shards::refuse_share(dir, CLUSTER_REMEDY)?;
+
+    // A wrong name fails here, before the recording is opened for writing.
     let engine = Engine::open(dir).with_context(failed)?;
     engine.table(name)?;
-    let store = match args.dry_run {
-        true => None,
-        false => {
-            ensure_standalone(
-                dir,
-                "send the statement to one of its recorders: DELETE FROM … WHERE …, over HTTP",
-            )?;
-            Some(open(dir).with_context(failed)?)
-        }
+    let store = if args.dry_run {
+        None
+    } else {
+        ensure_standalone(dir, CLUSTER_REMEDY)?;
+        Some(open(dir).with_context(failed)?)
     };
-    // As of the moment when the lock is held.
+
+    // The table is looked up again, because it may have changed until the store's lock was held.
     let table = engine.table(name)?;
-    let removal = removal(args, &table, &times)?;
+    let removal = plan_removal(args, &table, &times)?;
     let counts = StoreReader::open(dir).and_then(|reader| removal.count(&table, &reader));
     let (count, windows) = counts.with_context(failed)?;
+
     if let Some(store) = store {
-        let deleted = match &removal {
-            _ if args.all => table.drop_from(&store),
-            Removal::ByTags(deletion) => store.delete_where(deletion),
-            Removal::ByValue(correction) => store.correct(correction),
-        };
+        let deleted = if args.all { table.drop_from(&store) } else { removal.apply(&store) };
         deleted.and_then(|()| store.close()).with_context(failed)?;
     }
-    let thing = table.row_noun();
-    if json {
-        let key = format!("{thing}s");
-        return output::json(
-            &json!({"dir": dir, "table": name, key: count, "rollup_windows": windows, "dry_run": args.dry_run}),
-        );
+    print_result(args, table.row_noun(), count, windows, json)
+}
+
+/// The times to delete. Fails if the options select everything, but do not say `--all`.
+fn selected_times(args: &Args) -> Result<RangeInclusive<i64>, Usage> {
+    let (from, to) = args.range.times()?;
+    if !args.all && args.r#where.is_none() && from.is_none() && to.is_none() {
+        return Err(Usage(format!(
+            "this would delete all of `{}`: pass --all, or select a part with --where, --from or \
+             --to",
+            args.table
+        )));
     }
-    let done = if args.dry_run { "would be deleted from" } else { "deleted from" };
-    let more = match windows {
+    Ok(from.unwrap_or(i64::MIN)..=to.map_or(i64::MAX, |to| to.saturating_sub(1)))
+}
+
+/// `noun` is `row` or `sample`.
+fn print_result(
+    args: &Args,
+    noun: &str,
+    count: u64,
+    windows: u64,
+    json: bool,
+) -> anyhow::Result<()> {
+    let Args { dir, table: name, .. } = args;
+    if json {
+        let key = format!("{noun}s");
+        return output::json(&json!({
+            "dir": dir,
+            "table": name,
+            key: count,
+            "rollup_windows": windows,
+            "dry_run": args.dry_run,
+        }));
+    }
+    let verb = if args.dry_run { "would be deleted from" } else { "deleted from" };
+    let rollups = match windows {
         0 => String::new(),
         _ => format!(", and {} of its rollups", number(windows, "window")),
     };
-    output::say(&format!("{} {done} {}{more}", number(count, thing), output::plain(name)));
+    output::say(&format!("{} {verb} {}{rollups}", number(count, noun), output::plain(name)));
     Ok(())
 }
 
@@ -130,27 +160,43 @@ fn open(dir: &Path) -> anyhow::Result<Store> {
     Ok(store?)
 }
 
-/// The options as an InfluxQL `DELETE`.
-fn removal(
+/// Parses the options into the operation of the store that carries them out.
+fn plan_removal(
     args: &Args,
     table: &TableHandle,
     times: &RangeInclusive<i64>,
 ) -> anyhow::Result<Removal> {
-    let mut conditions: Vec<String> = args.r#where.iter().map(|tags| format!("({tags})")).collect();
-    conditions.extend((*times.start() > i64::MIN).then(|| format!("time >= {}", times.start())));
-    conditions.extend((*times.end() < i64::MAX).then(|| format!("time <= {}", times.end())));
-    let mut text = "DELETE FROM t".to_owned();
-    if !conditions.is_empty() {
-        text += &format!(" WHERE {}", conditions.join(" AND "));
-    }
-    let wrong = |what: String| anyhow::Error::from(Usage(format!("--where: {what}")));
-    let statements = parse(&text).map_err(|error| wrong(error.to_string()))?;
+    let text = delete_statement(args.r#where.as_deref(), times);
+    let invalid_where = |reason: String| anyhow::Error::from(Usage(format!("--where: {reason}")));
+    let statements = parse(&text).map_err(|error| invalid_where(error.to_string()))?;
     let [statement @ Statement::Delete(_)] = &statements[..] else {
-        return Err(wrong("write conditions on tags or fields, such as \"host = 'a'\"".into()));
+        return Err(invalid_where(
+            "write conditions on tags or fields, such as \"host = 'a'\"".into(),
+        ));
     };
     let removal = table.deletion_by_value(statement).and_then(|by_value| match by_value {
         Some(correction) => Ok(Removal::ByValue(correction)),
         None => table.deletion(statement).map(Removal::ByTags),
     });
-    removal.map_err(|error| wrong(error.to_string()))
+    removal.map_err(|error| invalid_where(error.to_string()))
+}
+
+/// The statement's table is a placeholder: only its condition is used.
+fn delete_statement(condition: Option<&str>, times: &RangeInclusive<i64>) -> String {
+    let mut conditions = Vec::new();
+    if let Some(condition) = condition {
+        conditions.push(format!("({condition})"));
+    }
+    if *times.start() > i64::MIN {
+        conditions.push(format!("time >= {}", times.start()));
+    }
+    if *times.end() < i64::MAX {
+        conditions.push(format!("time <= {}", times.end()));
+    }
+
+    let mut text = "DELETE FROM t".to_owned();
+    if !conditions.is_empty() {
+        text += &format!(" WHERE {}", conditions.join(" AND "));
+    }
+    text
 }

@@ -1,16 +1,21 @@
-//! `tidewire import`: messages of MCAP files and ROS 2 bags, and tables, into a recording.
+//! `tidewire import`: adds MCAP files, ROS 2 bags and files of tables to a recording.
+//!
+//! A recording has one writer. If `tidewire serve` or `record` has it open, that process imports
+//! the files; otherwise this one does. A file has several *parts* if it is an archive or a
+//! workbook, and each part succeeds or fails by itself.
 
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use serde_json::json;
-use tidewire_files::rows::{self, Rejects, Settings};
-use tidewire_files::{Access, FileImport, Import, Imported, Job, LeftOut, Report, TempSpace};
+use tidewire_files::rows::{Rejects, Settings};
+use tidewire_files::{Access, FileImport, Import, Job, Report, TempSpace};
 use tidewire_store::{Store, StoreOptions};
 
-use super::{influxdb, interrupt};
+use super::{import_report, influxdb, interrupt};
 use crate::base::output::{self, count};
 use crate::base::{AlreadyReported, Progress, error, shards};
+use crate::cli::paths::is_same_file;
 use crate::kinds::csv::CsvFormat;
 use crate::kinds::shared::import::{
     FileOutcome, ImportOptions, PartOutcome, RunningWriter, error_of,
@@ -100,48 +105,64 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         dir,
         "send the rows to one of its recorders, with `tidewire write` or POST /ingest",
     )?;
+
     let options = args.options();
-    let messages = options.for_messages()?;
-    let mut rejects = match &args.rejected {
-        Some(path) if files.iter().any(|file| is_same(file, path)) => {
-            anyhow::bail!("--rejected would overwrite {}: give another file", path.display())
-        }
-        path => path.as_deref().map(Rejects::create).transpose()?,
-    };
+    let message_settings = options.for_messages()?;
+    let mut rejects = create_rejects(args)?;
     let rules = RowRules::load(args.rules.as_ref())?;
     let mut progress = Progress::new(json);
-    let mut summary = Summary { args, json, entries: Vec::new(), is_whole: true };
+    let mut summary = ImportSummary { args, json, entries: Vec::new(), is_complete: true };
 
     if let Some(mut writer) = RunningWriter::find(dir, &options, args.rules.as_ref())? {
         summary.import_each(|file| {
-            let outcome = writer.import(file, rejects.as_mut(), &mut counter(file, &mut progress));
+            let outcome =
+                writer.import(file, rejects.as_mut(), &mut show_count(file, &mut progress));
             progress.clear();
             outcome.with_context(|| format!("cannot import {}", file.display()))
         })?;
         return summary.finish(writer.rule_failures);
     }
+
     let store = Store::open(dir, StoreOptions::default());
     let store = store.with_context(|| format!("cannot import into {}", dir.display()))?;
     rules.guard(&store);
-    let rows = options.for_rows();
+    let row_settings = options.for_rows();
     summary.import_each(|file| {
-        Ok(take(file, &store, &rows, &messages, rejects.as_mut(), &mut progress).into())
+        Ok(import_file(
+            file,
+            &store,
+            &row_settings,
+            &message_settings,
+            rejects.as_mut(),
+            &mut progress,
+        )
+        .into())
     })?;
     store.close()?;
     summary.finish(rules.failures())
 }
 
+/// Creates the file of `--rejected`, unless that would overwrite one of the files to import.
+fn create_rejects(args: &Args) -> anyhow::Result<Option<Rejects>> {
+    let Some(path) = &args.rejected else { return Ok(None) };
+    if args.files.iter().any(|file| is_same_file(file, path)) {
+        anyhow::bail!("--rejected would overwrite {}: give another file", path.display());
+    }
+    Ok(Some(Rejects::create(path)?))
+}
+
 /// Reports the files of one command, whichever process imports them.
-struct Summary<'a> {
+struct ImportSummary<'a> {
     args: &'a Args,
     json: bool,
     /// The output of `--json`.
     entries: Vec<serde_json::Value>,
     /// No file has failed, and no row was rejected.
-    is_whole: bool,
+    is_complete: bool,
 }
 
-impl Summary<'_> {
+impl ImportSummary<'_> {
+    /// Passes each file to `import`, and reports its outcome. A fatal error leaves the rest unread.
     fn import_each(
         &mut self,
         mut import: impl FnMut(&Path) -> anyhow::Result<FileOutcome>,
@@ -150,9 +171,9 @@ impl Summary<'_> {
             "the data so far is recorded: the same command resumes from there",
         )?;
         let files = &self.args.files;
-        for (at, file) in files.iter().enumerate() {
+        for (index, file) in files.iter().enumerate() {
             let added = import(file).and_then(|outcome| self.add_file(outcome));
-            added.map_err(|error| stopped(error, &files[at + 1..]))?;
+            added.map_err(|error| with_unread_files(error, &files[index + 1..]))?;
         }
         Ok(())
     }
@@ -162,6 +183,7 @@ impl Summary<'_> {
         for (name, outcome) in parts {
             self.add_part(&name, outcome)?;
         }
+        // In JSON, what was skipped in a file goes into the entry of its first part.
         match self.entries.get_mut(first) {
             Some(entry) if self.json && !skipped.is_empty() => entry["skipped"] = skipped.into(),
             _ => skipped.iter().for_each(|note| output::note(note)),
@@ -177,21 +199,26 @@ impl Summary<'_> {
                     return Err(error);
                 }
                 error::report(&error);
-                self.is_whole = false;
+                self.is_complete = false;
                 json!({"error": format!("{error:#}")})
             }
             PartOutcome::Messages(imported) => {
                 if !self.json {
-                    say(&imported, name);
+                    import_report::print_messages(&imported, name);
                 }
-                object(&imported)
+                import_report::messages_json(&imported)
             }
             PartOutcome::Rows { imported, facts } => {
                 if !self.json {
-                    say_rows(&imported, &facts, name, self.args.rejected.as_deref());
+                    import_report::print_rows(
+                        &imported,
+                        &facts,
+                        name,
+                        self.args.rejected.as_deref(),
+                    );
                 }
-                self.is_whole &= imported.rejected == 0;
-                object_of_rows(&imported, &facts)
+                self.is_complete &= imported.rejected == 0;
+                import_report::rows_json(&imported, &facts)
             }
         };
         entry["file"] = name.into();
@@ -207,23 +234,21 @@ impl Summary<'_> {
         } else if self.entries.iter().any(|entry| entry.get("error").is_none()) {
             output::note(&format!("next: tidewire info -d {}", dir.display()));
         }
-        if self.is_whole { Ok(()) } else { Err(AlreadyReported.into()) }
+        if self.is_complete { Ok(()) } else { Err(AlreadyReported.into()) }
     }
 }
 
 /// Adds the files that were not read to an error of the recording.
-fn stopped(error: anyhow::Error, rest: &[PathBuf]) -> anyhow::Error {
-    let rest: Vec<String> = rest.iter().map(|file| file.display().to_string()).collect();
-    match rest.is_empty() {
-        true => error,
-        false => {
-            error.context(format!("stopped, and these files were not read: {}", rest.join(", ")))
-        }
+fn with_unread_files(error: anyhow::Error, unread: &[PathBuf]) -> anyhow::Error {
+    let unread: Vec<String> = unread.iter().map(|file| file.display().to_string()).collect();
+    if unread.is_empty() {
+        return error;
     }
+    error.context(format!("stopped, and these files were not read: {}", unread.join(", ")))
 }
 
 /// Imports one file of any format.
-pub fn take(
+pub fn import_file(
     file: &Path,
     store: &Store,
     rows: &Settings,
@@ -231,111 +256,15 @@ pub fn take(
     rejects: Option<&mut Rejects>,
     progress: &mut Progress,
 ) -> Report<FileImport> {
-    let (access, space) = (&Access::default(), &TempSpace::new(tidewire_query::spill_directory()));
+    let access = &Access::default();
+    let space = &TempSpace::new(tidewire_query::spill_directory());
     let job = Job { store, rows, messages, access, space };
-    let report = tidewire_files::import_all(file, &job, rejects, &mut counter(file, progress));
+    let report = tidewire_files::import_all(file, &job, rejects, &mut show_count(file, progress));
     progress.clear();
     report
 }
 
 /// Shows how many rows or messages of a file have been read.
-fn counter(file: &Path, progress: &mut Progress) -> impl FnMut(&str, u64) {
+fn show_count(file: &Path, progress: &mut Progress) -> impl FnMut(&str, u64) {
     move |unit: &str, read| progress.show(|| format!("{}: {} {unit}", file.display(), count(read)))
-}
-
-fn is_same(one: &Path, other: &Path) -> bool {
-    let place = |path: &Path| path.canonicalize().ok();
-    place(one).is_some() && place(one) == place(other)
-}
-
-fn say(taken: &Imported, file: &str) {
-    let rows = taken
-        .topics
-        .iter()
-        .map(|topic| vec![topic.name.clone(), topic.type_name.clone(), count(topic.messages)]);
-    if !taken.topics.is_empty() {
-        output::print(&output::table(&["TOPIC", "TYPE", ">MESSAGES"], rows));
-    }
-    output::say(&format!(
-        "{}: {}{}",
-        output::plain(file),
-        output::number(taken.messages, "message"),
-        known(taken.known)
-    ));
-    for topic in &taken.topics {
-        if let Some(why) = &topic.opaque {
-            output::note(&format!("{}: its fields are not known: {why}", topic.name));
-        }
-    }
-    print_left_out(&taken.left_out);
-}
-
-fn say_rows(
-    taken: &rows::Imported,
-    facts: &[(String, String)],
-    file: &str,
-    rejected: Option<&Path>,
-) {
-    if !taken.tables.is_empty() {
-        let rows = taken.tables.iter().map(|table| vec![table.name.clone(), count(table.rows)]);
-        output::print(&output::table(&["TABLE", ">ROWS"], rows));
-    }
-    output::say(&format!(
-        "{}: {}{}",
-        output::plain(file),
-        output::number(taken.rows, "row"),
-        known(taken.known)
-    ));
-    for (name, fact) in facts {
-        output::say(&format!("  {name}: {}", output::plain(fact)));
-    }
-    taken
-        .notes
-        .iter()
-        .chain(&taken.rejected_notes(output::number))
-        .for_each(|note| output::note(note));
-    match rejected {
-        _ if taken.rejected == 0 => {}
-        Some(path) => output::note(&format!("all of them are in {}", path.display())),
-        None => output::note("`--rejected FILE` writes all of them to a file"),
-    }
-}
-
-fn known(known: u64) -> String {
-    match known {
-        0 => String::new(),
-        known => format!(", {} already imported", count(known)),
-    }
-}
-
-pub fn print_left_out(left_out: &[LeftOut]) {
-    left_out.iter().for_each(|left| output::note(&left.note(output::number)));
-}
-
-/// The same as JSON.
-pub fn left(left_out: &[LeftOut]) -> Vec<serde_json::Value> {
-    let left = |it: &LeftOut| json!({"topic": it.topic, "messages": it.messages, "why": it.why});
-    left_out.iter().map(left).collect()
-}
-
-fn object(taken: &Imported) -> serde_json::Value {
-    let topics = taken.topics.iter().map(|topic| {
-        json!({"topic": topic.name, "type": topic.type_name, "messages": topic.messages, "opaque": topic.opaque})
-    });
-    json!({
-        "messages": taken.messages, "known": taken.known,
-        "topics": topics.collect::<Vec<_>>(), "left_out": left(&taken.left_out),
-    })
-}
-
-fn object_of_rows(taken: &rows::Imported, facts: &[(String, String)]) -> serde_json::Value {
-    let tables = taken.tables.iter().map(|table| json!({"table": table.name, "rows": table.rows}));
-    let rejections =
-        taken.rejections.iter().map(|it| json!({"line": it.line, "reason": it.reason}));
-    let facts = facts.iter().map(|(name, fact)| (name.clone(), json!(fact)));
-    json!({
-        "rows": taken.rows, "known": taken.known, "tables": tables.collect::<Vec<_>>(),
-        "rejected": taken.rejected, "rejections": rejections.collect::<Vec<_>>(),
-        "reading": facts.collect::<serde_json::Map<_, _>>(), "notes": taken.notes,
-    })
 }

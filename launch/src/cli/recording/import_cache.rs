@@ -1,4 +1,9 @@
 //! Lets commands take a file instead of a recording, by importing it once into a cache.
+//!
+//! An *entry* of the cache is a folder `STEM-SOURCE-CONTENT`, with the `recording` and the `notes`
+//! of its import. `SOURCE` is a hash of the file's path and of how it is imported. `CONTENT` also
+//! covers its size and modification time, so a changed file gets a new entry and leaves an
+//! *outdated* one. The modification time of an entry is that of its last use.
 
 use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -27,25 +32,41 @@ const MIN_AGE_OF_OUTDATED: Duration = Duration::from_secs(600);
 /// Part of the cache key. Increase it when imports change.
 const VERSION: u32 = 8;
 
-/// The folder of the recording at `path`. A file or a ROS 2 bag is imported on first use, and cached.
+/// An entry is built in a folder with this prefix and then renamed, so that none is seen half done.
+const PARTIAL_PREFIX: &str = ".part-";
+
+const MAX_STEM_CHARS: usize = 40;
+
+/// The folder of the recording at `path`. A file or a ROS 2 bag is imported on first use, and
+/// cached.
 pub fn folder(path: &Path, json: bool) -> anyhow::Result<PathBuf> {
     folder_with_tags(path, &[], json)
 }
 
-/// The same, with these columns of a file as tags.
+/// Does what [`folder`] does, and imports these columns of a file as tags.
 pub fn folder_with_tags(path: &Path, tags: &[String], json: bool) -> anyhow::Result<PathBuf> {
-    let Cached { folder, notes, is_new } =
-        kept_with_tags(path, tags, Purpose::Read, &mut Progress::new(json))?;
-    if let Some(own) = folder.parent().filter(|_| is_new && !stdio::is_input(path)) {
-        output::note(&format!("{} is kept in {} for the next time", path.display(), own.display()));
+    let CachedRecording { folder, notes, is_new } =
+        find_or_import(path, tags, CachePurpose::Read, &mut Progress::new(json))?;
+    if is_new
+        && !stdio::is_input(path)
+        && let Some(entry) = folder.parent()
+    {
+        output::note(&format!(
+            "{} is kept in {} for the next time",
+            path.display(),
+            entry.display()
+        ));
     }
-    notes.iter().for_each(|note| output::note(note));
+    for note in &notes {
+        output::note(note);
+    }
     Ok(folder)
 }
 
-/// A server writes into its recording, so it gets an entry apart from the one that stands for the file in queries.
+/// A server writes into its recording, so it gets an entry apart from the one that stands for the
+/// file in queries.
 #[derive(Clone, Copy, Hash)]
-enum Purpose {
+enum CachePurpose {
     Read,
     Serve,
 }
@@ -53,13 +74,16 @@ enum Purpose {
 /// The recording of a file for a server. It is not evicted while this exists.
 pub struct ServedCopy {
     pub folder: PathBuf,
+    /// The shared lock on the entry, by which [`is_served`] knows of the server.
     _lock: fs::File,
 }
 
 pub fn served_copy(path: &Path, tags: &[String], json: bool) -> anyhow::Result<ServedCopy> {
-    let Cached { folder, notes, .. } =
-        kept_with_tags(path, tags, Purpose::Serve, &mut Progress::new(json))?;
-    notes.iter().for_each(|note| output::note(note));
+    let CachedRecording { folder, notes, .. } =
+        find_or_import(path, tags, CachePurpose::Serve, &mut Progress::new(json))?;
+    for note in &notes {
+        output::note(note);
+    }
     let entry = fs::File::open(folder.parent().unwrap_or(&folder))?;
     flock(&entry, FlockOperation::LockShared)?;
     Ok(ServedCopy { folder, _lock: entry })
@@ -76,53 +100,66 @@ pub fn needs_import(path: &Path) -> bool {
 }
 
 /// A recording, possibly imported from a file.
-pub struct Cached {
+pub struct CachedRecording {
     pub folder: PathBuf,
     pub notes: Vec<String>,
     is_new: bool,
 }
 
-/// As [`folder`], without printing.
-pub fn kept(path: &Path, progress: &mut Progress) -> anyhow::Result<Cached> {
-    kept_with_tags(path, &[], Purpose::Read, progress)
+/// Finds the recording as [`folder`] does, but returns the notes and prints nothing.
+pub fn kept(path: &Path, progress: &mut Progress) -> anyhow::Result<CachedRecording> {
+    find_or_import(path, &[], CachePurpose::Read, progress)
 }
 
-fn kept_with_tags(
+fn find_or_import(
     path: &Path,
     tags: &[String],
-    purpose: Purpose,
+    purpose: CachePurpose,
     progress: &mut Progress,
-) -> anyhow::Result<Cached> {
+) -> anyhow::Result<CachedRecording> {
     if !needs_import(path) {
-        return Ok(Cached { folder: path.to_owned(), notes: Vec::new(), is_new: false });
+        return Ok(CachedRecording { folder: path.to_owned(), notes: Vec::new(), is_new: false });
     }
-    let cache = cache()?;
-    let own = cache.join(
-        name(path, tags, purpose).with_context(|| format!("cannot read {}", path.display()))?,
-    );
-    let (recording, notes) = (own.join("recording"), own.join("notes"));
-    let is_new = !own.exists();
+    let cache = cache_dir()?;
+    let name = entry_name(path, tags, purpose)
+        .with_context(|| format!("cannot read {}", path.display()))?;
+    let entry = cache.join(name);
+    let is_new = !entry.exists();
     if is_new {
-        fs::create_dir_all(&cache).with_context(|| format!("cannot create {}", cache.display()))?;
-        clean(&cache, &own);
-        let part = tempfile::Builder::new().prefix(".part-").tempdir_in(&cache)?;
-        let notes_text = make(path, tags, &part.path().join("recording"), progress)?;
-        fs::write(part.path().join("notes"), notes_text)?;
-        // Another command may have been quicker.
-        if let Err(error) = fs::rename(part.path(), &own)
-            && !own.exists()
-        {
-            return Err(error).with_context(|| format!("cannot write {}", own.display()));
-        }
+        create_entry(&cache, &entry, path, tags, progress)?;
     }
-    let notes = fs::read_to_string(&notes).unwrap_or_default().lines().map(Into::into).collect();
-    // Eviction is least recently used first.
-    let _ = fs::File::open(&own).and_then(|own| own.set_modified(SystemTime::now()));
-    Ok(Cached { folder: recording, notes, is_new })
+
+    let notes = fs::read_to_string(entry.join("notes")).unwrap_or_default();
+    let notes = notes.lines().map(Into::into).collect();
+    // This marks the entry as used: eviction takes the least recently used first.
+    let _ = fs::File::open(&entry).and_then(|entry| entry.set_modified(SystemTime::now()));
+    Ok(CachedRecording { folder: entry.join("recording"), notes, is_new })
+}
+
+fn create_entry(
+    cache: &Path,
+    entry: &Path,
+    source: &Path,
+    tags: &[String],
+    progress: &mut Progress,
+) -> anyhow::Result<()> {
+    fs::create_dir_all(cache).with_context(|| format!("cannot create {}", cache.display()))?;
+    evict(cache, entry);
+
+    let partial = tempfile::Builder::new().prefix(PARTIAL_PREFIX).tempdir_in(cache)?;
+    let notes = import_into(source, tags, &partial.path().join("recording"), progress)?;
+    fs::write(partial.path().join("notes"), notes)?;
+    // Another command may have been quicker, and then its entry serves as well.
+    if let Err(error) = fs::rename(partial.path(), entry)
+        && !entry.exists()
+    {
+        return Err(error).with_context(|| format!("cannot write {}", entry.display()));
+    }
+    Ok(())
 }
 
 /// Imports a file into a new recording, and returns the notes.
-fn make(
+fn import_into(
     path: &Path,
     tags: &[String],
     recording: &Path,
@@ -131,29 +168,35 @@ fn make(
     let store = Store::open(recording, StoreOptions::default())?;
     let mut settings = Settings::default();
     settings.options.tags = tags.to_vec();
-    let report = import::take(path, &store, &settings, &Import::default(), None, progress);
+    let report = import::import_file(path, &store, &settings, &Import::default(), None, progress);
     let report = report.require_data(path, output::number);
+
     let file = path.display().to_string();
-    let has_options = Kind::of(path).is_ok()
+    let options_may_help = Kind::of(path).is_ok()
         && !matches!(report, Err(ImportError::TooLarge { .. } | ImportError::Nothing { .. }));
     let mut report = report.with_context(|| format!("cannot read {file}"));
-    if has_options {
-        let word = if stdio::is_input(path) { "-".to_owned() } else { output::shell_word(&file) };
+    if options_may_help {
+        let word = import_argument(path);
         report = report.remedy(format!(
             "`tidewire import {word} -d DIR` has options for its format; then use `-d DIR` here"
         ));
     }
     let notes = report?.notes(path, output::number);
     store.close()?;
-    let line = |note: String| match note.contains(&file) {
-        true => format!("{note}\n"),
-        false => format!("{file}: {note}\n"),
+
+    let line = |note: String| {
+        if note.contains(&file) { format!("{note}\n") } else { format!("{file}: {note}\n") }
     };
     Ok(notes.into_iter().map(line).collect())
 }
 
-/// The cache key of a file or folder: its path, and the sizes and modification times of its files.
-fn name(path: &Path, tags: &[String], purpose: Purpose) -> std::io::Result<String> {
+/// A file as the user would name it to `tidewire import`.
+pub fn import_argument(path: &Path) -> String {
+    if stdio::is_input(path) { "-".to_owned() } else { output::shell_word(&path.to_string_lossy()) }
+}
+
+/// The name of the entry for a file or a bag's folder.
+fn entry_name(path: &Path, tags: &[String], purpose: CachePurpose) -> std::io::Result<String> {
     let mut hasher = DefaultHasher::new();
     (VERSION, tags, purpose).hash(&mut hasher);
     if stdio::is_input(path) {
@@ -161,71 +204,93 @@ fn name(path: &Path, tags: &[String], purpose: Purpose) -> std::io::Result<Strin
     }
     let path = path.canonicalize()?;
     path.hash(&mut hasher);
-    let place = hasher.finish();
-    let mut files: Vec<PathBuf> = match path.is_dir() {
-        true => fs::read_dir(&path)?.flatten().map(|entry| entry.path()).collect(),
-        false => {
-            // SQLite's write-ahead log.
-            let mut log = path.clone().into_os_string();
-            log.push("-wal");
-            [path.clone(), log.into()].into_iter().filter(|file| file.exists()).collect()
-        }
-    };
+    let source_hash = hasher.finish();
+
+    let mut files = source_files(&path)?;
     files.sort();
     for file in files {
-        let about = file.metadata()?;
-        (&file, about.len(), about.modified()?).hash(&mut hasher);
+        let metadata = file.metadata()?;
+        (&file, metadata.len(), metadata.modified()?).hash(&mut hasher);
     }
+
     let stem = path.file_stem().unwrap_or_default().to_string_lossy();
-    let plain = |c: char| if c.is_ascii_alphanumeric() { c } else { '_' };
-    let stem: String = stem.chars().map(plain).take(40).collect();
-    Ok(format!("{stem}-{place:016x}-{:016x}", hasher.finish()))
+    let sanitise = |c: char| if c.is_ascii_alphanumeric() { c } else { '_' };
+    let stem: String = stem.chars().map(sanitise).take(MAX_STEM_CHARS).collect();
+    Ok(format!("{stem}-{source_hash:016x}-{:016x}", hasher.finish()))
 }
 
-/// Standard input is known by its content. It counts as one file that keeps changing, so earlier input is soon evicted.
+/// The files whose change outdates the entry of `path`.
+fn source_files(path: &Path) -> std::io::Result<Vec<PathBuf>> {
+    if path.is_dir() {
+        return Ok(fs::read_dir(path)?.flatten().map(|entry| entry.path()).collect());
+    }
+    // The newest messages of a bag in SQLite may be in its write-ahead log.
+    let mut log = path.as_os_str().to_owned();
+    log.push("-wal");
+    Ok([path.to_owned(), log.into()].into_iter().filter(|file| file.exists()).collect())
+}
+
+/// Standard input is known by its content. It counts as one file that keeps changing, so earlier
+/// input is soon evicted.
 fn name_of_standard_input(mut hasher: DefaultHasher) -> std::io::Result<String> {
-    let place = hasher.finish();
+    let source_hash = hasher.finish();
     let mut input = BufReader::new(fs::File::open(stdio::INPUT)?);
     while !input.fill_buf()?.is_empty() {
         hasher.write(input.buffer());
         input.consume(input.buffer().len());
     }
-    Ok(format!("stdin-{place:016x}-{:016x}", hasher.finish()))
+    Ok(format!("stdin-{source_hash:016x}-{:016x}", hasher.finish()))
 }
 
 /// The folder of the cache (XDG Base Directory Specification).
-fn cache() -> anyhow::Result<PathBuf> {
+fn cache_dir() -> anyhow::Result<PathBuf> {
     let cache = process::xdg_dir("XDG_CACHE_HOME", ".cache");
     Ok(cache.context("there is no folder for a cache: set XDG_CACHE_HOME")?.join("files"))
 }
 
-/// Evicts outdated versions of a file, and the least recently used entries while the cache is too large.
-fn clean(cache: &Path, own: &Path) {
-    let place = |path: &Path| Some(path.file_name()?.to_str()?.rsplit_once('-')?.0.to_owned());
-    let entries = fs::read_dir(cache).into_iter().flatten().flatten();
-    let used = |entry: &fs::DirEntry| entry.metadata().and_then(|about| about.modified()).ok();
-    let mut all: Vec<(SystemTime, PathBuf)> =
-        entries.filter_map(|entry| Some((used(&entry)?, entry.path()))).collect();
-    all.sort();
-    let sizes: Vec<u64> = all.iter().map(|(_, path)| disk_bytes(path)).collect();
+/// Evicts the outdated versions of `new_entry`, what killed imports have left, and the least
+/// recently used entries while the cache is too large.
+fn evict(cache: &Path, new_entry: &Path) {
+    let entries = entries_by_last_use(cache);
+    let sizes: Vec<u64> = entries.iter().map(|(_, entry)| disk_bytes(entry)).collect();
     let mut total: u64 = sizes.iter().sum();
-    for ((used, path), size) in all.iter().zip(sizes) {
-        let is_part =
-            path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(".part-"));
-        let is_former = !is_part && place(path) == place(own);
-        let kept = if is_former { MIN_AGE_OF_OUTDATED } else { MIN_AGE };
-        let is_old = used.elapsed().is_ok_and(|since| since > kept);
-        if is_old
-            && (is_part || is_former || total > MAX_CACHE_BYTES)
-            && !is_served(path)
-            && fs::remove_dir_all(path).is_ok()
-        {
+
+    for ((last_use, entry), size) in entries.iter().zip(sizes) {
+        let is_partial = entry
+            .file_name()
+            .is_some_and(|name| name.to_string_lossy().starts_with(PARTIAL_PREFIX));
+        let is_outdated = !is_partial && source_of(entry) == source_of(new_entry);
+        let min_age = if is_outdated { MIN_AGE_OF_OUTDATED } else { MIN_AGE };
+        let is_old = last_use.elapsed().is_ok_and(|age| age > min_age);
+        let is_unwanted = is_partial || is_outdated || total > MAX_CACHE_BYTES;
+        if !is_old || !is_unwanted || is_served(entry) {
+            continue;
+        }
+        if fs::remove_dir_all(entry).is_ok() {
             total -= size;
         }
     }
 }
 
+/// All entries with the times of their last use, the oldest first.
+fn entries_by_last_use(cache: &Path) -> Vec<(SystemTime, PathBuf)> {
+    let mut entries = Vec::new();
+    for entry in fs::read_dir(cache).into_iter().flatten().flatten() {
+        if let Ok(last_use) = entry.metadata().and_then(|metadata| metadata.modified()) {
+            entries.push((last_use, entry.path()));
+        }
+    }
+    entries.sort();
+    entries
+}
+
+/// The `STEM-SOURCE` of an entry's name, which all versions of one file share.
+fn source_of(entry: &Path) -> Option<&str> {
+    let (source, _content) = entry.file_name()?.to_str()?.rsplit_once('-')?;
+    Some(source)
+}
+
 /// Whether a file must be imported to be read, unlike a CSV file.
-pub fn is_other(path: &Path) -> bool {
+pub fn is_non_csv_file(path: &Path) -> bool {
     path.is_file() && !matches!(Kind::of(path), Ok(Some(Kind::Csv)) | Err(RowsError::Io { .. }))
 }

@@ -1,4 +1,7 @@
-//! `tidewire info`: what a recording holds.
+//! `tidewire info`: shows what a recording holds.
+//!
+//! That is its topics (samples from the bus), its tables (written or imported rows), the snapshots
+//! of a recorder in snapshot mode, and the data that has been moved to a tier.
 
 use anyhow::{Context, anyhow};
 use serde_json::json;
@@ -10,6 +13,9 @@ use super::{import_cache, snapshot, tier};
 use crate::base::output::{self, bytes, count};
 use crate::cli::folder::Folder;
 use crate::kinds::shared::snapshots;
+
+/// A cell lists this many names. Of more, it lists one less, and says how many there are.
+const MAX_LISTED_NAMES: usize = 4;
 
 #[derive(Debug, clap::Args)]
 #[command(
@@ -23,44 +29,32 @@ pub struct Args {
 
 /// Prints topics, tables and snapshots with their counts and times.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    let given = args.folder.path();
-    let dir = &import_cache::folder(given, json)?;
+    let path = args.folder.path();
+    let dir = &import_cache::folder(path, json)?;
     let reader =
-        StoreReader::open(dir).with_context(|| format!("cannot read {}", given.display()))?;
+        StoreReader::open(dir).with_context(|| format!("cannot read {}", path.display()))?;
     crate::base::shards::warn_if_share(dir);
     let topics = reader.topics();
-    let (tables, unread) = tables::list(&reader);
-    let moved = tier::held(dir)?;
-    let taken = tidewire_capture::snapshots::finished(dir)?;
+    let (tables, table_problems) = tables::list(&reader);
+    let tiers = tier::usage(dir)?;
+    let snapshots = tidewire_capture::snapshots::finished(dir)?;
+
     if json {
-        let list: Vec<_> = topics
-            .iter()
-            .map(|t| {
-                json!({
-                    "topic": t.meta.name,
-                    "type": t.meta.type_name,
-                    "keyed": t.meta.keyed,
-                    "type_known": t.meta.descriptor.is_some(),
-                    "samples": t.samples,
-                    "bytes": t.bytes,
-                    "first": t.first,
-                    "last": t.last,
-                    "points": t.points,
-                })
-            })
-            .collect();
-        let taken: Vec<_> = taken.iter().map(|it| snapshots::object(it, dir)).collect();
+        let list: Vec<_> = topics.iter().map(topic_json).collect();
+        let snapshots: Vec<_> =
+            snapshots.iter().map(|snapshot| snapshots::object(snapshot, dir)).collect();
         output::json(&json!({
-            "dir": given, "topics": list, "tables": tables, "moved": moved, "snapshots": taken,
+            "dir": path,
+            "topics": list,
+            "tables": tables,
+            "moved": tiers,
+            "snapshots": snapshots,
         }))?;
-        return damage(&reader, unread);
+        return fail_if_incomplete(&reader, table_problems);
     }
-    let data_tables = tables.iter().filter(|t| !is_review_table(&t.database, &t.table));
-    let first = topics.iter().map(|t| t.first).chain(data_tables.clone().map(|t| t.first));
-    let last = topics.iter().map(|t| t.last).chain(data_tables.map(|t| t.last));
-    let (first, last) = (first.flatten().min(), last.flatten().max());
-    output::say(&format!("recording: {}", given.display()));
-    if let Some((first, last)) = first.zip(last) {
+
+    output::say(&format!("recording: {}", path.display()));
+    if let Some((first, last)) = time_span(&topics, &tables) {
         let seconds = last.saturating_sub(first) as f64 / 1e9;
         output::say(&format!(
             "time:      {} to {} ({seconds:.1} s)",
@@ -71,69 +65,95 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     if !topics.is_empty() || tables.is_empty() {
         output::say(&format!(
             "samples:   {} in {} of payload",
-            count(topics.iter().map(|t| t.samples).sum()),
-            bytes(topics.iter().map(|t| t.bytes).sum()),
+            count(topics.iter().map(|topic| topic.samples).sum()),
+            bytes(topics.iter().map(|topic| topic.bytes).sum()),
         ));
-        output::print(&format!("\n{}", of_topics(&topics)));
+        output::print(&format!("\n{}", render_topics(&topics)));
     }
     if !tables.is_empty() {
-        output::print(&format!("\n{}", of_tables(&tables)));
+        output::print(&format!("\n{}", render_tables(&tables)));
     }
-    if !taken.is_empty() {
-        output::print(&format!("\n{}", snapshot::table(&taken)));
+    if !snapshots.is_empty() {
+        output::print(&format!("\n{}", snapshot::table(&snapshots)));
     }
-    if !moved.is_empty() {
-        output::print(&format!("\n{}", tier::of_places(&moved)));
+    if !tiers.is_empty() {
+        output::print(&format!("\n{}", tier::render_usage(&tiers)));
     }
-    damage(&reader, unread)
+    fail_if_incomplete(&reader, table_problems)
 }
 
-fn of_topics(topics: &[TopicSummary]) -> String {
-    let rows = topics.iter().map(|t| {
-        let seconds = t.first.zip(t.last).map_or(0, |(a, b)| b.saturating_sub(a)) as f64 / 1e9;
+/// The first and the last time of all data. The users' reviews of incidents do not count as data.
+fn time_span(topics: &[TopicSummary], tables: &[TableSummary]) -> Option<(i64, i64)> {
+    let data_tables =
+        || tables.iter().filter(|table| !is_review_table(&table.database, &table.table));
+    let firsts =
+        topics.iter().map(|topic| topic.first).chain(data_tables().map(|table| table.first));
+    let lasts = topics.iter().map(|topic| topic.last).chain(data_tables().map(|table| table.last));
+    Some((firsts.flatten().min()?, lasts.flatten().max()?))
+}
+
+fn topic_json(topic: &TopicSummary) -> serde_json::Value {
+    json!({
+        "topic": topic.meta.name,
+        "type": topic.meta.type_name,
+        "keyed": topic.meta.keyed,
+        "type_known": topic.meta.descriptor.is_some(),
+        "samples": topic.samples,
+        "bytes": topic.bytes,
+        "first": topic.first,
+        "last": topic.last,
+        "points": topic.points,
+    })
+}
+
+fn render_topics(topics: &[TopicSummary]) -> String {
+    let rows = topics.iter().map(|topic| {
+        let seconds =
+            topic.first.zip(topic.last).map_or(0, |(first, last)| last.saturating_sub(first))
+                as f64
+                / 1e9;
         let rate = if seconds > 0.0 {
-            format!("{:.1}/s", (t.samples.saturating_sub(1)) as f64 / seconds)
+            format!("{:.1}/s", (topic.samples.saturating_sub(1)) as f64 / seconds)
         } else {
             "-".into()
         };
-        let unknown = if t.meta.descriptor.is_some() { "" } else { " (unknown)" };
+        let unknown = if topic.meta.descriptor.is_some() { "" } else { " (unknown)" };
         vec![
-            t.meta.name.clone(),
-            format!("{}{unknown}", t.meta.type_name),
-            count(t.samples),
+            topic.meta.name.clone(),
+            format!("{}{unknown}", topic.meta.type_name),
+            count(topic.samples),
             rate,
-            bytes(t.bytes),
-            some(&t.points),
+            bytes(topic.bytes),
+            abbreviated(&topic.points),
         ]
     });
     output::table(&["TOPIC", "TYPE", ">SAMPLES", ">RATE", ">PAYLOAD", "POINTS"], rows)
 }
 
-fn of_tables(tables: &[TableSummary]) -> String {
-    let rows = tables.iter().map(|t| {
+fn render_tables(tables: &[TableSummary]) -> String {
+    let rows = tables.iter().map(|table| {
         let time = |time: Option<i64>| time.map_or_else(|| "-".into(), output::time);
-        let fields: Vec<String> = t.fields.keys().cloned().collect();
+        let fields: Vec<String> = table.fields.keys().cloned().collect();
         vec![
-            if t.events { format!("{} (events)", t.name) } else { t.name.clone() },
-            count(t.rows),
-            count(t.series as u64),
-            some(&t.tags),
-            some(&fields),
-            time(t.first),
-            time(t.last),
+            if table.events { format!("{} (events)", table.name) } else { table.name.clone() },
+            count(table.rows),
+            count(table.series as u64),
+            abbreviated(&table.tags),
+            abbreviated(&fields),
+            time(table.first),
+            time(table.last),
         ]
     });
     output::table(&["TABLE", ">ROWS", ">SERIES", "TAGS", "FIELDS", "FIRST", "LAST"], rows)
 }
 
 /// Fails if something cannot be read, since the counts are then incomplete.
-fn damage(reader: &StoreReader, unread: Vec<String>) -> anyhow::Result<()> {
+fn fail_if_incomplete(reader: &StoreReader, table_problems: Vec<String>) -> anyhow::Result<()> {
     let mut problems: Vec<_> =
-        reader.problems().iter().map(ToString::to_string).chain(unread).collect();
+        reader.problems().iter().map(ToString::to_string).chain(table_problems).collect();
     // Volumes on other recorders are not damage, but are missing from the counts, too.
-    let topics = reader.topics();
-    let whole = topics.first().map_or(Ok(()), |topic| reader.require_whole(&topic.meta.name));
-    if let Err(error @ StoreError::Away { .. }) = whole
+    if let Some(topic) = reader.topics().first()
+        && let Err(error @ StoreError::Away { .. }) = reader.require_whole(&topic.meta.name)
         && !problems.contains(&error.to_string())
     {
         problems.push(error.to_string());
@@ -145,10 +165,10 @@ fn damage(reader: &StoreReader, unread: Vec<String>) -> anyhow::Result<()> {
     }
 }
 
-fn some(names: &[String]) -> String {
-    if names.len() <= 4 {
+fn abbreviated(names: &[String]) -> String {
+    if names.len() <= MAX_LISTED_NAMES {
         names.join(", ")
     } else {
-        format!("{}, … {} in all", names[..3].join(", "), names.len())
+        format!("{}, … {} in all", names[..MAX_LISTED_NAMES - 1].join(", "), names.len())
     }
 }

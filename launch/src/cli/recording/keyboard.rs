@@ -1,4 +1,7 @@
 //! Reads single keys from the terminal while a recorder or a replay runs.
+//!
+//! For that the terminal's line buffering and echo are turned off, and they have to be restored
+//! however the process ends or is suspended. So one thread reads keys, and another handles signals.
 
 use std::io::{IsTerminal, stdin};
 use std::sync::Arc;
@@ -18,21 +21,25 @@ use crate::base::Stop;
 /// How often the reader checks for the end, and whether it owns the terminal.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+/// Shells report this code, 128 + SIGINT, for a command that Ctrl-C has ended.
+const INTERRUPTED_EXIT_CODE: i32 = 130;
+
 /// Reads keys as they are pressed. Dropping it leaves the terminal as it was.
 pub struct Keyboard {
     stop: Stop,
     terminal: Arc<Terminal>,
+    /// Tells the thread that reads keys to end.
     ended: Arc<AtomicBool>,
     signals: Handle,
     threads: Vec<JoinHandle<()>>,
 }
 
 impl Keyboard {
-    /// `None` if standard input is not a terminal. `on_key` runs on another thread.
+    /// Returns `None` if standard input is not a terminal. `on_key` runs on another thread.
     pub fn new(on_key: impl Fn(KeyCode) + Send + 'static) -> anyhow::Result<Option<Self>> {
         let Some(terminal) = Terminal::of_input() else { return Ok(None) };
         let terminal = Arc::new(terminal);
-        let mut signals = Signals::new([SIGINT, SIGQUIT, SIGTERM, SIGTSTP])?;
+        let signals = Signals::new([SIGINT, SIGQUIT, SIGTERM, SIGTSTP])?;
         let ended = Arc::new(AtomicBool::new(false));
         let stop = Stop::default();
         let mut keyboard = Self {
@@ -42,43 +49,11 @@ impl Keyboard {
             signals: signals.handle(),
             threads: Vec::new(),
         };
-        keyboard.threads.push(spawn({
-            let terminal = terminal.clone();
-            move || {
-                while !ended.load(Ordering::Relaxed) {
-                    // After Ctrl-Z the process may continue in the background, or return to the foreground.
-                    if !terminal.is_ours() {
-                        std::thread::sleep(POLL_INTERVAL);
-                        continue;
-                    }
-                    terminal.take();
-                    if let Some(key) = pressed() {
-                        on_key(key);
-                    }
-                }
-            }
-        }));
-        keyboard.threads.push(spawn(move || {
-            for signal in signals.forever() {
-                match signal {
-                    SIGTSTP | SIGQUIT => {
-                        terminal.give_back();
-                        let _ = emulate_default_handler(signal);
-                    }
-                    _ if stop.is_set() => {
-                        terminal.give_back();
-                        exit(130);
-                    }
-                    _ => stop.set(),
-                }
-            }
-        }));
-        Ok(Some(keyboard))
-    }
 
-    /// Set by the first Ctrl-C; the second one ends the process at once, with the terminal as it was.
-    pub fn stop(&self) -> Stop {
-        self.stop.clone()
+        let key_terminal = terminal.clone();
+        keyboard.threads.push(spawn(move || read_keys(&key_terminal, &ended, on_key)));
+        keyboard.threads.push(spawn(move || handle_signals(signals, &terminal, &stop)));
+        Ok(Some(keyboard))
     }
 }
 
@@ -86,12 +61,49 @@ impl Drop for Keyboard {
     fn drop(&mut self) {
         self.ended.store(true, Ordering::Relaxed);
         self.signals.close();
-        // An incomplete escape sequence blocks the reader indefinitely.
-        let until = Instant::now() + 4 * POLL_INTERVAL;
-        while Instant::now() < until && !self.threads.iter().all(JoinHandle::is_finished) {
+        // An incomplete escape sequence blocks the reader indefinitely, so it is not joined.
+        let deadline = Instant::now() + 4 * POLL_INTERVAL;
+        while Instant::now() < deadline && !self.threads.iter().all(JoinHandle::is_finished) {
             std::thread::sleep(Duration::from_millis(1));
         }
-        self.terminal.give_back();
+        self.terminal.restore();
+    }
+}
+
+/// The flag that the first Ctrl-C sets. The second one ends the process at once; a keyboard
+/// restores the terminal before that.
+pub fn stop_flag(keyboard: Option<&Keyboard>) -> anyhow::Result<Stop> {
+    match keyboard {
+        Some(keyboard) => Ok(keyboard.stop.clone()),
+        None => Stop::at_keyboard(),
+    }
+}
+
+fn read_keys(terminal: &Terminal, ended: &AtomicBool, on_key: impl Fn(KeyCode)) {
+    while !ended.load(Ordering::Relaxed) {
+        // After Ctrl-Z the process may continue in the background, or return to the foreground.
+        if !terminal.is_foreground() {
+            std::thread::sleep(POLL_INTERVAL);
+            continue;
+        }
+        terminal.enter_key_mode();
+        if let Some(key) = poll_key() {
+            on_key(key);
+        }
+    }
+}
+
+fn handle_signals(mut signals: Signals, terminal: &Terminal, stop: &Stop) {
+    for signal in signals.forever() {
+        if matches!(signal, SIGTSTP | SIGQUIT) {
+            terminal.restore();
+            let _ = emulate_default_handler(signal);
+        } else if stop.is_set() {
+            terminal.restore();
+            exit(INTERRUPTED_EXIT_CODE);
+        } else {
+            stop.set();
+        }
     }
 }
 
@@ -107,29 +119,29 @@ impl Terminal {
     }
 
     /// Whether this process is in the foreground. A background process is stopped when it reads.
-    fn is_ours(&self) -> bool {
+    fn is_foreground(&self) -> bool {
         tcgetpgrp(stdin()).is_ok_and(|group| group == getpgrp())
     }
 
     /// Turns off line buffering and echo. Ctrl-C and newline handling are unchanged.
-    fn take(&self) {
-        let Ok(mut now) = tcgetattr(stdin()) else { return };
+    fn enter_key_mode(&self) {
+        let Ok(mut settings) = tcgetattr(stdin()) else { return };
         let line_by_line = LocalModes::ICANON | LocalModes::ECHO;
-        if now.local_modes.intersects(line_by_line) {
-            now.local_modes.remove(line_by_line);
-            let _ = tcsetattr(stdin(), OptionalActions::Now, &now);
+        if settings.local_modes.intersects(line_by_line) {
+            settings.local_modes.remove(line_by_line);
+            let _ = tcsetattr(stdin(), OptionalActions::Now, &settings);
         }
     }
 
-    fn give_back(&self) {
-        if self.is_ours() {
+    fn restore(&self) {
+        if self.is_foreground() {
             let _ = tcsetattr(stdin(), OptionalActions::Now, &self.0);
         }
     }
 }
 
-/// A key, if one was pressed lately.
-fn pressed() -> Option<KeyCode> {
+/// Waits for a key for at most [`POLL_INTERVAL`].
+fn poll_key() -> Option<KeyCode> {
     match event::poll(POLL_INTERVAL) {
         Ok(true) => {}
         Ok(false) => return None,

@@ -1,4 +1,6 @@
-//! The options that select a time range of a recording.
+//! The options `--from`, `--to` and `--order`, which select a time range of a recording.
+//!
+//! A sample has two timestamps: the writer's (source) and the recorder's (reception).
 
 use tidewire_store::Order;
 
@@ -14,9 +16,10 @@ pub struct Period {
 }
 
 impl Period {
+    /// The order that the user has asked for, if any. The parser admits only these two names.
     pub fn order(&self) -> Option<Order> {
         self.order
             .as_deref()
-            .map(|it| if it == "source" { Order::Source } else { Order::Reception })
+            .map(|name| if name == "source" { Order::Source } else { Order::Reception })
     }
 }

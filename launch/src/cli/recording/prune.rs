@@ -1,11 +1,11 @@
-//! `tidewire prune`: removes old backups.
+//! `tidewire prune`: removes the backups that no `--keep-…` rule keeps, and frees their space.
 
 use anyhow::Context;
 use serde_json::json;
 use tidewire_backup::{PrunePolicy, PruneStage, Repository};
 
-use crate::base::Progress;
 use crate::base::output::{self, bytes};
+use crate::base::{Progress, Usage};
 
 #[derive(Debug, clap::Args)]
 #[command(
@@ -21,25 +21,27 @@ pub struct Args {
     #[arg(long, value_name = "PLACE")]
     repository: String,
     /// Keep the latest N backups
-    #[arg(long, value_name = "N", group = "policy", value_parser = count)]
+    #[arg(long, value_name = "N", group = "policy", value_parser = parse_count)]
     keep_last: Option<usize>,
     /// Keep the last backup of each of the latest N days that have one
-    #[arg(long, value_name = "N", group = "policy", value_parser = count)]
+    #[arg(long, value_name = "N", group = "policy", value_parser = parse_count)]
     keep_daily: Option<usize>,
     /// The same for weeks
-    #[arg(long, value_name = "N", group = "policy", value_parser = count)]
+    #[arg(long, value_name = "N", group = "policy", value_parser = parse_count)]
     keep_weekly: Option<usize>,
     /// The same for months
-    #[arg(long, value_name = "N", group = "policy", value_parser = count)]
+    #[arg(long, value_name = "N", group = "policy", value_parser = parse_count)]
     keep_monthly: Option<usize>,
     /// Show what would be removed, and remove nothing
     #[arg(long)]
     dry_run: bool,
 }
 
-fn count(text: &str) -> Result<usize, String> {
-    let number = text.parse().ok().filter(|number| *number > 0);
-    number.ok_or_else(|| "write an integer of 1 or more, such as 7".to_owned())
+fn parse_count(text: &str) -> Result<usize, Usage> {
+    match text.parse() {
+        Ok(number) if number > 0 => Ok(number),
+        _ => Err(Usage("write an integer of 1 or more, such as 7".to_owned())),
+    }
 }
 
 impl Args {
@@ -90,6 +92,8 @@ fn describe(stage: PruneStage) -> String {
         PruneStage::AwaitingBackup => {
             "waiting for a backup to end, or for a minute if it was killed".to_owned()
         }
-        PruneStage::Removing(it) => format!("removed {} of {}", bytes(it.done), bytes(it.total)),
+        PruneStage::Removing(removal) => {
+            format!("removed {} of {}", bytes(removal.done), bytes(removal.total))
+        }
     }
 }

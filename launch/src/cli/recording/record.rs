@@ -1,17 +1,17 @@
-//! `tidewire record`: topics of a domain into a folder.
+//! `tidewire record`: records the topics of a domain into a folder.
+//!
+//! The command checks its options, translates ROS 2 names, and runs the node kind `record` in the
+//! foreground. [`record_report`] has what it prints.
 
 use crossterm::event::KeyCode;
-use serde_json::Value;
 use tidewire_capture::{PauseSwitch, RateLimit, TopicFilter};
 use tidewire_qos::names::matches;
 
-use super::keyboard::Keyboard;
-use super::snapshot;
-use crate::base::{Bus, Counts, NodeSpec, Progress, Stop, Usage, output, ros};
+use super::keyboard::{self, Keyboard};
+use super::record_report::{self, RecorderMonitor};
+use crate::base::{Bus, Counts, NodeSpec, Report, Usage, output, ros};
 use crate::cli::bus::ros::Names;
 use crate::cli::foreground::{self, TimeLimit};
-use crate::cli::server::rules;
-use crate::cli::server::serve::{print_address, report_cluster};
 use crate::kinds::params::Declared;
 use crate::kinds::record;
 
@@ -47,169 +47,84 @@ pub struct Args {
 /// Records until the time is up or Ctrl-C.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     ros::only_listen();
-    for filter in &args.params.filters {
-        let wrong = filter.parse::<TopicFilter>().err();
-        if let Some(wrong) = wrong {
-            let wrong = wrong.strip_prefix("error: ").unwrap_or(&wrong);
-            return Err(Usage(format!("--filter: {wrong}")).into());
+    check_options(&args.params)?;
+    let spec = NodeSpec::of(&args.bus, "record", record::KIND.name, node_params(args).to_params()?);
+
+    let counts = Counts::default();
+    let keyboard =
+        if args.disable_keyboard_controls { None } else { read_keys(counts.pause().clone())? };
+    let stop = keyboard::stop_flag(keyboard.as_ref())?;
+    let mut monitor = RecorderMonitor::new(&args.params, keyboard.is_some(), json);
+    let domain = args.bus.domain;
+    let activity =
+        args.limit.of(format!("recording domain {domain} into {}", args.params.dir.display()));
+    let outcome = foreground::run(&spec, &stop, &counts, &activity, |elapsed, report| {
+        monitor.update(elapsed, report, counts.pause().is_paused());
+    });
+    drop(keyboard);
+    monitor.finish();
+
+    // A recorder that has failed still reports what it recorded until then.
+    let report = counts.get();
+    if outcome.is_err() && report.topics.is_empty() {
+        return outcome;
+    }
+    warn_of_unused_rules("--filter", &args.params.filters, args.names, &report);
+    warn_of_unused_rules("--max-hz", &args.params.max_hz, args.names, &report);
+    if json {
+        output::json(&report)?;
+    } else {
+        record_report::print_summary(&args.params, domain, &report);
+    }
+    outcome
+}
+
+/// Reports invalid options as wrong usage, before the node starts.
+fn check_options(params: &record::Params) -> anyhow::Result<()> {
+    for filter in &params.filters {
+        if let Err(error) = filter.parse::<TopicFilter>() {
+            let reason = error.strip_prefix("error: ").unwrap_or(&error);
+            return Err(Usage(format!("--filter: {reason}")).into());
         }
     }
-    for limit in &args.params.max_hz {
-        limit.parse::<RateLimit>().map_err(|wrong| Usage(format!("--max-hz: {wrong}")))?;
+    for limit in &params.max_hz {
+        limit.parse::<RateLimit>().map_err(|error| Usage(format!("--max-hz: {error}")))?;
     }
-    args.params.retention.check_options()?;
-    args.params.replication.check_options()?;
-    args.params.snapshots.options().map_err(|what| Usage(format!("--max-cache-size: {what}")))?;
-    if args.params.access.boards.is_some() && args.params.http.is_none() {
+    params.retention.check_options()?;
+    params.replication.check_options()?;
+    params.snapshots.options().map_err(|error| Usage(format!("--max-cache-size: {error}")))?;
+    if params.access.boards.is_some() && params.http.is_none() {
         let text = "--boards needs the dashboard: add --http 127.0.0.1:8080";
         return Err(Usage(text.to_owned()).into());
     }
-    let mut params = record::Params { drain_ms: Some(DRAIN_MS), ..args.params.clone() };
-    params.offers_services = args.names.ros;
-    let topics = [&mut params.topics, &mut params.exclude, &mut params.snapshots.snapshot_on];
-    for names in topics {
+    Ok(())
+}
+
+/// The parameters of the node, with all topics under their names on the bus.
+fn node_params(args: &Args) -> record::Params {
+    let mut params = record::Params {
+        drain_ms: Some(DRAIN_MS),
+        offers_services: args.names.ros,
+        ..args.params.clone()
+    };
+    for names in [&mut params.topics, &mut params.exclude, &mut params.snapshots.snapshot_on] {
         *names = names.iter().flat_map(|name| on_bus(args.names, name)).collect();
     }
     for rules in [&mut params.filters, &mut params.max_hz] {
         *rules = rules.iter().flat_map(|rule| rules_on_bus(args.names, rule)).collect();
     }
-    let spec = NodeSpec::of(&args.bus, "record", record::KIND.name, params.to_params()?);
-    let counts = Counts::default();
-    let keyboard =
-        if args.disable_keyboard_controls { None } else { read_keys(counts.pause().clone())? };
-    let stop = keyboard.as_ref().map_or_else(Stop::at_keyboard, |keys| Ok(keys.stop()))?;
-    let mut was_paused = false;
-    let mut progress = Progress::new(json);
-    let mut last_note = String::new();
-    let mut listening = args.params.http.is_none();
-    let mut cluster = Value::Null;
-    let (domain, dir) = (args.bus.domain, args.params.dir.display());
-    let activity = args.limit.of(format!("recording domain {domain} into {dir}"));
-    let mut snapshots = snapshot::Notices::default();
-    let outcome = foreground::run(&spec, &stop, &counts, &activity, |elapsed, report| {
-        if !std::mem::replace(&mut listening, true) {
-            print_address(&report.details);
-        }
-        report_cluster(&report.details, &mut cluster, &mut progress);
-        if !report.note.is_empty() && report.note != last_note {
-            last_note.clone_from(&report.note);
-            if !json {
-                progress.clear();
-                output::note(&format!("note: {last_note}"));
-            }
-        }
-        if let Some(text) = snapshots.next(&report.details, &args.params.dir)
-            && !json
-        {
-            progress.clear();
-            output::note(&text);
-        }
-        let is_paused = counts.pause().is_paused();
-        if std::mem::replace(&mut was_paused, is_paused) != is_paused && !json {
-            progress.clear();
-            let hint = if keyboard.is_some() { "; space resumes" } else { "" };
-            output::note(&if is_paused { format!("paused{hint}") } else { "resumed".to_owned() });
-        }
-        progress.show(|| {
-            if is_paused {
-                let skipped =
-                    report.topics.keys().map(|topic| skipped(&report.details, topic)).sum();
-                return format!(
-                    "{:.0} s  in a pause; {} samples skipped",
-                    elapsed.as_secs_f64(),
-                    output::count(skipped)
-                );
-            }
-            if let Some(held) = snapshot::buffered(&report.details) {
-                return format!("{:.0} s  {held}", elapsed.as_secs_f64());
-            }
-            if args.params.use_sim_time && report.topics.is_empty() {
-                return format!("{:.0} s  waiting for /clock", elapsed.as_secs_f64());
-            }
-            let recorded: u64 = report.topics.values().map(|t| t.recorded).sum();
-            format!(
-                "{:.0} s  {} samples on disk, {}, of {}",
-                elapsed.as_secs_f64(),
-                output::count(recorded),
-                output::bytes(report.bytes_on_disk),
-                output::number(report.topics.len() as u64, "topic"),
-            )
-        });
-    });
-    drop(keyboard);
-    progress.clear();
-    let report = counts.get();
-    if outcome.is_err() && report.topics.is_empty() {
-        return outcome;
-    }
-    for (flag, texts) in [("--filter", &args.params.filters), ("--max-hz", &args.params.max_hz)] {
-        for (topic, _) in texts.iter().filter_map(|text| text.split_once(":=")) {
-            let patterns = on_bus(args.names, topic.trim());
-            if !report.topics.keys().any(|name| patterns.iter().any(|it| matches(it, name))) {
-                output::note(&format!(
-                    "note: {flag} had no effect: no recorded topic is `{topic}`"
-                ));
-            }
+    params
+}
+
+/// Warns of each `TOPIC:=RULE` of an option whose topic was not recorded.
+fn warn_of_unused_rules(option: &str, rules: &[String], names: Names, report: &Report) {
+    for (topic, _) in rules.iter().filter_map(|rule| rule.split_once(":=")) {
+        let patterns = on_bus(names, topic.trim());
+        let is_selected = |name: &String| patterns.iter().any(|pattern| matches(pattern, name));
+        if !report.topics.keys().any(is_selected) {
+            output::note(&format!("note: {option} had no effect: no recorded topic is `{topic}`"));
         }
     }
-    if json {
-        output::json(&report)?;
-        return outcome;
-    }
-    if report.topics.is_empty() {
-        let what = if args.params.use_sim_time {
-            "message on /clock"
-        } else if args.params.topic_types.is_empty() {
-            "topic with a writer"
-        } else {
-            "topic of such a type"
-        };
-        output::say(&format!("no {what} appeared in domain {}: nothing recorded", args.bus.domain));
-        return Ok(());
-    }
-    let filtered = !args.params.filters.is_empty() || !args.params.max_hz.is_empty();
-    let refused = report.topics.values().any(|t| t.refused > 0);
-    let has_skipped = !report.details["skipped"].is_null();
-    let rows = report.topics.iter().map(|(name, t)| {
-        let mut row = vec![
-            name.clone(),
-            output::count(t.received),
-            output::count(t.recorded),
-            output::count(t.lost),
-            output::bytes(t.bytes),
-        ];
-        if filtered {
-            row.push(output::count(t.filtered));
-        }
-        if refused {
-            row.push(output::count(t.refused));
-        }
-        if has_skipped {
-            row.push(output::count(skipped(&report.details, name)));
-        }
-        row
-    });
-    let mut head = vec!["TOPIC", ">RECEIVED", ">RECORDED", ">LOST", ">PAYLOAD"];
-    if filtered {
-        head.push(">FILTERED");
-    }
-    if refused {
-        head.push(">REFUSED");
-    }
-    if has_skipped {
-        head.push(">SKIPPED");
-    }
-    output::print(&output::table(&head, rows));
-    output::say(&format!(
-        "{} in {}",
-        output::bytes(report.bytes_on_disk),
-        args.params.dir.display()
-    ));
-    rules::report_failures(&report.details["rules"], &args.params.dir);
-    if let Some(held) = snapshot::buffered(&report.details) {
-        output::say(&format!("not written: {held}"));
-    }
-    outcome
 }
 
 /// Space pauses and resumes, as in `ros2 bag record`. `None` if standard input is not a terminal.
@@ -221,25 +136,22 @@ fn read_keys(pause: PauseSwitch) -> anyhow::Result<Option<Keyboard>> {
     })
 }
 
-/// How many samples of a topic the pauses have skipped, from the details of a report.
-fn skipped(details: &Value, topic: &str) -> u64 {
-    details["skipped"][topic].as_u64().unwrap_or(0)
-}
-
-/// The names or patterns on the bus that one of the user's stands for. With `--ros`, `anomaly` is `/anomaly` of ROS 2, and also the
-/// topic `anomaly`, which a detector writes beside those of ROS 2.
+/// The names or patterns on the bus that one of the user's stands for. With `--ros`, `anomaly` is
+/// `/anomaly` of ROS 2, and also the topic `anomaly`, which a detector writes beside those of ROS
+/// 2.
 fn on_bus(names: Names, name: &str) -> Vec<String> {
-    let of_ros = names.on_bus(name);
-    // A pattern such as `*` would reach all topics of ROS 2 under their names on the bus, and its discovery data too.
+    let ros_name = names.on_bus(name);
+    // A pattern such as `*` would reach all topics of ROS 2 under their names on the bus, and its
+    // discovery data too.
     let literal_start = name.split(['*', '?', '[']).next().unwrap_or_default();
     let is_too_wide = literal_start != name && "rt/".starts_with(literal_start);
-    if of_ros == name || name.starts_with('/') || is_too_wide {
-        return vec![of_ros];
+    if ros_name == name || name.starts_with('/') || is_too_wide {
+        return vec![ros_name];
     }
-    vec![of_ros, name.to_owned()]
+    vec![ros_name, name.to_owned()]
 }
 
-/// As [`on_bus`], for `TOPIC:=RULE`.
+/// Applies [`on_bus`] to the topic of a `TOPIC:=RULE`.
 fn rules_on_bus(names: Names, text: &str) -> Vec<String> {
     let Some((topic, rule)) = text.split_once(":=") else { return vec![text.to_owned()] };
     on_bus(names, topic.trim()).iter().map(|topic| format!("{topic}:={rule}")).collect()

@@ -1,17 +1,22 @@
 //! `tidewire repair`: repairs a damaged recording, keeping all that can be read.
+//!
+//! The store does the repair, and moves the damaged files aside. A damage is *mended* if no data is
+//! lost by it. Objects in tiers are only verified.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use serde_json::json;
 use tidewire_idl::TypeDescriptor;
-use tidewire_store::repair::{Damage, RepairOptions, repair};
+use tidewire_store::repair::{Damage, RepairOptions, Repaired, repair};
 
+use super::verify::{problem_json, tier_problems};
 use crate::base::bus::registry;
 use crate::base::output::{self, number, paint, time};
 use crate::base::{AlreadyReported, Progress};
 use crate::cli::folder::Folder;
 use crate::cli::server::cluster::ensure_standalone;
+use crate::cli::style::{GREEN, RED, YELLOW};
 
 #[derive(Debug, clap::Args)]
 #[command(
@@ -44,13 +49,16 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         dry_run: args.dry_run,
         types: types.map(|ty| TypeDescriptor::clone(&ty)).collect(),
     };
-    let mut line = Progress::new(json);
-    let repaired = repair(dir, &options, |p| {
-        line.show(|| format!("{} of {} read", output::bytes(p.done), output::bytes(p.total)));
+
+    let mut progress = Progress::new(json);
+    let repaired = repair(dir, &options, |read| {
+        progress
+            .show(|| format!("{} of {} read", output::bytes(read.done), output::bytes(read.total)));
     });
-    line.clear();
+    progress.clear();
     let mut repaired = repaired.with_context(|| format!("cannot repair {}", dir.display()))?;
-    repaired.left.extend(super::verify::moved(dir, &mut line)?);
+    repaired.left.extend(tier_problems(dir, &mut progress)?);
+
     let is_whole = repaired.damage.iter().all(Damage::is_mended) && repaired.left.is_empty();
     if json {
         output::json(&json!({
@@ -59,28 +67,33 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             "dry_run": args.dry_run,
             "damage": repaired.damage,
             "aside": repaired.aside,
-            "left": repaired.left.iter().map(super::verify::object).collect::<Vec<_>>(),
+            "left": repaired.left.iter().map(problem_json).collect::<Vec<_>>(),
         }))?;
     } else {
-        for damage in &repaired.damage {
-            let style = if damage.is_mended() { "33" } else { "31" };
-            output::say(&paint(style, &output::plain(&describe(damage))));
-        }
-        for problem in &repaired.left {
-            output::say(&paint("31", &output::plain(&format!("not repaired: {problem}"))));
-        }
-        output::say(&match (&repaired.aside, repaired.damage.len()) {
-            (_, 0) if is_whole => paint("32", "no damage"),
-            (_, 0) => "nothing else is damaged".to_owned(),
-            (None, _) => {
-                format!("nothing was written: `tidewire repair -d {}` repairs it", dir.display())
-            }
-            (Some(aside), _) => {
-                format!("the damaged files are preserved in {}", aside.display())
-            }
-        });
+        print_report(&repaired, dir);
     }
     if is_whole { Ok(()) } else { Err(AlreadyReported.into()) }
+}
+
+fn print_report(repaired: &Repaired, dir: &Path) {
+    for damage in &repaired.damage {
+        let style = if damage.is_mended() { YELLOW } else { RED };
+        output::say(&paint(style, &output::plain(&describe(damage))));
+    }
+    for problem in &repaired.left {
+        output::say(&paint(RED, &output::plain(&format!("not repaired: {problem}"))));
+    }
+
+    let conclusion = if repaired.damage.is_empty() && repaired.left.is_empty() {
+        paint(GREEN, "no damage")
+    } else if repaired.damage.is_empty() {
+        "nothing else is damaged".to_owned()
+    } else if let Some(aside) = &repaired.aside {
+        format!("the damaged files are preserved in {}", aside.display())
+    } else {
+        format!("nothing was written: `tidewire repair -d {}` repairs it", dir.display())
+    };
+    output::say(&conclusion);
 }
 
 /// A damaged place, and what is lost there.
@@ -89,8 +102,11 @@ fn describe(damage: &Damage) -> String {
         damage;
     let lost = [(*samples, "sample"), (*rows, "row"), (*values, "value")];
     let lost = lost.into_iter().filter(|(count, _)| *count > 0);
-    let mut lost: Vec<String> = lost.map(|(count, thing)| number(count, thing)).collect();
-    lost.extend(uncounted.then(|| "an unknown amount".to_owned()));
+    let mut lost: Vec<String> = lost.map(|(count, noun)| number(count, noun)).collect();
+    if *uncounted {
+        lost.push("an unknown amount".to_owned());
+    }
+
     let mut text = format!("{}, offset {offset}: {what}", file.display());
     if !lost.is_empty() {
         text += &format!("; lost: {}", lost.join(", "));

@@ -1,4 +1,7 @@
 //! `tidewire restore --server`: adds the tables of a backup to a running server or cluster.
+//!
+//! The backup is first restored into a temporary folder, with one recording for each replica group.
+//! An [`Exporter`] then cuts each recording into *parts*, and each part is one HTTP request.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -11,7 +14,7 @@ use tidewire_client::{Client, ClientError};
 use tidewire_store::replication::restore::{Exporter, Part, Selection};
 use tidewire_store::{Store, StoreError, StoreReader};
 
-use super::backup::{object, show};
+use super::backup::{backup_json, show_bytes};
 use super::interrupt::clean_up_on_interrupt;
 use crate::base::output::{self, bytes, plain};
 use crate::base::{Progress, Remedy};
@@ -20,9 +23,9 @@ use crate::cli::server::cluster::Server;
 const ROUTE: &str = "/api/v1/restore";
 
 /// For how long a part is sent again, as during an election or a step of a drain.
-const PATIENCE: Duration = Duration::from_secs(60);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 
-const RESUMES: &str = "what was sent is stored, and running the command again completes it";
+const RESUME_HINT: &str = "what was sent is stored, and running the command again completes it";
 
 /// A message lists at most so many names.
 const MAX_LISTED: usize = 20;
@@ -66,13 +69,13 @@ pub fn run(
     let selection = Selection { tables: args.tables.clone(), databases: args.databases.clone() };
     let client = server.client()?;
     // A wrong address or token should show before the download, which may take hours.
-    let nothing = Part::Samples(Default::default()).encode();
-    let reached = client.post_bytes(ROUTE, &nothing, Duration::ZERO);
+    let empty_part = Part::Samples(Default::default()).encode();
+    let reached = client.post_bytes(ROUTE, &empty_part, Duration::ZERO);
     reached.remedy("give a running server of this release, and an admin's token")?;
 
     let scratch = tempfile::Builder::new().prefix("tidewire-restore-").tempdir();
     let scratch = scratch.context("cannot create a temporary folder").remedy("set TMPDIR")?;
-    clean_up_on_interrupt(RESUMES, Some(scratch.path().to_owned()))?;
+    clean_up_on_interrupt(RESUME_HINT, Some(scratch.path().to_owned()))?;
     let mut progress = Progress::new(json);
     let readers = download(repository, backup, scratch.path(), &mut progress);
     progress.clear();
@@ -82,30 +85,18 @@ pub fn run(
 
     let mut upload =
         Upload { client, progress, sent_bytes: 0, tables: BTreeSet::new(), failure: None };
-    let sent = exporters.iter().try_for_each(|exporter| upload.send_all(exporter, &selection));
-    upload.progress.clear();
-    match upload.failure.take() {
-        Some((title, error @ ClientError::Refused(_))) => {
-            return Err(error).context(format!("the server refuses {}", plain(&title)));
-        }
-        Some((title, error)) => {
-            let remedy = format!(
-                "{RESUMES}; if a group of a cluster is lost for good, first run `tidewire cluster remove --group NAME --lost`"
-            );
-            return Err(error).context(format!("cannot send {}", plain(&title))).remedy(remedy);
-        }
-        None => sent?,
-    }
+    upload.run(&exporters, &selection)?;
     warn_of_damage(&upload.client);
 
     if json {
-        let mut report = object(backup);
+        let mut report = backup_json(backup);
         report["server"] = json!(server.server);
         report["tables"] = json!(upload.tables);
         return output::json(&report);
     }
     let count = output::number(upload.tables.len() as u64, "table");
-    let (url, names) = (plain(&server.server), listed(&upload.tables));
+    let url = plain(&server.server);
+    let names = listed(&upload.tables);
     output::say(&format!("restored {count} of backup {} in {url}: {names}", backup.id));
     Ok(())
 }
@@ -129,7 +120,8 @@ fn download(
     // Damage matters only in the selected tables, and reading those reports it.
     let needs =
         format!("it needs {} in the temporary folder, which TMPDIR sets", bytes(backup.bytes()));
-    repository.restore(backup, dir, &mut show(progress)).context(needs)?;
+    repository.restore(backup, dir, &mut show_bytes(progress)).context(needs)?;
+
     let mut folders: Vec<PathBuf> = backup.groups().map(|name| dir.join(name)).collect();
     if folders.is_empty() {
         folders.push(dir.to_owned());
@@ -157,6 +149,7 @@ fn check_names(
         let titles = sources.iter().map(|source| source.title.clone()).collect();
         bail!("it has no table `{}`; it has {}", plain(name), listed(&titles));
     }
+
     let mut databases = BTreeSet::new();
     for reader in readers {
         databases.extend(reader.tables().catalog().databases.keys().cloned());
@@ -182,12 +175,33 @@ struct Upload {
     sent_bytes: u64,
     /// The tables and topics that were sent.
     tables: BTreeSet<String>,
-    /// What could not be sent, and why.
-    failure: Option<(String, ClientError)>,
+    failure: Option<SendFailure>,
+}
+
+struct SendFailure {
+    /// What could not be sent.
+    title: String,
+    error: ClientError,
 }
 
 impl Upload {
-    fn send_all(
+    fn run(&mut self, exporters: &[Exporter<'_>], selection: &Selection) -> anyhow::Result<()> {
+        let exported =
+            exporters.iter().try_for_each(|exporter| self.send_recording(exporter, selection));
+        self.progress.clear();
+        let Some(SendFailure { title, error }) = self.failure.take() else { return Ok(exported?) };
+
+        if matches!(error, ClientError::Refused(_)) {
+            return Err(error).context(format!("the server refuses {}", plain(&title)));
+        }
+        let remedy = format!(
+            "{RESUME_HINT}; if a group of a cluster is lost for good, first run `tidewire \
+             cluster remove --group NAME --lost`"
+        );
+        Err(error).context(format!("cannot send {}", plain(&title))).remedy(remedy)
+    }
+
+    fn send_recording(
         &mut self,
         exporter: &Exporter<'_>,
         selection: &Selection,
@@ -204,8 +218,10 @@ impl Upload {
         let sent_bytes = self.sent_bytes;
         self.progress.show(|| format!("sending {}: {} so far", plain(title), bytes(sent_bytes)));
         let body = part.encode();
-        if let Err(error) = self.client.post_bytes(ROUTE, &body, PATIENCE) {
-            self.failure = Some((title.to_owned(), error));
+        if let Err(error) = self.client.post_bytes(ROUTE, &body, RETRY_TIMEOUT) {
+            // The exporter takes only a `StoreError`. Any one stops it, and `run` reports the real
+            // one.
+            self.failure = Some(SendFailure { title: title.to_owned(), error });
             return Err(StoreError::Closed);
         }
         self.sent_bytes += body.len() as u64;

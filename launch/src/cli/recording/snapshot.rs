@@ -1,4 +1,7 @@
 //! Prints the state of a recorder in snapshot mode, and the snapshots of a recording.
+//!
+//! In that mode a recorder holds the latest samples in memory, and writes them as a *snapshot* when
+//! it is triggered. `details` is the free-form JSON of the recorder's report.
 
 use std::path::Path;
 
@@ -9,23 +12,23 @@ use crate::base::output;
 
 /// Tracks which snapshots have been reported.
 #[derive(Default)]
-pub struct Notices {
-    snapshots: u64,
+pub struct SnapshotNotices {
+    reported: u64,
 }
 
-impl Notices {
+impl SnapshotNotices {
     /// The message for a snapshot that has just been written.
     pub fn next(&mut self, details: &Value, dir: &Path) -> Option<String> {
-        let now = &details["snapshot"];
-        let count = now["snapshots"].as_u64()?;
-        if count == self.snapshots || now["writing"] != 0 {
+        let status = &details["snapshot"];
+        let count = status["snapshots"].as_u64()?;
+        if count == self.reported || status["writing"] != 0 {
             return None;
         }
-        self.snapshots = count;
+        self.reported = count;
         Some(format!(
             "snapshot {count}: {}, of the last {:.1} s, added to {}",
-            output::number(now["samples"].as_u64().unwrap_or_default(), "sample"),
-            now["seconds"].as_f64().unwrap_or_default(),
+            output::number(status["samples"].as_u64().unwrap_or_default(), "sample"),
+            status["seconds"].as_f64().unwrap_or_default(),
             dir.display(),
         ))
     }
@@ -33,9 +36,9 @@ impl Notices {
 
 /// What is buffered; `None` outside snapshot mode.
 pub fn buffered(details: &Value) -> Option<String> {
-    let now = &details["snapshot"];
-    let bytes = output::bytes(now["bytes"].as_u64()?);
-    Some(format!("{} in memory, {bytes}", output::number(now["held"].as_u64()?, "sample")))
+    let status = &details["snapshot"];
+    let bytes = output::bytes(status["bytes"].as_u64()?);
+    Some(format!("{} in memory, {bytes}", output::number(status["held"].as_u64()?, "sample")))
 }
 
 /// A line for each snapshot.

@@ -1,4 +1,7 @@
-//! What the tables of a recording hold.
+//! Summarises the tables of a recording, for `tidewire info` and `tidewire verify`.
+//!
+//! A table consists of *layers*: runs of rows in memory, and files. A row that was written again
+//! may be in several of them, and counts once.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -13,32 +16,34 @@ const ALL_TIME: RangeInclusive<i64> = i64::MIN..=i64::MAX;
 /// One table, as `--json` prints it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct TableSummary {
-    /// As SQL calls it.
+    /// The name in SQL. It includes the database and the retention policy where they are needed.
     pub name: String,
     pub database: String,
     pub policy: String,
     pub table: String,
     pub rows: u64,
     pub series: usize,
-    /// Whether it is an event table.
+    /// Whether it is an event table, which keeps rows of equal series and time.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub events: bool,
     pub tags: Vec<String>,
     pub fields: BTreeMap<String, &'static str>,
-    /// ns since the Unix epoch.
+    /// The times of the first and the last row, in ns since the Unix epoch.
     pub first: Option<i64>,
     pub last: Option<i64>,
 }
 
 /// All tables, and what could not be read of them.
 pub fn list(reader: &StoreReader) -> (Vec<TableSummary>, Vec<String>) {
-    let (mut found, mut problems) = (Vec::new(), Vec::new());
-    let (tables, topics) = (reader.tables(), reader.topics());
+    let mut summaries = Vec::new();
+    let mut problems = Vec::new();
+    let tables = reader.tables();
+    let topics = reader.topics();
     for named in tables.catalog().named(topics.iter().map(|topic| &*topic.meta.name)) {
         // Tables share files, so the same error repeats.
-        let mut report = |what: String| {
-            if !problems.contains(&what) {
-                problems.push(what);
+        let mut report = |problem: String| {
+            if !problems.contains(&problem) {
+                problems.push(problem);
             }
         };
         let damaged = &mut |error: StoreError| report(error.to_string());
@@ -52,30 +57,19 @@ pub fn list(reader: &StoreReader) -> (Vec<TableSummary>, Vec<String>) {
         };
         let rows = view.count().unwrap_or_else(|error| {
             report(error.to_string());
-            stored(&view)
+            stored_rows(&view)
         });
-        found.push(summary(named, &view, rows));
+        summaries.push(summary(named, &view, rows));
     }
-    (found, problems)
+    (summaries, problems)
 }
 
 fn summary(named: Named, view: &TableView, rows: u64) -> TableSummary {
-    let times = view.layers().iter().filter_map(|layer| match layer {
-        Layer::Run(run) => run.times(),
-        Layer::Part(part) => part.times(),
-    });
-    let times = times.reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)));
+    let times = time_span(view);
     let mut tags: Vec<String> = view.all_series().tags().map(|tag| tag.to_string()).collect();
     tags.sort_unstable();
-    let field = |(at, it): (usize, &Field)| {
-        let ty = match view.logical_type(at) {
-            Some(LogicalType::Decimal(_)) => "decimal",
-            Some(LogicalType::Timestamp) => "timestamp",
-            Some(LogicalType::List(_)) => "list",
-            _ => it.kind.name(),
-        };
-        (it.name.to_string(), ty)
-    };
+    let field =
+        |(index, field): (usize, &Field)| (field.name.to_string(), type_name(view, index, field));
     TableSummary {
         name: named.title,
         database: named.name.database,
@@ -91,7 +85,25 @@ fn summary(named: Named, view: &TableView, rows: u64) -> TableSummary {
     }
 }
 
-fn stored(view: &TableView) -> u64 {
+fn time_span(view: &TableView) -> Option<(i64, i64)> {
+    let spans = view.layers().iter().filter_map(|layer| match layer {
+        Layer::Run(run) => run.times(),
+        Layer::Part(part) => part.times(),
+    });
+    spans.reduce(|(first, last), (start, end)| (first.min(start), last.max(end)))
+}
+
+fn type_name(view: &TableView, index: usize, field: &Field) -> &'static str {
+    match view.logical_type(index) {
+        Some(LogicalType::Decimal(_)) => "decimal",
+        Some(LogicalType::Timestamp) => "timestamp",
+        Some(LogicalType::List(_)) => "list",
+        _ => field.kind.name(),
+    }
+}
+
+/// The rows of all layers, duplicates included. It stands in for the count of a damaged table.
+fn stored_rows(view: &TableView) -> u64 {
     let rows = view.layers().iter().map(|layer| match layer {
         Layer::Run(run) => run.len() as u64,
         Layer::Part(part) => part.rows(),
@@ -128,11 +140,11 @@ mod tests {
         // A topic keeps its name.
         store.register_topic(&TopicMeta::raw("cpu", "tidewire::line::Field")).unwrap();
         let reader = StoreReader::open(dir.path()).unwrap();
-        let (found, problems) = list(&reader);
+        let (summaries, problems) = list(&reader);
         assert!(problems.is_empty(), "{problems:?}");
-        let names: Vec<String> = found.iter().map(|table| table.name.clone()).collect();
+        let names: Vec<String> = summaries.iter().map(|table| table.name.clone()).collect();
         assert_eq!(names, ["plant.year.cpu", "tidewire.cpu"]);
-        let cpu = &found[1];
+        let cpu = &summaries[1];
         assert_eq!((cpu.rows, cpu.series, cpu.first, cpu.last), (200, 2, Some(0), Some(99)));
         assert_eq!((&cpu.tags[..], cpu.fields["load"]), (&["host".to_owned()][..], "float"));
         assert!(store.stats().rows >= 400);

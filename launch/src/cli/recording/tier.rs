@@ -1,6 +1,10 @@
-//! `tidewire tier`: moves old data to a folder or object store, and back.
+//! `tidewire tier`: moves old data of a recording to a *tier*, a folder or object store, and back.
+//!
+//! Data moves in *volumes*, each of which covers a range of time, and becomes Parquet *objects* at
+//! the tier's address, its *place*. The recording keeps manifests of them, so queries still work.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::Context;
 use serde::Serialize;
@@ -53,7 +57,7 @@ pub struct TierUsage {
     pub samples: u64,
     pub objects: u64,
     pub bytes: u64,
-    /// ns since the Unix epoch.
+    /// The first and the last time of the data, in ns since the Unix epoch.
     pub first: i64,
     pub last: i64,
 }
@@ -69,80 +73,124 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         ));
     }
     if *give_up {
-        return without_lost(dir, json);
+        return abandon_lost(dir, json);
     }
-    let wrong = |what: String| Usage(format!("--older: {what}"));
-    let older = older.as_deref().map(retention::age).transpose().map_err(wrong)?;
-    let mut line = Progress::new(json);
-    let progress = &mut |moved: &Moved| {
-        line.show(|| format!("{}: {}, {}", moved.day, what(moved), bytes(moved.bytes)));
-    };
-    let (moved, place) = match (place, older) {
-        (Some(place), Some(older)) => {
-            let place = ObjectStorage::open(place)?;
-            ensure_standalone(dir, "start its recorders with --tier to move old data")?;
-            let until = (system_time_ns() - saturating_nanos(older)).max(0);
-            let failed = || format!("cannot move all old data from {}", dir.display());
-            let store = open(dir).with_context(failed)?;
-            let moved = store.seal().and_then(|()| store.flush()).map_err(Into::into);
-            let moved = moved.and_then(|()| offload(&store, &place, until, &|| false, progress));
-            let moved = moved.with_context(failed)?;
-            let is_stuck =
-                |own: &VolumeState| own.volume.away.is_none() && own.volume.until > until;
-            let stuck = store.volumes().into_iter().find(is_stuck);
-            store.close().with_context(failed)?;
-            if let Some(own) = stuck {
-                output::note(&format!(
-                    "the local data before {} was grouped into one volume by an earlier move, and can only move as a whole: use a shorter --older",
-                    output::time(own.volume.until)
-                ));
-            }
-            (moved, Some(place.address().to_owned()))
-        }
-        _ if *back => {
-            let failed = || format!("cannot restore all data to {}", dir.display());
-            let store = open(dir).with_context(failed)?;
-            let moved = recall(&store, progress).with_context(failed)?;
-            store.close().with_context(failed)?;
-            (moved, None)
-        }
-        _ => return list(dir, json),
-    };
-    line.clear();
+    let older = older
+        .as_deref()
+        .map(retention::age)
+        .transpose()
+        .map_err(|error| Usage(format!("--older: {error}")))?;
+
+    let mut progress = Progress::new(json);
+    if let (Some(place), Some(older)) = (place, older) {
+        let storage = ObjectStorage::open(place)?;
+        let moved = move_out(dir, &storage, older, &mut progress)?;
+        progress.clear();
+        print_moved(dir, Some(storage.address()), &moved, json)
+    } else if *back {
+        let moved = bring_back(dir, &mut progress)?;
+        progress.clear();
+        print_moved(dir, None, &moved, json)
+    } else {
+        list(dir, json)
+    }
+}
+
+fn move_out(
+    dir: &Path,
+    storage: &ObjectStorage,
+    min_age: Duration,
+    progress: &mut Progress,
+) -> anyhow::Result<Moved> {
+    ensure_standalone(dir, "start its recorders with --tier to move old data")?;
+    let until = (system_time_ns() - saturating_nanos(min_age)).max(0);
+    let failed = || format!("cannot move all old data from {}", dir.display());
+
+    let store = open(dir).with_context(failed)?;
+    let is_cancelled = &|| false;
+    let flushed = store.seal().and_then(|()| store.flush()).map_err(Into::into);
+    let moved = flushed
+        .and_then(|()| offload(&store, storage, until, is_cancelled, &mut show_moved(progress)))
+        .with_context(failed)?;
+
+    // A local volume that reaches past `until` holds its older data back.
+    let is_stuck = |state: &VolumeState| state.volume.away.is_none() && state.volume.until > until;
+    let stuck = store.volumes().into_iter().find(is_stuck);
+    store.close().with_context(failed)?;
+    if let Some(state) = stuck {
+        output::note(&format!(
+            "the local data before {} was grouped into one volume by an earlier move, and can \
+             only move as a whole: use a shorter --older",
+            output::time(state.volume.until)
+        ));
+    }
+    Ok(moved)
+}
+
+fn bring_back(dir: &Path, progress: &mut Progress) -> anyhow::Result<Moved> {
+    let failed = || format!("cannot restore all data to {}", dir.display());
+    let store = open(dir).with_context(failed)?;
+    let moved = recall(&store, &mut show_moved(progress)).with_context(failed)?;
+    store.close().with_context(failed)?;
+    Ok(moved)
+}
+
+fn show_moved(progress: &mut Progress) -> impl FnMut(&Moved) {
+    |moved| {
+        progress
+            .show(|| format!("{}: {}, {}", moved.day, rows_and_samples(moved), bytes(moved.bytes)))
+    }
+}
+
+/// `place` is `None` for data that was brought back.
+fn print_moved(dir: &Path, place: Option<&str>, moved: &Moved, json: bool) -> anyhow::Result<()> {
     if json {
         let Moved { rows, samples, objects, bytes, .. } = moved;
         return output::json(&json!({
-            "dir": dir, "to": place, "rows": rows, "samples": samples, "objects": objects, "bytes": bytes,
+            "dir": dir,
+            "to": place,
+            "rows": rows,
+            "samples": samples,
+            "objects": objects,
+            "bytes": bytes,
         }));
     }
-    let (what, size) = (what(&moved), bytes(moved.bytes));
+    let amount = rows_and_samples(moved);
+    let size = bytes(moved.bytes);
     let objects = number(moved.objects, "object");
-    output::say(&match (&place, moved.objects) {
+    output::say(&match (place, moved.objects) {
         (Some(place), 0) => format!("nothing was left to move to {place}"),
         (None, 0) => format!("{} already holds all its data locally", dir.display()),
-        (Some(place), _) => format!("{what} moved to {place}: {objects}, {size}"),
-        (None, _) => format!("{what} restored to {}", dir.display()),
+        (Some(place), _) => format!("{amount} moved to {place}: {objects}, {size}"),
+        (None, _) => format!("{amount} restored to {}", dir.display()),
     });
     Ok(())
 }
 
-fn without_lost(dir: &Path, json: bool) -> anyhow::Result<()> {
-    let (store, mut line) = (open(dir)?, Progress::new(json));
+/// Reads all objects, and makes the recording forget those that are missing or damaged.
+fn abandon_lost(dir: &Path, json: bool) -> anyhow::Result<()> {
+    let store = open(dir)?;
+    let mut progress = Progress::new(json);
     let lost = tidewire_tiers::abandon_lost(&store, &mut |read| {
-        line.show(|| format!("{} read", number(read, "object")))
+        progress.show(|| format!("{} read", number(read, "object")))
     });
-    line.clear();
+    progress.clear();
     let lost = lost.context("nothing is abandoned while the object store is unreachable")?;
     store.close()?;
+
     if json {
-        let each = lost
-            .iter()
-            .map(|it| json!({"object": it.name, "table": it.title(), "rows": it.item.rows}));
-        return output::json(&json!({"dir": dir, "given_up": each.collect::<Vec<_>>()}));
+        let objects = lost.iter().map(|object| {
+            json!({
+                "object": object.name,
+                "table": object.title(),
+                "rows": object.item.rows,
+            })
+        });
+        return output::json(&json!({"dir": dir, "given_up": objects.collect::<Vec<_>>()}));
     }
     for object in &lost {
-        let what = number(object.item.rows, if object.item.samples { "sample" } else { "row" });
-        output::say(&format!("abandoned: {what} in {}", output::plain(&object.name)));
+        let amount = number(object.item.rows, if object.item.samples { "sample" } else { "row" });
+        output::say(&format!("abandoned: {amount} in {}", output::plain(&object.name)));
     }
     if lost.is_empty() {
         output::say("all objects are intact");
@@ -158,8 +206,9 @@ fn open(dir: &Path) -> anyhow::Result<Store> {
     Ok(Store::open(dir, StoreOptions::default())?)
 }
 
-fn what(moved: &Moved) -> String {
-    let (rows, samples) = (number(moved.rows, "row"), number(moved.samples, "sample"));
+fn rows_and_samples(moved: &Moved) -> String {
+    let rows = number(moved.rows, "row");
+    let samples = number(moved.samples, "sample");
     match (moved.rows, moved.samples) {
         (_, 0) => rows,
         (0, _) => samples,
@@ -168,23 +217,24 @@ fn what(moved: &Moved) -> String {
 }
 
 /// What a recording has in each tier.
-pub fn held(dir: &Path) -> anyhow::Result<Vec<TierUsage>> {
-    let mut all: Vec<TierUsage> = Vec::new();
+pub fn usage(dir: &Path) -> anyhow::Result<Vec<TierUsage>> {
+    let mut tiers: Vec<TierUsage> = Vec::new();
     for manifest in Manifest::all(dir)? {
-        let (content, objects) = (manifest.content(), manifest.objects.len() as u64);
+        let content = manifest.content();
+        let objects = manifest.objects.len() as u64;
         if objects == 0 {
             continue;
         }
-        match all.iter_mut().find(|held| held.place == manifest.place) {
-            Some(held) => {
-                held.rows += content.rows;
-                held.samples += content.samples;
-                held.objects += objects;
-                held.bytes += content.bytes;
-                held.first = held.first.min(content.first);
-                held.last = held.last.max(content.last);
+        match tiers.iter_mut().find(|tier| tier.place == manifest.place) {
+            Some(tier) => {
+                tier.rows += content.rows;
+                tier.samples += content.samples;
+                tier.objects += objects;
+                tier.bytes += content.bytes;
+                tier.first = tier.first.min(content.first);
+                tier.last = tier.last.max(content.last);
             }
-            None => all.push(TierUsage {
+            None => tiers.push(TierUsage {
                 place: manifest.place,
                 rows: content.rows,
                 samples: content.samples,
@@ -195,33 +245,34 @@ pub fn held(dir: &Path) -> anyhow::Result<Vec<TierUsage>> {
             }),
         }
     }
-    Ok(all)
+    Ok(tiers)
 }
 
 fn list(dir: &Path, json: bool) -> anyhow::Result<()> {
+    // This fails for a folder that is no recording.
     tidewire_store::Manifest::read(dir)?;
-    let held = held(dir)?;
+    let tiers = usage(dir)?;
     if json {
-        return output::json(&json!({ "dir": dir, "places": held }));
+        return output::json(&json!({ "dir": dir, "places": tiers }));
     }
-    if held.is_empty() {
+    if tiers.is_empty() {
         output::say(&format!("{} holds all its data locally", dir.display()));
         return Ok(());
     }
-    output::print(&of_places(&held));
+    output::print(&render_usage(&tiers));
     Ok(())
 }
 
-pub fn of_places(held: &[TierUsage]) -> String {
-    let rows = held.iter().map(|held| {
+pub fn render_usage(tiers: &[TierUsage]) -> String {
+    let rows = tiers.iter().map(|tier| {
         vec![
-            held.place.clone(),
-            count(held.rows),
-            count(held.samples),
-            count(held.objects),
-            bytes(held.bytes),
-            output::time(held.first),
-            output::time(held.last),
+            tier.place.clone(),
+            count(tier.rows),
+            count(tier.samples),
+            count(tier.objects),
+            bytes(tier.bytes),
+            output::time(tier.first),
+            output::time(tier.last),
         ]
     });
     output::table(&["MOVED TO", ">ROWS", ">SAMPLES", ">OBJECTS", ">SIZE", "FIRST", "LAST"], rows)

@@ -1,15 +1,19 @@
-//! `tidewire verify`: reads a whole recording and reports damage.
+//! `tidewire verify`: reads a whole recording and reports damage. It changes nothing.
+//!
+//! Three checks add to one list of problems: that of the store's files, that of a cluster's log,
+//! and that of the objects that were moved to a tier.
 
 use std::path::Path;
 
 use anyhow::Context;
 use serde_json::json;
-use tidewire_store::{Problem, StoreReader};
+use tidewire_store::{Problem, StoreReader, VerifyReport};
 
 use super::tables;
 use crate::base::output::{self, count, paint};
 use crate::base::{AlreadyReported, Progress};
 use crate::cli::folder::Folder;
+use crate::cli::style::{GREEN, RED};
 
 #[derive(Debug, clap::Args)]
 #[command(
@@ -22,83 +26,103 @@ pub struct Args {
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let dir = args.folder.path();
-    let mut line = Progress::new(json);
-    let outcome = tidewire_store::verify(dir, |p| {
-        line.show(|| format!("{} of {} read", output::bytes(p.done), output::bytes(p.total)));
-    });
-    let failed = || format!("cannot verify {}", dir.display());
-    let mut report = outcome.with_context(failed)?;
-    report.problems.extend(tidewire_cluster::verify(dir).with_context(failed)?);
-    match moved(dir, &mut line) {
-        Ok(problems) => report.problems.extend(problems),
-        // A damaged list of objects is among the problems.
-        Err(_) if report.problems.iter().any(|it| it.file.starts_with(dir.join("tiers"))) => {}
-        Err(error) => return Err(error.context(failed())),
-    }
-    let rows = rows(dir);
+    let report = find_problems(dir, json)?;
+    let rows = readable_rows(dir);
     if json {
-        let problems: Vec<_> = report.problems.iter().map(object).collect();
-        output::json(&json!({
-            "dir": dir,
-            "ok": problems.is_empty(),
-            "samples": report.samples(),
-            "rows": rows,
-            "blocks": report.blocks,
-            "files": report.files,
-            "shards": report.shards,
-            "journal_segments": report.segments,
-            "problems": problems,
-        }))?;
+        print_json(dir, &report, rows)?;
     } else {
-        for problem in &report.problems {
-            output::say(&paint("31", &problem.to_string()));
-        }
-        let verdict = match report.problems.len() {
-            0 => paint("32", "no damage"),
-            n => paint("31", &format!("{n} problem(s)")),
-        };
-        output::say(&format!(
-            "{verdict}: {} and {} in {} blocks of {} files and {} shards, and {} journal segments",
-            output::number(report.samples(), "sample"),
-            output::number(rows, "row"),
-            count(report.blocks),
-            report.files,
-            report.shards,
-            report.segments,
-        ));
+        print_text(&report, rows);
     }
     if report.problems.is_empty() { Ok(()) } else { Err(AlreadyReported.into()) }
 }
 
+fn find_problems(dir: &Path, json: bool) -> anyhow::Result<VerifyReport> {
+    let mut progress = Progress::new(json);
+    let outcome = tidewire_store::verify(dir, |read| {
+        progress
+            .show(|| format!("{} of {} read", output::bytes(read.done), output::bytes(read.total)));
+    });
+    let failed = || format!("cannot verify {}", dir.display());
+    let mut report = outcome.with_context(failed)?;
+    report.problems.extend(tidewire_cluster::verify(dir).with_context(failed)?);
+    match tier_problems(dir, &mut progress) {
+        Ok(problems) => report.problems.extend(problems),
+        // A damaged list of objects is among the problems already.
+        Err(_)
+            if report
+                .problems
+                .iter()
+                .any(|problem| problem.file.starts_with(dir.join("tiers"))) => {}
+        Err(error) => return Err(error.context(failed())),
+    }
+    Ok(report)
+}
+
+fn print_json(dir: &Path, report: &VerifyReport, rows: u64) -> anyhow::Result<()> {
+    let problems: Vec<_> = report.problems.iter().map(problem_json).collect();
+    output::json(&json!({
+        "dir": dir,
+        "ok": problems.is_empty(),
+        "samples": report.samples(),
+        "rows": rows,
+        "blocks": report.blocks,
+        "files": report.files,
+        "shards": report.shards,
+        "journal_segments": report.segments,
+        "problems": problems,
+    }))
+}
+
+fn print_text(report: &VerifyReport, rows: u64) {
+    for problem in &report.problems {
+        output::say(&paint(RED, &problem.to_string()));
+    }
+    let verdict = match report.problems.len() {
+        0 => paint(GREEN, "no damage"),
+        n => paint(RED, &format!("{n} problem(s)")),
+    };
+    output::say(&format!(
+        "{verdict}: {} and {} in {} blocks of {} files and {} shards, and {} journal segments",
+        output::number(report.samples(), "sample"),
+        output::number(rows, "row"),
+        count(report.blocks),
+        report.files,
+        report.shards,
+        report.segments,
+    ));
+}
+
 /// What is wrong with the objects that a recording has moved to a tier.
-pub fn moved(dir: &Path, line: &mut Progress) -> anyhow::Result<Vec<Problem>> {
-    let wrong = tidewire_tiers::verify(dir, &mut |done, total| {
-        line.show(|| {
+pub fn tier_problems(dir: &Path, progress: &mut Progress) -> anyhow::Result<Vec<Problem>> {
+    let failures = tidewire_tiers::verify(dir, &mut |done, total| {
+        progress.show(|| {
             format!("{} of {} of tiered data read", output::bytes(done), output::bytes(total))
         });
     });
-    line.clear();
+    progress.clear();
     let remedy =
         format!("restore it, or abandon it: `tidewire tier -d {} --give-up`", dir.display());
-    let problem = |wrong: tidewire_tiers::FailedObject| Problem {
-        file: wrong.object.into(),
+    let problem = |failure: tidewire_tiers::FailedObject| Problem {
+        file: failure.object.into(),
         offset: 0,
-        what: wrong.error.to_string(),
-        remedy: match wrong.error.is_loss() {
-            true => remedy.clone(),
-            false => "nothing is known to be lost: verify again when that is resolved".to_owned(),
+        what: failure.error.to_string(),
+        remedy: if failure.error.is_loss() {
+            remedy.clone()
+        } else {
+            "nothing is known to be lost: verify again when that is resolved".to_owned()
         },
     };
-    Ok(wrong?.into_iter().map(problem).collect())
+    Ok(failures?.into_iter().map(problem).collect())
 }
 
-pub fn object(problem: &Problem) -> serde_json::Value {
+pub fn problem_json(problem: &Problem) -> serde_json::Value {
     let Problem { file, offset, what, remedy } = problem;
     json!({ "file": file, "offset": offset, "what": what, "remedy": remedy })
 }
 
-/// Rows that can be read; what cannot be is among the problems.
-fn rows(dir: &Path) -> u64 {
-    let reader = StoreReader::open(dir);
-    reader.map_or(0, |reader| tables::list(&reader).0.iter().map(|table| table.rows).sum())
+/// Counts the rows that can be read. What cannot be read is among the problems already.
+fn readable_rows(dir: &Path) -> u64 {
+    let Ok(reader) = StoreReader::open(dir) else { return 0 };
+    let (tables, _problems) = tables::list(&reader);
+    tables.iter().map(|table| table.rows).sum()
 }

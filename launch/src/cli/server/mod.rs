@@ -1,8 +1,7 @@
 //! Commands that run, feed and administer the database server and its cluster.
 
 pub mod cluster;
-mod groups;
-mod replicas;
+pub mod notices;
 pub mod rules;
 pub mod serve;
 mod serve_file;

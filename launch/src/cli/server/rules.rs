@@ -1,4 +1,8 @@
-//! `tidewire rules`: tests rules for rows before they are deployed.
+//! `tidewire rules test`: shows what a file of rules would do to some rows, before it is deployed.
+//!
+//! Rules validate and correct rows as they are written. A [`Trial`] is one row before and after the
+//! rules; the row is *touched* if a rule has changed it or failed on it. At the end of the file is
+//! the note on failed rows for the commands that do apply rules.
 
 use std::fs::File;
 use std::io::{IsTerminal, Read};
@@ -14,6 +18,7 @@ use tidewire_store::{Batch, StoreReader, TopicSummary};
 
 use crate::base::AlreadyReported;
 use crate::base::output::{self, number};
+use crate::cli::style::{GREEN, RED};
 use crate::kinds::csv::CsvFormat;
 use crate::kinds::shared::rules::object;
 
@@ -44,7 +49,7 @@ pub struct Test {
     pub dir: Option<PathBuf>,
     /// Format of the file [default: by its extension, else lines]
     #[arg(long, value_name = "FORMAT")]
-    pub format: Option<Form>,
+    pub format: Option<InputFormat>,
     /// CSV: the table of the rows [default: the file's name]
     #[arg(long, value_name = "NAME")]
     pub table: Option<String>,
@@ -59,7 +64,7 @@ pub struct Test {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Form {
+pub enum InputFormat {
     /// Line protocol
     Lines,
     /// A table with a header
@@ -71,101 +76,129 @@ pub enum Form {
 pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
     let Command::Test(args) = command;
     let engine = Arc::new(RuleEngine::new(&Rules::load(&args.rules)?));
-    let mut shown = Vec::new();
-    let mut touched = 0;
-    let mut on_row = |row: Trial| {
-        if row.after.as_ref() != Some(&row.before) || !row.failures.is_empty() {
-            touched += 1;
-            if !json && touched <= args.rows {
-                output::print(&text(&row));
-            } else if json && shown.len() < args.rows {
-                shown.push(value(&row));
-            }
-        }
+    let mut touched = TouchedRows { json, max_shown: args.rows, count: 0, shown: Vec::new() };
+    let on_row = &mut |row: Trial| touched.add(&row);
+
+    // A folder in place of the file is a recording too.
+    let recording = args.dir.as_ref().or(args.file.as_ref().filter(|path| path.is_dir()));
+    let report = match recording {
+        Some(dir) => read_recording(dir, &engine, on_row)?,
+        None => read_rows(args, &engine, on_row)?,
     };
-    let report = match args.dir.as_ref().or(args.file.as_ref().filter(|it| it.is_dir())) {
-        Some(dir) => read_recording(dir, &engine, &mut on_row)?,
-        None => read(args, &engine, &mut on_row)?,
-    };
+
     let counts = engine.counts();
-    // If no row can be read, the rules were not tested.
-    let done =
-        if report.taken == 0 && report.refused > 0 { Err(AlreadyReported.into()) } else { Ok(()) };
     if json {
         output::json(&json!({
             "read": report.taken,
-            "touched": touched,
-            "rows": shown,
+            "touched": touched.count,
+            "rows": touched.shown,
             "rules": counts.iter().map(object).collect::<Vec<_>>(),
             "mistakes": report.mistakes,
         }))?;
-        return done;
+    } else {
+        print_summary(&touched, &counts, &report);
     }
-    if touched > args.rows {
-        output::say(&format!(
-            "… and {} more: see --rows",
-            output::count((touched - args.rows) as u64)
-        ));
-    }
-    let row = |it: &tidewire_rules::Count| {
-        vec![it.rule.clone(), output::count(it.changed), output::count(it.failed)]
-    };
-    output::print(&output::table(&["RULE", ">CHANGED", ">FAILED"], counts.iter().map(row)));
-    let same = report.taken - touched as u64;
-    output::say(&format!(
-        "{} read, {} unchanged",
-        number(report.taken, "row"),
-        output::count(same)
-    ));
-    let refused = report.refused;
-    if refused > 0 {
-        let report = as_options(&report.to_string());
-        output::note(&format!("{} cannot be read:\n{report}", number(refused, "row")));
-    }
-    done
+    // If no row can be read, the rules were not tested.
+    if report.taken == 0 && report.refused > 0 { Err(AlreadyReported.into()) } else { Ok(()) }
 }
 
-/// Replaces the URL parameters in the server's messages with this command's options.
-fn as_options(words: &str) -> String {
-    let options =
-        ["time", "time-format", "zone", "decimal", "separator", "encoding", "missing", "text"];
-    let named = options.iter().fold(words.to_owned(), |words, option| {
-        words.replace(&format!("`{option}="), &format!("`--{option} "))
+/// Counts the touched rows, and shows the first of them.
+struct TouchedRows {
+    json: bool,
+    max_shown: usize,
+    count: usize,
+    /// The rows for `--json`. As text they are printed at once.
+    shown: Vec<Value>,
+}
+
+impl TouchedRows {
+    fn add(&mut self, row: &Trial) {
+        if row.after.as_ref() == Some(&row.before) && row.failures.is_empty() {
+            return;
+        }
+        self.count += 1;
+        if self.count > self.max_shown {
+            return;
+        }
+        if self.json {
+            self.shown.push(trial_json(row));
+        } else {
+            output::print(&trial_text(row));
+        }
+    }
+}
+
+fn print_summary(touched: &TouchedRows, counts: &[tidewire_rules::Count], report: &Report) {
+    if touched.count > touched.max_shown {
+        let hidden = output::count((touched.count - touched.max_shown) as u64);
+        output::say(&format!("… and {hidden} more: see --rows"));
+    }
+
+    let rows = counts.iter().map(|count| {
+        vec![count.rule.clone(), output::count(count.changed), output::count(count.failed)]
     });
-    let signs = [("%23", "#"), ("%26", "&"), ("%2B", "+"), ("%25", "%")];
-    signs.iter().fold(named, |words, (code, sign)| words.replace(code, sign))
+    output::print(&output::table(&["RULE", ">CHANGED", ">FAILED"], rows));
+    let unchanged = output::count(report.taken - touched.count as u64);
+    output::say(&format!("{} read, {unchanged} unchanged", number(report.taken, "row")));
+
+    if report.refused > 0 {
+        let errors = as_options(&report.to_string());
+        output::note(&format!("{} cannot be read:\n{errors}", number(report.refused, "row")));
+    }
+}
+
+/// The rows are parsed by the server's code, whose messages suggest URL parameters. This turns them
+/// into options of this command.
+fn as_options(message: &str) -> String {
+    let mut message = message.to_owned();
+    for option in
+        ["time", "time-format", "zone", "decimal", "separator", "encoding", "missing", "text"]
+    {
+        message = message.replace(&format!("`{option}="), &format!("`--{option} "));
+    }
+    // `%25` comes last, so that no percent sign is decoded twice.
+    for (code, sign) in [("%23", "#"), ("%26", "&"), ("%2B", "+"), ("%25", "%")] {
+        message = message.replace(code, sign);
+    }
+    message
+}
+
+fn open_input(file: Option<&Path>) -> anyhow::Result<Box<dyn Read>> {
+    if let Some(path) = file {
+        let file = File::open(path).with_context(|| format!("cannot read {}", path.display()))?;
+        return Ok(Box::new(file));
+    }
+    if std::io::stdin().is_terminal() {
+        output::note("type rows of line protocol, and Ctrl-D at the end");
+    }
+    Ok(Box::new(std::io::stdin()))
 }
 
 /// Applies the rules to all rows of the input.
-fn read(
+fn read_rows(
     args: &Test,
     engine: &Arc<RuleEngine>,
     on_row: &mut dyn FnMut(Trial),
 ) -> anyhow::Result<Report> {
-    let mut input: Box<dyn Read> = match &args.file {
-        Some(path) => {
-            Box::new(File::open(path).with_context(|| format!("cannot read {}", path.display()))?)
-        }
-        None => {
-            if std::io::stdin().is_terminal() {
-                output::note("type rows of line protocol, and Ctrl-D at the end");
-            }
-            Box::new(std::io::stdin())
-        }
-    };
-    let (heads, registry) = (Heads::default(), engine.registry());
-    let empty = || Batch::new(registry.clone());
-    let mut reader = Reader::new(&format(args), &heads, empty(), Target::default());
-    let (mut bytes, mut last) = (Vec::new(), false);
-    while !last {
-        last = input.by_ref().take(READ_BYTES as u64).read_to_end(&mut bytes)? == 0;
-        let mut used = reader.read(&bytes, last);
+    let mut input = open_input(args.file.as_deref())?;
+    let heads = Heads::default();
+    let registry = engine.registry();
+    let empty_batch = || Batch::new(registry.clone());
+    let mut reader = Reader::new(&format(args), &heads, empty_batch(), Target::default());
+
+    let mut bytes = Vec::new();
+    let mut is_at_end = false;
+    while !is_at_end {
+        is_at_end = input.by_ref().take(READ_BYTES as u64).read_to_end(&mut bytes)? == 0;
+        let mut used = reader.read(&bytes, is_at_end);
+        // The reader stops at a full batch, and goes on when it has been given an empty one.
         while reader.is_full() {
-            engine.try_on(&mut reader.take(empty()), on_row)?;
-            used += reader.read(&bytes[used..], last);
+            engine.try_on(&mut reader.take(empty_batch()), on_row)?;
+            used += reader.read(&bytes[used..], is_at_end);
         }
+        // An incomplete row stays for the next round.
         bytes.drain(..used);
-        engine.try_on(&mut reader.take(empty()), on_row)?;
+        engine.try_on(&mut reader.take(empty_batch()), on_row)?;
     }
     let (mut batch, report) = reader.end();
     engine.try_on(&mut batch, on_row)?;
@@ -180,21 +213,23 @@ fn read_recording(
 ) -> anyhow::Result<Report> {
     crate::base::shards::warn_if_share(dir);
     let reader = StoreReader::open(dir)?;
-    let (mut report, mut names) = (Report::default(), Vec::new());
-    let mut is_meant = false;
+    let mut report = Report::default();
+    let mut names = Vec::new();
+    let mut has_matching_rule = false;
     for TopicSummary { meta, .. } in reader.topics() {
         names.push(meta.name.clone());
-        let Some(mut look) = engine.try_topic(&meta) else { continue };
-        is_meant = true;
+        let Some(mut try_sample) = engine.try_topic(&meta) else { continue };
+        has_matching_rule = true;
         for sample in reader.merged(&[&meta.name], None, None)? {
-            if let Some(trial) = look(&sample?.1) {
+            let (_, sample) = sample?;
+            if let Some(trial) = try_sample(&sample) {
                 report.taken += 1;
                 on_row(trial);
             }
         }
     }
     anyhow::ensure!(
-        is_meant,
+        has_matching_rule,
         "no rule applies to a topic of {}: write `topic:` with one of {}",
         dir.display(),
         names.join(", ")
@@ -204,16 +239,16 @@ fn read_recording(
 
 fn format(args: &Test) -> Format {
     let file = args.file.as_deref().unwrap_or(Path::new(""));
-    let ending = file.extension().and_then(|it| it.to_str()).unwrap_or_default();
-    let form = args.format.unwrap_or(match ending.to_ascii_lowercase().as_str() {
-        "csv" | "tsv" => Form::Csv,
-        "json" | "jsonl" | "ndjson" => Form::Json,
-        _ => Form::Lines,
+    let extension = file.extension().and_then(|extension| extension.to_str()).unwrap_or_default();
+    let input_format = args.format.unwrap_or(match extension.to_ascii_lowercase().as_str() {
+        "csv" | "tsv" => InputFormat::Csv,
+        "json" | "jsonl" | "ndjson" => InputFormat::Json,
+        _ => InputFormat::Lines,
     });
-    match form {
-        Form::Lines => Format::Lines,
-        Form::Json => Format::Json,
-        Form::Csv => {
+    match input_format {
+        InputFormat::Lines => Format::Lines,
+        InputFormat::Json => Format::Json,
+        InputFormat::Csv => {
             let name = file.file_stem().map_or("rows".into(), |name| name.to_string_lossy());
             let measurement = args.table.clone().unwrap_or_else(|| name.into_owned());
             let reading = args.reading.options();
@@ -233,12 +268,12 @@ fn format(args: &Test) -> Format {
     }
 }
 
-fn text(row: &Trial) -> String {
+fn trial_text(row: &Trial) -> String {
     let mut text = format!("{}\n", output::plain(&row.before));
     text += &match &row.after {
         Some(after) if *after == row.before => "  stays\n".to_owned(),
-        Some(after) => format!("  {} {}\n", output::paint("32", "becomes"), output::plain(after)),
-        None => format!("  {}\n", output::paint("31", "is not stored")),
+        Some(after) => format!("  {} {}\n", output::paint(GREEN, "becomes"), output::plain(after)),
+        None => format!("  {}\n", output::paint(RED, "is not stored")),
     };
     for (rule, reason) in &row.failures {
         text += &format!("  {}: {}\n", output::plain(rule), output::plain(reason));
@@ -246,7 +281,7 @@ fn text(row: &Trial) -> String {
     text
 }
 
-fn value(row: &Trial) -> Value {
+fn trial_json(row: &Trial) -> Value {
     let failure = |(rule, reason): &(String, String)| json!({ "rule": rule, "reason": reason });
     json!({
         "before": row.before,

@@ -1,22 +1,27 @@
-//! `tidewire serve`: the time-series database server.
+//! `tidewire serve`: runs the time-series database server, with its dashboard.
+//!
+//! The command runs the node kind `serve` in the foreground, on a recording or on a cached copy of
+//! a file. What it prints comes from `details`, the free-form JSON in the node's report.
 
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::anyhow;
 use clap::builder::ArgPredicate;
 use serde_json::{Value, json};
 
+use super::notices::{print_address, print_listening, report_cluster};
 use super::rules;
 use super::serve_file::ServedFile;
-use crate::base::{Counts, NodeSpec, Progress, Remedy, Stop, Usage, output};
+use crate::base::{Counts, NodeSpec, Progress, Remedy, Report, Stop, Usage, output};
 use crate::cli::bus::ingress::print_subscriptions;
 use crate::cli::foreground::{self, TimeLimit};
 use crate::cli::recording::import_cache;
 use crate::kinds::params::Declared;
 use crate::kinds::serve;
 
-/// The node's parameters always have a folder, so `-d` gets this value beside a file. No path contains a NUL.
+/// The node's parameters always have a folder, so `-d` gets this value beside a file. No path
+/// contains a NUL.
 const NO_DIR: &str = "\0";
 
 #[derive(Debug, clap::Args)]
@@ -41,6 +46,7 @@ pub struct Args {
     pub limit: TimeLimit,
 }
 
+/// Makes `-d` optional if a file is given.
 fn optional_beside_file(dir: clap::Arg) -> clap::Arg {
     dir.required(false).required_unless_present("file").default_value_if(
         "file",
@@ -57,10 +63,11 @@ impl Args {
         let word = output::shell_word(&file.to_string_lossy());
         // What is typed takes precedence over the environment.
         if dir != NO_DIR && std::env::var_os("TIDEWIRE_DATA_DIR").as_deref() != Some(dir) {
-            let what = format!(
-                "give a file or -d, not both; `tidewire import {word} -d DIR` adds the file to a recording"
+            let message = format!(
+                "give a file or -d, not both; `tidewire import {word} -d DIR` adds the file to a \
+                 recording"
             );
-            return Err(Usage(what).into());
+            return Err(Usage(message).into());
         }
         // A mistyped name must not become a new, empty recording.
         if !import_cache::needs_import(file) && !file.join("tidewire.json").exists() {
@@ -91,69 +98,91 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         params: params.to_params()?,
         ..NodeSpec::default()
     };
+
     let stop = Stop::at_keyboard()?;
     let counts = Counts::default();
     let mut progress = Progress::new(json);
     let activity = args.limit.of(format!("serving {} and its dashboard", source.display()));
-    let mut listening = false;
-    let (mut refusal, mut cluster) = (Value::Null, Value::Null);
+    let mut has_announced = false;
+    let mut refusal = Value::Null;
+    let mut cluster_state = Value::Null;
     let outcome = foreground::run(&spec, &stop, &counts, &activity, |elapsed, report| {
         let details = &report.details;
-        if !std::mem::replace(&mut listening, true) {
-            if json {
-                output::say(&json!({ "dir": dir, "http": details["http"] }).to_string());
-            } else if let Some(file) = &file {
-                print_listening(details);
-                file.print_link(details["url"].as_str().unwrap_or_default());
-            } else {
-                print_address(details);
-            }
-            print_subscriptions(details);
+        if !has_announced {
+            has_announced = true;
+            print_start(details, dir, file.as_ref(), json);
         }
-        if details["refusing"] != refusal {
-            refusal = details["refusing"].clone();
-            progress.clear();
-            output::note(&format!(
-                "note: {}",
-                refusal.as_str().unwrap_or("writes are accepted again")
-            ));
-        }
-        report_cluster(details, &mut cluster, &mut progress);
-        progress.show(|| {
-            format!(
-                "{:.0} s  {}, {:.0}/s, {} on disk{}",
-                elapsed.as_secs_f64(),
-                contents(details),
-                details["rows_per_s"].as_f64().unwrap_or(0.0),
-                output::bytes(report.bytes_on_disk),
-                if refusal.is_null() { "" } else { ", writes are refused" },
-            )
-        });
+        report_refusal(details, &mut refusal, &mut progress);
+        report_cluster(details, &mut cluster_state, &mut progress);
+        progress.show(|| progress_line(elapsed, report));
     });
     progress.clear();
     outcome?;
+
     let report = counts.get();
-    let (tables, rows) = (&report.details["tables"], &report.details["rows"]);
     if json {
-        let mut end = json!({
-            "dir": dir,
-            "http": report.details["http"],
-            "topics": report.details["topics"],
-            "tables": tables,
-            "rows": rows,
-            "bytes_on_disk": report.bytes_on_disk,
-        });
-        if args.params.rules.is_some() {
-            end["rules"] = report.details["rules"].clone();
-        }
-        for key in ["endpoints", "mqtt"] {
-            if let Some(counts) = report.details.get(key) {
-                end[key] = counts.clone();
-            }
-        }
-        output::say(&end.to_string());
-        return Ok(());
+        output::say(&summary_json(args, dir, &report).to_string());
+    } else {
+        print_summary(dir, &report);
     }
+    Ok(())
+}
+
+fn print_start(details: &Value, dir: &Path, file: Option<&ServedFile>, json: bool) {
+    if json {
+        output::say(&json!({ "dir": dir, "http": details["http"] }).to_string());
+    } else if let Some(file) = file {
+        print_listening(details);
+        file.print_link(details["url"].as_str().unwrap_or_default());
+    } else {
+        print_address(details);
+    }
+    print_subscriptions(details);
+}
+
+/// Says when the server begins or ceases to refuse writes. `known` is the reason that was last
+/// said.
+fn report_refusal(details: &Value, known: &mut Value, progress: &mut Progress) {
+    if details["refusing"] != *known {
+        *known = details["refusing"].clone();
+        progress.clear();
+        output::note(&format!("note: {}", known.as_str().unwrap_or("writes are accepted again")));
+    }
+}
+
+fn progress_line(elapsed: Duration, report: &Report) -> String {
+    let details = &report.details;
+    format!(
+        "{:.0} s  {}, {:.0}/s, {} on disk{}",
+        elapsed.as_secs_f64(),
+        contents(details),
+        details["rows_per_s"].as_f64().unwrap_or(0.0),
+        output::bytes(report.bytes_on_disk),
+        if details["refusing"].is_null() { "" } else { ", writes are refused" }
+    )
+}
+
+fn summary_json(args: &Args, dir: &Path, report: &Report) -> Value {
+    let mut summary = json!({
+        "dir": dir,
+        "http": report.details["http"],
+        "topics": report.details["topics"],
+        "tables": report.details["tables"],
+        "rows": report.details["rows"],
+        "bytes_on_disk": report.bytes_on_disk,
+    });
+    if args.params.rules.is_some() {
+        summary["rules"] = report.details["rules"].clone();
+    }
+    for key in ["endpoints", "mqtt"] {
+        if let Some(counts) = report.details.get(key) {
+            summary[key] = counts.clone();
+        }
+    }
+    summary
+}
+
+fn print_summary(dir: &Path, report: &Report) {
     output::say(&format!(
         "{}, {} in {}",
         contents(&report.details),
@@ -164,7 +193,6 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         output::note(note.as_str().unwrap_or_default());
     }
     rules::report_failures(&report.details["rules"], dir);
-    Ok(())
 }
 
 /// What a recording has: `2 topics and 5 rows in 1 table`.
@@ -177,43 +205,5 @@ fn contents(details: &Value) -> String {
         (0, _) => rows_in_tables,
         (_, 0) => output::number(topics, "topic"),
         _ => format!("{} and {rows_in_tables}", output::number(topics, "topic")),
-    }
-}
-
-/// Prints the cluster's size and leader whenever they change.
-pub fn report_cluster(details: &Value, known: &mut Value, progress: &mut Progress) {
-    if details["cluster"] != *known {
-        *known = details["cluster"].clone();
-        progress.clear();
-        output::note(&format!("cluster: {}", known.as_str().unwrap_or_default()));
-    }
-}
-
-fn print_listening(details: &Value) {
-    let Some(url) = details["url"].as_str() else { return };
-    let http = details["http"].as_str().and_then(|http| http.parse::<SocketAddr>().ok());
-    match http.filter(|all| all.ip().is_unspecified()) {
-        Some(all) => output::note(&format!(
-            "listening on {url}, and at each address of this machine ({all})"
-        )),
-        None => output::note(&format!("listening on {url}")),
-    }
-    if let Some(hint) = details["hint"].as_str() {
-        output::note(hint);
-    }
-}
-
-/// Prints the address of the HTTP server, and commands to try.
-pub fn print_address(details: &Value) {
-    let Some(url) = details["url"].as_str() else { return };
-    print_listening(details);
-    output::note("try:");
-    for (path, what) in [
-        ("ingest", r#"{"measurement": "cpu", "value": 0.75, "tags": {"host": "server1"}}"#),
-        ("query", r#"{"query": "SELECT mean(value) FROM cpu WHERE time > now() - 1h"}"#),
-    ] {
-        output::note(&format!(
-            "  curl {url}/{path} -H 'Content-Type: application/json' \\\n    -d '{what}'"
-        ));
     }
 }

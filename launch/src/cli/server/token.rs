@@ -1,11 +1,13 @@
-//! `tidewire token`: access tokens for clients on other machines.
+//! `tidewire token`: manages the access tokens with which clients on other machines use a server.
+//!
+//! The tokens are kept in the folder of the recording, so these commands need no running server.
 
 use std::path::PathBuf;
 
 use anyhow::Context;
 use clap::Subcommand;
 use serde_json::json;
-use tidewire_server::tokens::{Scope, Tokens};
+use tidewire_server::tokens::{Scope, Token, Tokens};
 use tidewire_store::{Store, StoreOptions};
 
 use crate::base::{Usage, output};
@@ -61,26 +63,11 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
     match command {
         Command::Add(args) => add(args, json),
         Command::List(folder) => list(folder, json),
-        Command::Revoke(args) => {
-            let tokens = Tokens::of(&args.folder.dir);
-            if !tokens.revoke(&args.name)? {
-                let names: Vec<String> =
-                    tokens.list()?.into_iter().map(|token| token.name).collect();
-                let known = if names.is_empty() { "none".into() } else { names.join(", ") };
-                return Err(
-                    Usage(format!("there is no token `{}`; there is {known}", args.name)).into()
-                );
-            }
-            if json {
-                return output::json(&json!({ "revoked": args.name }));
-            }
-            output::say(&format!("{} is revoked", args.name));
-            Ok(())
-        }
+        Command::Revoke(args) => revoke(args, json),
     }
 }
 
-fn of(folder: &Folder) -> anyhow::Result<Tokens> {
+fn open_or_create(folder: &Folder) -> anyhow::Result<Tokens> {
     // The recording may not exist yet, since its server may start later.
     if !folder.dir.join("tidewire.json").exists() {
         output::note(&format!("note: {} is a new recording", folder.dir.display()));
@@ -106,11 +93,12 @@ fn add(args: &Add, json: bool) -> anyhow::Result<()> {
             return Err(Usage(format!("{pattern:?} is not a table name; {remedy}")).into());
         }
     }
-    let text = of(&args.folder)?.add(&args.name, scope)?;
+
+    let secret = open_or_create(&args.folder)?.add(&args.name, scope)?;
     if json {
-        return output::json(&json!({ "name": args.name, "token": text }));
+        return output::json(&json!({ "name": args.name, "token": secret }));
     }
-    output::say(&text);
+    output::say(&secret);
     output::note("keep it: it is shown only now");
     Ok(())
 }
@@ -122,16 +110,7 @@ fn list(folder: &Folder, json: bool) -> anyhow::Result<()> {
     }
     let tokens = Tokens::of(dir).list()?;
     if json {
-        let token = |token: &tidewire_server::tokens::Token| {
-            json!({
-                "name": token.name,
-                "created": token.created,
-                "read": token.scope.read,
-                "write": token.scope.write,
-                "admin": token.scope.admin,
-            })
-        };
-        return output::json(&tokens.iter().map(token).collect::<Vec<_>>());
+        return output::json(&tokens.iter().map(token_json).collect::<Vec<_>>());
     }
     if tokens.is_empty() {
         output::say("there are no tokens");
@@ -139,11 +118,36 @@ fn list(folder: &Folder, json: bool) -> anyhow::Result<()> {
     }
     let rows = tokens.iter().map(|token| {
         let scope = &token.scope;
-        let all =
+        let tables =
             |patterns: &[String]| if scope.admin { "*".to_owned() } else { patterns.join(", ") };
         let admin = if scope.admin { "yes" } else { "" };
-        vec![token.name.clone(), all(&scope.read), all(&scope.write), admin.to_owned()]
+        vec![token.name.clone(), tables(&scope.read), tables(&scope.write), admin.to_owned()]
     });
     output::print(&output::table(&["NAME", "READS", "WRITES", "ADMIN"], rows));
+    Ok(())
+}
+
+fn token_json(token: &Token) -> serde_json::Value {
+    json!({
+        "name": token.name,
+        "created": token.created,
+        "read": token.scope.read,
+        "write": token.scope.write,
+        "admin": token.scope.admin,
+    })
+}
+
+fn revoke(args: &Revoke, json: bool) -> anyhow::Result<()> {
+    let tokens = Tokens::of(&args.folder.dir);
+    let has_existed = tokens.revoke(&args.name)?;
+    if !has_existed {
+        let names: Vec<String> = tokens.list()?.into_iter().map(|token| token.name).collect();
+        let known = if names.is_empty() { "none".into() } else { names.join(", ") };
+        return Err(Usage(format!("there is no token `{}`; there is {known}", args.name)).into());
+    }
+    if json {
+        return output::json(&json!({ "revoked": args.name }));
+    }
+    output::say(&format!("{} is revoked", args.name));
     Ok(())
 }

@@ -1,4 +1,7 @@
-//! `tidewire detect` on live topics.
+//! `tidewire detect` on live topics: runs the node kind `detect`, and prints what it finds.
+//!
+//! The node sends a [`Notice`] for each anomaly, and for each change of an *incident*: a group of
+//! anomalies that are close in time.
 
 use std::cell::RefCell;
 use std::collections::HashSet;
@@ -11,17 +14,61 @@ use tidewire_detect::{Near, Phase};
 use super::{Args, results};
 use crate::base::output::{self, count, paint};
 use crate::base::{Counts, NodeSpec, Report, Stop};
-use crate::cli::analytics::chart::{short, sparks};
+use crate::cli::analytics::chart::{last_value, sparklines};
 use crate::cli::analytics::incident::show;
-use crate::cli::analytics::series;
+use crate::cli::analytics::input;
 use crate::cli::foreground;
+use crate::cli::style::YELLOW;
 use crate::kinds::detect;
 use crate::kinds::params::Declared;
+
+/// What the command prints of the notices.
+#[derive(Clone, Copy, PartialEq)]
+enum NoticeOutput {
+    IncidentsAsText,
+    IncidentsAsJson,
+    AnomaliesAsJson,
+    /// With `--json` and models alone, only the node's final report is printed.
+    FinalReport,
+}
+
+impl NoticeOutput {
+    fn choose(args: &Args, json: bool) -> Self {
+        if !json {
+            Self::IncidentsAsText
+        } else if args.incidents {
+            Self::IncidentsAsJson
+        } else if args.params.topics.is_empty() {
+            Self::FinalReport
+        } else {
+            Self::AnomaliesAsJson
+        }
+    }
+
+    fn print(self, notice: Notice, announced: &mut HashSet<String>) {
+        match (self, notice) {
+            (Self::IncidentsAsText, Notice::Incident(incident)) => {
+                print_incident(&incident, announced)
+            }
+            (Self::IncidentsAsJson, Notice::Incident(incident)) => {
+                output::say(&results::incident_json(&incident).to_string())
+            }
+            (Self::AnomaliesAsJson, Notice::Anomaly { detection, near, incident }) => {
+                let mut object =
+                    results::anomaly_json(&detection.anomaly, near.as_ref(), &incident);
+                object["phase"] =
+                    json!(if detection.phase == Phase::Opened { "begins" } else { "ends" });
+                output::say(&object.to_string());
+            }
+            _ => {}
+        }
+    }
+}
 
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     args.machines.refuse()?;
     if let Some(dir) = &args.params.dir {
-        series::is_folder(dir)?;
+        input::refuse_file_as_recording(dir)?;
         if !dir.exists() {
             output::note(&format!(
                 "{} does not exist yet: until it does, missed samples are lost",
@@ -29,33 +76,17 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             ));
         }
     }
+
     let spec = NodeSpec::of(&args.bus, "detect", detect::KIND.name, args.params.to_params()?);
     let stop = Stop::at_keyboard()?;
     let counts = Counts::default();
-    let only_counts = json && !args.incidents && args.params.topics.is_empty();
+    let mode = NoticeOutput::choose(args, json);
     let node = |sender: Sender<Notice>| {
         // The receiver outlives the node.
         detect::run(&spec, &stop, &counts, |notice| drop(sender.send(notice.clone())))
     };
     let announced = RefCell::default();
-    let print = |notice| match notice {
-        Notice::Anomaly { detection, near, incident }
-            if json && !args.incidents && !only_counts =>
-        {
-            let mut object = results::anomaly(&detection.anomaly, near.as_ref(), &incident);
-            object["phase"] =
-                json!(if detection.phase == Phase::Opened { "begins" } else { "ends" });
-            output::say(&object.to_string());
-        }
-        Notice::Incident(incident) if json && args.incidents => {
-            output::say(
-                &show::explained_object(&incident.to_sample(), &incident.explanations())
-                    .to_string(),
-            );
-        }
-        Notice::Incident(incident) if !json => say(&incident, &mut announced.borrow_mut()),
-        _ => {}
-    };
+    let print = |notice| mode.print(notice, &mut announced.borrow_mut());
     let status = |report: &Report| {
         let written = report.topics.get(&args.params.output).map_or(0, |topic| topic.written);
         format!("{} anomaly samples written  {}", count(written), report.note)
@@ -66,48 +97,69 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     };
     let activity = args.limit.of(format!("watching {watched} in domain {}", args.bus.domain));
     foreground::run_printing(node, &stop, &counts, &activity, json, print, status)?;
-    let note = counts.get().note;
-    if !only_counts && !note.is_empty() {
-        output::note(&note);
+
+    let report = counts.get();
+    if mode == NoticeOutput::FinalReport {
+        return output::json(&report);
     }
-    if only_counts {
-        output::json(&counts.get())?;
+    if !report.note.is_empty() {
+        output::note(&report.note);
     }
     Ok(())
 }
 
 /// Prints an incident when it begins and when it ends. `announced` has the ids of the ongoing ones.
-fn say(incident: &Incident, announced: &mut HashSet<String>) {
-    let Incident { id, point, kind, start_ns, end_ns, score, .. } = incident;
-    let sample = incident.to_sample();
-    let mut about = format!("score {score:.1}: {}", show::fields(&sample));
-    about.extend(show::first(&sample).map(|first| format!("; first {first}")));
-    about.extend(incident.similar.as_ref().map(|similar| format!("; like {}", similar.id)));
-    about.extend(incident.explanations().first().map(|it| format!("; {}", it.text)));
+fn print_incident(incident: &Incident, announced: &mut HashSet<String>) {
     if !incident.ongoing {
-        if announced.remove(id) {
-            let (time, lasted) = (output::time(*end_ns), end_ns.saturating_sub(*start_ns));
-            let lasted = show::format_duration(lasted);
-            output::event(&output::plain(&format!(
-                "{time}  {id} {point}  {kind} is over after {lasted}, {about}"
-            )));
+        let was_announced = announced.remove(&incident.id);
+        if was_announced {
+            print_end(incident);
         }
-        return;
+    } else if incident.verdict != Verdict::Normal {
+        let is_new = announced.insert(incident.id.clone());
+        if is_new {
+            print_start(incident);
+        }
     }
-    if incident.verdict == Verdict::Normal || !announced.insert(id.clone()) {
-        return;
-    }
-    let line = format!("{}  {id} {point}  {kind}, {about}", output::time(*start_ns));
-    output::event(&paint("33", &output::plain(&line)));
+}
+
+/// Prints the incident, and sparklines of its values and of the most similar earlier ones.
+fn print_start(incident: &Incident) {
+    let Incident { id, point, kind, start_ns, .. } = incident;
+    let line = format!("{}  {id} {point}  {kind}, {}", output::time(*start_ns), details(incident));
+    output::event(&paint(YELLOW, &output::plain(&line)));
     if let Some(Near { field, like }) = &incident.near {
-        let (now, then) = sparks(&like.now, &like.then);
-        let last = |values: &[f64]| values.last().map(|value| short(*value)).unwrap_or_default();
+        let (now, then) = sparklines(&like.now, &like.then);
         output::say(&format!(
             "  {now}  {} to {}\n  {then}  to {}: nearest match, at {}",
             output::plain(field),
-            last(&like.now),
-            last(&like.then),
+            last_value(&like.now),
+            last_value(&like.then),
             output::time(like.time)
         ));
     }
+}
+
+fn print_end(incident: &Incident) {
+    let Incident { id, point, kind, start_ns, end_ns, .. } = incident;
+    let time = output::time(*end_ns);
+    let duration = show::format_duration(end_ns.saturating_sub(*start_ns));
+    let line =
+        format!("{time}  {id} {point}  {kind} is over after {duration}, {}", details(incident));
+    output::event(&output::plain(&line));
+}
+
+fn details(incident: &Incident) -> String {
+    let sample = incident.to_sample();
+    let mut text = format!("score {:.1}: {}", incident.score, show::leading_fields(&sample));
+    if let Some(first) = show::first_field(&sample) {
+        text += &format!("; first {first}");
+    }
+    if let Some(similar) = &incident.similar {
+        text += &format!("; like {}", similar.id);
+    }
+    if let Some(explanation) = incident.explanations().first() {
+        text += &format!("; {}", explanation.text);
+    }
+    text
 }

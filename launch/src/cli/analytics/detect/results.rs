@@ -1,4 +1,8 @@
-//! What the scans of files and recordings have in common: their state, and how they print.
+//! What the scans of `tidewire detect` have in common: the folder of `--state`, and their output.
+//!
+//! An *incident* groups anomalies that are close in time. Its *verdict* is a user's review; one
+//! that is like an incident marked as normal is withheld. A [`Likeness`] has the values of an
+//! anomaly (`now`), and the most similar earlier ones (`then`).
 
 use serde_json::{Value, json};
 use tidewire_detect::incident::{Incident, Incidents, Verdict, kind_of};
@@ -8,10 +12,18 @@ use tidewire_types::event::Anomaly;
 
 use super::Args;
 use crate::base::output::{self, number, paint};
-use crate::cli::analytics::chart::{short, sparks};
+use crate::cli::analytics::chart::{last_value, sparklines};
 use crate::cli::analytics::incident::show;
+use crate::cli::style::DIM;
 
+/// Without `--all`, only this many results with the highest scores are shown.
 pub const MAX_SHOWN: usize = 20;
+
+/// Either side of a broken relation between two fields may be at fault, so two are explained.
+const EXPLAINED_FIELDS: usize = 2;
+
+/// A sparkline shows only the last values, which are the most informative.
+const SPARKLINE_VALUES: usize = 12;
 
 /// Runs a scan with the incidents and verdicts of `--state`, and saves its incidents there.
 pub fn with_state<T>(
@@ -26,61 +38,75 @@ pub fn with_state<T>(
     Ok(result)
 }
 
-pub fn anomaly(a: &Anomaly, near: Option<&Near>, incident: &str) -> Value {
+pub fn anomaly_json(anomaly: &Anomaly, near: Option<&Near>, incident: &str) -> Value {
     let mut object = json!({
-        "point": a.point, "topic": a.topic, "start_ns": a.start_ns, "end_ns": a.end_ns,
-        "score": a.score, "threshold": a.threshold, "fields": a.fields, "model": a.model,
-        "kind": kind_of(&a.model), "incident": incident,
+        "point": anomaly.point,
+        "topic": anomaly.topic,
+        "start_ns": anomaly.start_ns,
+        "end_ns": anomaly.end_ns,
+        "score": anomaly.score,
+        "threshold": anomaly.threshold,
+        "fields": anomaly.fields,
+        "model": anomaly.model,
+        "kind": kind_of(&anomaly.model),
+        "incident": incident,
     });
     if let Some(near) = near {
-        object["like"] = like(&near.field, &near.like);
+        object["like"] = likeness_json(&near.field, &near.like);
     }
     object
 }
 
 /// The values of a field, and the most similar earlier ones, as JSON.
-pub fn like(field: &str, like: &Likeness) -> Value {
+pub fn likeness_json(field: &str, like: &Likeness) -> Value {
     json!({"field": field, "now": like.now, "then": like.then, "end_ns": like.time})
 }
 
+pub fn incident_json(incident: &Incident) -> Value {
+    show::to_json_explained(&incident.to_sample(), &incident.explanations())
+}
+
 pub fn print_json(incidents: &[Incident]) -> anyhow::Result<()> {
-    output::json(
-        &incidents
-            .iter()
-            .map(|it| show::explained_object(&it.to_sample(), &it.explanations()))
-            .collect::<Vec<_>>(),
-    )
+    output::json(&incidents.iter().map(incident_json).collect::<Vec<_>>())
 }
 
 /// Prints the incidents that are not normal, or those with the highest scores, and then a summary
 /// that begins with `scanned`.
-pub fn print(incidents: &[Incident], all: bool, scanned: &str) {
+pub fn print(incidents: &[Incident], shows_all: bool, scanned: &str) {
     let (normal, mut shown): (Vec<_>, Vec<_>) =
-        incidents.iter().partition(|it| it.verdict == Verdict::Normal);
+        incidents.iter().partition(|incident| incident.verdict == Verdict::Normal);
     let found = shown.len();
-    if !all {
+    if !shows_all {
         shown.sort_by(|one, other| other.score.total_cmp(&one.score));
         shown.truncate(MAX_SHOWN);
     }
-    shown.sort_by_key(|it| it.start_ns);
+    shown.sort_by_key(|incident| incident.start_ns);
     if !shown.is_empty() {
-        let samples: Vec<_> = shown.iter().map(|it| it.to_sample()).collect();
-        output::print(&format!("{}{}{}", show::table(&samples), explained(&shown), beside(&shown)));
+        let samples: Vec<_> = shown.iter().map(|incident| incident.to_sample()).collect();
+        output::print(&format!(
+            "{}{}{}",
+            show::table(&samples),
+            explanation_table(&shown),
+            nearest_match_table(&shown)
+        ));
     }
+
     let mut summary = format!("{scanned}: {} found", number(found as u64, "incident"));
     if !normal.is_empty() {
         summary += &format!(", and {} withheld as normal", normal.len());
     }
-    output::say(&paint("2", &summary));
+    output::say(&paint(DIM, &summary));
     if shown.len() < found {
         output::note(&format!("showing the {MAX_SHOWN} highest scores: --all shows all"));
     }
 }
 
-/// A table with what the leading fields of each incident did. Either side of a broken relation may be at fault, so it has two.
-fn explained(incidents: &[&Incident]) -> String {
-    let leading = incidents.iter().flat_map(|it| it.explanations().into_iter().take(2));
-    let rows: Vec<_> = leading.map(|it| vec![it.id, it.text]).collect();
+/// A table with what the leading fields of each incident did.
+fn explanation_table(incidents: &[&Incident]) -> String {
+    let leading = incidents
+        .iter()
+        .flat_map(|incident| incident.explanations().into_iter().take(EXPLAINED_FIELDS));
+    let rows: Vec<_> = leading.map(|explanation| vec![explanation.id, explanation.text]).collect();
     if rows.is_empty() {
         return String::new();
     }
@@ -88,24 +114,31 @@ fn explained(incidents: &[&Incident]) -> String {
 }
 
 /// A table that compares each incident's values with the most similar earlier ones.
-fn beside(incidents: &[&Incident]) -> String {
-    /// The last values are the most informative.
-    const SPARKLINE_VALUES: usize = 12;
-    let end = |values: &[f64]| values[values.len().saturating_sub(SPARKLINE_VALUES)..].to_vec();
-    let rows = incidents.iter().filter_map(|it| {
-        let Near { field, like } = it.near.as_ref()?;
-        let (now, then) = (end(&like.now), end(&like.then));
-        let last = |values: &[f64]| values.last().map(|value| short(*value)).unwrap_or_default();
-        let (drawn, before) = sparks(&now, &then);
-        let (is, was) = (last(&now), last(&then));
-        let (peak, matched) = (output::time(it.peak_ns), output::time(like.time));
-        Some(vec![it.id.clone(), field.clone(), drawn, is, before, was, peak, matched])
-    });
-    let rows: Vec<_> = rows.collect();
+fn nearest_match_table(incidents: &[&Incident]) -> String {
+    let rows: Vec<_> = incidents.iter().copied().filter_map(nearest_match_row).collect();
     if rows.is_empty() {
         return String::new();
     }
     let headers =
         ["ID", "FIELD", "VALUES", ">LAST", "NEAREST MATCH", ">ITS LAST", "WORST AT", "MATCH TIME"];
     format!("\n{}", output::table(&headers, rows))
+}
+
+fn nearest_match_row(incident: &Incident) -> Option<Vec<String>> {
+    let Near { field, like } = incident.near.as_ref()?;
+    let (now, then) = sparklines(tail(&like.now), tail(&like.then));
+    Some(vec![
+        incident.id.clone(),
+        field.clone(),
+        now,
+        last_value(&like.now),
+        then,
+        last_value(&like.then),
+        output::time(incident.peak_ns),
+        output::time(like.time),
+    ])
+}
+
+fn tail(values: &[f64]) -> &[f64] {
+    &values[values.len().saturating_sub(SPARKLINE_VALUES)..]
 }

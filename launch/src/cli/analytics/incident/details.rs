@@ -1,4 +1,7 @@
-//! `tidewire incident show`: one incident, with the snapshots that a recording has of it.
+//! `tidewire incident show`: prints one incident, a group of anomalies that are close in time.
+//!
+//! With it come its *explanations*, a sentence for each leading field, and the *snapshots* that a
+//! recording has of that time: the samples that a recorder saved around a trigger.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -10,7 +13,7 @@ use tidewire_idl::{InstanceState, TypeSupport};
 use tidewire_store::StoreReader;
 use tidewire_types::event::{Incident, IncidentExplanation};
 
-use super::{Connection, Detector, show, unknown};
+use super::{Detector, DetectorConnection, show, unknown_incident};
 use crate::base::output;
 use crate::cli::recording::snapshot;
 use crate::kinds::shared::snapshots;
@@ -30,17 +33,19 @@ pub fn run(args: &ShowArgs, json: bool) -> anyhow::Result<()> {
     let (incident, explanations) = find(args)?;
     let Some(dir) = &args.dir else {
         if json {
-            return output::json(&show::explained_object(&incident, &explanations));
+            return output::json(&show::to_json_explained(&incident, &explanations));
         }
         print_incident(incident, &explanations);
         output::note("note: to see its snapshots, name the recording with -d");
         return Ok(());
     };
+
     let end_ns = if incident.ongoing { i64::MAX } else { incident.end_ns };
     let found = snapshots::of_incident(dir, &incident.point, &(incident.start_ns..=end_ns))?;
     if json {
-        let mut object = show::explained_object(&incident, &explanations);
-        object["snapshots"] = found.iter().map(|it| snapshots::object(it, dir)).collect();
+        let mut object = show::to_json_explained(&incident, &explanations);
+        object["snapshots"] =
+            found.iter().map(|snapshot| snapshots::object(snapshot, dir)).collect();
         return output::json(&object);
     }
     print_incident(incident, &explanations);
@@ -71,52 +76,78 @@ fn print_snapshots(found: &[Snapshot], dir: &Path) {
     }
 }
 
-/// Looks in the state folder if one is named. Otherwise it looks in the recording, and then asks the detectors on the bus.
+/// Looks in the state folder if one is named. Otherwise it looks in the recording, and then asks
+/// the detectors on the bus.
 fn find(
     ShowArgs { id, dir, detector }: &ShowArgs,
 ) -> anyhow::Result<(Incident, Vec<IncidentExplanation>)> {
-    let recording = dir.as_ref().map(|dir| {
-        StoreReader::open(dir).with_context(|| format!("cannot read {}", dir.display()))
-    });
-    let recording = recording.transpose()?;
+    let recording = match dir {
+        Some(dir) => {
+            Some(StoreReader::open(dir).with_context(|| format!("cannot read {}", dir.display()))?)
+        }
+        None => None,
+    };
     if let Some(state) = &detector.state {
-        let all = StateDir::open(state)?.incidents()?;
-        let known = all.find(id).ok_or_else(|| unknown(id, all.all().map(|it| &*it.id)))?;
+        let incidents = StateDir::open(state)?.incidents()?;
+        let known = incidents
+            .find(id)
+            .ok_or_else(|| unknown_incident(id, incidents.all().map(|incident| &*incident.id)))?;
         return Ok((known.to_sample(), known.explanations()));
     }
     if let Some(recording) = &recording
-        && let Some(last) =
-            recorded(recording, &detector.topic, |it: &Incident| it.id == *id)?.pop()
+        && let Some(found) = find_recorded(recording, &detector.topic, id)?
     {
-        let topic = tidewire_detect::incident::explanation_topic(&detector.topic);
-        let all = recorded(recording, &topic, |it: &IncidentExplanation| it.id == *id)?;
-        let by_rank: BTreeMap<_, _> = all.into_iter().map(|it| (it.rank, it)).collect();
-        return Ok((last, by_rank.into_values().collect()));
+        return Ok(found);
     }
-    let mut connection = Connection::open(detector);
+
+    let mut connection = DetectorConnection::open(detector);
     if let Some(dir) = dir {
         connection = connection.with_context(|| format!("{} has no incident {id}", dir.display()));
     }
-    let all = connection?.incidents(Some(id))?;
-    let incident = all.get(id).ok_or_else(|| unknown(id, all.keys().map(String::as_str)))?;
+    let incidents = connection?.incidents(Some(id))?;
+    let incident = incidents
+        .get(id)
+        .ok_or_else(|| unknown_incident(id, incidents.keys().map(String::as_str)))?;
     Ok((incident.clone(), Vec::new()))
 }
 
+/// An incident and its explanations are published again as they change, so the last samples count.
+fn find_recorded(
+    recording: &StoreReader,
+    topic: &str,
+    id: &str,
+) -> anyhow::Result<Option<(Incident, Vec<IncidentExplanation>)>> {
+    let mut versions = read_samples(recording, topic, |incident: &Incident| incident.id == id)?;
+    let Some(incident) = versions.pop() else { return Ok(None) };
+
+    let topic = tidewire_detect::incident::explanation_topic(topic);
+    let mut by_rank = BTreeMap::new();
+    for explanation in
+        read_samples(recording, &topic, |sample: &IncidentExplanation| sample.id == id)?
+    {
+        by_rank.insert(explanation.rank, explanation);
+    }
+    Ok(Some((incident, by_rank.into_values().collect())))
+}
+
 /// Some samples of a topic in a recording, the oldest first.
-fn recorded<T: TypeSupport>(
+fn read_samples<T: TypeSupport>(
     reader: &StoreReader,
     topic: &str,
     is_wanted: impl Fn(&T) -> bool,
 ) -> anyhow::Result<Vec<T>> {
-    let mut all = Vec::new();
+    let mut values = Vec::new();
     if !reader.types(topic).iter().any(|meta| meta.type_name == T::TYPE_NAME) {
-        return Ok(all);
+        return Ok(values);
     }
     for read in reader.merged(&[topic], None, None)? {
         let (_, sample) = read?;
-        if sample.info.state == InstanceState::Alive {
-            all.extend(T::decode(&sample.payload).ok().filter(&is_wanted));
+        if sample.info.state == InstanceState::Alive
+            && let Ok(value) = T::decode(&sample.payload)
+            && is_wanted(&value)
+        {
+            values.push(value);
         }
     }
-    Ok(all)
+    Ok(values)
 }

@@ -1,4 +1,7 @@
-//! `tidewire incident`: lists, shows and reviews incidents, in a detector's state or over the bus.
+//! `tidewire incident`: lists, shows and reviews *incidents*, groups of anomalies close in time.
+//!
+//! The incidents come from running detectors over the bus, or from the state folder of one. A
+//! *review* gives an incident a verdict, acknowledged or normal, and goes back the same way.
 
 mod details;
 pub mod show;
@@ -21,7 +24,7 @@ use crate::kinds::shared::review;
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The detectors have sent their incidents when none has come for this long.
-const QUIET: Duration = Duration::from_millis(700);
+const QUIET_PERIOD: Duration = Duration::from_millis(700);
 
 #[derive(Debug, clap::Subcommand)]
 #[command(after_help = "Examples:\n  tidewire incident list --domain 42\n  \
@@ -81,42 +84,48 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
 }
 
 fn list(detector: &Detector, json: bool) -> anyhow::Result<()> {
-    let mut all: Vec<Incident> = match &detector.state {
-        Some(dir) => StateDir::open(dir)?.incidents()?.all().map(|it| it.to_sample()).collect(),
-        None => Connection::open(detector)?.incidents(None)?.into_values().collect(),
+    let mut incidents: Vec<Incident> = match &detector.state {
+        Some(dir) => {
+            StateDir::open(dir)?.incidents()?.all().map(|incident| incident.to_sample()).collect()
+        }
+        None => DetectorConnection::open(detector)?.incidents(None)?.into_values().collect(),
     };
-    all.sort_by_key(|it| it.start_ns);
+    incidents.sort_by_key(|incident| incident.start_ns);
     if json {
-        return output::json(&all.iter().map(show::object).collect::<Vec<_>>());
+        return output::json(&incidents.iter().map(show::to_json).collect::<Vec<_>>());
     }
-    match all.is_empty() {
-        true => output::say("no incidents"),
-        false => output::print(&show::table(&all)),
+    if incidents.is_empty() {
+        output::say("no incidents");
+    } else {
+        output::print(&show::table(&incidents));
     }
     Ok(())
 }
 
 fn review(args: &ReviewArgs, verdict: Verdict, json: bool) -> anyhow::Result<()> {
-    let (id, note) = (args.id.as_str(), args.note.as_deref().unwrap_or_default());
+    let id = args.id.as_str();
+    let note = args.note.as_deref().unwrap_or_default();
     let reviewed = match &args.detector.state {
         Some(dir) => {
             let state = StateDir::open(dir)?;
-            let all = state.incidents()?;
-            let known = all.find(id).ok_or_else(|| unknown(id, all.all().map(|it| &*it.id)))?;
+            let incidents = state.incidents()?;
+            let known = incidents.find(id).ok_or_else(|| {
+                unknown_incident(id, incidents.all().map(|incident| &*incident.id))
+            })?;
             let review = Review::new(known, verdict.into(), note);
             state.add_review(&review)?;
             review.incident().to_sample()
         }
-        None => Connection::open(&args.detector)?.review(id, verdict, note)?,
+        None => DetectorConnection::open(&args.detector)?.review(id, verdict, note)?,
     };
     if json {
-        return output::json(&show::object(&reviewed));
+        return output::json(&show::to_json(&reviewed));
     }
     output::print(&show::table(&[reviewed]));
     Ok(())
 }
 
-fn unknown<'a>(id: &str, known: impl Iterator<Item = &'a str>) -> anyhow::Error {
+fn unknown_incident<'a>(id: &str, known: impl Iterator<Item = &'a str>) -> anyhow::Error {
     match nearest(id, known) {
         Some(near) => anyhow!("no incident {id}; did you mean {near}?"),
         None => anyhow!("no incident {id}; `tidewire incident list` shows the ids"),
@@ -124,19 +133,20 @@ fn unknown<'a>(id: &str, known: impl Iterator<Item = &'a str>) -> anyhow::Error 
 }
 
 /// The detectors on the bus.
-struct Connection {
+struct DetectorConnection {
     participant: Participant,
     reader: Reader<Incident>,
 }
 
-impl Connection {
+impl DetectorConnection {
     fn open(Detector { topic, bus, .. }: &Detector) -> anyhow::Result<Self> {
         let qos = incident::qos(bus.profile()?.as_ref(), topic);
         let participant = bus.participant("incident")?;
         let reader = participant.reader::<Incident>(topic, &qos)?;
         reader.wait_for_writers(1, TIMEOUT).ok().with_context(|| {
             format!(
-                "no detector publishes `{topic}` in domain {}; for a stopped detector, a file or a recording, name its folder with --state DIR",
+                "no detector publishes `{topic}` in domain {}; for a stopped detector, a file or \
+                 a recording, name its folder with --state DIR",
                 bus.domain
             )
         })?;
@@ -145,21 +155,26 @@ impl Connection {
 
     /// The last sample of each incident. Waits longer for the one that is `wanted`.
     fn incidents(&self, wanted: Option<&str>) -> anyhow::Result<BTreeMap<String, Incident>> {
-        let (mut all, deadline) = (BTreeMap::new(), Instant::now() + TIMEOUT);
+        let mut incidents = BTreeMap::new();
+        let deadline = Instant::now() + TIMEOUT;
         while Instant::now() < deadline {
-            match self.reader.recv_timeout(QUIET)? {
-                Some(sample) => drop(all.insert(sample.data.id.clone(), sample.data)),
-                None if wanted.is_none_or(|id| all.contains_key(id)) => break,
+            match self.reader.recv_timeout(QUIET_PERIOD)? {
+                Some(sample) => {
+                    incidents.insert(sample.data.id.clone(), sample.data);
+                }
+                None if wanted.is_none_or(|id| incidents.contains_key(id)) => break,
                 None => {}
             }
         }
-        Ok(all)
+        Ok(incidents)
     }
 
     /// Sends a review, and returns the incident's sample that confirms it.
     fn review(&self, id: &str, verdict: Verdict, note: &str) -> anyhow::Result<Incident> {
-        let all = self.incidents(Some(id))?;
-        let known = all.get(id).ok_or_else(|| unknown(id, all.keys().map(String::as_str)))?;
+        let incidents = self.incidents(Some(id))?;
+        let known = incidents
+            .get(id)
+            .ok_or_else(|| unknown_incident(id, incidents.keys().map(String::as_str)))?;
         let review = IncidentReview {
             point: known.point.clone(),
             id: id.into(),

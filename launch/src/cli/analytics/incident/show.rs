@@ -1,14 +1,22 @@
-//! Incidents as text and as JSON.
+//! Renders incidents, which are groups of anomalies close in time, as text and as JSON.
+//!
+//! The fields of an incident come in the order of their *shares* in it. `similar` is the id of an
+//! earlier incident like it, and the *verdict* is a user's review.
 
 use serde_json::{Value, json};
 use tidewire_types::event::{Incident, IncidentExplanation, IncidentField, Verdict};
 
 use crate::base::output;
 
-/// Fields that a line of text names.
+/// A line of text names at most this many fields.
 const MAX_SHOWN_FIELDS: usize = 4;
 
-pub fn verdict(verdict: Verdict) -> &'static str {
+const HEADERS: [&str; 11] = [
+    "ID", "START", ">LASTS", "POINT", "WHAT", ">SCORE", "FIELDS", "FIRST", "LIKE", "VERDICT",
+    "NOTE",
+];
+
+fn verdict_name(verdict: Verdict) -> &'static str {
     match verdict {
         Verdict::Unreviewed => "unreviewed",
         Verdict::Acknowledged => "acknowledged",
@@ -16,41 +24,57 @@ pub fn verdict(verdict: Verdict) -> &'static str {
     }
 }
 
-pub fn object(it: &Incident) -> Value {
-    let fields = it.fields.iter().map(|IncidentField { topic, name, share, start_ns }| {
+pub fn to_json(incident: &Incident) -> Value {
+    let fields = incident.fields.iter().map(|IncidentField { topic, name, share, start_ns }| {
         json!({"topic": topic, "name": name, "share": share, "start_ns": start_ns})
     });
-    let has_similar = !it.similar.is_empty();
+    let has_similar = !incident.similar.is_empty();
     json!({
-        "id": it.id, "point": it.point, "ongoing": it.ongoing, "kind": it.kind,
-        "start_ns": it.start_ns, "end_ns": it.end_ns, "score": it.score,
-        "fields": fields.collect::<Vec<_>>(), "first": it.first,
-        "similar": has_similar.then_some(&it.similar),
-        "similarity": has_similar.then_some(it.similarity),
-        "verdict": verdict(it.verdict), "note": it.note,
+        "id": incident.id,
+        "point": incident.point,
+        "ongoing": incident.ongoing,
+        "kind": incident.kind,
+        "start_ns": incident.start_ns,
+        "end_ns": incident.end_ns,
+        "score": incident.score,
+        "fields": fields.collect::<Vec<_>>(),
+        "first": incident.first,
+        "similar": has_similar.then_some(&incident.similar),
+        "similarity": has_similar.then_some(incident.similarity),
+        "verdict": verdict_name(incident.verdict),
+        "note": incident.note,
     })
 }
 
-/// The same, with what its fields did.
-pub fn explained_object(incident: &Incident, explanations: &[IncidentExplanation]) -> Value {
-    let mut object = object(incident);
-    let all = explanations.iter().map(|it| {
- json!({"topic": it.topic, "field": it.field, "text": it.text, "times_ns": it.times_ns, "expected": it.expected})
- });
+/// An incident with the explanations of what its fields did, if there are any.
+pub fn to_json_explained(incident: &Incident, explanations: &[IncidentExplanation]) -> Value {
+    let mut object = to_json(incident);
     if !explanations.is_empty() {
-        object["explanations"] = all.collect();
+        object["explanations"] = explanations.iter().map(explanation_json).collect();
     }
     object
 }
 
+fn explanation_json(explanation: &IncidentExplanation) -> Value {
+    let IncidentExplanation { topic, field, text, times_ns, expected, .. } = explanation;
+    json!({
+        "topic": topic,
+        "field": field,
+        "text": text,
+        "times_ns": times_ns,
+        "expected": expected,
+    })
+}
+
+/// A duration in the largest unit of which it has at least two.
 pub fn format_duration(ns: i64) -> String {
     let seconds = ns as f64 / 1e9;
-    let units = [(86_400.0, "days"), (3600.0, "h"), (60.0, "min")];
-    let unit = units.iter().find(|(unit, _)| seconds >= 2.0 * unit);
-    unit.map_or_else(
-        || format!("{seconds:.1} s"),
-        |(unit, name)| format!("{:.1} {name}", seconds / unit),
-    )
+    for (unit_seconds, unit) in [(86_400.0, "days"), (3600.0, "h"), (60.0, "min")] {
+        if seconds >= 2.0 * unit_seconds {
+            return format!("{:.1} {unit}", seconds / unit_seconds);
+        }
+    }
+    format!("{seconds:.1} s")
 }
 
 fn name(field: &IncidentField) -> String {
@@ -61,53 +85,59 @@ fn name(field: &IncidentField) -> String {
 }
 
 /// The leading fields, with their shares if there are several.
-pub fn fields(it: &Incident) -> String {
-    if let [field] = &it.fields[..] {
+pub fn leading_fields(incident: &Incident) -> String {
+    if let [field] = &incident.fields[..] {
         return name(field);
     }
-    let shown = it.fields.iter().take(MAX_SHOWN_FIELDS);
+    let shown = incident.fields.iter().take(MAX_SHOWN_FIELDS);
     let mut shown: Vec<_> =
-        shown.map(|it| format!("{} {:.0}%", name(it), 100.0 * it.share)).collect();
-    if it.fields.len() > MAX_SHOWN_FIELDS {
+        shown.map(|field| format!("{} {:.0}%", name(field), 100.0 * field.share)).collect();
+    if incident.fields.len() > MAX_SHOWN_FIELDS {
         shown.push("…".into());
     }
     shown.join(", ")
 }
 
 /// The field that moved first, if another moved later.
-pub fn first(it: &Incident) -> Option<&str> {
-    let differ = it.fields.iter().any(|field| field.start_ns != it.fields[0].start_ns);
-    differ.then_some(&it.first)
+pub fn first_field(incident: &Incident) -> Option<&str> {
+    let starts_differ =
+        incident.fields.iter().any(|field| field.start_ns != incident.fields[0].start_ns);
+    starts_differ.then_some(&incident.first)
 }
 
 /// A table without the columns that would be empty.
 pub fn table(incidents: &[Incident]) -> String {
-    const HEADERS: [&str; 11] = [
-        "ID", "START", ">LASTS", "POINT", "WHAT", ">SCORE", "FIELDS", "FIRST", "LIKE", "VERDICT",
-        "NOTE",
-    ];
-    let row = |it: &Incident| {
-        let lasts = format_duration(it.end_ns.saturating_sub(it.start_ns));
-        [
-            it.id.clone(),
-            output::time(it.start_ns),
-            if it.ongoing { "ongoing".into() } else { lasts },
-            it.point.clone(),
-            it.kind.clone(),
-            format!("{:.1}", it.score),
-            fields(it),
-            first(it).unwrap_or_default().into(),
-            it.similar.clone(),
-            if it.verdict == Verdict::Unreviewed { "" } else { verdict(it.verdict) }.into(),
-            it.note.clone(),
-        ]
-    };
     let rows: Vec<_> = incidents.iter().map(row).collect();
     let is_used = |column: &usize| rows.iter().any(|row| !row[*column].is_empty());
     let columns: Vec<usize> = (0..HEADERS.len()).filter(is_used).collect();
-    let headers: Vec<&str> = columns.iter().map(|at| HEADERS[*at]).collect();
+    let headers: Vec<&str> = columns.iter().map(|column| HEADERS[*column]).collect();
     output::table(
         &headers,
-        rows.iter().map(|row| columns.iter().map(|at| row[*at].clone()).collect()),
+        rows.iter().map(|row| columns.iter().map(|column| row[*column].clone()).collect()),
     )
+}
+
+fn row(incident: &Incident) -> [String; HEADERS.len()] {
+    let duration = if incident.ongoing {
+        "ongoing".into()
+    } else {
+        format_duration(incident.end_ns.saturating_sub(incident.start_ns))
+    };
+    let verdict = match incident.verdict {
+        Verdict::Unreviewed => "",
+        reviewed => verdict_name(reviewed),
+    };
+    [
+        incident.id.clone(),
+        output::time(incident.start_ns),
+        duration,
+        incident.point.clone(),
+        incident.kind.clone(),
+        format!("{:.1}", incident.score),
+        leading_fields(incident),
+        first_field(incident).unwrap_or_default().into(),
+        incident.similar.clone(),
+        verdict.into(),
+        incident.note.clone(),
+    ]
 }

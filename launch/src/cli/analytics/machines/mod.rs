@@ -1,4 +1,8 @@
-//! Keeps the rows of a file's machines from being mixed into one series.
+//! Keeps the rows of several machines in one file from being analysed as one series.
+//!
+//! A column such as `silo` says which machine a row is of. It has to become a *tag*, a column that
+//! identifies a series. The user names such columns with `--tag`, or else a [`Survey`] of the rows
+//! guesses them.
 
 mod rows;
 
@@ -28,7 +32,8 @@ impl MachineColumns {
         self.recording_for(&[], path, json)
     }
 
-    /// The same for models. The columns that were tags in their training are tags again, even if the file has one machine.
+    /// The recording at a path, for these models. The columns that were tags in their training are
+    /// tags again, even if the file has one machine.
     pub fn recording_for(
         &self,
         models: &[Model],
@@ -38,11 +43,13 @@ impl MachineColumns {
         if !path.is_file() {
             self.refuse()?;
         }
+
         let mut tags = self.tags.clone();
         if tags.is_empty()
             && let Some(survey) = survey_file(path, json)?
         {
-            tags = survey.name_columns(&Vec::from_iter(models.iter().flat_map(tags_in_training)));
+            let trained_tags: Vec<String> = models.iter().flat_map(tags_in_training).collect();
+            tags = survey.name_columns(&trained_tags);
         }
         if !tags.is_empty() {
             output::note(&note(&tags));
@@ -50,11 +57,12 @@ impl MachineColumns {
         import_cache::folder_with_tags(path, &tags, json)
     }
 
-    /// The columns that tell the machines of a CSV file apart, other than `point`. A column that is `watched` is none of them.
-    pub fn of(&self, source: &Reading, watched: &[String]) -> anyhow::Result<Vec<String>> {
+    /// The columns that tell the machines of a CSV file apart, other than `point`. A column that is
+    /// `watched` is none of them.
+    pub fn in_csv(&self, source: &Reading, watched: &[String]) -> anyhow::Result<Vec<String>> {
         if self.tags.is_empty() {
-            let survey = rows::of_csv(source.clone());
-            let mut found = survey.map(|it| it.name_columns(&[])).unwrap_or_default();
+            let survey = rows::survey_csv(source.clone());
+            let mut found = survey.map(|survey| survey.name_columns(&[])).unwrap_or_default();
             found.retain(|name| !watched.contains(name));
             return Ok(found);
         }
@@ -74,12 +82,16 @@ impl MachineColumns {
     }
 }
 
-/// The table of an imported file is called after the file, so a model runs on it whatever its training file was called.
+/// The only table of `recording`, if that was imported from the file `input`.
+///
+/// The table is called after the file. With its name, a model can run on it whatever the model's
+/// training file was called.
 pub fn table_of_file(input: &Path, recording: &Path) -> Option<String> {
     if !input.is_file() {
         return None;
     }
-    Some(only_table(&StoreReader::open(recording).ok()?)?.to_string())
+    let reader = StoreReader::open(recording).ok()?;
+    Some(only_table(&reader)?.to_string())
 }
 
 /// The columns that appear to name the machines of a file.
@@ -87,21 +99,24 @@ pub fn columns_of_file(path: &Path, json: bool) -> anyhow::Result<Vec<String>> {
     Ok(survey_file(path, json)?.map(|survey| survey.name_columns(&[])).unwrap_or_default())
 }
 
+/// Tells the user which columns are taken as the names of machines.
 pub fn note(columns: &[String]) -> String {
     format!("each {} is a series of its own", output::plain(&columns.join(" and ")))
 }
 
-/// `None` unless the path is a file of one table whose format has no tags.
+/// Surveys a file. Returns `None` unless it has one table, in a format without tags.
 fn survey_file(path: &Path, json: bool) -> anyhow::Result<Option<Survey>> {
     if !path.is_file() {
         return Ok(None);
     }
     Ok(match Kind::of(path) {
-        Ok(Some(Kind::Csv)) => Reading::open(path, &Options::default()).ok().and_then(rows::of_csv),
+        Ok(Some(Kind::Csv)) => {
+            Reading::open(path, &Options::default()).ok().and_then(rows::survey_csv)
+        }
         // A file of no kind may be an archive with one table.
         Ok(
             None | Some(Kind::Json | Kind::Parquet | Kind::Arrow | Kind::ArrowStream | Kind::Xlsx),
-        ) => rows::of_imported(&import_cache::kept(path, &mut Progress::new(json))?.folder),
+        ) => rows::survey_imported(&import_cache::kept(path, &mut Progress::new(json))?.folder),
         _ => None,
     })
 }
@@ -109,6 +124,7 @@ fn survey_file(path: &Path, json: bool) -> anyhow::Result<Option<Survey>> {
 /// The names of the tags of a model's first series, which is called `POINT/TAG=VALUE,…`.
 fn tags_in_training(model: &Model) -> Vec<String> {
     let series = model.header().training.series.first().map_or("", String::as_str);
+    // Both the point and the values may have slashes: the one before the first `=` separates them.
     let first_tag_end = series.find('=').unwrap_or(0);
     let Some(point_end) = series[..first_tag_end].rfind('/') else { return Vec::new() };
     let tags = read_tags(&series[point_end + 1..]).unwrap_or_default();

@@ -1,4 +1,6 @@
-//! Reads the rows of a file into a survey. What is wrong with the file is reported when it is analysed.
+//! Feeds the rows of a file to a [`Survey`], which guesses the columns that name machines.
+//!
+//! Errors only make the result `None`: what is wrong with the file is reported when it is analysed.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -10,11 +12,13 @@ use tidewire_replay::{Selection, Source, Timeline};
 use tidewire_store::{StoreReader, TableName};
 use tidewire_types::line::{RowRef, ScalarRef};
 
-use crate::cli::analytics::series::point_column;
+use crate::cli::analytics::input::point_column;
 
-pub fn of_csv(mut source: Reading) -> Option<Survey> {
+pub fn survey_csv(mut source: Reading) -> Option<Survey> {
     let point = point_column(&source);
-    point.iter().for_each(|at| source.take_as_tag(*at));
+    if let Some(column) = point {
+        source.take_as_tag(column);
+    }
     let columns = source.columns().iter().map(|column| (&*column.name, column.kind));
     let mut survey = Survey::new(columns, point, is_measurement);
     let read = source.each(&mut |line| {
@@ -35,11 +39,12 @@ pub fn only_table(reader: &StoreReader) -> Option<TableName> {
 }
 
 /// Reads a file that was imported into this recording.
-pub fn of_imported(dir: &Path) -> Option<Survey> {
+pub fn survey_imported(dir: &Path) -> Option<Survey> {
     let reader = StoreReader::open(dir).ok()?;
     let table = only_table(&reader)?;
     let tables = reader.tables();
     let view = tables.view(&table, &(i64::MIN..=i64::MAX)).ok()??;
+
     // The first column stands for the series that the import has told apart already.
     let mut columns = vec![("point".to_owned(), Kind::Text)];
     for field in view.fields() {
@@ -48,7 +53,8 @@ pub fn of_imported(dir: &Path) -> Option<Survey> {
     }
     let mut survey =
         Survey::new(columns.iter().map(|(name, kind)| (&**name, *kind)), Some(0), is_measurement);
-    let places: HashMap<&str, usize> = columns.iter().map(|(name, _)| &**name).zip(0..).collect();
+    let column_indices: HashMap<&str, usize> =
+        columns.iter().map(|(name, _)| &**name).zip(0..).collect();
     let empty_row: Vec<Cell> = columns.iter().map(|(_, kind)| empty_cell(*kind)).collect();
 
     let selection = Selection { sources: vec![Source::Table(table)], ..Selection::default() };
@@ -57,8 +63,8 @@ pub fn of_imported(dir: &Path) -> Option<Survey> {
         let mut cells = empty_row.clone();
         cells[0] = Cell::Text(format!("{}/{}", row.point, row.tags));
         for (name, value) in &row.fields {
-            if let Some(place) = places.get(&**name) {
-                cells[*place] = cell(value);
+            if let Some(index) = column_indices.get(&**name) {
+                cells[*index] = cell(value);
             }
         }
         survey.push(sample.info.source_time, &cells);
@@ -84,7 +90,7 @@ fn cell(value: &ScalarRef<'_>) -> Cell {
 mod tests {
     use tidewire_csv::{Options, Reading};
 
-    use super::of_csv;
+    use super::survey_csv;
 
     /// `row` gives the second and the other cells of each row.
     fn found(header: &str, row: impl Fn(usize) -> (usize, String)) -> Vec<String> {
@@ -95,42 +101,47 @@ mod tests {
             .map(|(second, cells)| format!("{},{cells}\n", 1_790_000_000 + second));
         std::fs::write(&file, format!("time,{header}\n{}", String::from_iter(lines))).unwrap();
         let source = Reading::open(&file, &Options::default()).unwrap();
-        of_csv(source).unwrap().name_columns(&[])
+        survey_csv(source).unwrap().name_columns(&[])
     }
 
     #[test]
     fn machines_are_found_by_shared_times_or_by_their_levels() {
-        assert_eq!(found("silo,t", |at| (at / 3, format!("s{},{at}.5", at % 3))), ["silo"]);
-        assert_eq!(found("t,silo", |at| (at % 120, format!("{at},{}", at / 120 + 7))), ["silo"]);
+        assert_eq!(found("silo,t", |row| (row / 3, format!("s{},{row}.5", row % 3))), ["silo"]);
         assert_eq!(
-            found("silo,t", |at| (at, format!("s{0},{0}0.{1}", at % 2 + 1, at % 7))),
+            found("t,silo", |row| (row % 120, format!("{row},{}", row / 120 + 7))),
             ["silo"]
         );
-        let two_sites = |at| (at / 6, format!("p{},s{},1.5", at / 3 % 2, at % 3));
+        assert_eq!(
+            found("silo,t", |row| (row, format!("s{0},{0}0.{1}", row % 2 + 1, row % 7))),
+            ["silo"]
+        );
+        let two_sites = |row| (row / 6, format!("p{},s{},1.5", row / 3 % 2, row % 3));
         assert_eq!(found("site,silo,t", two_sites), ["silo", "site"]);
     }
 
     #[test]
     fn machines_are_found_by_their_title_or_at_unequal_rates() {
-        let alike = |at| (at, format!("{},5.{}", at % 2 + 1, at % 7));
+        let alike = |row| (row, format!("{},5.{}", row % 2 + 1, row % 7));
         assert_eq!(found("Device ID,t", alike), ["Device ID"]);
         assert!(found("sensor,t", alike).is_empty());
-        let one_after_the_other = |at| (at, format!("m{},5.{}", at / 120, at % 7));
+        let one_after_the_other = |row| (row, format!("m{},5.{}", row / 120, row % 7));
         assert_eq!(found("machine,t", one_after_the_other), ["machine"]);
-        let one_is_slow = |at: usize| {
-            let (silo, level) = if at % 20 == 10 { ("slow", 80) } else { ("fast", 20) };
-            (at, format!("{silo},{level}.{}", at % 7))
+        let one_is_slow = |row: usize| {
+            let (silo, level) = if row % 20 == 10 { ("slow", 80) } else { ("fast", 20) };
+            (row, format!("{silo},{level}.{}", row % 7))
         };
         assert_eq!(found("silo,t", one_is_slow), ["silo"]);
     }
 
     #[test]
     fn modes_and_labels_are_no_machines() {
-        let modes = |at| (at, format!("m{0},{0}000.{1}", at / 40 % 2 + 1, at % 7));
+        let modes = |row| (row, format!("m{0},{0}000.{1}", row / 40 % 2 + 1, row % 7));
         assert!(found("mode,rpm", modes).is_empty());
-        assert!(found("ms,volts", |at| (at / 10, format!("{}00,1.5", at % 10))).is_empty());
-        assert!(found("side,price", |at| (at / 4, format!("s{},{at}.5", at % 2))).is_empty());
-        assert!(found("side,price", |at| (at, format!("s{},{at}.5", at % 2))).is_empty());
-        assert!(found("point,site,t", |at| (at / 2, format!("p{0},s{0},1.5", at % 2))).is_empty());
+        assert!(found("ms,volts", |row| (row / 10, format!("{}00,1.5", row % 10))).is_empty());
+        assert!(found("side,price", |row| (row / 4, format!("s{},{row}.5", row % 2))).is_empty());
+        assert!(found("side,price", |row| (row, format!("s{},{row}.5", row % 2))).is_empty());
+        assert!(
+            found("point,site,t", |row| (row / 2, format!("p{0},s{0},1.5", row % 2))).is_empty()
+        );
     }
 }

@@ -1,12 +1,15 @@
-//! `tidewire bridge`: forwards topics between sites over zenoh.
+//! `tidewire bridge`: forwards topics over zenoh between *sites*, each of which has its own bus.
+//!
+//! The command runs the node kind `bridge` in the foreground. Its subcommands, which work on the
+//! log of a durable bridge, are in [`status`].
 
 mod status;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::ros::Names;
 use super::written;
-use crate::base::{Activity, Bus, Counts, NodeSpec, Progress, Stop, output};
+use crate::base::{Activity, Bus, Counts, NodeSpec, Progress, Report, Stop, output};
 use crate::cli::foreground;
 use crate::kinds::bridge;
 use crate::kinds::params::Declared;
@@ -41,29 +44,15 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     if let Some(command) = &args.command {
         return status::run(command, json);
     }
+
     let site = args.params.site.as_deref().unwrap_or_default();
-    let mut params = args.params.clone();
-    add_ros_names(&mut params, args.names);
-    if args.relays {
-        params.forwarding.relay = Some(true);
-    }
-    let mut params = params.to_params()?;
-    params["name"] = json!(args.bus.name);
-    let spec = NodeSpec::of(&args.bus, &format!("{site}/bridge"), bridge::KIND.name, params);
+    let spec = node_spec(args, site)?;
     let stop = Stop::at_keyboard()?;
     let counts = Counts::default();
     let mut progress = Progress::new(json);
     let activity = Activity::new(format!("bridging domain {} as site {site}", spec.domain));
     let outcome = foreground::run(&spec, &stop, &counts, &activity, |elapsed, report| {
-        progress.show(|| {
-            let topics = written::by_topic(report);
-            let topics = if topics.is_empty() { topics } else { format!("; from there: {topics}") };
-            let note = match report.note.as_str() {
-                "" => "no other site can be reached yet",
-                note => note,
-            };
-            format!("{:.0} s  {note}{topics}", elapsed.as_secs_f64())
-        });
+        progress.show(|| format!("{:.0} s  {}", elapsed.as_secs_f64(), progress_text(report)));
     });
     progress.clear();
     outcome?;
@@ -73,7 +62,29 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// With `--ros`, `chatter` means /chatter. It still means the topic of that name, too, such as `anomaly`.
+fn node_spec(args: &Args, site: &str) -> anyhow::Result<NodeSpec> {
+    let mut params = args.params.clone();
+    add_ros_names(&mut params, args.names);
+    if args.relays {
+        params.forwarding.relay = Some(true);
+    }
+    let mut params = params.to_params()?;
+    params["name"] = json!(args.bus.name);
+    Ok(NodeSpec::of(&args.bus, &format!("{site}/bridge"), bridge::KIND.name, params))
+}
+
+fn progress_text(report: &Report) -> String {
+    let note = match report.note.as_str() {
+        "" => "no other site can be reached yet",
+        note => note,
+    };
+    // What a bridge writes to its own bus has come from the other sites.
+    let topics = written::by_topic(report);
+    if topics.is_empty() { note.to_owned() } else { format!("{note}; from there: {topics}") }
+}
+
+/// Adds the ROS 2 spelling of each topic pattern. With `--ros`, `chatter` means `/chatter`. It
+/// still means the topic of that very name too, so that Tidewire's own, such as `anomaly`, match.
 fn add_ros_names(params: &mut bridge::Params, names: Names) {
     let forwarding = &mut params.forwarding;
     let directions = forwarding.send.iter_mut().chain(&mut forwarding.receive);
@@ -87,19 +98,21 @@ fn add_ros_names(params: &mut bridge::Params, names: Names) {
         &mut forwarding.live_only,
     ];
     for patterns in directions.chain(others) {
-        *patterns = patterns.iter().flat_map(|pattern| forms(pattern, names)).collect();
+        *patterns = patterns.iter().flat_map(|pattern| spellings(pattern, names)).collect();
     }
+
     for values in [&mut forwarding.max_age, &mut forwarding.rate, &mut forwarding.priority] {
-        let with_forms = |(pattern, value): &(String, Value)| {
-            let value = value.clone();
-            forms(pattern, names).into_iter().map(move |form| (form, value.clone()))
-        };
-        *values = values.iter().flat_map(with_forms).collect();
+        for (pattern, value) in std::mem::take(values) {
+            values.extend(
+                spellings(&pattern, names).into_iter().map(|spelling| (spelling, value.clone())),
+            );
+        }
     }
 }
 
-fn forms(pattern: &str, names: Names) -> Vec<String> {
-    let mut forms = vec![pattern.to_owned(), names.on_bus(pattern)];
-    forms.dedup();
-    forms
+/// A pattern as it was typed, and its name on the bus if that differs.
+fn spellings(pattern: &str, names: Names) -> Vec<String> {
+    let mut spellings = vec![pattern.to_owned(), names.on_bus(pattern)];
+    spellings.dedup();
+    spellings
 }

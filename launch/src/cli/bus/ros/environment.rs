@@ -1,4 +1,8 @@
-//! With `--ros`, the variables of a sourced ROS 2 installation stand for `--domain` and `--types`, and the process obeys the others.
+//! Applies the environment of a sourced ROS 2 installation to a command line with `--ros`.
+//!
+//! This happens before the line is parsed: `ROS_DOMAIN_ID` is inserted as `--domain`, and the
+//! packages on `AMENT_PREFIX_PATH` as `--types`. The variables for discovery and security take
+//! effect later, when the process joins the bus.
 
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
@@ -7,54 +11,74 @@ use tidewire_ros::settings::Settings;
 
 use crate::base::{Usage, ros};
 
-/// The command line with the options that the environment adds. What the user has written, and `TIDEWIRE_DOMAIN`, go first.
+/// The command line with the options that the environment adds. What the user has written, and
+/// `TIDEWIRE_DOMAIN`, take precedence.
 pub fn with_environment(args: Vec<OsString>) -> Result<Vec<OsString>, Usage> {
     if position_of_ros(&args).is_some() {
         ros::obey();
     }
     let variable = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty());
-    added(args, &Settings::of_process(), &variable)
+    insert_options(args, &Settings::of_process(), &variable)
+}
+
+/// The words that may be options: those before `--`.
+fn options(args: &[OsString]) -> impl Iterator<Item = &OsString> {
+    args.iter().take_while(|arg| *arg != "--")
 }
 
 fn position_of_ros(args: &[OsString]) -> Option<usize> {
-    args.iter().take_while(|arg| *arg != "--").position(|arg| arg == "--ros")
+    options(args).position(|arg| arg == "--ros")
 }
 
-fn added(
+/// Whether an option is given, as `--name value` or as `--name=value`.
+fn has_option(args: &[OsString], name: &str) -> bool {
+    options(args).any(|arg| arg.to_string_lossy().split('=').next() == Some(name))
+}
+
+/// Inserts the options next to `--ros`, so that they belong to the same subcommand. `variable`
+/// looks up an environment variable.
+fn insert_options(
     mut args: Vec<OsString>,
     settings: &Settings,
     variable: &dyn Fn(&str) -> Option<OsString>,
 ) -> Result<Vec<OsString>, Usage> {
-    let options = || args.iter().take_while(|arg| *arg != "--");
-    let Some(at) = position_of_ros(&args) else { return Ok(args) };
-    let has =
-        |name: &str| options().any(|arg| arg.to_string_lossy().split('=').next() == Some(name));
-    let option = |name: &str, value: &OsStr| [OsStr::new(name), value].join(OsStr::new("="));
-    let mut more = Vec::new();
-    if !has("--domain") && variable("TIDEWIRE_DOMAIN").is_none() {
+    let Some(position) = position_of_ros(&args) else { return Ok(args) };
+
+    let mut inserted = Vec::new();
+    if !has_option(&args, "--domain") && variable("TIDEWIRE_DOMAIN").is_none() {
         let domain =
             settings.domain().map_err(|error| Usage(format!("{error}: {}", error.remedy())))?;
-        more.extend(domain.map(|domain| OsString::from(format!("--domain={domain}"))));
+        if let Some(domain) = domain {
+            inserted.push(OsString::from(format!("--domain={domain}")));
+        }
     }
-    if let Some(prefixes) = variable("AMENT_PREFIX_PATH").filter(|_| !has("--types")) {
-        more.extend(packages(&prefixes).iter().map(|dir| option("--types", dir.as_os_str())));
+    if !has_option(&args, "--types")
+        && let Some(prefixes) = variable("AMENT_PREFIX_PATH")
+    {
+        for package in packages(&prefixes) {
+            let mut option = OsString::from("--types=");
+            option.push(package);
+            inserted.push(option);
+        }
     }
-    args.splice(at..at, more);
+
+    args.splice(position..position, inserted);
     Ok(args)
 }
 
-/// The folders of the packages with messages. Of two with the same name the first wins, as an overlay does.
+/// The folders of the packages with messages. Of two with the same name the first wins, as an
+/// overlay does.
 fn packages(prefixes: &OsStr) -> Vec<PathBuf> {
-    let mut all: Vec<PathBuf> = Vec::new();
+    let mut packages: Vec<PathBuf> = Vec::new();
     for prefix in std::env::split_paths(prefixes) {
         let entries = std::fs::read_dir(prefix.join("share")).into_iter().flatten().flatten();
-        let mut own: Vec<PathBuf> =
-            entries.map(|entry| entry.path()).filter(|it| has_types(it)).collect();
-        own.retain(|dir| all.iter().all(|known| known.file_name() != dir.file_name()));
-        own.sort();
-        all.extend(own);
+        let mut in_prefix: Vec<PathBuf> =
+            entries.map(|entry| entry.path()).filter(|dir| has_types(dir)).collect();
+        in_prefix.retain(|dir| packages.iter().all(|known| known.file_name() != dir.file_name()));
+        in_prefix.sort();
+        packages.extend(in_prefix);
     }
-    all
+    packages
 }
 
 fn has_types(package: &Path) -> bool {
@@ -81,7 +105,7 @@ mod tests {
         let settings = Settings::default().with([("ROS_DOMAIN_ID", "7")]);
         let line = |text: &str| {
             let args = text.split(' ').map(Into::into).collect();
-            added(args, &settings, &variable).unwrap().join(OsStr::new(" "))
+            insert_options(args, &settings, &variable).unwrap().join(OsStr::new(" "))
         };
         assert_eq!(
             line("record --ros"),

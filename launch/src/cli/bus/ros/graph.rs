@@ -1,4 +1,7 @@
-//! Waiting for the graph of ROS 2.
+//! Waits for the *graph* of ROS 2, which says to which ROS 2 node each writer and reader belongs.
+//!
+//! DDS discovery knows only participants. Each ROS 2 participant lists its nodes on a topic, and
+//! those samples arrive a little later.
 
 use std::time::Instant;
 
@@ -14,19 +17,21 @@ pub fn read_graph(
     stop: &Stop,
 ) -> anyhow::Result<Graph> {
     let mut graph = Graph::default();
-    await_graph(&mut graph, participant, topics, stop).map(|()| graph)
+    await_graph(&mut graph, participant, topics, stop)?;
+    Ok(graph)
 }
 
-/// As [`read_graph`], for a graph that is already being updated.
+/// Updates a graph until it is complete, [`Graph::TIMEOUT`] has passed, or `stop` is set.
 pub fn await_graph(
     graph: &mut Graph,
     participant: &Participant,
     topics: &[TopicInfo],
     stop: &Stop,
 ) -> anyhow::Result<()> {
-    let (began, mut outcome) = (Instant::now(), graph.take(participant, topics));
+    let start = Instant::now();
+    let mut outcome = graph.take(participant, topics);
     stop.wait_or(|| {
-        if outcome.is_err() || graph.is_complete() || began.elapsed() >= Graph::TIMEOUT {
+        if outcome.is_err() || graph.is_complete() || start.elapsed() >= Graph::TIMEOUT {
             return true;
         }
         outcome = graph.take(participant, topics);

@@ -1,4 +1,5 @@
-//! ROS 2 on the bus: how its middleware names topics and types, and which node an endpoint belongs to.
+//! ROS 2 on the bus: how its middleware names topics and types, and which node an endpoint belongs
+//! to.
 
 mod environment;
 mod graph;

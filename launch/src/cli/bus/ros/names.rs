@@ -1,3 +1,6 @@
+//! The option `--ros`, which translates between the names that ROS 2 users know and those on the
+//! bus. Without it, all names stay as they are.
+//!
 //! ROS 2 puts `rt` before a topic's name and `dds_` into its type's: `/chatter` of
 //! `std_msgs/msg/String` is `rt/chatter` of `std_msgs::msg::dds_::String_` on the bus.
 
@@ -22,12 +25,20 @@ impl Names {
         dds_topic(&format!("/{}", name.trim_start_matches('/'))).unwrap_or_default()
     }
 
+    /// The name that the user sees for a topic of the bus.
     pub fn topic(self, name: &str) -> String {
-        ros_topic(name).filter(|_| self.ros).unwrap_or(name).to_owned()
+        match ros_topic(name) {
+            Some(ros_name) if self.ros => ros_name.to_owned(),
+            _ => name.to_owned(),
+        }
     }
 
+    /// The name that the user sees for a type of the bus.
     pub fn ty(self, name: &str) -> String {
-        ros_type(name).filter(|_| self.ros).unwrap_or_else(|| name.to_owned())
+        match ros_type(name) {
+            Some(ros_name) if self.ros => ros_name,
+            _ => name.to_owned(),
+        }
     }
 
     /// The bus's name of a type that its IDL calls `name`.

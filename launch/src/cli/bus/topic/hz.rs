@@ -1,11 +1,15 @@
-//! `tidewire topic hz`: rate and jitter.
+//! `tidewire topic hz`: the columns for rate and jitter. [`super::measure`] runs the command.
+//!
+//! *Latency* is the time from a sample's source time to its reception, and a *gap* is the time
+//! between two receptions.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::measure::{View, time_of, us};
+use super::measure::{MeasuredTopic, StatsView, duration_cell, to_micros};
+use super::stats::SampleSummary;
 use crate::base::output::count;
 
-pub const VIEW: View = View {
+pub const VIEW: StatsView = StatsView {
     name: "topic-hz",
     headers: &[
         ">RATE",
@@ -17,31 +21,36 @@ pub const VIEW: View = View {
         ">SAMPLES",
         ">LOST",
     ],
-    cells: |topic, stats, now| {
-        vec![
-            format!("{:.1} Hz", stats.rates(now).0),
-            time_of(stats.delay.quantile(0.5)),
-            time_of(stats.delay.quantile(0.99)),
-            time_of(stats.gap.quantile(0.5)),
-            time_of(stats.gap.quantile(0.99)),
-            time_of(stats.gap.max()),
-            count(topic.stats.total()),
-            count(topic.reader.lost()),
-        ]
-    },
-    json: |topic, stats, now| {
-        let (hz, rate) = stats.rates(now);
-        json!({
-            "samples": topic.stats.total(),
-            "hz": hz,
-            "bytes_per_s": rate,
-            "latency_us_p50": us(stats.delay.quantile(0.5)),
-            "latency_us_p99": us(stats.delay.quantile(0.99)),
-            "gap_us_p50": us(stats.gap.quantile(0.5)),
-            "gap_us_p99": us(stats.gap.quantile(0.99)),
-            "gap_us_max": us(stats.gap.max()),
-            "lost": topic.reader.lost(),
-        })
-    },
+    cells,
+    json: to_json,
     note: |_| None,
 };
+
+fn cells(topic: &MeasuredTopic, stats: &SampleSummary, now_ns: i64) -> Vec<String> {
+    let (hz, _) = stats.rates(now_ns);
+    vec![
+        format!("{hz:.1} Hz"),
+        duration_cell(stats.delay.quantile(0.5)),
+        duration_cell(stats.delay.quantile(0.99)),
+        duration_cell(stats.gap.quantile(0.5)),
+        duration_cell(stats.gap.quantile(0.99)),
+        duration_cell(stats.gap.max()),
+        count(topic.stats.total()),
+        count(topic.reader.lost()),
+    ]
+}
+
+fn to_json(topic: &MeasuredTopic, stats: &SampleSummary, now_ns: i64) -> Value {
+    let (hz, bytes_per_s) = stats.rates(now_ns);
+    json!({
+        "samples": topic.stats.total(),
+        "hz": hz,
+        "bytes_per_s": bytes_per_s,
+        "latency_us_p50": to_micros(stats.delay.quantile(0.5)),
+        "latency_us_p99": to_micros(stats.delay.quantile(0.99)),
+        "gap_us_p50": to_micros(stats.gap.quantile(0.5)),
+        "gap_us_p99": to_micros(stats.gap.quantile(0.99)),
+        "gap_us_max": to_micros(stats.gap.max()),
+        "lost": topic.reader.lost(),
+    })
+}

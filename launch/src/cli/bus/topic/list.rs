@@ -1,3 +1,5 @@
+//! `tidewire topic list`: lists the topics of a domain, once or, with `--watch`, at every change.
+
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -28,55 +30,60 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let stop = Stop::at_keyboard()?;
     if args.watch {
         Activity::new(format!("watching the topics of domain {}", args.bus.domain)).announce();
-        return discovery::redrawn(&stop, || {
-            let mut topics = discovery::sorted(&participant);
+        return discovery::redraw_until_stopped(&stop, || {
+            let mut topics = discovery::sorted_topics(&participant);
             topics.retain(|topic| args.names.lists(topic));
-            if json { lines(args, &topics, &registry) } else { Ok(text(args, &topics, &registry)) }
+            if json {
+                json_line(args, &topics, &registry)
+            } else {
+                Ok(table_text(args, &topics, &registry))
+            }
         });
     }
-    let mut topics = discovery::settled(&participant, args.timeout, &stop);
+
+    let mut topics = discovery::wait_for_topics(&participant, args.timeout, &stop);
     topics.retain(|topic| args.names.lists(topic));
     if json {
-        return output::json(&values(args, &topics, &registry));
+        return output::json(&to_json(args, &topics, &registry));
     }
-    output::print(&text(args, &topics, &registry));
+    output::print(&table_text(args, &topics, &registry));
     Ok(())
 }
 
-fn values(args: &Args, topics: &[TopicInfo], registry: &TypeRegistry) -> Vec<Value> {
-    let value = |t: &TopicInfo| {
+fn to_json(args: &Args, topics: &[TopicInfo], registry: &TypeRegistry) -> Vec<Value> {
+    let value = |topic: &TopicInfo| {
         json!({
-            "topic": args.names.topic(&t.name),
-            "type": args.names.ty(&t.type_name),
-            "keyed": t.keyed,
-            "type_known": registry.get(&t.type_name).is_some(),
-            "writers": t.writers.len(),
-            "readers": t.readers.len(),
+            "topic": args.names.topic(&topic.name),
+            "type": args.names.ty(&topic.type_name),
+            "keyed": topic.keyed,
+            "type_known": registry.get(&topic.type_name).is_some(),
+            "writers": topic.writers.len(),
+            "readers": topic.readers.len(),
         })
     };
     topics.iter().map(value).collect()
 }
 
-/// The list as one line.
-fn lines(args: &Args, topics: &[TopicInfo], registry: &TypeRegistry) -> anyhow::Result<String> {
-    Ok(serde_json::to_string(&values(args, topics, registry))? + "\n")
+/// The list as one line of JSON, so that `--watch` prints a line for each change.
+fn json_line(args: &Args, topics: &[TopicInfo], registry: &TypeRegistry) -> anyhow::Result<String> {
+    Ok(serde_json::to_string(&to_json(args, topics, registry))? + "\n")
 }
 
-fn text(args: &Args, topics: &[TopicInfo], registry: &TypeRegistry) -> String {
+fn table_text(args: &Args, topics: &[TopicInfo], registry: &TypeRegistry) -> String {
     if topics.is_empty() {
         return format!(
             "no topics in domain {}; `--domain N` selects another one\n",
             args.bus.domain
         );
     }
-    let rows = topics.iter().map(|t| {
-        let known = if registry.get(&t.type_name).is_some() { "" } else { "unknown type" };
+    let rows = topics.iter().map(|topic| {
+        let note = if registry.get(&topic.type_name).is_some() { "" } else { "unknown type" };
         vec![
-            args.names.topic(&t.name),
-            args.names.ty(&t.type_name),
-            t.writers.len().to_string(),
-            t.readers.len().to_string(),
-            known.to_owned(),
+            args.names.topic(&topic.name),
+            args.names.ty(&topic.type_name),
+            topic.writers.len().to_string(),
+            topic.readers.len().to_string(),
+            note.to_owned(),
         ]
     });
     output::table(&["TOPIC", "TYPE", ">WRITERS", ">READERS", ""], rows)

@@ -1,16 +1,28 @@
-//! What `topic hz`, `bw` and `delay` share: statistics of the received samples, in a table that is redrawn.
+//! Runs `topic hz`, `bw` and `delay`, which differ only in the statistics that they show.
+//!
+//! One loop subscribes to new topics, takes their samples and updates the display: a table that is
+//! redrawn on a terminal, or else a progress line. At the end it prints the table, or JSON.
 
 use std::time::{Duration, Instant};
 
 use anyhow::bail;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use tidewire_bus::{RawReader, TopicInfo, now_ns};
+use tidewire_idl::Sample;
 
-use super::follow::Topics;
-use super::stats::{Summary, TopicStats};
+use super::follow::Subscriptions;
+use super::stats::{SampleSummary, TopicStats};
 use crate::base::table::Column;
 use crate::base::{Activity, Bus, Progress, Screen, Stop, output, time};
 use crate::cli::bus::ros::Names;
+
+/// How often the loop looks for new topics.
+const DISCOVERY_INTERVAL: Duration = Duration::from_millis(100);
+const REDRAW_INTERVAL: Duration = Duration::from_millis(500);
+const MAX_SAMPLES_PER_TAKE: usize = 4096;
+
+/// This is shown until a readable topic has been discovered.
+const NOTHING_YET: &str = "nothing to measure yet";
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
@@ -33,20 +45,22 @@ pub struct Args {
 }
 
 /// How one of the three commands displays the statistics.
-pub struct View {
-    /// Name of the participant.
+pub struct StatsView {
+    /// The name under which the command joins the bus.
     pub name: &'static str,
-    /// Columns after the topic.
+    /// The columns after the topic. `>` marks numbers, and `?` a column that may be left out.
     pub headers: &'static [&'static str],
-    pub cells: fn(&Measured, &Summary, i64) -> Vec<String>,
-    /// Members of the JSON object beside `topic`.
-    pub json: fn(&Measured, &Summary, i64) -> Value,
+    /// The cells under `headers`. The last argument is the present time in ns.
+    pub cells: fn(&MeasuredTopic, &SampleSummary, i64) -> Vec<String>,
+    /// The members of the JSON object beside `topic`.
+    pub json: fn(&MeasuredTopic, &SampleSummary, i64) -> Value,
     /// A note below the table.
-    pub note: fn(&[(&Measured, Summary)]) -> Option<String>,
+    pub note: fn(&[(&MeasuredTopic, SampleSummary)]) -> Option<String>,
 }
 
-pub struct Measured {
-    /// Its name for display.
+/// A topic that is being measured.
+pub struct MeasuredTopic {
+    /// The name that the user sees, which differs from that on the bus with `--ros`.
     pub name: String,
     pub info: TopicInfo,
     pub reader: RawReader,
@@ -54,9 +68,9 @@ pub struct Measured {
 }
 
 /// Measures until Ctrl-C, `--for` or `--timeout`.
-pub fn run(args: &Args, json: bool, view: &View) -> anyhow::Result<()> {
+pub fn run(args: &Args, json: bool, view: &StatsView) -> anyhow::Result<()> {
     let stop = Stop::at_keyboard()?;
-    let mut topics = Topics::new(args, view.name)?;
+    let mut topics = Subscriptions::new(args, view.name)?;
     Activity::new(format!(
         "measuring `{}` in domain {}",
         args.topics.join("`, `"),
@@ -64,116 +78,160 @@ pub fn run(args: &Args, json: bool, view: &View) -> anyhow::Result<()> {
     ))
     .lasting(args.for_)
     .announce();
+
     let mut screen = Screen::new();
     let mut progress = Progress::new(json || screen.live());
-    let (mut last_sample, mut begun, mut reported) = (Instant::now(), None, false);
-    let (mut looked, mut drawn): (Option<Instant>, _) = (None, Instant::now());
-    let mut batch = Vec::new();
+    let mut arrivals = Arrivals::new();
+    let mut last_discovery: Option<Instant> = None;
+    let mut last_redraw = Instant::now();
+    let mut has_reported_missing = false;
     while !stop.is_set() {
-        if looked.is_none_or(|at| at.elapsed() >= Duration::from_millis(100)) {
-            looked = Some(Instant::now());
-            for warning in topics.look()? {
+        if last_discovery.is_none_or(|time| time.elapsed() >= DISCOVERY_INTERVAL) {
+            last_discovery = Some(Instant::now());
+            for warning in topics.refresh()? {
                 screen.clear();
                 progress.clear();
                 output::note(&warning);
             }
-            reported = reported || topics.report_missing(last_sample.elapsed());
+            if !has_reported_missing {
+                has_reported_missing = topics.report_missing(arrivals.silence());
+            }
         }
+
         topics.wait();
-        for topic in &mut topics.measured {
-            while topic.reader.take_into(&mut batch, 4096) > 0 {
-                last_sample = Instant::now();
-                begun.get_or_insert(last_sample);
-                batch.drain(..).for_each(|sample| topic.stats.add(&sample));
-            }
-        }
-        if begun.is_some_and(|at: Instant| !args.for_.is_zero() && at.elapsed() >= args.for_) {
+        arrivals.take_from(&mut topics.measured);
+        if is_time_up(args.for_, &arrivals, &topics)? {
             break;
         }
-        // Where topics are there and silent, `--for` ends it, too.
-        let silent = begun.is_none() && topics.have_come() && !args.for_.is_zero();
-        if silent && last_sample.elapsed() >= args.for_ {
-            if topics.measured.is_empty() {
-                bail!("none of the discovered topics can be measured");
-            }
-            break;
-        }
-        if args.timeout.is_some_and(|timeout| last_sample.elapsed() >= timeout) {
+        if args.timeout.is_some_and(|timeout| arrivals.silence() >= timeout) {
             screen.clear();
             progress.clear();
-            topics.give_up(last_sample.elapsed())?;
+            return topics.give_up(arrivals.silence());
         }
-        if screen.live() && !json && drawn.elapsed() >= Duration::from_millis(500) {
-            drawn = Instant::now();
-            screen.put(&text(view, &topics.measured));
+
+        if screen.live() && !json && last_redraw.elapsed() >= REDRAW_INTERVAL {
+            last_redraw = Instant::now();
+            screen.put(&table_text(view, &topics.measured));
         }
-        progress.show(|| brief(view, &topics.measured));
+        progress.show(|| progress_line(view, &topics.measured));
     }
     progress.clear();
     screen.clear();
-    topics.stop_asking()?.iter().for_each(|warning| output::note(warning));
-    let measured = &topics.measured;
+
+    for warning in topics.cancel_type_requests()? {
+        output::note(&warning);
+    }
     if json {
-        for topic in measured {
-            let mut line = json!({ "topic": topic.name });
-            let more = (view.json)(topic, &topic.stats.count(), now_ns());
-            if let (Value::Object(line), Value::Object(more)) = (&mut line, more) {
-                line.extend(more);
+        return print_json(view, &topics.measured);
+    }
+    output::print(&table_text(view, &topics.measured));
+    Ok(())
+}
+
+/// Takes the samples of all topics, and remembers when they came.
+struct Arrivals {
+    first: Option<Instant>,
+    /// Before the first sample, this is the start of the command.
+    latest: Instant,
+    /// The buffer is kept to reuse its memory.
+    batch: Vec<Sample>,
+}
+
+impl Arrivals {
+    fn new() -> Self {
+        Self { first: None, latest: Instant::now(), batch: Vec::new() }
+    }
+
+    fn take_from(&mut self, topics: &mut [MeasuredTopic]) {
+        for topic in topics {
+            while topic.reader.take_into(&mut self.batch, MAX_SAMPLES_PER_TAKE) > 0 {
+                self.latest = Instant::now();
+                self.first.get_or_insert(self.latest);
+                for sample in self.batch.drain(..) {
+                    topic.stats.add(&sample);
+                }
             }
-            output::say(&serde_json::to_string(&line)?);
         }
-    } else {
-        output::print(&text(view, measured));
+    }
+
+    /// For how long no sample has come.
+    fn silence(&self) -> Duration {
+        self.latest.elapsed()
+    }
+}
+
+/// Whether the time of `--for` is over. It counts from the first sample, or from the start if
+/// topics are there but silent. Fails if it is over and all topics were unreadable.
+fn is_time_up(
+    limit: Duration,
+    arrivals: &Arrivals,
+    topics: &Subscriptions<'_>,
+) -> anyhow::Result<bool> {
+    if limit.is_zero() {
+        return Ok(false);
+    }
+    if let Some(first) = arrivals.first {
+        return Ok(first.elapsed() >= limit);
+    }
+    let is_up = topics.has_discovered_any() && arrivals.silence() >= limit;
+    if is_up && topics.measured.is_empty() {
+        bail!("none of the discovered topics can be measured");
+    }
+    Ok(is_up)
+}
+
+fn print_json(view: &StatsView, measured: &[MeasuredTopic]) -> anyhow::Result<()> {
+    for topic in measured {
+        let mut line = Map::new();
+        line.insert("topic".to_owned(), json!(topic.name));
+        if let Value::Object(members) = (view.json)(topic, &topic.stats.summary(), now_ns()) {
+            line.extend(members);
+        }
+        output::say(&serde_json::to_string(&line)?);
     }
     Ok(())
 }
 
-/// Shown until a readable topic has been discovered.
-const NOTHING: &str = "nothing to measure yet";
-
-fn text(view: &View, measured: &[Measured]) -> String {
+fn table_text(view: &StatsView, measured: &[MeasuredTopic]) -> String {
     if measured.is_empty() {
-        return format!("{NOTHING}\n");
+        return format!("{NOTHING_YET}\n");
     }
     let now = now_ns();
-    let counts: Vec<(&Measured, Summary)> =
-        measured.iter().map(|topic| (topic, topic.stats.count())).collect();
-    let rows = counts.iter().map(|(topic, count)| {
-        let mut cells = (view.cells)(topic, count, now);
+    let summaries: Vec<(&MeasuredTopic, SampleSummary)> =
+        measured.iter().map(|topic| (topic, topic.stats.summary())).collect();
+    let rows = summaries.iter().map(|(topic, summary)| {
+        let mut cells = (view.cells)(topic, summary, now);
         cells.insert(0, topic.name.clone());
         cells
     });
     let headers: Vec<&str> = std::iter::once("TOPIC").chain(view.headers.iter().copied()).collect();
-    let mut text = output::table(&headers, rows);
-    if let Some(note) = (view.note)(&counts) {
-        text.push_str(&output::prose(&note));
+    let mut table_text = output::table(&headers, rows);
+    if let Some(note) = (view.note)(&summaries) {
+        table_text.push_str(&output::prose(&note));
     }
-    text
+    table_text
 }
 
 /// One line for a log, with the statistics of all topics.
-fn brief(view: &View, measured: &[Measured]) -> String {
+fn progress_line(view: &StatsView, measured: &[MeasuredTopic]) -> String {
     let now = now_ns();
-    let parts: Vec<String> = measured
-        .iter()
-        .map(|topic| {
-            let cells = (view.cells)(topic, &topic.stats.count(), now);
-            let named = view.headers.iter().zip(&cells);
-            let cells: Vec<String> = named
-                .map(|(head, cell)| format!("{} {cell}", Column::marked(head).title.to_lowercase()))
-                .collect();
-            format!("{}: {}", topic.name, cells.join("  "))
-        })
-        .collect();
-    if parts.is_empty() { NOTHING.to_owned() } else { parts.join("  |  ") }
+    let mut parts = Vec::new();
+    for topic in measured {
+        let cells = (view.cells)(topic, &topic.stats.summary(), now);
+        let titles = view.headers.iter().map(|header| Column::marked(header).title.to_lowercase());
+        let labelled: Vec<String> =
+            titles.zip(cells).map(|(title, cell)| format!("{title} {cell}")).collect();
+        parts.push(format!("{}: {}", topic.name, labelled.join("  ")));
+    }
+    if parts.is_empty() { NOTHING_YET.to_owned() } else { parts.join("  |  ") }
 }
 
 /// A quantile in microseconds, for JSON.
-pub fn us(ns: Option<i64>) -> Option<f64> {
+pub fn to_micros(ns: Option<i64>) -> Option<f64> {
     ns.map(|ns| ns as f64 / 1e3)
 }
 
 /// A duration for a table.
-pub fn time_of(ns: Option<i64>) -> String {
-    us(ns).map_or_else(|| "-".to_owned(), output::micros)
+pub fn duration_cell(ns: Option<i64>) -> String {
+    to_micros(ns).map_or_else(|| "-".to_owned(), output::micros)
 }

@@ -13,6 +13,8 @@ mod offer;
 mod publish;
 mod shared_memory;
 mod stats;
+mod subscribe;
+pub mod suggest;
 mod value;
 
 use std::time::Duration;
@@ -65,6 +67,7 @@ pub enum Command {
 }
 
 pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
+    // A process that publishes nothing may answer hosts that the settings of ROS 2 do not name.
     if !matches!(command, Command::Pub(_)) {
         ros::only_listen();
     }

@@ -1,4 +1,8 @@
-//! `tidewire topic pub`: values from a command line or a pipe onto a topic.
+//! `tidewire topic pub`: writes samples that are given as JSON or YAML to a topic.
+//!
+//! The samples are one value from the command line, repeated, or the lines of standard input. The
+//! command adapts its QoS to the existing readers, waits for them, writes, and waits for their
+//! acknowledgments.
 
 use std::io::{BufRead, IsTerminal};
 use std::time::{Duration, Instant};
@@ -11,11 +15,21 @@ use tidewire_idl::{InstanceState, TypeDescriptor, TypeRegistry, nearest};
 use tidewire_qos::Qos;
 
 use super::offer;
-use super::value::{Encoded, PayloadEncoder};
+use super::value::{EncodedSample, PayloadEncoder};
 use crate::base::output::{self, number};
 use crate::base::{Activity, Bus, Progress, Remedy, Stop, Usage, bus, time};
 use crate::cli::bus::ros::Names;
 use crate::cli::bus::written;
+
+/// How long readers get to acknowledge the last sample. The summary names this time.
+const ACKNOWLEDGMENT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The waits for a line and for a sample's turn are cut into steps, to notice Ctrl-C.
+const INPUT_POLL_INTERVAL: Duration = Duration::from_millis(100);
+const MAX_SLEEP: Duration = Duration::from_millis(50);
+
+/// Standard input is read at most this many lines ahead of the writer.
+const MAX_QUEUED_LINES: usize = 64;
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
@@ -54,7 +68,7 @@ pub struct Args {
     pub bus: Bus,
 }
 
-/// Writes until the values or Ctrl-C end it.
+/// Writes until all samples are written, or until Ctrl-C.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     if args.rate.is_some_and(|rate| rate.is_nan() || rate <= 0.0) {
         return Err(Usage("--rate is samples per second, more than 0, or `inf`".into()).into());
@@ -64,42 +78,65 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let profile = args.bus.profile()?;
     let mut qos =
         profile.as_ref().map_or_else(Qos::reliable, |profile| profile.writer_qos(&args.on_bus()));
-    let values = Values::new(args)?;
-    let endless = matches!(values, Values::One(_)) && args.times().is_none();
-    let wanted = args.wait.unwrap_or(usize::from(!endless));
+    let source = SampleSource::new(args)?;
+
     // Report an invalid value before waiting for readers.
-    if let Values::One(text) = &values {
-        args.make(&PayloadEncoder::new(&ty, bus::encoding(&qos))?, "VALUE", 1, text)?;
+    if let SampleSource::Argument(text) = &source {
+        args.encode(&PayloadEncoder::new(&ty, bus::encoding(&qos))?, "VALUE", 1, text)?;
     }
 
     let stop = Stop::at_keyboard()?;
     let participant = args.bus.participant("topic-pub")?;
-    if let Some(found) = offer::look(args, &participant, &stop) {
-        offer::warn_of_other_types(args, &args.names.type_on_bus(&ty.name), &found);
+    let type_name = args.names.type_on_bus(&ty.name);
+    if let Some(found) = offer::discover_topic(args, &participant, &stop) {
+        offer::warn_of_other_types(args, &type_name, &found);
         if profile.is_none() {
             offer::adapt_qos(&mut qos, &found);
         }
     }
     let encoder = PayloadEncoder::new(&ty, bus::encoding(&qos))?;
-    let type_name = args.names.type_on_bus(&ty.name);
     let topic = RawTopic::new(args.on_bus(), type_name, encoder.keyed());
     let writer = participant.raw_writer_of(&topic, &ty, &qos)?;
-    let end = match values {
-        Values::One(_) => args.times().map(|n| format!("after {}", number(n, "sample"))),
-        Values::Lines => Some("at the end of its input".to_owned()),
+
+    let end = match source {
+        SampleSource::Argument(_) => {
+            args.repetitions().map(|n| format!("after {}", number(n, "sample")))
+        }
+        SampleSource::Lines => Some("at the end of its input".to_owned()),
     };
+    // Samples that go on until Ctrl-C also reach a reader that comes later.
+    let wanted = args.wait.unwrap_or(if end.is_some() { 1 } else { 0 });
     Activity::new(format!("writing `{}` in domain {}", args.topic, args.bus.domain))
         .ending(end)
         .announce();
-    offer::wait(args, &participant, &writer, wanted, &stop)?;
+    offer::wait_for_readers(args, &participant, &writer, wanted, &stop)?;
 
-    let mut progress = Progress::new(json);
-    let reported = values.write(args, &encoder, &writer, &stop, &mut progress);
-    progress.clear();
-    reported?;
-    let acknowledged = writer.wait_for_acknowledgments(Duration::from_secs(5));
-    let stay = Instant::now();
-    stop.wait_or(|| stay.elapsed() >= args.keep_alive);
+    let mut publisher = Publisher {
+        writer: &writer,
+        stop: &stop,
+        progress: Progress::new(json),
+        pace: Pace::new(args.rate.unwrap_or(source.default_rate())),
+    };
+    let outcome = match &source {
+        SampleSource::Argument(text) => publisher.repeat(args, &encoder, text),
+        SampleSource::Lines => publisher.write_lines(args, &encoder),
+    };
+    publisher.progress.clear();
+    outcome?;
+
+    let acknowledged = writer.wait_for_acknowledgments(ACKNOWLEDGMENT_TIMEOUT);
+    let finished_at = Instant::now();
+    stop.wait_or(|| finished_at.elapsed() >= args.keep_alive);
+    print_summary(args, &ty, &writer, acknowledged, json)
+}
+
+fn print_summary(
+    args: &Args,
+    ty: &TypeDescriptor,
+    writer: &RawWriter,
+    acknowledged: bool,
+    json: bool,
+) -> anyhow::Result<()> {
     let readers = writer.matched_readers();
     if json {
         return output::json(&json!({
@@ -111,10 +148,15 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             "acknowledged": acknowledged,
         }));
     }
-    let (written, unread) = (writer.written(), writer.unread());
-    let readers_note = match written::unread_suffix(&args.topic, written, unread, args.bus.domain) {
-        all_unread if unread > 0 && unread == written => all_unread,
-        some => format!(", {}{some}", number(readers as u64, "reader")),
+
+    let written = writer.written();
+    let unread = writer.unread();
+    let unread_note = written::unread_suffix(&args.topic, written, unread, args.bus.domain);
+    let are_all_unread = unread > 0 && unread == written;
+    let readers_note = if are_all_unread {
+        unread_note
+    } else {
+        format!(", {}{unread_note}", number(readers as u64, "reader"))
     };
     output::say(&format!(
         "{}: {} written{readers_note}{}",
@@ -126,35 +168,41 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
 }
 
 impl Args {
+    /// The topic's name on the bus.
     pub fn on_bus(&self) -> String {
         self.names.on_bus(&self.topic)
     }
 
-    fn times(&self) -> Option<u64> {
+    /// How often the value of the command line is written. `None` means until Ctrl-C.
+    fn repetitions(&self) -> Option<u64> {
         if self.once || (self.dispose && self.count.is_none()) { Some(1) } else { self.count }
     }
 
-    fn make(
+    /// Encodes a sample, or a dispose. Errors say that `text` is line `line` of `origin`.
+    fn encode(
         &self,
         encoder: &PayloadEncoder,
-        name: &str,
+        origin: &str,
         line: usize,
         text: &str,
-    ) -> anyhow::Result<Encoded> {
-        let encoded = match self.dispose {
-            true => encoder.dispose(name, line, text),
-            false => encoder.sample(name, line, text),
+    ) -> anyhow::Result<EncodedSample> {
+        let encoded = if self.dispose {
+            encoder.dispose(origin, line, text)
+        } else {
+            encoder.sample(origin, line, text)
         };
         Ok(encoded?)
     }
 }
 
-enum Values {
-    One(String),
+enum SampleSource {
+    /// The value of the command line, which is repeated.
+    Argument(String),
+    /// Each line of standard input is one sample.
     Lines,
 }
 
-impl Values {
+impl SampleSource {
     fn new(args: &Args) -> anyhow::Result<Self> {
         let piped = match args.value.as_deref() {
             Some("-") => true,
@@ -168,7 +216,7 @@ impl Values {
                     Usage("VALUE is empty; write `{}` for a sample of defaults".into()).into()
                 );
             }
-            return Ok(Self::One(text));
+            return Ok(Self::Argument(text));
         }
         if args.count.is_some() || args.once {
             let text =
@@ -178,95 +226,106 @@ impl Values {
         Ok(Self::Lines)
     }
 
-    fn write(
-        &self,
-        args: &Args,
-        encoder: &PayloadEncoder,
-        writer: &RawWriter,
-        stop: &Stop,
-        progress: &mut Progress,
-    ) -> anyhow::Result<()> {
-        let rate = args.rate.unwrap_or(match self {
-            Self::One(_) => 1.0,
-            Self::Lines => f64::INFINITY,
-        });
-        let mut pace = Pace { begun: Instant::now(), rate, count: 0 };
-        let mut put = |encoded: &Encoded| -> anyhow::Result<()> {
-            pace.wait(stop);
-            if stop.is_set() {
-                return Ok(());
-            }
-            match encoded.state {
-                InstanceState::Alive => writer.write(&encoded.payload, now_ns(), encoded.key)?,
-                _ => writer.dispose(&encoded.payload, encoded.key, now_ns())?,
-            }
-            progress.show(|| {
-                let readers = number(writer.matched_readers() as u64, "reader");
-                format!("{} written, {readers}", output::count(writer.written()))
-            });
-            Ok(())
-        };
+    /// The samples per second without `--rate`.
+    fn default_rate(&self) -> f64 {
         match self {
-            Self::One(text) => {
-                let encoded = args.make(encoder, "VALUE", 1, text)?;
-                let mut left = args.times().unwrap_or(u64::MAX);
-                while left > 0 && !stop.is_set() {
-                    put(&encoded)?;
-                    left -= 1;
-                }
-            }
-            Self::Lines => {
-                let lines = lines();
-                let mut number = 0;
-                while !stop.is_set() {
-                    let line = match lines.recv_timeout(Duration::from_millis(100)) {
-                        Ok(line) => line.context("cannot read standard input")?,
-                        Err(RecvTimeoutError::Timeout) => continue,
-                        Err(RecvTimeoutError::Disconnected) => break,
-                    };
-                    number += 1;
-                    if !line.trim().is_empty() {
-                        put(&args.make(encoder, "stdin", number, &line)?)?;
-                    }
-                }
+            Self::Argument(_) => 1.0,
+            Self::Lines => f64::INFINITY,
+        }
+    }
+}
+
+/// Writes samples at a pace, and shows the progress.
+struct Publisher<'a> {
+    writer: &'a RawWriter,
+    stop: &'a Stop,
+    progress: Progress,
+    pace: Pace,
+}
+
+impl Publisher<'_> {
+    fn repeat(&mut self, args: &Args, encoder: &PayloadEncoder, text: &str) -> anyhow::Result<()> {
+        let encoded = args.encode(encoder, "VALUE", 1, text)?;
+        let mut remaining = args.repetitions().unwrap_or(u64::MAX);
+        while remaining > 0 && !self.stop.is_set() {
+            self.write(&encoded)?;
+            remaining -= 1;
+        }
+        Ok(())
+    }
+
+    fn write_lines(&mut self, args: &Args, encoder: &PayloadEncoder) -> anyhow::Result<()> {
+        let lines = spawn_line_reader();
+        let mut line_number = 0;
+        while !self.stop.is_set() {
+            let line = match lines.recv_timeout(INPUT_POLL_INTERVAL) {
+                Ok(line) => line.context("cannot read standard input")?,
+                Err(RecvTimeoutError::Timeout) => continue,
+                Err(RecvTimeoutError::Disconnected) => break,
+            };
+            line_number += 1;
+            if !line.trim().is_empty() {
+                self.write(&args.encode(encoder, "stdin", line_number, &line)?)?;
             }
         }
+        Ok(())
+    }
+
+    fn write(&mut self, encoded: &EncodedSample) -> anyhow::Result<()> {
+        self.pace.wait(self.stop);
+        if self.stop.is_set() {
+            return Ok(());
+        }
+        let writer = self.writer;
+        match encoded.state {
+            InstanceState::Alive => writer.write(&encoded.payload, now_ns(), encoded.key)?,
+            _ => writer.dispose(&encoded.payload, encoded.key, now_ns())?,
+        }
+        self.progress.show(|| {
+            let readers = number(writer.matched_readers() as u64, "reader");
+            format!("{} written, {readers}", output::count(writer.written()))
+        });
         Ok(())
     }
 }
 
 /// Lines of standard input, read on a thread of their own so that Ctrl-C need not wait for one.
-fn lines() -> Receiver<std::io::Result<String>> {
-    let (send, receive) = crossbeam_channel::bounded(64);
+fn spawn_line_reader() -> Receiver<std::io::Result<String>> {
+    let (sender, receiver) = crossbeam_channel::bounded(MAX_QUEUED_LINES);
     std::thread::spawn(move || {
         for line in std::io::stdin().lock().lines() {
-            let last = line.is_err();
-            if send.send(line).is_err() || last {
+            let has_failed = line.is_err();
+            if sender.send(line).is_err() || has_failed {
                 break;
             }
         }
     });
-    receive
+    receiver
 }
 
-/// Spreads samples evenly.
+/// Spreads samples evenly. Each is due at a fixed time after the start, so delays do not add up.
 struct Pace {
-    begun: Instant,
+    start: Instant,
     rate: f64,
     count: u64,
 }
 
 impl Pace {
+    fn new(rate: f64) -> Self {
+        Self { start: Instant::now(), rate, count: 0 }
+    }
+
+    /// Sleeps until the next sample is due.
     fn wait(&mut self, stop: &Stop) {
         let due =
             Duration::try_from_secs_f64(self.count as f64 / self.rate).unwrap_or(Duration::MAX);
         self.count += 1;
         while !stop.is_set() {
-            let left = due.saturating_sub(self.begun.elapsed());
-            if left.is_zero() {
+            let remaining = due.saturating_sub(self.start.elapsed());
+            if remaining.is_zero() {
                 return;
             }
-            std::thread::sleep(left.min(Duration::from_millis(50)));
+            std::thread::sleep(remaining.min(MAX_SLEEP));
         }
     }
 }
@@ -278,13 +337,21 @@ fn find_type(
     if let Some(ty) = registry.get(name) {
         return Ok(ty);
     }
-    let names = registry.names();
-    // Users often omit the modules.
-    let last = |full: &str| full.rsplit(['/', ':']).next().unwrap_or(full).to_owned();
-    let lasts: Vec<String> = names.iter().map(|full| last(full)).collect();
-    let near = nearest(&last(name), lasts.iter().map(String::as_str));
-    let near = near.and_then(|near| names.iter().find(|full| last(full) == near));
-    let near = near.map(|near| format!("; did you mean `{near}`?")).unwrap_or_default();
-    Err(anyhow::anyhow!("no type `{name}`{near}"))
+    let suggestion = match nearest_type(registry, name) {
+        Some(nearest) => format!("; did you mean `{nearest}`?"),
+        None => String::new(),
+    };
+    Err(anyhow::anyhow!("no type `{name}`{suggestion}"))
         .remedy("`tidewire idl print` lists the names; give the folder of other types with --types")
+}
+
+/// The type whose name is most like `name`. Modules do not count, because users often omit them.
+fn nearest_type(registry: &TypeRegistry, name: &str) -> Option<String> {
+    let names = registry.names();
+    let best = nearest(without_modules(name), names.iter().map(|full| without_modules(full)))?;
+    names.iter().find(|full| without_modules(full) == best).cloned()
+}
+
+fn without_modules(type_name: &str) -> &str {
+    type_name.rsplit(['/', ':']).next().unwrap_or(type_name)
 }

@@ -1,4 +1,6 @@
-//! Statistics of a topic's samples: count, size, delay and jitter.
+//! The statistics behind `topic hz`, `bw` and `delay`: count, size, delay and jitter of samples.
+//!
+//! All times are in ns. The *delay* of a sample lasts from its source time to its reception.
 
 use std::collections::VecDeque;
 
@@ -17,43 +19,47 @@ struct Observation {
 #[derive(Debug, Default)]
 pub struct TopicStats {
     window: Option<usize>,
-    last: VecDeque<Observation>,
-    all: Summary,
+    /// The samples in the window. It stays empty without one.
+    recent: VecDeque<Observation>,
+    overall: SampleSummary,
 }
 
 impl TopicStats {
-    /// Of the last `window` samples; `None`: of all.
+    /// Keeps statistics of the last `window` samples, or of all if that is `None`.
     pub fn new(window: Option<usize>) -> Self {
         Self { window, ..Self::default() }
     }
 
     pub fn add(&mut self, sample: &Sample) {
-        let seen = Observation {
+        let observation = Observation {
             received: sample.info.reception_time,
             delay: sample.info.reception_time.saturating_sub(sample.info.source_time),
             bytes: sample.payload.len() as u64,
         };
-        self.all.add(seen);
+        self.overall.add(observation);
         if let Some(window) = self.window {
-            if self.last.len() == window {
-                self.last.pop_front();
+            if self.recent.len() == window {
+                self.recent.pop_front();
             }
-            self.last.push_back(seen);
+            self.recent.push_back(observation);
         }
     }
 
     /// Samples so far, also those before the window.
     pub fn total(&self) -> u64 {
-        self.all.samples
+        self.overall.samples
     }
 
-    pub fn count(&self) -> Summary {
+    /// The statistics of the window if there is one, or else of all samples.
+    pub fn summary(&self) -> SampleSummary {
         match self.window {
-            None => self.all.clone(),
+            None => self.overall.clone(),
             Some(_) => {
-                let mut count = Summary::default();
-                self.last.iter().for_each(|seen| count.add(*seen));
-                count
+                let mut summary = SampleSummary::default();
+                for observation in &self.recent {
+                    summary.add(*observation);
+                }
+                summary
             }
         }
     }
@@ -61,34 +67,35 @@ impl TopicStats {
 
 /// Statistics of a set of samples.
 #[derive(Clone, Debug, Default)]
-pub struct Summary {
+pub struct SampleSummary {
     pub samples: u64,
     pub bytes: u64,
     /// Payload sizes, encapsulation header included.
     pub size: Histogram,
     pub smallest: u64,
-    /// From source time to reception, ns.
     pub delay: SignedHistogram,
-    /// Between neighbours, ns.
+    /// The times between two successive receptions.
     pub gap: Histogram,
-    first: i64,
+    first_received: i64,
     first_bytes: u64,
-    last: i64,
+    last_received: i64,
 }
 
-impl Summary {
-    fn add(&mut self, seen: Observation) {
+impl SampleSummary {
+    fn add(&mut self, observation: Observation) {
         if self.samples == 0 {
-            (self.first, self.first_bytes, self.smallest) = (seen.received, seen.bytes, seen.bytes);
+            self.first_received = observation.received;
+            self.first_bytes = observation.bytes;
+            self.smallest = observation.bytes;
         } else {
-            self.gap.record(seen.received.saturating_sub(self.last));
+            self.gap.record(observation.received.saturating_sub(self.last_received));
         }
-        self.last = seen.received;
+        self.last_received = observation.received;
         self.samples += 1;
-        self.bytes += seen.bytes;
-        self.smallest = self.smallest.min(seen.bytes);
-        self.size.record(seen.bytes as i64);
-        self.delay.record(seen.delay);
+        self.bytes += observation.bytes;
+        self.smallest = self.smallest.min(observation.bytes);
+        self.size.record(observation.bytes as i64);
+        self.delay.record(observation.delay);
     }
 
     /// Samples and bytes per second until `now` (ns): the first sample only starts the clock.
@@ -96,7 +103,7 @@ impl Summary {
         if self.samples < 2 {
             return (0.0, 0.0);
         }
-        let seconds = now.saturating_sub(self.first).max(1) as f64 / 1e9;
+        let seconds = now.saturating_sub(self.first_received).max(1) as f64 / 1e9;
         let bytes = (self.bytes - self.first_bytes) as f64;
         ((self.samples - 1) as f64 / seconds, bytes / seconds)
     }
@@ -106,36 +113,37 @@ impl Summary {
     }
 }
 
-/// Durations that may be negative: times of two clocks.
+/// A histogram of durations that may be negative, because their ends are read from two clocks.
 #[derive(Clone, Debug, Default)]
 pub struct SignedHistogram {
-    above: Histogram,
-    below: Histogram,
+    non_negative: Histogram,
+    /// The absolute values of the negative durations.
+    negative: Histogram,
     sum: i128,
     min: i64,
     max: i64,
 }
 
 impl SignedHistogram {
-    /// Counts one, in ns.
     pub fn record(&mut self, ns: i64) {
-        let first = self.count() == 0;
-        self.min = if first { ns } else { self.min.min(ns) };
-        self.max = if first { ns } else { self.max.max(ns) };
+        let is_first = self.count() == 0;
+        self.min = if is_first { ns } else { self.min.min(ns) };
+        self.max = if is_first { ns } else { self.max.max(ns) };
         self.sum += i128::from(ns);
-        match ns < 0 {
-            true => self.below.record(ns.saturating_neg()),
-            false => self.above.record(ns),
+        if ns < 0 {
+            self.negative.record(ns.saturating_neg());
+        } else {
+            self.non_negative.record(ns);
         }
     }
 
     pub fn count(&self) -> u64 {
-        self.above.count() + self.below.count()
+        self.non_negative.count() + self.negative.count()
     }
 
     /// How many were negative.
     pub fn negative(&self) -> u64 {
-        self.below.count()
+        self.negative.count()
     }
 
     /// The minimum, in ns.
@@ -156,18 +164,22 @@ impl SignedHistogram {
 
     /// The duration in ns that the share `q` (0 to 1) does not exceed, within 1/32.
     pub fn quantile(&self, q: f64) -> Option<i64> {
-        let (below, count) = (self.below.count(), self.count());
-        let rank = ((q.clamp(0.0, 1.0) * count as f64).ceil() as u64).max(1);
+        let count = self.count();
         if count == 0 {
-            None
-        } else if rank > below {
-            let q = (rank - below) as f64 / self.above.count() as f64;
-            Some(self.above.quantile(q)?.clamp(self.min, self.max))
-        } else {
-            // The most negative come first.
-            let q = (below - rank + 1) as f64 / below as f64;
-            Some((-self.below.quantile(q)?).clamp(self.min, self.max))
+            return None;
         }
+
+        // The rank, from 1, is translated into a quantile of the half in which it lies.
+        let rank = ((q.clamp(0.0, 1.0) * count as f64).ceil() as u64).max(1);
+        let negatives = self.negative.count();
+        let estimate = if rank > negatives {
+            self.non_negative
+                .quantile((rank - negatives) as f64 / self.non_negative.count() as f64)?
+        } else {
+            // The lowest rank has the largest absolute value.
+            -self.negative.quantile((negatives - rank + 1) as f64 / negatives as f64)?
+        };
+        Some(estimate.clamp(self.min, self.max))
     }
 }
 
@@ -178,10 +190,10 @@ mod tests {
 
     use super::*;
 
-    fn sample(at: i64, delay: i64, bytes: usize) -> Sample {
+    fn sample(received: i64, delay: i64, bytes: usize) -> Sample {
         let info = SampleInfo {
-            source_time: at - delay,
-            reception_time: at,
+            source_time: received - delay,
+            reception_time: received,
             writer: Guid::default(),
             sequence: 1,
             key: KeyHash::default(),
@@ -195,11 +207,11 @@ mod tests {
     fn rates_are_over_the_time_since_the_first_sample() {
         let mut stats = TopicStats::new(None);
         (0..=10).for_each(|i| stats.add(&sample(i * 100_000_000, 5_000, 100)));
-        let count = stats.count();
-        assert_eq!(count.rates(1_000_000_000), (10.0, 1000.0));
-        assert_eq!(count.rates(2_000_000_000), (5.0, 500.0), "the writer has stopped");
-        assert_eq!((count.samples, count.smallest, count.mean_size()), (11, 100, 100.0));
-        assert_eq!(TopicStats::new(None).count().rates(5), (0.0, 0.0));
+        let summary = stats.summary();
+        assert_eq!(summary.rates(1_000_000_000), (10.0, 1000.0));
+        assert_eq!(summary.rates(2_000_000_000), (5.0, 500.0), "the writer has stopped");
+        assert_eq!((summary.samples, summary.smallest, summary.mean_size()), (11, 100, 100.0));
+        assert_eq!(TopicStats::new(None).summary().rates(5), (0.0, 0.0));
     }
 
     #[test]
@@ -207,10 +219,10 @@ mod tests {
         let mut stats = TopicStats::new(Some(3));
         (0..10).for_each(|i| stats.add(&sample(i * 1_000_000_000, 0, 10)));
         (10..13).for_each(|i| stats.add(&sample(10_000_000_000 + i * 100_000_000, 0, 50)));
-        let count = stats.count();
-        assert_eq!((stats.total(), count.samples, count.bytes), (13, 3, 150));
-        assert_eq!(count.rates(11_200_000_000), (10.0, 500.0));
-        assert_eq!(count.size.max(), Some(50));
+        let summary = stats.summary();
+        assert_eq!((stats.total(), summary.samples, summary.bytes), (13, 3, 150));
+        assert_eq!(summary.rates(11_200_000_000), (10.0, 500.0));
+        assert_eq!(summary.size.max(), Some(50));
     }
 
     #[test]

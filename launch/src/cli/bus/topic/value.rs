@@ -1,4 +1,7 @@
-//! Encodes JSON or YAML text as payloads. Errors point into the text.
+//! Encodes the JSON or YAML that `tidewire topic pub` is given as CDR payloads of an IDL type.
+//!
+//! Errors point into the text, as `origin:line:column`. The *origin* says where the text comes
+//! from, such as `stdin`.
 
 use serde_json::Value as Json;
 use tidewire_graph::{Document, GraphError, Problem};
@@ -9,14 +12,14 @@ use tidewire_idl::{
 
 pub struct PayloadEncoder {
     type_name: String,
-    /// The type, if it has a `fixed`.
+    /// The type, if it has fixed-point decimals, whose digits must not pass through a float.
     with_decimals: Option<TypeDescriptor>,
     codec: Codec,
     keys: Option<KeyReader>,
     encoding: Encoding,
 }
 
-pub struct Encoded {
+pub struct EncodedSample {
     pub payload: Vec<u8>,
     pub key: Option<KeyHash>,
     pub state: InstanceState,
@@ -25,22 +28,26 @@ pub struct Encoded {
 /// Why a text is not a value of the type.
 #[derive(Debug, thiserror::Error)]
 pub enum ValueError {
-    /// It is neither JSON nor YAML, with places.
+    /// The text is neither JSON nor YAML.
     #[error("{0}")]
-    Text(GraphError),
-    /// It does not fit the type.
+    Syntax(GraphError),
+    /// The value does not fit the type.
     #[error("{0}")]
-    Fit(Box<Problem>),
-    /// The type has no key, or the key cannot be made.
-    #[error("{0}")]
-    Key(String),
+    Mismatch(Box<Problem>),
+    /// The value does not fit, and the YAML parser, which knows positions, cannot read its JSON.
+    #[error("{origin}: {cause}; {remedy}")]
+    MismatchWithoutPosition { origin: String, cause: CdrError, remedy: String },
+    #[error(
+        "`{type_name}` has no key, so there are no instances to dispose; mark a member @key in \
+         its IDL"
+    )]
+    Unkeyed { type_name: String },
+    #[error("the key of `{type_name}` cannot be computed: {cause}")]
+    Key { type_name: String, cause: CdrError },
 }
 
 impl PayloadEncoder {
-    /// Payloads of `ty` in this encoding.
-    ///
-    /// # Errors
-    /// A description that cannot be used.
+    /// Fails if the description of the type cannot be used.
     pub fn new(ty: &TypeDescriptor, encoding: Encoding) -> Result<Self, CdrError> {
         let has_decimals = ty.types.keys().any(|name| FixedType::named(name).is_some());
         Ok(Self {
@@ -56,61 +63,71 @@ impl PayloadEncoder {
         self.keys.is_some()
     }
 
-    /// The sample `text` describes. `name` and `line` (from 1) say where the text comes from.
-    pub fn sample(&self, name: &str, line: usize, text: &str) -> Result<Encoded, ValueError> {
-        let payload = self.encode(name, line, text)?;
+    /// The sample that `text` describes. `line` counts from 1.
+    pub fn sample(
+        &self,
+        origin: &str,
+        line: usize,
+        text: &str,
+    ) -> Result<EncodedSample, ValueError> {
+        let payload = self.encode(origin, line, text)?;
         let key = match &self.keys {
-            Some(keys) => Some(keys.key_hash(&payload).map_err(|e| self.no_key(&e))?),
+            Some(keys) => Some(keys.key_hash(&payload).map_err(|error| self.key_error(error))?),
             None => None,
         };
-        Ok(Encoded { payload, key, state: InstanceState::Alive })
+        Ok(EncodedSample { payload, key, state: InstanceState::Alive })
     }
 
     /// A dispose message for the instance whose key members `text` gives.
-    pub fn dispose(&self, name: &str, line: usize, text: &str) -> Result<Encoded, ValueError> {
+    pub fn dispose(
+        &self,
+        origin: &str,
+        line: usize,
+        text: &str,
+    ) -> Result<EncodedSample, ValueError> {
         let Some(keys) = &self.keys else {
-            return Err(ValueError::Key(format!(
-                "`{}` has no key, so there are no instances to dispose; mark a member @key in its IDL",
-                self.type_name
-            )));
+            return Err(ValueError::Unkeyed { type_name: self.type_name.clone() });
         };
-        let payload = self.encode(name, line, text)?;
-        let fail = |error: CdrError| self.no_key(&error);
-        Ok(Encoded {
+        let payload = self.encode(origin, line, text)?;
+        let fail = |error: CdrError| self.key_error(error);
+        Ok(EncodedSample {
             key: Some(keys.key_hash(&payload).map_err(fail)?),
             payload: keys.key_payload(&payload).map_err(fail)?,
             state: InstanceState::Disposed,
         })
     }
 
-    fn no_key(&self, error: &CdrError) -> ValueError {
-        ValueError::Key(format!("the key of `{}` cannot be computed: {error}", self.type_name))
+    fn key_error(&self, cause: CdrError) -> ValueError {
+        ValueError::Key { type_name: self.type_name.clone(), cause }
     }
 
-    fn encode(&self, name: &str, line: usize, text: &str) -> Result<Vec<u8>, ValueError> {
-        // JSON is not quite a subset of YAML, which has no surrogate-pair escapes.
-        let json = serde_json::from_str(text);
-        let document = || {
-            // Blank lines keep the original line number.
-            Document::parse(name, &("\n".repeat(line - 1) + text))
-        };
-        let mut json = match json {
+    fn encode(&self, origin: &str, line: usize, text: &str) -> Result<Vec<u8>, ValueError> {
+        // JSON is tried first. It is not quite a subset of YAML, which has no surrogate-pair
+        // escapes.
+        let mut json = match serde_json::from_str(text) {
             Ok(json) => json,
-            Err(_) => document().map_err(ValueError::Text)?.to_json(),
+            Err(_) => parse_at_line(origin, line, text).map_err(ValueError::Syntax)?.to_json(),
         };
         if let Some(ty) = &self.with_decimals
-            && let Ok(document) = Document::parse(name, text)
+            && let Ok(document) = Document::parse(origin, text)
         {
             restore_digits(ty, &ty.name, &document, "", &mut json);
         }
+
         let value = self.codec.value_from_json(&json);
         let encoded = value.and_then(|value| self.codec.encode(&value, self.encoding));
-        encoded.map_err(|error| match document() {
-            Ok(document) => ValueError::Fit(Box::new(self.problem(&document, &error))),
-            Err(_) => ValueError::Key(format!("{name}: {error}; {}", self.remedy(error.kind()))),
+        encoded.map_err(|error| match parse_at_line(origin, line, text) {
+            Ok(document) => ValueError::Mismatch(Box::new(self.problem(&document, &error))),
+            Err(_) => ValueError::MismatchWithoutPosition {
+                origin: origin.to_owned(),
+                remedy: self.remedy(error.kind()),
+                cause: error,
+            },
         })
     }
 
+    /// Locates an encoding error in the text: at the name of an unknown member, or else at the
+    /// value.
     fn problem(&self, document: &Document, error: &CdrError) -> Problem {
         let path = error.path();
         let span = match error.kind() {
@@ -134,7 +151,7 @@ impl PayloadEncoder {
             CdrErrorKind::Mismatch { expected, .. } if expected == "a string" => {
                 "put quotes around it".to_owned()
             }
-            CdrErrorKind::Range { ty, .. } => match range(ty) {
+            CdrErrorKind::Range { ty, .. } => match integer_range(ty) {
                 Some((min, max)) => format!("give a number from {min} to {max}"),
                 None => "give a smaller number".to_owned(),
             },
@@ -144,43 +161,63 @@ impl PayloadEncoder {
     }
 }
 
-/// Replaces the floats that stand for a `fixed` by their text, since parsing may have rounded them. `json` is a value of the named
-/// type, or a list of those.
-fn restore_digits(ty: &TypeDescriptor, name: &str, from: &Document, path: &str, json: &mut Json) {
+/// Parses a text that begins at `line` of its origin. Blank lines before it keep that line number.
+fn parse_at_line(origin: &str, line: usize, text: &str) -> Result<Document, GraphError> {
+    Document::parse(origin, &("\n".repeat(line - 1) + text))
+}
+
+/// Replaces the floats that stand for a `fixed` by their text, since parsing may have rounded them.
+///
+/// `json` is the value at `path` in `document`. It has the type `type_name`, or is a list of those.
+fn restore_digits(
+    ty: &TypeDescriptor,
+    type_name: &str,
+    document: &Document,
+    path: &str,
+    json: &mut Json,
+) {
     match json {
-        Json::Number(number) if number.is_f64() && FixedType::named(name).is_some() => {
-            if let Some(text) = from.text(path) {
+        Json::Number(number) if number.is_f64() && FixedType::named(type_name).is_some() => {
+            if let Some(text) = document.text(path) {
                 *json = text.into();
             }
         }
         Json::Array(items) => {
-            for (at, item) in items.iter_mut().enumerate() {
-                restore_digits(ty, name, from, &format!("{path}[{at}]"), item);
+            for (index, item) in items.iter_mut().enumerate() {
+                restore_digits(ty, type_name, document, &format!("{path}[{index}]"), item);
             }
         }
         Json::Object(object) => {
-            let members = match ty.get(name) {
+            let members = match ty.get(type_name) {
                 Some(Definition::Struct { members, .. }) => members.iter().collect(),
                 Some(Definition::Union { cases, .. }) => {
-                    cases.iter().map(|it| &it.member).collect()
+                    cases.iter().map(|case| &case.member).collect()
                 }
                 _ => Vec::new(),
             };
             for member in members {
-                if let Some((name, json)) = member.ty.named().zip(object.get_mut(&member.name)) {
-                    restore_digits(ty, name, from, &format!("{path}.{}", member.name), json);
+                if let Some(type_name) = member.ty.named()
+                    && let Some(json) = object.get_mut(&member.name)
+                {
+                    restore_digits(
+                        ty,
+                        type_name,
+                        document,
+                        &format!("{path}.{}", member.name),
+                        json,
+                    );
                 }
             }
-            if let Some(Definition::Struct { base: Some(base), .. }) = ty.get(name) {
-                restore_digits(ty, base, from, path, json);
+            if let Some(Definition::Struct { base: Some(base), .. }) = ty.get(type_name) {
+                restore_digits(ty, base, document, path, json);
             }
         }
         _ => {}
     }
 }
 
-/// What an integer type of IDL holds.
-fn range(ty: &str) -> Option<(i128, i128)> {
+/// The lowest and the highest value of an integer type of IDL.
+fn integer_range(ty: &str) -> Option<(i128, i128)> {
     let (bits, signed) = match ty {
         "octet" => (8, false),
         "int8" => (8, true),

@@ -1,4 +1,5 @@
-//! The launch file that plays a CSV file.
+//! Generates the launch file of `tidewire init FILE.csv`. It has a recorder, a detector if the file
+//! has numbers, and a player that publishes the rows.
 
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
@@ -18,6 +19,14 @@ const TAKEN_TOPICS: [&str; 4] = ["anomaly", "incident", "incident_explanation", 
 
 const MAX_TOPIC_BYTES: usize = 40;
 
+/// A file plays at this pace, as far as its playing time then stays within the two limits below.
+const PREFERRED_ROWS_PER_SECOND: f64 = 100.0;
+const MIN_PLAY_SECONDS: f64 = 5.0;
+const MAX_PLAY_SECONDS: f64 = 30.0;
+
+/// A file with very many rows takes longer, so that it does not exceed this pace.
+const MAX_ROWS_PER_SECOND: f64 = 20_000.0;
+
 /// The file's name without `.csv` and a suffix of compression.
 pub fn stem(file: &Path) -> String {
     let stem = file.file_stem().unwrap_or_default().to_string_lossy();
@@ -25,15 +34,22 @@ pub fn stem(file: &Path) -> String {
 }
 
 /// The CSV options that the user has set.
-pub fn given(format: &CsvFormat) -> anyhow::Result<Map<String, Value>> {
-    let mut given: Map<String, Value> = serde_json::from_value(format.to_params()?)?;
-    given.retain(|_, value| value != "");
-    Ok(given)
+pub fn given_options(format: &CsvFormat) -> anyhow::Result<Map<String, Value>> {
+    let mut given_options: Map<String, Value> = serde_json::from_value(format.to_params()?)?;
+    given_options.retain(|_, value| value != "");
+    Ok(given_options)
 }
 
-/// Reads `csv` as its node will, with the `given` options, so that a file that cannot be played fails here.
-pub fn launch_file(csv: &Path, given: Map<String, Value>, target: &Path) -> anyhow::Result<String> {
-    let options: Options = serde_json::from_value(given.clone().into())?;
+/// The text of a launch file that will be saved as `target` and plays `csv`.
+///
+/// This reads `csv` as the player will, with `given_options`, so that a file that cannot be
+/// played fails here.
+pub fn launch_file(
+    csv: &Path,
+    given_options: Map<String, Value>,
+    target: &Path,
+) -> anyhow::Result<String> {
+    let options: Options = serde_json::from_value(given_options.clone().into())?;
     let options = Options { file: csv.to_owned(), ..options };
     let preview = Preview::new(&options, &TypeRegistry::new(), 0)?;
     for guess in &preview.guesses {
@@ -43,8 +59,25 @@ pub fn launch_file(csv: &Path, given: Map<String, Value>, target: &Path) -> anyh
     let path = path.to_str().with_context(|| {
         format!("{} cannot be named in a launch file: rename it in UTF-8", csv.display())
     })?;
-    let (file, topic, rate) = (quoted(path), topic(&stem(csv)), rate(&preview));
-    let mut text = format!(
+    let topic = topic(&stem(csv));
+
+    let mut text = header_and_recorder(rate(&preview));
+    let has_numbers = preview.members.iter().any(|member| member.kind == "double");
+    if has_numbers {
+        text += &detector_node(&topic);
+    } else {
+        output::note("note: the file has no column of numbers, so there is no detector");
+    }
+    let needs = if has_numbers { "[recorder, detector]" } else { "recorder" };
+    text += &player_node(&quoted(path), &topic, needs);
+    for (key, value) in &given_options {
+        writeln!(text, "      {key}: {}", yaml_value(value))?;
+    }
+    Ok(text)
+}
+
+fn header_and_recorder(rate: f64) -> String {
+    format!(
         r#"# Plays a CSV file, records it, and watches it for anomalies.
 # Set an argument on the command line: rate:=1 port:=8080
 version: 1
@@ -65,25 +98,24 @@ nodes:
     params: {{http: "127.0.0.1:${{port}}"}}
 
 "#
-    );
-    let has_numbers = preview.members.iter().any(|member| member.kind == "double");
-    if has_numbers {
-        write!(
-            text,
-            "  # Learns what is normal as it runs; it needs no training.
+    )
+}
+
+fn detector_node(topic: &str) -> String {
+    format!(
+        "  # Learns what is normal as it runs; it needs no training.
   detector:
     kind: detect
     needs: recorder
     params: {{topics: \"{topic}\"}}
 
 "
-        )?;
-    } else {
-        output::note("note: the file has no column of numbers, so there is no detector");
-    }
-    let needs = if has_numbers { "[recorder, detector]" } else { "recorder" };
-    write!(
-        text,
+    )
+}
+
+/// The text ends within `params`, so that the caller can append the CSV options.
+fn player_node(file: &str, topic: &str, needs: &str) -> String {
+    format!(
         "  # Publishes each row with the time that it has in the file.
   player:
     kind: csv
@@ -93,31 +125,33 @@ nodes:
       topic: \"{topic}\"
       rate: \"${{rate}}\"
 "
-    )?;
-    for (key, value) in &given {
-        let word = |value: &Value| quoted(value.as_str().unwrap_or_default());
-        let value = match value {
-            Value::Array(list) => {
-                format!("[{}]", list.iter().map(word).collect::<Vec<_>>().join(", "))
-            }
-            one => word(one),
-        };
-        writeln!(text, "      {key}: {value}")?;
+    )
+}
+
+/// The value of a CSV option, which is a string or a list of strings, in YAML.
+fn yaml_value(value: &Value) -> String {
+    let scalar = |value: &Value| quoted(value.as_str().unwrap_or_default());
+    match value {
+        Value::Array(list) => {
+            format!("[{}]", list.iter().map(scalar).collect::<Vec<_>>().join(", "))
+        }
+        single => scalar(single),
     }
-    Ok(text)
 }
 
 /// The path of `csv` for a launch file at `target`: relative if it lies below that file's folder.
 fn path_from(target: &Path, csv: &Path) -> std::io::Result<PathBuf> {
-    let (target, csv) = (std::path::absolute(target)?, std::path::absolute(csv)?);
-    let below = target.parent().and_then(|folder| csv.strip_prefix(folder).ok());
-    Ok(below.unwrap_or(&csv).to_owned())
+    let target = std::path::absolute(target)?;
+    let csv = std::path::absolute(csv)?;
+    let relative = target.parent().and_then(|folder| csv.strip_prefix(folder).ok());
+    Ok(relative.unwrap_or(&csv).to_owned())
 }
 
-/// A name that needs no quotes in SQL or a shell.
+/// The topic for a file: a name that needs no quotes in SQL or a shell.
 fn topic(stem: &str) -> String {
     let mut name = member_name(stem);
     name.truncate(MAX_TOPIC_BYTES);
+    // `member_name` returns only its prefix `c_` for a name without Latin letters or digits.
     if name == "c_" || TAKEN_TOPICS.contains(&name.as_str()) {
         Options::default().topic
     } else {
@@ -125,13 +159,20 @@ fn topic(stem: &str) -> String {
     }
 }
 
-/// A rate at which the file takes 5 to 30 s, or longer if it has very many rows.
+/// How many times faster than it was recorded the file should play.
 fn rate(preview: &Preview) -> f64 {
     let rows = preview.samples as f64;
-    let seconds = (rows / 100.0).clamp(5.0, 30.0).max(rows / 20_000.0);
-    let span = preview.span.1.saturating_sub(preview.span.0) as f64 / 1e9;
-    // Two significant digits.
-    format!("{:.1e}", span / seconds).parse().ok().filter(|rate| *rate > 0.0).unwrap_or(1.0)
+    let play_seconds = (rows / PREFERRED_ROWS_PER_SECOND)
+        .clamp(MIN_PLAY_SECONDS, MAX_PLAY_SECONDS)
+        .max(rows / MAX_ROWS_PER_SECOND);
+    let (first_ns, last_ns) = preview.span;
+    let recorded_seconds = last_ns.saturating_sub(first_ns) as f64 / 1e9;
+
+    // Printing and parsing rounds the rate to two significant digits.
+    match format!("{:.1e}", recorded_seconds / play_seconds).parse() {
+        Ok(rate) if rate > 0.0 => rate,
+        _ => 1.0,
+    }
 }
 
 /// A scalar that a launch file reads back as `text`, without substitution.
@@ -151,8 +192,8 @@ mod tests {
 
     #[test]
     fn a_topic_is_named_after_the_file_unless_that_name_is_unusable() {
-        let of = |file: &str| topic(&stem(Path::new(file)));
-        assert_eq!(of("logs/Boiler 2.csv.gz"), "boiler_2");
-        assert_eq!([of("水位.csv"), of("anomaly.csv")], ["rows", "rows"]);
+        let topic_of = |file: &str| topic(&stem(Path::new(file)));
+        assert_eq!(topic_of("logs/Boiler 2.csv.gz"), "boiler_2");
+        assert_eq!([topic_of("水位.csv"), topic_of("anomaly.csv")], ["rows", "rows"]);
     }
 }

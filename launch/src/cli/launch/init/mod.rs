@@ -1,4 +1,7 @@
 //! `tidewire init`: writes a launch file to start from.
+//!
+//! The argument is the name of an embedded template, `fleet` for a pair of them, or a file with a
+//! table. For a table, [`csv`] generates a launch file that plays it.
 
 mod csv;
 mod extract;
@@ -16,6 +19,7 @@ use crate::base::{Remedy, Usage, stdio};
 use crate::cli::recording::import_cache;
 use crate::kinds::csv::CsvFormat;
 
+/// The name and the text of each template.
 const TEMPLATES: [(&str, &str); 2] =
     [("robot", include_str!("robot.yaml")), ("plant", include_str!("plant.yaml"))];
 
@@ -39,42 +43,32 @@ pub struct Args {
 /// Writes the launch file, and prints the command that runs it.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let is_printed = args.output.as_deref().is_some_and(stdio::is_output);
-    if is_printed
-        && (args.source.as_os_str() == fleet::NAME || import_cache::is_other(&args.source))
-    {
-        let source = args.source.display();
-        let what = format!(
-            "--output cannot be `-`, because `init {source}` writes two files: give a path"
-        );
-        return Err(Usage(what).into());
+    if is_printed {
+        refuse_printing_two_files(&args.source)?;
     }
     // A table in a file of this name is still played.
     if args.source.as_os_str() == fleet::NAME && !args.source.is_file() {
         return fleet::run(args, json);
     }
+
     let template = TEMPLATES.iter().find(|(name, _)| args.source.as_os_str() == *name);
     let name = template.map_or_else(|| csv::stem(&args.source), |(name, _)| (*name).to_owned());
     let file = args.output.clone().unwrap_or_else(|| format!("{name}.yaml").into());
-    let (text, options) = match template {
+    let (text, up_options) = match template {
         Some((_, text)) => {
             refuse_csv_options(args, &name)?;
             ((*text).to_owned(), "--for 0")
         }
-        None => {
-            check_source(&args.source, &file)?;
-            let (source, given) = match import_cache::is_other(&args.source) {
-                true => extract::table(args, &file)?,
-                false => (args.source.clone(), csv::given(&args.csv_format)?),
-            };
-            (csv::launch_file(&source, given, &file)?, "--for 0 --keep-dashboard")
-        }
+        None => (launch_file_for_table(args, &file)?, "--for 0 --keep-dashboard"),
     };
     if is_printed {
+        // Standard output exists already, so it has to be opened as a file that is replaced.
         return write(&file, &text, true);
     }
     write(&file, &text, args.force)?;
+
     let shown = file.display().to_string();
-    let next = up_command(&file, options);
+    let next = up_command(&file, up_options);
     if json {
         return output::json(&json!({ "file": shown, "next": next }));
     }
@@ -83,21 +77,45 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
+fn refuse_printing_two_files(source: &Path) -> Result<(), Usage> {
+    if source.as_os_str() == fleet::NAME || import_cache::is_non_csv_file(source) {
+        let source = source.display();
+        return Err(Usage(format!(
+            "--output cannot be `-`, because `init {source}` writes two files: give a path"
+        )));
+    }
+    Ok(())
+}
+
+/// The text of a launch file that plays the user's table, which is first saved as CSV if need be.
+fn launch_file_for_table(args: &Args, launch_file: &Path) -> anyhow::Result<String> {
+    check_source(&args.source, launch_file)?;
+    let (csv_file, csv_options) = if import_cache::is_non_csv_file(&args.source) {
+        extract::table(args, launch_file)?
+    } else {
+        (args.source.clone(), csv::given_options(&args.csv_format)?)
+    };
+    csv::launch_file(&csv_file, csv_options, launch_file)
+}
+
+/// The command line that runs a launch file, for the user to copy.
 fn up_command(file: &Path, options: &str) -> String {
     let shown = file.display().to_string();
+    // A name that begins with a dash would be read as an option.
     let word = if shown.starts_with('-') { format!("./{shown}") } else { shown };
     format!("tidewire up {} {options}", shell_word(&word))
 }
 
 fn refuse_csv_options(args: &Args, template: &str) -> anyhow::Result<()> {
-    if let Some(key) = csv::given(&args.csv_format)?.keys().next() {
+    if let Some(key) = csv::given_options(&args.csv_format)?.keys().next() {
         let option = key.replace('_', "-");
-        let what = format!("--{option} is for a CSV file: leave it out of `init {template}`");
-        return Err(Usage(what).into());
+        let message = format!("--{option} is for a CSV file: leave it out of `init {template}`");
+        return Err(Usage(message).into());
     }
     Ok(())
 }
 
+/// Fails unless `source` is a file, and another one than `launch_file`.
 fn check_source(source: &Path, launch_file: &Path) -> anyhow::Result<()> {
     let word = shell_word(&source.to_string_lossy());
     if source.is_dir() {
@@ -124,6 +142,7 @@ fn refuse_existing(file: &Path) -> anyhow::Result<()> {
     if file.symlink_metadata().is_ok() { exists_already(file) } else { Ok(()) }
 }
 
+/// Always fails, with the error for a file that only `--force` may replace.
 fn exists_already(file: &Path) -> anyhow::Result<()> {
     Err(anyhow!("{} exists already", file.display()))
         .remedy("name another file with -o FILE, or replace it with --force")

@@ -1,10 +1,11 @@
-//! Commands with a backslash, named as in psql.
+//! Parses the commands of the SQL shell that begin with a backslash. They are named as in psql.
 
 use std::time::Duration;
 
 use crate::base::{Usage, output, time};
 
-pub const NAMES: [(&str, &str); 13] = [
+/// The synopsis and the description of each command, for help and tab completion.
+pub const COMMAND_HELP: [(&str, &str); 13] = [
     ("d", "list topics and tables"),
     ("d TABLE", "describe a table"),
     ("x", "toggle expanded output: one value per line"),
@@ -20,41 +21,49 @@ pub const NAMES: [(&str, &str); 13] = [
     ("q", "leave"),
 ];
 
+const DEFAULT_WATCH_INTERVAL: Duration = Duration::from_secs(2);
+
 #[derive(Clone, Debug, PartialEq)]
-pub enum Command {
-    List,
+pub enum ShellCommand {
+    ListTables,
+    /// Shows the columns of this table.
     Describe(String),
-    Expand,
+    ToggleExpanded,
+    /// Plots this column of the latest result, or the first numeric one if the name is empty.
     Chart(String),
+    /// Repeats the latest statement at this interval.
     Watch(Duration),
+    /// Runs the latest statement.
     Go,
-    Timing,
-    Language { influxql: bool },
+    ToggleTiming,
+    Language {
+        influxql: bool,
+    },
     Help,
     Quit,
 }
 
 /// Parses the text after the backslash.
-pub fn read(words: &str) -> Result<Command, Usage> {
-    let (name, rest) = words.split_once(char::is_whitespace).unwrap_or((words, ""));
+pub fn parse(words: &str) -> Result<ShellCommand, Usage> {
+    let (name, argument) = words.split_once(char::is_whitespace).unwrap_or((words, ""));
     // Users add a semicolon out of habit.
-    let rest = rest.trim().trim_end_matches(';').to_owned();
+    let argument = argument.trim().trim_end_matches(';').to_owned();
     Ok(match name.trim_end_matches(';') {
-        "d" | "dt" | "d+" if rest.is_empty() => Command::List,
-        "d" | "dt" | "d+" => Command::Describe(rest),
-        "x" => Command::Expand,
-        "chart" => Command::Chart(rest),
-        "watch" if rest.is_empty() => Command::Watch(Duration::from_secs(2)),
-        "watch" => match time::duration(&rest).map_err(Usage)? {
+        "d" | "dt" | "d+" if argument.is_empty() => ShellCommand::ListTables,
+        "d" | "dt" | "d+" => ShellCommand::Describe(argument),
+        "x" => ShellCommand::ToggleExpanded,
+        "chart" => ShellCommand::Chart(argument),
+        "watch" if argument.is_empty() => ShellCommand::Watch(DEFAULT_WATCH_INTERVAL),
+        "watch" => match time::duration(&argument).map_err(Usage)? {
             Duration::ZERO => return Err(Usage("\\watch needs an interval, such as 2".into())),
-            pause => Command::Watch(pause),
+            interval => ShellCommand::Watch(interval),
         },
-        "g" => Command::Go,
-        "timing" => Command::Timing,
-        "influxql" => Command::Language { influxql: true },
-        "sql" => Command::Language { influxql: false },
-        "help" | "h" | "?" => Command::Help,
-        "q" | "quit" => Command::Quit,
+        "g" => ShellCommand::Go,
+        "timing" => ShellCommand::ToggleTiming,
+        "influxql" => ShellCommand::Language { influxql: true },
+        "sql" => ShellCommand::Language { influxql: false },
+        "help" | "h" | "?" => ShellCommand::Help,
+        "q" | "quit" => ShellCommand::Quit,
         other => {
             return Err(Usage(format!(
                 "there is no command \\{}: \\? lists all",
@@ -65,7 +74,9 @@ pub fn read(words: &str) -> Result<Command, Usage> {
 }
 
 pub fn help() -> String {
-    let rows = NAMES.iter().map(|(name, does)| vec![format!("\\{name}"), (*does).to_owned()]);
+    let rows = COMMAND_HELP
+        .iter()
+        .map(|(name, description)| vec![format!("\\{name}"), (*description).to_owned()]);
     let table = output::table(&["COMMAND", "DESCRIPTION"], rows);
     format!("A statement ends with ; and may take several lines. Tab completes names.\n\n{table}")
 }

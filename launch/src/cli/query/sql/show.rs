@@ -1,11 +1,12 @@
-//! Results on a terminal: tables, expanded output and charts.
+//! Renders the result of a query for a terminal: as a table, with one value per line (`\x`), or as
+//! charts (`\chart`).
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::io::{self, IsTerminal};
 
 use serde_json::Value;
-use tidewire_query::arrow::datatypes::{DataType, FieldRef};
+use tidewire_query::arrow::datatypes::DataType;
 use tidewire_query::{Format, Table};
 
 use crate::base::Usage;
@@ -17,6 +18,12 @@ use crate::cli::analytics::chart::{self, Chart, terminal};
 /// The most charts that are drawn for one result.
 const MAX_CHARTS: usize = 6;
 
+/// The height of a chart, in lines.
+const CHART_HEIGHT: usize = 8;
+
+/// What [`Table::to_text`] puts between two columns.
+const COLUMN_GAP: &str = "  ";
+
 /// Writes a result; on a terminal a table is [`aligned`].
 pub fn write(table: &Table, format: Format, out: &mut dyn io::Write) -> io::Result<()> {
     if format == Format::Table && io::stdout().is_terminal() {
@@ -25,54 +32,68 @@ pub fn write(table: &Table, format: Format, out: &mut dyn io::Write) -> io::Resu
     table.write(format, out)
 }
 
-/// A result as a table. One that is wider than the terminal is laid out as Tidewire's own tables are; a pipe gets one line for each row.
+/// A result as a table. One that is wider than the terminal is laid out as Tidewire's own tables
+/// are; a pipe gets one line for each row.
 pub fn aligned(table: &Table, max_rows: Option<usize>) -> String {
-    let (text, columns) = (table.to_text(max_rows), output::columns());
+    let text = table.to_text(max_rows);
     if !io::stdout().is_terminal() {
         return text;
     }
+
+    // The text has a header, a rule and the rows, and then a footer of one line and the notes.
     let lines: Vec<&str> = text.lines().collect();
     let (grid, footer) = lines.split_at(lines.len().saturating_sub(1 + table.notes().len()));
+    let terminal_width = output::columns();
+    let is_too_wide = grid.iter().any(|line| width(line) > terminal_width);
     let grid = match grid {
-        [_, rule, rows @ ..] if grid.iter().any(|line| width(line) > columns) => {
-            let names: Vec<_> = table.columns().iter().map(|name| plain(name)).collect();
-            let fields = names.iter().zip(table.schema().fields());
-            let titles: Vec<_> =
-                fields.map(|(name, it)| Column::named(name, it.data_type().is_numeric())).collect();
-            let rows: Vec<_> = rows.iter().map(|row| cells(row, rule, table)).collect();
-            output::table_of(&titles, &rows)
-        }
+        [_header, rule, rows @ ..] if is_too_wide => fit_to_terminal(table, rule, rows),
         _ => grid.iter().flat_map(|line| [*line, "\n"]).collect(),
     };
-    format!("{grid}{}\n", wrap(&footer.join("\n"), columns))
+    format!("{grid}{}\n", wrap(&footer.join("\n"), terminal_width))
+}
+
+/// Takes the formatted `rows` apart, and lays their cells out again within the terminal's width.
+fn fit_to_terminal(table: &Table, rule: &str, rows: &[&str]) -> String {
+    let names: Vec<_> = table.columns().iter().map(|name| plain(name)).collect();
+    let titles: Vec<_> = names
+        .iter()
+        .zip(table.schema().fields())
+        .map(|(name, field)| Column::named(name, field.data_type().is_numeric()))
+        .collect();
+    let rows: Vec<_> = rows.iter().map(|row| cells(row, rule, table)).collect();
+    output::table_of(&titles, &rows)
 }
 
 /// The cells in a line of [`Table::to_text`], whose `rule` underlines each column.
 fn cells(line: &str, rule: &str, table: &Table) -> Vec<String> {
     let mut rest = line.chars();
-    let cell = |(dashes, field): (&str, &FieldRef)| {
-        let cell: String = rest.by_ref().take(dashes.chars().count() + 2).collect();
+    let mut cells = Vec::new();
+    for (dashes, field) in rule.split(COLUMN_GAP).zip(table.schema().fields()) {
+        let padded: String =
+            rest.by_ref().take(dashes.chars().count() + COLUMN_GAP.len()).collect();
         // Strings keep their indentation, as the lines of a plan do.
-        if field.data_type().is_numeric() { cell.trim() } else { cell.trim_end() }.to_owned()
-    };
-    rule.split("  ").zip(table.schema().fields()).map(cell).collect()
+        let cell = if field.data_type().is_numeric() { padded.trim() } else { padded.trim_end() };
+        cells.push(cell.to_owned());
+    }
+    cells
 }
 
 /// Each row as lines of a name and a value.
 pub fn expanded(table: &Table) -> String {
     let width = table.columns().iter().map(|name| name.chars().count()).max().unwrap_or(0);
     let mut out = String::new();
-    for (at, row) in table.rows().enumerate() {
-        let _ = writeln!(out, "─[ row {} ]{}", at + 1, "─".repeat(width));
+    for (index, row) in table.rows().enumerate() {
+        let _ = writeln!(out, "─[ row {} ]{}", index + 1, "─".repeat(width));
         for (name, value) in table.columns().iter().zip(&row) {
-            let _ = writeln!(out, "{:width$} │ {}", plain(name), plain_lines(&text(value)));
+            let _ = writeln!(out, "{:width$} │ {}", plain(name), plain_lines(&value_text(value)));
         }
     }
     let _ = writeln!(out, "({})", output::number(table.len() as u64, "row"));
     out
 }
 
-fn text(value: &Value) -> String {
+/// A value as a user reads it: a string has no quotes, and NULL is empty.
+pub fn value_text(value: &Value) -> String {
     match value {
         Value::Null => String::new(),
         Value::String(text) => text.clone(),
@@ -80,60 +101,89 @@ fn text(value: &Value) -> String {
     }
 }
 
-/// Charts the named numeric column, or the first, over time. Each combination of string values gets its own chart.
+/// Charts the named numeric column, or the first, over time. Each combination of string values gets
+/// its own chart.
 pub fn chart(table: &Table, column: &str) -> Result<String, Usage> {
-    let kinds = table.schema().fields().iter().map(|field| field.data_type());
-    let kinds: Vec<&DataType> = kinds.collect();
-    let time = kinds.iter().position(|kind| matches!(kind, DataType::Timestamp(..)));
-    let time =
-        time.ok_or_else(|| Usage("a chart needs the time of each value: select time, too".into()))?;
-    let is_wanted = |at: &usize| match column {
-        "" => kinds[*at].is_numeric(),
-        name => table.columns()[*at].eq_ignore_ascii_case(name.trim_matches('"')),
-    };
-    let value = (0..kinds.len()).find(is_wanted).filter(|at| kinds[*at].is_numeric());
-    let value = value.ok_or_else(|| {
-        let numbers = (0..kinds.len()).filter(|at| kinds[*at].is_numeric());
-        let numbers: Vec<&str> = numbers.map(|at| &*table.columns()[at]).collect();
-        Usage(match &numbers[..] {
-            [] => "a chart needs a numeric column".into(),
-            names => {
-                format!("there is no numeric column {column:?}; there are {}", names.join(", "))
-            }
-        })
-    })?;
-    let mut charts: BTreeMap<Vec<String>, Vec<(i64, f64)>> = BTreeMap::new();
-    for row in table.float_rows() {
-        let at = row[time].as_str().and_then(moment);
-        let Some(at) = at else { continue };
-        let texts =
-            row.iter().enumerate().filter(|(at, _)| !kinds[*at].is_numeric() && *at != time);
-        let key = texts.map(|(_, value)| text(value)).collect();
-        charts.entry(key).or_default().push((at, row[value].as_f64().unwrap_or(f64::NAN)));
-    }
-    let (all, mut out) = (charts.len(), String::new());
-    let moments = || charts.values().take(MAX_CHARTS).flatten().map(|(time, _)| *time);
-    let times = moments().min().zip(moments().max());
-    for (key, mut points) in charts.into_iter().take(MAX_CHARTS) {
+    let types: Vec<&DataType> =
+        table.schema().fields().iter().map(|field| field.data_type()).collect();
+    let time_column = types
+        .iter()
+        .position(|data_type| matches!(data_type, DataType::Timestamp(..)))
+        .ok_or_else(|| Usage("a chart needs the time of each value: select time, too".into()))?;
+    let value_column = find_value_column(table, &types, column)?;
+    let series = split_into_series(table, &types, time_column, value_column);
+    let series_count = series.len();
+
+    // All charts get the same time axis.
+    let shown_times = || series.values().take(MAX_CHARTS).flatten().map(|(time, _)| *time);
+    let times = shown_times().min().zip(shown_times().max());
+
+    let mut out = String::new();
+    for (labels, mut points) in series.into_iter().take(MAX_CHARTS) {
         points.sort_by_key(|(time, _)| *time);
-        let title = std::iter::once(table.columns()[value].clone()).chain(key);
-        let title = title.collect::<Vec<_>>().join(", ");
-        out += &terminal(&Chart { title, points, times, ..Chart::default() }, chart::width(), 8);
+        let mut title = vec![table.columns()[value_column].clone()];
+        title.extend(labels);
+        let chart = Chart { title: title.join(", "), points, times, ..Chart::default() };
+        out += &terminal(&chart, chart::width(), CHART_HEIGHT);
     }
-    if all > MAX_CHARTS {
-        let _ = writeln!(out, "({MAX_CHARTS} of {all} charts shown: filter with WHERE)");
+    if series_count > MAX_CHARTS {
+        let _ = writeln!(out, "({MAX_CHARTS} of {series_count} charts shown: filter with WHERE)");
     }
     Ok(out)
 }
 
+/// The index of the numeric column `name`, or of the first numeric column if `name` is empty.
+fn find_value_column(table: &Table, types: &[&DataType], name: &str) -> Result<usize, Usage> {
+    let numeric: Vec<usize> = (0..types.len()).filter(|&index| types[index].is_numeric()).collect();
+    let Some(&first_numeric) = numeric.first() else {
+        return Err(Usage("a chart needs a numeric column".into()));
+    };
+    if name.is_empty() {
+        return Ok(first_numeric);
+    }
+
+    let columns = table.columns();
+    match columns.iter().position(|column| column.eq_ignore_ascii_case(name.trim_matches('"'))) {
+        Some(index) if numeric.contains(&index) => Ok(index),
+        _ => {
+            let names: Vec<&str> = numeric.iter().map(|&index| &*columns[index]).collect();
+            Err(Usage(format!(
+                "there is no numeric column {name:?}; there are {}",
+                names.join(", ")
+            )))
+        }
+    }
+}
+
+/// Groups the points (time in ns, value) by their labels: the values of all columns that are
+/// neither numeric nor the time.
+fn split_into_series(
+    table: &Table,
+    types: &[&DataType],
+    time_column: usize,
+    value_column: usize,
+) -> BTreeMap<Vec<String>, Vec<(i64, f64)>> {
+    let label_columns: Vec<usize> = (0..types.len())
+        .filter(|&index| !types[index].is_numeric() && index != time_column)
+        .collect();
+    let mut series: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for row in table.float_rows() {
+        let Some(time) = row[time_column].as_str().and_then(parse_time) else { continue };
+        let labels = label_columns.iter().map(|&index| value_text(&row[index])).collect();
+        let value = row[value_column].as_f64().unwrap_or(f64::NAN);
+        series.entry(labels).or_default().push((time, value));
+    }
+    series
+}
+
 /// Parses a time of a result into ns.
-fn moment(text: &str) -> Option<i64> {
-    let whole: jiff::Timestamp = match text.parse() {
+fn parse_time(text: &str) -> Option<i64> {
+    let timestamp: jiff::Timestamp = match text.parse() {
         Ok(time) => time,
-        // Without a zone.
+        // A time without a zone is UTC.
         Err(_) => format!("{text}Z").parse().ok()?,
     };
-    i64::try_from(whole.as_nanosecond()).ok()
+    i64::try_from(timestamp.as_nanosecond()).ok()
 }
 
 #[cfg(test)]

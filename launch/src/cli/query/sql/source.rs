@@ -1,4 +1,5 @@
-//! Where queries run: on a local recording, or on a server.
+//! Where the statements of `tidewire query` and `tidewire sql` run: on a local recording, or on a
+//! server over HTTP.
 
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -14,8 +15,11 @@ use tokio::sync::oneshot;
 use crate::base::Usage;
 use crate::cli::recording::import_cache;
 
-/// Slightly more than the server's own query timeout.
+/// The client waits slightly longer than the server's own query timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(330);
+
+/// A sort that spills to disk needs memory to merge its files.
+const MIN_QUERY_MEMORY: usize = 32 << 20;
 
 /// The options that select the recording or server.
 #[derive(Clone, Debug, clap::Args)]
@@ -36,19 +40,19 @@ pub struct SourceArgs {
     #[arg(long, value_name = "FILE", requires = "server")]
     pub ca_file: Option<PathBuf>,
     /// Memory limit of a query, such as 2GiB [default: half of the free memory]
-    #[arg(long, value_name = "SIZE", value_parser = memory, conflicts_with = "server")]
+    #[arg(long, value_name = "SIZE", value_parser = parse_memory, conflicts_with = "server")]
     pub memory: Option<usize>,
 }
 
 #[derive(Clone)]
-pub enum Source {
+pub enum QuerySource {
     Folder(Arc<Engine>),
     Server(Arc<Client>),
 }
 
 impl SourceArgs {
     /// Opens the recording, or creates a client for the server.
-    pub fn open(&self, json: bool) -> anyhow::Result<Source> {
+    pub fn open(&self, json: bool) -> anyhow::Result<QuerySource> {
         if let Some(server) = &self.server {
             let options = ClientOptions {
                 server: server.clone(),
@@ -59,10 +63,14 @@ impl SourceArgs {
                 ..ClientOptions::default()
             };
             return match Client::new(options) {
-                Err(wrong @ ClientError::Server { .. }) => Err(Usage(wrong.to_string()).into()),
-                client => Ok(Source::Server(Arc::new(client?))),
+                Err(invalid_url @ ClientError::Server { .. }) => {
+                    Err(Usage(invalid_url.to_string()).into())
+                }
+                client => Ok(QuerySource::Server(Arc::new(client?))),
             };
         }
+
+        // Without a server, the parser requires a folder.
         let dir = self.dir.clone().unwrap_or_default();
         let dir = import_cache::folder(&dir, json)?;
         let engine = match self.memory {
@@ -70,7 +78,7 @@ impl SourceArgs {
             None => Engine::open(&dir),
         };
         let engine = engine.with_context(|| format!("cannot query {}", dir.display()))?;
-        Ok(Source::Folder(Arc::new(engine)))
+        Ok(QuerySource::Folder(Arc::new(engine)))
     }
 
     /// The name in the prompt.
@@ -78,8 +86,8 @@ impl SourceArgs {
         match (&self.server, &self.dir) {
             (Some(server), _) => server.split("://").last().unwrap_or_default().to_owned(),
             (None, Some(dir)) => {
-                let whole = dir.canonicalize();
-                let name = whole.as_ref().unwrap_or(dir).file_name();
+                let absolute = dir.canonicalize();
+                let name = absolute.as_ref().unwrap_or(dir).file_name();
                 name.unwrap_or_default().to_string_lossy().into_owned()
             }
             (None, None) => String::new(),
@@ -87,85 +95,94 @@ impl SourceArgs {
     }
 }
 
-impl Source {
+impl QuerySource {
     /// Runs a statement. Dropping the future cancels SQL over a recording.
-    pub async fn ask(&self, text: &str, influxql: bool) -> anyhow::Result<Table> {
-        if let (Self::Folder(engine), false) = (self, influxql) {
+    pub async fn query(&self, text: &str, is_influxql: bool) -> anyhow::Result<Table> {
+        if let Self::Folder(engine) = self
+            && !is_influxql
+        {
             return Ok(engine.query(text).await?);
         }
+
+        // The other ways to query block. They get a thread, so that the caller can stop waiting.
         let (sender, received) = oneshot::channel();
-        let (source, text) = (self.clone(), text.to_owned());
-        std::thread::spawn(move || sender.send(source.answer(&text, influxql)));
+        let source = self.clone();
+        let text = text.to_owned();
+        std::thread::spawn(move || sender.send(source.query_blocking(&text, is_influxql)));
         received.await?
     }
 
     /// Runs a statement on this thread.
-    pub fn answer(&self, text: &str, influxql: bool) -> anyhow::Result<Table> {
+    pub fn query_blocking(&self, text: &str, is_influxql: bool) -> anyhow::Result<Table> {
         match self {
-            Self::Folder(engine) if influxql => Ok(engine.influxql_past_damage(text)?),
+            Self::Folder(engine) if is_influxql => Ok(engine.influxql_past_damage(text)?),
             Self::Folder(engine) => Ok(engine.sql_past_damage(text)?),
-            Self::Server(_) if influxql => Err(no_influxql()),
+            Self::Server(_) if is_influxql => Err(no_influxql()),
             Self::Server(client) => {
-                let answer = client.sql(text, "arrow")?;
-                let notes = answer.notes.clone().into_iter().collect();
-                Ok(Table::read(answer, notes)?)
+                let response = client.sql(text, "arrow")?;
+                let notes = response.notes.clone().into_iter().collect();
+                Ok(Table::read(response, notes)?)
             }
         }
     }
 }
 
-/// Writes the result of a query to a server. CSV and JSON are streamed.
-pub fn write(
+/// Runs a query on a server, and writes the result to `out`. CSV and JSON are streamed.
+pub fn query_server(
     client: &Client,
     text: &str,
     format: Format,
     is_partial: bool,
     out: &mut dyn Write,
 ) -> Result<(), QueryError> {
-    let name = match format {
+    let wire_format = match format {
         Format::Table => "arrow",
         Format::Csv => "csv",
         Format::Json => "json",
     };
     let sql = if is_partial { Client::partial_sql } else { Client::sql };
-    let mut answer =
-        sql(client, text, name).map_err(|error| QueryError::Plan(error.to_string()))?;
-    let notes = answer.notes.take();
+    let mut response =
+        sql(client, text, wire_format).map_err(|error| QueryError::Plan(error.to_string()))?;
+    let notes = response.notes.take();
     if format == Format::Table {
-        return Ok(super::show::write(
-            &Table::read(answer, notes.into_iter().collect())?,
-            format,
-            out,
-        )?);
+        let table = Table::read(response, notes.into_iter().collect())?;
+        return Ok(super::show::write(&table, format, out)?);
     }
-    notes.iter().for_each(|note| tracing::warn!("{note}"));
-    io::copy(&mut answer, out)?;
+    if let Some(note) = notes {
+        tracing::warn!("{note}");
+    }
+    io::copy(&mut response, out)?;
     Ok(())
 }
 
+/// The error for InfluxQL with `--server`.
 pub fn no_influxql() -> anyhow::Error {
     Usage("--server takes SQL; InfluxQL queries go to its path /query".into()).into()
 }
 
-/// Memory of `512MiB`, `2G` or plain bytes.
-fn memory(text: &str) -> Result<usize, String> {
-    let bytes = parse_size(text).and_then(|bytes| usize::try_from(bytes).ok());
-    // A sort that spills to disk needs memory to merge its files.
-    bytes.filter(|bytes| *bytes >= 32 << 20).ok_or_else(|| {
-        format!("`{text}` is not a size of 32 MiB or more; write for example 512MiB or 2GiB")
-    })
+/// The value of `--memory` is no size, or too small.
+#[derive(Debug, PartialEq, thiserror::Error)]
+#[error("`{0}` is not a size of 32 MiB or more; write for example 512MiB or 2GiB")]
+struct InvalidMemoryLimit(String);
+
+/// Parses a memory limit: `512MiB`, `2G` or plain bytes.
+fn parse_memory(text: &str) -> Result<usize, InvalidMemoryLimit> {
+    match parse_size(text).map(usize::try_from) {
+        Some(Ok(bytes)) if bytes >= MIN_QUERY_MEMORY => Ok(bytes),
+        _ => Err(InvalidMemoryLimit(text.to_owned())),
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::memory;
+    use super::parse_memory;
 
     #[test]
     fn a_statement_gets_memory_to_work_with() {
-        assert_eq!(memory("2GiB"), Ok(2 << 30));
-        assert_eq!(memory("33554432"), Ok(32 << 20));
+        assert_eq!(parse_memory("2GiB"), Ok(2 << 30));
+        assert_eq!(parse_memory("33554432"), Ok(32 << 20));
         for wrong in ["2", "8MiB", "much"] {
-            assert!(memory(wrong).unwrap_err().contains("2GiB"), "{wrong}");
+            assert!(parse_memory(wrong).unwrap_err().to_string().contains("2GiB"), "{wrong}");
         }
     }
 }

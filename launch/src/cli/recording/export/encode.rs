@@ -1,4 +1,4 @@
-//! The file formats for rows.
+//! The file formats in which `tidewire export` writes rows, and one writer for all of them.
 
 use std::fs::File;
 use std::io::{BufWriter, Write};
@@ -11,7 +11,9 @@ use tidewire_query::arrow::ipc::CompressionType;
 use tidewire_query::arrow::ipc::writer::{FileWriter, IpcWriteOptions};
 use tidewire_query::{Encoder, Encoding};
 
-use super::lines::Lines;
+use super::lines::LineEncoder;
+
+const BUFFER_BYTES: usize = 1 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Format {
@@ -32,8 +34,8 @@ pub enum Format {
 impl Format {
     /// The format that a file's extension names.
     pub fn of(path: &Path) -> Option<Self> {
-        let ending = path.extension()?.to_str()?.to_lowercase();
-        Some(match &*ending {
+        let extension = path.extension()?.to_str()?.to_lowercase();
+        Some(match &*extension {
             "parquet" => Self::Parquet,
             "arrow" | "feather" => Self::Arrow,
             "csv" => Self::Csv,
@@ -44,7 +46,7 @@ impl Format {
         })
     }
 
-    pub fn ending(self) -> &'static str {
+    pub fn extension(self) -> &'static str {
         match self {
             Self::Parquet => "parquet",
             Self::Arrow => "arrow",
@@ -55,19 +57,21 @@ impl Format {
         }
     }
 
+    /// Whether a file of this format says which columns are tags, which identify a series.
     pub fn has_tags(self) -> bool {
         matches!(self, Self::Parquet | Self::Arrow | Self::Lp)
     }
 }
 
 /// Writes rows to a file, some at a time.
-pub enum Writer {
-    Plain(Encoder, BufWriter<File>),
+pub enum RowWriter {
+    /// Parquet, CSV and JSON, which the query engine encodes.
+    Encoded(Encoder, BufWriter<File>),
     Arrow(Box<FileWriter<BufWriter<File>>>),
-    Lines(Lines, BufWriter<File>),
+    LineProtocol(LineEncoder, BufWriter<File>),
 }
 
-impl Writer {
+impl RowWriter {
     /// A writer for rows of this schema. `measurement` names the table in line protocol.
     pub fn new(
         format: Format,
@@ -75,48 +79,47 @@ impl Writer {
         schema: &SchemaRef,
         measurement: &str,
     ) -> anyhow::Result<Self> {
-        let mut file = BufWriter::with_capacity(1 << 20, file);
+        let mut file = BufWriter::with_capacity(BUFFER_BYTES, file);
         let encoding = match format {
             Format::Parquet => Encoding::Parquet,
             Format::Csv => Encoding::Csv,
             Format::Json => Encoding::Json,
             Format::Jsonl => Encoding::Lines,
             Format::Lp => {
-                let lines = Lines::new(measurement, schema, &mut file)?;
-                return Ok(Self::Lines(lines, file));
+                let lines = LineEncoder::new(measurement, schema, &mut file)?;
+                return Ok(Self::LineProtocol(lines, file));
             }
             Format::Arrow => {
                 let options =
                     IpcWriteOptions::default().try_with_compression(Some(CompressionType::ZSTD))?;
-                return Ok(Self::Arrow(Box::new(FileWriter::try_new_with_options(
-                    file, schema, options,
-                )?)));
+                let writer = FileWriter::try_new_with_options(file, schema, options)?;
+                return Ok(Self::Arrow(Box::new(writer)));
             }
         };
-        Ok(Self::Plain(Encoder::new(encoding, schema)?, file))
+        Ok(Self::Encoded(Encoder::new(encoding, schema)?, file))
     }
 
     /// Writes rows, and returns how many of them the format cannot represent.
-    pub fn put(&mut self, batch: &RecordBatch) -> anyhow::Result<u64> {
+    pub fn write(&mut self, batch: &RecordBatch) -> anyhow::Result<u64> {
         match self {
-            Self::Plain(encoder, file) => file.write_all(&encoder.put(batch)?)?,
+            Self::Encoded(encoder, file) => file.write_all(&encoder.put(batch)?)?,
             Self::Arrow(writer) => writer.write(batch)?,
-            Self::Lines(lines, file) => return Ok(lines.write(batch, file)?),
+            Self::LineProtocol(lines, file) => return Ok(lines.write(batch, file)?),
         }
         Ok(0)
     }
 
-    /// What the format has changed so far.
+    /// Notes on what the format could not keep of the rows so far.
     pub fn notes(&self) -> Vec<String> {
         match self {
-            Self::Lines(lines, _) => lines.notes(),
-            Self::Plain(..) | Self::Arrow(_) => Vec::new(),
+            Self::LineProtocol(lines, _) => lines.notes(),
+            Self::Encoded(..) | Self::Arrow(_) => Vec::new(),
         }
     }
 
-    pub fn end(self) -> anyhow::Result<()> {
+    pub fn finish(self) -> anyhow::Result<()> {
         match self {
-            Self::Plain(encoder, mut file) => {
+            Self::Encoded(encoder, mut file) => {
                 file.write_all(&encoder.end()?)?;
                 file.flush()?;
             }
@@ -124,7 +127,7 @@ impl Writer {
                 writer.finish()?;
                 writer.get_mut().flush()?;
             }
-            Self::Lines(_, mut file) => file.flush()?,
+            Self::LineProtocol(_, mut file) => file.flush()?,
         }
         Ok(())
     }

@@ -1,4 +1,7 @@
-//! Rows as line protocol.
+//! Encodes exported rows as InfluxDB's line protocol: `measurement,tag=a field=1.5 timestamp`.
+//!
+//! The format loses some things, and the encoder keeps track of them for the user. Decimals become
+//! doubles, and InfluxDB merges *ties*: lines with the same series (set of tags) and time.
 
 use std::collections::{BTreeSet, HashSet};
 use std::io::{self, Write};
@@ -6,55 +9,82 @@ use std::io::{self, Write};
 use tidewire_line::{FieldValue, Line, NANOSECONDS};
 use tidewire_query::arrow::array::{Array, AsArray, RecordBatch};
 use tidewire_query::arrow::datatypes::{
-    DataType, Float32Type, Float64Type, Int8Type, Int16Type, Int32Type, Int64Type, Schema,
+    DataType, Field, Float32Type, Float64Type, Int8Type, Int16Type, Int32Type, Int64Type, Schema,
     TimeUnit, TimestampNanosecondType, UInt8Type, UInt16Type, UInt32Type, UInt64Type,
 };
 use tidewire_query::arrow::util::display::array_value_to_string;
 use tidewire_store::Decimal;
 
-use super::rows::{is_decimal, is_tag};
+use super::columns::{is_decimal, is_tag};
 use crate::base::output;
 
 /// Writes the lines of one measurement, after a header that gives the unit of their timestamps.
-pub struct Lines {
+pub struct LineEncoder {
     measurement: String,
-    columns: Vec<(String, Role)>,
-    /// The time of the last line, and the tags of all lines that have it.
-    last: (Option<i64>, HashSet<Vec<(String, String)>>),
-    /// Lines with the series and time of an earlier one.
-    ties: u64,
+    columns: Vec<(String, ColumnRole)>,
+    ties: TieCounter,
     /// Decimal columns with a value that a double cannot hold.
     rounded: BTreeSet<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Role {
+enum ColumnRole {
     Time,
     Tag,
     Field,
     Decimal,
 }
 
-impl Lines {
+impl ColumnRole {
+    fn of(field: &Field) -> Self {
+        let is_timestamp =
+            matches!(field.data_type(), DataType::Timestamp(TimeUnit::Nanosecond, _));
+        if is_timestamp && field.name() == "time" {
+            Self::Time
+        } else if is_tag(field) {
+            Self::Tag
+        } else if is_decimal(field) {
+            Self::Decimal
+        } else {
+            Self::Field
+        }
+    }
+}
+
+/// Counts the lines with the series and time of an earlier one. It compares only within a run of
+/// equal times, which is enough for rows that are sorted by time.
+#[derive(Default)]
+struct TieCounter {
+    time: Option<i64>,
+    /// The tags of all lines so far that have this time.
+    series: HashSet<Vec<(String, String)>>,
+    count: u64,
+}
+
+impl TieCounter {
+    fn add(&mut self, line: &Line<'_>) {
+        if self.time != line.timestamp {
+            self.time = line.timestamp;
+            self.series.clear();
+        }
+        let tags = line.tags.iter().map(|(name, tag)| (name.to_string(), tag.to_string()));
+        let is_new = self.series.insert(tags.collect());
+        if !is_new {
+            self.count += 1;
+        }
+    }
+}
+
+impl LineEncoder {
     /// A writer for rows of this schema. The column `time` is the timestamp.
     pub fn new(measurement: &str, schema: &Schema, out: &mut dyn Write) -> io::Result<Self> {
         writeln!(out, "{NANOSECONDS}")?;
-        let columns = schema.fields().iter().map(|field| {
-            let role = match field.data_type() {
-                DataType::Timestamp(TimeUnit::Nanosecond, _) if field.name() == "time" => {
-                    Role::Time
-                }
-                _ if is_tag(field) => Role::Tag,
-                _ if is_decimal(field) => Role::Decimal,
-                _ => Role::Field,
-            };
-            (field.name().clone(), role)
-        });
+        let columns =
+            schema.fields().iter().map(|field| (field.name().clone(), ColumnRole::of(field)));
         Ok(Self {
             measurement: measurement.to_owned(),
             columns: columns.collect(),
-            last: Default::default(),
-            ties: 0,
+            ties: TieCounter::default(),
             rounded: BTreeSet::new(),
         })
     }
@@ -66,21 +96,23 @@ impl Lines {
             let measurement = self.measurement.as_str().into();
             let mut line =
                 Line { measurement, tags: Vec::new(), fields: Vec::new(), timestamp: None };
-            for ((name, role), array) in self.columns.iter().zip(batch.columns()) {
-                let (column, name) = (name, name.as_str().into());
+            for ((column, role), array) in self.columns.iter().zip(batch.columns()) {
+                if array.is_null(row) {
+                    continue;
+                }
+                let name = column.as_str().into();
                 match role {
-                    _ if array.is_null(row) => {}
-                    Role::Time => {
+                    ColumnRole::Time => {
                         let times = array.as_primitive::<TimestampNanosecondType>();
                         line.timestamp = Some(times.value(row));
                     }
-                    Role::Tag => {
+                    ColumnRole::Tag => {
                         let text = array_value_to_string(array, row).map_err(io::Error::other)?;
                         if !text.is_empty() {
                             line.tags.push((name, text.into()));
                         }
                     }
-                    Role::Decimal => {
+                    ColumnRole::Decimal => {
                         let text = array_value_to_string(array, row).map_err(io::Error::other)?;
                         let number: f64 = text.parse().map_err(io::Error::other)?;
                         if !is_exact(number, &text) && !self.rounded.contains(column) {
@@ -88,22 +120,20 @@ impl Lines {
                         }
                         line.fields.push((name, FieldValue::Float(number)));
                     }
-                    Role::Field => {
-                        line.fields.extend(value(array.as_ref(), row).map(|value| (name, value)));
+                    ColumnRole::Field => {
+                        if let Some(value) = field_value(array.as_ref(), row) {
+                            line.fields.push((name, value));
+                        }
                     }
                 }
             }
+
             if line.timestamp.is_none() || line.fields.is_empty() {
                 left_out += 1;
                 continue;
             }
             writeln!(out, "{line}")?;
-            if self.last.0 != line.timestamp {
-                self.last.0 = line.timestamp;
-                self.last.1.clear();
-            }
-            let tags = line.tags.iter().map(|(name, tag)| (name.to_string(), tag.to_string()));
-            self.ties += u64::from(!self.last.1.insert(tags.collect()));
+            self.ties.add(&line);
         }
         Ok(left_out)
     }
@@ -111,12 +141,16 @@ impl Lines {
     /// What a reader of the lines does not get back.
     pub fn notes(&self) -> Vec<String> {
         let rounded = self.rounded.iter().map(|name| {
-            format!("line protocol has no decimals: `{name}` is rounded to doubles; all other formats of rows keep its digits")
-        });
-        let ties = (self.ties > 0).then(|| {
             format!(
-                "{} with the series and time of another: InfluxDB merges such lines; to import them again say --events",
-                output::number(self.ties, "row")
+                "line protocol has no decimals: `{name}` is rounded to doubles; all other \
+                 formats of rows keep its digits"
+            )
+        });
+        let ties = (self.ties.count > 0).then(|| {
+            format!(
+                "{} with the series and time of another: InfluxDB merges such lines; to import \
+                 them again say --events",
+                output::number(self.ties.count, "row")
             )
         });
         rounded.chain(ties).collect()
@@ -130,7 +164,7 @@ fn is_exact(number: f64, decimal: &str) -> bool {
 }
 
 /// A value as a field; `None` if there is no way to write it.
-fn value(array: &dyn Array, row: usize) -> Option<FieldValue<'_>> {
+fn field_value(array: &dyn Array, row: usize) -> Option<FieldValue<'_>> {
     macro_rules! number {
         ($type:ty, $kind:ident) => {
             FieldValue::$kind(array.as_primitive::<$type>().value(row).into())
@@ -151,7 +185,9 @@ fn value(array: &dyn Array, row: usize) -> Option<FieldValue<'_>> {
         DataType::Utf8 => FieldValue::String(array.as_string::<i32>().value(row).into()),
         _ => FieldValue::String(array_value_to_string(array, row).ok()?.into()),
     };
-    let is_number =
-        |value: &FieldValue<'_>| !matches!(value, FieldValue::Float(v) if !v.is_finite());
-    Some(value).filter(is_number)
+    match value {
+        // Line protocol has neither NaN nor infinity.
+        FieldValue::Float(number) if !number.is_finite() => None,
+        value => Some(value),
+    }
 }

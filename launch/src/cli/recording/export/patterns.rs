@@ -1,9 +1,11 @@
-//! Resolves the names and patterns of `--topic`.
+//! Expands the names and wildcard patterns of `tidewire export --topic` into names of the
+//! recording.
 
 use tidewire_qos::names::{self, ROS_GRAPH};
 use tidewire_text::pattern::has_wildcard;
 
-/// The names that were asked for, each once. A name that is not `known` is kept, so that the export can explain what is wrong with it.
+/// The names that were asked for, each once. A name that is not `known` is kept, so that the export
+/// can explain what is wrong with it.
 pub fn expand(asked: &[String], known: &[&str]) -> anyhow::Result<Vec<String>> {
     let mut chosen: Vec<String> = Vec::new();
     for pattern in asked {

@@ -1,4 +1,7 @@
-//! `tidewire import influxdb://…`: copies a running InfluxDB 1.
+//! `tidewire import influxdb://…`: copies a running InfluxDB 1 into a recording.
+//!
+//! `tidewire_files` plans and makes the copy, one window of time after another, and compares counts
+//! and sums on both sides. This file checks the options, and gives it an HTTP client that retries.
 
 mod report;
 mod url;
@@ -15,13 +18,15 @@ use tidewire_text::duration::Backoff;
 
 use super::{import, interrupt};
 use crate::base::{AlreadyReported, Progress, Remedy, Usage, output, shards};
-use url::Url;
+use url::InfluxUrl;
 
 /// InfluxDB sends nothing while it counts a window.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(300);
 const MAX_RETRIES: u32 = 8;
 const RETRY_DELAY: Backoff =
     Backoff { initial: Duration::from_millis(250), max: Duration::from_secs(8) };
+
+const RESUME_HINT: &str = "the data so far is recorded: the same command resumes from there";
 
 #[derive(Debug, clap::Args)]
 #[group(id = "influxdb")]
@@ -35,38 +40,36 @@ pub struct Args {
     pub ca_file: Option<PathBuf>,
 }
 
-/// Whether an argument is an address rather than a file. Other schemes get an error that hides their password.
+/// Whether an argument is an address rather than a file. Other schemes get an error that hides
+/// their password.
 pub fn is_url(file: &Path) -> bool {
     let scheme = file.to_str().and_then(|text| text.split_once("://")).map(|(scheme, _)| scheme);
-    scheme.is_some_and(|it| !it.contains('/')) && !file.exists()
+    scheme.is_some_and(|scheme| !scheme.contains('/')) && !file.exists()
 }
 
 pub fn run(args: &import::Args, json: bool) -> anyhow::Result<()> {
-    let url = check(args)?;
-    let (dir, server) = (&args.dir, url.server.clone());
+    let url = check_args(args)?;
+    let dir = &args.dir;
+    let server = url.server.clone();
     shards::refuse_share(dir, "export with `influx_inspect`, and send that with `tidewire write`")?;
-    let source = Server::new(&url, args, json)?;
+    let source = InfluxServer::new(&url, args, json)?;
     let rename = args.influxdb.db.clone();
     let selection =
         Selection { database: url.database, policy: url.policy, rename, replace: args.replace };
     let plan = plan(&source, &selection)?;
+
     let store = Store::open(dir, StoreOptions::default());
     let store = store.with_context(|| format!("cannot import into {}", dir.display()))?;
-    interrupt::on_interrupt("the data so far is recorded: the same command resumes from there")?;
+    interrupt::on_interrupt(RESUME_HINT)?;
     let mut progress = Progress::new(json);
-    let mut show = |Position { table, number: (number, tables), time, rows }: Position<'_>| {
-        progress.show(|| {
-            let (rows, time) = (output::number(rows, "row"), output::time(time));
-            format!("{rows} copied; table {number} of {tables}, {table}, at {time}")
-        });
-    };
+    let mut show = |position: Position<'_>| progress.show(|| progress_line(position));
     let copied = plan.copy((&source, &server), &store, &mut show);
     progress.clear();
+    // The store is closed after a failed copy too, but the copy's error comes first.
     let closed = store.close();
-    let copied = copied
-        .with_context(|| format!("cannot copy {server}"))
-        .remedy("the data so far is recorded: the same command resumes from there")?;
+    let copied = copied.with_context(|| format!("cannot copy {server}")).remedy(RESUME_HINT)?;
     closed?;
+
     anyhow::ensure!(
         !copied.tables.is_empty(),
         "{server} has no measurement to copy: check the database, and this user's access"
@@ -80,11 +83,19 @@ pub fn run(args: &import::Args, json: bool) -> anyhow::Result<()> {
     if copied.is_equal() { Ok(()) } else { Err(AlreadyReported.into()) }
 }
 
-fn check(args: &import::Args) -> Result<Url, Usage> {
+fn progress_line(position: Position<'_>) -> String {
+    let (number, tables) = position.number;
+    let rows = output::number(position.rows, "row");
+    let time = output::time(position.time);
+    format!("{rows} copied; table {number} of {tables}, {}, at {time}", position.table)
+}
+
+/// Parses the address, and refuses the options that do not go with it.
+fn check_args(args: &import::Args) -> Result<InfluxUrl, Usage> {
     let [address] = &args.files[..] else {
         return Err(Usage("give an address alone, without files or other addresses".to_owned()));
     };
-    let url = Url::parse(&address.to_string_lossy())?;
+    let url = InfluxUrl::parse(&address.to_string_lossy())?;
     let for_files = [
         ("--table", args.table.is_some()),
         ("--tag", !args.tag.is_empty()),
@@ -105,11 +116,13 @@ fn check(args: &import::Args) -> Result<Url, Usage> {
 }
 
 /// Asks the server what it has, with a remedy for the usual first errors.
-fn plan(source: &Server, selection: &Selection) -> anyhow::Result<Plan> {
-    let (plan, server) = (Plan::of(source, selection), source.client.server());
+fn plan(source: &InfluxServer, selection: &Selection) -> anyhow::Result<Plan> {
+    let plan = Plan::of(source, selection);
+    let server = source.client.server();
+    // `CopyError` has the HTTP status only at the start of its text.
     let error = plan.as_ref().err().map(ToString::to_string).unwrap_or_default();
     let plan = plan.with_context(|| format!("cannot copy {server}"));
-    match error.get(..8) {
+    match error.get(.."HTTP 400".len()) {
         Some("HTTP 401" | "HTTP 403") => plan.remedy(
             "set INFLUX_USERNAME and INFLUX_PASSWORD to those of a user who may read the databases",
         ),
@@ -120,31 +133,32 @@ fn plan(source: &Server, selection: &Selection) -> anyhow::Result<Plan> {
     }
 }
 
-struct Server {
+struct InfluxServer {
     client: Client,
     is_quiet: bool,
 }
 
-impl Server {
-    fn new(url: &Url, args: &import::Args, is_quiet: bool) -> anyhow::Result<Self> {
-        let (server, ca_file) = (url.server.clone(), args.influxdb.ca_file.clone());
-        let options =
-            ClientOptions { server, ca_file, timeout: SILENCE_TIMEOUT, ..ClientOptions::default() };
-        // The variables of InfluxDB's own shell.
-        let given = |own: &Option<String>, name| {
-            own.clone().or(std::env::var(name).ok().filter(|it| !it.is_empty()))
-        };
-        let client =
-            match (given(&url.user, "INFLUX_USERNAME"), given(&url.password, "INFLUX_PASSWORD")) {
-                (None, None) => Client::new(options)?,
-                (user, password) => Client::new(options)?
-                    .with_password(&user.unwrap_or_default(), &password.unwrap_or_default()),
-            };
+impl InfluxServer {
+    fn new(url: &InfluxUrl, args: &import::Args, is_quiet: bool) -> anyhow::Result<Self> {
+        let mut client = Client::new(ClientOptions {
+            server: url.server.clone(),
+            ca_file: args.influxdb.ca_file.clone(),
+            timeout: SILENCE_TIMEOUT,
+            ..ClientOptions::default()
+        })?;
+
+        // These are the variables of InfluxDB's own shell.
+        let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
+        let user = url.user.clone().or_else(|| variable("INFLUX_USERNAME"));
+        let password = url.password.clone().or_else(|| variable("INFLUX_PASSWORD"));
+        if user.is_some() || password.is_some() {
+            client = client.with_password(&user.unwrap_or_default(), &password.unwrap_or_default());
+        }
         Ok(Self { client, is_quiet })
     }
 }
 
-impl Source for Server {
+impl Source for InfluxServer {
     fn query(
         &self,
         database: &str,
@@ -158,6 +172,7 @@ impl Source for Server {
         match self.client.influxql(statement, &parameters) {
             Ok(result) => Ok(Box::new(result)),
             Err(ClientError::Away { why, .. }) => {
+                // The client's advice names its own scheme, which this command does not take.
                 Err(CopyError::Unreachable(why.replace("write http://", "write influxdb://")))
             }
             Err(error) => Err(CopyError::Refused(error.to_string())),

@@ -1,37 +1,20 @@
-//! Prints the comparison at the end of a copy.
+//! Prints the comparison at the end of `tidewire import influxdb://…`.
+//!
+//! For each field, both InfluxDB (the source) and the recording give a [`Tally`]: the count and the
+//! sum of its values.
 
 use serde_json::{Value as Json, json};
-use tidewire_files::rows::influx::copy::{Compared, Copied, Tally};
+use tidewire_files::rows::influx::copy::{Compared, Copied, CopiedTable, Tally};
 use tidewire_store::Value;
 
 use crate::base::output::{self, count};
 
 pub fn print(copied: &Copied, server: &str) {
-    let fields =
-        || copied.tables.iter().flat_map(|it| it.fields.iter().map(move |field| (it, field)));
-    let rows = fields().map(|(table, field)| {
-        let result = match (&table.error, field.differs) {
-            (Some(_), _) => "INCOMPLETE",
-            (None, Some(_)) => "DIFFERS",
-            (None, None) if table.has_garbled_text => "not UTF-8",
-            (None, None) if field.is_only_counted => "only counted",
-            (None, None) => "equal",
-        };
-        let both = |shown: &dyn Fn(&Tally) -> String| match field.differs {
-            None => shown(&field.source),
-            Some(_) => format!("{}, here {}", shown(&field.source), shown(&field.recording)),
-        };
-        let (counts, sums) = (both(&|it| count(it.count)), both(&|it| shown_sum(it, field)));
-        vec![
-            table.name.clone(),
-            field.name.clone(),
-            field.kind.name().to_owned(),
-            counts,
-            sums,
-            result.to_owned(),
-        ]
-    });
-    if fields().next().is_some() {
+    let mut rows = Vec::new();
+    for table in &copied.tables {
+        rows.extend(table.fields.iter().map(|field| row(table, field)));
+    }
+    if !rows.is_empty() {
         output::print(&output::table(
             &["TABLE", "FIELD", "TYPE", ">COUNT", ">SUM", "RESULT"],
             rows,
@@ -39,24 +22,62 @@ pub fn print(copied: &Copied, server: &str) {
     }
     output::say(&format!(
         "{server}: {} copied, {} compared{}",
-        output::number(fetched(copied), "row"),
+        output::number(fetched_rows(copied), "row"),
         output::number(copied.tables.len() as u64, "table"),
         verdict(copied)
     ));
-    copied.notes.iter().for_each(|note| output::note(&output::plain(note)));
+    for note in &copied.notes {
+        output::note(&output::plain(note));
+    }
     for table in &copied.tables {
-        let first = table.fields.iter().filter_map(|field| field.differs).min();
-        let differs = first.map(|(first, last)| {
-            format!(
-                "it differs from InfluxDB, first between {} and {}. Was data deleted there, or written here only?",
-                output::time(first),
-                output::time(last)
-            )
-        });
-        if let Some(what) = table.error.as_ref().or(differs.as_ref()) {
-            output::note(&output::plain(&format!("error: {}: {what}", table.name)));
+        if let Some(problem) = problem(table) {
+            output::note(&output::plain(&format!("error: {}: {problem}", table.name)));
         }
     }
+}
+
+fn row(table: &CopiedTable, field: &Compared) -> Vec<String> {
+    let result = if table.error.is_some() {
+        "INCOMPLETE"
+    } else if field.differs.is_some() {
+        "DIFFERS"
+    } else if table.has_garbled_text {
+        "not UTF-8"
+    } else if field.is_only_counted {
+        "only counted"
+    } else {
+        "equal"
+    };
+    vec![
+        table.name.clone(),
+        field.name.clone(),
+        field.kind.name().to_owned(),
+        tally_cell(field, |tally| count(tally.count)),
+        tally_cell(field, |tally| shown_sum(tally, field)),
+        result.to_owned(),
+    ]
+}
+
+/// InfluxDB's figure, and the recording's too if the field differs.
+fn tally_cell(field: &Compared, figure: impl Fn(&Tally) -> String) -> String {
+    match field.differs {
+        None => figure(&field.source),
+        Some(_) => format!("{}, here {}", figure(&field.source), figure(&field.recording)),
+    }
+}
+
+/// Why a table is incomplete, or else where it first differs.
+fn problem(table: &CopiedTable) -> Option<String> {
+    if table.error.is_some() {
+        return table.error.clone();
+    }
+    let (first, last) = table.fields.iter().filter_map(|field| field.differs).min()?;
+    Some(format!(
+        "it differs from InfluxDB, first between {} and {}. Was data deleted there, or written \
+         here only?",
+        output::time(first),
+        output::time(last)
+    ))
 }
 
 fn verdict(copied: &Copied) -> &'static str {
@@ -70,27 +91,34 @@ fn verdict(copied: &Copied) -> &'static str {
 }
 
 pub fn json(copied: &Copied, server: &str) -> Json {
-    let field = |field: &Compared| {
-        let side = |tally: &Tally| json!({"count": tally.count, "sum": sum(tally, field)});
-        json!({
-            "field": field.name, "type": field.kind.name(), "equal": field.differs.is_none(),
-            "only_counted": field.is_only_counted,
-            "influxdb": side(&field.source), "tidewire": side(&field.recording),
-        })
-    };
     let tables = copied.tables.iter().map(|table| {
-        let fields: Vec<_> = table.fields.iter().map(field).collect();
+        let fields: Vec<_> = table.fields.iter().map(field_json).collect();
         json!({"table": table.name, "rows": table.rows, "error": table.error, "fields": fields})
     });
-    // A list, as for files.
+    // The output is a list, as that of an import of files is.
     json!([{
-        "file": server, "rows": fetched(copied), "equal": copied.is_equal(),
+        "file": server,
+        "rows": fetched_rows(copied),
+        "equal": copied.is_equal(),
         "verified": copied.is_verified(),
-        "tables": tables.collect::<Vec<_>>(), "notes": copied.notes,
+        "tables": tables.collect::<Vec<_>>(),
+        "notes": copied.notes,
     }])
 }
 
-fn fetched(copied: &Copied) -> u64 {
+fn field_json(field: &Compared) -> Json {
+    let side = |tally: &Tally| json!({"count": tally.count, "sum": sum(tally, field)});
+    json!({
+        "field": field.name,
+        "type": field.kind.name(),
+        "equal": field.differs.is_none(),
+        "only_counted": field.is_only_counted,
+        "influxdb": side(&field.source),
+        "tidewire": side(&field.recording),
+    })
+}
+
+fn fetched_rows(copied: &Copied) -> u64 {
     copied.tables.iter().map(|table| table.rows).sum()
 }
 
@@ -105,7 +133,7 @@ fn sum(tally: &Tally, field: &Compared) -> Json {
 
 fn shown_sum(tally: &Tally, field: &Compared) -> String {
     match tally.sum(field.kind) {
-        // Further digits depend on the order of the values.
+        // The sum is rounded to 12 digits, because further ones depend on the order of the values.
         Some(Value::Float(sum)) if field.differs.is_none() && sum.abs() < 1e12 => {
             format!("{:?}", format!("{sum:.11e}").parse().unwrap_or(sum))
         }

@@ -8,14 +8,16 @@ use tidewire_replay::{Command, Controls};
 
 use crate::cli::recording::keyboard::Keyboard;
 
-pub const HELP: &str = "space: pause; up, down: rate; left, right: 5 s, PgUp, PgDn: 1 min; in a pause s or right: next sample";
+pub const HELP: &str = "space: pause; up, down: rate; left, right: 5 s, PgUp, PgDn: 1 min; in a \
+     pause s or right: next sample";
 
-/// A tenth faster or slower.
+/// The up and down keys make the replay a tenth faster or slower.
 const RATE_FACTOR: f64 = 1.1;
 const ARROW_SEEK_S: f64 = 5.0;
 const PAGE_SEEK_S: f64 = 60.0;
 
-/// `None` if standard input is not a terminal. `paused` mirrors the state of the replay.
+/// Sends a command to `controls` for each key, or returns `None` if standard input is not a
+/// terminal. The caller keeps `paused` up to date, because the right arrow steps in a pause.
 pub fn read(controls: Controls, paused: Arc<AtomicBool>) -> anyhow::Result<Option<Keyboard>> {
     Keyboard::new(move |key| {
         if let Some(command) = command(key, &paused) {

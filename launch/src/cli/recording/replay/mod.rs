@@ -1,4 +1,8 @@
-//! `tidewire replay`: a recording back onto the bus, with the option names of `ros2 bag play`.
+//! `tidewire replay`: plays a recording back onto the bus, with the option names of `ros2 bag
+//! play`.
+//!
+//! The crate `tidewire-replay` plays. This file builds its options, connects the keyboard, and
+//! prints the progress and the summary.
 
 mod keys;
 mod ros;
@@ -9,12 +13,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use tidewire_qos::names::ROS_CLOCK;
 use tidewire_replay::{
-    Controls, Progress as Now, Remap, ReplayError, ReplayOptions, RunOptions, Summary,
+    Controls, Progress as PlayerState, Remap, ReplayError, ReplayOptions, RunOptions, Summary,
 };
 
-use super::import_cache;
 use super::period::Period;
-use crate::base::{Activity, Bus, Progress, Stop, Usage, error, output};
+use super::{import_cache, keyboard};
+use crate::base::{Activity, Bus, Progress, Usage, error, output};
 use crate::cli::bus::ros::Names;
 use crate::kinds::replay;
 
@@ -61,37 +65,34 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         ))
         .into());
     }
-    let (controls, paused) =
-        (Controls::default(), Arc::new(AtomicBool::new(args.params.start_paused)));
+    let controls = Controls::default();
     let options = options(args, &controls, json)?;
     let bus = ros::bus(&args.bus, &options)?;
-    let keyboard = match args.disable_keyboard_controls {
-        true => None,
-        false => keys::read(controls.clone(), paused.clone())?,
+
+    let paused = Arc::new(AtomicBool::new(args.params.start_paused));
+    let keyboard = if args.disable_keyboard_controls {
+        None
+    } else {
+        keys::read(controls.clone(), paused.clone())?
     };
-    let can_resume = keyboard.is_some() || args.params.control.is_some() || args.names.ros;
-    if args.params.start_paused && !can_resume {
-        let text = "--start-paused: playback could never resume, as there is no keyboard input; add --control TOPIC";
-        return Err(Usage(text.to_owned()).into());
-    }
-    if args.params.clock.is_none() && args.params.clock_topic != ROS_CLOCK {
-        output::note("--clock-topic does nothing without --clock");
-    }
-    let stop = keyboard.as_ref().map_or_else(Stop::at_keyboard, |keys| Ok(keys.stop()))?;
+    check_controls(args, keyboard.is_some())?;
+    let stop = keyboard::stop_flag(keyboard.as_ref())?;
+
     let participant = bus.participant("replay")?;
     let dirs: Vec<_> = args.dirs().iter().map(|dir| dir.to_string_lossy()).collect();
     Activity::new(format!("replaying {} into domain {}", dirs.join(", "), bus.domain))
         .ending((!args.params.r#loop).then_some("at the end"))
         .announce();
-    let mut line = Progress::new(json);
+    let mut progress = Progress::new(json);
     if keyboard.is_some() && !json {
         output::note(keys::HELP);
-        line = line.quick();
+        progress = progress.quick();
     }
+
     let run_options = run_options(args);
-    let on_progress = &mut |now: Now| {
-        paused.store(now.paused, Ordering::Relaxed);
-        line.show(|| status_line(&now));
+    let on_progress = &mut |state: PlayerState| {
+        paused.store(state.paused, Ordering::Relaxed);
+        progress.show(|| status_line(&state));
     };
     let outcome = tidewire_replay::run_with_options(
         &participant,
@@ -101,21 +102,42 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         on_progress,
     );
     drop(keyboard);
-    line.clear();
+    progress.clear();
+
     let summary = outcome.map_err(|error| match error {
         ReplayError::Option { .. } => anyhow::Error::from(Usage(error.to_string())),
         other => other.into(),
     })?;
     if json {
         output::json(&summary)?;
-        return left_out(&summary, args);
+    } else {
+        print_summary(&summary);
     }
-    let rows = summary.topics.iter().map(|t| {
+    fail_if_damaged(&summary, args)
+}
+
+/// Refuses a pause that nothing could end, and warns of a clock topic without a clock.
+fn check_controls(args: &Args, has_keyboard: bool) -> Result<(), Usage> {
+    // With `--ros`, a node can resume the replay through a service.
+    let can_resume = has_keyboard || args.params.control.is_some() || args.names.ros;
+    if args.params.start_paused && !can_resume {
+        let text = "--start-paused: playback could never resume, as there is no keyboard input; \
+             add --control TOPIC";
+        return Err(Usage(text.to_owned()));
+    }
+    if args.params.clock.is_none() && args.params.clock_topic != ROS_CLOCK {
+        output::note("--clock-topic does nothing without --clock");
+    }
+    Ok(())
+}
+
+fn print_summary(summary: &Summary) {
+    let rows = summary.topics.iter().map(|topic| {
         vec![
-            t.topic.clone(),
-            output::count(t.samples),
-            output::bytes(t.bytes),
-            t.readers.to_string(),
+            topic.topic.clone(),
+            output::count(topic.samples),
+            output::bytes(topic.bytes),
+            topic.readers.to_string(),
         ]
     });
     output::print(&output::table(&["TOPIC", ">SAMPLES", ">PAYLOAD", ">READERS"], rows));
@@ -123,23 +145,17 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         "{} samples in {:.1} s{}{}",
         output::count(summary.samples),
         summary.elapsed_ns as f64 / 1e9,
-        timing(&summary),
+        timing(summary),
         if summary.acknowledged { "" } else { "; not all RELIABLE readers acknowledged in time" },
     ));
-    left_out(&summary, args)
 }
 
 fn options(args: &Args, controls: &Controls, json: bool) -> anyhow::Result<ReplayOptions> {
-    let remap: Result<Vec<Remap>, String> =
-        args.params.remap.iter().map(|text| text.parse()).collect();
     let dirs = args.dirs().iter().map(|dir| import_cache::folder(dir, json));
     let mut dirs = dirs.collect::<anyhow::Result<Vec<_>>>()?.into_iter();
     let (from, to) = args.period.range.times()?;
     let on_bus = |names: &[String]| names.iter().map(|name| args.names.on_bus(name)).collect();
-    let mut remap = remap.map_err(Usage)?;
-    for Remap { from, to } in &mut remap {
-        (*from, *to) = (args.names.on_bus(from), args.names.on_bus(to));
-    }
+
     Ok(ReplayOptions {
         from,
         to,
@@ -153,7 +169,7 @@ fn options(args: &Args, controls: &Controls, json: bool) -> anyhow::Result<Repla
         topics: on_bus(&args.params.topics),
         regex: args.params.regex.clone(),
         exclude: on_bus(&args.params.exclude),
-        remap,
+        remap: remaps(args)?,
         qos: args.bus.qos.clone(),
         qos_profile_overrides_path: args.params.qos_profile_overrides_path.clone(),
         keep_timestamps: args.params.keep_timestamps,
@@ -168,6 +184,16 @@ fn options(args: &Args, controls: &Controls, json: bool) -> anyhow::Result<Repla
     })
 }
 
+/// The values of `--remap`, with both topics under their names on the bus.
+fn remaps(args: &Args) -> Result<Vec<Remap>, Usage> {
+    let mut remaps = Vec::new();
+    for text in &args.params.remap {
+        let Remap { from, to } = text.parse().map_err(Usage)?;
+        remaps.push(Remap { from: args.names.on_bus(&from), to: args.names.on_bus(&to) });
+    }
+    Ok(remaps)
+}
+
 fn run_options(args: &Args) -> RunOptions {
     let mut options = RunOptions::default();
     options.reach = replay::reach(args.params.local);
@@ -177,27 +203,27 @@ fn run_options(args: &Args) -> RunOptions {
     options
 }
 
-fn status_line(now: &Now) -> String {
+fn status_line(state: &PlayerState) -> String {
     format!(
         "{:.1} of {:.1} s  x{:.2}  {}  {} samples, {:.0}/s",
-        now.position_ns as f64 / 1e9,
-        now.duration_ns as f64 / 1e9,
-        now.rate,
-        if now.paused { "paused" } else { "plays" },
-        output::count(now.samples),
-        now.samples_per_s,
+        state.position_ns as f64 / 1e9,
+        state.duration_ns as f64 / 1e9,
+        state.rate,
+        if state.paused { "paused" } else { "plays" },
+        output::count(state.samples),
+        state.samples_per_s,
     )
 }
 
-/// The timing error of the samples.
+/// The part of the summary that says how far samples were off their schedule, if that is known.
 fn timing(summary: &Summary) -> String {
-    let all = (summary.timing_us_p50, summary.timing_us_p99, summary.timing_us_max);
-    let (Some(p50), Some(p99), Some(max)) = all else { return String::new() };
+    let errors_us = (summary.timing_us_p50, summary.timing_us_p99, summary.timing_us_max);
+    let (Some(p50), Some(p99), Some(max)) = errors_us else { return String::new() };
     let [p50, p99, max] = [p50, p99, max].map(output::micros);
     format!(", timing error p50 {p50}, p99 {p99}, max {max}")
 }
 
-fn left_out(summary: &Summary, args: &Args) -> anyhow::Result<()> {
+fn fail_if_damaged(summary: &Summary, args: &Args) -> anyhow::Result<()> {
     let first = args.dirs().first().map(PathBuf::as_path);
     error::left_out(summary.damaged, first.unwrap_or_else(|| Path::new("")))
 }

@@ -1,8 +1,11 @@
-//! Reads files and pipes, also compressed ones, in chunks of whole lines.
+//! Reads the input of `tidewire write`, also compressed, in chunks of whole lines of line protocol.
+//!
+//! A thread reads ahead while the command sends. A quoted string may hold line feeds, so the ends
+//! of lines are found by [`Search`], which knows the quoting.
 
 use std::fs::File;
 use std::io::Read;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
@@ -15,126 +18,148 @@ const MAX_CHUNK_BYTES: usize = 1 << 20;
 /// A longer line has an unclosed quote.
 const MAX_LINE_BYTES: usize = 16 << 20;
 
+/// The thread reads at most this many chunks ahead.
+const READ_AHEAD_CHUNKS: usize = 4;
+
 /// Chunks that a thread reads ahead.
-pub struct Chunks {
-    read: Receiver<anyhow::Result<Chunk>>,
+pub struct ChunkReader {
+    receiver: Receiver<anyhow::Result<Chunk>>,
     /// The chunk after the last one, if it could not be merged with it.
-    next: Option<anyhow::Result<Chunk>>,
+    held_back: Option<anyhow::Result<Chunk>>,
 }
 
 /// Whole lines of one source.
 pub struct Chunk {
-    /// The file's name.
+    /// The file's name. Two chunks are of the same input if these are the same allocation.
     pub source: Arc<str>,
     /// The number of the first line, from 1.
     pub line: u64,
     pub bytes: Vec<u8>,
 }
 
-type Source = (Arc<str>, Box<dyn Read + Send>);
+/// A file, or standard input.
+struct NamedInput {
+    name: Arc<str>,
+    reader: Box<dyn Read + Send>,
+}
 
-impl Chunks {
+impl NamedInput {
+    fn standard() -> Self {
+        Self { name: "standard input".into(), reader: Box::new(std::io::stdin()) }
+    }
+
+    fn open(path: &Path) -> anyhow::Result<Self> {
+        if path.as_os_str() == "-" {
+            return Ok(Self::standard());
+        }
+        let name = path.display().to_string();
+        let file = File::open(path).with_context(|| format!("cannot read {name}"))?;
+        Ok(Self { name: name.into(), reader: Box::new(file) })
+    }
+}
+
+impl ChunkReader {
     /// Opens all files before anything is read; `-` or none is standard input.
     pub fn open(files: &[PathBuf]) -> anyhow::Result<Self> {
-        let stdin = || -> Source { ("standard input".into(), Box::new(std::io::stdin())) };
-        let mut sources: Vec<Source> = Vec::new();
-        for path in files {
-            sources.push(if path.as_os_str() == "-" {
-                stdin()
-            } else {
-                let name = path.display().to_string();
-                let file = File::open(path).with_context(|| format!("cannot read {name}"))?;
-                (name.into(), Box::new(file))
-            });
+        let mut inputs =
+            files.iter().map(|path| NamedInput::open(path)).collect::<anyhow::Result<Vec<_>>>()?;
+        if inputs.is_empty() {
+            inputs.push(NamedInput::standard());
         }
-        if files.is_empty() {
-            sources.push(stdin());
-        }
-        let (send, read) = sync_channel(4);
+
+        let (sender, receiver) = sync_channel(READ_AHEAD_CHUNKS);
         std::thread::Builder::new().name("read lines".into()).spawn(move || {
-            for source in sources {
-                if lines(source, &send).is_none() {
+            for input in inputs {
+                let name = input.name.clone();
+                if let Err(error) = send_lines(input, &sender) {
+                    // If the error is that the receiver is gone, this is lost too.
+                    let _ = sender.send(Err(error.context(format!("cannot read {name}"))));
                     return;
                 }
             }
         })?;
-        Ok(Self { read, next: None })
+        Ok(Self { receiver, held_back: None })
     }
 
     /// The next lines; waits for the first of them.
     pub fn next(&mut self) -> anyhow::Result<Option<Chunk>> {
-        let first = self.next.take().or_else(|| self.read.recv().ok());
-        let Some(mut text) = first.transpose()? else { return Ok(None) };
-        while text.bytes.len() < MAX_CHUNK_BYTES
-            && let Ok(more) = self.read.try_recv()
+        let first = self.held_back.take().or_else(|| self.receiver.recv().ok());
+        let Some(mut chunk) = first.transpose()? else { return Ok(None) };
+        while chunk.bytes.len() < MAX_CHUNK_BYTES
+            && let Ok(more) = self.receiver.try_recv()
         {
             match more {
-                Ok(more) if Arc::ptr_eq(&more.source, &text.source) => {
-                    text.bytes.extend_from_slice(&more.bytes);
+                Ok(more) if Arc::ptr_eq(&more.source, &chunk.source) => {
+                    chunk.bytes.extend_from_slice(&more.bytes);
                 }
                 other => {
-                    self.next = Some(other);
+                    self.held_back = Some(other);
                     break;
                 }
             }
         }
-        Ok(Some(text))
+        Ok(Some(chunk))
     }
 }
 
-/// Sends whole lines until the source ends; `None` if reading failed or the receiver is gone.
-fn lines((name, source): Source, send: &SyncSender<anyhow::Result<Chunk>>) -> Option<()> {
-    let fail = |error: std::io::Error| {
-        let _ = send.send(Err(anyhow::Error::from(error).context(format!("cannot read {name}"))));
-    };
-    let mut source = tidewire_text::unpack(source).map_err(fail).ok()?;
-    let (mut bytes, mut buffer, mut search) = (Vec::new(), vec![0; READ_BYTES], Search::default());
+/// Sends whole lines until the input ends. Fails if it cannot be read, or the receiver is gone.
+fn send_lines(input: NamedInput, sender: &SyncSender<anyhow::Result<Chunk>>) -> anyhow::Result<()> {
+    let mut reader = tidewire_text::unpack(input.reader)?;
+    let mut buffer = vec![0; READ_BYTES];
+    let mut pending = Vec::new();
+    let mut search = Search::default();
     let mut line = 1;
-    let mut hand_on = |bytes: Vec<u8>| {
-        let feeds = bytes.iter().filter(|byte| **byte == b'\n').count() as u64;
-        let text = Chunk { source: name.clone(), line, bytes };
-        line += feeds;
-        send.send(Ok(text)).ok()
-    };
     loop {
-        let read = match source.read(&mut buffer) {
-            Ok(read) => read,
+        let length = match reader.read(&mut buffer) {
+            Ok(0) => break,
+            Ok(length) => length,
             Err(error) if error.kind() == std::io::ErrorKind::Interrupted => continue,
-            Err(error) => {
-                fail(error);
-                return None;
-            }
+            Err(error) => return Err(error.into()),
         };
-        bytes.extend_from_slice(&buffer[..read]);
-        if read == 0 {
-            // The next file begins with a line of its own.
-            if !bytes.is_empty() {
-                bytes.push(b'\n');
-                hand_on(bytes)?;
-            }
-            return Some(());
-        }
-        let mut end = 0;
-        while let Found::Whole(length) = search.line(&bytes[end..], MAX_LINE_BYTES, false) {
-            end += length + 1;
-            search = Search::default();
-        }
-        // The server rejects the overlong line.
-        if bytes.len() - end > MAX_LINE_BYTES {
-            end = bytes.len();
-            search = Search::default();
-        }
-        let rest = bytes.split_off(end);
-        let whole = std::mem::replace(&mut bytes, rest);
-        if !whole.is_empty() {
-            hand_on(whole)?;
+        pending.extend_from_slice(&buffer[..length]);
+
+        let bytes = take_whole_lines(&mut pending, &mut search);
+        if !bytes.is_empty() {
+            let line_count = count_line_feeds(&bytes);
+            sender.send(Ok(Chunk { source: input.name.clone(), line, bytes }))?;
+            line += line_count;
         }
     }
+
+    // The last line gets its line feed, so that the next file begins with a line of its own.
+    if !pending.is_empty() {
+        pending.push(b'\n');
+        sender.send(Ok(Chunk { source: input.name, line, bytes: pending }))?;
+    }
+    Ok(())
+}
+
+/// Removes the whole lines from the front of `pending`. `search` keeps its place in the incomplete
+/// line that stays.
+fn take_whole_lines(pending: &mut Vec<u8>, search: &mut Search) -> Vec<u8> {
+    let mut end = 0;
+    while let Found::Whole(length) = search.line(&pending[end..], MAX_LINE_BYTES, false) {
+        end += length + 1;
+        *search = Search::default();
+    }
+    // An overlong line is passed on as it is, and the server rejects it.
+    if pending.len() - end > MAX_LINE_BYTES {
+        end = pending.len();
+        *search = Search::default();
+    }
+    let incomplete = pending.split_off(end);
+    std::mem::replace(pending, incomplete)
+}
+
+pub fn count_line_feeds(bytes: &[u8]) -> u64 {
+    bytes.iter().filter(|byte| **byte == b'\n').count() as u64
 }
 
 /// Splits whole lines into pieces of at most `max_bytes`, unless a single line is longer.
 pub fn pieces(text: &[u8], max_bytes: usize) -> Vec<&[u8]> {
-    let (mut pieces, mut start, mut end) = (Vec::new(), 0, 0);
+    let mut pieces = Vec::new();
+    let mut start = 0;
+    let mut end = 0;
     while end < text.len() {
         let length = match Search::default().line(&text[end..], MAX_LINE_BYTES, true) {
             Found::Whole(length) => (length + 1).min(text.len() - end),
@@ -157,7 +182,8 @@ mod tests {
     #[test]
     fn pieces_are_whole_lines() {
         let text = b"a f=1\nb f=\"two\nlines\"\nc f=1\nd f=1\n";
-        let cut = |max_bytes| pieces(text, max_bytes).iter().map(|it| it.len()).collect::<Vec<_>>();
+        let cut =
+            |max_bytes| pieces(text, max_bytes).iter().map(|piece| piece.len()).collect::<Vec<_>>();
         assert_eq!(cut(100), [text.len()]);
         assert_eq!(cut(1), [6, 16, 6, 6]);
         assert_eq!(cut(12), [6, 16, 12]);
@@ -179,7 +205,9 @@ mod tests {
         let ends = ["a f=1\n", "lines\"\n", "g=1 5\n", "\n\n", "d f=1\n"];
         for size in 1..text.len() {
             let (send, read) = sync_channel(100);
-            lines(("test".into(), Box::new(Slow(text.into(), size))), &send).unwrap();
+            let input =
+                NamedInput { name: "test".into(), reader: Box::new(Slow(text.into(), size)) };
+            send_lines(input, &send).unwrap();
             drop(send);
             let mut feeds = 0;
             let input: Vec<_> = (read.iter().map(Result::unwrap))

@@ -1,4 +1,8 @@
-//! `tidewire write`: line protocol from files or standard input to a server.
+//! `tidewire write`: sends line protocol from files or standard input to a server.
+//!
+//! The lines go directly, or with `--buffer` through a folder in which they wait while the server
+//! is unreachable. An export of InfluxDB names the database and retention policy of its lines,
+//! their [`Context`]; that of other input is empty.
 
 mod chunks;
 mod exports;
@@ -14,8 +18,8 @@ use tidewire_line::export::Context;
 use crate::base::{Activity, AlreadyReported, Progress, Remedy, output, time};
 use crate::kinds::ingress::Precision;
 use crate::kinds::ingress::upstream::{Sending, Upstream};
-use chunks::Chunks;
-use exports::Exports;
+use chunks::ChunkReader;
+use exports::PointReader;
 
 const MAX_REPORTED_ERRORS: usize = 100;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -46,41 +50,52 @@ pub struct Args {
 }
 
 #[derive(Debug, Default)]
-struct Outcome {
+struct LineCounts {
     stored: u64,
     refused: u64,
+    /// The lines that are still in the buffer.
     waiting: u64,
-    /// Because the buffer was full.
+    /// The lines that were dropped because the buffer was full.
     dropped: u64,
 }
 
 /// Sends all lines, and reports those that were not stored.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let upstream = Upstream { server: args.server.clone(), sending: args.sending.clone() };
-    let input = Chunks::open(&args.files)?;
+    let input = ChunkReader::open(&args.files)?;
     let names: Vec<_> = args.files.iter().map(|file| file.to_string_lossy()).collect();
     let names = names.join(", ");
     let source = if matches!(&*names, "" | "-") { "standard input" } else { &names };
     Activity::new(format!("sending {source} to {}", args.server))
         .ending(Some("at the end"))
         .announce();
+
     let mut progress = Progress::new(json);
     let outcome = match &upstream.sending.buffer {
-        Some(dir) => through_buffer(args, &upstream, dir, input, &mut progress),
-        None => at_once(args, &upstream, input, &mut progress),
+        Some(dir) => send_through_buffer(args, &upstream, dir, input, &mut progress),
+        None => send_directly(args, &upstream, input, &mut progress),
     };
     progress.clear();
-    let Outcome { stored, refused, waiting, dropped } = outcome?;
+    report(outcome?, &upstream, json)
+}
+
+/// Prints the counts, and fails unless all lines are stored.
+fn report(counts: LineCounts, upstream: &Upstream, json: bool) -> anyhow::Result<()> {
+    let LineCounts { stored, refused, waiting, dropped } = counts;
     let server = &upstream.server;
     if json {
         let counts = json!({
-            "server": server, "stored": stored, "refused": refused, "waiting": waiting,
+            "server": server,
+            "stored": stored,
+            "refused": refused,
+            "waiting": waiting,
             "dropped": dropped,
         });
         output::json(&counts)?;
     } else {
         output::say(&format!("{} written to {server}", output::number(stored, "line")));
     }
+
     if refused > 0 {
         output::note(&format!("error: {} refused", output::number(refused, "line")));
     }
@@ -88,7 +103,9 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         let lines = output::number(dropped, "line");
         output::note(&format!("error: {lines} dropped, the oldest, as the folder was full"));
     }
-    if let Some(dir) = upstream.sending.buffer.as_ref().filter(|_| waiting > 0) {
+    if waiting > 0
+        && let Some(dir) = &upstream.sending.buffer
+    {
         let dir = dir.display();
         return Err(anyhow!("{} wait in {dir}", output::number(waiting, "line"))).remedy(format!(
             "send them later: tidewire write /dev/null --buffer {dir} {}",
@@ -99,38 +116,45 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
 }
 
 /// Each chunk is stored before the next is sent.
-fn at_once(
+fn send_directly(
     args: &Args,
     upstream: &Upstream,
-    input: Chunks,
+    input: ChunkReader,
     progress: &mut Progress,
-) -> anyhow::Result<Outcome> {
+) -> anyhow::Result<LineCounts> {
     let mut client = upstream.client(args.precision.into(), args.timeout)?;
-    let (mut outcome, mut reported) = (Outcome::default(), 0);
-    let (mut input, mut destination) = (Exports::new(input, &upstream.sending), Context::default());
-    while let Some((text, context)) = input.next()? {
+    let mut input = PointReader::new(input, &upstream.sending);
+    let mut destination = Context::default();
+    let mut counts = LineCounts::default();
+    let mut reported_errors = 0;
+    while let Some((chunk, context)) = input.next()? {
         if context != destination {
             input.create_databases(&client);
             client = client_for(args, upstream, &context)?;
             destination = context;
         }
-        let written = client.write(&text.bytes).remedy(format!(
-            "{} were stored before; with --buffer DIR the others wait until the server accepts them",
-            output::number(outcome.stored, "line")
+
+        let written = client.write(&chunk.bytes).remedy(format!(
+            "{} were stored before; with --buffer DIR the others wait until the server accepts \
+             them",
+            output::number(counts.stored, "line")
         ))?;
-        for error in written.mistakes.iter().take(MAX_REPORTED_ERRORS - reported) {
+        for error in written.mistakes.iter().take(MAX_REPORTED_ERRORS - reported_errors) {
             progress.clear();
-            let (source, reason) = (&text.source, &error.reason);
-            let line = error.line.map(|line| format!(":{}", text.line + line - 1));
-            output::note(&format!("{source}{}: {reason}", line.unwrap_or_default()));
-            reported += 1;
+            // The server counts the lines of the request, from 1.
+            let line =
+                error.line.map(|line| format!(":{}", chunk.line + line - 1)).unwrap_or_default();
+            output::note(&format!("{}{line}: {}", chunk.source, error.reason));
+            reported_errors += 1;
         }
-        outcome.stored += written.stored;
-        outcome.refused += written.refused;
-        progress.show(|| format!("{} written", output::number(outcome.stored, "line")));
+        counts.stored += written.stored;
+        counts.refused += written.refused;
+        progress.show(|| format!("{} written", output::number(counts.stored, "line")));
     }
+
+    // An export may also declare databases that get no points.
     input.create_databases(&client);
-    Ok(outcome)
+    Ok(counts)
 }
 
 fn client_for(args: &Args, upstream: &Upstream, context: &Context) -> anyhow::Result<Client> {
@@ -143,68 +167,75 @@ fn client_for(args: &Args, upstream: &Upstream, context: &Context) -> anyhow::Re
 }
 
 /// Appends to the disk buffer, which sends in the background.
-fn through_buffer(
+fn send_through_buffer(
     args: &Args,
     upstream: &Upstream,
     dir: &Path,
-    input: Chunks,
+    input: ChunkReader,
     progress: &mut Progress,
-) -> anyhow::Result<Outcome> {
+) -> anyhow::Result<LineCounts> {
     let buffer = upstream.open(dir, args.precision.into())?;
     let max_bytes = upstream.piece();
-    let (mut input, mut first) = (Exports::new(input, &upstream.sending), None);
-    while let Some((text, context)) = input.next()? {
+    let mut input = PointReader::new(input, &upstream.sending);
+    let mut first_context = None;
+    while let Some((chunk, context)) = input.next()? {
+        // A buffer has one destination. So an export fits only with `--db`, and with one context.
+        let first_context = first_context.get_or_insert_with(|| context.clone());
         let is_named = context != Context::default() && upstream.sending.db.is_none();
-        if is_named || *first.get_or_insert_with(|| context.clone()) != context {
+        if is_named || *first_context != context {
             buffer.close(Duration::ZERO)?;
             return Err(anyhow!(
                 "{}:{}: an export names its databases and retention policies, and a buffer has one",
-                text.source,
-                text.line
+                chunk.source,
+                chunk.line
             ))
             .remedy("send it without --buffer");
         }
-        for piece in chunks::pieces(&text.bytes, max_bytes) {
-            loop {
-                match buffer.push(piece) {
-                    Err(full) if full.is_full() && is_sending(&buffer, args.timeout) => {
-                        std::thread::sleep(POLL_INTERVAL);
-                    }
-                    taken => break taken?,
+        for piece in chunks::pieces(&chunk.bytes, max_bytes) {
+            while let Err(error) = buffer.push(piece) {
+                // A full buffer gets room again as long as the server takes lines.
+                if !(error.is_full() && is_sending(&buffer, args.timeout)) {
+                    return Err(error.into());
                 }
+                std::thread::sleep(POLL_INTERVAL);
                 progress.show(|| upstream.note(&buffer.status()));
             }
         }
         progress.show(|| upstream.note(&buffer.status()));
     }
+
     buffer.sync()?;
     while is_sending(&buffer, args.timeout) {
         progress.show(|| upstream.note(&buffer.status()));
         std::thread::sleep(POLL_INTERVAL);
     }
     let status = buffer.close(Duration::ZERO)?;
-    let Status { sent_lines, refused_lines, waiting_lines, dropped_lines, .. } = status;
-    let Status { last_refusal, away, .. } = status;
     progress.clear();
-    if let Some(reason) = last_refusal {
+    Ok(report_buffer(status, upstream, dir))
+}
+
+/// Says why a closed buffer has not sent everything, and returns its counts.
+fn report_buffer(status: Status, upstream: &Upstream, dir: &Path) -> LineCounts {
+    if let Some(reason) = status.last_refusal {
         output::note(&format!("refused: {reason}"));
         output::note(&format!("{} has the lines", dir.join("refused.txt").display()));
     }
-    if let Some(away) = away {
+    if let Some(away) = status.away {
         output::note(&format!("{}: {}", upstream.server, away.why));
     }
-    Ok(Outcome {
-        stored: sent_lines,
-        refused: refused_lines,
-        waiting: waiting_lines,
-        dropped: dropped_lines,
-    })
+    LineCounts {
+        stored: status.sent_lines,
+        refused: status.refused_lines,
+        waiting: status.waiting_lines,
+        dropped: status.dropped_lines,
+    }
 }
 
 /// Whether lines wait, and the server may still take them.
 fn is_sending(buffer: &Buffer, timeout: Duration) -> bool {
     let status = buffer.status();
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    let away = |since: i64| now.saturating_sub(Duration::from_nanos(since.unsigned_abs()));
-    status.waiting_lines > 0 && status.away.is_none_or(|it| away(it.since) < timeout)
+    let time_since =
+        |time_ns: i64| now.saturating_sub(Duration::from_nanos(time_ns.unsigned_abs()));
+    status.waiting_lines > 0 && status.away.is_none_or(|outage| time_since(outage.since) < timeout)
 }

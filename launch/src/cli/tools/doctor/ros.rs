@@ -1,4 +1,5 @@
-//! Checks the variables of ROS 2: whom a command with `--ros` would reach, or why it would stop.
+//! The check of `tidewire doctor` for the environment variables of ROS 2: which hosts a command
+//! with `--ros` would reach, or why it would refuse to start.
 
 use tidewire_bus::{BusError, Participant};
 use tidewire_qos::Security;
@@ -16,24 +17,29 @@ pub fn settings(bus: &Bus) -> Check {
         Ok(choices) => choices,
         Err(error) => {
             let found = format!("not checked: {error:#}");
-            return Check::new(NAME, Verdict::Warn, found, "correct --qos or --dds");
+            return Check::warn(NAME, found, "correct --qos or --dds");
         }
     };
-    let domain = match settings.domain() {
-        _ if bus.domain_source.is_named => bus.domain,
-        Ok(domain) => domain.unwrap_or(bus.domain),
-        Err(error) => return stops(&error),
+    // `--domain` overrides ROS_DOMAIN_ID, even an invalid one.
+    let domain = if bus.domain_source.is_named {
+        bus.domain
+    } else {
+        match settings.domain() {
+            Ok(domain) => domain.unwrap_or(bus.domain),
+            Err(error) => return unusable_settings(&error),
+        }
     };
     let resolved = match settings.resolve(choices) {
         Ok(resolved) => resolved,
-        Err(error) => return stops(&error),
+        Err(error) => return unusable_settings(&error),
     };
     if let Some(security) = &resolved.scope.security
         && let Err(error) = try_credentials(domain, security)
     {
         let remedy = "correct the enclave, or choose another with ROS_SECURITY_ENCLAVE_OVERRIDE";
-        return Check::new(NAME, Verdict::Warn, format!("--ros stops: {error}"), remedy);
+        return Check::warn(NAME, format!("--ros stops: {error}"), remedy);
     }
+
     let variables =
         if settings.is_empty() { "no variable is set".into() } else { settings.to_string() };
     let mut found =
@@ -45,10 +51,11 @@ pub fn settings(bus: &Bus) -> Check {
     Check::new(NAME, verdict, found, "correct or unset the variable, unless this is intended")
 }
 
-fn stops(error: &SettingsError) -> Check {
-    Check::new(NAME, Verdict::Warn, format!("--ros stops: {error}"), error.remedy())
+fn unusable_settings(error: &SettingsError) -> Check {
+    Check::warn(NAME, format!("--ros stops: {error}"), error.remedy())
 }
 
+/// Creates a participant on the loopback interface, to learn whether DDS Security accepts the keys.
 fn try_credentials(domain: u16, security: &Security) -> Result<(), BusError> {
     let builder = Participant::builder().domain(domain).name("doctor").loopback_only();
     builder.security(security.clone()).build().map(drop)

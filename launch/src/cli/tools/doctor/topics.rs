@@ -1,11 +1,12 @@
-//! Checks that durable topics have a durability service.
+//! The check of `tidewire doctor` for durable topics. They need a *durability service*, which keeps
+//! their samples for late readers after the writers have gone.
 
 use std::time::Duration;
 
 use tidewire_bus::{TopicInfo, why};
 use tidewire_qos::Durability;
 
-use super::{Check, Verdict};
+use super::Check;
 use crate::base::{Bus, Stop};
 use crate::cli::bus::topic::discovery;
 
@@ -13,7 +14,7 @@ const DISCOVERY_TIME: Duration = Duration::from_secs(3);
 const MAX_NAMED_TOPICS: usize = 5;
 
 /// The highest durability that is offered or requested.
-fn requested_durability(topic: &TopicInfo) -> Durability {
+fn highest_durability(topic: &TopicInfo) -> Durability {
     let endpoints = topic.writers.iter().chain(&topic.readers);
     endpoints.map(|endpoint| endpoint.qos.durability).max().unwrap_or_default()
 }
@@ -28,39 +29,41 @@ pub fn durability(bus: &Bus) -> anyhow::Result<Check> {
             let found = format!("not checked: {error:#}");
             let remedy =
                 "see the reason above; `--domain`, `--interface` and `--qos` say what to join";
-            return Ok(Check::new(name, Verdict::Warn, found, remedy));
+            return Ok(Check::warn(name, found, remedy));
         }
     };
-    let topics = discovery::looked(&participant, DISCOVERY_TIME, &stop);
+
+    let topics = discovery::topics_after(&participant, DISCOVERY_TIME, &stop);
     let domain = bus.domain;
     let durable: Vec<_> = topics
         .iter()
-        .filter(|topic| requested_durability(topic) > Durability::TransientLocal)
+        .filter(|topic| highest_durability(topic) > Durability::TransientLocal)
         .collect();
     if durable.is_empty() {
         let found = format!("no topic of domain {domain} is TRANSIENT or PERSISTENT");
-        return Ok(Check::new(name, Verdict::Ok, found, ""));
+        return Ok(Check::ok(name, found));
     }
-    let mut names: Vec<_> = durable
+
+    let names = list_names(&durable);
+    let unserved = durable.iter().any(|topic| why::unserved(&participant, topic).is_some());
+    if unserved {
+        let found = format!("domain {domain} has no durability service, which {names} need");
+        let remedy =
+            "late readers get at most the history of live writers: run `tidewire record --durable`";
+        return Ok(Check::warn(name, found, remedy));
+    }
+    Ok(Check::ok(name, format!("domain {domain} has a durability service for {names}")))
+}
+
+/// Names the first few topics with their durability, and counts the rest.
+fn list_names(topics: &[&TopicInfo]) -> String {
+    let mut names: Vec<_> = topics
         .iter()
         .take(MAX_NAMED_TOPICS)
-        .map(|topic| format!("`{}` ({})", topic.name, requested_durability(topic)))
+        .map(|topic| format!("`{}` ({})", topic.name, highest_durability(topic)))
         .collect();
-    if durable.len() > MAX_NAMED_TOPICS {
-        names.push(format!("{} more", durable.len() - MAX_NAMED_TOPICS));
+    if topics.len() > MAX_NAMED_TOPICS {
+        names.push(format!("{} more", topics.len() - MAX_NAMED_TOPICS));
     }
-    let names = names.join(", ");
-    let unserved = durable.iter().any(|topic| why::unserved(&participant, topic).is_some());
-    Ok(if unserved {
-        let found = format!("domain {domain} has no durability service, which {names} need");
-        Check::new(
-            name,
-            Verdict::Warn,
-            found,
-            "late readers get at most the history of live writers: run `tidewire record --durable`",
-        )
-    } else {
-        let found = format!("domain {domain} has a durability service for {names}");
-        Check::new(name, Verdict::Ok, found, "")
-    })
+    names.join(", ")
 }

@@ -1,4 +1,8 @@
-//! `tidewire cluster verify`: has the replicas compare their rows, and prints the result.
+//! `tidewire cluster verify`: has the replicas of each group compare their rows, and prints the
+//! result.
+//!
+//! The comparison may outlast an HTTP request. The server then answers with an id, with which the
+//! command asks again.
 
 use std::time::Instant;
 
@@ -10,16 +14,18 @@ use tidewire_store::replication::checksum::{Comparison, Difference};
 use crate::base::output::{self, plain};
 use crate::base::{AlreadyReported, Progress};
 
+const ROUTE: &str = "/api/v1/cluster/verify";
+
 /// The response of `/api/v1/cluster/verify`.
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum Response {
-    Done(Report),
+    Done(ComparisonReport),
     Running { id: u64 },
 }
 
 #[derive(Deserialize, Serialize)]
-struct Report {
+struct ComparisonReport {
     ok: bool,
     groups: Vec<Comparison>,
 }
@@ -32,30 +38,30 @@ pub fn verify(client: &Client, json: bool) -> anyhow::Result<()> {
     if json {
         output::json(&report)?;
     } else {
-        report.groups.iter().for_each(describe);
+        report.groups.iter().for_each(print_comparison);
     }
     if report.ok { Ok(()) } else { Err(AlreadyReported.into()) }
 }
 
-fn await_report(client: &Client, progress: &mut Progress) -> anyhow::Result<Report> {
-    let began = Instant::now();
-    let mut text = client.post("/api/v1/cluster/verify", &[])?;
+fn await_report(client: &Client, progress: &mut Progress) -> anyhow::Result<ComparisonReport> {
+    let start = Instant::now();
+    let mut text = client.post(ROUTE, &[])?;
     loop {
-        match serde_json::from_str(&text)
-            .context("the response is not that of a Tidewire server")?
-        {
+        let response =
+            serde_json::from_str(&text).context("the response is not that of a Tidewire server")?;
+        match response {
             Response::Done(report) => return Ok(report),
             Response::Running { id } => {
                 progress.show(|| {
-                    format!("the replicas read their rows: {} s", began.elapsed().as_secs())
+                    format!("the replicas read their rows: {} s", start.elapsed().as_secs())
                 });
-                text = client.post("/api/v1/cluster/verify", &[("id", &id.to_string())])?;
+                text = client.post(ROUTE, &[("id", &id.to_string())])?;
             }
         }
     }
 }
 
-fn describe(comparison: &Comparison) {
+fn print_comparison(comparison: &Comparison) {
     let group = plain(&comparison.group);
     let replicas = output::number(comparison.compared.len() as u64, "replica");
     let unit = if comparison.differences.is_empty() { "row" } else { "other row" };
@@ -68,15 +74,18 @@ fn describe(comparison: &Comparison) {
     for difference in &comparison.differences {
         output::say(&format!("group {group}: {}", describe_difference(difference)));
     }
+
     if let Some(from) = comparison.from_ns {
         output::note(&format!(
-            "group {group}: rows before {} were not compared: they are in a tier, or not on every recorder; `tidewire verify` checks their files",
+            "group {group}: rows before {} were not compared: they are in a tier, or not on \
+             every recorder; `tidewire verify` checks their files",
             output::time(from)
         ));
     }
     for table in &comparison.skipped {
         output::note(&format!(
-            "group {group}: {} was not compared: a replica has removed rows of it that are recent, or has another --keep",
+            "group {group}: {} was not compared: a replica has removed rows of it that are \
+             recent, or has another --keep",
             plain(table)
         ));
     }

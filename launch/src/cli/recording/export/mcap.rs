@@ -1,0 +1,77 @@
+//! Exports the topics of a recording as an MCAP file, or as a ROS 2 bag around one.
+//!
+//! Each sample becomes a *message*. Tables have no place in the format, and are left out.
+
+use anyhow::Context;
+use serde_json::json;
+use tidewire_files::Export;
+use tidewire_store::StoreReader;
+
+use super::args::Args;
+use super::patterns;
+use crate::base::Progress;
+use crate::base::output::{self, count};
+use crate::cli::recording::import_report::{left_out_json, print_left_out};
+
+pub fn export(args: &Args, json: bool) -> anyhow::Result<()> {
+    let dir = &args.dir;
+    let file = &args.output;
+    let (start, end) = args.period.range.times()?;
+    let reader = args.open_recording()?;
+    let recorded = reader.topics();
+    let names: Vec<&str> = recorded.iter().map(|topic| &*topic.meta.name).collect();
+    let selection = Export { topics: patterns::expand(&args.topic, &names)?, start, end };
+
+    let export = if args.bag { tidewire_files::export_bag } else { tidewire_files::export };
+    let mut progress = Progress::new(json);
+    let written = export(&reader, file, &selection, &mut |written| {
+        progress.show(|| format!("{} messages", count(written)));
+    });
+    progress.clear();
+    let written = written.with_context(|| format!("cannot export {}", dir.display()))?;
+
+    warn_of_missing_schemas(args, &reader);
+    let omitted_tables =
+        if args.topic.is_empty() { reader.tables().catalog().tables.len() as u64 } else { 0 };
+    if json {
+        return output::json(&json!({
+            "file": file,
+            "messages": written.messages,
+            "left_out": left_out_json(&written.left_out),
+        }));
+    }
+    output::say(&format!("{}: {}", file.display(), output::number(written.messages, "message")));
+    print_left_out(&written.left_out);
+    if written.messages == 0 && (start.is_some() || end.is_some()) {
+        output::note(
+            "nothing was recorded then; topics of ROS 2 go by their time of reception, unless \
+             --order says otherwise",
+        );
+    }
+    if omitted_tables > 0 {
+        output::note(&format!(
+            "{} left out: an MCAP file has topics only; `--format parquet -o DIR` writes tables, \
+             too",
+            output::number(omitted_tables, "table")
+        ));
+    }
+    Ok(())
+}
+
+fn warn_of_missing_schemas(args: &Args, reader: &StoreReader) {
+    for topic in
+        reader.topics().iter().filter(|summary| summary.alive > 0).map(|summary| &summary.meta)
+    {
+        // A bag takes only the topics of ROS 2.
+        let is_written = args.selects(&topic.name) && (topic.is_ros() || !args.bag);
+        if is_written && topic.descriptor.is_none() {
+            tracing::warn!(
+                "topic \"{}\" has no schema, since its type {} was unknown when it was recorded: \
+                 readers need their own definition of it, or choose the other topics with \
+                 --topic",
+                topic.name,
+                topic.type_name
+            );
+        }
+    }
+}
