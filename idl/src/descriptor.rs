@@ -123,8 +123,8 @@ pub enum TypeRef {
         element: Box<TypeRef>,
         dims: Vec<u32>,
     },
-    /// A struct, union, enum, bitmask by scoped name (`a::b::C`), or a [`fixed`](crate::FixedType::named).
-    /// Typedefs are resolved by the parser.
+    /// A struct, union, enum, bitmask by scoped name (`a::b::C`), or a
+    /// [`fixed`](crate::FixedType::named). Typedefs are resolved by the parser.
     Named(String),
 }
 
@@ -244,12 +244,14 @@ impl TypeDescriptor {
         self.name == other.name && self.types == other.types
     }
 
-    /// The same type for a writer that must not announce it over DDS, and so matches readers by the type's name.
+    /// The same type for a writer that must not announce it over DDS, and so matches readers by the
+    /// type's name.
     #[doc(hidden)]
     #[must_use]
     pub fn unannounced(&self) -> Self {
         let mut ty = self.clone();
-        // A type with an inexact part is never announced. No real part has this name, so the type's definitions stay as they are.
+        // A type with an inexact part is never announced. No real part has this name, so the type's
+        // definitions stay as they are.
         ty.inexact.insert("*".to_owned());
         ty
     }

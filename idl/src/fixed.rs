@@ -1,10 +1,11 @@
 //! `fixed<digits, scale>`: exact decimals (OMG IDL 4.2, 7.4.1.4.4.4.3.4).
 //!
-//! On the wire it is packed decimal (CORBA 3.4, part 2, 9.3.2.8): a half-octet for each digit, the most significant first, and one
-//! for the sign, 0xc or 0xd. An even number of digits begins with a zero. It has no alignment and no byte order.
+//! On the wire it is packed decimal (CORBA 3.4, part 2, 9.3.2.8): a half-octet for each digit, the
+//! most significant first, and one for the sign, 0xc or 0xd. An even number of digits begins with a
+//! zero. It has no alignment and no byte order.
 //!
-//! A descriptor has it as a final struct of those octets, named `fixed<10,2>`. Code that only moves or compresses samples
-//! therefore needs no case for it.
+//! A descriptor has it as a final struct of those octets, named `fixed<10,2>`. Code that only moves
+//! or compresses samples therefore needs no case for it.
 //!
 //! ```
 //! use tidewire_idl::{Encoding, TypeRegistry, Value, decode, encode};
@@ -97,7 +98,8 @@ impl FixedType {
         })
     }
 
-    /// The shortest decimal of a float. With many digits it may have been rounded already, and is refused.
+    /// The shortest decimal of a float. With many digits it may have been rounded already, and is
+    /// refused.
     pub(crate) fn of_float(self, number: f64) -> Result<Decimal, CdrError> {
         let text = number.to_string();
         if text.replace(['-', '.'], "").trim_matches('0').len() > MAX_FLOAT_DIGITS {
@@ -109,7 +111,8 @@ impl FixedType {
         self.parse(&text)
     }
 
-    /// The number in [`size`](Self::size) octets. `None` if they are no packed decimal of this type.
+    /// The number in [`size`](Self::size) octets. `None` if they are no packed decimal of this
+    /// type.
     pub fn unpack(self, octets: &[u8]) -> Option<Decimal> {
         let (last, first) = octets.split_last().filter(|_| octets.len() == self.size())?;
         let mut digits = first.iter().flat_map(|octet| [octet >> 4, octet & 15]).chain([last >> 4]);
@@ -123,9 +126,9 @@ impl FixedType {
         Some(Decimal { units, scale: self.scale }).filter(|number| number.fits(self.digits))
     }
 
-    pub(crate) fn read(self, r: &mut Reader<'_>) -> Result<Decimal, CdrError> {
-        let start = *r;
-        let octets = r.take(self.size())?;
+    pub(crate) fn read(self, reader: &mut Reader<'_>) -> Result<Decimal, CdrError> {
+        let start = *reader;
+        let octets = reader.take(self.size())?;
         self.unpack(octets).ok_or_else(|| {
             let expected = format!("the packed decimal of a `{self}`");
             let found = format!("0x{}", tidewire_text::hex(octets));
@@ -134,7 +137,7 @@ impl FixedType {
     }
 
     /// Writes the units of a number that fits.
-    pub(crate) fn write(self, units: i128, w: &mut Writer<'_>) {
+    pub(crate) fn write(self, units: i128, writer: &mut Writer<'_>) {
         let mut octets = [0; Self::MAX_DIGITS as usize / 2 + 1];
         let octets = &mut octets[..self.size()];
         let mut rest = units.unsigned_abs();
@@ -151,7 +154,7 @@ impl FixedType {
             };
             *octet = digit() << 4 | low;
         }
-        w.array_u8(octets);
+        writer.array_u8(octets);
     }
 }
 

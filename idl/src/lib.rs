@@ -1,4 +1,5 @@
-//! OMG IDL 4.2 and ROS 2's `.msg`, `.srv` and `.action` in; Rust types, run-time descriptions and CDR out.
+//! OMG IDL 4.2 and ROS 2's `.msg`, `.srv` and `.action` in; Rust types, run-time descriptions and
+//! CDR out.
 //!
 //! This crate defines what a sample's bytes mean: the parser, the codecs for types known at build
 //! time ([`codegen`]) or only at run time ([`cdr`], [`Value`]), and the form that all samples share
@@ -23,14 +24,14 @@
 //!
 //! # Types without an extensibility annotation
 //!
-//! are `@final`. DDS-XTypes says appendable, but Cyclone DDS (whose `idlc` warns about it), ROS 2 and
-//! most deployed IDL say final, and a wrong guess makes every sample unreadable. Annotate types that
-//! shall grow with `@appendable` or `@mutable`.
+//! are `@final`. DDS-XTypes says appendable, but Cyclone DDS (whose `idlc` warns about it), ROS 2
+//! and most deployed IDL say final, and a wrong guess makes every sample unreadable. Annotate types
+//! that shall grow with `@appendable` or `@mutable`.
 //!
 //! # Not supported
 //!
-//! `any`, `long double`, `map` and `bitset` (a clear error each); recursive types; mutable unions as
-//! keys. Interfaces, exceptions and components are skipped.
+//! `any`, `long double`, `map` and `bitset` (a clear error each); recursive types; mutable unions
+//! as keys. Interfaces, exceptions and components are skipped.
 
 pub mod cdr;
 pub mod codegen;

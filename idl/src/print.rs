@@ -235,7 +235,8 @@ impl TypeDescriptor {
         }
     }
 
-    /// A type where it is used. An array inside a sequence needs a name of its own, which goes to `types`.
+    /// A type where it is used. An array inside a sequence needs a name of its own, which goes to
+    /// `types`.
     fn spell(&self, ty: &TypeRef, place: &str, types: &mut String) -> String {
         let bounded = |name: &str, bound: &Option<u32>| match bound {
             Some(bound) => format!("{name}<{bound}>"),
@@ -267,7 +268,8 @@ impl TypeDescriptor {
         self.reference(&format!("{}::{literal}", module_of(enumeration)))
     }
 
-    /// A scoped name where it is used. Foxglove's parser refuses a leading `::`, so that is written only where the name needs it.
+    /// A scoped name where it is used. Foxglove's parser refuses a leading `::`, so that is written
+    /// only where the name needs it.
     fn reference(&self, name: &str) -> String {
         let parts: Vec<&str> = name.split("::").filter(|part| !part.is_empty()).collect();
         let relative = parts.iter().copied().map(word).collect::<Vec<_>>().join("::");
@@ -278,7 +280,8 @@ impl TypeDescriptor {
         }
     }
 
-    /// Whether a module, type or literal in any module has this name, and may therefore hide a global one.
+    /// Whether a module, type or literal in any module has this name, and may therefore hide a
+    /// global one.
     fn is_declared_in_a_module(&self, identifier: &str) -> bool {
         self.types.iter().any(|(name, definition)| {
             let Some((_, inner)) = name.split_once("::") else { return false };

@@ -37,8 +37,9 @@ impl Guid {
         matches!(self.0[15] & 0x3f, 0x02 | 0x07)
     }
 
-    /// The first byte of the entity id of a writer that stands for a channel of an imported file. All writers with its prefix share one
-    /// series of sequence numbers, which is the order of the file.
+    /// The first byte of the entity id of a writer that stands for a channel of an imported file.
+    /// All writers with its prefix share one series of sequence numbers, which is the order of the
+    /// file.
     pub const IMPORTED: u8 = 0xff;
 
     /// Whether it is such a writer.
@@ -67,8 +68,8 @@ impl fmt::Debug for Guid {
     }
 }
 
-/// 16-byte instance key hash (RTPS 2.5, 9.6.4.8): the big-endian XCDR key padded with zeros where it
-/// can never exceed 16 bytes, else its MD5. All zero for topics without a key.
+/// 16-byte instance key hash (RTPS 2.5, 9.6.4.8): the big-endian XCDR key padded with zeros where
+/// it can never exceed 16 bytes, else its MD5. All zero for topics without a key.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Debug)]
 pub struct KeyHash(pub [u8; 16]);
 

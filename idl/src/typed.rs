@@ -56,25 +56,25 @@ pub trait CdrType: Sized {
     const MIN_SIZE: usize;
 
     /// Writes the value at the writer's position.
-    fn write(&self, w: &mut Writer<'_>);
+    fn write(&self, writer: &mut Writer<'_>);
 
     /// Reads a value at the cursor.
     ///
     /// # Errors
     /// Bytes that are no value of this type.
-    fn read(r: &mut Reader<'_>) -> Result<Self, CdrError>;
+    fn read(reader: &mut Reader<'_>) -> Result<Self, CdrError>;
 
     /// Writes what of the value belongs to a key: its key members, or all if none is marked.
-    fn write_key(&self, w: &mut Writer<'_>) {
-        self.write(w);
+    fn write_key(&self, writer: &mut Writer<'_>) {
+        self.write(writer);
     }
 
     /// Reads what [`Self::write_key`] wrote; the rest has its defaults.
     ///
     /// # Errors
     /// Bytes that are no key of this type.
-    fn read_key(r: &mut Reader<'_>) -> Result<Self, CdrError> {
-        Self::read(r)
+    fn read_key(reader: &mut Reader<'_>) -> Result<Self, CdrError> {
+        Self::read(reader)
     }
 
     /// Checks what the Rust type cannot: bounds of strings and sequences.
@@ -107,8 +107,8 @@ pub trait TypeSupport: CdrType + Send + Sync + 'static {
     /// Appends an encapsulation header and the sample. Strings and sequences beyond their bounds
     /// are written as they are: call [`CdrType::validate`] before where that may happen.
     fn encode(&self, encoding: Encoding, out: &mut Vec<u8>) {
-        let w = Writer::new(out, encoding, Self::EXTENSIBILITY);
-        self.write(&mut w.speaking(Self::DIALECT));
+        let writer = Writer::new(out, encoding, Self::EXTENSIBILITY);
+        self.write(&mut writer.speaking(Self::DIALECT));
     }
 
     /// Reads a payload with its encapsulation header.
@@ -117,8 +117,8 @@ pub trait TypeSupport: CdrType + Send + Sync + 'static {
     /// Bytes that are no sample of this type; the error names byte and member.
     fn decode(payload: &[u8]) -> Result<Self, CdrError> {
         let may_grow = matches!(Self::EXTENSIBILITY, Extensibility::Appendable);
-        let r = Reader::new(payload)?;
-        decide(Self::DIALECT, Self::VARIES, r, may_grow, Self::read).map(|(value, _)| value)
+        let reader = Reader::new(payload)?;
+        decide(Self::DIALECT, Self::VARIES, reader, may_grow, Self::read).map(|(value, _)| value)
     }
 
     /// The instance's key hash (RTPS 2.5, 9.6.4.8), of the XCDR1 form; zero without a key.
@@ -133,9 +133,9 @@ pub trait TypeSupport: CdrType + Send + Sync + 'static {
 
     /// Appends an encapsulation header and the key, as a dispose carries it.
     fn encode_key(&self, encoding: Encoding, out: &mut Vec<u8>) {
-        let mut w = Writer::new(out, encoding, Self::EXTENSIBILITY).speaking(Self::DIALECT);
+        let mut writer = Writer::new(out, encoding, Self::EXTENSIBILITY).speaking(Self::DIALECT);
         if Self::KEYED {
-            self.write_key(&mut w);
+            self.write_key(&mut writer);
         }
     }
 
@@ -145,8 +145,9 @@ pub trait TypeSupport: CdrType + Send + Sync + 'static {
     /// Bytes that are no key of this type.
     fn decode_key(payload: &[u8]) -> Result<Self, CdrError> {
         let may_grow = matches!(Self::EXTENSIBILITY, Extensibility::Appendable);
-        let r = Reader::new(payload)?;
-        decide(Self::DIALECT, Self::VARIES, r, may_grow, Self::read_key).map(|(value, _)| value)
+        let reader = Reader::new(payload)?;
+        decide(Self::DIALECT, Self::VARIES, reader, may_grow, Self::read_key)
+            .map(|(value, _)| value)
     }
 
     /// The collection point: the key member named `point`, where the type has it.
@@ -176,7 +177,8 @@ pub fn plain_ref<T: PlainCdr>(bytes: &[u8]) -> Option<&T> {
     if bytes.len() != size_of::<T>() || !pointer.is_aligned() {
         return None;
     }
-    // SAFETY: length and alignment were checked; `PlainCdr` promises that all bit patterns are valid.
+    // SAFETY: length and alignment were checked; `PlainCdr` promises that all bit patterns are
+    // valid.
     Some(unsafe { &*pointer })
 }
 
@@ -199,21 +201,21 @@ pub fn plain_boxed<T: PlainCdr>() -> Box<T> {
 /// Reads a sequence of other than numbers.
 #[inline]
 pub fn read_seq<'a, T>(
-    r: &mut Reader<'a>,
+    reader: &mut Reader<'a>,
     bound: usize,
     min_size: usize,
     delimited: bool,
     mut element: impl FnMut(&mut Reader<'a>) -> Result<T, CdrError>,
 ) -> Result<Vec<T>, CdrError> {
-    let open = if delimited { Some(r.begin_collection()?) } else { None };
-    let count = r.count(min_size, bound)?;
+    let open = if delimited { Some(reader.begin_collection()?) } else { None };
+    let count = reader.count(min_size, bound)?;
     // Elements may be much larger in memory than on the wire: grow as they come.
     let mut out = Vec::with_capacity(count.min(64));
     for i in 0..count {
-        out.push(element(r).within_index(i)?);
+        out.push(element(reader).within_index(i)?);
     }
     if let Some(open) = open {
-        r.end_collection(open)?;
+        reader.end_collection(open)?;
     }
     Ok(out)
 }
@@ -221,32 +223,32 @@ pub fn read_seq<'a, T>(
 /// Reads an array of other than numbers.
 #[inline]
 pub fn read_array<'a, T, const N: usize>(
-    r: &mut Reader<'a>,
+    reader: &mut Reader<'a>,
     delimited: bool,
     mut element: impl FnMut(&mut Reader<'a>) -> Result<T, CdrError>,
 ) -> Result<[T; N], CdrError> {
-    let open = if delimited { Some(r.begin_collection()?) } else { None };
+    let open = if delimited { Some(reader.begin_collection()?) } else { None };
     let mut out = Vec::with_capacity(N.min(64));
     for i in 0..N {
-        out.push(element(r).within_index(i)?);
+        out.push(element(reader).within_index(i)?);
     }
     if let Some(open) = open {
-        r.end_collection(open)?;
+        reader.end_collection(open)?;
     }
-    let left = r.remaining();
-    out.try_into().map_err(|_| r.error(CdrErrorKind::Count { count: N, left }))
+    let left = reader.remaining();
+    out.try_into().map_err(|_| reader.error(CdrErrorKind::Count { count: N, left }))
 }
 
 /// Reads an optional member of a final or appendable type.
 #[inline]
 pub fn read_optional<'a, T>(
-    r: &mut Reader<'a>,
+    reader: &mut Reader<'a>,
     id: u32,
     value: impl FnOnce(&mut Reader<'a>) -> Result<T, CdrError>,
 ) -> Result<Option<T>, CdrError> {
-    let Some(open) = r.begin_optional(id)? else { return Ok(None) };
-    let value = value(r)?;
-    r.end_optional(open);
+    let Some(open) = reader.begin_optional(id)? else { return Ok(None) };
+    let value = value(reader)?;
+    reader.end_optional(open);
     Ok(Some(value))
 }
 

@@ -1,15 +1,17 @@
-//! The dynamic codec: a descriptor compiled once, used for many samples.
+//! The dynamic codec, which converts between payloads and [`Value`]s of a type that is known only
+//! at run time. It compiles the descriptor once, into a *plan*, and uses that for every sample.
 
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::compile::{Kind, Plan};
-use super::decode::{Content, decode_root};
-use super::default::default_node;
+use super::content::Content;
+use super::decode::{decode_root, packed_range};
+use super::default::default_of_type;
 use super::encode::encode_node;
 use super::encoding::Encoding;
 use super::error::CdrError;
+use super::plan::Plan;
 use super::read::Reader;
 use super::write::Writer;
 use crate::descriptor::TypeDescriptor;
@@ -67,7 +69,7 @@ impl Codec {
     /// ```
     ///
     /// # Errors
-    /// As [`Self::new`].
+    /// A descriptor that [`Self::new`] refuses.
     pub fn in_place(descriptor: &TypeDescriptor) -> Result<Self, CdrError> {
         Ok(Self { plan: Arc::new(Plan { in_place: true, ..Plan::new(descriptor)? }) })
     }
@@ -76,7 +78,7 @@ impl Codec {
     /// in the payload's byte order. `None` if the payload lacks it, and the value is the member's
     /// default.
     pub fn place(value: &Value) -> Option<Range<usize>> {
-        super::decode::place(value)
+        packed_range(value)
     }
 
     /// Decodes a payload with its encapsulation header.
@@ -90,7 +92,7 @@ impl Codec {
     /// Decodes a serialised key, as a dispose carries it: a struct of the key members only.
     ///
     /// # Errors
-    /// As [`Self::decode`].
+    /// Bytes that are no key of this type.
     pub fn decode_key(&self, payload: &[u8]) -> Result<Value, CdrError> {
         self.read(payload, Content::TopicKey)
     }
@@ -105,9 +107,9 @@ impl Codec {
     /// A value of another shape, out of range or longer than a bound; the error names the member.
     pub fn encode(&self, value: &Value, encoding: Encoding) -> Result<Vec<u8>, CdrError> {
         let mut out = Vec::with_capacity(64);
-        let w = Writer::new(&mut out, encoding, self.plan.root_extensibility());
-        let mut w = w.speaking(self.plan.dialect);
-        encode_node(&self.plan, self.plan.root, value, &mut w)?;
+        let writer = Writer::new(&mut out, encoding, self.plan.root_extensibility());
+        let mut writer = writer.speaking(self.plan.dialect);
+        encode_node(&self.plan, self.plan.root, value, &mut writer)?;
         Ok(out)
     }
 
@@ -116,7 +118,7 @@ impl Codec {
     /// # Errors
     /// A `@default` that does not fit its member.
     pub fn default_value(&self) -> Result<Value, CdrError> {
-        default_node(&self.plan, self.plan.root)
+        default_of_type(&self.plan, self.plan.root)
     }
 
     /// Reads the JSON form; see [`Value::from_json`].
@@ -129,14 +131,14 @@ impl Codec {
 
     /// Whether the type marks a key.
     pub fn is_keyed(&self) -> bool {
-        matches!(&self.plan.node(self.plan.root).kind, Kind::Struct(s) if s.keyed)
+        self.plan.is_keyed()
     }
 }
 
 /// Decodes one payload (with its encapsulation header). For many of a type keep a [`Codec`].
 ///
 /// # Errors
-/// As [`Codec::decode`].
+/// An unusable descriptor, or bytes that are no sample of its type.
 pub fn decode(descriptor: &TypeDescriptor, payload: &[u8]) -> Result<Value, CdrError> {
     Codec::new(descriptor)?.decode(payload)
 }
@@ -144,7 +146,7 @@ pub fn decode(descriptor: &TypeDescriptor, payload: &[u8]) -> Result<Value, CdrE
 /// Encodes one value (with an encapsulation header). For many of a type keep a [`Codec`].
 ///
 /// # Errors
-/// As [`Codec::encode`].
+/// An unusable descriptor, or a value that does not fit its type.
 pub fn encode(
     descriptor: &TypeDescriptor,
     value: &Value,

@@ -1,373 +1,373 @@
-//! Payload to [`Value`].
+//! Decodes a payload into a [`Value`] by walking the [`Plan`] of its type.
+//!
+//! The writer may have another version of an appendable or mutable type. Members that only the
+//! writer knows are skipped, and *missing* members, which it did not send, take their defaults.
+//! [`Content`] says whether the payload holds a whole sample or only its key.
 
 use std::ops::Range;
 
-use super::compile::{Kind, MemberPlan, NodeId, Plan, StructPlan, UnionPlan};
-use super::default::default_value;
+use super::content::Content;
+use super::default::default_of_member;
 use super::dialect::{Dialect, decide};
+use super::enumerated::{bitmask_value, enum_value, read_bitmask, read_enum};
 use super::error::{CdrError, CdrErrorKind, Within};
+use super::parameter::DISCRIMINATOR_ID;
+use super::plan::{MemberPlan, NodeId, NodeKind, Plan, StructPlan, UnionPlan};
 use super::read::Reader;
 use crate::descriptor::{Extensibility, Primitive};
-use crate::value::Value;
+use crate::value::{DISCRIMINATOR, Value};
 
-/// What a payload holds.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub(crate) enum Content {
-    /// All members.
-    Sample,
-    /// Key members; all members of a nested struct that marks none.
-    Key,
-    /// The key members of a struct that must mark some: the topic type.
-    TopicKey,
-}
-
-impl Content {
-    /// Whether the member is on the wire, and what of it.
-    pub fn of_member(self, keyed: bool, member: &MemberPlan) -> Option<Self> {
-        match self {
-            Self::Sample => Some(Self::Sample),
-            Self::Key if !keyed => Some(Self::Key),
-            _ => member.key.then_some(Self::Key),
-        }
-    }
-
-    /// The minimum size of a value on the wire; 0 for a key, which may omit any part.
-    pub fn min_size(self, plan: &Plan, id: NodeId) -> usize {
-        if self == Self::Sample { plan.node(id).min_size } else { 0 }
-    }
-}
-
-/// A whole payload, in the dialect that fits it.
+/// Decodes a whole payload, and returns the dialect that fitted it.
 pub(crate) fn decode_root(
     plan: &Plan,
-    r: Reader<'_>,
+    reader: Reader<'_>,
     content: Content,
 ) -> Result<(Value, Dialect), CdrError> {
     let may_grow = plan.root_extensibility() == Extensibility::Appendable;
-    decide(plan.dialect, plan.varies, r, may_grow, |r| decode_node(plan, plan.root, r, content))
+    decide(plan.dialect, plan.varies, reader, may_grow, |reader| {
+        decode_node(plan, plan.root, reader, content)
+    })
 }
 
 /// Opens a payload to read parts of it. If vendors encode the type differently, it is decoded once
 /// to detect the dialect.
-pub(crate) fn open<'a>(
+pub(crate) fn open_payload<'a>(
     plan: &Plan,
     payload: &'a [u8],
     content: Content,
 ) -> Result<Reader<'a>, CdrError> {
-    let r = Reader::new(payload)?.speaking(plan.dialect);
-    if !plan.varies.here(&r) {
-        return Ok(r);
+    let reader = Reader::new(payload)?.speaking(plan.dialect);
+    if !plan.varies.here(&reader) {
+        return Ok(reader);
     }
-    // An error is found again, at its offset, if it matters.
-    let dialect = decode_root(plan, r, content).map_or(plan.dialect, |(_, dialect)| dialect);
-    Ok(r.speaking(dialect))
+
+    // An error is dropped here: the caller meets it again if it lies in a part that it reads.
+    let dialect = decode_root(plan, reader, content).map_or(plan.dialect, |(_, dialect)| dialect);
+    Ok(reader.speaking(dialect))
 }
 
+/// Decodes the value at the reader's position, whose type is the node `id`.
 pub(crate) fn decode_node(
     plan: &Plan,
     id: NodeId,
-    r: &mut Reader<'_>,
+    reader: &mut Reader<'_>,
     content: Content,
 ) -> Result<Value, CdrError> {
     match &plan.node(id).kind {
-        Kind::Primitive(p) => primitive(*p, r),
-        Kind::Fixed(fixed) => fixed.read(r).map(Value::from),
-        Kind::Enum { bytes, literals, .. } => {
-            let value = enum_number(*bytes, r)?;
+        NodeKind::Primitive(primitive) => decode_primitive(*primitive, reader),
+        NodeKind::Fixed(fixed) => fixed.read(reader).map(Value::from),
+        NodeKind::Enum { bytes, literals, .. } => {
+            let value = read_enum(*bytes, reader)?;
             Ok(enum_value(value, literals))
         }
-        Kind::Bitmask { bytes, flags } => {
-            let value = bits(*bytes, r)?;
+        NodeKind::Bitmask { bytes, flags } => {
+            let value = read_bitmask(*bytes, reader)?;
             Ok(bitmask_value(value, flags))
         }
-        Kind::String { bound } => Ok(Value::String(r.string(*bound)?)),
-        Kind::WString { bound } => Ok(Value::String(r.wstring(*bound)?)),
-        Kind::Sequence { element, bound } => {
-            if let Some(size) = plan.packed(*element) {
-                let count = r.count(size, *bound)?;
-                return pass(r, size, count);
-            }
-            if let Kind::Primitive(Primitive::U8) = plan.node(*element).kind {
-                return Ok(Value::Bytes(r.seq_u8(*bound)?));
-            }
-            let open = plan.is_delimited(*element, r).then(|| r.begin_collection()).transpose()?;
-            let count = r.count(content.min_size(plan, *element), *bound)?;
-            let mut items = Vec::with_capacity(count);
-            for i in 0..count {
-                items.push(decode_node(plan, *element, r, content).within_index(i)?);
-            }
-            if let Some(open) = open {
-                r.end_collection(open)?;
-            }
-            Ok(Value::Sequence(items))
+        NodeKind::String { bound } => Ok(Value::String(reader.string(*bound)?)),
+        NodeKind::WString { bound } => Ok(Value::String(reader.wstring(*bound)?)),
+        NodeKind::Sequence { element, bound } => {
+            decode_sequence(plan, *element, *bound, reader, content)
         }
-        Kind::Array { element, dims, count } => {
-            if let Some(size) = plan.packed(*element) {
-                return pass(r, size, *count);
-            }
-            if let Kind::Primitive(Primitive::U8) = plan.node(*element).kind {
-                return Ok(Value::Bytes(r.take(*count)?.to_vec()));
-            }
-            let open = plan.is_delimited(*element, r).then(|| r.begin_collection()).transpose()?;
-            let needed = count.saturating_mul(content.min_size(plan, *element));
-            if needed > r.remaining() {
-                let left = r.remaining();
-                return Err(r.error(CdrErrorKind::TooShort { needed, left }));
-            }
-            let value = array(plan, *element, dims, r, content)?;
-            if let Some(open) = open {
-                r.end_collection(open)?;
-            }
-            Ok(value)
+        NodeKind::Array { element, dims, count } => {
+            decode_array(plan, *element, dims, *count, reader, content)
         }
-        Kind::Struct(s) => structure(plan, s, r, content),
-        Kind::Union(u) => union(plan, u, r, content),
+        NodeKind::Struct(structure) => decode_struct(plan, structure, reader, content),
+        NodeKind::Union(union) => decode_union(plan, union, reader, content),
     }
 }
 
-/// Skips numbers, and returns the placeholder that [`place`] reads. No payload has 4 GiB.
-fn pass(r: &mut Reader<'_>, size: usize, count: usize) -> Result<Value, CdrError> {
-    r.skip(size, count)?;
-    let end = r.offset();
-    Ok(Value::U64(((end - size * count) as u64) << 32 | end as u64))
+/// Skips `count` numbers of `size` bytes, and returns a placeholder with their byte range: the
+/// start in its upper half and the end in its lower. No payload has 4 GiB.
+fn skip_packed(reader: &mut Reader<'_>, size: usize, count: usize) -> Result<Value, CdrError> {
+    reader.skip(size, count)?;
+    let end = reader.offset();
+    let start = end - size * count;
+    Ok(Value::U64((start as u64) << 32 | end as u64))
 }
 
-pub(crate) fn place(value: &Value) -> Option<Range<usize>> {
-    let Value::U64(both) = *value else { return None };
-    Some((both >> 32) as usize..both as u32 as usize)
+/// The byte range in a placeholder from [`skip_packed`].
+pub(crate) fn packed_range(placeholder: &Value) -> Option<Range<usize>> {
+    let Value::U64(halves) = *placeholder else { return None };
+    let start = (halves >> 32) as usize;
+    let end = halves as u32 as usize;
+    Some(start..end)
 }
 
-pub(crate) fn primitive(p: Primitive, r: &mut Reader<'_>) -> Result<Value, CdrError> {
-    Ok(match p {
-        Primitive::Bool => Value::Bool(r.bool()?),
-        Primitive::U8 | Primitive::Octet => Value::U8(r.u8()?),
-        Primitive::I8 => Value::I8(r.i8()?),
-        Primitive::I16 => Value::I16(r.i16()?),
-        Primitive::U16 => Value::U16(r.u16()?),
-        Primitive::I32 => Value::I32(r.i32()?),
-        Primitive::U32 => Value::U32(r.u32()?),
-        Primitive::I64 => Value::I64(r.i64()?),
-        Primitive::U64 => Value::U64(r.u64()?),
-        Primitive::F32 => Value::F32(r.f32()?),
-        Primitive::F64 => Value::F64(r.f64()?),
-        Primitive::Char => Value::Char(r.char()?),
-        Primitive::WChar => Value::Char(r.wchar()?),
+fn decode_primitive(primitive: Primitive, reader: &mut Reader<'_>) -> Result<Value, CdrError> {
+    Ok(match primitive {
+        Primitive::Bool => Value::Bool(reader.bool()?),
+        Primitive::U8 | Primitive::Octet => Value::U8(reader.u8()?),
+        Primitive::I8 => Value::I8(reader.i8()?),
+        Primitive::I16 => Value::I16(reader.i16()?),
+        Primitive::U16 => Value::U16(reader.u16()?),
+        Primitive::I32 => Value::I32(reader.i32()?),
+        Primitive::U32 => Value::U32(reader.u32()?),
+        Primitive::I64 => Value::I64(reader.i64()?),
+        Primitive::U64 => Value::U64(reader.u64()?),
+        Primitive::F32 => Value::F32(reader.f32()?),
+        Primitive::F64 => Value::F64(reader.f64()?),
+        Primitive::Char => Value::Char(reader.char()?),
+        Primitive::WChar => Value::Char(reader.wchar()?),
     })
 }
 
-pub(crate) fn enum_number(bytes: usize, r: &mut Reader<'_>) -> Result<i32, CdrError> {
-    Ok(match bytes {
-        1 => i32::from(r.i8()?),
-        2 => i32::from(r.i16()?),
-        _ => r.i32()?,
-    })
-}
-
-pub(crate) fn bits(bytes: usize, r: &mut Reader<'_>) -> Result<u64, CdrError> {
-    Ok(match bytes {
-        1 => u64::from(r.u8()?),
-        2 => u64::from(r.u16()?),
-        4 => u64::from(r.u32()?),
-        _ => r.u64()?,
-    })
-}
-
-pub(crate) fn enum_name(value: i32, literals: &[(String, i32)]) -> Option<&str> {
-    literals.iter().find(|(_, v)| *v == value).map(|(name, _)| name.as_str())
-}
-
-pub(crate) fn enum_value(value: i32, literals: &[(String, i32)]) -> Value {
-    let name = enum_name(value, literals).map_or_else(|| value.to_string(), str::to_owned);
-    Value::Enum { value, name }
-}
-
-pub(crate) fn bitmask_value(value: u64, flags: &[(String, u16)]) -> Value {
-    let set = |bit: &u16| value.checked_shr(u32::from(*bit)).is_some_and(|v| v & 1 == 1);
-    let flags = flags.iter().filter(|(_, bit)| set(bit)).map(|(n, _)| n.clone()).collect();
-    Value::Bitmask { value, flags }
-}
-
-fn array(
+#[inline]
+fn decode_sequence(
     plan: &Plan,
     element: NodeId,
-    dims: &[u32],
-    r: &mut Reader<'_>,
+    bound: usize,
+    reader: &mut Reader<'_>,
     content: Content,
 ) -> Result<Value, CdrError> {
-    let Some((first, rest)) = dims.split_first() else {
-        return decode_node(plan, element, r, content);
-    };
-    let mut items = Vec::new();
-    for i in 0..*first as usize {
-        items.push(array(plan, element, rest, r, content).within_index(i)?);
+    if let Some(size) = plan.packed_size(element) {
+        let count = reader.count(size, bound)?;
+        return skip_packed(reader, size, count);
+    }
+    if let NodeKind::Primitive(Primitive::U8) = plan.node(element).kind {
+        return Ok(Value::Bytes(reader.seq_u8(bound)?));
+    }
+
+    let open = plan.begin_collection(element, reader)?;
+    let count = reader.count(content.min_size(plan, element), bound)?;
+    let mut items = Vec::with_capacity(count);
+    for i in 0..count {
+        items.push(decode_node(plan, element, reader, content).within_index(i)?);
+    }
+    if let Some(open) = open {
+        reader.end_collection(open)?;
     }
     Ok(Value::Sequence(items))
 }
 
-fn structure(
+#[inline]
+fn decode_array(
     plan: &Plan,
-    s: &StructPlan,
-    r: &mut Reader<'_>,
+    element: NodeId,
+    dims: &[u32],
+    count: usize,
+    reader: &mut Reader<'_>,
     content: Content,
 ) -> Result<Value, CdrError> {
-    if s.extensibility == Extensibility::Mutable {
-        return mutable(plan, s, r, content);
+    if let Some(size) = plan.packed_size(element) {
+        return skip_packed(reader, size, count);
     }
-    let delimited = match s.extensibility {
-        Extensibility::Appendable => Some(r.begin_delimited()?),
+    if let NodeKind::Primitive(Primitive::U8) = plan.node(element).kind {
+        return Ok(Value::Bytes(reader.take(count)?.to_vec()));
+    }
+
+    let open = plan.begin_collection(element, reader)?;
+    let needed = count.saturating_mul(content.min_size(plan, element));
+    if needed > reader.remaining() {
+        let left = reader.remaining();
+        return Err(reader.error(CdrErrorKind::TooShort { needed, left }));
+    }
+    let value = decode_dimensions(plan, element, dims, reader, content)?;
+    if let Some(open) = open {
+        reader.end_collection(open)?;
+    }
+    Ok(value)
+}
+
+/// Decodes an array's elements into one nested sequence per dimension.
+fn decode_dimensions(
+    plan: &Plan,
+    element: NodeId,
+    dims: &[u32],
+    reader: &mut Reader<'_>,
+    content: Content,
+) -> Result<Value, CdrError> {
+    let Some((length, inner_dims)) = dims.split_first() else {
+        return decode_node(plan, element, reader, content);
+    };
+    let mut items = Vec::new();
+    for i in 0..*length as usize {
+        items.push(decode_dimensions(plan, element, inner_dims, reader, content).within_index(i)?);
+    }
+    Ok(Value::Sequence(items))
+}
+
+fn decode_struct(
+    plan: &Plan,
+    structure: &StructPlan,
+    reader: &mut Reader<'_>,
+    content: Content,
+) -> Result<Value, CdrError> {
+    if structure.extensibility == Extensibility::Mutable {
+        return decode_mutable_struct(plan, structure, reader, content);
+    }
+
+    let delimited = match structure.extensibility {
+        Extensibility::Appendable => Some(reader.begin_delimited()?),
         _ => None,
     };
-    let mut members = Vec::with_capacity(s.members.len());
-    for member in &s.members {
-        let Some(content) = content.of_member(s.keyed, member) else { continue };
-        let value = if delimited.is_some() && r.at_end() {
-            missing(plan, member, r)
+    let mut members = Vec::with_capacity(structure.members.len());
+    for member in &structure.members {
+        let Some(content) = content.of_member(structure.keyed, member) else { continue };
+        let value = if delimited.is_some() && reader.at_end() {
+            default_for_missing(plan, member, reader)
         } else if member.optional {
-            optional(plan, member, r, content)
+            decode_optional(plan, member, reader, content)
         } else {
-            decode_node(plan, member.node, r, content)
+            decode_node(plan, member.node, reader, content)
         };
         members.push((member.name.clone(), value.within(&member.name)?));
     }
     if let Some(open) = delimited {
-        r.end_delimited(open);
+        reader.end_delimited(open);
     }
     Ok(Value::Struct(members))
 }
 
-fn missing(plan: &Plan, member: &MemberPlan, r: &mut Reader<'_>) -> Result<Value, CdrError> {
+/// The value of a member that was not sent. Its memory is charged to the reader's budget, so that a
+/// small payload cannot cause huge defaults.
+fn default_for_missing(
+    plan: &Plan,
+    member: &MemberPlan,
+    reader: &mut Reader<'_>,
+) -> Result<Value, CdrError> {
     if member.optional {
         return Ok(Value::Null);
     }
-    r.charge(plan.node(member.node).default_cost)?;
-    default_value(plan, member)
+    reader.charge(plan.node(member.node).default_cost)?;
+    default_of_member(plan, member)
 }
 
-fn optional(
+fn decode_optional(
     plan: &Plan,
     member: &MemberPlan,
-    r: &mut Reader<'_>,
+    reader: &mut Reader<'_>,
     content: Content,
 ) -> Result<Value, CdrError> {
-    let Some(open) = r.begin_optional(member.id)? else { return Ok(Value::Null) };
-    let value = decode_node(plan, member.node, r, content)?;
-    r.end_optional(open);
+    let Some(open) = reader.begin_optional(member.id)? else { return Ok(Value::Null) };
+    let value = decode_node(plan, member.node, reader, content)?;
+    reader.end_optional(open);
     Ok(value)
 }
 
-fn mutable(
+fn decode_mutable_struct(
     plan: &Plan,
-    s: &StructPlan,
-    r: &mut Reader<'_>,
+    structure: &StructPlan,
+    reader: &mut Reader<'_>,
     content: Content,
 ) -> Result<Value, CdrError> {
-    let open = r.begin_parameters()?;
-    let mut found: Vec<Option<Value>> = vec![None; s.members.len()];
-    while let Some(parameter) = r.next_parameter()? {
-        let member = s.members.iter().enumerate().find(|(_, m)| m.id == parameter.id);
-        match member {
+    // Parameters may come in any order, so they are collected first.
+    let open = reader.begin_parameters()?;
+    let mut found: Vec<Option<Value>> = vec![None; structure.members.len()];
+    while let Some(parameter) = reader.next_parameter()? {
+        match structure.member_with_id(parameter.id) {
             Some((i, member)) => {
-                if let Some(content) = content.of_member(s.keyed, member) {
-                    let value = decode_node(plan, member.node, r, content).within(&member.name)?;
+                if let Some(content) = content.of_member(structure.keyed, member) {
+                    let value =
+                        decode_node(plan, member.node, reader, content).within(&member.name)?;
                     found[i] = Some(value);
                 }
             }
             None if parameter.must_understand => {
-                return Err(r.error(CdrErrorKind::MustUnderstand { id: parameter.id }));
+                return Err(reader.error(CdrErrorKind::MustUnderstand { id: parameter.id }));
             }
             None => {}
         }
-        r.end_parameter(&open, parameter);
+        reader.end_parameter(&open, parameter);
     }
-    r.end_parameters(open);
+    reader.end_parameters(open);
+
     let mut members = Vec::with_capacity(found.len());
-    for (member, value) in s.members.iter().zip(found) {
-        if content.of_member(s.keyed, member).is_none() {
+    for (member, value) in structure.members.iter().zip(found) {
+        if content.of_member(structure.keyed, member).is_none() {
             continue;
         }
         let value = match value {
             Some(value) => value,
             None if member.key => {
-                return Err(r.error(CdrErrorKind::KeyMissing).within(&member.name));
+                return Err(reader.error(CdrErrorKind::KeyMissing).within(&member.name));
             }
-            None => missing(plan, member, r).within(&member.name)?,
+            None => default_for_missing(plan, member, reader).within(&member.name)?,
         };
         members.push((member.name.clone(), value));
     }
     Ok(Value::Struct(members))
 }
 
-fn union(
+fn decode_union(
     plan: &Plan,
-    u: &UnionPlan,
-    r: &mut Reader<'_>,
+    union: &UnionPlan,
+    reader: &mut Reader<'_>,
     content: Content,
 ) -> Result<Value, CdrError> {
-    let only_discriminator = content != Content::Sample && u.discriminator_is_key;
-    let inner = |r: &mut Reader<'_>| -> Result<Value, CdrError> {
-        let value = decode_node(plan, u.discriminator, r, Content::Sample)?;
-        let case = u.choose(value.as_i64().unwrap_or_default());
-        let discriminator = Box::new(value);
-        let member = match case {
-            Some(case) if !only_discriminator => {
-                let member = &case.member;
-                let value = if u.extensibility == Extensibility::Appendable && r.at_end() {
-                    missing(plan, member, r)
-                } else {
-                    decode_node(plan, member.node, r, Content::Sample)
-                };
-                Some((member.name.clone(), Box::new(value.within(&member.name)?)))
-            }
-            _ => None,
-        };
-        Ok(Value::Union { discriminator, member })
-    };
-    match u.extensibility {
-        Extensibility::Final => inner(r),
+    let only_discriminator = content.omits_member_of(union);
+    match union.extensibility {
+        Extensibility::Final => decode_union_body(plan, union, reader, only_discriminator),
         Extensibility::Appendable => {
-            let open = r.begin_delimited()?;
-            let value = inner(r)?;
-            r.end_delimited(open);
+            let open = reader.begin_delimited()?;
+            let value = decode_union_body(plan, union, reader, only_discriminator)?;
+            reader.end_delimited(open);
             Ok(value)
         }
-        Extensibility::Mutable => mutable_union(plan, u, r, only_discriminator),
+        Extensibility::Mutable => decode_mutable_union(plan, union, reader, only_discriminator),
     }
 }
 
-/// Parameter id of a mutable union's discriminator (XTypes 1.3, 7.4.3.5.3).
-pub(crate) const DISCRIMINATOR_ID: u32 = 0;
+fn chosen_member<'u>(union: &'u UnionPlan, discriminator: &Value) -> Option<&'u MemberPlan> {
+    let case = union.choose(discriminator.as_i64().unwrap_or_default())?;
+    Some(&case.member)
+}
 
-fn mutable_union(
+/// Decodes the discriminator of a final or appendable union, and the member that it chooses.
+fn decode_union_body(
     plan: &Plan,
-    u: &UnionPlan,
-    r: &mut Reader<'_>,
+    union: &UnionPlan,
+    reader: &mut Reader<'_>,
     only_discriminator: bool,
 ) -> Result<Value, CdrError> {
-    let open = r.begin_parameters()?;
+    let discriminator = Box::new(decode_node(plan, union.discriminator, reader, Content::Sample)?);
+    let member = match chosen_member(union, &discriminator) {
+        Some(member) if !only_discriminator => member,
+        _ => return Ok(Value::Union { discriminator, member: None }),
+    };
+
+    let value = if union.extensibility == Extensibility::Appendable && reader.at_end() {
+        default_for_missing(plan, member, reader)
+    } else {
+        decode_node(plan, member.node, reader, Content::Sample)
+    };
+    let value = Box::new(value.within(&member.name)?);
+    Ok(Value::Union { discriminator, member: Some((member.name.clone(), value)) })
+}
+
+fn decode_mutable_union(
+    plan: &Plan,
+    union: &UnionPlan,
+    reader: &mut Reader<'_>,
+    only_discriminator: bool,
+) -> Result<Value, CdrError> {
+    let open = reader.begin_parameters()?;
     let mut discriminator = None;
     let mut member = None;
-    while let Some(parameter) = r.next_parameter()? {
+    while let Some(parameter) = reader.next_parameter()? {
         if parameter.id == DISCRIMINATOR_ID {
-            discriminator = Some(decode_node(plan, u.discriminator, r, Content::Sample)?);
-        } else if let Some(value) = &discriminator {
-            let case = u.choose(value.as_i64().unwrap_or_default()).map(|case| &case.member);
-            if let Some(chosen) = case.filter(|m| m.id == parameter.id && !only_discriminator) {
-                let value = decode_node(plan, chosen.node, r, Content::Sample);
-                member = Some((chosen.name.clone(), Box::new(value.within(&chosen.name)?)));
-            }
+            discriminator = Some(decode_node(plan, union.discriminator, reader, Content::Sample)?);
+        } else if let Some(discriminator) = &discriminator
+            && let Some(chosen) = chosen_member(union, discriminator)
+            && chosen.id == parameter.id
+            && !only_discriminator
+        {
+            let value = decode_node(plan, chosen.node, reader, Content::Sample);
+            member = Some((chosen.name.clone(), Box::new(value.within(&chosen.name)?)));
         }
-        r.end_parameter(&open, parameter);
+        reader.end_parameter(&open, parameter);
     }
-    r.end_parameters(open);
+    reader.end_parameters(open);
+
     let Some(discriminator) = discriminator.map(Box::new) else {
-        return Err(r.error(CdrErrorKind::KeyMissing).within("$discriminator"));
+        return Err(reader.error(CdrErrorKind::KeyMissing).within(DISCRIMINATOR));
     };
-    if member.is_none() && !only_discriminator {
-        let case = u.choose(discriminator.as_i64().unwrap_or_default());
-        if let Some(case) = case {
-            let value = missing(plan, &case.member, r)?;
-            member = Some((case.member.name.clone(), Box::new(value)));
-        }
+    if member.is_none()
+        && !only_discriminator
+        && let Some(chosen) = chosen_member(union, &discriminator)
+    {
+        let value = default_for_missing(plan, chosen, reader)?;
+        member = Some((chosen.name.clone(), Box::new(value)));
     }
     Ok(Value::Union { discriminator, member })
 }

@@ -1,57 +1,60 @@
-//! Default values of members that were not sent (XTypes 1.3, table 9).
+//! Default values (XTypes 1.3, table 9), for members that an older writer did not send or that a
+//! caller left out: zero, empty, or an enumeration's default literal.
 
 use tidewire_text::Decimal;
 
-use super::compile::{Kind, MemberPlan, NodeId, Plan};
-use super::decode::{bitmask_value, enum_value};
+use super::enumerated::{bitmask_value, enum_value};
 use super::error::CdrError;
+use super::plan::{MemberPlan, NodeId, NodeKind, Plan};
 use crate::descriptor::Primitive;
 use crate::value::Value;
 
 /// A member's default: its `@default`, else its type's; absent if optional.
-pub(crate) fn default_value(plan: &Plan, member: &MemberPlan) -> Result<Value, CdrError> {
+pub(crate) fn default_of_member(plan: &Plan, member: &MemberPlan) -> Result<Value, CdrError> {
     if member.optional {
         return Ok(Value::Null);
     }
     match &member.default {
         Some(json) => crate::value::from_json(plan, member.node, json),
-        None => default_node(plan, member.node),
+        None => default_of_type(plan, member.node),
     }
 }
 
-pub(crate) fn default_node(plan: &Plan, id: NodeId) -> Result<Value, CdrError> {
+pub(crate) fn default_of_type(plan: &Plan, id: NodeId) -> Result<Value, CdrError> {
     Ok(match &plan.node(id).kind {
-        Kind::Primitive(p) => zero(*p),
-        Kind::Fixed(fixed) => Decimal { units: 0, scale: fixed.scale() }.into(),
-        Kind::Enum { literals, default, .. } => enum_value(*default, literals),
-        Kind::Bitmask { flags, .. } => bitmask_value(0, flags),
-        Kind::String { .. } | Kind::WString { .. } => Value::String(String::new()),
-        Kind::Sequence { element, .. } => match plan.node(*element).kind {
-            Kind::Primitive(Primitive::U8) => Value::Bytes(Vec::new()),
+        NodeKind::Primitive(primitive) => zero(*primitive),
+        NodeKind::Fixed(fixed) => Decimal { units: 0, scale: fixed.scale() }.into(),
+        NodeKind::Enum { literals, default, .. } => enum_value(*default, literals),
+        NodeKind::Bitmask { flags, .. } => bitmask_value(0, flags),
+        NodeKind::String { .. } | NodeKind::WString { .. } => Value::String(String::new()),
+        NodeKind::Sequence { element, .. } => match plan.node(*element).kind {
+            NodeKind::Primitive(Primitive::U8) => Value::Bytes(Vec::new()),
             _ => Value::Sequence(Vec::new()),
         },
-        Kind::Array { element, dims, count } => match plan.node(*element).kind {
-            Kind::Primitive(Primitive::U8) => Value::Bytes(vec![0; *count]),
+        NodeKind::Array { element, dims, count } => match plan.node(*element).kind {
+            NodeKind::Primitive(Primitive::U8) => Value::Bytes(vec![0; *count]),
             _ => {
-                let element = default_node(plan, *element)?;
-                dims.iter()
-                    .rev()
-                    .fold(element, |inner, dim| Value::Sequence(vec![inner; *dim as usize]))
+                // The last dimension is the innermost sequence.
+                let mut value = default_of_type(plan, *element)?;
+                for dim in dims.iter().rev() {
+                    value = Value::Sequence(vec![value; *dim as usize]);
+                }
+                value
             }
         },
-        Kind::Struct(s) => {
-            let mut members = Vec::with_capacity(s.members.len());
-            for member in &s.members {
-                members.push((member.name.clone(), default_value(plan, member)?));
+        NodeKind::Struct(structure) => {
+            let mut members = Vec::with_capacity(structure.members.len());
+            for member in &structure.members {
+                members.push((member.name.clone(), default_of_member(plan, member)?));
             }
             Value::Struct(members)
         }
-        Kind::Union(u) => {
-            let number = u.default_discriminator(plan);
-            let discriminator = Box::new(discriminator_value(plan, u.discriminator, number));
-            let member = match u.choose(number) {
+        NodeKind::Union(union) => {
+            let number = union.default_discriminator(plan);
+            let discriminator = Box::new(discriminator_value(plan, union.discriminator, number));
+            let member = match union.choose(number) {
                 Some(case) => {
-                    let value = default_value(plan, &case.member)?;
+                    let value = default_of_member(plan, &case.member)?;
                     Some((case.member.name.clone(), Box::new(value)))
                 }
                 None => None,
@@ -61,8 +64,8 @@ pub(crate) fn default_node(plan: &Plan, id: NodeId) -> Result<Value, CdrError> {
     })
 }
 
-fn zero(p: Primitive) -> Value {
-    match p {
+fn zero(primitive: Primitive) -> Value {
+    match primitive {
         Primitive::Bool => Value::Bool(false),
         Primitive::U8 | Primitive::Octet => Value::U8(0),
         Primitive::I8 => Value::I8(0),
@@ -78,11 +81,11 @@ fn zero(p: Primitive) -> Value {
     }
 }
 
-/// A discriminator of the right kind from its number.
+/// Converts a case label to a value of the discriminator's type, the node `id`.
 pub(crate) fn discriminator_value(plan: &Plan, id: NodeId, number: i64) -> Value {
     match &plan.node(id).kind {
-        Kind::Enum { literals, .. } => enum_value(number as i32, literals),
-        Kind::Primitive(p) => match p {
+        NodeKind::Enum { literals, .. } => enum_value(number as i32, literals),
+        NodeKind::Primitive(primitive) => match primitive {
             Primitive::Bool => Value::Bool(number != 0),
             Primitive::U8 | Primitive::Octet => Value::U8(number as u8),
             Primitive::I8 => Value::I8(number as i8),

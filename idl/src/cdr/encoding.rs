@@ -1,7 +1,22 @@
-//! Encapsulation headers (RTPS 2.5, 10.2; DDS-XTypes 1.3, table 60).
+//! The encapsulation header that begins every payload (RTPS 2.5, 10.2; DDS-XTypes 1.3, table 60).
+//!
+//! Its first two bytes identify the XCDR version, the framing of the topic type and the byte order.
+//! The other two are options, whose lowest bits count the bytes of padding after the sample.
 
 use super::error::{CdrError, CdrErrorKind};
 use crate::descriptor::Extensibility;
+
+pub(super) const HEADER_BYTES: usize = 4;
+
+// The identifiers for big endian. `PL` is a parameter list, and `D` has a delimiter.
+const CDR: u8 = 0x00;
+const PL_CDR: u8 = 0x02;
+const CDR2: u8 = 0x06;
+const D_CDR2: u8 = 0x08;
+const PL_CDR2: u8 = 0x0a;
+/// This bit of an identifier is set for little endian.
+const LITTLE_ENDIAN: u8 = 1;
+const PADDING_MASK: u8 = 0b11;
 
 /// The XCDR version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
@@ -11,6 +26,17 @@ pub enum Representation {
     Xcdr1,
     /// XCDR version 2: alignment of at most 4, delimiter headers.
     Xcdr2,
+}
+
+impl Representation {
+    /// A value is aligned to its size, but to no more than this.
+    #[inline]
+    pub(super) const fn max_alignment(self) -> usize {
+        match self {
+            Self::Xcdr1 => 8,
+            Self::Xcdr2 => 4,
+        }
+    }
 }
 
 /// Byte order of a payload's body.
@@ -44,29 +70,36 @@ impl Encoding {
     /// The 4 bytes before the body: identifier (big endian) and options (zero).
     pub const fn header(self, extensibility: Extensibility) -> [u8; 4] {
         let kind = match (self.representation, extensibility) {
-            (Representation::Xcdr1, Extensibility::Mutable) => 0x02,
-            (Representation::Xcdr1, _) => 0x00,
-            (Representation::Xcdr2, Extensibility::Final) => 0x06,
-            (Representation::Xcdr2, Extensibility::Appendable) => 0x08,
-            (Representation::Xcdr2, Extensibility::Mutable) => 0x0a,
+            (Representation::Xcdr1, Extensibility::Mutable) => PL_CDR,
+            (Representation::Xcdr1, _) => CDR,
+            (Representation::Xcdr2, Extensibility::Final) => CDR2,
+            (Representation::Xcdr2, Extensibility::Appendable) => D_CDR2,
+            (Representation::Xcdr2, Extensibility::Mutable) => PL_CDR2,
         };
-        [0, kind | matches!(self.endian, Endian::Little) as u8, 0, 0]
+        match self.endian {
+            Endian::Little => [0, kind | LITTLE_ENDIAN, 0, 0],
+            Endian::Big => [0, kind, 0, 0],
+        }
     }
 
     /// Reads a payload's header: the encoding and how many bytes of padding end the payload.
     pub fn of(payload: &[u8]) -> Result<(Self, usize), CdrError> {
-        let Some(header) = payload.first_chunk::<4>() else {
+        let Some(header) = payload.first_chunk::<HEADER_BYTES>() else {
             let left = payload.len();
-            return Err(CdrError::new(0, CdrErrorKind::TooShort { needed: 4, left }));
+            return Err(CdrError::new(0, CdrErrorKind::TooShort { needed: HEADER_BYTES, left }));
         };
-        let id = u16::from_be_bytes([header[0], header[1]]);
-        let representation = match id {
-            0x0000..=0x0003 => Representation::Xcdr1,
-            0x0006..=0x000b => Representation::Xcdr2,
-            _ => return Err(CdrError::new(0, CdrErrorKind::Encapsulation { id })),
+
+        let representation = match [header[0], header[1] & !LITTLE_ENDIAN] {
+            [0, CDR | PL_CDR] => Representation::Xcdr1,
+            [0, CDR2 | D_CDR2 | PL_CDR2] => Representation::Xcdr2,
+            _ => {
+                let id = u16::from_be_bytes([header[0], header[1]]);
+                return Err(CdrError::new(0, CdrErrorKind::Encapsulation { id }));
+            }
         };
-        let endian = if id & 1 == 1 { Endian::Little } else { Endian::Big };
-        Ok((Self { representation, endian }, usize::from(header[3] & 3)))
+        let endian = if header[1] & LITTLE_ENDIAN != 0 { Endian::Little } else { Endian::Big };
+        let padding = usize::from(header[3] & PADDING_MASK);
+        Ok((Self { representation, endian }, padding))
     }
 }
 

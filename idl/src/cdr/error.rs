@@ -1,4 +1,7 @@
 //! Errors of decoding and encoding.
+//!
+//! An error starts at the innermost value, with an empty member path. Each enclosing struct or
+//! collection prepends its part with [`Within`], so no path is built unless something fails.
 
 use std::fmt;
 
@@ -6,10 +9,10 @@ use std::fmt;
 ///
 /// It is one pointer wide, so that the results of the readers stay small.
 #[derive(Clone, PartialEq)]
-pub struct CdrError(Box<Inner>);
+pub struct CdrError(Box<ErrorDetails>);
 
 #[derive(Clone, Debug, PartialEq)]
-struct Inner {
+struct ErrorDetails {
     offset: Option<usize>,
     path: String,
     kind: CdrErrorKind,
@@ -39,7 +42,7 @@ pub enum CdrErrorKind {
     /// A string without its terminating NUL.
     #[error("a string of {length} bytes does not end with NUL")]
     Unterminated {
-        /// As announced, with the terminator.
+        /// The announced length, which counts the terminator.
         length: usize,
     },
     /// A `wstring` of an odd number of bytes or with unpaired surrogates; a `wchar` that is one.
@@ -85,20 +88,20 @@ pub enum CdrErrorKind {
 }
 
 fn suggestion(nearest: &Option<String>) -> String {
-    nearest.as_ref().map(|n| format!(": did you mean `{n}`?")).unwrap_or_default()
+    nearest.as_ref().map(|name| format!(": did you mean `{name}`?")).unwrap_or_default()
 }
 
 impl CdrError {
     /// An error at a byte of the payload (counted from its encapsulation header).
     #[cold]
     pub fn new(offset: usize, kind: CdrErrorKind) -> Self {
-        Self(Box::new(Inner { offset: Some(offset), path: String::new(), kind }))
+        Self(Box::new(ErrorDetails { offset: Some(offset), path: String::new(), kind }))
     }
 
     /// An error of a value: there are no bytes yet.
     #[cold]
     pub fn of_value(kind: CdrErrorKind) -> Self {
-        Self(Box::new(Inner { offset: None, path: String::new(), kind }))
+        Self(Box::new(ErrorDetails { offset: None, path: String::new(), kind }))
     }
 
     /// Puts a member name before the path.
@@ -133,6 +136,19 @@ impl CdrError {
     /// Member path from the topic type (`pose.position[2]`); empty at its top.
     pub fn path(&self) -> &str {
         &self.0.path
+    }
+}
+
+/// Shorthands for the errors that the encoder and the JSON reader share.
+impl CdrError {
+    pub(crate) fn mismatch(expected: impl Into<String>, found: impl Into<String>) -> Self {
+        Self::of_value(CdrErrorKind::Mismatch { expected: expected.into(), found: found.into() })
+    }
+
+    /// An error for a name that is not among the `known` ones, with the nearest as suggestion.
+    pub(crate) fn unknown_member<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Self {
+        let nearest = crate::nearest(name, known).map(str::to_owned);
+        Self::of_value(CdrErrorKind::UnknownMember { name: name.to_owned(), nearest })
     }
 }
 
@@ -171,12 +187,12 @@ pub trait Within<T> {
 impl<T> Within<T> for Result<T, CdrError> {
     #[inline]
     fn within(self, member: &str) -> Self {
-        self.map_err(|e| e.within(member))
+        self.map_err(|error| error.within(member))
     }
 
     #[inline]
     fn within_index(self, index: usize) -> Self {
-        self.map_err(|e| e.within_index(index))
+        self.map_err(|error| error.within_index(index))
     }
 }
 

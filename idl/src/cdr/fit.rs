@@ -1,99 +1,119 @@
-//! Whether a type's keys are short enough to be their own hash.
+//! Decides whether a type's keys are short enough to be their own hash.
+//!
+//! A key hash is the serialised key itself if no key of the type can exceed 16 bytes, and its MD5
+//! otherwise (RTPS 2.5, 9.6.4.8). This file lays out the longest possible key. Each step takes the
+//! offset at which a value starts, and returns where it ends, or `None` if that is beyond the hash.
 
 use std::collections::HashMap;
 
-use super::compile::{Kind, NodeId, Plan};
-use super::decode::Content;
+use super::content::Content;
+use super::encoding::Representation;
+use super::plan::{NodeId, NodeKind, Plan, StructPlan};
 
 const KEY_HASH_BYTES: usize = 16;
 
-/// Whether no key of the type exceeds a hash where alignment ends at `max_align`: 8 under XCDR1,
-/// 4 under XCDR2.
-pub(super) fn fits(plan: &Plan, max_align: usize) -> bool {
-    let mut fit = Fit { plan, max_align, ends: HashMap::new() };
-    fit.end(plan.root, Content::TopicKey, 0).is_some()
+pub(super) fn key_always_fits(plan: &Plan, representation: Representation) -> bool {
+    let mut longest = LongestKey { plan, representation, struct_ends: HashMap::new() };
+    longest.after_value(plan.root, Content::TopicKey, 0).is_some()
 }
 
-struct Fit<'a> {
+struct LongestKey<'a> {
     plan: &'a Plan,
-    max_align: usize,
-    /// Memoised ends of structs: a remote participant may announce nested types that double at
-    /// every level, which must not be walked each time they occur.
-    ends: HashMap<(NodeId, Content, usize), Option<usize>>,
+    representation: Representation,
+    /// The ends of structs by node, content and start. A remote participant may announce nested
+    /// types that double at every level, which must not be walked each time they occur.
+    struct_ends: HashMap<(NodeId, Content, usize), Option<usize>>,
 }
 
-impl Fit<'_> {
-    /// Where a value that begins at byte `at` ends at most; `None` if that may be beyond the hash.
-    fn end(&mut self, id: NodeId, wanted: Content, at: usize) -> Option<usize> {
+impl LongestKey<'_> {
+    /// Lays out the `wanted` part of the longest value of the node `id`.
+    fn after_value(&mut self, id: NodeId, wanted: Content, offset: usize) -> Option<usize> {
         let plan = self.plan;
         match &plan.node(id).kind {
-            Kind::Primitive(p) => self.add(at, p.size(), 1),
-            Kind::Fixed(fixed) => self.add(at, 1, fixed.size()),
-            Kind::Enum { bytes, .. } | Kind::Bitmask { bytes, .. } => self.add(at, *bytes, 1),
-            Kind::String { bound } => {
-                let at = self.add(at, 4, 1)?;
-                self.add(at, 1, bound.saturating_add(1))
+            NodeKind::Primitive(primitive) => self.after_numbers(offset, primitive.size(), 1),
+            NodeKind::Fixed(fixed) => self.after_numbers(offset, 1, fixed.size()),
+            NodeKind::Enum { bytes, .. } | NodeKind::Bitmask { bytes, .. } => {
+                self.after_numbers(offset, *bytes, 1)
             }
-            Kind::WString { bound } => {
-                let at = self.add(at, 4, 1)?;
-                self.add(at, 2, *bound)
+            NodeKind::String { bound } => {
+                let offset = self.after_length(offset)?;
+                self.after_numbers(offset, 1, bound.saturating_add(1))
             }
-            Kind::Sequence { bound, .. } if *bound > KEY_HASH_BYTES => None,
-            Kind::Sequence { element, bound } => {
-                let at = self.delimiter(*element, at)?;
-                let at = self.add(at, 4, 1)?;
-                self.elements(*element, *bound, wanted, at)
+            NodeKind::WString { bound } => {
+                let offset = self.after_length(offset)?;
+                self.after_numbers(offset, 2, *bound)
             }
-            Kind::Array { element, count, .. } => {
-                let at = self.delimiter(*element, at)?;
-                self.elements(*element, *count, wanted, at)
+            NodeKind::Sequence { bound, .. } if *bound > KEY_HASH_BYTES => None,
+            NodeKind::Sequence { element, bound } => {
+                let offset = self.after_delimiter(*element, offset)?;
+                let offset = self.after_length(offset)?;
+                self.after_elements(*element, *bound, wanted, offset)
             }
-            Kind::Struct(s) => {
-                if let Some(end) = self.ends.get(&(id, wanted, at)) {
+            NodeKind::Array { element, count, .. } => {
+                let offset = self.after_delimiter(*element, offset)?;
+                self.after_elements(*element, *count, wanted, offset)
+            }
+            NodeKind::Struct(structure) => {
+                if let Some(end) = self.struct_ends.get(&(id, wanted, offset)) {
                     return *end;
                 }
-                let mut members = s.by_id.iter().map(|i| &s.members[*i]);
-                let end = members.try_fold(at, |at, member| {
-                    let inner = wanted.of_member(s.keyed, member);
-                    inner.map_or(Some(at), |inner| self.end(member.node, inner, at))
-                });
-                self.ends.insert((id, wanted, at), end);
+                let end = self.after_members(structure, wanted, offset);
+                self.struct_ends.insert((id, wanted, offset), end);
                 end
             }
-            Kind::Union(_) => None,
+            NodeKind::Union(_) => None,
         }
     }
 
-    fn elements(
+    fn after_members(
+        &mut self,
+        structure: &StructPlan,
+        wanted: Content,
+        mut offset: usize,
+    ) -> Option<usize> {
+        for index in &structure.by_id {
+            let member = &structure.members[*index];
+            if let Some(wanted) = wanted.of_member(structure.keyed, member) {
+                offset = self.after_value(member.node, wanted, offset)?;
+            }
+        }
+        Some(offset)
+    }
+
+    fn after_elements(
         &mut self,
         element: NodeId,
         count: usize,
         wanted: Content,
-        mut at: usize,
+        mut offset: usize,
     ) -> Option<usize> {
         for _ in 0..count {
-            let end = self.end(element, wanted, at)?;
-            if end == at {
+            let end = self.after_value(element, wanted, offset)?;
+            if end == offset {
                 // The other elements add no bytes either.
                 break;
             }
-            at = end;
+            offset = end;
         }
-        Some(at)
+        Some(offset)
     }
 
-    /// XCDR2 puts one before collections of other than primitives.
-    fn delimiter(&self, element: NodeId, at: usize) -> Option<usize> {
-        if self.max_align == 8 || self.plan.is_primitive(element) {
-            return Some(at);
+    /// XCDR2 puts a length in bytes before a collection of anything but primitives.
+    fn after_delimiter(&self, element: NodeId, offset: usize) -> Option<usize> {
+        if self.representation == Representation::Xcdr1 || self.plan.is_primitive(element) {
+            return Some(offset);
         }
-        self.add(at, 4, 1)
+        self.after_length(offset)
     }
 
-    /// After `count` values of `bytes` bytes each.
-    fn add(&self, at: usize, bytes: usize, count: usize) -> Option<usize> {
-        let align = bytes.min(self.max_align).max(1);
-        let end = at.next_multiple_of(align).saturating_add(bytes.saturating_mul(count));
+    fn after_length(&self, offset: usize) -> Option<usize> {
+        self.after_numbers(offset, size_of::<u32>(), 1)
+    }
+
+    /// Lays out `count` aligned numbers of `bytes` bytes each.
+    fn after_numbers(&self, offset: usize, bytes: usize, count: usize) -> Option<usize> {
+        let align = bytes.min(self.representation.max_alignment()).max(1);
+        let end = offset.next_multiple_of(align).saturating_add(bytes.saturating_mul(count));
         (end <= KEY_HASH_BYTES).then_some(end)
     }
 }

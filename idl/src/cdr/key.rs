@@ -1,20 +1,26 @@
-//! Keys of samples whose type is known only at run time.
+//! Extracts the keys of samples whose type is known only at run time.
+//!
+//! A key has two forms. The *serialised key* is a payload of the key members alone, which a dispose
+//! carries. The *key hash* is the 16 bytes that identify an instance. Both are made by copying the
+//! key members from a reader to a writer (`copy`), without building values.
+
+mod copy;
 
 use std::cell::RefCell;
 use std::sync::Arc;
 
-use smallvec::{SmallVec, smallvec};
-
-use super::compile::{Kind, NodeId, Plan, StructPlan, UnionPlan};
-use super::decode::{Content, open};
+use super::content::Content;
+use super::decode::open_payload;
 use super::encoding::{Encoding, Representation};
-use super::error::{CdrError, CdrErrorKind, Within};
-use super::fit::fits;
+use super::error::CdrError;
+use super::fit::key_always_fits;
+use super::plan::{NodeKind, Plan};
 use super::read::Reader;
-use super::walk;
+use super::walk::{self, Walk};
 use super::write::{Writer, finish_key_hash};
-use crate::descriptor::{Extensibility, Primitive, TypeDescriptor};
+use crate::descriptor::TypeDescriptor;
 use crate::sample::KeyHash;
+use copy::copy_key;
 
 /// Reads keys from payloads without decoding the rest. Cheap to clone.
 ///
@@ -37,7 +43,7 @@ pub struct KeyReader {
     plan: Arc<Plan>,
     /// Whether the key never exceeds 16 bytes, under XCDR1 and XCDR2.
     fits: [bool; 2],
-    /// The string key member named `point`.
+    /// The index of the string key member `point`, which names the collection point.
     point: Option<usize>,
 }
 
@@ -45,30 +51,28 @@ pub struct KeyReader {
 const KEY_BUFFER_BYTES: usize = 4 << 10;
 
 thread_local! {
-    /// The buffer in which a key is assembled for hashing.
-    static KEY: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
-}
-
-/// What a key is written for.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Purpose {
-    /// Members in member id order, no headers.
-    Hash,
-    /// Members in definition order, as the sample has them.
-    Payload,
+    /// The buffer in which a key is assembled, so that hashing need not allocate per sample.
+    static KEY_BUFFER: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
 }
 
 impl KeyReader {
     /// Prepares reading keys of a type; `None` if it has none (or its description is unusable).
     pub fn new(descriptor: &TypeDescriptor) -> Option<Self> {
         let plan = Plan::new(descriptor).ok()?;
-        let Kind::Struct(s) = &plan.node(plan.root).kind else { return None };
-        if !s.keyed {
+        let NodeKind::Struct(structure) = &plan.node(plan.root).kind else { return None };
+        if !structure.keyed {
             return None;
         }
-        let is_point = |id: NodeId| matches!(plan.node(id).kind, Kind::String { .. });
-        let point = s.members.iter().position(|m| m.key && m.name == "point" && is_point(m.node));
-        let fits = [8, 4].map(|max_align| fits(&plan, max_align));
+
+        let point = structure.members.iter().position(|member| {
+            member.key
+                && member.name == "point"
+                && matches!(plan.node(member.node).kind, NodeKind::String { .. })
+        });
+        let fits = [
+            key_always_fits(&plan, Representation::Xcdr1),
+            key_always_fits(&plan, Representation::Xcdr2),
+        ];
         Some(Self { plan: Arc::new(plan), fits, point })
     }
 
@@ -77,50 +81,49 @@ impl KeyReader {
         self.fits
     }
 
-    /// The key hash of a sample's instance (RTPS 2.5, 9.6.4.8), of the XCDR1 form however the sample
-    /// is encoded: an instance has one.
+    /// The key hash of a sample's instance (RTPS 2.5, 9.6.4.8). It is always made of the XCDR1
+    /// form, so that an instance has one hash however its samples are encoded.
     ///
     /// # Errors
     /// Bytes that are no sample of this type.
     pub fn key_hash(&self, payload: &[u8]) -> Result<KeyHash, CdrError> {
-        self.hash(
-            open(&self.plan, payload, Content::Sample)?,
-            Content::Sample,
-            Representation::Xcdr1,
-        )
+        let reader = open_payload(&self.plan, payload, Content::Sample)?;
+        self.hash(reader, Content::Sample, Representation::Xcdr1)
     }
 
-    /// The same of a serialised key, as a dispose carries it.
+    /// The [key hash](Self::key_hash) of a serialised key, as a dispose carries it.
     ///
     /// # Errors
     /// Bytes that are no key of this type.
     pub fn key_hash_of_key(&self, key_payload: &[u8]) -> Result<KeyHash, CdrError> {
-        let r = open(&self.plan, key_payload, Content::TopicKey)?;
-        self.hash(r, Content::TopicKey, Representation::Xcdr1)
+        let reader = open_payload(&self.plan, key_payload, Content::TopicKey)?;
+        self.hash(reader, Content::TopicKey, Representation::Xcdr1)
     }
 
-    /// The key hash that Cyclone DDS can send along with a sample: of the sample's own representation
-    /// (XTypes 1.3, 7.6.8). Under XCDR2 it differs from [`Self::key_hash`] where an 8-byte value does
-    /// not stand at a multiple of 8, and where a collection has a delimiter.
+    /// The key hash that Cyclone DDS can send along with a sample: of the sample's own
+    /// representation (XTypes 1.3, 7.6.8). Under XCDR2 it differs from [`Self::key_hash`] where an
+    /// 8-byte value does not stand at a multiple of 8, and where a collection has a delimiter.
     ///
     /// # Errors
     /// Bytes that are no sample of this type.
     pub fn key_hash_sent(&self, payload: &[u8]) -> Result<KeyHash, CdrError> {
-        let r = open(&self.plan, payload, Content::Sample)?;
-        self.hash(r, Content::Sample, r.encoding().representation)
+        let reader = open_payload(&self.plan, payload, Content::Sample)?;
+        self.hash(reader, Content::Sample, reader.encoding().representation)
     }
 
     fn hash(
         &self,
-        mut r: Reader<'_>,
+        mut reader: Reader<'_>,
         content: Content,
         representation: Representation,
     ) -> Result<KeyHash, CdrError> {
         let fits = self.fits[usize::from(representation == Representation::Xcdr2)];
-        KEY.with_borrow_mut(|key| {
-            let mut w = Writer::for_key_hash(key, representation);
-            let copied = self.copy_root(&mut r, content, Purpose::Hash, &mut w);
+        KEY_BUFFER.with_borrow_mut(|key| {
+            let mut writer = Writer::for_key_hash(key, representation);
+            let copied = copy_key(&self.plan, &mut reader, content, &mut writer);
             let hash = copied.map(|()| finish_key_hash(key, fits));
+
+            // The buffer must be left empty after an error too.
             key.clear();
             key.shrink_to(KEY_BUFFER_BYTES);
             hash
@@ -133,11 +136,11 @@ impl KeyReader {
     /// # Errors
     /// Bytes that are no sample of this type.
     pub fn key_payload(&self, payload: &[u8]) -> Result<Vec<u8>, CdrError> {
-        let mut r = open(&self.plan, payload, Content::Sample)?;
+        let mut reader = open_payload(&self.plan, payload, Content::Sample)?;
         let mut out = Vec::with_capacity(64);
-        let w = Writer::new(&mut out, r.encoding(), self.plan.root_extensibility());
-        let mut w = w.speaking(self.plan.dialect);
-        self.copy_root(&mut r, Content::Sample, Purpose::Payload, &mut w)?;
+        let writer = Writer::new(&mut out, reader.encoding(), self.plan.root_extensibility());
+        let mut writer = writer.speaking(self.plan.dialect);
+        copy_key(&self.plan, &mut reader, Content::Sample, &mut writer)?;
         Ok(out)
     }
 
@@ -146,11 +149,11 @@ impl KeyReader {
     /// # Errors
     /// Bytes that are no key of this type.
     pub fn transcode_key(&self, key: &[u8], encoding: Encoding) -> Result<Vec<u8>, CdrError> {
-        let mut r = open(&self.plan, key, Content::TopicKey)?;
+        let mut reader = open_payload(&self.plan, key, Content::TopicKey)?;
         let mut out = Vec::with_capacity(key.len());
-        let w = Writer::new(&mut out, encoding, self.plan.root_extensibility());
-        let mut w = w.speaking(self.plan.dialect);
-        self.copy_root(&mut r, Content::TopicKey, Purpose::Payload, &mut w)?;
+        let writer = Writer::new(&mut out, encoding, self.plan.root_extensibility());
+        let mut writer = writer.speaking(self.plan.dialect);
+        copy_key(&self.plan, &mut reader, Content::TopicKey, &mut writer)?;
         Ok(out)
     }
 
@@ -162,7 +165,7 @@ impl KeyReader {
         self.read_point(payload, Content::Sample)
     }
 
-    /// As [`Self::point`], of a serialised key.
+    /// The [collection point](Self::point) in a serialised key.
     ///
     /// # Errors
     /// Bytes that are no key of this type.
@@ -171,218 +174,23 @@ impl KeyReader {
     }
 
     fn read_point(&self, payload: &[u8], content: Content) -> Result<Option<String>, CdrError> {
-        let Some(wanted) = self.point else { return Ok(None) };
+        let Some(point_index) = self.point else { return Ok(None) };
         let plan = &*self.plan;
-        let Kind::Struct(s) = &plan.node(plan.root).kind else { return Ok(None) };
+        let NodeKind::Struct(structure) = &plan.node(plan.root).kind else { return Ok(None) };
+
         let mut point = None;
-        let mut r = open(plan, payload, content)?;
-        walk::members(s, &mut r, content, &mut |i, member, content, r| {
-            if i == wanted {
-                let Kind::String { bound } = plan.node(member.node).kind else { return Ok(false) };
-                point = Some(r.string(bound)?);
-                return Ok(false);
+        let mut reader = open_payload(plan, payload, content)?;
+        walk::members(structure, &mut reader, content, &mut |i, member, content, reader| {
+            if i == point_index {
+                let NodeKind::String { bound } = plan.node(member.node).kind else {
+                    return Ok(Walk::Stop);
+                };
+                point = Some(reader.string(bound)?);
+                return Ok(Walk::Stop);
             }
-            walk::skip(plan, member.node, r, content)?;
-            Ok(true)
+            walk::skip(plan, member.node, reader, content)?;
+            Ok(Walk::Continue)
         })?;
         Ok(point)
     }
-
-    fn copy_root(
-        &self,
-        r: &mut Reader<'_>,
-        content: Content,
-        purpose: Purpose,
-        w: &mut Writer<'_>,
-    ) -> Result<(), CdrError> {
-        match &self.plan.node(self.plan.root).kind {
-            Kind::Struct(s) => structure(&self.plan, s, r, content, Content::TopicKey, purpose, w),
-            _ => Ok(()),
-        }
-    }
-}
-
-/// Copies one value from a sample (or a key) into a key. `content` says what is on the wire here,
-/// `wanted` what goes into the key.
-fn copy(
-    plan: &Plan,
-    id: NodeId,
-    r: &mut Reader<'_>,
-    (content, wanted): (Content, Content),
-    purpose: Purpose,
-    w: &mut Writer<'_>,
-) -> Result<(), CdrError> {
-    match &plan.node(id).kind {
-        Kind::Primitive(p) => number(p.size(), *p, r, w),
-        // Written anew, so that -0 and 0 are one instance.
-        Kind::Fixed(fixed) => fixed.read(r).map(|number| fixed.write(number.units, w)),
-        Kind::Enum { bytes, .. } | Kind::Bitmask { bytes, .. } => {
-            number(*bytes, Primitive::U8, r, w)
-        }
-        Kind::String { bound } => {
-            w.string_bytes(r.string_bytes(*bound)?);
-            Ok(())
-        }
-        Kind::WString { bound } => {
-            w.wstring(&r.wstring(*bound)?);
-            Ok(())
-        }
-        Kind::Sequence { element, bound } => {
-            if plan.is_primitive(*element) {
-                let count = r.count(plan.node(*element).min_size, *bound)?;
-                w.count(count);
-                return elements(plan, *element, count, r, (content, wanted), purpose, w);
-            }
-            let open = plan.is_delimited(*element, r).then(|| r.begin_collection()).transpose()?;
-            let mark = w.begin_collection();
-            let count = r.count(content.min_size(plan, *element), *bound)?;
-            w.count(count);
-            elements(plan, *element, count, r, (content, wanted), purpose, w)?;
-            open.into_iter().for_each(|open| r.end_delimited(open));
-            w.end_collection(mark);
-            Ok(())
-        }
-        Kind::Array { element, count, .. } => {
-            if plan.is_primitive(*element) {
-                return elements(plan, *element, *count, r, (content, wanted), purpose, w);
-            }
-            let open = plan.is_delimited(*element, r).then(|| r.begin_collection()).transpose()?;
-            let mark = w.begin_collection();
-            elements(plan, *element, *count, r, (content, wanted), purpose, w)?;
-            open.into_iter().for_each(|open| r.end_delimited(open));
-            w.end_collection(mark);
-            Ok(())
-        }
-        Kind::Struct(s) => structure(plan, s, r, content, wanted, purpose, w),
-        Kind::Union(u) => union(plan, u, r, (content, wanted), purpose, w),
-    }
-}
-
-fn elements(
-    plan: &Plan,
-    element: NodeId,
-    count: usize,
-    r: &mut Reader<'_>,
-    contents: (Content, Content),
-    purpose: Purpose,
-    w: &mut Writer<'_>,
-) -> Result<(), CdrError> {
-    for i in 0..count {
-        copy(plan, element, r, contents, purpose, w).within_index(i)?;
-    }
-    Ok(())
-}
-
-fn number(
-    bytes: usize,
-    p: Primitive,
-    r: &mut Reader<'_>,
-    w: &mut Writer<'_>,
-) -> Result<(), CdrError> {
-    match bytes {
-        1 if p == Primitive::Bool => w.bool(r.bool()?),
-        1 => w.u8(r.u8()?),
-        2 => w.u16(r.u16()?),
-        4 => w.u32(r.u32()?),
-        _ => w.u64(r.u64()?),
-    }
-    Ok(())
-}
-
-fn structure(
-    plan: &Plan,
-    s: &StructPlan,
-    r: &mut Reader<'_>,
-    content: Content,
-    wanted: Content,
-    purpose: Purpose,
-    w: &mut Writer<'_>,
-) -> Result<(), CdrError> {
-    // Where the values of the wanted members are; they may have to be written in another order.
-    let mut found: SmallVec<[Option<(Reader<'_>, Content)>; 8]> = smallvec![None; s.members.len()];
-    walk::members(s, r, content, &mut |i, member, content, r| {
-        if wanted.of_member(s.keyed, member).is_some() {
-            found[i] = Some((*r, content));
-        }
-        if s.extensibility != Extensibility::Mutable {
-            walk::skip(plan, member.node, r, content)?;
-        }
-        Ok(true)
-    })?;
-    let delimited = (s.extensibility == Extensibility::Appendable).then(|| w.begin_delimited());
-    let parameters = (s.extensibility == Extensibility::Mutable).then(|| w.begin_parameters());
-    for at in 0..s.members.len() {
-        let i = if purpose == Purpose::Hash { s.by_id[at] } else { at };
-        let member = &s.members[i];
-        let Some(inner) = wanted.of_member(s.keyed, member) else { continue };
-        let Some((mut at, content)) = found[i] else {
-            if member.optional {
-                if parameters.is_none() {
-                    let mark = w.begin_optional(member.id, member.must_understand, false);
-                    w.end_optional(mark);
-                }
-                continue;
-            }
-            return Err(r.error(CdrErrorKind::KeyMissing).within(&member.name));
-        };
-        let mut value = |w: &mut Writer<'_>| {
-            copy(plan, member.node, &mut at, (content, inner), purpose, w).within(&member.name)
-        };
-        if parameters.is_some() {
-            let mark = w.begin_parameter(member.id, member.must_understand, member.length_code);
-            value(w)?;
-            w.end_parameter(mark);
-        } else if member.optional {
-            let mark = w.begin_optional(member.id, member.must_understand, true);
-            value(w)?;
-            w.end_optional(mark);
-        } else {
-            value(w)?;
-        }
-    }
-    if let Some(mark) = delimited {
-        w.end_delimited(mark);
-    }
-    if let Some(mark) = parameters {
-        w.end_parameters(mark);
-    }
-    Ok(())
-}
-
-fn union(
-    plan: &Plan,
-    u: &UnionPlan,
-    r: &mut Reader<'_>,
-    (content, wanted): (Content, Content),
-    purpose: Purpose,
-    w: &mut Writer<'_>,
-) -> Result<(), CdrError> {
-    if u.extensibility == Extensibility::Mutable {
-        let reason = format!("mutable union `{}` in a key", u.name);
-        return Err(r.error(CdrErrorKind::Descriptor { reason }));
-    }
-    let appendable = u.extensibility == Extensibility::Appendable;
-    let open = if appendable { Some(r.begin_delimited()?) } else { None };
-    let mark = appendable.then(|| w.begin_delimited());
-    let mut ahead = *r;
-    let number = walk::discriminator(plan, u, &mut ahead)?;
-    copy(plan, u.discriminator, r, (content, Content::Sample), purpose, w)?;
-    if let Some(case) = u.choose(number)
-        && !(content != Content::Sample && u.discriminator_is_key)
-    {
-        if u.discriminator_is_key && wanted != Content::Sample {
-            walk::skip(plan, case.member.node, r, Content::Sample)?;
-        } else {
-            // A union belongs to a key as a whole, also the structs in it that have keys themselves.
-            let whole = (Content::Sample, Content::Sample);
-            copy(plan, case.member.node, r, whole, purpose, w)?;
-        }
-    }
-    if let Some(open) = open {
-        r.end_delimited(open);
-    }
-    if let Some(mark) = mark {
-        w.end_delimited(mark);
-    }
-    Ok(())
 }

@@ -16,6 +16,10 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
+//! Code that works by descriptor first compiles it into a *plan* (`plan`, `compile`), and then
+//! walks plan and payload together. [`Codec`] converts whole samples, [`Columns`] flattens them,
+//! [`Fields`] picks single values, and [`KeyReader`] extracts keys.
+//!
 //! # Choices that the standard leaves open
 //!
 //! All follow Cyclone DDS 11, whose bytes are the golden ones in `tests/golden`:
@@ -27,8 +31,9 @@
 //! - The must-understand flag is written only for `@must_understand` members, not for keys.
 //! - Key hashes are computed over the key in the representation of the sample, big endian, members
 //!   in member id order, without delimiters or parameter headers (XTypes 1.3, 7.6.8).
-//! - `wstring` is a byte count and UTF-16 units without terminator; in ROS 2 messages a count of units
-//!   and 4 bytes for each, as all its middlewares write it. See [`Dialect`] for who writes otherwise.
+//! - `wstring` is a byte count and UTF-16 units without terminator; in ROS 2 messages a count of
+//!   units and 4 bytes for each, as all its middlewares write it. See [`Dialect`] for who writes
+//!   otherwise.
 //!
 //! # What the reader tolerates
 //!
@@ -41,30 +46,25 @@
 mod codec;
 mod column;
 mod compile;
+mod content;
 mod decode;
-mod default;
+pub(crate) mod default;
 mod dialect;
 mod encode;
 mod encoding;
+pub(crate) mod enumerated;
 mod error;
 mod field;
 mod fit;
 mod key;
+pub(crate) mod parameter;
+pub(crate) mod plan;
 mod read;
 mod walk;
 mod write;
 
 pub use codec::{Codec, decode, encode};
 pub use column::{Column, ColumnSink, ColumnType, Columns};
-
-/// The codec's internals that `value` needs.
-pub(crate) mod plan {
-    pub(crate) use super::compile::{Kind, MAX_DEPTH, MemberPlan, NodeId, Plan};
-    pub(crate) use super::compile::{bitmask_bytes, enum_bytes, length_code};
-    pub(crate) use super::decode::{bitmask_value, enum_value};
-    pub(crate) use super::default::{default_node, default_value, discriminator_value};
-}
-
 pub use dialect::{Dialect, Varies, decide};
 pub use encoding::{Encoding, Endian, Representation};
 pub use error::{CdrError, CdrErrorKind, Within};

@@ -1,13 +1,26 @@
-//! The CDR reader: the cursor under every decoder.
+//! The CDR reader: the cursor under every decoder, generated or dynamic.
+//!
+//! A *delimiter* is the length in bytes that XCDR2 puts before an appendable or mutable value, or a
+//! collection of non-primitives. A *parameter* is a member of a mutable value, with a header that
+//! gives its id and length. The `begin_*` methods shorten the reader's view to such a length, so
+//! that nothing is read beyond it, and return what the matching `end_*` needs to restore the view.
+
+use std::borrow::Cow;
 
 use super::dialect::{Dialect, wide_text};
-use super::encoding::{Encoding, Endian, Representation};
+use super::encoding::{Encoding, Endian, HEADER_BYTES, Representation};
 use super::error::{CdrError, CdrErrorKind};
+use super::parameter::{
+    COUNTS_4_BYTES, COUNTS_BYTES, EXPLICIT_LENGTH, EXTENDED_IMPLEMENTATION,
+    EXTENDED_MUST_UNDERSTAND, EXTENSION_BYTES, LENGTH_CODE_SHIFT, MEMBER_ID_MASK, PID_EXTENDED,
+    PID_IMPLEMENTATION, PID_LIST_END, PID_MASK, PID_MUST_UNDERSTAND, XCDR2_MUST_UNDERSTAND,
+};
 
-const PID_MASK: u16 = 0x3fff;
-const PID_EXTENDED: u16 = 0x3f01;
-const PID_LIST_END: u16 = 0x3f02;
-const PID_IMPLEMENTATION: u16 = 0x8000;
+/// The memory that defaults of missing members may take per payload. They need no bytes on the
+/// wire, so the payload's size does not limit them.
+const DEFAULTS_BUDGET_BYTES: usize = 1 << 22;
+/// Writers may pad a payload to a multiple of 4 bytes.
+const MAX_PADDING_BYTES: usize = 3;
 
 /// Reads primitives, strings and the headers of XCDR from a payload, checking every length.
 ///
@@ -19,18 +32,18 @@ pub struct Reader<'a> {
     pos: usize,
     /// Where alignment counts from.
     origin: usize,
-    /// `max alignment - 1`.
-    max_mask: usize,
-    swap: bool,
-    v2: bool,
+    /// The largest alignment minus one.
+    alignment_mask: usize,
+    big_endian: bool,
+    is_xcdr2: bool,
     dialect: Dialect,
     /// Whether a delimited value had more than was read.
-    skipped: bool,
+    has_skipped_bytes: bool,
     /// Bytes of default values that may still be created for missing members.
-    budget: usize,
+    defaults_budget: usize,
 }
 
-/// Open delimited (appendable) value; see [`Reader::begin_delimited`].
+/// An open appendable value or collection, with the view from before [`Reader::begin_delimited`].
 #[derive(Clone, Copy, Debug)]
 pub struct Delimited<'a> {
     outer: &'a [u8],
@@ -40,6 +53,7 @@ pub struct Delimited<'a> {
 #[derive(Clone, Copy, Debug)]
 pub struct Parameters<'a> {
     outer: &'a [u8],
+    /// The view to restore after each parameter; `outer` is the one after the whole list.
     list: &'a [u8],
     origin: usize,
 }
@@ -62,7 +76,11 @@ macro_rules! primitives {
             const N: usize = size_of::<$ty>();
             self.align(N);
             let bytes = self.chunk::<N>()?;
-            Ok(if self.swap { <$ty>::from_be_bytes(bytes) } else { <$ty>::from_le_bytes(bytes) })
+            Ok(if self.big_endian {
+                <$ty>::from_be_bytes(bytes)
+            } else {
+                <$ty>::from_le_bytes(bytes)
+            })
         }
     )*};
 }
@@ -79,7 +97,7 @@ macro_rules! slices {
             self.align(N);
             let bytes = self.take(out.len().saturating_mul(N))?;
             let (chunks, _) = bytes.as_chunks::<N>();
-            if self.swap {
+            if self.big_endian {
                 for (to, from) in out.iter_mut().zip(chunks) {
                     *to = <$ty>::from_be_bytes(*from);
                 }
@@ -101,7 +119,7 @@ macro_rules! slices {
             }
             self.align(N);
             let (chunks, _) = self.take(count.saturating_mul(N))?.as_chunks::<N>();
-            Ok(if self.swap {
+            Ok(if self.big_endian {
                 chunks.iter().map(|bytes| <$ty>::from_be_bytes(*bytes)).collect()
             } else {
                 chunks.iter().map(|bytes| <$ty>::from_le_bytes(*bytes)).collect()
@@ -115,26 +133,26 @@ impl<'a> Reader<'a> {
     #[inline]
     pub fn new(payload: &'a [u8]) -> Result<Self, CdrError> {
         let (encoding, padding) = Encoding::of(payload)?;
-        let end = payload.len().saturating_sub(padding).max(4);
-        let v2 = encoding.representation == Representation::Xcdr2;
+        let end = payload.len().saturating_sub(padding).max(HEADER_BYTES);
+        let is_xcdr2 = encoding.representation == Representation::Xcdr2;
         Ok(Self {
             data: &payload[..end],
-            pos: 4,
-            origin: 4,
-            max_mask: if v2 { 3 } else { 7 },
-            swap: encoding.endian == Endian::Big,
-            v2,
+            pos: HEADER_BYTES,
+            origin: HEADER_BYTES,
+            alignment_mask: encoding.representation.max_alignment() - 1,
+            big_endian: encoding.endian == Endian::Big,
+            is_xcdr2,
             dialect: Dialect::Standard,
-            skipped: false,
-            budget: 1 << 22,
+            has_skipped_bytes: false,
+            defaults_budget: DEFAULTS_BUDGET_BYTES,
         })
     }
 
-    /// The same reader for another [`Dialect`].
+    /// The same reader for another [`Dialect`]. For [`Dialect::Ros2Call`] it skips the caller's id.
     #[inline]
     pub fn speaking(self, dialect: Dialect) -> Self {
-        let before = if dialect == Dialect::Ros2Call { Dialect::CALLER } else { 0 };
-        Self { dialect, pos: self.pos + before, ..self }
+        let prefix_bytes = if dialect == Dialect::Ros2Call { Dialect::CALLER } else { 0 };
+        Self { dialect, pos: self.pos + prefix_bytes, ..self }
     }
 
     /// Whether a delimiter stands before collections of enumerations and bitmasks under XCDR2.
@@ -145,14 +163,19 @@ impl<'a> Reader<'a> {
 
     /// Whether all that was written was read, but for padding.
     pub fn is_used_up(&self) -> bool {
-        !self.skipped && self.data.get(self.pos..).unwrap_or_default().iter().all(|byte| *byte == 0)
+        !self.has_skipped_bytes
+            && self.data.get(self.pos..).unwrap_or_default().iter().all(|byte| *byte == 0)
     }
 
     /// How the payload is encoded.
     pub fn encoding(&self) -> Encoding {
         Encoding {
-            representation: if self.v2 { Representation::Xcdr2 } else { Representation::Xcdr1 },
-            endian: if self.swap { Endian::Big } else { Endian::Little },
+            representation: if self.is_xcdr2 {
+                Representation::Xcdr2
+            } else {
+                Representation::Xcdr1
+            },
+            endian: if self.big_endian { Endian::Big } else { Endian::Little },
         }
     }
 
@@ -182,9 +205,10 @@ impl<'a> Reader<'a> {
 
     #[inline]
     fn align(&mut self, alignment: usize) {
-        let mask = (alignment - 1) & self.max_mask;
-        let at = self.pos - self.origin;
-        self.pos += at.wrapping_neg() & mask;
+        let mask = (alignment - 1) & self.alignment_mask;
+        let offset = self.pos - self.origin;
+        let padding = offset.wrapping_neg() & mask;
+        self.pos += padding;
     }
 
     #[inline]
@@ -194,13 +218,13 @@ impl<'a> Reader<'a> {
                 self.pos += N;
                 Ok(*bytes)
             }
-            None => Err(self.short(N)),
+            None => Err(self.too_short(N)),
         }
     }
 
     #[cold]
     #[inline(never)]
-    fn short(&self, needed: usize) -> CdrError {
+    fn too_short(&self, needed: usize) -> CdrError {
         self.error(CdrErrorKind::TooShort { needed, left: self.remaining() })
     }
 
@@ -212,7 +236,7 @@ impl<'a> Reader<'a> {
                 self.pos += length;
                 Ok(bytes)
             }
-            None => Err(self.short(length)),
+            None => Err(self.too_short(length)),
         }
     }
 
@@ -286,7 +310,8 @@ impl<'a> Reader<'a> {
             .ok_or_else(|| CdrError::new(self.pos - 2, CdrErrorKind::Utf16))
     }
 
-    /// The count of a sequence whose elements take at least `min_size` bytes each.
+    /// Reads the count of a sequence whose elements take at least `min_size` bytes each. A count
+    /// that the remaining bytes cannot hold is refused, so the caller may allocate for it.
     #[inline]
     pub fn count(&mut self, min_size: usize, bound: usize) -> Result<usize, CdrError> {
         let count = self.u32()? as usize;
@@ -328,6 +353,16 @@ impl<'a> Reader<'a> {
         })
     }
 
+    /// Reads a `string` like [`Self::string`], but borrows it in the common case of UTF-8.
+    #[inline]
+    pub(super) fn borrowed_string(&mut self, bound: usize) -> Result<Cow<'a, str>, CdrError> {
+        let bytes = self.string_bytes(bound)?;
+        Ok(match std::str::from_utf8(bytes) {
+            Ok(text) => Cow::Borrowed(text),
+            Err(_) => Cow::Owned(latin1(bytes)),
+        })
+    }
+
     /// The bytes of a `wstring`, and how many make a unit.
     #[inline]
     pub fn wstring_bytes(&mut self) -> Result<(&'a [u8], usize), CdrError> {
@@ -342,17 +377,20 @@ impl<'a> Reader<'a> {
 
     /// `wstring`, as the [`Dialect`] has it.
     pub fn wstring(&mut self, bound: usize) -> Result<String, CdrError> {
-        let mut count = *self;
-        count.u32()?;
-        let start = count.pos - 4;
+        // Errors point at the string's count, which follows any padding.
+        let mut ahead = *self;
+        ahead.u32()?;
+        let start = ahead.pos - 4;
+
         let (bytes, unit) = self.wstring_bytes()?;
         let length = bytes.len() / unit;
         if length > bound {
             return Err(CdrError::new(start, CdrErrorKind::Bound { length, bound }));
         }
+
         // Fast DDS writes no zeros into a string: one that is read belongs to later members.
         let is_text = |text: &String| self.dialect != Dialect::FastDds || !text.contains('\0');
-        let text = wide_text(bytes, unit, self.swap).filter(is_text);
+        let text = wide_text(bytes, unit, self.big_endian).filter(is_text);
         text.ok_or_else(|| CdrError::new(start, CdrErrorKind::Utf16))
     }
 
@@ -368,7 +406,7 @@ impl<'a> Reader<'a> {
     /// Elements that do not end where the delimiter says.
     #[inline]
     pub fn end_collection(&mut self, open: Delimited<'a>) -> Result<(), CdrError> {
-        if self.v2 && self.pos < self.data.len() {
+        if self.is_xcdr2 && self.pos < self.data.len() {
             let left = self.remaining();
             return Err(self.error(CdrErrorKind::Trailing { left }));
         }
@@ -381,9 +419,9 @@ impl<'a> Reader<'a> {
     #[inline]
     pub fn begin_delimited(&mut self) -> Result<Delimited<'a>, CdrError> {
         let outer = self.data;
-        if self.v2 {
+        if self.is_xcdr2 {
             let length = self.u32()? as usize;
-            self.narrow(length)?;
+            self.limit_to(length)?;
         }
         Ok(Delimited { outer })
     }
@@ -391,15 +429,16 @@ impl<'a> Reader<'a> {
     /// Closes what [`Self::begin_delimited`] opened, skipping members unknown here.
     #[inline]
     pub fn end_delimited(&mut self, open: Delimited<'a>) {
-        if self.v2 {
-            self.skipped |= self.pos < self.data.len();
+        if self.is_xcdr2 {
+            self.has_skipped_bytes |= self.pos < self.data.len();
             // Alignment may have stepped past the end; no value was read there.
             self.pos = self.data.len();
         }
         self.data = open.outer;
     }
 
-    fn narrow(&mut self, length: usize) -> Result<usize, CdrError> {
+    /// Shortens the view to the next `length` bytes, and returns the offset of their end.
+    fn limit_to(&mut self, length: usize) -> Result<usize, CdrError> {
         let left = self.remaining();
         if length > left {
             return Err(self.error(CdrErrorKind::Delimiter { length, left }));
@@ -411,59 +450,73 @@ impl<'a> Reader<'a> {
 
     /// Opens a mutable value.
     pub fn begin_parameters(&mut self) -> Result<Parameters<'a>, CdrError> {
-        let outer = self.data;
-        if self.v2 {
-            let length = self.u32()? as usize;
-            self.narrow(length)?;
-        }
+        let Delimited { outer } = self.begin_delimited()?;
         Ok(Parameters { outer, list: self.data, origin: self.origin })
     }
 
     /// The next member of a mutable value, opened; `None` after the last. Call
     /// [`Self::end_parameter`] after its value, read or not.
     pub fn next_parameter(&mut self) -> Result<Option<Parameter>, CdrError> {
-        if self.v2 {
-            // Up to 3 bytes of alignment may end the list.
-            if self.remaining() < 4 {
-                return Ok(None);
-            }
-            let header = self.u32()?;
-            let length_code = (header >> 28) & 7;
-            let bytes = match length_code {
-                0..=3 => 1usize << length_code,
-                4 => self.u32()? as usize,
-                _ => {
-                    // The value's own first word is its length too.
-                    let mut ahead = *self;
-                    let word = ahead.u32()? as usize;
-                    let unit = [1, 4, 8][length_code as usize - 5];
-                    word.saturating_mul(unit).saturating_add(4)
-                }
-            };
-            let end = self.narrow(bytes)?;
-            let must_understand = header >> 31 == 1;
-            return Ok(Some(Parameter { id: header & 0x0fff_ffff, must_understand, end }));
+        if self.is_xcdr2 { self.next_xcdr2_parameter() } else { self.next_xcdr1_parameter() }
+    }
+
+    #[inline]
+    fn next_xcdr2_parameter(&mut self) -> Result<Option<Parameter>, CdrError> {
+        if self.remaining() <= MAX_PADDING_BYTES {
+            return Ok(None);
         }
+
+        let header = self.u32()?;
+        let length_code = (header >> LENGTH_CODE_SHIFT) as u8 & 0b111;
+        let length = match length_code {
+            0..=3 => 1usize << length_code,
+            EXPLICIT_LENGTH => self.u32()? as usize,
+            _ => {
+                // The count is also the value's own first word, so it must stay unread.
+                let mut ahead = *self;
+                let count = ahead.u32()? as usize;
+                let unit = match length_code {
+                    COUNTS_BYTES => 1,
+                    COUNTS_4_BYTES => 4,
+                    _ => 8,
+                };
+                count.saturating_mul(unit).saturating_add(size_of::<u32>())
+            }
+        };
+
+        let end = self.limit_to(length)?;
+        let must_understand = header & XCDR2_MUST_UNDERSTAND != 0;
+        Ok(Some(Parameter { id: header & MEMBER_ID_MASK, must_understand, end }))
+    }
+
+    /// An implementation's own parameter keeps that flag in its id, so that it matches no member.
+    #[inline]
+    fn next_xcdr1_parameter(&mut self) -> Result<Option<Parameter>, CdrError> {
         self.align(4);
-        let id = self.u16()?;
-        let length = usize::from(self.u16()?);
-        let (id, must_understand, length) = match id & (PID_MASK | PID_IMPLEMENTATION) {
+        let header = self.u16()?;
+        let mut length = usize::from(self.u16()?);
+        let mut id = u32::from(header & PID_MASK);
+        let mut must_understand = header & PID_MUST_UNDERSTAND != 0;
+
+        match header & (PID_MASK | PID_IMPLEMENTATION) {
             PID_LIST_END => return Ok(None),
             PID_EXTENDED => {
-                if length != 8 {
-                    return Err(self.error(CdrErrorKind::Delimiter { length, left: 8 }));
+                let expected = usize::from(EXTENSION_BYTES);
+                if length != expected {
+                    return Err(self.error(CdrErrorKind::Delimiter { length, left: expected }));
                 }
-                let id = self.u32()?;
-                (id & 0x8fff_ffff, id & 0x4000_0000 != 0, self.u32()? as usize)
+                let extended = self.u32()?;
+                id = extended & (EXTENDED_IMPLEMENTATION | MEMBER_ID_MASK);
+                must_understand = extended & EXTENDED_MUST_UNDERSTAND != 0;
+                length = self.u32()? as usize;
             }
-            // An implementation's own parameter must not be taken for a member.
-            _ if id & PID_IMPLEMENTATION != 0 => {
-                (0x8000_0000 | u32::from(id & PID_MASK), id & 0x4000 != 0, length)
-            }
+            _ if header & PID_IMPLEMENTATION != 0 => id |= EXTENDED_IMPLEMENTATION,
             // PID_SENTINEL (1) and PID_PAD (0) of old RTPS lists are member ids here.
-            _ => (u32::from(id & PID_MASK), id & 0x4000 != 0, length),
-        };
-        let end = self.narrow(length)?;
+            _ => {}
+        }
+
+        let end = self.limit_to(length)?;
+        // Alignment starts anew inside an XCDR1 parameter.
         self.origin = self.pos;
         Ok(Some(Parameter { id, must_understand, end }))
     }
@@ -477,7 +530,7 @@ impl<'a> Reader<'a> {
 
     /// Closes a mutable value, skipping the unread members.
     pub fn end_parameters(&mut self, open: Parameters<'a>) {
-        if self.v2 {
+        if self.is_xcdr2 {
             self.pos = self.data.len();
         }
         self.data = open.outer;
@@ -488,17 +541,19 @@ impl<'a> Reader<'a> {
     /// [`Self::end_optional`] after its value if it is.
     pub fn begin_optional(&mut self, id: u32) -> Result<Option<Parameters<'a>>, CdrError> {
         let open = Parameters { outer: self.data, list: self.data, origin: self.origin };
-        if self.v2 {
+        if self.is_xcdr2 {
             return Ok(self.bool()?.then_some(open));
         }
-        let at = self.pos;
+
+        // XCDR1 sends an optional member as a parameter, which is empty if the member is absent.
+        let header_offset = self.pos;
         let found = self.next_parameter()?.map(|parameter| parameter.id);
         if found != Some(id) {
             let kind = CdrErrorKind::Mismatch {
                 expected: format!("the header of optional member id {id}"),
                 found: found.map_or("an end of list".into(), |found| format!("member id {found}")),
             };
-            return Err(CdrError::new(at, kind));
+            return Err(CdrError::new(header_offset, kind));
         }
         if self.remaining() == 0 {
             self.data = open.outer;
@@ -510,7 +565,7 @@ impl<'a> Reader<'a> {
 
     /// Closes an optional member that was there.
     pub fn end_optional(&mut self, open: Parameters<'a>) {
-        if !self.v2 {
+        if !self.is_xcdr2 {
             self.pos = self.data.len();
             self.data = open.outer;
             self.origin = open.origin;
@@ -519,9 +574,9 @@ impl<'a> Reader<'a> {
 
     /// Charges `bytes` to the budget for defaults of missing members.
     pub fn charge(&mut self, bytes: usize) -> Result<(), CdrError> {
-        match self.budget.checked_sub(bytes) {
+        match self.defaults_budget.checked_sub(bytes) {
             Some(left) => {
-                self.budget = left;
+                self.defaults_budget = left;
                 Ok(())
             }
             None => Err(self.error(CdrErrorKind::Defaults)),
@@ -532,7 +587,7 @@ impl<'a> Reader<'a> {
     #[inline]
     pub fn finish(&self, may_grow: bool) -> Result<(), CdrError> {
         let left = self.remaining();
-        if left > 3 && !may_grow {
+        if left > MAX_PADDING_BYTES && !may_grow {
             return Err(self.error(CdrErrorKind::Trailing { left }));
         }
         Ok(())
@@ -542,7 +597,7 @@ impl<'a> Reader<'a> {
 /// ISO 8859-1: every byte is the character of the same number.
 #[cold]
 fn latin1(bytes: &[u8]) -> String {
-    bytes.iter().map(|&b| char::from(b)).collect()
+    bytes.iter().map(|&byte| char::from(byte)).collect()
 }
 
 #[cfg(test)]
@@ -552,9 +607,9 @@ mod tests {
     #[test]
     fn alignment_counts_from_the_body() {
         let payload = [0, 1, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0];
-        let mut r = Reader::new(&payload).unwrap();
-        assert_eq!((r.u8().unwrap(), r.u64().unwrap()), (7, 1));
-        r.finish(false).unwrap();
+        let mut reader = Reader::new(&payload).unwrap();
+        assert_eq!((reader.u8().unwrap(), reader.u64().unwrap()), (7, 1));
+        reader.finish(false).unwrap();
     }
 
     #[test]

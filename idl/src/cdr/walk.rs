@@ -1,65 +1,88 @@
-//! Traverses a sample without creating values.
+//! Traverses a payload without creating values, for the readers of keys, columns and fields.
+//!
+//! [`members`] handles the framing of a struct and hands each member to a visitor; [`skip`] steps
+//! over a value. [`Content`] says whether the payload holds a whole sample or only its key.
 
-use super::compile::{Kind, MemberPlan, NodeId, Plan, StructPlan, UnionPlan};
-use super::decode::{Content, bits, enum_number};
+use super::content::Content;
 use super::encoding::Representation;
+use super::enumerated::read_enum;
 use super::error::{CdrError, Within};
+use super::plan::{MemberPlan, NodeId, NodeKind, Plan, StructPlan, UnionPlan};
 use super::read::{Delimited, Reader};
 use crate::descriptor::{Extensibility, Primitive};
 
-/// Gets a member's index, plan and content on the wire, and the cursor; `false` stops the walk.
-pub(crate) type Visit<'v, 'a> =
-    dyn FnMut(usize, &MemberPlan, Content, &mut Reader<'a>) -> Result<bool, CdrError> + 'v;
+/// What a visitor wants after a member.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Walk {
+    Continue,
+    /// Ends the walk of a final or appendable struct, and leaves the reader inside it. A mutable
+    /// struct is walked to its end regardless.
+    Stop,
+}
+
+/// Takes a member's index, its plan, its content on the wire, and the reader at its value.
+pub(crate) type MemberVisitor<'v, 'a> =
+    dyn FnMut(usize, &MemberPlan, Content, &mut Reader<'a>) -> Result<Walk, CdrError> + 'v;
 
 /// Calls `visit` for the members on the wire, the cursor at their value, in wire order. `visit`
 /// must consume the value of a final or appendable type's member, and returns whether to continue.
 /// Members that are absent (optional, or unknown to an older writer) are not visited.
 pub(crate) fn members<'a>(
-    s: &StructPlan,
-    r: &mut Reader<'a>,
+    structure: &StructPlan,
+    reader: &mut Reader<'a>,
     content: Content,
-    visit: &mut Visit<'_, 'a>,
+    visit: &mut MemberVisitor<'_, 'a>,
 ) -> Result<(), CdrError> {
-    if s.extensibility == Extensibility::Mutable {
-        let open = r.begin_parameters()?;
-        while let Some(parameter) = r.next_parameter()? {
-            let member = s.members.iter().enumerate().find(|(_, m)| m.id == parameter.id);
-            if let Some((i, member)) = member
-                && let Some(content) = content.of_member(s.keyed, member)
-            {
-                visit(i, member, content, r).within(&member.name)?;
-            }
-            r.end_parameter(&open, parameter);
-        }
-        r.end_parameters(open);
-        return Ok(());
+    if structure.extensibility == Extensibility::Mutable {
+        return mutable_members(structure, reader, content, visit);
     }
-    let appendable = s.extensibility == Extensibility::Appendable;
-    let delimited = if appendable { Some(r.begin_delimited()?) } else { None };
-    for (i, member) in s.members.iter().enumerate() {
-        let Some(content) = content.of_member(s.keyed, member) else { continue };
-        if appendable && r.at_end() {
+
+    let appendable = structure.extensibility == Extensibility::Appendable;
+    let delimited = if appendable { Some(reader.begin_delimited()?) } else { None };
+    for (i, member) in structure.members.iter().enumerate() {
+        let Some(content) = content.of_member(structure.keyed, member) else { continue };
+        if appendable && reader.at_end() {
             break;
         }
-        let go_on = if member.optional {
-            match r.begin_optional(member.id).within(&member.name)? {
+        let next = if member.optional {
+            match reader.begin_optional(member.id).within(&member.name)? {
                 Some(open) => {
-                    let go_on = visit(i, member, content, r).within(&member.name)?;
-                    r.end_optional(open);
-                    go_on
+                    let next = visit(i, member, content, reader).within(&member.name)?;
+                    reader.end_optional(open);
+                    next
                 }
-                None => true,
+                None => Walk::Continue,
             }
         } else {
-            visit(i, member, content, r).within(&member.name)?
+            visit(i, member, content, reader).within(&member.name)?
         };
-        if !go_on {
+        if next == Walk::Stop {
             return Ok(());
         }
     }
     if let Some(open) = delimited {
-        r.end_delimited(open);
+        reader.end_delimited(open);
     }
+    Ok(())
+}
+
+#[inline]
+fn mutable_members<'a>(
+    structure: &StructPlan,
+    reader: &mut Reader<'a>,
+    content: Content,
+    visit: &mut MemberVisitor<'_, 'a>,
+) -> Result<(), CdrError> {
+    let open = reader.begin_parameters()?;
+    while let Some(parameter) = reader.next_parameter()? {
+        if let Some((i, member)) = structure.member_with_id(parameter.id)
+            && let Some(content) = content.of_member(structure.keyed, member)
+        {
+            visit(i, member, content, reader).within(&member.name)?;
+        }
+        reader.end_parameter(&open, parameter);
+    }
+    reader.end_parameters(open);
     Ok(())
 }
 
@@ -67,86 +90,107 @@ pub(crate) fn members<'a>(
 pub(crate) fn skip(
     plan: &Plan,
     id: NodeId,
-    r: &mut Reader<'_>,
+    reader: &mut Reader<'_>,
     content: Content,
 ) -> Result<(), CdrError> {
     match &plan.node(id).kind {
-        Kind::Primitive(p) => r.skip(p.size(), 1),
-        Kind::Fixed(fixed) => r.skip(1, fixed.size()),
-        Kind::Enum { bytes, .. } | Kind::Bitmask { bytes, .. } => r.skip(*bytes, 1),
-        Kind::String { .. } => {
-            let length = r.u32()? as usize;
-            r.take(length).map(drop)
+        NodeKind::Primitive(primitive) => reader.skip(primitive.size(), 1),
+        NodeKind::Fixed(fixed) => reader.skip(1, fixed.size()),
+        NodeKind::Enum { bytes, .. } | NodeKind::Bitmask { bytes, .. } => reader.skip(*bytes, 1),
+        NodeKind::String { .. } => {
+            let length = reader.u32()? as usize;
+            reader.take(length).map(drop)
         }
-        Kind::WString { .. } => r.wstring_bytes().map(drop),
-        Kind::Sequence { element, .. } => {
-            if let Kind::Primitive(p) = plan.node(*element).kind {
-                let count = r.count(p.size(), usize::MAX)?;
-                return r.skip(p.size(), count);
+        NodeKind::WString { .. } => reader.wstring_bytes().map(drop),
+        NodeKind::Sequence { element, .. } => {
+            if let NodeKind::Primitive(primitive) = plan.node(*element).kind {
+                let count = reader.count(primitive.size(), usize::MAX)?;
+                return reader.skip(primitive.size(), count);
             }
-            let open = plan.is_delimited(*element, r).then(|| r.begin_collection()).transpose()?;
-            if !is_skipped(&open, r) {
-                let count = r.count(content.min_size(plan, *element), usize::MAX)?;
+
+            let open = plan.begin_collection(*element, reader)?;
+            if !has_known_end(&open, reader) {
+                let count = reader.count(content.min_size(plan, *element), usize::MAX)?;
                 for _ in 0..count {
-                    skip(plan, *element, r, content)?;
+                    skip(plan, *element, reader, content)?;
                 }
             }
-            open.into_iter().for_each(|open| r.end_delimited(open));
+            if let Some(open) = open {
+                reader.end_delimited(open);
+            }
             Ok(())
         }
-        Kind::Array { element, count, .. } => {
-            if let Kind::Primitive(p) = plan.node(*element).kind {
-                return r.skip(p.size(), *count);
+        NodeKind::Array { element, count, .. } => {
+            if let NodeKind::Primitive(primitive) = plan.node(*element).kind {
+                return reader.skip(primitive.size(), *count);
             }
-            let open = plan.is_delimited(*element, r).then(|| r.begin_collection()).transpose()?;
-            if !is_skipped(&open, r) {
+
+            let open = plan.begin_collection(*element, reader)?;
+            if !has_known_end(&open, reader) {
                 for _ in 0..*count {
-                    skip(plan, *element, r, content)?;
+                    skip(plan, *element, reader, content)?;
                 }
             }
-            open.into_iter().for_each(|open| r.end_delimited(open));
+            if let Some(open) = open {
+                reader.end_delimited(open);
+            }
             Ok(())
         }
-        Kind::Struct(s) => members(s, r, content, &mut |_, member, content, r| {
-            skip(plan, member.node, r, content)?;
-            Ok(true)
-        }),
-        Kind::Union(u) => match u.extensibility {
-            Extensibility::Mutable => {
-                let open = r.begin_parameters()?;
-                while let Some(parameter) = r.next_parameter()? {
-                    r.end_parameter(&open, parameter);
-                }
-                r.end_parameters(open);
-                Ok(())
-            }
-            Extensibility::Appendable => {
-                let open = r.begin_delimited()?;
-                skip_final_union(plan, u, r, content)?;
-                r.end_delimited(open);
-                Ok(())
-            }
-            Extensibility::Final => skip_final_union(plan, u, r, content),
-        },
+        NodeKind::Struct(structure) => {
+            members(structure, reader, content, &mut |_, member, content, reader| {
+                skip(plan, member.node, reader, content)?;
+                Ok(Walk::Continue)
+            })
+        }
+        NodeKind::Union(union) => skip_union(plan, union, reader, content),
     }
 }
 
-/// Whether closing a collection steps over its elements.
-pub(crate) fn is_skipped(open: &Option<Delimited<'_>>, r: &Reader<'_>) -> bool {
-    open.is_some() && r.encoding().representation == Representation::Xcdr2
+/// Whether the open collection began with its length in bytes. Closing it then steps over all
+/// unread elements at once.
+pub(crate) fn has_known_end(open: &Option<Delimited<'_>>, reader: &Reader<'_>) -> bool {
+    open.is_some() && reader.encoding().representation == Representation::Xcdr2
 }
 
-fn skip_final_union(
+#[inline]
+fn skip_union(
     plan: &Plan,
-    u: &UnionPlan,
-    r: &mut Reader<'_>,
+    union: &UnionPlan,
+    reader: &mut Reader<'_>,
     content: Content,
 ) -> Result<(), CdrError> {
-    let number = discriminator(plan, u, r)?;
-    let hidden = content != Content::Sample && u.discriminator_is_key;
-    let missing = u.extensibility == Extensibility::Appendable && r.at_end();
-    match u.choose(number) {
-        Some(case) if !hidden && !missing => skip(plan, case.member.node, r, Content::Sample),
+    match union.extensibility {
+        Extensibility::Mutable => {
+            let open = reader.begin_parameters()?;
+            while let Some(parameter) = reader.next_parameter()? {
+                reader.end_parameter(&open, parameter);
+            }
+            reader.end_parameters(open);
+            Ok(())
+        }
+        Extensibility::Appendable => {
+            let open = reader.begin_delimited()?;
+            skip_union_body(plan, union, reader, content)?;
+            reader.end_delimited(open);
+            Ok(())
+        }
+        Extensibility::Final => skip_union_body(plan, union, reader, content),
+    }
+}
+
+fn skip_union_body(
+    plan: &Plan,
+    union: &UnionPlan,
+    reader: &mut Reader<'_>,
+    content: Content,
+) -> Result<(), CdrError> {
+    let number = discriminator(plan, union, reader)?;
+    let is_omitted = content.omits_member_of(union);
+    let is_missing = union.extensibility == Extensibility::Appendable && reader.at_end();
+    match union.choose(number) {
+        Some(case) if !is_omitted && !is_missing => {
+            skip(plan, case.member.node, reader, Content::Sample)
+        }
         _ => Ok(()),
     }
 }
@@ -154,23 +198,23 @@ fn skip_final_union(
 /// Reads a union's discriminator as a number.
 pub(crate) fn discriminator(
     plan: &Plan,
-    u: &UnionPlan,
-    r: &mut Reader<'_>,
+    union: &UnionPlan,
+    reader: &mut Reader<'_>,
 ) -> Result<i64, CdrError> {
-    match &plan.node(u.discriminator).kind {
-        Kind::Enum { bytes, .. } => Ok(i64::from(enum_number(*bytes, r)?)),
-        Kind::Primitive(p) => Ok(match p {
-            Primitive::Bool => i64::from(r.bool()?),
-            Primitive::U8 | Primitive::Octet | Primitive::Char => i64::from(r.u8()?),
-            Primitive::I8 => i64::from(r.i8()?),
-            Primitive::I16 => i64::from(r.i16()?),
-            Primitive::U16 | Primitive::WChar => i64::from(r.u16()?),
-            Primitive::I32 => i64::from(r.i32()?),
-            Primitive::U32 => i64::from(r.u32()?),
-            Primitive::I64 => r.i64()?,
+    match &plan.node(union.discriminator).kind {
+        NodeKind::Enum { bytes, .. } => Ok(i64::from(read_enum(*bytes, reader)?)),
+        NodeKind::Primitive(primitive) => Ok(match primitive {
+            Primitive::Bool => i64::from(reader.bool()?),
+            Primitive::U8 | Primitive::Octet | Primitive::Char => i64::from(reader.u8()?),
+            Primitive::I8 => i64::from(reader.i8()?),
+            Primitive::I16 => i64::from(reader.i16()?),
+            Primitive::U16 | Primitive::WChar => i64::from(reader.u16()?),
+            Primitive::I32 => i64::from(reader.i32()?),
+            Primitive::U32 => i64::from(reader.u32()?),
+            Primitive::I64 => reader.i64()?,
             // Labels above i64::MAX are refused by the parser.
-            _ => i64::try_from(r.u64()?).unwrap_or(i64::MIN),
+            _ => i64::try_from(reader.u64()?).unwrap_or(i64::MIN),
         }),
-        _ => Ok(bits(8, r)? as i64),
+        _ => reader.i64(),
     }
 }

@@ -1,15 +1,22 @@
-//! The CDR writer, which every encoder uses.
+//! The CDR writer, which every encoder uses, generated or dynamic.
+//!
+//! Some values are preceded by their length in bytes: a *delimiter* under XCDR2, or the header of a
+//! *parameter*, a member of a mutable value. The `begin_*` methods leave room for that length and
+//! return a *mark*, the offset at which the value starts. The matching `end_*` fills the length in.
 
 use md5::{Digest, Md5};
 
 use super::dialect::Dialect;
 use super::encoding::{Encoding, Endian, Representation};
+use super::parameter::{
+    EXPLICIT_LENGTH, EXTENDED_MUST_UNDERSTAND, EXTENSION_BYTES, LENGTH_CODE_SHIFT, PID_EXTENDED,
+    PID_LIST_END, PID_MUST_UNDERSTAND, XCDR2_MUST_UNDERSTAND,
+};
 use crate::descriptor::Extensibility;
 use crate::sample::KeyHash;
 
-const PID_EXTENDED: u16 = 0x3f01 | MUST_UNDERSTAND;
-const PID_LIST_END: u16 = 0x3f02 | MUST_UNDERSTAND;
-const MUST_UNDERSTAND: u16 = 0x4000;
+/// The `value_start` of a mark that has no length to fill in. No value with one starts at 0.
+const NO_LENGTH: usize = 0;
 
 /// Appends primitives, strings and the headers of XCDR to a buffer.
 #[derive(Debug)]
@@ -17,12 +24,13 @@ pub struct Writer<'a> {
     out: &'a mut Vec<u8>,
     /// Where alignment counts from.
     origin: usize,
-    max_mask: usize,
-    swap: bool,
-    v2: bool,
+    /// The largest alignment minus one.
+    alignment_mask: usize,
+    big_endian: bool,
+    is_xcdr2: bool,
     dialect: Dialect,
     /// Key hashes leave out delimiters and parameter headers.
-    bare: bool,
+    for_key_hash: bool,
 }
 
 /// Open delimited value; see [`Writer::begin_delimited`].
@@ -39,7 +47,7 @@ pub struct ParametersMark(usize);
 #[derive(Clone, Copy, Debug)]
 #[must_use]
 pub struct ParameterMark {
-    length_at: usize,
+    value_start: usize,
     origin: usize,
 }
 
@@ -47,8 +55,16 @@ pub struct ParameterMark {
 #[derive(Clone, Copy, Debug)]
 #[must_use]
 pub struct OptionalMark {
-    length_at: usize,
+    value_start: usize,
     origin: usize,
+}
+
+/// An open struct or union; see [`Writer::begin_aggregate`].
+#[must_use]
+pub(super) enum AggregateMark {
+    Final,
+    Appendable(DelimitedMark),
+    Mutable(ParametersMark),
 }
 
 macro_rules! primitives {
@@ -57,7 +73,7 @@ macro_rules! primitives {
         #[inline]
         pub fn $name(&mut self, value: $ty) {
             self.align(size_of::<$ty>());
-            let bytes = if self.swap { value.to_be_bytes() } else { value.to_le_bytes() };
+            let bytes = if self.big_endian { value.to_be_bytes() } else { value.to_le_bytes() };
             self.out.extend_from_slice(&bytes);
         }
     )*};
@@ -74,13 +90,13 @@ macro_rules! slices {
             }
             self.align(N);
             // Large arrays are written once, not zeroed first.
-            if N == 1 || self.swap == cfg!(target_endian = "big") {
+            if N == 1 || self.big_endian == cfg!(target_endian = "big") {
                 self.out.extend_from_slice(bytemuck::cast_slice(values));
                 return;
             }
             self.out.reserve(values.len() * N);
             for value in values {
-                let bytes = if self.swap { value.to_be_bytes() } else { value.to_le_bytes() };
+                let bytes = if self.big_endian { value.to_be_bytes() } else { value.to_le_bytes() };
                 self.out.extend_from_slice(&bytes);
             }
         }
@@ -99,28 +115,32 @@ impl<'a> Writer<'a> {
     #[inline]
     pub fn new(out: &'a mut Vec<u8>, encoding: Encoding, extensibility: Extensibility) -> Self {
         out.extend_from_slice(&encoding.header(extensibility));
-        Self::body(out, encoding, false)
+        Self::without_header(out, encoding, false)
     }
 
     /// Writes what a key hash is made of: big endian, no header, no delimiters.
     #[inline]
     pub fn for_key_hash(out: &'a mut Vec<u8>, representation: Representation) -> Self {
-        Self::body(out, Encoding { representation, endian: Endian::Big }, true)
+        Self::without_header(out, Encoding { representation, endian: Endian::Big }, true)
     }
 
     /// Whether this writes what a key hash is made of: members go in the order of their ids.
     #[inline]
     pub fn is_for_key_hash(&self) -> bool {
-        self.bare
+        self.for_key_hash
     }
 
     #[inline]
-    fn body(out: &'a mut Vec<u8>, encoding: Encoding, bare: bool) -> Self {
-        let origin = out.len();
-        let v2 = encoding.representation == Representation::Xcdr2;
-        let max_mask = if v2 { 3 } else { 7 };
-        let (swap, dialect) = (encoding.endian == Endian::Big, Dialect::Standard);
-        Self { out, origin, max_mask, swap, v2, dialect, bare }
+    fn without_header(out: &'a mut Vec<u8>, encoding: Encoding, for_key_hash: bool) -> Self {
+        Self {
+            origin: out.len(),
+            out,
+            alignment_mask: encoding.representation.max_alignment() - 1,
+            big_endian: encoding.endian == Endian::Big,
+            is_xcdr2: encoding.representation == Representation::Xcdr2,
+            dialect: Dialect::Standard,
+            for_key_hash,
+        }
     }
 
     /// The same writer for another [`Dialect`] of wide strings.
@@ -131,12 +151,12 @@ impl<'a> Writer<'a> {
 
     #[inline]
     fn align(&mut self, alignment: usize) {
-        let mask = (alignment - 1) & self.max_mask;
+        let mask = (alignment - 1) & self.alignment_mask;
         if mask != 0 {
-            let at = self.out.len() - self.origin;
-            let pad = at.wrapping_neg() & mask;
-            if pad != 0 {
-                self.out.extend_from_slice(&[0u8; 8][..pad]);
+            let offset = self.out.len() - self.origin;
+            let padding = offset.wrapping_neg() & mask;
+            if padding != 0 {
+                self.out.extend_from_slice(&[0u8; 8][..padding]);
             }
         }
     }
@@ -183,7 +203,7 @@ impl<'a> Writer<'a> {
             self.align(size);
             let start = self.out.len();
             self.out.extend_from_slice(bytes);
-            if self.swap {
+            if self.big_endian {
                 self.out[start..].chunks_exact_mut(size).for_each(<[u8]>::reverse);
             }
         }
@@ -225,8 +245,8 @@ impl<'a> Writer<'a> {
     pub fn string_bytes(&mut self, text: &[u8]) {
         self.align(4);
         let length = u32::try_from(text.len() + 1).unwrap_or(u32::MAX);
-        self.out.reserve(text.len() + 5);
-        let length = if self.swap { length.to_be_bytes() } else { length.to_le_bytes() };
+        self.out.reserve(size_of::<u32>() + text.len() + 1);
+        let length = if self.big_endian { length.to_be_bytes() } else { length.to_le_bytes() };
         self.out.extend_from_slice(&length);
         self.out.extend_from_slice(text);
         self.out.push(0);
@@ -247,7 +267,7 @@ impl<'a> Writer<'a> {
     /// Opens a collection of non-primitive elements: XCDR2 puts a delimiter before it.
     #[inline]
     pub fn begin_collection(&mut self) -> DelimitedMark {
-        if self.v2 {
+        if self.is_xcdr2 {
             self.u32(0);
         }
         DelimitedMark(self.out.len())
@@ -256,15 +276,15 @@ impl<'a> Writer<'a> {
     /// Closes what [`Self::begin_collection`] opened.
     #[inline]
     pub fn end_collection(&mut self, mark: DelimitedMark) {
-        if self.v2 {
-            self.patch(mark.0);
+        if self.is_xcdr2 {
+            self.fill_in_length(mark.0);
         }
     }
 
     /// Opens an appendable value: XCDR2 puts a delimiter before it.
     #[inline]
     pub fn begin_delimited(&mut self) -> DelimitedMark {
-        if self.v2 && !self.bare {
+        if self.is_xcdr2 && !self.for_key_hash {
             self.u32(0);
         }
         DelimitedMark(self.out.len())
@@ -273,23 +293,23 @@ impl<'a> Writer<'a> {
     /// Closes what [`Self::begin_delimited`] opened.
     #[inline]
     pub fn end_delimited(&mut self, mark: DelimitedMark) {
-        if self.v2 && !self.bare {
-            self.patch(mark.0);
+        if self.is_xcdr2 && !self.for_key_hash {
+            self.fill_in_length(mark.0);
         }
     }
 
     /// Writes the number of bytes since `start` into the 4 bytes before it.
     #[inline]
-    fn patch(&mut self, start: usize) {
+    fn fill_in_length(&mut self, start: usize) {
         let length = (self.out.len() - start) as u32;
-        let bytes = if self.swap { length.to_be_bytes() } else { length.to_le_bytes() };
+        let bytes = if self.big_endian { length.to_be_bytes() } else { length.to_le_bytes() };
         self.out[start - 4..start].copy_from_slice(&bytes);
     }
 
     /// Opens a mutable value.
     #[inline]
     pub fn begin_parameters(&mut self) -> ParametersMark {
-        if self.v2 && !self.bare {
+        if self.is_xcdr2 && !self.for_key_hash {
             self.u32(0);
         }
         ParametersMark(self.out.len())
@@ -298,18 +318,40 @@ impl<'a> Writer<'a> {
     /// Closes a mutable value.
     #[inline]
     pub fn end_parameters(&mut self, mark: ParametersMark) {
-        if self.bare {
-        } else if self.v2 {
-            self.patch(mark.0);
+        if self.for_key_hash {
+            return;
+        }
+        if self.is_xcdr2 {
+            self.fill_in_length(mark.0);
         } else {
             self.align(4);
-            self.u16(PID_LIST_END);
+            self.u16(PID_LIST_END | PID_MUST_UNDERSTAND);
             self.u16(0);
         }
     }
 
+    /// Opens a struct or union with the framing that its extensibility asks for.
+    #[inline]
+    pub(super) fn begin_aggregate(&mut self, extensibility: Extensibility) -> AggregateMark {
+        match extensibility {
+            Extensibility::Final => AggregateMark::Final,
+            Extensibility::Appendable => AggregateMark::Appendable(self.begin_delimited()),
+            Extensibility::Mutable => AggregateMark::Mutable(self.begin_parameters()),
+        }
+    }
+
+    #[inline]
+    pub(super) fn end_aggregate(&mut self, mark: AggregateMark) {
+        match mark {
+            AggregateMark::Final => {}
+            AggregateMark::Appendable(mark) => self.end_delimited(mark),
+            AggregateMark::Mutable(mark) => self.end_parameters(mark),
+        }
+    }
+
     /// Opens a member of a mutable value. `length_code` is XCDR2's (XTypes 1.3, 7.4.3.4.2): 0 to 3
-    /// for 1, 2, 4 or 8 bytes, 4 for a length of its own, 5 to 7 where the value's first word is it.
+    /// for 1, 2, 4 or 8 bytes, 4 for a length of its own, 5 to 7 where the value's first word is
+    /// it.
     #[inline]
     pub fn begin_parameter(
         &mut self,
@@ -318,27 +360,31 @@ impl<'a> Writer<'a> {
         length_code: u8,
     ) -> ParameterMark {
         let origin = self.origin;
-        if self.bare {
-            return ParameterMark { length_at: 0, origin };
+        if self.for_key_hash {
+            return ParameterMark { value_start: NO_LENGTH, origin };
         }
-        if self.v2 {
-            self.u32(u32::from(must_understand) << 31 | u32::from(length_code) << 28 | id);
-            let mut length_at = 0;
-            if length_code == 4 {
+        if self.is_xcdr2 {
+            let flag = if must_understand { XCDR2_MUST_UNDERSTAND } else { 0 };
+            self.u32(flag | u32::from(length_code) << LENGTH_CODE_SHIFT | id);
+            let mut value_start = NO_LENGTH;
+            if length_code == EXPLICIT_LENGTH {
                 self.u32(0);
-                length_at = self.out.len();
+                value_start = self.out.len();
             }
-            return ParameterMark { length_at, origin };
+            return ParameterMark { value_start, origin };
         }
         self.extended_header(id, must_understand);
-        ParameterMark { length_at: self.out.len(), origin }
+        ParameterMark { value_start: self.out.len(), origin }
     }
 
+    /// Writes an XCDR1 parameter header with room for the length. Alignment starts anew after it,
+    /// so the caller's mark keeps the old origin.
     fn extended_header(&mut self, id: u32, must_understand: bool) {
         self.align(4);
-        self.u16(PID_EXTENDED);
-        self.u16(8);
-        self.u32(u32::from(must_understand) << 30 | id);
+        self.u16(PID_EXTENDED | PID_MUST_UNDERSTAND);
+        self.u16(EXTENSION_BYTES);
+        let flag = if must_understand { EXTENDED_MUST_UNDERSTAND } else { 0 };
+        self.u32(flag | id);
         self.u32(0);
         self.origin = self.out.len();
     }
@@ -346,12 +392,12 @@ impl<'a> Writer<'a> {
     /// Closes a member of a mutable value.
     #[inline]
     pub fn end_parameter(&mut self, mark: ParameterMark) {
-        if !self.v2 && !self.bare {
+        if !self.is_xcdr2 && !self.for_key_hash {
             self.origin = mark.origin;
             self.align(4);
         }
-        if mark.length_at != 0 {
-            self.patch(mark.length_at);
+        if mark.value_start != NO_LENGTH {
+            self.fill_in_length(mark.value_start);
         }
     }
 
@@ -365,20 +411,20 @@ impl<'a> Writer<'a> {
         present: bool,
     ) -> OptionalMark {
         let origin = self.origin;
-        if self.v2 {
+        if self.is_xcdr2 {
             self.bool(present);
-            return OptionalMark { length_at: 0, origin };
+            return OptionalMark { value_start: NO_LENGTH, origin };
         }
         self.extended_header(id, must_understand);
-        OptionalMark { length_at: self.out.len(), origin }
+        OptionalMark { value_start: self.out.len(), origin }
     }
 
     /// Closes an optional member.
     #[inline]
     pub fn end_optional(&mut self, mark: OptionalMark) {
-        if mark.length_at != 0 {
+        if mark.value_start != NO_LENGTH {
             self.origin = mark.origin;
-            self.patch(mark.length_at);
+            self.fill_in_length(mark.value_start);
         }
     }
 }
@@ -401,9 +447,9 @@ mod tests {
     #[test]
     fn big_endian_and_alignment() {
         let mut out = Vec::new();
-        let mut w = Writer::new(&mut out, Encoding::XCDR1.big_endian(), Extensibility::Final);
-        w.u8(1);
-        w.f64(1.0);
+        let mut writer = Writer::new(&mut out, Encoding::XCDR1.big_endian(), Extensibility::Final);
+        writer.u8(1);
+        writer.f64(1.0);
         assert_eq!(out, [0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0x3f, 0xf0, 0, 0, 0, 0, 0, 0]);
     }
 

@@ -19,8 +19,9 @@
 //! A struct becomes a struct with the same member names, an enumeration an enum (`UNDER_WAY` is
 //! `State::UnderWay`, and `State::UNDER_WAY` too), a union an enum with a variant per member, a
 //! bitmask a number with constants, strings `String`, sequences `Vec`, arrays arrays, optional
-//! members `Option`, `fixed<10,2>` [`Fixed<10, 2>`](crate::Fixed), a typedef of a named type an alias. All implement [`crate::CdrType`]; structs and unions
-//! [`crate::TypeSupport`], those without strings, padding and the like [`crate::PlainCdr`].
+//! members `Option`, `fixed<10,2>` [`Fixed<10, 2>`](crate::Fixed), a typedef of a named type an
+//! alias. All implement [`crate::CdrType`]; structs and unions [`crate::TypeSupport`], those
+//! without strings, padding and the like [`crate::PlainCdr`].
 
 mod name;
 mod scalar;
@@ -63,8 +64,8 @@ impl Builder {
         Self::default()
     }
 
-    /// Adds an `.idl`, `.msg`, `.srv` or `.action` file, relative to the working directory: in a build script, the
-    /// crate's own.
+    /// Adds an `.idl`, `.msg`, `.srv` or `.action` file, relative to the working directory: in a
+    /// build script, the crate's own.
     pub fn file(mut self, path: impl Into<PathBuf>) -> Self {
         self.files.push(path.into());
         self

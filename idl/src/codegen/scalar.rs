@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use super::name::{doc, ident, quote, variants};
 use super::types::{IDL, Scope};
-use crate::cdr::plan::{bitmask_bytes, enum_bytes};
+use crate::cdr::enumerated::{bitmask_bytes, enum_bytes};
 use crate::descriptor::{Definition, Primitive, TypeRef};
 use crate::parse::Constant;
 

@@ -4,7 +4,8 @@ use std::fmt::Write;
 
 use super::name::{doc, ident, quote};
 use super::types::{IDL, Scope};
-use crate::cdr::plan::{Plan, length_code};
+use crate::cdr::parameter::length_code;
+use crate::cdr::plan::Plan;
 use crate::cdr::{KeyReader, Varies};
 use crate::descriptor::{Definition, Extensibility, Member, TypeDescriptor, TypeRef};
 use crate::error::IdlError;

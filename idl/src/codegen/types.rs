@@ -2,7 +2,7 @@
 
 use super::Types;
 use super::name::path;
-use crate::cdr::plan::{bitmask_bytes, enum_bytes};
+use crate::cdr::enumerated::{bitmask_bytes, enum_bytes};
 use crate::descriptor::{Definition, Extensibility, Primitive, TypeRef};
 use crate::fixed::FixedType;
 
@@ -56,7 +56,8 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// A value of the `fixed` of this name, as a constant expression. The parser has checked that it fits.
+    /// A value of the `fixed` of this name, as a constant expression. The parser has checked that
+    /// it fits.
     pub fn decimal(&self, name: &str, units: i128) -> String {
         format!("<{}>::from_units({units}).unwrap()", self.path(name))
     }

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use super::name::{doc, ident, quote, variants};
 use super::types::{IDL, Scope};
-use crate::cdr::plan::length_code;
+use crate::cdr::parameter::length_code;
 use crate::descriptor::{Case, Definition, Extensibility, Primitive, TypeRef};
 use crate::error::IdlError;
 

@@ -13,7 +13,8 @@ use crate::descriptor::{Case, Definition, Extensibility, Member, Primitive, Type
 use crate::fixed::FixedType;
 
 impl Parser<'_> {
-    /// A struct after its keyword, or a value type, which RTI Connext treats as one. Returns its scoped name.
+    /// A struct after its keyword, or a value type, which RTI Connext treats as one. Returns its
+    /// scoped name.
     pub fn structure(
         &mut self,
         annotations: Annotations,
@@ -184,7 +185,8 @@ impl Parser<'_> {
         }
     }
 
-    /// Parses the items of a struct or a union and its closing brace. After an error it continues with the next item.
+    /// Parses the items of a struct or a union and its closing brace. After an error it continues
+    /// with the next item.
     fn body(
         &mut self,
         kind: &str,
@@ -237,8 +239,8 @@ impl Parser<'_> {
         self.expect("{")?;
         let full = self.declare(&name, span)?;
         let extensibility = annotations.extensibility.unwrap_or(Extensibility::Final);
-        // Under a parameter list id 0 is the discriminator's. Elsewhere ids do not go over the wire, and
-        // types are compared with those of Cyclone DDS, which counts from 0.
+        // Under a parameter list id 0 is the discriminator's. Elsewhere ids do not go over the
+        // wire, and types are compared with those of Cyclone DDS, which counts from 0.
         let first = u32::from(extensibility == Extensibility::Mutable);
         let mut cases: Vec<Case> = Vec::new();
         self.body("union", &name, span, |parser| {

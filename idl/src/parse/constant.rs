@@ -10,13 +10,15 @@ use super::source::Span;
 use crate::descriptor::{Definition, Primitive, TypeRef};
 use crate::fixed::FixedType;
 
-/// `TRUE` and `FALSE` in any case, as Cyclone DDS and OpenSplice take them. Only in upper case are they keywords.
+/// `TRUE` and `FALSE` in any case, as Cyclone DDS and OpenSplice take them. Only in upper case are
+/// they keywords.
 pub(crate) fn boolean(word: &str) -> Option<bool> {
     word.to_ascii_lowercase().parse().ok()
 }
 
 impl Constant {
-    /// The value where a boolean is expected. There `True` is one even if an enumeration has such a literal.
+    /// The value where a boolean is expected. There `True` is one even if an enumeration has such a
+    /// literal.
     pub(super) fn boolean(&self) -> Option<bool> {
         match self {
             Self::Bool(value) => Some(*value),

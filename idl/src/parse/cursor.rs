@@ -116,7 +116,8 @@ impl<'a> Parser<'a> {
         matches!(self.tok(), Tok::Punct(p) if *p == punct)
     }
 
-    /// The word here, to be compared with keywords. Cyclone DDS takes these in any case, so it is in lower case unless it is a name.
+    /// The word here, to be compared with keywords. Cyclone DDS takes these in any case, so it is
+    /// in lower case unless it is a name.
     pub fn word(&self) -> Option<Rc<str>> {
         let Tok::Ident(word) = self.tok() else { return None };
         let is_name = || *self.tok_after(1) == Tok::Punct("::") || self.lookup(word).is_some();
@@ -278,9 +279,9 @@ impl<'a> Parser<'a> {
     }
 }
 
-/// Words that begin a type or a definition, or are values. The other keywords of IDL 4.2 (table 7-6)
-/// belong to interfaces and components, which no data type has: `port` and `local` are names here, as they
-/// are to other IDL compilers for DDS.
+/// Words that begin a type or a definition, or are values. The other keywords of IDL 4.2 (table
+/// 7-6) belong to interfaces and components, which no data type has: `port` and `local` are names
+/// here, as they are to other IDL compilers for DDS.
 pub(crate) const KEYWORDS: &[&str] = &[
     "any", "bitfield", "bitmask", "bitset", "boolean", "case", "char", "const", "default",
     "double", "enum", "FALSE", "fixed", "float", "int8", "int16", "int32", "int64", "long", "map",

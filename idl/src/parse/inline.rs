@@ -1,7 +1,9 @@
-//! Types that are defined where they are used, as in C: `typedef struct Tag { … } Name;`, or in a member.
+//! Types that are defined where they are used, as in C: `typedef struct Tag { … } Name;`, or in a
+//! member.
 //!
-//! The type is called `Tag`, as other vendors announce it, and without a tag `Name`. `Inner` in a member of `Outer` is called
-//! `Outer_Inner`, as in IDL's mapping to C, and `Outer::Inner` refers to it.
+//! The type is called `Tag`, as other vendors announce it, and without a tag `Name`. `Inner` in a
+//! member of `Outer` is called `Outer_Inner`, as in IDL's mapping to C, and `Outer::Inner` refers
+//! to it.
 
 use std::rc::Rc;
 
@@ -13,7 +15,8 @@ use super::source::Span;
 use crate::descriptor::TypeRef;
 
 impl Parser<'_> {
-    /// A struct, union, enum or bitmask, from its keyword to its closing brace. Returns its scoped name.
+    /// A struct, union, enum or bitmask, from its keyword to its closing brace. Returns its scoped
+    /// name.
     pub fn constructed(
         &mut self,
         keyword: &str,
@@ -66,7 +69,8 @@ impl Parser<'_> {
         }
     }
 
-    /// The name of the type that is defined here. Without one it takes the name after its closing brace.
+    /// The name of the type that is defined here. Without one it takes the name after its closing
+    /// brace.
     pub fn type_name(&mut self, what: &str) -> ParseResult<(Rc<str>, Span)> {
         let start = self.at;
         if self.begins_body(0) {

@@ -60,8 +60,8 @@ impl Parser<'_> {
         }
     }
 
-    /// Makes a member a key. Returns the struct that defines it and the name of its own type, which is
-    /// empty if that has none.
+    /// Makes a member a key. Returns the struct that defines it and the name of its own type, which
+    /// is empty if that has none.
     fn mark(&mut self, owner: &str, name: &str) -> Option<(String, String)> {
         let mut at = owner.to_owned();
         loop {

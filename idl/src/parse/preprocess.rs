@@ -1,7 +1,7 @@
 //! The preprocessor: includes, macros and conditionals.
 //!
-//! Every file is read once, with or without include guards. `#pragma keylist` and `#pragma DCPS_DATA_KEY` mark
-//! keys, as older IDL does; other pragmas are ignored.
+//! Every file is read once, with or without include guards. `#pragma keylist` and
+//! `#pragma DCPS_DATA_KEY` mark keys, as older IDL does; other pragmas are ignored.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};

@@ -42,7 +42,8 @@ impl Parser<'_> {
             {
                 return Ok(full);
             }
-            // Enumerations may share a literal's name. The type that is expected then chooses among them.
+            // Enumerations may share a literal's name. The type that is expected then chooses among
+            // them.
             (
                 Some(Symbol::Constant(Constant::Literal { of, .. })),
                 Symbol::Constant(Constant::Literal { of: other, name: literal, .. }),

@@ -131,7 +131,8 @@ impl Parser<'_> {
         Ok(TypeRef::Primitive(primitive))
     }
 
-    /// Takes the last word of `long long` or `long double`. In `long Long;` it is the member's name.
+    /// Takes the last word of `long long` or `long double`. In `long Long;` it is the member's
+    /// name.
     fn eat_second_word(&mut self, word: &str) -> bool {
         let is_name = !matches!(self.tok(), Tok::Ident(own) if &**own == word)
             && matches!(self.tok_before(), Tok::Ident(first) if &**first == "long")

@@ -62,9 +62,9 @@ impl TypeRegistry {
         self
     }
 
-    /// Adds the types of an IDL text, or of a ROS 2 message, service or action if `name` ends in `.msg`,
-    /// `.srv` or `.action` (then `package/msg/Name.msg`). `name` stands in error messages, and quoted
-    /// includes are searched beside it.
+    /// Adds the types of an IDL text, or of a ROS 2 message, service or action if `name` ends in
+    /// `.msg`, `.srv` or `.action` (then `package/msg/Name.msg`). `name` stands in error messages,
+    /// and quoted includes are searched beside it.
     ///
     /// # Errors
     /// Wrong IDL, every place with its remedy; a type that is already defined differently. The
@@ -77,8 +77,8 @@ impl TypeRegistry {
         Ok(())
     }
 
-    /// Adds the types of one file, as [`Self::add_str`] does, and of those it includes. A ROS 2 file
-    /// belongs to the package that the nearest `package.xml` upward names.
+    /// Adds the types of one file, as [`Self::add_str`] does, and of those it includes. A ROS 2
+    /// file belongs to the package that the nearest `package.xml` upward names.
     ///
     /// # Errors
     /// As [`Self::add_str`], and a file that cannot be read.
@@ -116,8 +116,8 @@ impl TypeRegistry {
     }
 
     /// A struct or union by its DDS type name: `a::b::C`, `a/b/C`, or ROS's `a::msg::dds_::C_` by
-    /// `a/msg/C` and `a/C` too. A typedef gives the type that it stands for. `None` if there is none
-    /// or something it refers to is missing.
+    /// `a/msg/C` and `a/C` too. A typedef gives the type that it stands for. `None` if there is
+    /// none or something it refers to is missing.
     pub fn get(&self, type_name: &str) -> Option<TypeHandle> {
         if let Some(handle) = self.handles.get(type_name) {
             return Some(handle.clone());

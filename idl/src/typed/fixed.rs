@@ -74,12 +74,12 @@ impl<const DIGITS: u8, const SCALE: u8> fmt::Debug for Fixed<DIGITS, SCALE> {
 impl<const DIGITS: u8, const SCALE: u8> CdrType for Fixed<DIGITS, SCALE> {
     const MIN_SIZE: usize = Self::TYPE.size();
 
-    fn write(&self, w: &mut Writer<'_>) {
-        Self::TYPE.write(self.0, w);
+    fn write(&self, writer: &mut Writer<'_>) {
+        Self::TYPE.write(self.0, writer);
     }
 
-    fn read(r: &mut Reader<'_>) -> Result<Self, CdrError> {
-        Self::TYPE.read(r).map(|number| Self(number.units))
+    fn read(reader: &mut Reader<'_>) -> Result<Self, CdrError> {
+        Self::TYPE.read(reader).map(|number| Self(number.units))
     }
 }
 

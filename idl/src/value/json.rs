@@ -1,17 +1,16 @@
 //! JSON both ways.
 //!
-//! Bytes are a hexadecimal string, enumerations, characters and decimals are strings, bitmasks are names
-//! joined by ` | `, a union is an object of `$discriminator` and its member, and floating point
-//! numbers JSON has no form for are `"NaN"`, `"Infinity"` and `"-Infinity"`.
+//! Bytes are a hexadecimal string, enumerations, characters and decimals are strings, bitmasks are
+//! names joined by ` | `, a union is an object of `$discriminator` and its member, and floating
+//! point numbers JSON has no form for are `"NaN"`, `"Infinity"` and `"-Infinity"`.
 
 use serde_json::{Map, Number, Value as Json};
 use tidewire_text::{hex, unhex};
 
 use super::Value;
-use crate::cdr::plan::{Kind, MemberPlan, NodeId, Plan};
-use crate::cdr::plan::{
-    bitmask_value, default_node, default_value, discriminator_value, enum_value,
-};
+use crate::cdr::default::{default_of_member, default_of_type, discriminator_value};
+use crate::cdr::enumerated::{bitmask_value, enum_value};
+use crate::cdr::plan::{MemberPlan, NodeId, NodeKind, Plan};
 use crate::cdr::{CdrError, CdrErrorKind, Codec, Within};
 use crate::descriptor::{Primitive, TypeDescriptor};
 use crate::nearest;
@@ -106,15 +105,15 @@ fn mismatch(expected: impl Into<String>, json: &Json) -> CdrError {
 
 pub(crate) fn from_json(plan: &Plan, id: NodeId, json: &Json) -> Result<Value, CdrError> {
     match &plan.node(id).kind {
-        Kind::Primitive(p) => primitive(*p, json),
-        Kind::Fixed(fixed) => match (json, json.as_f64()) {
+        NodeKind::Primitive(p) => primitive(*p, json),
+        NodeKind::Fixed(fixed) => match (json, json.as_f64()) {
             (Json::String(text), _) => fixed.parse(text),
             (_, Some(number)) if json.is_f64() => fixed.of_float(number),
             (Json::Number(number), _) => fixed.parse(&number.to_string()),
             _ => Err(mismatch(fixed.expected(), json)),
         }
         .map(Value::from),
-        Kind::Enum { name, literals, .. } => match json {
+        NodeKind::Enum { name, literals, .. } => match json {
             Json::String(text) => match literals.iter().find(|(n, _)| n == text) {
                 Some((_, value)) => Ok(enum_value(*value, literals)),
                 // The name of a number unknown to the type is its decimal text.
@@ -134,23 +133,23 @@ pub(crate) fn from_json(plan: &Plan, id: NodeId, json: &Json) -> Result<Value, C
                 Ok(enum_value(value, literals))
             }
         },
-        Kind::Bitmask { flags, .. } => bitmask(flags, json),
-        Kind::String { .. } | Kind::WString { .. } => match json {
+        NodeKind::Bitmask { flags, .. } => bitmask(flags, json),
+        NodeKind::String { .. } | NodeKind::WString { .. } => match json {
             Json::String(text) => Ok(Value::String(text.clone())),
             _ => Err(mismatch("a string", json)),
         },
-        Kind::Sequence { element, .. } => match plan.node(*element).kind {
-            Kind::Primitive(Primitive::U8) => bytes(json),
+        NodeKind::Sequence { element, .. } => match plan.node(*element).kind {
+            NodeKind::Primitive(Primitive::U8) => bytes(json),
             _ => array(plan, *element, &[None], json),
         },
-        Kind::Array { element, dims, .. } => match plan.node(*element).kind {
-            Kind::Primitive(Primitive::U8) => bytes(json),
+        NodeKind::Array { element, dims, .. } => match plan.node(*element).kind {
+            NodeKind::Primitive(Primitive::U8) => bytes(json),
             _ => {
                 let dims: Vec<_> = dims.iter().map(|d| Some(*d as usize)).collect();
                 array(plan, *element, &dims, json)
             }
         },
-        Kind::Struct(s) => {
+        NodeKind::Struct(s) => {
             let Json::Object(map) = json else {
                 return Err(mismatch(format!("an object with the members of `{}`", s.name), json));
             };
@@ -162,13 +161,13 @@ pub(crate) fn from_json(plan: &Plan, id: NodeId, json: &Json) -> Result<Value, C
                 let value = match map.get(&member.name) {
                     Some(Json::Null) if member.optional => Ok(Value::Null),
                     Some(json) => from_json(plan, member.node, json),
-                    None => default_value(plan, member),
+                    None => default_of_member(plan, member),
                 };
                 members.push((member.name.clone(), value.within(&member.name)?));
             }
             Ok(Value::Struct(members))
         }
-        Kind::Union(u) => {
+        NodeKind::Union(u) => {
             let Json::Object(map) = json else {
                 return Err(mismatch(format!("an object for union `{}`", u.name), json));
             };
@@ -187,7 +186,7 @@ pub(crate) fn from_json(plan: &Plan, id: NodeId, json: &Json) -> Result<Value, C
                     };
                     discriminator_value(plan, u.discriminator, *label)
                 }
-                (None, None) => return default_node(plan, id),
+                (None, None) => return default_of_type(plan, id),
             };
             let chosen = u.choose(discriminator.as_i64().unwrap_or_default());
             let member = match (chosen, given) {
@@ -205,7 +204,7 @@ pub(crate) fn from_json(plan: &Plan, id: NodeId, json: &Json) -> Result<Value, C
                     return Err(CdrError::of_value(kind));
                 }
                 (Some(case), None) => {
-                    let value = default_value(plan, &case.member)?;
+                    let value = default_of_member(plan, &case.member)?;
                     Some((case.member.name.clone(), Box::new(value)))
                 }
                 (None, None) => None,

@@ -21,10 +21,13 @@ pub(crate) use json::from_json;
 /// The only member of a `fixed`. No member in IDL can have this name.
 const DECIMAL: &str = "$decimal";
 
+/// The name of a union's discriminator in member paths, JSON and error messages.
+pub(crate) const DISCRIMINATOR: &str = "$discriminator";
+
 /// A value of any IDL type.
 ///
-/// A `fixed` is made with `Value::from(Decimal)` and read with [`Value::as_decimal`]. It is a struct with its text in the member
-/// `$decimal`.
+/// A `fixed` is made with `Value::from(Decimal)` and read with [`Value::as_decimal`]. It is a
+/// struct with its text in the member `$decimal`.
 #[derive(Clone, Debug, PartialEq, Default)]
 pub enum Value {
     /// An absent optional member.
@@ -91,8 +94,8 @@ impl From<Decimal> for Value {
 }
 
 impl Value {
-    /// Looks up a member by path: `accel.x`, `position[2]`, `items[0].name`; a union's member by its
-    /// name. A negative index counts from the end. `None` if there is no such member.
+    /// Looks up a member by path: `accel.x`, `position[2]`, `items[0].name`; a union's member by
+    /// its name. A negative index counts from the end. `None` if there is no such member.
     pub fn get(&self, path: &str) -> Option<&Self> {
         let mut at = self;
         let mut rest = path;

@@ -1,5 +1,5 @@
-//! TypeIdentifiers (7.3.4.2): primitives, strings and plain collections in themselves, everything that
-//! has a name by the hash of its TypeObject.
+//! TypeIdentifiers (7.3.4.2): primitives, strings and plain collections in themselves, everything
+//! that has a name by the hash of its TypeObject.
 
 use super::wire::Out;
 use super::{Known, Relation};

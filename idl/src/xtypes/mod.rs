@@ -135,10 +135,10 @@ pub struct TypeObjects {
 }
 
 impl TypeObjects {
-    /// Of a type and all it refers to: those that Cyclone DDS makes of the same IDL. Of the type itself
-    /// typedefs are resolved, and its `@autoid(HASH)`, `@hashid`, `@min` and `@max` are left out. Then
-    /// its hash is another one, and others compare it member by member; of parts they compare the
-    /// hash alone, so that inexact ones are refused.
+    /// Of a type and all it refers to: those that Cyclone DDS makes of the same IDL. Of the type
+    /// itself typedefs are resolved, and its `@autoid(HASH)`, `@hashid`, `@min` and `@max` are left
+    /// out. Then its hash is another one, and others compare it member by member; of parts they
+    /// compare the hash alone, so that inexact ones are refused.
     ///
     /// # Errors
     /// A type that DDS cannot announce.
@@ -171,8 +171,8 @@ impl TypeObjects {
         })
     }
 
-    /// The TypeInformation that endpoints announce (7.6.3.2.1), without encapsulation header: XCDR2,
-    /// little endian.
+    /// The TypeInformation that endpoints announce (7.6.3.2.1), without encapsulation header:
+    /// XCDR2, little endian.
     pub fn information(&self) -> Vec<u8> {
         let with_size = |out: &mut Out, relation: Relation, (hash, bytes): (TypeHash, &[u8])| {
             out.delimited(|out| {
@@ -201,8 +201,8 @@ impl TypeObjects {
         })
     }
 
-    /// All TypeObjects by their hashes, as Cyclone DDS takes them (its `TypeMapping`): XCDR2, little
-    /// endian.
+    /// All TypeObjects by their hashes, as Cyclone DDS takes them (its `TypeMapping`): XCDR2,
+    /// little endian.
     pub fn mapping(&self) -> Vec<u8> {
         let identifier = |out: &mut Out, relation: Relation, hash: TypeHash| {
             out.u8(relation.kind());

@@ -1,4 +1,5 @@
-//! TypeObjects (7.3.4.3 and annex B), of which complete ones have names and minimal ones hashes of them.
+//! TypeObjects (7.3.4.3 and annex B), of which complete ones have names and minimal ones hashes of
+//! them.
 
 use md5::{Digest, Md5};
 
@@ -32,8 +33,8 @@ fn when(condition: bool, flag: u16) -> u16 {
     if condition { flag } else { 0 }
 }
 
-/// Keys are not marked as to be understood, though 7.2.2.4.4.4.8 says so: Cyclone DDS does not either,
-/// because others cannot deal with it.
+/// Keys are not marked as to be understood, though 7.2.2.4.4.4.8 says so: Cyclone DDS does not
+/// either, because others cannot deal with it.
 fn member_flags(member: &Member) -> u16 {
     DISCARD
         | when(member.optional, IS_OPTIONAL)

@@ -49,8 +49,9 @@ pub const IDL: [(&str, &str); 7] = [
     ("replay.idl", include_str!("../replay.idl")),
 ];
 
-/// The IDL texts of the ROS 2 messages that are known at run time: file name and content, each after
-/// those it includes. Types have the names they have on the wire, `std_msgs::msg::dds_::String_`.
+/// The IDL texts of the ROS 2 messages that are known at run time: file name and content, each
+/// after those it includes. Types have the names they have on the wire,
+/// `std_msgs::msg::dds_::String_`.
 pub const ROS2_IDL: [(&str, &str); 13] = [
     ("builtin_interfaces.idl", include_str!("../ros2/builtin_interfaces.idl")),
     ("std_msgs.idl", include_str!("../ros2/std_msgs.idl")),
@@ -67,7 +68,8 @@ pub const ROS2_IDL: [(&str, &str); 13] = [
     ("action_msgs.idl", include_str!("../ros2/action_msgs.idl")),
 ];
 
-/// The other packages of ROS 2's `common_interfaces`, in the same way. They include those of [`ROS2_IDL`].
+/// The other packages of ROS 2's `common_interfaces`, in the same way. They include those of
+/// [`ROS2_IDL`].
 pub const ROS2_COMMON_IDL: &[(&str, &str)] = &[
     ("actionlib_msgs.idl", include_str!("../ros2/actionlib_msgs.idl")),
     ("shape_msgs.idl", include_str!("../ros2/shape_msgs.idl")),
@@ -77,8 +79,8 @@ pub const ROS2_COMMON_IDL: &[(&str, &str)] = &[
     ("visualization_msgs.idl", include_str!("../ros2/visualization_msgs.idl")),
 ];
 
-/// A registry of all shipped types, to which others can be added. A ROS 2 message that is added takes
-/// the place of a shipped one of the same name.
+/// A registry of all shipped types, to which others can be added. A ROS 2 message that is added
+/// takes the place of a shipped one of the same name.
 pub fn registry() -> TypeRegistry {
     static SHIPPED: OnceLock<TypeRegistry> = OnceLock::new();
     SHIPPED

@@ -1,4 +1,5 @@
-//! Type descriptions of ROS 2 (REP 2011): their hashes, and descriptors from what a node's `~/get_type_description` returns.
+//! Type descriptions of ROS 2 (REP 2011): their hashes, and descriptors from what a node's
+//! `~/get_type_description` returns.
 //!
 //! ```
 //! let header = tidewire_types::registry().get("std_msgs/msg/Header").expect("it is shipped");
@@ -94,7 +95,8 @@ fn field(member: &Member) -> Option<String> {
     ))
 }
 
-/// The type that a `type_description_interfaces/msg/TypeDescription` describes; `None` if it is incomplete, or has a `long double`.
+/// The type that a `type_description_interfaces/msg/TypeDescription` describes; `None` if it is
+/// incomplete, or has a `long double`.
 pub fn from_description(description: &Value) -> Option<TypeDescriptor> {
     let own = description.get("type_description")?;
     let Value::Sequence(others) = description.get("referenced_type_descriptions")? else {

@@ -1,18 +1,26 @@
 //! Reads single values by path without decoding the rest, for content filters.
+//!
+//! A *field* is a value that a path such as `pose.position[2]` leads to, and its *slot* is its
+//! index in the output. [`Fields::add`] checks a path against the type (`path`) and merges it into
+//! one tree of all wanted values (`projection`), which [`Fields::read`] follows in a single pass
+//! (`read`).
 
 mod path;
+mod projection;
 mod read;
 
 use std::borrow::Cow;
 use std::fmt;
 use std::sync::Arc;
 
-use super::compile::Plan;
-use super::decode::{Content, open};
+use super::content::Content;
+use super::decode::open_payload;
 use super::error::CdrError;
+use super::plan::Plan;
 use super::read::Reader;
 use crate::descriptor::TypeDescriptor;
-use crate::value::Value;
+use path::ResolvedPath;
+use projection::Projection;
 
 /// One step of a path.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,6 +51,7 @@ pub struct Field {
     pub key: bool,
 }
 
+/// The kind of a field's values, and the IDL types that map to it.
 #[derive(Clone, Debug, PartialEq)]
 pub enum FieldType {
     /// `boolean`.
@@ -90,7 +99,8 @@ pub enum FieldValue<'payload> {
     Text(Cow<'payload, str>),
 }
 
-/// Fields of a type and how to read them from payloads in one pass. Cheap to clone once all are added.
+/// Fields of a type and how to read them from payloads in one pass. Cheap to clone once all are
+/// added.
 ///
 /// A member that an older writer does not know has its default, as when decoding.
 ///
@@ -117,44 +127,14 @@ pub struct Fields {
     plan: Arc<Plan>,
     /// The projection of the root; `None` before the first field.
     projection: Option<Projection>,
-    fields: Vec<(Vec<Step>, Field)>,
+    /// The fields by slot.
+    fields: Vec<ResolvedPath>,
 }
 
 impl fmt::Debug for Fields {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.fields.iter().map(|(_, field)| field)).finish()
+        f.debug_list().entries(self.fields.iter().map(|resolved| &resolved.field)).finish()
     }
-}
-
-/// A resolved [`FieldStep`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Step {
-    Member(usize),
-    Case(usize),
-    Discriminator,
-    /// Counted over all dimensions.
-    Element(usize),
-}
-
-/// The parts of a value to read.
-#[derive(Clone)]
-enum Projection {
-    /// The value itself, and its output slot.
-    Value(usize),
-    /// Members of a struct, or elements; by index.
-    Parts(Vec<Part>),
-    Union {
-        discriminator: Option<usize>,
-        cases: Vec<Part>,
-    },
-}
-
-#[derive(Clone)]
-struct Part {
-    index: usize,
-    projection: Projection,
-    /// The slots of `projection`, with their defaults for a writer that does not know this member.
-    missing: Vec<(usize, FieldValue<'static>)>,
 }
 
 impl Fields {
@@ -171,19 +151,21 @@ impl Fields {
     /// # Errors
     /// A path that leads to no single value.
     pub fn add(&mut self, path: &[FieldStep]) -> Result<usize, FieldError> {
-        let (steps, field) = path::resolve(&self.plan, path)?;
-        if let Some(known) = self.fields.iter().position(|(known, _)| *known == steps) {
-            return Ok(known);
+        let resolved = path::resolve(&self.plan, path)?;
+        if let Some(slot) = self.fields.iter().position(|known| known.steps == resolved.steps) {
+            return Ok(slot);
         }
+
         let slot = self.fields.len();
-        path::insert(&self.plan, self.plan.root, &mut self.projection, &steps, slot);
-        self.fields.push((steps, field));
+        let projection = self.projection.get_or_insert(Projection::Value(slot));
+        projection.insert(&self.plan, self.plan.root, &resolved.steps, slot);
+        self.fields.push(resolved);
         Ok(slot)
     }
 
     /// What a field is.
     pub fn get(&self, field: usize) -> Option<&Field> {
-        self.fields.get(field).map(|(_, field)| field)
+        self.fields.get(field).map(|resolved| &resolved.field)
     }
 
     pub fn len(&self) -> usize {
@@ -203,7 +185,7 @@ impl Fields {
         self.read_as(payload, Content::Sample, out)
     }
 
-    /// As [`Self::read`], of a serialised key; only fields that are keys have a meaning then.
+    /// Reads the fields of a serialised key. Only fields that are keys have a meaning then.
     ///
     /// # Errors
     /// Bytes that are no key of this type.
@@ -222,27 +204,26 @@ impl Fields {
         out: &mut [FieldValue<'p>],
     ) -> Result<(), CdrError> {
         for place in out.iter_mut().take(self.fields.len()) {
-            // Most often it is: then there is nothing to drop.
+            // Most slots are null already, and the check spares them the drop.
             if !matches!(place, FieldValue::Null) {
                 *place = FieldValue::Null;
             }
         }
-        let Some(projection) = &self.projection else { return Reader::new(payload).map(drop) };
-        let mut r = open(&self.plan, payload, content)?;
-        read::value(&self.plan, self.plan.root, projection, &mut r, content, true, out)
-    }
-}
 
-/// A single value as a field.
-fn of_value(value: Value) -> FieldValue<'static> {
-    match value {
-        Value::Bool(v) => FieldValue::Bool(v),
-        Value::U64(v) | Value::Bitmask { value: v, .. } => FieldValue::U64(v),
-        Value::F32(v) => FieldValue::F32(v),
-        Value::F64(v) => FieldValue::F64(v),
-        Value::Char(v) => FieldValue::Char(v),
-        Value::String(v) => FieldValue::Text(Cow::Owned(v)),
-        Value::Struct(_) => value.as_f64().map_or(FieldValue::Null, FieldValue::F64),
-        other => other.as_i64().map_or(FieldValue::Null, FieldValue::I64),
+        let Some(projection) = &self.projection else {
+            // Without fields there is only the encapsulation header to check.
+            return Reader::new(payload).map(drop);
+        };
+        let mut reader = open_payload(&self.plan, payload, content)?;
+        let may_stop = true;
+        read::read_projection(
+            &self.plan,
+            self.plan.root,
+            projection,
+            &mut reader,
+            content,
+            may_stop,
+            out,
+        )
     }
 }

@@ -1,107 +1,132 @@
-//! Resolves member paths against a type.
+//! Resolves a path such as `pose.position[2]` against a type: names become indices. A path that
+//! does not lead to a single value gets an error that names the step and suggests a remedy.
 
-use super::{
-    Field, FieldError, FieldStep, FieldType, FieldValue, Part, Projection, Step, of_value,
-};
-use crate::cdr::compile::{Kind, MemberPlan, NodeId, Plan};
-use crate::cdr::decode::Content;
-use crate::cdr::default::{default_node, default_value, discriminator_value};
-use crate::descriptor::{Extensibility, Primitive};
+use super::{Field, FieldError, FieldStep, FieldType};
+use crate::cdr::content::Content;
+use crate::cdr::plan::{NodeId, NodeKind, Plan};
+use crate::descriptor::Primitive;
 use crate::nearest;
+use crate::value::DISCRIMINATOR;
 
-/// A union's discriminator in paths.
-const DISCRIMINATOR: &str = "$discriminator";
 /// The maximum number of members that an error lists.
-const MAX_NAMED: usize = 12;
+const MAX_LISTED_MEMBERS: usize = 12;
 
-pub(super) fn resolve(plan: &Plan, path: &[FieldStep]) -> Result<(Vec<Step>, Field), FieldError> {
-    let mut resolver = Resolver { plan, path, at: 0, steps: Vec::new() };
-    let mut id = plan.root;
-    // Which part of the value is in a serialised key, as long as the path stays within the key.
-    let mut key =
-        matches!(&plan.node(id).kind, Kind::Struct(s) if s.keyed).then_some(Content::TopicKey);
-    while resolver.at < path.len() {
-        id = resolver.step(id, &mut key)?;
-    }
-    match type_of(plan, id) {
-        Some(ty) => Ok((resolver.steps, Field { ty, key: key.is_some() })),
-        None => Err(resolver.unfinished(id)),
-    }
+/// A resolved [`FieldStep`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ResolvedStep {
+    Member(usize),
+    Case(usize),
+    Discriminator,
+    /// The index counts over all dimensions of an array, in row-major order.
+    Element(usize),
 }
 
-struct Resolver<'a> {
+/// A valid path, and what it leads to.
+#[derive(Clone)]
+pub(super) struct ResolvedPath {
+    pub steps: Vec<ResolvedStep>,
+    pub field: Field,
+}
+
+pub(super) fn resolve(plan: &Plan, path: &[FieldStep]) -> Result<ResolvedPath, FieldError> {
+    let key = plan.is_keyed().then_some(Content::TopicKey);
+    let mut resolver = PathResolver { plan, path, position: 0, steps: Vec::new(), key };
+    let mut id = plan.root;
+    while resolver.position < path.len() {
+        id = resolver.descend(id)?;
+    }
+
+    let Some(ty) = field_type(plan, id) else { return Err(resolver.unfinished(id)) };
+    let field = Field { ty, key: resolver.key.is_some() };
+    Ok(ResolvedPath { steps: resolver.steps, field })
+}
+
+struct PathResolver<'a> {
     plan: &'a Plan,
     path: &'a [FieldStep],
-    at: usize,
-    steps: Vec<Step>,
+    /// The index of the next step in `path`.
+    position: usize,
+    steps: Vec<ResolvedStep>,
+    /// The part of the current value that a serialised key holds; `None` outside the key.
+    key: Option<Content>,
 }
 
-impl Resolver<'_> {
+impl PathResolver<'_> {
     /// Descends from a value to the part that the next step names.
-    fn step(&mut self, id: NodeId, key: &mut Option<Content>) -> Result<NodeId, FieldError> {
+    fn descend(&mut self, id: NodeId) -> Result<NodeId, FieldError> {
         let plan = self.plan;
-        let next = match (&plan.node(id).kind, &self.path[self.at]) {
-            (Kind::Struct(s), FieldStep::Member(name)) => {
-                let Some(i) = s.members.iter().position(|m| m.name == *name) else {
-                    let names = s.members.iter().map(|m| m.name.as_str());
-                    return Err(self.no_member(&s.name, name, names.collect()));
+        let next = match (&plan.node(id).kind, &self.path[self.position]) {
+            (NodeKind::Struct(structure), FieldStep::Member(name)) => {
+                let Some(i) = structure.members.iter().position(|member| member.name == *name)
+                else {
+                    let names = structure.members.iter().map(|member| member.name.as_str());
+                    return Err(self.no_member(&structure.name, name, names.collect()));
                 };
-                *key = key.and_then(|content| content.of_member(s.keyed, &s.members[i]));
-                self.steps.push(Step::Member(i));
-                s.members[i].node
+                let member = &structure.members[i];
+                self.key = self.key.and_then(|content| content.of_member(structure.keyed, member));
+                self.steps.push(ResolvedStep::Member(i));
+                member.node
             }
-            (Kind::Union(u), FieldStep::Member(name)) if name == DISCRIMINATOR => {
-                self.steps.push(Step::Discriminator);
-                u.discriminator
+            (NodeKind::Union(union), FieldStep::Member(name)) if name == DISCRIMINATOR => {
+                self.steps.push(ResolvedStep::Discriminator);
+                union.discriminator
             }
-            (Kind::Union(u), FieldStep::Member(name)) => {
-                let Some(i) = u.cases.iter().position(|c| c.member.name == *name) else {
-                    let names = u.cases.iter().map(|c| c.member.name.as_str());
-                    return Err(self.no_member(&u.name, name, names.collect()));
+            (NodeKind::Union(union), FieldStep::Member(name)) => {
+                let Some(i) = union.cases.iter().position(|case| case.member.name == *name) else {
+                    let names = union.cases.iter().map(|case| case.member.name.as_str());
+                    return Err(self.no_member(&union.name, name, names.collect()));
                 };
-                *key = key.filter(|_| !u.discriminator_is_key);
-                self.steps.push(Step::Case(i));
-                u.cases[i].member.node
+                if union.discriminator_is_key {
+                    self.key = None;
+                }
+                self.steps.push(ResolvedStep::Case(i));
+                union.cases[i].member.node
             }
-            (Kind::Sequence { element, bound }, FieldStep::Index(index)) => {
+            (NodeKind::Sequence { element, bound }, FieldStep::Index(index)) => {
                 self.check_index(*index, *bound)?;
-                self.steps.push(Step::Element(*index));
+                self.steps.push(ResolvedStep::Element(*index));
                 *element
             }
-            (Kind::Array { element, dims, .. }, FieldStep::Index(_)) => {
-                self.array(dims)?;
+            (NodeKind::Array { element, dims, .. }, FieldStep::Index(_)) => {
+                self.index_array(dims)?;
                 return Ok(*element);
             }
             (kind, FieldStep::Member(name)) => {
-                let (whole, what) = (self.so_far(), describe(kind));
-                let help = matches!(kind, Kind::Sequence { .. } | Kind::Array { .. })
-                    .then(|| format!("choose an element: `{whole}[0].{name}`"));
-                return Err(self.error(format!("`{whole}` is {what}: it has no members"), help));
+                let prefix = self.resolved_prefix();
+                let description = describe(kind);
+                let help = matches!(kind, NodeKind::Sequence { .. } | NodeKind::Array { .. })
+                    .then(|| format!("choose an element: `{prefix}[0].{name}`"));
+                return Err(
+                    self.error(format!("`{prefix}` is {description}: it has no members"), help)
+                );
             }
             (kind, FieldStep::Index(_)) => {
-                let (whole, what) = (self.so_far(), describe(kind));
-                return Err(self.error(format!("`{whole}` is {what}: it has no elements"), None));
+                let prefix = self.resolved_prefix();
+                let description = describe(kind);
+                return Err(
+                    self.error(format!("`{prefix}` is {description}: it has no elements"), None)
+                );
             }
         };
-        self.at += 1;
+        self.position += 1;
         Ok(next)
     }
 
-    /// As many indexes as there are dimensions.
-    fn array(&mut self, dims: &[u32]) -> Result<(), FieldError> {
+    /// Takes one index per dimension from the path, and makes one step of them.
+    fn index_array(&mut self, dims: &[u32]) -> Result<(), FieldError> {
         let mut flat = 0;
         for dim in dims {
-            let Some(FieldStep::Index(index)) = self.path.get(self.at) else {
-                let whole = self.so_far();
+            let Some(FieldStep::Index(index)) = self.path.get(self.position) else {
+                let prefix = self.resolved_prefix();
                 let message =
-                    format!("`{whole}` lacks an index: the array has {} of them", dims.len());
-                return Err(self.error(message, Some(format!("write `{whole}[0]`"))));
+                    format!("`{prefix}` lacks an index: the array has {} of them", dims.len());
+                return Err(self.error(message, Some(format!("write `{prefix}[0]`"))));
             };
             self.check_index(*index, *dim as usize)?;
             flat = flat * *dim as usize + index;
-            self.at += 1;
+            self.position += 1;
         }
-        self.steps.push(Step::Element(flat));
+        self.steps.push(ResolvedStep::Element(flat));
         Ok(())
     }
 
@@ -109,8 +134,10 @@ impl Resolver<'_> {
         if index < count {
             return Ok(());
         }
-        let message =
-            format!("`{}` has at most {count} elements, there is none [{index}]", self.so_far());
+        let message = format!(
+            "`{}` has at most {count} elements, there is none [{index}]",
+            self.resolved_prefix()
+        );
         let help = (count > 0).then(|| format!("indexes go from 0 to {}", count - 1));
         Err(self.error(message, help))
     }
@@ -120,43 +147,44 @@ impl Resolver<'_> {
             Some(near) => format!("did you mean `{near}`?"),
             None if names.is_empty() => "the type has no members".to_owned(),
             None => {
-                let more = if names.len() > MAX_NAMED { ", …" } else { "" };
-                let shown: Vec<_> =
-                    names.iter().take(MAX_NAMED).map(|n| format!("`{n}`")).collect();
+                let more = if names.len() > MAX_LISTED_MEMBERS { ", …" } else { "" };
+                let shown: Vec<_> = names
+                    .iter()
+                    .take(MAX_LISTED_MEMBERS)
+                    .map(|known| format!("`{known}`"))
+                    .collect();
                 format!("its members are {}{more}", shown.join(", "))
             }
         };
         self.error(format!("`{ty}` has no member `{name}`"), Some(help))
     }
 
-    /// The path ends at something that has parts.
+    /// The error for a path that ends at a value with parts.
     fn unfinished(&self, id: NodeId) -> FieldError {
-        let whole = self.so_far();
-        let (what, example) = match &self.plan.node(id).kind {
-            Kind::Struct(s) => {
-                (describe(&self.plan.node(id).kind), s.members.first().map(|m| &m.name))
-            }
-            Kind::Union(u) => {
-                (describe(&self.plan.node(id).kind), u.cases.first().map(|c| &c.member.name))
-            }
-            kind => (describe(kind), None),
+        let prefix = self.resolved_prefix();
+        let kind = &self.plan.node(id).kind;
+        let description = describe(kind);
+        let example = match kind {
+            NodeKind::Struct(structure) => structure.members.first().map(|member| &member.name),
+            NodeKind::Union(union) => union.cases.first().map(|case| &case.member.name),
+            _ => None,
         };
-        let dot = if whole.is_empty() { "" } else { "." };
+        let dot = if prefix.is_empty() { "" } else { "." };
         let help = match example {
-            Some(name) => format!("name one of its members, such as `{whole}{dot}{name}`"),
-            None => format!("name one of its elements, such as `{whole}[0]`"),
+            Some(name) => format!("name one of its members, such as `{prefix}{dot}{name}`"),
+            None => format!("name one of its elements, such as `{prefix}[0]`"),
         };
-        self.error(format!("`{whole}` is {what}, not a single value"), Some(help))
+        self.error(format!("`{prefix}` is {description}, not a single value"), Some(help))
     }
 
     fn error(&self, message: String, help: Option<String>) -> FieldError {
-        FieldError { step: self.at, message, help }
+        FieldError { step: self.position, message, help }
     }
 
     /// The path up to here as text.
-    fn so_far(&self) -> String {
+    fn resolved_prefix(&self) -> String {
         let mut text = String::new();
-        for step in &self.path[..self.at] {
+        for step in &self.path[..self.position] {
             match step {
                 FieldStep::Member(name) if text.is_empty() => text.push_str(name),
                 FieldStep::Member(name) => text.extend([".", name]),
@@ -167,29 +195,30 @@ impl Resolver<'_> {
     }
 }
 
-fn describe(kind: &Kind) -> String {
+fn describe(kind: &NodeKind) -> String {
     match kind {
-        Kind::Primitive(p) => match p {
+        NodeKind::Primitive(primitive) => match primitive {
             Primitive::Bool => "a boolean",
             Primitive::F32 | Primitive::F64 => "a floating point number",
             Primitive::Char | Primitive::WChar => "a character",
             _ => "an integer",
         }
         .into(),
-        Kind::Enum { name, .. } => format!("an enumeration `{name}`"),
-        Kind::Fixed(_) => "a decimal".into(),
-        Kind::Bitmask { .. } => "a bitmask".into(),
-        Kind::String { .. } | Kind::WString { .. } => "a string".into(),
-        Kind::Sequence { .. } => "a sequence".into(),
-        Kind::Array { .. } => "an array".into(),
-        Kind::Struct(s) => format!("a struct `{}`", s.name),
-        Kind::Union(u) => format!("a union `{}`", u.name),
+        NodeKind::Enum { name, .. } => format!("an enumeration `{name}`"),
+        NodeKind::Fixed(_) => "a decimal".into(),
+        NodeKind::Bitmask { .. } => "a bitmask".into(),
+        NodeKind::String { .. } | NodeKind::WString { .. } => "a string".into(),
+        NodeKind::Sequence { .. } => "a sequence".into(),
+        NodeKind::Array { .. } => "an array".into(),
+        NodeKind::Struct(structure) => format!("a struct `{}`", structure.name),
+        NodeKind::Union(union) => format!("a union `{}`", union.name),
     }
 }
 
-fn type_of(plan: &Plan, id: NodeId) -> Option<FieldType> {
+/// `None` for a value that has parts.
+fn field_type(plan: &Plan, id: NodeId) -> Option<FieldType> {
     Some(match &plan.node(id).kind {
-        Kind::Primitive(p) => match p {
+        NodeKind::Primitive(primitive) => match primitive {
             Primitive::Bool => FieldType::Bool,
             Primitive::U64 => FieldType::U64,
             Primitive::F32 => FieldType::F32,
@@ -197,126 +226,17 @@ fn type_of(plan: &Plan, id: NodeId) -> Option<FieldType> {
             Primitive::Char | Primitive::WChar => FieldType::Char,
             _ => FieldType::I64,
         },
-        Kind::Enum { name, literals, .. } => {
+        NodeKind::Enum { name, literals, .. } => {
             FieldType::Enum { name: name.clone(), literals: literals.clone() }
         }
-        Kind::Fixed(_) => FieldType::F64,
-        Kind::Bitmask { .. } => FieldType::U64,
-        Kind::String { .. } | Kind::WString { .. } => FieldType::Text,
-        Kind::Sequence { .. } | Kind::Array { .. } | Kind::Struct(_) | Kind::Union(_) => {
+        NodeKind::Fixed(_) => FieldType::F64,
+        NodeKind::Bitmask { .. } => FieldType::U64,
+        NodeKind::String { .. } | NodeKind::WString { .. } => FieldType::Text,
+        NodeKind::Sequence { .. }
+        | NodeKind::Array { .. }
+        | NodeKind::Struct(_)
+        | NodeKind::Union(_) => {
             return None;
         }
     })
-}
-
-/// Adds a field's path to the projection of the value `id`.
-pub(super) fn insert(
-    plan: &Plan,
-    id: NodeId,
-    projection: &mut Option<Projection>,
-    steps: &[Step],
-    slot: usize,
-) {
-    let Some((step, rest)) = steps.split_first() else {
-        *projection = Some(Projection::Value(slot));
-        return;
-    };
-    match (&plan.node(id).kind, step) {
-        (Kind::Struct(s), Step::Member(i)) => {
-            let member = &s.members[*i];
-            let known = s.extensibility == Extensibility::Final;
-            let missing = if known { FieldValue::Null } else { default_of(plan, member, rest) };
-            part(plan, member.node, parts(projection), *i, rest, (slot, missing));
-        }
-        (Kind::Sequence { element, .. } | Kind::Array { element, .. }, Step::Element(i)) => {
-            part(plan, *element, parts(projection), *i, rest, (slot, FieldValue::Null));
-        }
-        (Kind::Union(u), step) => {
-            let empty = Projection::Union { discriminator: None, cases: Vec::new() };
-            let Projection::Union { discriminator, cases } = projection.get_or_insert(empty) else {
-                return;
-            };
-            match step {
-                Step::Case(i) => {
-                    let member = &u.cases[*i].member;
-                    let missing = default_of(plan, member, rest);
-                    part(plan, member.node, cases, *i, rest, (slot, missing));
-                }
-                _ => *discriminator = Some(slot),
-            }
-        }
-        _ => {}
-    }
-}
-
-fn parts(projection: &mut Option<Projection>) -> &mut Vec<Part> {
-    if !matches!(projection, Some(Projection::Parts(_))) {
-        *projection = Some(Projection::Parts(Vec::new()));
-    }
-    match projection {
-        Some(Projection::Parts(parts)) => parts,
-        _ => unreachable!("just made"),
-    }
-}
-
-fn part(
-    plan: &Plan,
-    id: NodeId,
-    parts: &mut Vec<Part>,
-    index: usize,
-    rest: &[Step],
-    missing: (usize, FieldValue<'static>),
-) {
-    let slot = missing.0;
-    match parts.binary_search_by_key(&index, |part| part.index) {
-        Ok(at) => {
-            let mut projection =
-                Some(std::mem::replace(&mut parts[at].projection, Projection::Value(slot)));
-            insert(plan, id, &mut projection, rest, slot);
-            if let Some(projection) = projection {
-                parts[at].projection = projection;
-            }
-            parts[at].missing.push(missing);
-        }
-        Err(at) => {
-            let mut projection = None;
-            insert(plan, id, &mut projection, rest, slot);
-            if let Some(projection) = projection {
-                parts.insert(at, Part { index, projection, missing: vec![missing] });
-            }
-        }
-    }
-}
-
-/// A field's value if a member on its path was not sent.
-fn default_of(plan: &Plan, member: &MemberPlan, rest: &[Step]) -> FieldValue<'static> {
-    match rest {
-        _ if member.optional => FieldValue::Null,
-        [] => default_value(plan, member).map_or(FieldValue::Null, of_value),
-        _ => default_within(plan, member.node, rest),
-    }
-}
-
-fn default_within(plan: &Plan, id: NodeId, steps: &[Step]) -> FieldValue<'static> {
-    let Some((step, rest)) = steps.split_first() else {
-        return default_node(plan, id).map_or(FieldValue::Null, of_value);
-    };
-    match (&plan.node(id).kind, step) {
-        (Kind::Struct(s), Step::Member(i)) => default_of(plan, &s.members[*i], rest),
-        (Kind::Array { element, .. }, Step::Element(_)) => default_within(plan, *element, rest),
-        (Kind::Union(u), step) => {
-            let number = u.default_discriminator(plan);
-            match step {
-                Step::Discriminator => of_value(discriminator_value(plan, u.discriminator, number)),
-                Step::Case(i) => match u.choose(number) {
-                    Some(case) if std::ptr::eq(case, &u.cases[*i]) => {
-                        default_of(plan, &case.member, rest)
-                    }
-                    _ => FieldValue::Null,
-                },
-                _ => FieldValue::Null,
-            }
-        }
-        _ => FieldValue::Null,
-    }
 }

@@ -38,7 +38,8 @@ pub(crate) fn short(name: &str) -> String {
     name.replace("::msg::", "/").replace("::", "/")
 }
 
-/// The type that an included file defines: `std_msgs/msg/Header.idl` has `std_msgs::msg::dds_::Header_`.
+/// The type that an included file defines: `std_msgs/msg/Header.idl` has
+/// `std_msgs::msg::dds_::Header_`.
 pub(crate) fn included(file: &str) -> Option<String> {
     let parts: Vec<_> = file.strip_suffix(".idl")?.split('/').collect();
     match parts.as_slice() {
@@ -58,7 +59,8 @@ pub(crate) struct InterfaceFile {
 }
 
 impl InterfaceFile {
-    /// By the path alone: `package/msg/Name.msg` or `package/Name.msg`, with any folders below `msg`.
+    /// By the path alone: `package/msg/Name.msg` or `package/Name.msg`, with any folders below
+    /// `msg`.
     pub fn of(path: &Path) -> Self {
         let ends = path.extension().and_then(|end| kind(&end.to_string_lossy()));
         let holder = holder(path);

@@ -24,9 +24,9 @@ impl Packages {
         Self { top: top.to_owned(), real, known: HashMap::new() }
     }
 
-    /// Where a file belongs. The nearest `package.xml` upward has the package's name. One above the top
-    /// folder counts only if that is, or lies in, the package's own folder: a folder of packages may lie
-    /// anywhere.
+    /// Where a file belongs. The nearest `package.xml` upward has the package's name. One above the
+    /// top folder counts only if that is, or lies in, the package's own folder: a folder of
+    /// packages may lie anywhere.
     pub fn place(&mut self, file: &Path) -> InterfaceFile {
         let inner = file.strip_prefix(&self.top).unwrap_or(file);
         let path = self.real.join(inner);

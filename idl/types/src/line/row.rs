@@ -53,34 +53,34 @@ impl<'a> RowRef<'a> {
     /// # Errors
     /// Bytes that are no row; the error names byte and member.
     pub fn decode(payload: &'a [u8]) -> Result<Self, CdrError> {
-        let r = &mut Reader::new(payload)?;
-        let point = text(r, MAX_POINT_BYTES).within("point")?;
-        let tags = text(r, MAX_TAGS_BYTES).within("tags")?;
-        let fields = fields(r).within("fields")?;
-        r.finish(false)?;
+        let reader = &mut Reader::new(payload)?;
+        let point = text(reader, MAX_POINT_BYTES).within("point")?;
+        let tags = text(reader, MAX_TAGS_BYTES).within("tags")?;
+        let fields = fields(reader).within("fields")?;
+        reader.finish(false)?;
         Ok(Self { point, tags, fields })
     }
 
     /// Appends an encapsulation header and the row. Check it with [`validate`](Self::validate) if
     /// its strings may be too long.
     pub fn encode(&self, encoding: Encoding, out: &mut Vec<u8>) {
-        let w = &mut Writer::new(out, encoding, Row::EXTENSIBILITY);
-        w.string(&self.point);
-        w.string(&self.tags);
-        let all = w.begin_collection();
-        w.count(self.fields.len());
+        let writer = &mut Writer::new(out, encoding, Row::EXTENSIBILITY);
+        writer.string(&self.point);
+        writer.string(&self.tags);
+        let all = writer.begin_collection();
+        writer.count(self.fields.len());
         for (name, value) in &self.fields {
-            w.string(name);
-            w.i32(value.kind() as i32);
+            writer.string(name);
+            writer.i32(value.kind() as i32);
             match value {
-                ScalarRef::Number(value) => w.f64(*value),
-                ScalarRef::Integer(value) => w.i64(*value),
-                ScalarRef::UnsignedInteger(value) => w.u64(*value),
-                ScalarRef::Flag(value) => w.bool(*value),
-                ScalarRef::Text(value) => w.string(value),
+                ScalarRef::Number(value) => writer.f64(*value),
+                ScalarRef::Integer(value) => writer.i64(*value),
+                ScalarRef::UnsignedInteger(value) => writer.u64(*value),
+                ScalarRef::Flag(value) => writer.bool(*value),
+                ScalarRef::Text(value) => writer.string(value),
             }
         }
-        w.end_collection(all);
+        writer.end_collection(all);
     }
 
     /// Checks the lengths of its strings.
@@ -98,9 +98,9 @@ impl<'a> RowRef<'a> {
     /// The instance's key hash, as [`TypeSupport::key_hash`] of a [`Row`] gives it.
     pub fn key_hash(&self) -> KeyHash {
         let mut key = Vec::with_capacity(self.point.len() + self.tags.len() + 16);
-        let w = &mut Writer::for_key_hash(&mut key, Representation::Xcdr1);
-        w.string(&self.point);
-        w.string(&self.tags);
+        let writer = &mut Writer::for_key_hash(&mut key, Representation::Xcdr1);
+        writer.string(&self.point);
+        writer.string(&self.tags);
         finish_key_hash(&key, false)
     }
 
@@ -129,33 +129,33 @@ impl<'a> RowRef<'a> {
     }
 }
 
-fn fields<'a>(r: &mut Reader<'a>) -> Result<Vec<(Cow<'a, str>, ScalarRef<'a>)>, CdrError> {
-    let all = r.begin_collection()?;
-    let count = r.count(Cell::MIN_SIZE, usize::MAX)?;
+fn fields<'a>(reader: &mut Reader<'a>) -> Result<Vec<(Cow<'a, str>, ScalarRef<'a>)>, CdrError> {
+    let all = reader.begin_collection()?;
+    let count = reader.count(Cell::MIN_SIZE, usize::MAX)?;
     // A row in memory is larger than on the wire: grow as they come.
     let mut fields = Vec::with_capacity(count.min(64));
     for at in 0..count {
-        fields.push(field(r).within_index(at)?);
+        fields.push(field(reader).within_index(at)?);
     }
-    r.end_collection(all)?;
+    reader.end_collection(all)?;
     Ok(fields)
 }
 
-fn field<'a>(r: &mut Reader<'a>) -> Result<(Cow<'a, str>, ScalarRef<'a>), CdrError> {
-    let name = text(r, MAX_NAME_BYTES).within("name")?;
-    let value = match Kind::read(r).within("value")? {
-        Kind::Float => r.f64().map(ScalarRef::Number),
-        Kind::Integer => r.i64().map(ScalarRef::Integer),
-        Kind::Unsigned => r.u64().map(ScalarRef::UnsignedInteger),
-        Kind::Boolean => r.bool().map(ScalarRef::Flag),
-        Kind::Text => text(r, usize::MAX).map(ScalarRef::Text),
+fn field<'a>(reader: &mut Reader<'a>) -> Result<(Cow<'a, str>, ScalarRef<'a>), CdrError> {
+    let name = text(reader, MAX_NAME_BYTES).within("name")?;
+    let value = match Kind::read(reader).within("value")? {
+        Kind::Float => reader.f64().map(ScalarRef::Number),
+        Kind::Integer => reader.i64().map(ScalarRef::Integer),
+        Kind::Unsigned => reader.u64().map(ScalarRef::UnsignedInteger),
+        Kind::Boolean => reader.bool().map(ScalarRef::Flag),
+        Kind::Text => text(reader, usize::MAX).map(ScalarRef::Text),
     };
     Ok((name, value.within("value")?))
 }
 
 /// UTF-8, or ISO 8859-1 as others may write it.
-fn text<'a>(r: &mut Reader<'a>, bound: usize) -> Result<Cow<'a, str>, CdrError> {
-    let bytes = r.string_bytes(bound)?;
+fn text<'a>(reader: &mut Reader<'a>, bound: usize) -> Result<Cow<'a, str>, CdrError> {
+    let bytes = reader.string_bytes(bound)?;
     Ok(match std::str::from_utf8(bytes) {
         Ok(text) => text.into(),
         Err(_) => bytes.iter().map(|byte| char::from(*byte)).collect::<String>().into(),
