@@ -35,7 +35,7 @@ use std::path::{Path, PathBuf};
 
 use crate::descriptor::Definition;
 use crate::error::IdlError;
-use crate::parse::{self, Constant, Context, Parsed, read, ros};
+use crate::parse::{self, NamedConstant, ParseContext, Parsed, read, ros};
 
 /// Generates Rust from IDL files; see the module's page.
 #[derive(Clone, Debug)]
@@ -133,22 +133,22 @@ pub(crate) struct Types {
     pub inexact: BTreeSet<String>,
     pub docs: BTreeMap<String, String>,
     pub aliases: BTreeMap<String, String>,
-    pub constants: Vec<(String, crate::descriptor::TypeRef, Constant)>,
+    pub constants: Vec<NamedConstant>,
     files: BTreeSet<PathBuf>,
     bare_headers: BTreeSet<String>,
     derived: BTreeSet<String>,
     /// `#pragma keylist` chose their keys, which another file may not know.
-    listed: BTreeSet<String>,
+    keyed_by_pragma: BTreeSet<String>,
 }
 
 impl Types {
     fn parse(&self, file: &Path, dirs: &[PathBuf]) -> Result<Parsed, IdlError> {
         let text = read(file)?;
-        if ros::is_ros(file) {
-            let place = ros::Packages::below(file.parent().unwrap_or(file)).place(file);
+        if ros::is_interface_file(file) {
+            let place = ros::Packages::below(file.parent().unwrap_or(file)).interface_file(file);
             return ros::parse(file, &place, text);
         }
-        parse::idl(file, text, &Context { include_dirs: dirs, known: &self.types })
+        parse::idl(file, text, &ParseContext { include_dirs: dirs, known: &self.types })
     }
 
     /// Resolves each `Header` without a package, and drops the types that ROS 2 derives from
@@ -160,8 +160,9 @@ impl Types {
             parse::resolve_ros_names(definition, bare, &|name| names.contains(name));
         }
         let nothing = BTreeMap::new();
-        let lacks =
-            |name: &String| parse::reachable(name, &self.types, &nothing, &self.inexact).is_none();
+        let lacks = |name: &String| {
+            parse::collect_descriptor(name, &self.types, &nothing, &self.inexact).is_none()
+        };
         let derived: Vec<String> =
             self.derived.iter().filter(|name| lacks(name)).cloned().collect();
         for name in derived {
@@ -173,12 +174,13 @@ impl Types {
         self.inexact.extend(parsed.inexact);
         self.bare_headers.extend(parsed.bare_headers);
         self.derived.extend(parsed.derived);
-        self.listed.extend(parsed.listed);
+        self.keyed_by_pragma.extend(parsed.keyed_by_pragma);
         for (name, definition) in parsed.types {
-            let listed = self.listed.contains(&name);
+            let keyed_by_pragma = self.keyed_by_pragma.contains(&name);
             let definition = match self.types.get(&name) {
                 Some(known) if *known != definition => {
-                    let joined = listed.then(|| parse::join(known, &definition)).flatten();
+                    let joined =
+                        keyed_by_pragma.then(|| parse::merge_keys(known, &definition)).flatten();
                     let file = file.display().to_string();
                     joined.ok_or_else(|| IdlError::Conflict { name: name.clone(), file })?
                 }
@@ -189,7 +191,7 @@ impl Types {
         self.docs.extend(parsed.docs);
         self.aliases.extend(parsed.aliases);
         for constant in parsed.constants {
-            if !self.constants.iter().any(|(name, ..)| *name == constant.0) {
+            if !self.constants.iter().any(|known| known.name == constant.name) {
                 self.constants.push(constant);
             }
         }

@@ -9,6 +9,7 @@ use super::types::Scope;
 use crate::descriptor::Definition;
 use crate::error::IdlError;
 use crate::fixed::FixedType;
+use crate::parse::NamedConstant;
 
 #[derive(Default)]
 struct Module<'a> {
@@ -38,7 +39,7 @@ pub(crate) fn render(types: &Types) -> Result<String, IdlError> {
             root.at(&path).aliases.push((short, name));
         }
     }
-    for (i, (name, ..)) in types.constants.iter().enumerate() {
+    for (i, NamedConstant { name, .. }) in types.constants.iter().enumerate() {
         let (path, _) = split(name);
         root.at(&path).constants.push(i);
     }
@@ -61,7 +62,7 @@ fn module<'a>(
 ) -> Result<(), IdlError> {
     let scope = Scope { types, module: path.clone() };
     for i in &module_tree.constants {
-        let (name, ty, value) = &types.constants[*i];
+        let NamedConstant { name, ty, value } = &types.constants[*i];
         out.push_str(&scope.constant(name, ty, value).unwrap_or_default());
     }
     for full in &module_tree.types {

@@ -1,15 +1,15 @@
-//! Annotations (IDL 4.2, 8; DDS-XTypes 1.3, 7.3.1.2).
+//! Parses the annotations before a declaration (IDL 4.2, 8; DDS-XTypes 1.3, 7.3.1.2).
 //!
-//! Unknown ones are accepted and ignored, as the standard wants; those that would change bytes in a
-//! way not supported here are refused.
+//! They are collected in [`Annotations`], from which each kind of declaration takes those that
+//! apply to it. Unknown ones are accepted and ignored, as the standard wants; those that would
+//! change bytes in a way not supported here are refused.
 
 use super::Constant;
-use super::constant::boolean;
 use super::cursor::{ParseResult, Parser};
-use super::lexer::Tok;
-use super::ros;
+use super::lexer::TokenKind;
 use super::source::Span;
-use crate::descriptor::{Definition, Extensibility, Primitive, TypeRef};
+use crate::cdr::parameter::MEMBER_ID_MASK;
+use crate::descriptor::Extensibility;
 
 /// Whether ids follow the order or the names of members.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -19,7 +19,8 @@ pub(crate) enum AutoId {
     Hash,
 }
 
-/// The annotations that precede a declaration.
+/// The annotations that precede a declaration. The spans are for errors that show only later, such
+/// as an id that is taken.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Annotations {
     pub key: bool,
@@ -47,133 +48,90 @@ impl Parser<'_> {
 
     /// Adds the annotations here to those read before.
     pub fn more_annotations(&mut self, mut out: Annotations) -> ParseResult<Annotations> {
-        while self.is("@") {
+        while self.is_punct("@") {
             let start = self.span();
-            self.step();
-            if matches!(self.tok(), Tok::Ident(word) if &**word == "annotation") {
-                // A definition of an annotation: of no use here.
+            self.advance();
+            if matches!(self.peek(), TokenKind::Ident(word) if &**word == "annotation") {
+                // This defines a custom annotation, which has no effect here and is skipped.
                 self.recover();
                 continue;
             }
-            let name = match self.tok().clone() {
-                // `@default` is a keyword elsewhere.
-                Tok::Ident(word) => {
-                    self.step();
-                    let mut name = word.to_string();
-                    // `@key ::far::Type` has a space where the annotation ends.
-                    while self.is("::") && self.last_span().after() == self.span().before() {
-                        self.step();
-                        if let Tok::Ident(part) = self.tok().clone() {
-                            name = part.to_string();
-                            self.step();
-                        }
-                    }
-                    name
-                }
-                _ => {
-                    let span = self.span();
-                    return self.fail(span, "expected the name of an annotation", None);
-                }
-            };
+            let name = self.annotation_name()?;
             self.annotation(&name, start, &mut out)?;
         }
         Ok(out)
     }
 
-    fn annotation(&mut self, name: &str, start: Span, out: &mut Annotations) -> ParseResult<()> {
-        let has_arguments = self.is("(");
-        match name {
-            "key" | "Key" => out.key = self.flag()?,
-            "optional" | "Optional" => {
-                let span = start.to(self.last_span());
-                out.optional = self.flag()?.then_some(span);
+    /// Takes the name after `@`, and returns its last part. It may be a keyword, as `default` is.
+    fn annotation_name(&mut self) -> ParseResult<String> {
+        let TokenKind::Ident(mut name) = self.peek().clone() else {
+            return self.fail(self.span(), "expected the name of an annotation", None);
+        };
+        self.advance();
+
+        // In `@key ::far::Type` the space shows that `::` no longer belongs to the annotation.
+        while self.is_punct("::") && self.last_span().after() == self.span().before() {
+            self.advance();
+            if let TokenKind::Ident(part) = self.peek().clone() {
+                name = part;
+                self.advance();
             }
-            "must_understand" | "must_Understand" => out.must_understand = self.flag()?,
-            "nested" | "Nested" => out.nested = self.flag()?,
+        }
+        Ok(name.to_string())
+    }
+
+    /// Parses the arguments of one annotation into `out`. `start` is the span of its `@`.
+    fn annotation(&mut self, name: &str, start: Span, out: &mut Annotations) -> ParseResult<()> {
+        match name {
+            "key" | "Key" => out.key = self.flag_argument()?,
+            "optional" | "Optional" => {
+                let span = self.span_since(start);
+                out.optional = self.flag_argument()?.then_some(span);
+            }
+            "must_understand" | "must_Understand" => out.must_understand = self.flag_argument()?,
+            "nested" | "Nested" => out.nested = self.flag_argument()?,
             "topic" => self.skip_arguments(),
             // These change a type's hash, which is compared when endpoints are matched.
             "default_nested" => {
-                self.loose = true;
+                self.saw_default_nested = true;
                 self.skip_arguments();
             }
             "external" | "External" | "shared" | "Shared" | "try_construct" => {
-                self.aliased = true;
+                self.type_is_inexact = true;
                 self.skip_arguments();
             }
             "default_literal" => {
                 self.skip_arguments();
                 out.default_literal = true;
             }
-            "id" | "ID" => {
-                let (value, span) = self.number_argument("id", start)?;
-                let fits = u32::try_from(value).ok().filter(|id| *id <= 0x0fff_ffff);
-                match fits {
-                    Some(id) => out.id = Some((id, span)),
-                    None => return self.fail(span, "a member id must fit in 28 bits", None),
-                }
-            }
-            "hashid" => {
-                out.hash_id = match has_arguments {
-                    true => match self.argument("hashid", start)?.0 {
-                        Constant::Text(text) => Some(text),
-                        _ => return self.fail(start, "`@hashid` takes a string", None),
-                    },
-                    false => Some(String::new()),
-                };
-            }
-            "default" => {
-                let (value, span) = self.argument("default", start)?;
-                out.default = Some((value, span));
-            }
+            "id" | "ID" => out.id = Some(self.id_argument(start)?),
+            "hashid" => out.hash_id = Some(self.hash_id_argument(start)?),
+            "default" => out.default = Some(self.argument("default", start)?),
             "unit" => match self.argument("unit", start)? {
                 (Constant::Text(text), _) => out.unit = Some(text),
                 (_, span) => return self.fail(span, "`@unit` takes a string", None),
             },
-            "final" | "Final" => out.extensibility = self.kind(Extensibility::Final),
-            "appendable" | "Appendable" => {
-                out.extensibility = self.kind(Extensibility::Appendable);
+            _ if let Some(extensibility) = extensibility_shorthand(name) => {
+                self.skip_arguments();
+                out.extensibility = Some(extensibility);
             }
-            "mutable" | "Mutable" => out.extensibility = self.kind(Extensibility::Mutable),
             "extensibility" | "Extensibility" => {
-                let (word, span) = self.word_argument("extensibility", start)?;
-                out.extensibility = Some(match &*word.to_ascii_uppercase() {
-                    "FINAL" | "FINAL_EXTENSIBILITY" => Extensibility::Final,
-                    "APPENDABLE" | "EXTENSIBLE" | "EXTENSIBLE_EXTENSIBILITY" => {
-                        Extensibility::Appendable
-                    }
-                    "MUTABLE" | "MUTABLE_EXTENSIBILITY" => Extensibility::Mutable,
-                    _ => {
-                        let help = Some("write FINAL, APPENDABLE or MUTABLE".to_owned());
-                        return self.fail(span, format!("unknown extensibility `{word}`"), help);
-                    }
-                });
+                out.extensibility = Some(self.extensibility_argument()?);
             }
-            "autoid" => {
-                let hash = match has_arguments {
-                    true => self.word_argument("autoid", start)?.0 == "HASH",
-                    false => true,
-                };
-                out.auto_id = Some(if hash { AutoId::Hash } else { AutoId::Sequential });
-            }
-            "bit_bound" => {
-                let (value, span) = self.number_argument("bit_bound", start)?;
-                match u16::try_from(value).ok().filter(|b| (1..=64).contains(b)) {
-                    Some(bits) => out.bit_bound = Some((bits, span)),
-                    None => return self.fail(span, "a bit bound must be between 1 and 64", None),
-                }
-            }
+            "autoid" => out.auto_id = Some(self.auto_id_argument()?),
+            "bit_bound" => match self.number_argument("bit_bound", start)? {
+                (bits @ 1..=64, span) => out.bit_bound = Some((bits as u16, span)),
+                (_, span) => return self.fail(span, "a bit bound must be between 1 and 64", None),
+            },
             "value" => out.value = Some(self.number_argument("value", start)?),
-            "position" => {
-                let (value, span) = self.number_argument("position", start)?;
-                match u16::try_from(value).ok().filter(|p| *p < 64) {
-                    Some(position) => out.position = Some((position, span)),
-                    None => {
-                        return self.fail(span, "a bit position must be between 0 and 63", None);
-                    }
+            "position" => match self.number_argument("position", start)? {
+                (position @ 0..=63, span) => out.position = Some((position as u16, span)),
+                (_, span) => {
+                    return self.fail(span, "a bit position must be between 0 and 63", None);
                 }
-            }
+            },
             "non_serialized" => {
-                let span = start.to(self.last_span());
+                let span = self.span_since(start);
                 let help = Some("remove the member, or the annotation".to_owned());
                 return self.fail(span, "`@non_serialized` is not supported", help);
             }
@@ -182,166 +140,53 @@ impl Parser<'_> {
         Ok(())
     }
 
-    fn kind(&mut self, extensibility: Extensibility) -> Option<Extensibility> {
-        self.skip_arguments();
-        Some(extensibility)
-    }
-
-    /// `@key`, `@key(TRUE)`, `@key(value=FALSE)`.
-    fn flag(&mut self) -> ParseResult<bool> {
-        if !self.is("(") {
-            return Ok(true);
-        }
-        let start = self.span();
-        match self.argument("key", start)? {
-            (value, _) if let Some(value) = value.boolean() => Ok(value),
-            (Constant::Int(value), _) => Ok(value != 0),
-            (_, span) => self.fail(span, "expected TRUE or FALSE", None),
+    fn id_argument(&mut self, start: Span) -> ParseResult<(u32, Span)> {
+        let (value, span) = self.number_argument("id", start)?;
+        match u32::try_from(value) {
+            Ok(id) if id <= MEMBER_ID_MASK => Ok((id, span)),
+            _ => self.fail(span, "a member id must fit in 28 bits", None),
         }
     }
 
-    /// The one argument in brackets: a constant, or `value=` and a constant.
-    fn argument(&mut self, name: &str, start: Span) -> ParseResult<(Constant, Span)> {
-        if !self.eat("(") {
-            let help = Some(format!("write `@{name}(…)`"));
-            return self.fail(start.to(self.last_span()), format!("`@{name}` needs a value"), help);
+    fn hash_id_argument(&mut self, start: Span) -> ParseResult<String> {
+        if !self.is_punct("(") {
+            return Ok(String::new());
         }
-        if matches!(self.tok(), Tok::Ident(_)) && *self.tok_after(1) == Tok::Punct("=") {
-            self.step();
-            self.step();
-        }
-        let from = self.span();
-        // As rosidl writes the default of a `.msg` file.
-        if self.is("-") && matches!(self.tok_after(1), Tok::Ident(word) if &**word == "inf") {
-            self.step();
-            self.step();
-            self.expect(")")?;
-            return Ok((Constant::Float(f64::NEG_INFINITY), from.to(self.last_span())));
-        }
-        // A literal of the member's own enumeration may stand without its scope: keep the word.
-        let bare = match (self.tok().clone(), self.tok_after(1)) {
-            (Tok::Ident(word), Tok::Punct(")")) if self.lookup(&word).is_none() => Some(word),
-            _ => None,
-        };
-        let value = match bare {
-            Some(word) if !matches!(&*word, "TRUE" | "FALSE") => {
-                self.step();
-                Constant::Literal { of: String::new(), name: word.to_string(), value: 0 }
-            }
-            _ => self.expression()?,
-        };
-        let span = from.to(self.last_span());
-        self.expect(")")?;
-        Ok((value, span))
-    }
-
-    fn number_argument(&mut self, name: &str, start: Span) -> ParseResult<(i128, Span)> {
-        match self.argument(name, start)? {
-            (Constant::Int(value), span) => Ok((value, span)),
-            (_, span) => self.fail(span, format!("`@{name}` takes a number"), None),
+        match self.argument("hashid", start)? {
+            (Constant::Text(text), _) => Ok(text),
+            _ => self.fail(start, "`@hashid` takes a string", None),
         }
     }
 
-    fn word_argument(&mut self, name: &str, start: Span) -> ParseResult<(String, Span)> {
-        self.expect("(")?;
-        let span = self.span();
-        let (word, _) = self.scoped_name(&format!("the value of `@{name}`"))?;
-        self.expect(")")?;
-        let _ = start;
-        Ok((word.rsplit("::").next().unwrap_or(&word).to_owned(), span))
+    fn auto_id_argument(&mut self) -> ParseResult<AutoId> {
+        if !self.is_punct("(") {
+            return Ok(AutoId::Hash);
+        }
+        let (word, _) = self.word_argument("autoid")?;
+        Ok(if word == "HASH" { AutoId::Hash } else { AutoId::Sequential })
     }
 
-    /// Skips a bracket and all in it.
-    fn skip_arguments(&mut self) {
-        if !self.is("(") {
-            return;
-        }
-        let start = self.span();
-        let mut depth = 0usize;
-        while !self.at_end() {
-            match self.tok() {
-                Tok::Punct("(") => depth += 1,
-                Tok::Punct(")") => depth -= 1,
-                _ => {}
+    fn extensibility_argument(&mut self) -> ParseResult<Extensibility> {
+        let (word, span) = self.word_argument("extensibility")?;
+        match &*word.to_ascii_uppercase() {
+            "FINAL" | "FINAL_EXTENSIBILITY" => Ok(Extensibility::Final),
+            "APPENDABLE" | "EXTENSIBLE" | "EXTENSIBLE_EXTENSIBILITY" => {
+                Ok(Extensibility::Appendable)
             }
-            self.step();
-            if depth == 0 {
-                return;
+            "MUTABLE" | "MUTABLE_EXTENSIBILITY" => Ok(Extensibility::Mutable),
+            _ => {
+                let help = Some("write FINAL, APPENDABLE or MUTABLE".to_owned());
+                self.fail(span, format!("unknown extensibility `{word}`"), help)
             }
         }
-        self.problems.add(start, "`(` is not closed", Some("add `)`".into()));
     }
+}
 
-    /// A member's `@default` as the JSON form of its type.
-    pub fn default_json(
-        &mut self,
-        annotations: &Annotations,
-        ty: &TypeRef,
-    ) -> ParseResult<Option<serde_json::Value>> {
-        let Some((value, span)) = annotations.default.clone() else { return Ok(None) };
-        let value = match (value, ty) {
-            (Constant::Literal { of, name, .. }, TypeRef::Named(ty)) if of.is_empty() => {
-                match self.definition_of(ty) {
-                    Some(Definition::Enum { literals, .. }) => {
-                        let literals = literals.clone();
-                        match literals.iter().find(|(n, _)| *n == name) {
-                            Some((_, value)) => {
-                                Constant::Literal { of: ty.clone(), name, value: *value }
-                            }
-                            None => {
-                                let names = literals.iter().map(|(n, _)| n.as_str());
-                                let help = Self::did_you_mean(&name, names);
-                                let message = format!("`{name}` is not a literal of `{ty}`");
-                                return self.fail(span, message, help);
-                            }
-                        }
-                    }
-                    _ => return self.fail(span, format!("unknown constant `{name}`"), None),
-                }
-            }
-            (
-                Constant::Literal { of, name, .. },
-                TypeRef::Primitive(Primitive::F32 | Primitive::F64),
-            ) if of.is_empty() && matches!(&*name, "nan" | "inf") => {
-                return Ok(ros::float(&name));
-            }
-            // rosidl writes the default of a list as a text.
-            (Constant::Text(text), TypeRef::Array { .. } | TypeRef::Sequence { .. }) => {
-                return match ros::literal(&text, ty) {
-                    Some(value) => Ok(Some(value)),
-                    None => {
-                        let help = Some("write it like \"(1, 2, 3)\"".to_owned());
-                        self.fail(
-                            span,
-                            format!("`{text}` is not a valid list for this member"),
-                            help,
-                        )
-                    }
-                };
-            }
-            (Constant::Literal { of, name, .. }, _)
-                if of.is_empty() && boolean(&name).is_none() =>
-            {
-                return self.fail(span, format!("unknown constant `{name}`"), None);
-            }
-            (value, _) => value,
-        };
-        let value = self.convert(value, ty, span)?;
-        Ok(Some(match value {
-            Constant::Int(v) => match i64::try_from(v) {
-                Ok(v) => v.into(),
-                Err(_) => (v as u64).into(),
-            },
-            Constant::Float(v) => {
-                let v =
-                    if *ty == TypeRef::Primitive(Primitive::F32) { f64::from(v as f32) } else { v };
-                return Ok(ros::float(&v.to_string()));
-            }
-            Constant::Fixed(v) => v.to_string().into(),
-            Constant::Bool(v) => v.into(),
-            Constant::Text(text) => text.into(),
-            Constant::Char(c) => c.to_string().into(),
-            Constant::Literal { name, .. } => name.into(),
-        }))
+fn extensibility_shorthand(annotation: &str) -> Option<Extensibility> {
+    match annotation {
+        "final" | "Final" => Some(Extensibility::Final),
+        "appendable" | "Appendable" => Some(Extensibility::Appendable),
+        "mutable" | "Mutable" => Some(Extensibility::Mutable),
+        _ => None,
     }
 }

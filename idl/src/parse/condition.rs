@@ -1,133 +1,144 @@
-//! The expressions of `#if`.
+//! Evaluates the expression of an `#if` or `#elif`, after its macros were expanded.
+//!
+//! The rules are those of C: all values are integers, zero is false, and a name that is no macro is
+//! zero. Unlike in C, both sides of `&&`, `||` and `?:` are evaluated.
 
-use super::lexer::{Tok, Token};
+use super::lexer::{Token, TokenKind};
+use super::operator::apply_to_integers;
 
-/// Nesting of parentheses and unary operators.
+/// The evaluator recurses for each bracket and unary operator, so this bounds its stack.
 const MAX_DEPTH: usize = 64;
 
-/// Whether a line's expression holds; else the token that does not fit.
+/// The binary operators by *level*, from the loosest binding to the tightest.
+const PRECEDENCE: &[&[&str]] = &[
+    &["||"],
+    &["&&"],
+    &["|"],
+    &["^"],
+    &["&"],
+    &["==", "!="],
+    &["<", "<=", ">", ">="],
+    &["<<", ">>"],
+    &["+", "-"],
+    &["*", "/", "%"],
+];
+
+/// Whether the expression holds. The error is the index of the token at which evaluation failed.
 pub(crate) fn evaluate(tokens: &[Token]) -> Result<bool, usize> {
-    let mut evaluator = Evaluator { tokens, at: 0, depth: 0 };
-    match evaluator.choice() {
-        Some(value) if evaluator.at == tokens.len() => Ok(value != 0),
-        _ => Err(evaluator.at),
+    let mut evaluator = ConditionEvaluator { tokens, position: 0, depth: 0 };
+    match evaluator.ternary() {
+        Some(value) if evaluator.position == tokens.len() => Ok(value != 0),
+        _ => Err(evaluator.position),
     }
 }
 
-/// Integers; a name that is no macro is 0, as in C.
-struct Evaluator<'a> {
+/// Each rule returns `None` on an error, and leaves `position` there.
+struct ConditionEvaluator<'a> {
     tokens: &'a [Token],
-    at: usize,
+    position: usize,
     depth: usize,
 }
 
-impl Evaluator<'_> {
-    fn punct(&mut self, wanted: &[&'static str]) -> Option<&'static str> {
-        let Some(Tok::Punct(p)) = self.tokens.get(self.at).map(|t| &t.tok) else { return None };
-        let p = wanted.iter().find(|w| *w == p)?;
-        self.at += 1;
-        Some(p)
+impl ConditionEvaluator<'_> {
+    fn punct_at(&self, index: usize) -> Option<&'static str> {
+        match self.tokens.get(index)?.kind {
+            TokenKind::Punct(punct) => Some(punct),
+            _ => None,
+        }
     }
 
-    /// `<<` and `>>` are two tokens side by side.
-    fn shift(&mut self) -> Option<&'static str> {
-        let pair = self.tokens.get(self.at..self.at + 2)?;
-        let op = match (&pair[0].tok, &pair[1].tok) {
-            (Tok::Punct("<"), Tok::Punct("<")) => "<<",
-            (Tok::Punct(">"), Tok::Punct(">")) => ">>",
-            _ => return None,
+    fn eat_punct(&mut self, wanted: &[&'static str]) -> Option<&'static str> {
+        let found = self.punct_at(self.position).filter(|found| wanted.contains(found))?;
+        self.position += 1;
+        Some(found)
+    }
+
+    /// Takes a binary operator that is among the `wanted`. The lexer leaves four of them in halves.
+    fn eat_operator(&mut self, wanted: &[&'static str]) -> Option<&'static str> {
+        let pair = match (self.punct_at(self.position), self.punct_at(self.position + 1)) {
+            (Some("<"), Some("<")) => "<<",
+            (Some(">"), Some(">")) => ">>",
+            (Some("<"), Some("=")) => "<=",
+            (Some(">"), Some("=")) => ">=",
+            _ => return self.eat_punct(wanted),
         };
-        self.at += 2;
-        Some(op)
+        if !wanted.contains(&pair) {
+            return None;
+        }
+        self.position += 2;
+        Some(pair)
     }
 
-    /// `a ? b : c`.
-    fn choice(&mut self) -> Option<i128> {
+    /// Evaluates a whole expression, which may be `a ? b : c`.
+    fn ternary(&mut self) -> Option<i128> {
         let condition = self.binary(0)?;
-        if self.punct(&["?"]).is_none() {
+        if self.eat_punct(&["?"]).is_none() {
             return Some(condition);
         }
-        let yes = self.deeper(Self::choice)?;
-        self.punct(&[":"])?;
-        let no = self.deeper(Self::choice)?;
-        Some(if condition != 0 { yes } else { no })
+        let if_true = self.nested(Self::ternary)?;
+        self.eat_punct(&[":"])?;
+        let if_false = self.nested(Self::ternary)?;
+        Some(if condition != 0 { if_true } else { if_false })
     }
 
+    /// Evaluates an expression whose operators are of this level or a tighter one.
     fn binary(&mut self, level: usize) -> Option<i128> {
-        const SHIFTS: usize = 7;
-        const LEVELS: &[&[&str]] = &[
-            &["||"],
-            &["&&"],
-            &["|"],
-            &["^"],
-            &["&"],
-            &["==", "!="],
-            &["<", ">"],
-            &[],
-            &["+", "-"],
-            &["*", "/", "%"],
-        ];
-        let Some(operators) = LEVELS.get(level) else { return self.deeper(Self::unary) };
+        let Some(operators) = PRECEDENCE.get(level) else { return self.nested(Self::unary) };
         let mut left = self.binary(level + 1)?;
-        loop {
-            let op = if level == SHIFTS { self.shift() } else { self.punct(operators) };
-            let Some(op) = op else { return Some(left) };
-            let or_equal = matches!(op, "<" | ">") && self.punct(&["="]).is_some();
+        while let Some(op) = self.eat_operator(operators) {
             let right = self.binary(level + 1)?;
-            let bits = u32::try_from(right).ok().filter(|bits| *bits < 64);
-            left = match (op, or_equal) {
-                ("||", _) => i128::from(left != 0 || right != 0),
-                ("&&", _) => i128::from(left != 0 && right != 0),
-                ("|", _) => left | right,
-                ("^", _) => left ^ right,
-                ("&", _) => left & right,
-                ("==", _) => i128::from(left == right),
-                ("!=", _) => i128::from(left != right),
-                ("<", false) => i128::from(left < right),
-                ("<", true) => i128::from(left <= right),
-                (">", false) => i128::from(left > right),
-                (">", true) => i128::from(left >= right),
-                ("<<", _) => left.checked_mul(1 << bits?)?,
-                (">>", _) => left >> bits?,
-                ("+", _) => left.checked_add(right)?,
-                ("-", _) => left.checked_sub(right)?,
-                ("*", _) => left.checked_mul(right)?,
-                ("/", _) => left.checked_div(right)?,
-                _ => left.checked_rem(right)?,
-            };
+            left = apply(op, left, right)?;
         }
+        Some(left)
     }
 
-    fn deeper(&mut self, f: impl FnOnce(&mut Self) -> Option<i128>) -> Option<i128> {
+    fn nested(&mut self, rule: impl FnOnce(&mut Self) -> Option<i128>) -> Option<i128> {
         if self.depth >= MAX_DEPTH {
             return None;
         }
         self.depth += 1;
-        let value = f(self);
+        let value = rule(self);
         self.depth -= 1;
         value
     }
 
     fn unary(&mut self) -> Option<i128> {
-        match self.punct(&["!", "-", "+", "~"]) {
-            Some("!") => return Some(i128::from(self.deeper(Self::unary)? == 0)),
-            Some("-") => return self.deeper(Self::unary)?.checked_neg(),
-            Some("~") => return Some(!self.deeper(Self::unary)?),
-            Some(_) => return self.deeper(Self::unary),
+        match self.eat_punct(&["!", "-", "+", "~"]) {
+            Some("!") => return Some(i128::from(self.nested(Self::unary)? == 0)),
+            Some("-") => return self.nested(Self::unary)?.checked_neg(),
+            Some("~") => return Some(!self.nested(Self::unary)?),
+            Some(_) => return self.nested(Self::unary),
             None => {}
         }
-        if self.punct(&["("]).is_some() {
-            let value = self.deeper(Self::choice)?;
-            self.punct(&[")"])?;
+
+        if self.eat_punct(&["("]).is_some() {
+            let value = self.nested(Self::ternary)?;
+            self.eat_punct(&[")"])?;
             return Some(value);
         }
-        let value = match self.tokens.get(self.at)?.tok {
-            Tok::Int(value) => value,
-            Tok::Char(c) => i128::from(u32::from(c)),
-            Tok::Ident(_) => 0,
+
+        let value = match self.tokens.get(self.position)?.kind {
+            TokenKind::Int(value) => value,
+            TokenKind::Char(c) => i128::from(u32::from(c)),
+            TokenKind::Ident(_) => 0,
             _ => return None,
         };
-        self.at += 1;
+        self.position += 1;
         Some(value)
     }
+}
+
+fn apply(op: &str, left: i128, right: i128) -> Option<i128> {
+    let holds = match op {
+        "||" => left != 0 || right != 0,
+        "&&" => left != 0 && right != 0,
+        "==" => left == right,
+        "!=" => left != right,
+        "<" => left < right,
+        "<=" => left <= right,
+        ">" => left > right,
+        ">=" => left >= right,
+        _ => return apply_to_integers(op, left, right),
+    };
+    Some(i128::from(holds))
 }

@@ -1,55 +1,68 @@
-//! Semantic checks that need the whole text.
+//! The last stage of the IDL parser: the checks that need the whole text. Every declared type must
+//! be defined, none may contain itself or nest too deeply, and each must be within the codec's
+//! limits.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap};
 
 use super::Parsed;
 use super::cursor::Parser;
-use super::ros;
+use super::references::{collect_descriptor, referenced_types};
 use super::scope::Symbol;
 use crate::cdr::Codec;
 use crate::cdr::plan::MAX_DEPTH;
-use crate::descriptor::{Definition, TypeDescriptor, TypeRef};
 
 impl Parser<'_> {
-    /// Ends parsing: forward declarations, key lists, recursion, sizes.
+    /// Ends parsing. The result is valid only if no problem was reported.
     pub fn finish(mut self) -> Parsed {
-        self.forward_declarations();
-        self.key_lists();
-        if self.problems.full() {
-            return self.out;
+        self.check_forward_declarations();
+        self.apply_key_lists();
+        if self.problems.is_full() {
+            return self.parsed;
         }
+
+        match self.check_nesting() {
+            Ok(()) => self.check_codec_limits(),
+            Err(error) => self.report_nesting(&error),
+        }
+        self.parsed
+    }
+
+    fn check_nesting(&self) -> Result<(), NestingError> {
         let mut heights = HashMap::new();
-        let names: Vec<String> = self.out.types.keys().cloned().collect();
-        for name in &names {
-            let (culprit, message, help) = match self.height(name, &mut heights, 0) {
-                Ok(_) => continue,
-                Err(Refused::Recursive(culprit)) => {
-                    let help = "recursive types are not supported; refer to it by an id instead";
-                    (culprit.clone(), format!("`{culprit}` contains itself"), help)
-                }
-                Err(Refused::Deep(culprit)) => {
-                    let message = format!("types nest deeper than {MAX_DEPTH} at `{culprit}`");
-                    (culprit, message, "flatten them")
-                }
-            };
-            let span = self.places.get(&culprit).copied().unwrap_or_default();
-            self.problems.add(span, message, Some(help.into()));
-            return self.out;
+        for name in self.parsed.types.keys() {
+            self.height(name, &mut heights, 0)?;
         }
-        for name in names {
-            let none = BTreeSet::new();
-            let descriptor = reachable(&name, &self.out.types, self.known, &none);
-            let Some(descriptor) = descriptor else { continue };
-            if let Err(error) = Codec::new(&descriptor) {
-                let span = self.places.get(&name).copied().unwrap_or_default();
+        Ok(())
+    }
+
+    fn report_nesting(&mut self, error: &NestingError) {
+        let (culprit, help) = match error {
+            NestingError::Recursive(name) => {
+                (name, "recursive types are not supported; refer to it by an id instead")
+            }
+            NestingError::Deep(name) => (name, "flatten them"),
+        };
+        let span = self.definition_spans.get(culprit).copied().unwrap_or_default();
+        self.problems.add(span, error.to_string(), Some(help.into()));
+    }
+
+    /// Compiles each complete type, so that one that is too large is reported at its definition.
+    fn check_codec_limits(&mut self) {
+        let no_inexact_types = BTreeSet::new();
+        for name in self.parsed.types.keys() {
+            let descriptor =
+                collect_descriptor(name, &self.parsed.types, self.known, &no_inexact_types);
+            if let Some(descriptor) = descriptor
+                && let Err(error) = Codec::new(&descriptor)
+            {
+                let span = self.definition_spans.get(name).copied().unwrap_or_default();
                 self.problems.add(span, error.to_string(), None);
             }
         }
-        self.out
     }
 
-    fn forward_declarations(&mut self) {
-        let mut open: Vec<_> = self
+    fn check_forward_declarations(&mut self) {
+        let mut undefined: Vec<_> = self
             .symbols
             .iter()
             .filter_map(|(name, symbol)| match symbol {
@@ -57,115 +70,49 @@ impl Parser<'_> {
                 _ => None,
             })
             .collect();
-        open.sort_by_key(|(name, _)| *name);
-        for (name, span) in open {
+
+        // The order of the errors must not depend on that of the hash map.
+        undefined.sort_by_key(|(name, _)| *name);
+        for (name, span) in undefined {
             let help = Some("define it in this file or an include".to_owned());
             self.problems.add(span, format!("`{name}` is declared but never defined"), help);
         }
     }
 
-    /// How many types deep a type is.
+    /// How many levels of named types lie below a type. `heights` remembers the results, and holds
+    /// `None` for a type that is still being measured: meeting that again is recursion.
     fn height(
         &self,
         name: &str,
         heights: &mut HashMap<String, Option<usize>>,
         depth: usize,
-    ) -> Result<usize, Refused> {
+    ) -> Result<usize, NestingError> {
         match heights.get(name) {
             Some(Some(height)) => return Ok(*height),
-            Some(None) => return Err(Refused::Recursive(name.to_owned())),
+            Some(None) => return Err(NestingError::Recursive(name.to_owned())),
             None => {}
         }
+
         heights.insert(name.to_owned(), None);
         let mut height = 0;
-        if let Some(definition) = self.out.types.get(name) {
-            for part in parts(definition) {
+        if let Some(definition) = self.parsed.types.get(name) {
+            for part in referenced_types(definition) {
                 height = height.max(1 + self.height(part, heights, depth + 1)?);
             }
         }
+
         if height >= MAX_DEPTH || depth >= MAX_DEPTH {
-            return Err(Refused::Deep(name.to_owned()));
+            return Err(NestingError::Deep(name.to_owned()));
         }
         heights.insert(name.to_owned(), Some(height));
         Ok(height)
     }
 }
 
-/// Why a type cannot be used.
-enum Refused {
+#[derive(Debug, thiserror::Error)]
+enum NestingError {
+    #[error("`{0}` contains itself")]
     Recursive(String),
+    #[error("types nest deeper than {MAX_DEPTH} at `{0}`")]
     Deep(String),
-}
-
-/// Names of the types a definition uses directly.
-pub(crate) fn parts(definition: &Definition) -> Vec<&str> {
-    match definition {
-        Definition::Struct { base, members, .. } => {
-            base.as_deref().into_iter().chain(members.iter().filter_map(|m| m.ty.named())).collect()
-        }
-        Definition::Union { discriminator, cases, .. } => discriminator
-            .named()
-            .into_iter()
-            .chain(cases.iter().filter_map(|c| c.member.ty.named()))
-            .collect(),
-        Definition::Enum { .. } | Definition::Bitmask { .. } => Vec::new(),
-    }
-}
-
-/// Renames the missing parts of a ROS 2 type to alternative names that exist: a `Header` without
-/// its package is that of `std_msgs`, and a package may have only IDL.
-pub(crate) fn resolve_ros_names(
-    definition: &mut Definition,
-    bare_header: bool,
-    is_here: &dyn Fn(&str) -> bool,
-) {
-    fn named(ty: &mut TypeRef) -> Option<&mut String> {
-        match ty {
-            TypeRef::Named(name) => Some(name),
-            TypeRef::Sequence { element, .. } | TypeRef::Array { element, .. } => named(element),
-            _ => None,
-        }
-    }
-    let Definition::Struct { members, .. } = definition else { return };
-    for name in members.iter_mut().filter_map(|member| named(&mut member.ty)) {
-        if is_here(name) {
-            continue;
-        }
-        if bare_header && name.ends_with("::msg::dds_::Header_") {
-            *name = ros::wire("std_msgs", "msg", "Header");
-        }
-        if let Some(other) = ros::other(name).filter(|other| !is_here(name) && is_here(other)) {
-            *name = other;
-        }
-    }
-}
-
-impl Parsed {
-    /// See [`resolve_ros_names`].
-    pub fn resolve_ros_names(&mut self, is_here: &dyn Fn(&str) -> bool) {
-        for (name, definition) in &mut self.types {
-            resolve_ros_names(definition, self.bare_headers.contains(name), is_here);
-        }
-    }
-}
-
-/// A type with all it needs; `None` if something is missing.
-pub(crate) fn reachable(
-    name: &str,
-    types: &BTreeMap<String, Definition>,
-    more: &BTreeMap<String, Definition>,
-    inexact: &BTreeSet<String>,
-) -> Option<TypeDescriptor> {
-    let mut out = BTreeMap::new();
-    let mut open = vec![name.to_owned()];
-    while let Some(name) = open.pop() {
-        if out.contains_key(&name) {
-            continue;
-        }
-        let definition = types.get(&name).or_else(|| more.get(&name))?;
-        open.extend(parts(definition).into_iter().map(str::to_owned));
-        out.insert(name, definition.clone());
-    }
-    let inexact = inexact.iter().filter(|name| out.contains_key(*name)).cloned().collect();
-    Some(TypeDescriptor { name: name.to_owned(), types: out, inexact })
 }

@@ -1,26 +1,30 @@
-//! Definitions: modules, typedefs and constants, and the dispatch to the other kinds.
+//! The top of the IDL grammar: a text is a list of definitions.
+//!
+//! Modules, typedefs and constants are parsed here, and the other kinds are dispatched by their
+//! keyword. After an error the broken definition is skipped, and parsing goes on with the next.
 
 use std::rc::Rc;
 
-use super::Constant;
 use super::annotate::Annotations;
 use super::cursor::{ParseResult, Parser, Reported};
-use super::lexer::Tok;
+use super::lexer::TokenKind;
 use super::scope::Symbol;
+use super::{Constant, NamedConstant};
 use crate::descriptor::TypeRef;
 use crate::fixed::FixedType;
 
-const DEFINITIONS: &[&str] =
+/// The keywords that are suggested for a misspelt one.
+const DEFINITION_KEYWORDS: &[&str] =
     &["module", "struct", "union", "enum", "bitmask", "typedef", "const", "native", "interface"];
 
 impl Parser<'_> {
-    /// The whole text.
+    /// Parses the whole text, which IDL calls a specification.
     pub fn specification(&mut self) {
-        while !self.at_end() && !self.problems.full() {
-            if self.is("}") {
+        while !self.at_end() && !self.problems.is_full() {
+            if self.is_punct("}") {
                 let span = self.span();
                 self.problems.add(span, "`}` closes nothing", Some("remove it".into()));
-                self.step();
+                self.advance();
                 self.eat(";");
                 continue;
             }
@@ -29,47 +33,40 @@ impl Parser<'_> {
     }
 
     fn definition_or_recover(&mut self) {
-        let before = self.at;
+        let before = self.position;
         if let Err(Reported) = self.nested(Self::definition) {
             self.recover();
         }
-        if self.at == before {
-            self.step();
+
+        // The caller's loop must move on even if nothing could be parsed or skipped.
+        if self.position == before {
+            self.advance();
         }
     }
 
     fn definition(&mut self) -> ParseResult<()> {
-        if let Tok::KeyList(text) = self.tok().clone() {
+        if let TokenKind::KeyList(text) = self.peek().clone() {
             let span = self.span();
-            self.step();
-            let mut words = text.split_whitespace().map(str::to_owned);
-            match words.next() {
-                Some(name) => {
-                    let scope = self.scope.clone();
-                    // Each line of OpenDDS names one key.
-                    match self.key_lists.iter_mut().find(|list| list.0 == name && list.1 == scope) {
-                        Some(list) => list.2.extend(words),
-                        None => self.key_lists.push((name, scope, words.collect(), span)),
-                    }
-                }
-                None => self.problems.add(span, "`#pragma keylist` needs a type", None),
-            }
+            self.advance();
+            self.add_key_list(&text, span);
             return Ok(());
         }
         if self.eat(";") {
             return Ok(());
         }
+
+        // A documentation comment may stand before or after the annotations.
         let doc = self.doc();
         let annotations = self.annotations()?;
         let doc = doc.or_else(|| self.doc());
-        // Nothing may follow the definition of an annotation.
-        if self.at_end() || self.is("}") || matches!(self.tok(), Tok::KeyList(_)) {
+
+        // `@annotation Name { … };` was skipped among the annotations, and needs nothing after it.
+        if self.at_end() || self.is_punct("}") || matches!(self.peek(), TokenKind::KeyList(_)) {
             return Ok(());
         }
         let span = self.span();
-        let Tok::Ident(word) = self.tok().clone() else {
-            let found = self.describe();
-            return self.fail(span, format!("expected a definition, found {found}"), None);
+        let TokenKind::Ident(word) = self.peek().clone() else {
+            return self.fail_expected("a definition");
         };
         match &*word.to_ascii_lowercase() {
             "module" => self.module()?,
@@ -87,30 +84,29 @@ impl Parser<'_> {
                 return self.fail(span, format!("`{word}` is not supported"), help);
             }
             _ => {
-                let other = &*word;
-                let help = match Self::did_you_mean(other, DEFINITIONS.iter().copied()) {
-                    Some(help) => help,
-                    None => "definitions begin with module, struct, union, enum, bitmask, typedef \
-                             or const"
-                        .into(),
-                };
-                return self.fail(span, format!("unknown definition `{other}`"), Some(help));
+                let general =
+                    "definitions begin with module, struct, union, enum, bitmask, typedef or const";
+                let suggestion = Self::did_you_mean(&word, DEFINITION_KEYWORDS.iter().copied());
+                let help = suggestion.unwrap_or_else(|| general.into());
+                return self.fail(span, format!("unknown definition `{word}`"), Some(help));
             }
         }
-        self.semicolon();
+        self.expect_semicolon();
         Ok(())
     }
 
     fn module(&mut self) -> ParseResult<()> {
-        self.step();
+        self.advance();
         let (name, span) = self.identifier("the module's name")?;
         self.define(&name, span, Symbol::Module)?;
         self.expect("{")?;
+
         self.scope.push(name.to_string());
-        while !self.at_end() && !self.is("}") && !self.problems.full() {
+        while !self.at_end() && !self.is_punct("}") && !self.problems.is_full() {
             self.definition_or_recover();
         }
         self.scope.pop();
+
         if self.at_end() {
             let help = Some("add `};` where the module ends".to_owned());
             return self.fail(span, format!("module `{name}` is not closed"), help);
@@ -121,22 +117,24 @@ impl Parser<'_> {
     /// Skips a definition that is no data type, as the compilers of RTI Connext and OpenSplice do.
     fn skip_definition(&mut self, keyword: &str) -> ParseResult<()> {
         let span = self.span();
-        if self.recover() && *self.tok_before() == Tok::Punct(";") {
+        if self.recover() && *self.previous() == TokenKind::Punct(";") {
             return Ok(());
         }
         self.fail(span, format!("`{keyword}` has no end"), Some("add `};` or `;`".into()))
     }
 
+    /// Parses `typedef long A, B[3];` up to its `;`. Later uses of the names are replaced by the
+    /// type.
     fn typedef(&mut self, annotations: Annotations, doc: Option<Rc<str>>) -> ParseResult<()> {
-        self.step();
+        self.advance();
         let ty = self.annotated_type(annotations, doc)?;
         loop {
             let (name, span, ty) = self.declarator("the new type's name", ty.clone())?;
             let alias = self.define(&name, span, Symbol::Typedef(ty.clone()))?;
-            if let TypeRef::Named(of) = ty
-                && of != alias
+            if let TypeRef::Named(target) = ty
+                && target != alias
             {
-                self.out.aliases.insert(alias, of);
+                self.parsed.aliases.insert(alias, target);
             }
             if !self.eat(",") {
                 return Ok(());
@@ -144,23 +142,33 @@ impl Parser<'_> {
         }
     }
 
+    /// Parses `const long N = 2 * 3;` up to its `;`.
     fn constant(&mut self) -> ParseResult<()> {
-        self.step();
-        let at = self.span();
+        self.advance();
+        let type_start = self.span();
         // `const fixed` takes its digits from its value.
-        let is_open = *self.tok_after(1) != Tok::Punct("<") && self.eat_word("fixed");
-        let ty = if is_open { None } else { Some(self.type_spec()?) };
+        let is_bare_fixed = *self.peek_at(1) != TokenKind::Punct("<") && self.eat_word("fixed");
+        let ty = if is_bare_fixed { None } else { Some(self.type_spec()?) };
         if matches!(ty, Some(TypeRef::Sequence { .. } | TypeRef::Array { .. })) {
-            return self.fail(at.to(self.last_span()), "a constant must be a single value", None);
+            return self.fail(
+                self.span_since(type_start),
+                "a constant must be a single value",
+                None,
+            );
         }
+
         let (name, span) = self.identifier("the constant's name")?;
         self.expect("=")?;
-        let from = self.span();
+        let value_start = self.span();
         let value = self.expression()?;
-        let ty = ty.unwrap_or_else(|| self.use_fixed(fixed_type_of(&value)));
-        let value = self.convert(value, &ty, from.to(self.last_span()))?;
-        let full = self.define(&name, span, Symbol::Constant(value.clone()))?;
-        self.out.constants.push((full, ty, value));
+        let ty = match ty {
+            Some(ty) => ty,
+            None => self.use_fixed(fixed_type_of(&value)),
+        };
+        let value = self.convert(value, &ty, self.span_since(value_start))?;
+
+        let full_name = self.define(&name, span, Symbol::Constant(value.clone()))?;
+        self.parsed.constants.push(NamedConstant { name: full_name, ty, value });
         Ok(())
     }
 }
@@ -168,8 +176,9 @@ impl Parser<'_> {
 /// The smallest `fixed` for a value. If there is none, the conversion to the result reports it.
 fn fixed_type_of(value: &Constant) -> FixedType {
     let number = value.decimal().unwrap_or_default();
-    let most = FixedType::MAX_DIGITS;
-    let scale = number.scale.min(most);
-    let digits = (scale.max(1)..most).find(|digits| number.fits(*digits)).unwrap_or(most);
+    let max_digits = FixedType::MAX_DIGITS;
+    let scale = number.scale.min(max_digits);
+    let digits =
+        (scale.max(1)..max_digits).find(|digits| number.fits(*digits)).unwrap_or(max_digits);
     FixedType::new(digits, scale).expect("the scale is among at most 31 digits")
 }

@@ -9,21 +9,21 @@ use std::rc::Rc;
 
 use super::annotate::Annotations;
 use super::cursor::{ParseResult, Parser};
-use super::lexer::Tok;
+use super::lexer::TokenKind;
 use super::scope::Symbol;
 use super::source::Span;
 use crate::descriptor::TypeRef;
 
 impl Parser<'_> {
-    /// A struct, union, enum or bitmask, from its keyword to its closing brace. Returns its scoped
-    /// name.
+    /// Parses a struct, union, enum or bitmask from its keyword to its closing brace, and returns
+    /// its scoped name.
     pub fn constructed(
         &mut self,
         keyword: &str,
         annotations: Annotations,
         doc: Option<Rc<str>>,
     ) -> ParseResult<String> {
-        self.step();
+        self.advance();
         match keyword {
             "union" => self.union(annotations, doc),
             "enum" => self.enumeration(annotations, doc),
@@ -32,39 +32,48 @@ impl Parser<'_> {
         }
     }
 
-    /// The same in the place of a type, where `struct Tag` may also just refer to one.
+    /// Parses such a definition where a type is expected. Without a body, `struct Tag` only refers
+    /// to a type.
     pub fn inline_type(
         &mut self,
         keyword: &str,
         annotations: Annotations,
         doc: Option<Rc<str>>,
     ) -> ParseResult<TypeRef> {
+        // A body follows either the keyword or a tag.
         if !self.begins_body(1) && !self.begins_body(2) {
-            self.step();
-            let start = self.at;
-            let (name, span) = self.scoped_name("a type")?;
-            if self.lookup(&name).is_none() && !name.contains("::") && keyword != "enum" {
-                let full = self.qualify_in_module(&name);
-                self.symbols.insert(full, Symbol::Forward(span));
-            }
-            self.at = start;
-            return self.named_type();
+            return self.tagged_reference(keyword);
         }
-        let full = self.constructed(keyword, annotations, doc)?;
+
+        let full_name = self.constructed(keyword, annotations, doc)?;
         if self.open_types > 0 {
             // Other vendors give it another name.
-            self.out.nested.insert(full.clone());
-            self.out.inexact.insert(full.clone());
+            self.parsed.nested.insert(full_name.clone());
+            self.parsed.inexact.insert(full_name.clone());
         }
-        self.aliased = true;
-        Ok(TypeRef::Named(full))
+        self.type_is_inexact = true;
+        Ok(TypeRef::Named(full_name))
     }
 
-    /// Whether what follows a type's name in its definition is `n` tokens ahead.
-    fn begins_body(&self, n: usize) -> bool {
-        match (self.tok_after(n), self.tok_after(n + 1)) {
-            (Tok::Punct("{" | ":"), _) => true,
-            (Tok::Ident(word), Tok::Punct("(")) => word.eq_ignore_ascii_case("switch"),
+    /// Parses `struct Tag`. An unknown tag is thereby forward-declared, unless it is an enum's.
+    fn tagged_reference(&mut self, keyword: &str) -> ParseResult<TypeRef> {
+        self.advance();
+        let start = self.position;
+        let (name, span) = self.scoped_name("a type")?;
+        if self.lookup(&name).is_none() && !name.contains("::") && keyword != "enum" {
+            let full_name = self.qualify_in_module(&name);
+            self.symbols.insert(full_name, Symbol::Forward(span));
+        }
+
+        self.position = start;
+        self.named_type()
+    }
+
+    /// Whether the token at this distance is the `{`, `:` or `switch (` of a definition.
+    fn begins_body(&self, distance: usize) -> bool {
+        match (self.peek_at(distance), self.peek_at(distance + 1)) {
+            (TokenKind::Punct("{" | ":"), _) => true,
+            (TokenKind::Ident(word), TokenKind::Punct("(")) => word.eq_ignore_ascii_case("switch"),
             _ => false,
         }
     }
@@ -72,42 +81,54 @@ impl Parser<'_> {
     /// The name of the type that is defined here. Without one it takes the name after its closing
     /// brace.
     pub fn type_name(&mut self, what: &str) -> ParseResult<(Rc<str>, Span)> {
-        let start = self.at;
+        let start = self.position;
         if self.begins_body(0) {
-            // The discriminator may have braces of its own.
-            let is_union = self.is_word("switch");
-            while is_union && !self.at_end() && !self.is(";") && !self.eat(")") {
-                self.step();
-            }
-            self.recover();
-            if matches!(self.tok(), Tok::Ident(_)) && *self.tok_before() == Tok::Punct("}") {
+            // This only looks ahead: the caller parses the body.
+            self.skip_body();
+            if matches!(self.peek(), TokenKind::Ident(_))
+                && *self.previous() == TokenKind::Punct("}")
+            {
                 let name = self.identifier(what);
-                self.at = start;
+                self.position = start;
                 return name;
             }
-            self.at = start;
+            self.position = start;
         }
         self.identifier(what)
     }
 
-    /// Defines the name of a type, and returns its scoped name.
+    fn skip_body(&mut self) {
+        // A union's discriminator may have braces of its own, so it is skipped first.
+        if self.is_word("switch") {
+            while !self.at_end() && !self.is_punct(";") && !self.eat(")") {
+                self.advance();
+            }
+        }
+        self.recover();
+    }
+
+    /// Defines the name of a type, and returns its scoped name. Inside `Outer` it defines
+    /// `Outer_Inner` in the module, and `Outer::Inner` as a typedef of that.
     pub fn declare(&mut self, name: &str, span: Span) -> ParseResult<String> {
         if self.open_types == 0 {
             return self.define(name, span, Symbol::Type);
         }
-        let outer = self.scope.split_off(self.scope.len() - self.open_types);
-        let full = self.define(&format!("{}_{name}", outer.join("_")), span, Symbol::Type);
-        self.scope.extend(outer);
-        let full = full?;
-        self.define(name, span, Symbol::Typedef(TypeRef::Named(full.clone())))?;
-        Ok(full)
+
+        // The enclosing types leave the scope for a moment, and must return even after an error.
+        let outer_types = self.scope.split_off(self.scope.len() - self.open_types);
+        let full_name =
+            self.define(&format!("{}_{name}", outer_types.join("_")), span, Symbol::Type);
+        self.scope.extend(outer_types);
+        let full_name = full_name?;
+        self.define(name, span, Symbol::Typedef(TypeRef::Named(full_name.clone())))?;
+        Ok(full_name)
     }
 
-    /// Runs `f` in the scope of a struct or union.
-    pub fn inside<T>(&mut self, name: &str, f: impl FnOnce(&mut Self) -> T) -> T {
+    /// Runs `parse` in the scope of a struct or union.
+    pub fn inside_type<T>(&mut self, name: &str, parse: impl FnOnce(&mut Self) -> T) -> T {
         self.scope.push(name.to_owned());
         self.open_types += 1;
-        let result = f(self);
+        let result = parse(self);
         self.open_types -= 1;
         self.scope.pop();
         result

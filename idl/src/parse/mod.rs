@@ -1,32 +1,47 @@
 //! Parses OMG IDL 4.2 and ROS 2's interface files into definitions.
 //!
-//! The stages for IDL: [`read`] decodes the file, [`lexer`] makes tokens, [`preprocess`] follows
-//! includes and expands macros, [`grammar`] and its neighbours make [`Definition`]s with all names
-//! resolved, [`finish`] checks what needs the whole text (recursion, forward declarations, sizes).
-//! [`ros`] reads `.msg`, `.srv` and `.action` files line by line.
+//! IDL passes through these stages:
+//!
+//! - [`read`] decodes the file, and [`lexer`] makes tokens of it.
+//! - [`preprocess`] follows includes and expands macros.
+//! - [`grammar`] and its neighbours make [`Definition`]s, with all names resolved. They are one
+//!   recursive-descent parser, whose state is in [`cursor`].
+//! - [`finish`] checks what needs the whole text: recursion, forward declarations and sizes.
+//!
+//! All stages add to one list of problems and go on, so that a run reports several errors. [`ros`]
+//! reads `.msg`, `.srv` and `.action` files line by line.
 
 mod aggregate;
 mod annotate;
+mod argument;
 mod condition;
 mod constant;
+mod convert;
 pub(crate) mod cursor;
+mod default;
 mod enumerate;
 mod finish;
 mod grammar;
 mod inline;
 mod keylist;
 mod lexer;
+mod macros;
+mod operator;
 mod paste;
+mod pragma;
 mod preprocess;
 mod read;
+mod references;
 pub(crate) mod ros;
 mod scope;
 mod source;
+mod structs;
 mod typespec;
+mod unions;
 
-pub(crate) use finish::{parts, reachable, resolve_ros_names};
-pub(crate) use keylist::join;
-pub(crate) use read::{Text, read};
+pub(crate) use keylist::merge_keys;
+pub(crate) use read::{SourceText, read};
+pub(crate) use references::{collect_descriptor, referenced_types, resolve_ros_names};
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -34,7 +49,7 @@ use std::path::{Path, PathBuf};
 use tidewire_text::Decimal;
 
 use crate::descriptor::{Definition, TypeRef};
-use crate::error::{Diagnostics, IdlError};
+use crate::error::IdlError;
 
 /// A constant's value.
 #[derive(Clone, Debug, PartialEq)]
@@ -45,63 +60,87 @@ pub(crate) enum Constant {
     Bool(bool),
     Text(String),
     Char(char),
-    Literal { of: String, name: String, value: i32 },
+    /// A literal of an enumeration. `enumeration` is empty for a bare word in an annotation, which
+    /// only the member's type can resolve.
+    Literal {
+        enumeration: String,
+        name: String,
+        value: i32,
+    },
+}
+
+/// The declaration of a constant.
+#[derive(Debug)]
+pub(crate) struct NamedConstant {
+    pub name: String,
+    pub ty: TypeRef,
+    pub value: Constant,
 }
 
 /// What a text defines.
 #[derive(Debug, Default)]
 pub(crate) struct Parsed {
-    /// By scoped name.
+    /// The definitions by scoped name, such as `plant::Pump`.
     pub types: BTreeMap<String, Definition>,
     /// Types not meant as topics.
     pub nested: BTreeSet<String>,
-    /// Types of which other vendors announce more than is kept.
+    /// The types whose IDL says more than a definition keeps, such as a typedef. Other vendors
+    /// announce them with another type hash.
     pub inexact: BTreeSet<String>,
     /// Typedefs of named types, and those types.
     pub aliases: BTreeMap<String, String>,
-    /// Constants with their type, in order.
-    pub constants: Vec<(String, TypeRef, Constant)>,
+    /// The constants, with scoped names, in the order of the text.
+    pub constants: Vec<NamedConstant>,
     /// Documentation of types, and of members as `Type::member`.
     pub docs: BTreeMap<String, String>,
-    /// Every file read.
+    /// Every file that was read, the main one first.
     pub files: Vec<PathBuf>,
     /// Structs whose keys `#pragma keylist` chose; another file may have them without.
-    pub listed: BTreeSet<String>,
+    pub keyed_by_pragma: BTreeSet<String>,
     /// ROS 2 types with a `Header` that has no package: its own package's, else that of `std_msgs`.
     pub bare_headers: BTreeSet<String>,
-    /// ROS 2 types that are derived from others, and have no file.
+    /// The ROS 2 types that have no file, but follow from a service or an action.
     pub derived: BTreeSet<String>,
 }
 
 /// Where types come from beside the text itself.
-pub(crate) struct Context<'a> {
-    /// Searched for `#include`.
+pub(crate) struct ParseContext<'a> {
+    /// The folders to search for `#include`.
     pub include_dirs: &'a [PathBuf],
     /// Types of texts read before.
     pub known: &'a BTreeMap<String, Definition>,
 }
 
-impl Context<'_> {
+impl ParseContext<'_> {
     /// Whether a ROS 2 type is known by its name on the wire or the one in IDL.
     fn has_ros(&self, wire: &str) -> bool {
         self.known.contains_key(wire)
-            || ros::other(wire).is_some_and(|idl| self.known.contains_key(&idl))
+            || ros::alternative_name(wire).is_some_and(|idl| self.known.contains_key(&idl))
     }
 }
 
-/// Parses IDL; `name` is the path relative includes start from.
-pub(crate) fn idl(name: &Path, text: Text<'_>, context: &Context<'_>) -> Result<Parsed, IdlError> {
+/// Parses IDL; relative includes start from `path`.
+pub(crate) fn idl(
+    path: &Path,
+    text: SourceText<'_>,
+    context: &ParseContext<'_>,
+) -> Result<Parsed, IdlError> {
     let mut sources = source::Sources::default();
-    let main = sources.add(name.to_owned(), text);
+    let main = sources.add(path.to_owned(), text);
     let mut problems = source::Problems::default();
-    let known = |wire: &str| context.has_ros(wire);
-    let tokens = preprocess::run(&mut sources, main, context.include_dirs, &known, &mut problems);
+
+    let is_known_ros_type = |wire: &str| context.has_ros(wire);
+    let tokens = preprocess::run(
+        &mut sources,
+        main,
+        context.include_dirs,
+        &is_known_ros_type,
+        &mut problems,
+    );
     let mut parser = cursor::Parser::new(tokens, context.known, &mut problems);
     parser.specification();
     let parsed = parser.finish();
-    let diagnostics = problems.render(&sources);
-    if !diagnostics.is_empty() {
-        return Err(IdlError::Source(Diagnostics(diagnostics)));
-    }
+
+    problems.into_result(&sources)?;
     Ok(Parsed { files: sources.paths(), ..parsed })
 }

@@ -1,84 +1,92 @@
-//! Macro substitution, with stringification (`#`) and token pasting (`##`).
+//! Substitutes the arguments of a macro call into the macro's body, as C's preprocessor does: `#x`
+//! makes a string of an argument, and `a ## b` pastes two tokens into one.
 
 use std::rc::Rc;
 
-use super::lexer::{Tok, Token, lex, spell};
+use super::lexer::{Token, TokenKind, lex, spell};
 
 /// The arguments of a call.
-pub(crate) struct Call<'a> {
+pub(crate) struct MacroCall<'a> {
     pub parameters: &'a [Rc<str>],
-    /// As written: what `#` and `##` take.
+    /// The arguments as written, which `#` and `##` take.
     pub written: &'a [&'a [Token]],
-    /// With macros expanded.
-    pub values: &'a [Vec<Token>],
+    /// The arguments with their macros expanded, which all other uses take.
+    pub expanded: &'a [Vec<Token>],
 }
 
-impl Call<'_> {
+impl MacroCall<'_> {
     /// Which parameter a token of the body names.
-    fn parameter(&self, token: Option<&Token>) -> Option<usize> {
-        let Tok::Ident(name) = &token?.tok else { return None };
-        self.parameters.iter().position(|p| p == name)
+    fn parameter_index(&self, token: Option<&Token>) -> Option<usize> {
+        let TokenKind::Ident(name) = &token?.kind else { return None };
+        self.parameters.iter().position(|parameter| parameter == name)
     }
 
-    fn written(&self, token: &Token) -> Vec<Token> {
-        match self.parameter(Some(token)) {
+    /// What a token beside `##` stands for: its argument if it is a parameter, else itself.
+    fn paste_operand(&self, token: &Token) -> Vec<Token> {
+        match self.parameter_index(Some(token)) {
             Some(i) => self.written.get(i).map_or(Vec::new(), |written| written.to_vec()),
             None => vec![token.clone()],
         }
     }
 }
 
-/// Substitutes the arguments. Pasted characters count in `made`; beyond `limit` substitution stops.
+/// Returns the body with the arguments in place. The characters that `#` and `##` make are added to
+/// `produced`. It stops early once those or the tokens exceed `limit`, which the caller reports.
 pub(crate) fn substitute(
     body: &[Token],
-    call: &Call<'_>,
+    call: &MacroCall<'_>,
     limit: usize,
-    made: &mut usize,
+    produced: &mut usize,
 ) -> Vec<Token> {
-    let is = |at: usize, punct| body.get(at).is_some_and(|t| t.tok == Tok::Punct(punct));
     let mut out: Vec<Token> = Vec::with_capacity(body.len());
-    let mut i = 0;
-    while let Some(token) = body.get(i) {
-        if out.len() > limit || *made > limit {
+    let mut position = 0;
+    while let Some(token) = body.get(position) {
+        if out.len() > limit || *produced > limit {
             break;
         }
-        if is(i, "#")
-            && let Some(written) = call.parameter(body.get(i + 1)).and_then(|i| call.written.get(i))
+        if is_punct_at(body, position, "#")
+            && let Some(written) = call
+                .parameter_index(body.get(position + 1))
+                .and_then(|index| call.written.get(index))
         {
-            let text = text(written);
-            *made += text.len();
-            out.push(Token { tok: Tok::Text(text.into()), ..token.clone() });
-            i += 2;
-        } else if is(i + 1, "##") && i + 2 < body.len() {
-            let mut joined = call.written(token);
-            while is(i + 1, "##")
-                && let Some(next) = body.get(i + 2)
-                && *made <= limit
+            let text = stringify(written);
+            *produced += text.len();
+            out.push(Token { kind: TokenKind::Text(text.into()), ..token.clone() });
+            position += 2;
+        } else if is_punct_at(body, position + 1, "##") && position + 2 < body.len() {
+            let mut joined = call.paste_operand(token);
+            while is_punct_at(body, position + 1, "##")
+                && let Some(next) = body.get(position + 2)
+                && *produced <= limit
             {
-                join(&mut joined, call.written(next), made);
-                i += 2;
+                paste(&mut joined, call.paste_operand(next), produced);
+                position += 2;
             }
             out.append(&mut joined);
-            i += 1;
+            position += 1;
         } else {
-            match call.parameter(Some(token)).and_then(|i| call.values.get(i)) {
+            match call.parameter_index(Some(token)).and_then(|index| call.expanded.get(index)) {
                 Some(value) => out.extend_from_slice(value),
                 None => out.push(token.clone()),
             }
-            i += 1;
+            position += 1;
         }
     }
     out
 }
 
+fn is_punct_at(tokens: &[Token], index: usize, punct: &str) -> bool {
+    tokens.get(index).is_some_and(|token| token.is_punct(punct))
+}
+
 /// Pastes the last token on the left to the first on the right.
-fn join(left: &mut Vec<Token>, mut right: Vec<Token>, made: &mut usize) {
+fn paste(left: &mut Vec<Token>, mut right: Vec<Token>, produced: &mut usize) {
     if right.is_empty() {
         return;
     }
     if let Some(last) = left.pop() {
-        let text = spell(&last.tok) + &spell(&right[0].tok);
-        *made += text.len();
+        let text = spell(&last.kind) + &spell(&right[0].kind);
+        *produced += text.len();
         let tokens = lex(last.span.file, &text.as_str().into());
         let span = last.span;
         right.splice(..1, tokens.into_iter().map(|token| Token { span, ..token }));
@@ -87,13 +95,13 @@ fn join(left: &mut Vec<Token>, mut right: Vec<Token>, made: &mut usize) {
 }
 
 /// Stringifies an argument: its text, with a space where there was any.
-fn text(tokens: &[Token]) -> String {
+fn stringify(tokens: &[Token]) -> String {
     let mut out = String::new();
     for (i, token) in tokens.iter().enumerate() {
         if i > 0 && tokens[i - 1].span.end != token.span.start {
             out.push(' ');
         }
-        out.push_str(&spell(&token.tok));
+        out.push_str(&spell(&token.kind));
     }
     out
 }

@@ -1,9 +1,12 @@
-//! Source texts, spans and diagnostics.
+//! Keeps the texts of one run of the parser, and the problems found in them.
+//!
+//! While parsing, a position is a [`Span`] of bytes in a numbered file. Lines and columns are
+//! computed only at the end, for the problems that are reported.
 
 use std::path::{Path, PathBuf};
 
-use super::read::Text;
-use crate::error::{Diagnostic, Diagnostics};
+use super::read::SourceText;
+use crate::error::{Diagnostic, Diagnostics, IdlError};
 
 /// A range of bytes in one of the texts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -24,7 +27,8 @@ impl Span {
         Self { end: self.start, ..self }
     }
 
-    /// From the start of this to the end of the other.
+    /// The span from the start of this one to the end of `other`. It stays as it is if `other` lies
+    /// before it or in another file.
     pub fn to(self, other: Self) -> Self {
         if self.file == other.file && other.end >= self.start {
             Self { end: other.end, ..self }
@@ -35,52 +39,56 @@ impl Span {
 }
 
 #[derive(Debug)]
-struct Source<'a> {
+struct SourceFile<'a> {
     path: PathBuf,
-    text: Text<'a>,
+    text: SourceText<'a>,
 }
 
 /// The texts of one run.
 #[derive(Debug, Default)]
-pub(crate) struct Sources<'a>(Vec<Source<'a>>);
+pub(crate) struct Sources<'a>(Vec<SourceFile<'a>>);
 
 impl<'a> Sources<'a> {
-    pub fn add(&mut self, path: PathBuf, text: Text<'a>) -> u32 {
-        self.0.push(Source { path, text });
+    /// Adds a text, and returns its number for [`Span::file`]. The first is 0.
+    pub fn add(&mut self, path: PathBuf, text: SourceText<'a>) -> u32 {
+        self.0.push(SourceFile { path, text });
         (self.0.len() - 1) as u32
     }
 
-    pub fn get(&self, file: u32) -> Text<'a> {
-        self.0.get(file as usize).map_or("".into(), |s| s.text.clone())
+    pub fn get(&self, file: u32) -> SourceText<'a> {
+        self.0.get(file as usize).map_or("".into(), |source| source.text.clone())
     }
 
     pub fn text(&self, file: u32) -> &str {
-        self.0.get(file as usize).map_or("", |s| &s.text.text)
+        self.0.get(file as usize).map_or("", |source| &source.text.text)
     }
 
     pub fn path(&self, file: u32) -> &Path {
-        self.0.get(file as usize).map_or(Path::new(""), |s| &s.path)
+        self.0.get(file as usize).map_or(Path::new(""), |source| &source.path)
     }
 
     pub fn paths(&self) -> Vec<PathBuf> {
-        self.0.iter().map(|s| s.path.clone()).collect()
+        self.0.iter().map(|source| source.path.clone()).collect()
     }
 
     pub fn has(&self, path: &Path) -> bool {
-        self.0.iter().any(|s| s.path == path)
+        self.0.iter().any(|source| source.path == path)
     }
 
-    fn locate(&self, span: Span, message: String, help: Option<String>) -> Diagnostic {
+    fn diagnostic(&self, Problem { span, message, help }: Problem) -> Diagnostic {
         let text = self.text(span.file);
         let mut start = (span.start as usize).min(text.len());
         while !text.is_char_boundary(start) {
             start -= 1;
         }
-        let line_start = text[..start].rfind('\n').map_or(0, |i| i + 1);
-        let line_end = text[start..].find('\n').map_or(text.len(), |i| start + i);
+
+        let line_start = text[..start].rfind('\n').map_or(0, |newline| newline + 1);
+        let line_end = text[start..].find('\n').map_or(text.len(), |newline| start + newline);
         let source_line = text[line_start..line_end].trim_end_matches('\r').to_owned();
+
+        // Only the first line of a span is shown.
         let end = (span.end as usize).clamp(start, line_end);
-        let underlined = text.get(start..end).map_or(1, |s| s.chars().count());
+        let underlined = text.get(start..end).map_or(1, |part| part.chars().count());
         Diagnostic {
             file: self.path(span.file).display().to_string(),
             line: text[..start].matches('\n').count() + 1,
@@ -93,24 +101,36 @@ impl<'a> Sources<'a> {
     }
 }
 
-/// The diagnostics so far.
+#[derive(Debug)]
+struct Problem {
+    span: Span,
+    message: String,
+    help: Option<String>,
+}
+
+/// The errors found so far.
 #[derive(Debug, Default)]
-pub(crate) struct Problems(Vec<(Span, String, Option<String>)>);
+pub(crate) struct Problems(Vec<Problem>);
 
 impl Problems {
     pub fn add(&mut self, span: Span, message: impl Into<String>, help: Option<String>) {
         // A second error at the same span adds nothing.
-        if self.0.len() < Diagnostics::MAX && self.0.iter().all(|(s, ..)| *s != span) {
-            self.0.push((span, message.into(), help));
+        if !self.is_full() && self.0.iter().all(|problem| problem.span != span) {
+            self.0.push(Problem { span, message: message.into(), help });
         }
     }
 
-    /// The limit is reached, so parsing can stop.
-    pub fn full(&self) -> bool {
+    /// Whether no more problems are taken, so that parsing can stop.
+    pub fn is_full(&self) -> bool {
         self.0.len() >= Diagnostics::MAX
     }
 
-    pub fn render(self, sources: &Sources<'_>) -> Vec<Diagnostic> {
-        self.0.into_iter().map(|(span, m, help)| sources.locate(span, m, help)).collect()
+    /// Fails with the diagnostics of all problems, if there are any.
+    pub fn into_result(self, sources: &Sources<'_>) -> Result<(), IdlError> {
+        if self.0.is_empty() {
+            return Ok(());
+        }
+        let diagnostics = self.0.into_iter().map(|problem| sources.diagnostic(problem)).collect();
+        Err(IdlError::Source(Diagnostics(diagnostics)))
     }
 }

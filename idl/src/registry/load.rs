@@ -71,7 +71,8 @@ impl TypeRegistry {
             path.parent().unwrap_or(path)
         };
         let Files { found, mut unusable, .. } = files;
-        let (own, idl): (Vec<_>, Vec<_>) = found.into_iter().partition(|file| ros::is_ros(file));
+        let (own, idl): (Vec<_>, Vec<_>) =
+            found.into_iter().partition(|file| ros::is_interface_file(file));
         let mut read = self.ros_files(own, &mut Packages::below(top), !is_dir, &mut unusable);
         self.idl_files(idl, &mut read, &mut unusable);
         // Messages may use types of packages that have IDL only.
@@ -112,10 +113,10 @@ impl TypeRegistry {
         let mut next = 0;
         while let Some(file) = files.get(next).cloned() {
             next += 1;
-            let place = packages.place(&file);
+            let place = packages.interface_file(&file);
             match read(&file).and_then(|text| ros::parse(&file, &place, text)) {
                 Ok(new) => {
-                    let parts = new.types.values().flat_map(parse::parts);
+                    let parts = new.types.values().flat_map(parse::referenced_types);
                     for part in parts.filter(|part| beside && !self.types.contains_key(*part)) {
                         let other = neighbour(&file, &place, part).filter(|p| !files.contains(p));
                         files.extend(other);
@@ -177,7 +178,7 @@ impl TypeRegistry {
         let mut problems: Vec<(String, String, Option<String>)> = Vec::new();
         for name in read.names.iter().filter(|name| !read.derived.contains(*name)) {
             // Detects recursive types; for IDL the parser reports them.
-            let handle = self.handles.get(name).filter(|_| ros::is_ros(file));
+            let handle = self.handles.get(name).filter(|_| ros::is_interface_file(file));
             if let Some(error) = handle.and_then(|handle| Codec::new(handle).err()) {
                 problems.push((name.clone(), error.to_string(), None));
                 self.types.remove(name);
@@ -186,8 +187,8 @@ impl TypeRegistry {
             if !self.incomplete.contains(name) {
                 continue;
             }
-            for part in self.types.get(name).map_or(Vec::new(), parse::parts) {
-                let short = ros::short(part);
+            for part in self.types.get(name).map_or(Vec::new(), parse::referenced_types) {
+                let short = ros::display_name(part);
                 if !self.types.contains_key(part) {
                     let help = match short.split('/').collect::<Vec<_>>().as_slice() {
                         [package, name] => Some(format!("add `{package}/msg/{name}.msg`")),
@@ -232,10 +233,10 @@ impl TypeRegistry {
 
 /// The file of the same package that defines a message, if there is one.
 fn neighbour(file: &Path, place: &InterfaceFile, name: &str) -> Option<PathBuf> {
-    let name = ros::short(name);
+    let name = ros::display_name(name);
     let name = name.strip_prefix(&place.package)?.strip_prefix('/')?;
     let beside = file.with_file_name(format!("{name}.msg"));
-    let folder = ros::holder(file)?.join("msg").join(format!("{name}.msg"));
+    let folder = ros::package_dir(file)?.join("msg").join(format!("{name}.msg"));
     [beside, folder].into_iter().find(|path| path.is_file())
 }
 
@@ -257,7 +258,8 @@ impl Files {
         for entry in std::fs::read_dir(dir).map_err(fail)? {
             let entry = entry.map_err(fail)?;
             let (path, ty) = (entry.path(), entry.file_type().map_err(fail)?);
-            let is_type = ros::is_ros(&path) || path.extension().is_some_and(|end| end == "idl");
+            let is_type =
+                ros::is_interface_file(&path) || path.extension().is_some_and(|end| end == "idl");
             if ty.is_dir() || (ty.is_symlink() && path.is_dir()) {
                 if let Err(error) = self.collect(&path, depth + 1) {
                     self.unusable.push(error);

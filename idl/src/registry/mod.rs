@@ -30,7 +30,7 @@ use crate::descriptor::{Definition, TypeHandle};
 use crate::error::IdlError;
 use crate::fixed::FixedType;
 use crate::parse::ros::{self, InterfaceFile};
-use crate::parse::{self, Context, Parsed, Text, read};
+use crate::parse::{self, ParseContext, Parsed, SourceText, read};
 
 /// A set of types that may refer to each other.
 #[derive(Clone, Debug, Default)]
@@ -45,7 +45,7 @@ pub struct TypeRegistry {
     /// May be redefined.
     shipped: BTreeSet<String>,
     /// `#pragma keylist` chose their keys, which another file may not know.
-    listed: BTreeSet<String>,
+    keyed_by_pragma: BTreeSet<String>,
     /// Typedefs of named types, and those types.
     aliases: BTreeMap<String, String>,
 }
@@ -84,7 +84,7 @@ impl TypeRegistry {
     /// As [`Self::add_str`], and a file that cannot be read.
     pub fn add_file(&mut self, path: impl AsRef<Path>) -> Result<(), IdlError> {
         let path = path.as_ref();
-        let place = ros::Packages::below(path.parent().unwrap_or(path)).place(path);
+        let place = ros::Packages::below(path.parent().unwrap_or(path)).interface_file(path);
         let parsed = self.parse(path, &place, read(path)?)?;
         self.merge(parsed, path)?;
         self.complete();
@@ -126,7 +126,7 @@ impl TypeRegistry {
         if let Some(handle) = self.handles.get(&name) {
             return Some(handle.clone());
         }
-        let ros = ros::other(&name).and_then(|other| self.handles.get(&other));
+        let ros = ros::alternative_name(&name).and_then(|other| self.handles.get(&other));
         ros.or_else(|| self.handles.get(self.aliases.get(&name)?)).cloned()
     }
 
@@ -143,7 +143,8 @@ impl TypeRegistry {
 
     fn is_topic(&self, name: &str) -> bool {
         // A ROS 2 type may be there twice, from its own file and from IDL made of that.
-        let twice = || ros::on_wire(name).is_some_and(|wire| self.handles.contains_key(&wire));
+        let twice =
+            || ros::idl_to_wire_name(name).is_some_and(|wire| self.handles.contains_key(&wire));
         self.handles.contains_key(name) && !self.nested.contains(name) && !twice()
     }
 
@@ -168,10 +169,10 @@ impl TypeRegistry {
         &self,
         path: &Path,
         place: &InterfaceFile,
-        text: Text<'_>,
+        text: SourceText<'_>,
     ) -> Result<Parsed, IdlError> {
-        if !ros::is_ros(path) {
-            let context = Context { include_dirs: &self.include_dirs, known: &self.types };
+        if !ros::is_interface_file(path) {
+            let context = ParseContext { include_dirs: &self.include_dirs, known: &self.types };
             return parse::idl(path, text, &context);
         }
         let mut parsed = ros::parse(path, place, text)?;
@@ -187,8 +188,9 @@ impl TypeRegistry {
             let Some(known) = self.types.get(name).filter(|known| *known != definition) else {
                 continue;
             };
-            let listed = parsed.listed.contains(name) || self.listed.contains(name);
-            match listed.then(|| parse::join(known, definition)).flatten() {
+            let keyed_by_pragma =
+                parsed.keyed_by_pragma.contains(name) || self.keyed_by_pragma.contains(name);
+            match keyed_by_pragma.then(|| parse::merge_keys(known, definition)).flatten() {
                 Some(joined) => *definition = joined,
                 None if self.shipped.contains(name) => {}
                 None => {
@@ -209,7 +211,7 @@ impl TypeRegistry {
         }
         self.nested.extend(parsed.nested);
         self.inexact.extend(parsed.inexact);
-        self.listed.extend(parsed.listed);
+        self.keyed_by_pragma.extend(parsed.keyed_by_pragma);
         self.aliases.extend(parsed.aliases);
         if replaced {
             self.renew();
@@ -232,7 +234,7 @@ impl TypeRegistry {
             {
                 continue;
             }
-            match parse::reachable(&name, &self.types, &BTreeMap::new(), &self.inexact) {
+            match parse::collect_descriptor(&name, &self.types, &BTreeMap::new(), &self.inexact) {
                 // A handle that did not change stays the same allocation.
                 Some(made) if self.handles.get(&name).is_some_and(|old| **old == made) => {}
                 Some(made) => drop(self.handles.insert(name, Arc::new(made))),

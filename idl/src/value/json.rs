@@ -31,8 +31,8 @@ impl Value {
             Self::I64(v) => Json::from(*v),
             Self::U64(v) => Json::from(*v),
             // The shortest digits that read back as this `f32`, not those of its `f64` value.
-            Self::F32(v) => float(v.to_string().parse().unwrap_or(f64::from(*v))),
-            Self::F64(v) => float(*v),
+            Self::F32(v) => float_to_json(v.to_string().parse().unwrap_or(f64::from(*v))),
+            Self::F64(v) => float_to_json(*v),
             Self::Char(c) => Json::String(c.to_string()),
             Self::String(s) => Json::String(s.clone()),
             Self::Enum { name, .. } => Json::String(name.clone()),
@@ -66,7 +66,7 @@ impl Value {
 
 const DISCRIMINATOR: &str = "$discriminator";
 
-fn float(v: f64) -> Json {
+pub(crate) fn float_to_json(v: f64) -> Json {
     match Number::from_f64(v) {
         Some(number) => Json::Number(number),
         None if v.is_nan() => Json::from("NaN"),

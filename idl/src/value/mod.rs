@@ -16,7 +16,7 @@ mod json;
 
 use tidewire_text::Decimal;
 
-pub(crate) use json::from_json;
+pub(crate) use json::{float_to_json, from_json};
 
 /// The only member of a `fixed`. No member in IDL can have this name.
 const DECIMAL: &str = "$decimal";

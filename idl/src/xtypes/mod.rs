@@ -240,7 +240,7 @@ impl TypeObjects {
         }
         let definition = ty.get(name).ok_or_else(|| TypeObjectError::Unknown(name.to_owned()))?;
         check(name, definition)?;
-        for part in crate::parse::parts(definition) {
+        for part in crate::parse::referenced_types(definition) {
             self.add(part, ty, depth + 1)?;
         }
         let object = |relation| {

@@ -1,11 +1,14 @@
-//! ROS 2's literals, in `.msg` files and in IDL generated from them: Python's syntax.
+//! Parses the values of defaults and constants in `.msg` files, and in IDL generated from them,
+//! into JSON. Their syntax is Python's. Each function returns `None` for a text that is no such
+//! value.
 
 use serde_json::Value as Json;
 
 use crate::descriptor::{Primitive, TypeRef};
-use crate::parse::constant::{length, range};
+use crate::parse::convert::{integer_range, string_length};
+use crate::value::float_to_json;
 
-/// A value of a type: what `.msg` files have behind a field or a constant.
+/// Parses a value of a type, within its range and bounds.
 pub(crate) fn value(text: &str, ty: &TypeRef) -> Option<Json> {
     match ty {
         TypeRef::Primitive(Primitive::Bool) => match &*text.to_ascii_lowercase() {
@@ -14,18 +17,18 @@ pub(crate) fn value(text: &str, ty: &TypeRef) -> Option<Json> {
             _ => None,
         },
         TypeRef::Primitive(Primitive::F32 | Primitive::F64) => float(text),
-        TypeRef::Primitive(p) => {
+        TypeRef::Primitive(primitive) => {
             let value = integer(text)?;
-            let (low, high) = range(*p)?;
+            let (low, high) = integer_range(*primitive)?;
             if !(low..=high).contains(&value) {
                 return None;
             }
-            Some(i64::try_from(value).map_or_else(|_| (value as u64).into(), Into::into))
+            Some(if value < 0 { Json::from(value as i64) } else { Json::from(value as u64) })
         }
         // Quotes only keep spaces at the ends.
         TypeRef::String { bound } | TypeRef::WString { bound } => {
             let text = unquoted(text).unwrap_or_else(|| text.to_owned());
-            let fits = bound.is_none_or(|bound| length(&text, ty) <= bound as usize);
+            let fits = bound.is_none_or(|bound| string_length(&text, ty) <= bound as usize);
             fits.then(|| text.into())
         }
         TypeRef::Array { element, dims } => match dims.as_slice() {
@@ -46,19 +49,23 @@ pub(crate) fn value(text: &str, ty: &TypeRef) -> Option<Json> {
 /// `[1, 2]` of `.msg` files and `(1, 2)` of IDL.
 fn list(text: &str, element: &TypeRef) -> Option<Vec<Json>> {
     let text = text.trim();
-    let inner = text.strip_prefix('[').and_then(|text| text.strip_suffix(']'));
-    let inner = inner.or_else(|| text.strip_prefix('(')?.strip_suffix(')'))?;
-    let items = items(inner);
+    let inner = match text.strip_prefix('[') {
+        Some(rest) => rest.strip_suffix(']')?,
+        None => text.strip_prefix('(')?.strip_suffix(')')?,
+    };
+    let items = split_items(inner);
     items.into_iter().map(|item| value(item, element)).collect()
 }
 
 /// Splits at commas outside quotes; one may end the list.
-fn items(text: &str) -> Vec<&str> {
+fn split_items(text: &str) -> Vec<&str> {
     let mut out = Vec::new();
-    let (mut start, mut quote, mut escaped) = (0, None, false);
+    let mut start = 0;
+    let mut quote = None;
+    let mut escaped = false;
     for (i, c) in text.char_indices() {
         match (quote, c) {
-            _ if std::mem::take(&mut escaped) => {}
+            _ if escaped => escaped = false,
             (Some(_), '\\') => escaped = true,
             (Some(open), c) if open == c => quote = None,
             // A quote inside a bare word is a letter of it.
@@ -101,29 +108,28 @@ fn integer(text: &str) -> Option<i128> {
         None => (false, text.strip_prefix('+').unwrap_or(text)),
     };
     let lower = digits.to_ascii_lowercase();
-    let radix = [("0x", 16), ("0b", 2), ("0o", 8)];
-    let (digits, radix) = radix
-        .iter()
-        .find_map(|(prefix, radix)| Some((lower.strip_prefix(prefix)?, *radix)))
-        .unwrap_or((&lower, 10));
-    let apart = !digits.starts_with('_') && !digits.ends_with('_') && !digits.contains("__");
+    let (digits, radix) = match lower.split_at_checked(2) {
+        Some(("0x", digits)) => (digits, 16),
+        Some(("0b", digits)) => (digits, 2),
+        Some(("0o", digits)) => (digits, 8),
+        _ => (lower.as_str(), 10),
+    };
+
+    // An underscore must stand between digits, and `from_str_radix` must not see a second sign.
+    let has_valid_underscores =
+        !digits.starts_with('_') && !digits.ends_with('_') && !digits.contains("__");
     let digits = digits.replace('_', "");
-    if !apart || !digits.starts_with(|c: char| c.is_digit(radix)) {
+    if !has_valid_underscores || !digits.starts_with(|c: char| c.is_digit(radix)) {
         return None;
     }
     let value = i128::from_str_radix(&digits, radix).ok()?;
     Some(if negative { -value } else { value })
 }
 
-/// Numbers, `nan`, `inf`; JSON has no form for the last two but these names.
+/// Parses a number, `nan` or `inf`. JSON has no numbers for the last two, so they become strings.
 pub(crate) fn float(text: &str) -> Option<Json> {
     let value: f64 = text.replace('_', "").parse().ok()?;
-    Some(match serde_json::Number::from_f64(value) {
-        Some(number) => number.into(),
-        None if value.is_nan() => "NaN".into(),
-        None if value > 0.0 => "Infinity".into(),
-        None => "-Infinity".into(),
-    })
+    Some(float_to_json(value))
 }
 
 #[cfg(test)]

@@ -11,125 +11,166 @@ mod package;
 
 pub(crate) use literal::{float, value as literal};
 pub(crate) use name::{
-    InterfaceFile, holder, included, is_ros, on_wire, other, packages, short, wire,
+    InterfaceFile, alternative_name, display_name, idl_to_wire_name, included_type,
+    is_interface_file, package_dir, packages_dir, wire_name,
 };
 pub(crate) use package::Packages;
 
 use std::path::Path;
 
 use super::Parsed;
-use super::read::Text;
+use super::read::SourceText;
 use super::source::{Problems, Sources, Span};
 use crate::descriptor::{Definition, Member, Primitive, TypeRef};
-use crate::error::{Diagnostics, IdlError};
+use crate::error::IdlError;
+use line::{LineParser, Section};
 
-/// Parses one file, which belongs to `place`.
+/// The only member that ROS 2 gives a message without fields.
+pub(crate) const EMPTY_MESSAGE_MEMBER: &str = "structure_needs_at_least_one_member";
+
+/// The sections of one kind of file, which lines of `---` separate.
+struct FileFormat {
+    /// What each section's struct adds to the file's name.
+    suffixes: &'static [&'static str],
+    /// This explains an error about the number of sections.
+    rule: &'static str,
+}
+
+impl FileFormat {
+    fn of(extension: &str) -> Self {
+        match extension {
+            "srv" => Self {
+                suffixes: &["_Request", "_Response"],
+                rule: "a service has a request and a response",
+            },
+            "action" => Self {
+                suffixes: &["_Goal", "_Result", "_Feedback"],
+                rule: "an action has a goal, a result and feedback",
+            },
+            _ => Self { suffixes: &[""], rule: "" },
+        }
+    }
+}
+
+/// Parses one file. `interface` gives its types their package and name.
 pub(crate) fn parse(
     path: &Path,
-    place: &InterfaceFile,
-    text: Text<'_>,
+    interface: &InterfaceFile,
+    text: SourceText<'_>,
 ) -> Result<Parsed, IdlError> {
     let mut sources = Sources::default();
     let file = sources.add(path.to_owned(), text.clone());
     let mut problems = Problems::default();
-    let end = path.extension().map(|end| end.to_string_lossy().into_owned()).unwrap_or_default();
-    let (what, parts): (&str, &[&str]) = match &*end {
-        "srv" => ("a service has a request and a response", &["_Request", "_Response"]),
-        "action" => {
-            ("an action has a goal, a result and feedback", &["_Goal", "_Result", "_Feedback"])
-        }
-        _ => ("", &[""]),
-    };
+    let extension = path.extension().unwrap_or_default().to_string_lossy();
+    let format = FileFormat::of(&extension);
+
+    let mut parser =
+        LineParser { interface, file, text: &text, bare_header: false, problems: &mut problems };
+    let sections = parse_sections(&mut parser, &format);
+    let bare_header = parser.bare_header;
+    problems.into_result(&sources)?;
+
     let mut parsed = Parsed { files: vec![path.to_owned()], ..Parsed::default() };
-    let mut reader =
-        line::Reader { place, file, text: &text, bare_header: false, problems: &mut problems };
-    let mut part = line::Part::default();
-    let mut done = 0;
-    for line in text.text.split('\n') {
-        if parts.len() > 1 && line.trim_end() == "---" {
-            if done + 1 == parts.len() {
-                let span = reader.span(line);
-                reader.problems.add(span, format!("one `---` too many: {what}"), None);
-                break;
-            }
-            add(&mut parsed, place, parts[done], std::mem::take(&mut part));
-            done += 1;
-        } else {
-            reader.line(line, &mut part);
-        }
-    }
-    add(&mut parsed, place, parts[done], part);
-    let bare_header = reader.bare_header;
-    if done + 1 < parts.len() {
-        let end = text.text.trim_end().len() as u32;
-        let help = Some("put a line `---` between its parts".to_owned());
-        problems.add(Span { file, start: end, end }, format!("`---` missing: {what}"), help);
-    }
-    let diagnostics = problems.render(&sources);
-    if !diagnostics.is_empty() {
-        return Err(IdlError::Source(Diagnostics(diagnostics)));
+    for (suffix, section) in format.suffixes.iter().zip(sections) {
+        add_section(&mut parsed, interface, suffix, section);
     }
     if bare_header {
         parsed.bare_headers = parsed.types.keys().cloned().collect();
     }
-    match &*end {
-        "srv" => event(&mut parsed, place, ""),
-        "action" => action(&mut parsed, place),
+    match &*extension {
+        "srv" => add_service_event(&mut parsed, interface, ""),
+        "action" => add_action_types(&mut parsed, interface),
         _ => {}
     }
     Ok(parsed)
 }
 
-fn add(parsed: &mut Parsed, place: &InterfaceFile, suffix: &str, part: line::Part) {
-    let name = place.wire(suffix);
-    let constants = format!("{}_Constants", name.trim_end_matches('_'));
-    for (name, ty, value) in part.constants {
-        parsed.constants.push((format!("{constants}::{name}"), ty, value));
+fn parse_sections(parser: &mut LineParser<'_>, format: &FileFormat) -> Vec<Section> {
+    let text = &*parser.text.text;
+    let expected_count = format.suffixes.len();
+    let mut sections = Vec::new();
+    let mut current = Section::default();
+    for line in text.split('\n') {
+        let is_separator = expected_count > 1 && line.trim_end() == "---";
+        if !is_separator {
+            parser.parse_line(line, &mut current);
+        } else if sections.len() + 1 < expected_count {
+            sections.push(std::mem::take(&mut current));
+        } else {
+            let span = parser.span(line);
+            parser.problems.add(span, format!("one `---` too many: {}", format.rule), None);
+            break;
+        }
     }
-    let mut members = part.members;
+    sections.push(current);
+
+    if sections.len() < expected_count {
+        let end = text.trim_end().len() as u32;
+        let span = Span { file: parser.file, start: end, end };
+        let help = Some("put a line `---` between its parts".to_owned());
+        parser.problems.add(span, format!("`---` missing: {}", format.rule), help);
+    }
+    sections
+}
+
+/// Adds a section's struct, and its constants in a module beside it.
+fn add_section(parsed: &mut Parsed, interface: &InterfaceFile, suffix: &str, section: Section) {
+    let name = interface.wire_name(suffix);
+    let module = format!("{}_Constants", name.trim_end_matches('_'));
+    for mut constant in section.constants {
+        constant.name = format!("{module}::{}", constant.name);
+        parsed.constants.push(constant);
+    }
+
+    let mut members = section.members;
     if members.is_empty() {
-        // What ROS generates for an empty message.
         let ty = TypeRef::Primitive(Primitive::U8);
-        members.push(Member::new(0, "structure_needs_at_least_one_member", ty));
+        members.push(Member::new(0, EMPTY_MESSAGE_MEMBER, ty));
     }
     parsed.types.insert(name, Definition::structure(members));
 }
 
 /// Adds a type that is derived from others, and has no file.
-fn derive(parsed: &mut Parsed, name: String, members: Vec<(&str, TypeRef)>) {
+fn add_derived(parsed: &mut Parsed, name: String, members: Vec<(&str, TypeRef)>) {
     let members = members.into_iter().enumerate();
     let members = members.map(|(id, (name, ty))| Member::new(id, name, ty)).collect();
     parsed.types.insert(name.clone(), Definition::structure(members));
     parsed.derived.insert(name);
 }
 
-/// What is published about each call of a service where introspection is on.
-fn event(parsed: &mut Parsed, place: &InterfaceFile, service: &str) {
-    let part = |suffix: &str| TypeRef::Sequence {
-        element: Box::new(TypeRef::Named(place.wire(&format!("{service}{suffix}")))),
+/// Adds the type that is published about each call of a service where introspection is on.
+/// `service` is the suffix of one of an action's services, or else empty.
+fn add_service_event(parsed: &mut Parsed, interface: &InterfaceFile, service: &str) {
+    let at_most_one = |suffix: &str| TypeRef::Sequence {
+        element: Box::new(TypeRef::Named(interface.wire_name(&format!("{service}{suffix}")))),
         bound: Some(1),
     };
-    let info = TypeRef::Named(wire("service_msgs", "msg", "ServiceEventInfo"));
-    let members =
-        vec![("info", info), ("request", part("_Request")), ("response", part("_Response"))];
-    derive(parsed, place.wire(&format!("{service}_Event")), members);
+    let info = TypeRef::Named(wire_name("service_msgs", "msg", "ServiceEventInfo"));
+    let members = vec![
+        ("info", info),
+        ("request", at_most_one("_Request")),
+        ("response", at_most_one("_Response")),
+    ];
+    add_derived(parsed, interface.wire_name(&format!("{service}_Event")), members);
 }
 
-fn action(parsed: &mut Parsed, place: &InterfaceFile) {
-    let id = || TypeRef::Named(wire("unique_identifier_msgs", "msg", "UUID"));
-    let own = |suffix: &str| TypeRef::Named(place.wire(suffix));
-    let time = TypeRef::Named(wire("builtin_interfaces", "msg", "Time"));
-    let (accepted, status) =
-        (TypeRef::Primitive(Primitive::Bool), TypeRef::Primitive(Primitive::I8));
+/// Adds the two services and the feedback message by which an action is sent.
+fn add_action_types(parsed: &mut Parsed, interface: &InterfaceFile) {
+    let goal_id = || TypeRef::Named(wire_name("unique_identifier_msgs", "msg", "UUID"));
+    let section_type = |suffix: &str| TypeRef::Named(interface.wire_name(suffix));
+    let time = TypeRef::Named(wire_name("builtin_interfaces", "msg", "Time"));
+    let accepted = TypeRef::Primitive(Primitive::Bool);
+    let status = TypeRef::Primitive(Primitive::I8);
+
     for (suffix, members) in [
-        ("_SendGoal_Request", vec![("goal_id", id()), ("goal", own("_Goal"))]),
+        ("_SendGoal_Request", vec![("goal_id", goal_id()), ("goal", section_type("_Goal"))]),
         ("_SendGoal_Response", vec![("accepted", accepted), ("stamp", time)]),
-        ("_GetResult_Request", vec![("goal_id", id())]),
-        ("_GetResult_Response", vec![("status", status), ("result", own("_Result"))]),
-        ("_FeedbackMessage", vec![("goal_id", id()), ("feedback", own("_Feedback"))]),
+        ("_GetResult_Request", vec![("goal_id", goal_id())]),
+        ("_GetResult_Response", vec![("status", status), ("result", section_type("_Result"))]),
+        ("_FeedbackMessage", vec![("goal_id", goal_id()), ("feedback", section_type("_Feedback"))]),
     ] {
-        derive(parsed, place.wire(suffix), members);
+        add_derived(parsed, interface.wire_name(suffix), members);
     }
-    event(parsed, place, "_SendGoal");
-    event(parsed, place, "_GetResult");
+    add_service_event(parsed, interface, "_SendGoal");
+    add_service_event(parsed, interface, "_GetResult");
 }
