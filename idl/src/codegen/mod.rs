@@ -1,4 +1,4 @@
-//! IDL to Rust, in build scripts.
+//! Generates Rust types from IDL, in build scripts.
 //!
 //! ```no_run
 //! // build.rs
@@ -23,19 +23,31 @@
 //! alias. All implement [`crate::CdrType`]; structs and unions [`crate::TypeSupport`], those
 //! without strings, padding and the like [`crate::PlainCdr`].
 
+/// Appends a formatted line to a `String`: `writeln!` without a result that cannot be an error.
+macro_rules! emit_line {
+    ($out:expr, $($format:tt)*) => {{
+        $out.push_str(&format!($($format)*));
+        $out.push('\n');
+    }};
+}
+
+mod defaults;
+mod input;
 mod name;
 mod scalar;
+mod struct_cdr;
 mod structs;
+mod topic;
 mod tree;
 mod types;
+mod union_cdr;
 mod unions;
+mod value_cdr;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use crate::descriptor::Definition;
 use crate::error::IdlError;
-use crate::parse::{self, NamedConstant, ParseContext, Parsed, read, ros};
+use input::CodegenInput;
 
 /// Generates Rust from IDL files; see the module's page.
 #[derive(Clone, Debug)]
@@ -59,7 +71,7 @@ impl Default for Builder {
 }
 
 impl Builder {
-    /// Without files.
+    /// A builder that has no files yet.
     pub fn new() -> Self {
         Self::default()
     }
@@ -98,10 +110,11 @@ impl Builder {
             Some(dir) => dir.clone(),
             None => PathBuf::from(std::env::var_os("OUT_DIR").ok_or(IdlError::NoOutDir)?),
         };
-        let (code, read) = self.generate()?;
-        for file in read {
+        let (code, source_files) = self.generate()?;
+        for file in source_files {
             println!("cargo::rerun-if-changed={}", file.display());
         }
+
         let path = dir.join(&self.output);
         // An unchanged file keeps its time, and whatever depends on it stays built.
         if std::fs::read(&path).is_ok_and(|old| old == code.as_bytes()) {
@@ -113,89 +126,10 @@ impl Builder {
     /// The Rust code and the files it was made from.
     ///
     /// # Errors
-    /// As [`Self::compile`].
+    /// Files that cannot be read or are wrong.
     pub fn generate(&self) -> Result<(String, Vec<PathBuf>), IdlError> {
-        let mut all = Types::default();
-        for file in &self.files {
-            let parsed = all.parse(file, &self.include_dirs)?;
-            all.add(parsed, file)?;
-        }
-        all.resolve_ros_names();
-        let files = all.files.iter().cloned().collect();
-        Ok((tree::render(&all)?, files))
-    }
-}
-
-/// Everything to generate.
-#[derive(Debug, Default)]
-pub(crate) struct Types {
-    pub types: BTreeMap<String, Definition>,
-    pub inexact: BTreeSet<String>,
-    pub docs: BTreeMap<String, String>,
-    pub aliases: BTreeMap<String, String>,
-    pub constants: Vec<NamedConstant>,
-    files: BTreeSet<PathBuf>,
-    bare_headers: BTreeSet<String>,
-    derived: BTreeSet<String>,
-    /// `#pragma keylist` chose their keys, which another file may not know.
-    keyed_by_pragma: BTreeSet<String>,
-}
-
-impl Types {
-    fn parse(&self, file: &Path, dirs: &[PathBuf]) -> Result<Parsed, IdlError> {
-        let text = read(file)?;
-        if ros::is_interface_file(file) {
-            let place = ros::Packages::below(file.parent().unwrap_or(file)).interface_file(file);
-            return ros::parse(file, &place, text);
-        }
-        parse::idl(file, text, &ParseContext { include_dirs: dirs, known: &self.types })
-    }
-
-    /// Resolves each `Header` without a package, and drops the types that ROS 2 derives from
-    /// services and actions if the messages they need are not among the files.
-    fn resolve_ros_names(&mut self) {
-        let names: BTreeSet<String> = self.types.keys().cloned().collect();
-        for (name, definition) in &mut self.types {
-            let bare = self.bare_headers.contains(name);
-            parse::resolve_ros_names(definition, bare, &|name| names.contains(name));
-        }
-        let nothing = BTreeMap::new();
-        let lacks = |name: &String| {
-            parse::collect_descriptor(name, &self.types, &nothing, &self.inexact).is_none()
-        };
-        let derived: Vec<String> =
-            self.derived.iter().filter(|name| lacks(name)).cloned().collect();
-        for name in derived {
-            self.types.remove(&name);
-        }
-    }
-
-    fn add(&mut self, parsed: Parsed, file: &Path) -> Result<(), IdlError> {
-        self.inexact.extend(parsed.inexact);
-        self.bare_headers.extend(parsed.bare_headers);
-        self.derived.extend(parsed.derived);
-        self.keyed_by_pragma.extend(parsed.keyed_by_pragma);
-        for (name, definition) in parsed.types {
-            let keyed_by_pragma = self.keyed_by_pragma.contains(&name);
-            let definition = match self.types.get(&name) {
-                Some(known) if *known != definition => {
-                    let joined =
-                        keyed_by_pragma.then(|| parse::merge_keys(known, &definition)).flatten();
-                    let file = file.display().to_string();
-                    joined.ok_or_else(|| IdlError::Conflict { name: name.clone(), file })?
-                }
-                _ => definition,
-            };
-            self.types.insert(name, definition);
-        }
-        self.docs.extend(parsed.docs);
-        self.aliases.extend(parsed.aliases);
-        for constant in parsed.constants {
-            if !self.constants.iter().any(|known| known.name == constant.name) {
-                self.constants.push(constant);
-            }
-        }
-        self.files.extend(parsed.files);
-        Ok(())
+        let input = CodegenInput::load(&self.files, &self.include_dirs)?;
+        let code = tree::render(&input)?;
+        Ok((code, input.files.into_iter().collect()))
     }
 }

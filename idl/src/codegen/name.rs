@@ -1,4 +1,4 @@
-//! IDL names to Rust names.
+//! Spells IDL's names, strings and comments as Rust source.
 
 use unicode_ident::is_xid_start;
 
@@ -14,6 +14,7 @@ const KEYWORDS: &[&str] = &[
 /// An identifier as Rust takes it.
 pub(crate) fn ident(name: &str) -> String {
     match name {
+        // These cannot be raw identifiers.
         "self" | "Self" | "super" | "crate" | "_" => format!("{name}_"),
         _ if KEYWORDS.contains(&name) => format!("r#{name}"),
         _ => name.to_owned(),
@@ -22,23 +23,23 @@ pub(crate) fn ident(name: &str) -> String {
 
 /// `UNDER_WAY`, `under_way` and `underWay` to `UnderWay`.
 pub(crate) fn camel(name: &str) -> String {
-    let shouting = !name.chars().any(char::is_lowercase);
+    let is_all_caps = !name.chars().any(char::is_lowercase);
     let mut out = String::with_capacity(name.len());
-    let mut upper = true;
+    let mut starts_word = true;
     for c in name.chars() {
         if c == '_' {
-            upper = true;
-        } else if upper {
+            starts_word = true;
+        } else if starts_word {
             out.extend(c.to_uppercase());
-            upper = false;
-        } else if shouting {
+            starts_word = false;
+        } else if is_all_caps {
             out.extend(c.to_lowercase());
         } else {
             out.push(c);
-            // `X1Y` stays readable: in an upper-case name a letter after a digit starts a word.
-            upper = false;
         }
     }
+
+    // Without its underscores the name may be empty, or begin with a digit.
     if !out.starts_with(is_xid_start) {
         out.insert(0, 'V');
     }
@@ -48,17 +49,23 @@ pub(crate) fn camel(name: &str) -> String {
 /// Variant names of literals or members: camel case, or the names as they are where two would
 /// collide.
 pub(crate) fn variants<'a>(names: impl Iterator<Item = &'a str> + Clone) -> Vec<String> {
-    let made: Vec<String> = names.clone().map(camel).collect();
-    let mut sorted = made.clone();
-    sorted.sort();
-    sorted.dedup();
-    if sorted.len() == made.len() { made } else { names.map(ident).collect() }
+    let camel_names: Vec<String> = names.clone().map(camel).collect();
+    let mut distinct = camel_names.clone();
+    distinct.sort();
+    distinct.dedup();
+    if distinct.len() == camel_names.len() { camel_names } else { names.map(ident).collect() }
+}
+
+/// Splits `a::b::C` into its modules and its last part.
+pub(crate) fn split_scoped(scoped_name: &str) -> (Vec<&str>, &str) {
+    let mut modules: Vec<_> = scoped_name.split("::").collect();
+    let name = modules.pop().unwrap_or(scoped_name);
+    (modules, name)
 }
 
 /// Path from inside one module to a type: `super::super::sensor::Imu`.
 pub(crate) fn path(from: &[&str], to: &str) -> String {
-    let parts: Vec<&str> = to.split("::").collect();
-    let (name, module) = parts.split_last().map_or((to, &[][..]), |(n, m)| (*n, m));
+    let (module, name) = split_scoped(to);
     let mut out = String::new();
     if from != module {
         out.push_str(&"super::".repeat(from.len()));
