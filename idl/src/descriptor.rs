@@ -24,8 +24,11 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Extensibility {
+    /// The members never change.
     Final,
+    /// Members may be added or removed at the end.
     Appendable,
+    /// Members may be added, removed or reordered: each is sent with its id.
     Mutable,
 }
 
@@ -51,17 +54,6 @@ pub enum Primitive {
     Char,
     /// `wchar`: one UTF-16 unit.
     WChar,
-}
-
-impl TypeRef {
-    /// The type that a member has or holds, if it has a name.
-    pub fn named(&self) -> Option<&str> {
-        match self {
-            Self::Named(name) => Some(name),
-            Self::Sequence { element, .. } | Self::Array { element, .. } => element.named(),
-            _ => None,
-        }
-    }
 }
 
 impl Primitive {
@@ -128,6 +120,17 @@ pub enum TypeRef {
     Named(String),
 }
 
+impl TypeRef {
+    /// The type that a member has or holds, if it has a name.
+    pub fn named(&self) -> Option<&str> {
+        match self {
+            Self::Named(name) => Some(name),
+            Self::Sequence { element, .. } | Self::Array { element, .. } => element.named(),
+            _ => None,
+        }
+    }
+}
+
 /// A struct's member.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Member {
@@ -135,10 +138,12 @@ pub struct Member {
     /// Member id (`@id`, else sequential): what XCDR parameter lists carry.
     pub id: u32,
     pub ty: TypeRef,
+    /// Whether the member is part of the key, which tells the instances of a topic apart.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub key: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub optional: bool,
+    /// A reader that does not know the member must refuse the sample.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub must_understand: bool,
     /// `@default(...)` as JSON; a missing member of an evolved type takes it.
@@ -168,7 +173,9 @@ impl Member {
 /// One branch of a union.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Case {
+    /// The discriminators that choose the branch, as numbers whatever their type.
     pub labels: Vec<i64>,
+    /// Whether the branch also takes all discriminators that no label names.
     pub is_default: bool,
     pub member: Member,
 }
@@ -177,11 +184,8 @@ pub struct Case {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum Definition {
-    Struct {
-        extensibility: Extensibility,
-        base: Option<String>,
-        members: Vec<Member>,
-    },
+    /// `members` are the struct's own. On the wire they follow those of `base`.
+    Struct { extensibility: Extensibility, base: Option<String>, members: Vec<Member> },
     Union {
         extensibility: Extensibility,
         discriminator: TypeRef,
@@ -189,16 +193,9 @@ pub enum Definition {
         cases: Vec<Case>,
     },
     /// `bit_bound` is 32 unless `@bit_bound` says otherwise (8, 16 or 32 bits on the wire).
-    Enum {
-        bit_bound: u16,
-        literals: Vec<(String, i32)>,
-        default: Option<String>,
-    },
+    Enum { bit_bound: u16, literals: Vec<(String, i32)>, default: Option<String> },
     /// `flags` are (name, bit position).
-    Bitmask {
-        bit_bound: u16,
-        flags: Vec<(String, u16)>,
-    },
+    Bitmask { bit_bound: u16, flags: Vec<(String, u16)> },
 }
 
 impl Definition {
@@ -218,8 +215,8 @@ pub struct TypeDescriptor {
     pub name: String,
     /// `name` and every type reachable from it, by scoped name.
     pub types: BTreeMap<String, Definition>,
-    /// The types of which other vendors announce more than is kept here: typedefs, `@nested`,
-    /// `@autoid(HASH)`. That changes their type hash, and nothing else.
+    /// The types whose IDL says more than is kept here: typedefs, `@nested`, `@autoid(HASH)`. Other
+    /// vendors announce them with another type hash; their samples are the same.
     pub inexact: BTreeSet<String>,
 }
 

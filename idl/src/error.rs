@@ -57,10 +57,10 @@ impl IdlError {
     /// Combines the diagnostics of two errors. An error of another kind takes precedence.
     pub(crate) fn and(self, other: Self) -> Self {
         match (self, other) {
-            (Self::Source(Diagnostics(mut all)), Self::Source(Diagnostics(more))) => {
-                all.extend(more);
-                all.truncate(Diagnostics::MAX);
-                Self::Source(Diagnostics(all))
+            (Self::Source(Diagnostics(mut combined)), Self::Source(Diagnostics(more))) => {
+                combined.extend(more);
+                combined.truncate(Diagnostics::MAX);
+                Self::Source(Diagnostics(combined))
             }
             (Self::Source(_), other) => other,
             (error, _) => error,
@@ -80,11 +80,11 @@ impl Diagnostics {
 /// One error: its position, message and remedy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Diagnostic {
-    /// As given to the parser.
+    /// The path as it was given to the parser.
     pub file: String,
-    /// From 1.
+    /// Lines count from 1.
     pub line: usize,
-    /// From 1, in characters.
+    /// Columns count characters, from 1.
     pub column: usize,
     /// Characters to underline, at least 1.
     pub length: usize,
@@ -101,13 +101,16 @@ impl fmt::Display for Diagnostic {
         let Self { file, line, column, .. } = self;
         let number = line.to_string();
         let margin = " ".repeat(number.len());
+
         writeln!(f, "error: {}", self.message)?;
         writeln!(f, "{margin}--> {file}:{line}:{column}")?;
         writeln!(f, "{margin} |")?;
+
+        // A tab must take one column, or the carets would not line up.
         let text = self.source_line.replace('\t', " ");
         writeln!(f, "{number} | {}", text.trim_end())?;
-        let before = " ".repeat(column - 1);
-        write!(f, "{margin} | {before}{}", "^".repeat(self.length.max(1)))?;
+        let caret_indent = " ".repeat(column - 1);
+        write!(f, "{margin} | {caret_indent}{}", "^".repeat(self.length.max(1)))?;
         if let Some(help) = &self.help {
             write!(f, "\n{margin} = help: {help}")?;
         }

@@ -1,4 +1,7 @@
-//! Estimates the maximum sample size of a type.
+//! Estimates how large the samples of a type usually get at most.
+//!
+//! The estimate is generous with padding and headers. It gives up, with `None`, on strings and
+//! sequences that have no small bound, except for strings in keys, which are taken to be names.
 
 use std::collections::HashMap;
 
@@ -10,6 +13,12 @@ const KEY_STRING_BYTES: usize = 256;
 
 /// Bounded members up to this size count in full. A larger bound is a limit, not a typical size.
 const MAX_BOUNDED_BYTES: usize = 4 << 10;
+
+/// The length that precedes a string or sequence.
+const LENGTH_BYTES: usize = 4;
+
+/// The allowance for the padding or the parameter header before a value.
+const OVERHEAD_BYTES: usize = 8;
 
 impl TypeDescriptor {
     /// The maximum size of a sample, as long as its keys are short. `None` if it depends on strings
@@ -26,89 +35,99 @@ impl TypeDescriptor {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn usual_size(&self) -> Option<usize> {
-        let wide = if Dialect::of(&self.name) == Dialect::Ros2 { 4 } else { 2 };
-        Sizes { ty: self, wide, known: HashMap::new() }.of_named(&self.name)
+        let wide_char_bytes = if Dialect::of(&self.name) == Dialect::Ros2 { 4 } else { 2 };
+        SizeEstimator { ty: self, wide_char_bytes, known: HashMap::new() }.named_size(&self.name)
     }
 }
 
 /// Memoises the size of each definition.
-struct Sizes<'ty> {
+struct SizeEstimator<'ty> {
     ty: &'ty TypeDescriptor,
     /// Bytes of a wide character.
-    wide: usize,
-    /// `None` also while it is being computed: a recursive type has no size.
+    wide_char_bytes: usize,
+    /// An entry is `None` while it is being computed, so a recursive type gets no size.
     known: HashMap<&'ty str, Option<usize>>,
 }
 
-impl<'ty> Sizes<'ty> {
-    fn of_named(&mut self, name: &str) -> Option<usize> {
+impl<'ty> SizeEstimator<'ty> {
+    fn named_size(&mut self, name: &str) -> Option<usize> {
         if let Some(known) = self.known.get(name) {
             return *known;
         }
         let (name, definition) = self.ty.types.get_key_value(name)?;
         self.known.insert(name, None);
-        let size = self.of_definition(definition);
+        let size = self.definition_size(definition);
         self.known.insert(name, size);
         size
     }
 
-    fn of_definition(&mut self, definition: &'ty Definition) -> Option<usize> {
+    fn definition_size(&mut self, definition: &'ty Definition) -> Option<usize> {
         match definition {
             Definition::Struct { base, members, .. } => {
-                let base = base.as_ref().map_or(Some(0), |base| self.of_named(base))?;
-                members
-                    .iter()
-                    .try_fold(base, |sum, member| sum.checked_add(self.of_member(member)?))
+                let mut size = match base {
+                    Some(base) => self.named_size(base)?,
+                    None => 0,
+                };
+                for member in members {
+                    size = size.checked_add(self.member_size(member)?)?;
+                }
+                Some(size)
             }
             Definition::Union { discriminator, cases, .. } => {
-                let largest = cases.iter().try_fold(0, |largest: usize, case| {
-                    Some(largest.max(self.of_member(&case.member)?))
-                })?;
-                largest.checked_add(self.of(discriminator, false)?)
+                let mut largest = 0usize;
+                for case in cases {
+                    largest = largest.max(self.member_size(&case.member)?);
+                }
+                largest.checked_add(self.value_size(discriminator, false)?)
             }
-            Definition::Enum { .. } => Some(4),
-            Definition::Bitmask { .. } => Some(8),
+            Definition::Enum { .. } => Some(size_of::<i32>()),
+            Definition::Bitmask { .. } => Some(size_of::<u64>()),
         }
     }
 
-    fn of_member(&mut self, member: &'ty Member) -> Option<usize> {
-        self.of(&member.ty, member.key)
+    fn member_size(&mut self, member: &'ty Member) -> Option<usize> {
+        self.value_size(&member.ty, member.key)
     }
 
-    /// Including the padding before it, or a parameter's header, if there is one.
-    fn of(&mut self, ty: &'ty TypeRef, key: bool) -> Option<usize> {
-        let own = match ty {
+    /// The size of a value, with its overhead.
+    fn value_size(&mut self, ty: &'ty TypeRef, is_key: bool) -> Option<usize> {
+        let size = match ty {
             TypeRef::Primitive(primitive) => Some(primitive.size()),
-            TypeRef::String { bound } => text(*bound, 1, key),
-            TypeRef::WString { bound } => text(*bound, self.wide, key),
+            TypeRef::String { bound } => string_size(*bound, 1, is_key),
+            TypeRef::WString { bound } => string_size(*bound, self.wide_char_bytes, is_key),
             TypeRef::Sequence { element, bound } => {
-                let all = self.of_all(element, (*bound)? as usize)?;
-                Some(4 + all).filter(|_| all <= MAX_BOUNDED_BYTES)
+                let elements = self.elements_size(element, (*bound)? as usize)?;
+                if elements > MAX_BOUNDED_BYTES {
+                    return None;
+                }
+                Some(LENGTH_BYTES + elements)
             }
             TypeRef::Array { element, dims } => {
-                let count = dims.iter().try_fold(1usize, |n, dim| n.checked_mul(*dim as usize))?;
-                self.of_all(element, count)
+                let count =
+                    dims.iter().try_fold(1usize, |count, dim| count.checked_mul(*dim as usize))?;
+                self.elements_size(element, count)
             }
-            TypeRef::Named(name) => self.of_named(name),
+            TypeRef::Named(name) => self.named_size(name),
         };
-        own?.checked_add(8)
+        size?.checked_add(OVERHEAD_BYTES)
     }
 
-    fn of_all(&mut self, element: &'ty TypeRef, count: usize) -> Option<usize> {
-        match element {
+    fn elements_size(&mut self, element: &'ty TypeRef, count: usize) -> Option<usize> {
+        let element_size = match element {
+            // Primitives follow each other without padding.
             TypeRef::Primitive(primitive) => primitive.size(),
-            element => self.of(element, false)?,
-        }
-        .checked_mul(count)
+            element => self.value_size(element, false)?,
+        };
+        element_size.checked_mul(count)
     }
 }
 
-fn text(bound: Option<u32>, width: usize, key: bool) -> Option<usize> {
-    let max_bytes = bound.map_or(usize::MAX, |bound| (bound as usize).saturating_mul(width));
+fn string_size(bound: Option<u32>, char_bytes: usize, is_key: bool) -> Option<usize> {
+    let max_bytes = bound.map_or(usize::MAX, |bound| (bound as usize).saturating_mul(char_bytes));
     if max_bytes <= MAX_BOUNDED_BYTES {
-        return Some(4 + max_bytes);
+        return Some(LENGTH_BYTES + max_bytes);
     }
-    key.then_some(4 + KEY_STRING_BYTES * width)
+    is_key.then_some(LENGTH_BYTES + KEY_STRING_BYTES * char_bytes)
 }
 
 #[cfg(test)]

@@ -33,6 +33,9 @@ const MINUS: u8 = 0xd;
 /// A decimal of up to this many digits survives being a double.
 const MAX_FLOAT_DIGITS: usize = f64::DIGITS as usize;
 
+/// An error quotes no more than this of a text that is no number.
+const MAX_QUOTED_CHARS: usize = 48;
+
 /// The type `fixed<digits, scale>`. It is displayed as descriptors name it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct FixedType {
@@ -86,14 +89,15 @@ impl FixedType {
 
     /// The values of this type, for error messages.
     pub(crate) fn expected(self) -> String {
-        let (whole, scale) = (self.digits - self.scale, self.scale);
+        let scale = self.scale;
+        let whole = self.digits - scale;
         format!("a `{self}`, with at most {whole} digits before the point and {scale} after it")
     }
 
     /// The value that a text stands for.
     pub(crate) fn parse(self, text: &str) -> Result<Decimal, CdrError> {
         Decimal::parse(text).and_then(|number| self.fit(number)).ok_or_else(|| {
-            let found = text.chars().take(48).collect();
+            let found = text.chars().take(MAX_QUOTED_CHARS).collect();
             CdrError::of_value(CdrErrorKind::Mismatch { expected: self.expected(), found })
         })
     }
@@ -102,7 +106,8 @@ impl FixedType {
     /// refused.
     pub(crate) fn of_float(self, number: f64) -> Result<Decimal, CdrError> {
         let text = number.to_string();
-        if text.replace(['-', '.'], "").trim_matches('0').len() > MAX_FLOAT_DIGITS {
+        let significant_digits = text.replace(['-', '.'], "").trim_matches('0').len();
+        if significant_digits > MAX_FLOAT_DIGITS {
             let expected =
                 format!("a string for a `{self}` of more than {MAX_FLOAT_DIGITS} digits");
             let found = format!("the float {number:?}");
@@ -114,16 +119,25 @@ impl FixedType {
     /// The number in [`size`](Self::size) octets. `None` if they are no packed decimal of this
     /// type.
     pub fn unpack(self, octets: &[u8]) -> Option<Decimal> {
-        let (last, first) = octets.split_last().filter(|_| octets.len() == self.size())?;
-        let mut digits = first.iter().flat_map(|octet| [octet >> 4, octet & 15]).chain([last >> 4]);
-        let append = |units: i128, digit: u8| (digit < 10).then(|| units * 10 + i128::from(digit));
-        let units = digits.try_fold(0, append)?;
-        let units = match last & 15 {
-            PLUS => units,
-            MINUS => -units,
+        if octets.len() != self.size() {
+            return None;
+        }
+        let (last, leading) = octets.split_last()?;
+
+        let mut magnitude = 0;
+        for octet in leading {
+            magnitude = append_digit(magnitude, octet >> 4)?;
+            magnitude = append_digit(magnitude, octet & 0xf)?;
+        }
+        magnitude = append_digit(magnitude, last >> 4)?;
+
+        let units = match last & 0xf {
+            PLUS => magnitude,
+            MINUS => -magnitude,
             _ => return None,
         };
-        Some(Decimal { units, scale: self.scale }).filter(|number| number.fits(self.digits))
+        let number = Decimal { units, scale: self.scale };
+        number.fits(self.digits).then_some(number)
     }
 
     pub(crate) fn read(self, reader: &mut Reader<'_>) -> Result<Decimal, CdrError> {
@@ -136,26 +150,33 @@ impl FixedType {
         })
     }
 
-    /// Writes the units of a number that fits.
+    /// Writes a number that fits. Its `units` are its digits as an integer, without the point.
     pub(crate) fn write(self, units: i128, writer: &mut Writer<'_>) {
         let mut octets = [0; Self::MAX_DIGITS as usize / 2 + 1];
         let octets = &mut octets[..self.size()];
         let mut rest = units.unsigned_abs();
-        let mut digit = || {
-            let last = (rest % 10) as u8;
-            rest /= 10;
-            last
-        };
-        for (at, octet) in octets.iter_mut().rev().enumerate() {
-            let low = match at {
-                0 if units < 0 => MINUS,
-                0 => PLUS,
-                _ => digit(),
-            };
-            *octet = digit() << 4 | low;
+        let sign = if units < 0 { MINUS } else { PLUS };
+        for (index_from_end, octet) in octets.iter_mut().rev().enumerate() {
+            let low = if index_from_end == 0 { sign } else { pop_digit(&mut rest) };
+            let high = pop_digit(&mut rest);
+            *octet = high << 4 | low;
         }
         writer.array_u8(octets);
     }
+}
+
+/// `None` for a half-octet that is no decimal digit.
+#[inline]
+fn append_digit(number: i128, digit: u8) -> Option<i128> {
+    (digit < 10).then(|| number * 10 + i128::from(digit))
+}
+
+/// Removes a number's last decimal digit, and returns it.
+#[inline]
+fn pop_digit(number: &mut u128) -> u8 {
+    let digit = (*number % 10) as u8;
+    *number /= 10;
+    digit
 }
 
 impl fmt::Display for FixedType {

@@ -22,11 +22,11 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! # Types without an extensibility annotation
+//! # Extensibility
 //!
-//! are `@final`. DDS-XTypes says appendable, but Cyclone DDS (whose `idlc` warns about it), ROS 2
-//! and most deployed IDL say final, and a wrong guess makes every sample unreadable. Annotate types
-//! that shall grow with `@appendable` or `@mutable`.
+//! Types without an annotation are `@final`. DDS-XTypes says appendable, but Cyclone DDS (whose
+//! `idlc` warns about it), ROS 2 and most deployed IDL say final, and a wrong guess makes every
+//! sample unreadable. Annotate types that shall grow with `@appendable` or `@mutable`.
 //!
 //! # Not supported
 //!
@@ -59,9 +59,9 @@ pub use tidewire_text::suggest::nearest;
 pub use typed::{CdrType, Fixed, PlainCdr, TypeSupport};
 pub use value::Value;
 
-/// For generated code.
+/// Generated code uses this path, so that its crate needs no such dependency.
 #[doc(hidden)]
 pub use serde;
-/// For generated code.
+/// Generated code uses this path, so that its crate needs no such dependency.
 #[doc(hidden)]
 pub use serde_json;

@@ -42,7 +42,7 @@ impl Guid {
     /// file.
     pub const IMPORTED: u8 = 0xff;
 
-    /// Whether it is such a writer.
+    /// Whether this writer stands for a channel of an imported file; see [`Self::IMPORTED`].
     pub fn is_imported(&self) -> bool {
         self.0[12] == Self::IMPORTED
     }

@@ -50,6 +50,10 @@ mod fixed;
 
 pub use fixed::Fixed;
 
+/// Elements may be much larger in memory than on the wire, so a longer collection grows only as
+/// they are read.
+const MAX_RESERVED_ELEMENTS: usize = 64;
+
 /// A type with a CDR form. Implemented by generated code.
 pub trait CdrType: Sized {
     /// Fewest bytes a value takes on the wire.
@@ -92,13 +96,14 @@ pub trait TypeSupport: CdrType + Send + Sync + 'static {
     const TYPE_NAME: &'static str;
     /// Whether it has a key.
     const KEYED: bool;
-    /// Decides the encapsulation.
+    /// How the type may evolve, which decides its encapsulation header.
     const EXTENSIBILITY: Extensibility = Extensibility::Final;
     /// Whether the key never exceeds 16 bytes, under XCDR1 and XCDR2.
     const KEY_FITS: [bool; 2] = [false, false];
-    /// What other vendors write differently.
+    /// The parts of the type that vendors encode differently. If it has any, decoding tries their
+    /// dialects in turn.
     const VARIES: Varies = Varies { wide: false, enums: false, call: false };
-    /// How it is written where vendors differ.
+    /// The dialect in which the type is written, and which is tried first when reading.
     const DIALECT: Dialect = Dialect::of(Self::TYPE_NAME);
 
     /// The run-time description; made once.
@@ -198,7 +203,8 @@ pub fn plain_boxed<T: PlainCdr>() -> Box<T> {
     unsafe { Box::<T>::new_zeroed().assume_init() }
 }
 
-/// Reads a sequence of other than numbers.
+/// Reads a sequence element by element, for generated code. Each takes at least `min_size` bytes.
+/// `delimited` says whether XCDR2 puts the length in bytes before such a sequence.
 #[inline]
 pub fn read_seq<'a, T>(
     reader: &mut Reader<'a>,
@@ -209,8 +215,7 @@ pub fn read_seq<'a, T>(
 ) -> Result<Vec<T>, CdrError> {
     let open = if delimited { Some(reader.begin_collection()?) } else { None };
     let count = reader.count(min_size, bound)?;
-    // Elements may be much larger in memory than on the wire: grow as they come.
-    let mut out = Vec::with_capacity(count.min(64));
+    let mut out = Vec::with_capacity(count.min(MAX_RESERVED_ELEMENTS));
     for i in 0..count {
         out.push(element(reader).within_index(i)?);
     }
@@ -220,7 +225,7 @@ pub fn read_seq<'a, T>(
     Ok(out)
 }
 
-/// Reads an array of other than numbers.
+/// Reads an array element by element, for generated code. `delimited` is as in [`read_seq`].
 #[inline]
 pub fn read_array<'a, T, const N: usize>(
     reader: &mut Reader<'a>,
@@ -228,13 +233,15 @@ pub fn read_array<'a, T, const N: usize>(
     mut element: impl FnMut(&mut Reader<'a>) -> Result<T, CdrError>,
 ) -> Result<[T; N], CdrError> {
     let open = if delimited { Some(reader.begin_collection()?) } else { None };
-    let mut out = Vec::with_capacity(N.min(64));
+    let mut out = Vec::with_capacity(N.min(MAX_RESERVED_ELEMENTS));
     for i in 0..N {
         out.push(element(reader).within_index(i)?);
     }
     if let Some(open) = open {
         reader.end_collection(open)?;
     }
+
+    // Exactly `N` elements were read, so the conversion cannot fail.
     let left = reader.remaining();
     out.try_into().map_err(|_| reader.error(CdrErrorKind::Count { count: N, left }))
 }
@@ -261,7 +268,7 @@ pub fn check_bound(length: usize, bound: usize) -> Result<(), CdrError> {
     Err(CdrError::of_value(CdrErrorKind::Bound { length, bound }))
 }
 
-/// The description generated code carries as JSON.
+/// Parses the descriptor that generated code carries as JSON.
 #[doc(hidden)]
 pub fn descriptor_of(json: &str) -> TypeHandle {
     let descriptor = serde_json::from_str(json).expect("the generator wrote it from a descriptor");

@@ -1,16 +1,18 @@
-//! Loads files and folders of types, some of which may be invalid.
+//! Loads a file or a folder of types into the registry. An invalid file is reported as *unusable*,
+//! and does not stop the others.
+//!
+//! ROS 2's interface files go first, and are all parsed before any is added, because they refer to
+//! each other in any order. IDL files follow, and can use their types.
 
 use std::collections::{BTreeSet, HashSet};
 use std::path::{Path, PathBuf};
 
 use super::TypeRegistry;
-use crate::cdr::Codec;
-use crate::error::{Diagnostic, Diagnostics, IdlError};
+use super::files::TypeFiles;
+use super::unusable::drop_repeated_errors;
+use crate::error::IdlError;
 use crate::parse::ros::{self, InterfaceFile, Packages};
-use crate::parse::{self, read};
-
-/// Directories nested deeper than this are not searched for types.
-const MAX_DIR_DEPTH: usize = 32;
+use crate::parse::{self, Parsed, read};
 
 /// The result of loading files.
 #[derive(Debug, Default)]
@@ -22,12 +24,19 @@ pub struct Loaded {
     pub unusable: Vec<IdlError>,
 }
 
-/// A file that was read.
-struct Read {
-    file: PathBuf,
-    names: Vec<String>,
-    /// Its derived types, which may refer to types that few installations have.
-    derived: BTreeSet<String>,
+/// A file whose definitions were added.
+pub(super) struct AddedFile {
+    pub path: PathBuf,
+    pub type_names: Vec<String>,
+    /// The types that ROS 2 derives from a service or action. They may refer to types that few
+    /// installations have.
+    pub derived: BTreeSet<String>,
+}
+
+/// What became of the files so far.
+struct LoadProgress {
+    added: Vec<AddedFile>,
+    unusable: Vec<IdlError>,
 }
 
 impl TypeRegistry {
@@ -55,219 +64,151 @@ impl TypeRegistry {
     /// A path that cannot be read.
     pub fn load(&mut self, path: impl AsRef<Path>) -> Result<Loaded, IdlError> {
         let path = path.as_ref();
-        let mut files = Files::default();
-        let about = std::fs::metadata(path);
-        let is_dir =
-            about.map_err(|source| IdlError::Read { path: path.to_owned(), source })?.is_dir();
-        let top = if is_dir {
-            files.collect(path, 0)?;
-            files.found.sort();
-            if !self.include_dirs.iter().any(|dir| dir == path) {
-                self.include_dirs.push(path.to_owned());
-            }
-            path
-        } else {
-            files.found.push(path.to_owned());
-            path.parent().unwrap_or(path)
-        };
-        let Files { found, mut unusable, .. } = files;
-        let (own, idl): (Vec<_>, Vec<_>) =
-            found.into_iter().partition(|file| ros::is_interface_file(file));
-        let mut read = self.ros_files(own, &mut Packages::below(top), !is_dir, &mut unusable);
-        self.idl_files(idl, &mut read, &mut unusable);
-        // Messages may use types of packages that have IDL only.
-        let known: BTreeSet<String> = self.types.keys().cloned().collect();
-        for name in read.iter().flat_map(|read| &read.names) {
-            if let Some(definition) = self.types.get_mut(name) {
-                parse::resolve_ros_names(definition, false, &|name| known.contains(name));
-            }
+        let metadata = std::fs::metadata(path)
+            .map_err(|source| IdlError::Read { path: path.to_owned(), source })?;
+        let is_dir = metadata.is_dir();
+        let files = if is_dir { TypeFiles::below(path)? } else { TypeFiles::single(path) };
+        if is_dir && !self.include_dirs.iter().any(|dir| dir == path) {
+            self.include_dirs.push(path.to_owned());
         }
-        self.complete();
-        unusable.extend(read.iter().filter_map(|read| self.broken(read)));
-        // Report an error in an included file only once.
-        let mut reported = HashSet::new();
-        unusable.retain(|error| {
-            let diagnostics = error.diagnostics();
-            let mut unreported = diagnostics.iter().filter(|diagnostic| {
-                let file = Path::new(&diagnostic.file);
-                let file = file.canonicalize().unwrap_or_else(|_| file.to_owned());
-                reported.insert((file, diagnostic.line, diagnostic.column))
-            });
-            diagnostics.is_empty() || unreported.by_ref().count() > 0
-        });
-        let names = read.into_iter().flat_map(|read| read.names);
+
+        let mut progress = LoadProgress { added: Vec::new(), unusable: files.unusable };
+        let (ros_files, idl_files): (Vec<_>, Vec<_>) =
+            files.found.into_iter().partition(|file| ros::is_interface_file(file));
+        let top = if is_dir { path } else { path.parent().unwrap_or(path) };
+        let parsed = self.parse_ros_files(ros_files, top, !is_dir, &mut progress);
+        self.add_ros_files(parsed, &mut progress);
+        self.add_idl_files(idl_files, &mut progress);
+
+        let LoadProgress { added, mut unusable } = progress;
+        self.link_messages_to_idl(&added);
+        self.build_handles();
+        for file in &added {
+            unusable.extend(self.reject_unusable_types(file));
+        }
+        drop_repeated_errors(&mut unusable);
+
+        let names = added.into_iter().flat_map(|file| file.type_names);
         let types: BTreeSet<String> = names.filter(|name| self.is_topic(name)).collect();
         Ok(Loaded { types: types.into_iter().collect(), unusable })
     }
 
-    /// Reads `.msg`, `.srv` and `.action` files, and those `beside` them that they need.
-    fn ros_files(
-        &mut self,
+    /// Parses `.msg`, `.srv` and `.action` files below `top`. `with_neighbours` adds the files of
+    /// the same package that they need.
+    fn parse_ros_files(
+        &self,
         mut files: Vec<PathBuf>,
-        packages: &mut Packages,
-        beside: bool,
-        unusable: &mut Vec<IdlError>,
-    ) -> Vec<Read> {
-        let mut parsed = Vec::new();
-        let mut names: HashSet<String> = HashSet::new();
+        top: &Path,
+        with_neighbours: bool,
+        progress: &mut LoadProgress,
+    ) -> Vec<(PathBuf, Parsed)> {
+        let mut packages = Packages::below(top);
+        let mut parsed_files = Vec::new();
+        // The list grows while it is worked through.
         let mut next = 0;
         while let Some(file) = files.get(next).cloned() {
             next += 1;
-            let place = packages.interface_file(&file);
-            match read(&file).and_then(|text| ros::parse(&file, &place, text)) {
-                Ok(new) => {
-                    let parts = new.types.values().flat_map(parse::referenced_types);
-                    for part in parts.filter(|part| beside && !self.types.contains_key(*part)) {
-                        let other = neighbour(&file, &place, part).filter(|p| !files.contains(p));
-                        files.extend(other);
+            let interface = packages.interface_file(&file);
+            match read(&file).and_then(|text| ros::parse(&file, &interface, text)) {
+                Ok(parsed) => {
+                    if with_neighbours {
+                        self.queue_neighbours(&file, &interface, &parsed, &mut files);
                     }
-                    names.extend(new.types.keys().cloned());
-                    parsed.push((file, new));
+                    parsed_files.push((file, parsed));
                 }
-                Err(error) => unusable.push(error),
+                Err(error) => progress.unusable.push(error),
             }
         }
-        let mut out = Vec::with_capacity(parsed.len());
-        for (file, mut new) in parsed {
-            new.resolve_ros_names(&|name| names.contains(name) || self.types.contains_key(name));
-            let (names, derived) = (new.types.keys().cloned().collect(), new.derived.clone());
-            match self.merge(new, &file) {
-                Ok(()) => out.push(Read { file, names, derived }),
-                Err(error) => unusable.push(error),
-            }
-        }
-        out
+        parsed_files
     }
 
-    /// Reads IDL, but not what rosidl made of a file that was read, nor what another file included.
-    fn idl_files(
-        &mut self,
-        files: Vec<PathBuf>,
-        read: &mut Vec<Read>,
-        unusable: &mut Vec<IdlError>,
+    fn queue_neighbours(
+        &self,
+        file: &Path,
+        interface: &InterfaceFile,
+        parsed: &Parsed,
+        queue: &mut Vec<PathBuf>,
     ) {
-        let made: HashSet<PathBuf> =
-            read.iter().map(|read| read.file.with_extension("idl")).collect();
-        let mut included: HashSet<PathBuf> = HashSet::new();
-        for file in files.into_iter().filter(|file| !made.contains(file)) {
-            if !included.is_empty()
-                && file.canonicalize().is_ok_and(|file| included.contains(&file))
+        for name in parsed.types.values().flat_map(parse::referenced_types) {
+            if !self.types.contains_key(name)
+                && let Some(path) = neighbour(file, interface, name)
+                && !queue.contains(&path)
             {
-                continue;
-            }
-            let place = InterfaceFile::of(&file);
-            let parsed = parse::read(&file).and_then(|text| self.parse(&file, &place, text));
-            let merged = parsed.and_then(|parsed| {
-                let names = parsed.types.keys().cloned().collect();
-                let more: Vec<PathBuf> = parsed.files.iter().skip(1).cloned().collect();
-                self.merge(parsed, &file).map(|()| (names, more))
-            });
-            match merged {
-                Ok((names, more)) => {
-                    included.extend(more);
-                    read.push(Read { file, names, derived: BTreeSet::new() });
-                }
-                Err(error) => unusable.push(error),
+                queue.push(path);
             }
         }
     }
 
-    /// Why the types of a syntactically valid file cannot be used.
-    fn broken(&mut self, read: &Read) -> Option<IdlError> {
-        let file = &read.file;
-        let mut problems: Vec<(String, String, Option<String>)> = Vec::new();
-        for name in read.names.iter().filter(|name| !read.derived.contains(*name)) {
-            // Detects recursive types; for IDL the parser reports them.
-            let handle = self.handles.get(name).filter(|_| ros::is_interface_file(file));
-            if let Some(error) = handle.and_then(|handle| Codec::new(handle).err()) {
-                problems.push((name.clone(), error.to_string(), None));
-                self.types.remove(name);
-                self.handles.remove(name);
+    fn add_ros_files(&mut self, files: Vec<(PathBuf, Parsed)>, progress: &mut LoadProgress) {
+        let new_names: HashSet<String> =
+            files.iter().flat_map(|(_, parsed)| parsed.types.keys().cloned()).collect();
+        for (path, mut parsed) in files {
+            parsed.resolve_ros_names(&|name| {
+                new_names.contains(name) || self.types.contains_key(name)
+            });
+            match self.add_parsed(path, parsed) {
+                Ok(file) => progress.added.push(file),
+                Err(error) => progress.unusable.push(error),
             }
-            if !self.incomplete.contains(name) {
+        }
+    }
+
+    /// Adds IDL files, except those that rosidl generated from a file that was added, and those
+    /// that another file has included.
+    fn add_idl_files(&mut self, files: Vec<PathBuf>, progress: &mut LoadProgress) {
+        let generated: HashSet<PathBuf> =
+            progress.added.iter().map(|file| file.path.with_extension("idl")).collect();
+        let mut included = HashSet::new();
+        for path in files.into_iter().filter(|path| !generated.contains(path)) {
+            let was_included = !included.is_empty()
+                && path.canonicalize().is_ok_and(|canonical| included.contains(&canonical));
+            if was_included {
                 continue;
             }
-            for part in self.types.get(name).map_or(Vec::new(), parse::referenced_types) {
-                let short = ros::display_name(part);
-                if !self.types.contains_key(part) {
-                    let help = match short.split('/').collect::<Vec<_>>().as_slice() {
-                        [package, name] => Some(format!("add `{package}/msg/{name}.msg`")),
-                        _ => None,
-                    };
-                    problems.push((short.clone(), format!("message `{short}` is not here"), help));
-                } else if self.incomplete.contains(part) {
-                    let message = format!("message `{short}` cannot be used, as it lacks others");
-                    problems.push((short, message, None));
-                }
+            match self.add_idl_file(path, &mut included) {
+                Ok(file) => progress.added.push(file),
+                Err(error) => progress.unusable.push(error),
             }
         }
-        if problems.is_empty() {
-            return None;
-        }
-        // The parts of a service or an action may lack the same.
-        let mut reported = HashSet::new();
-        problems.retain(|(_, message, _)| reported.insert(message.clone()));
-        let text = parse::read(file).map_or(String::new(), |text| text.text.into_owned());
-        let place = |(word, message, help): (String, String, Option<String>)| {
-            let word = word.rsplit(['/', ':']).next().unwrap_or_default();
-            let code = |line: &str| line.split('#').next().is_some_and(|code| code.contains(word));
-            let found = text.lines().enumerate().find(|(_, line)| code(line));
-            let (line, source_line) = found.unwrap_or((0, text.lines().next().unwrap_or_default()));
-            Diagnostic {
-                file: file.display().to_string(),
-                line: line + 1,
-                column: 1,
-                length: source_line
-                    .split_whitespace()
-                    .next()
-                    .map_or(1, |word| word.chars().count()),
-                message,
-                source_line: source_line.to_owned(),
-                help,
+    }
+
+    /// On success, the canonical paths of the file's includes are added to `included`.
+    fn add_idl_file(
+        &mut self,
+        path: PathBuf,
+        included: &mut HashSet<PathBuf>,
+    ) -> Result<AddedFile, IdlError> {
+        let parsed = self.parse(&path, &InterfaceFile::of(&path), read(&path)?)?;
+        // The first entry is the file itself.
+        let includes: Vec<PathBuf> = parsed.files.iter().skip(1).cloned().collect();
+        let file = self.add_parsed(path, parsed)?;
+        included.extend(includes);
+        Ok(file)
+    }
+
+    fn add_parsed(&mut self, path: PathBuf, parsed: Parsed) -> Result<AddedFile, IdlError> {
+        let type_names = parsed.types.keys().cloned().collect();
+        let derived = parsed.derived.clone();
+        self.merge(parsed, &path)?;
+        Ok(AddedFile { path, type_names, derived })
+    }
+
+    /// Messages may use types of packages that have IDL only, which were added after them.
+    fn link_messages_to_idl(&mut self, added: &[AddedFile]) {
+        let known: BTreeSet<String> = self.types.keys().cloned().collect();
+        for name in added.iter().flat_map(|file| &file.type_names) {
+            if let Some(definition) = self.types.get_mut(name) {
+                parse::resolve_ros_names(definition, false, &|name| known.contains(name));
             }
-        };
-        let problems = problems.into_iter().take(Diagnostics::MAX).map(place).collect();
-        Some(IdlError::Source(Diagnostics(problems)))
+        }
     }
 }
 
 /// The file of the same package that defines a message, if there is one.
-fn neighbour(file: &Path, place: &InterfaceFile, name: &str) -> Option<PathBuf> {
+fn neighbour(file: &Path, interface: &InterfaceFile, name: &str) -> Option<PathBuf> {
     let name = ros::display_name(name);
-    let name = name.strip_prefix(&place.package)?.strip_prefix('/')?;
+    let name = name.strip_prefix(&interface.package)?.strip_prefix('/')?;
     let beside = file.with_file_name(format!("{name}.msg"));
-    let folder = ros::package_dir(file)?.join("msg").join(format!("{name}.msg"));
-    [beside, folder].into_iter().find(|path| path.is_file())
-}
-
-/// The type files of a folder.
-#[derive(Default)]
-struct Files {
-    found: Vec<PathBuf>,
-    /// Visited folders, since links may form cycles.
-    seen: HashSet<PathBuf>,
-    unusable: Vec<IdlError>,
-}
-
-impl Files {
-    fn collect(&mut self, dir: &Path, depth: usize) -> Result<(), IdlError> {
-        let fail = |source| IdlError::Read { path: dir.to_owned(), source };
-        if depth > MAX_DIR_DEPTH || !self.seen.insert(dir.canonicalize().map_err(fail)?) {
-            return Ok(());
-        }
-        for entry in std::fs::read_dir(dir).map_err(fail)? {
-            let entry = entry.map_err(fail)?;
-            let (path, ty) = (entry.path(), entry.file_type().map_err(fail)?);
-            let is_type =
-                ros::is_interface_file(&path) || path.extension().is_some_and(|end| end == "idl");
-            if ty.is_dir() || (ty.is_symlink() && path.is_dir()) {
-                if let Err(error) = self.collect(&path, depth + 1) {
-                    self.unusable.push(error);
-                }
-            } else if is_type {
-                self.found.push(path);
-            }
-        }
-        Ok(())
-    }
+    let in_msg_folder = ros::package_dir(file)?.join("msg").join(format!("{name}.msg"));
+    [beside, in_msg_folder].into_iter().find(|path| path.is_file())
 }

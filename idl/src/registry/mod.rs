@@ -1,4 +1,7 @@
-//! Types by name, from IDL, from `.msg` files, from recordings.
+//! The registry: types by name, from IDL, from ROS 2's interface files and from recordings.
+//!
+//! Definitions may arrive in any order. A struct or union gets its *handle*, a descriptor with all
+//! that it refers to, as soon as all of that is there. Until then it is *incomplete*.
 //!
 //! ```
 //! use tidewire_idl::TypeRegistry;
@@ -18,7 +21,9 @@
 //! # Ok::<(), tidewire_idl::IdlError>(())
 //! ```
 
+mod files;
 mod load;
+mod unusable;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -36,14 +41,16 @@ use crate::parse::{self, ParseContext, Parsed, SourceText, read};
 #[derive(Clone, Debug, Default)]
 pub struct TypeRegistry {
     types: BTreeMap<String, Definition>,
+    /// The types that are only parts of others, and are not listed as topic types.
     nested: BTreeSet<String>,
+    /// The types that other vendors announce with another hash. Descriptors record them.
     inexact: BTreeSet<String>,
     /// Structs and unions without a handle: new, or they refer to something not here yet.
     incomplete: BTreeSet<String>,
     include_dirs: Vec<PathBuf>,
     handles: BTreeMap<String, TypeHandle>,
-    /// May be redefined.
-    shipped: BTreeSet<String>,
+    /// The types that a later definition replaces; see [`Self::may_be_replaced`].
+    replaceable: BTreeSet<String>,
     /// `#pragma keylist` chose their keys, which another file may not know.
     keyed_by_pragma: BTreeSet<String>,
     /// Typedefs of named types, and those types.
@@ -73,7 +80,7 @@ impl TypeRegistry {
         let path = Path::new(name);
         let parsed = self.parse(path, &InterfaceFile::of(path), text.into())?;
         self.merge(parsed, path)?;
-        self.complete();
+        self.build_handles();
         Ok(())
     }
 
@@ -81,13 +88,13 @@ impl TypeRegistry {
     /// file belongs to the package that the nearest `package.xml` upward names.
     ///
     /// # Errors
-    /// As [`Self::add_str`], and a file that cannot be read.
+    /// A file that cannot be read, is wrong, or defines a known type differently.
     pub fn add_file(&mut self, path: impl AsRef<Path>) -> Result<(), IdlError> {
         let path = path.as_ref();
-        let place = ros::Packages::below(path.parent().unwrap_or(path)).interface_file(path);
-        let parsed = self.parse(path, &place, read(path)?)?;
+        let interface = ros::Packages::below(path.parent().unwrap_or(path)).interface_file(path);
+        let parsed = self.parse(path, &interface, read(path)?)?;
         self.merge(parsed, path)?;
-        self.complete();
+        self.build_handles();
         Ok(())
     }
 
@@ -95,8 +102,8 @@ impl TypeRegistry {
     /// of them to be valid.
     ///
     /// # Errors
-    /// As [`Self::add_file`]; messages that refer to messages not found. The valid types were
-    /// added.
+    /// A file that [`Self::add_file`] refuses, or a message that refers to a missing one. The valid
+    /// types were added.
     pub fn add_dir(&mut self, dir: impl AsRef<Path>) -> Result<(), IdlError> {
         let loaded = self.load(dir)?;
         loaded.unusable.into_iter().reduce(IdlError::and).map_or(Ok(()), Err)
@@ -111,8 +118,8 @@ impl TypeRegistry {
         self.nested.remove(&handle.name);
         self.inexact.retain(|name| !handle.types.contains_key(name));
         self.inexact.extend(handle.inexact.iter().cloned());
-        self.renew();
-        self.complete();
+        self.drop_handles();
+        self.build_handles();
     }
 
     /// A struct or union by its DDS type name: `a::b::C`, `a/b/C`, or ROS's `a::msg::dds_::C_` by
@@ -126,8 +133,13 @@ impl TypeRegistry {
         if let Some(handle) = self.handles.get(&name) {
             return Some(handle.clone());
         }
-        let ros = ros::alternative_name(&name).and_then(|other| self.handles.get(&other));
-        ros.or_else(|| self.handles.get(self.aliases.get(&name)?)).cloned()
+        if let Some(ros_name) = ros::alternative_name(&name)
+            && let Some(handle) = self.handles.get(&ros_name)
+        {
+            return Some(handle.clone());
+        }
+        let aliased = self.aliases.get(&name)?;
+        self.handles.get(aliased).cloned()
     }
 
     /// The typedefs of structs, unions, enumerations and bitmasks, each with the name of its type.
@@ -142,10 +154,15 @@ impl TypeRegistry {
     }
 
     fn is_topic(&self, name: &str) -> bool {
-        // A ROS 2 type may be there twice, from its own file and from IDL made of that.
-        let twice =
-            || ros::idl_to_wire_name(name).is_some_and(|wire| self.handles.contains_key(&wire));
-        self.handles.contains_key(name) && !self.nested.contains(name) && !twice()
+        self.handles.contains_key(name)
+            && !self.nested.contains(name)
+            && !self.is_ros_duplicate(name)
+    }
+
+    /// A ROS 2 type may be there twice, from its own file and from IDL made of that. The one with
+    /// the name on the wire counts.
+    fn is_ros_duplicate(&self, name: &str) -> bool {
+        ros::idl_to_wire_name(name).is_some_and(|wire_name| self.handles.contains_key(&wire_name))
     }
 
     /// Lets later definitions replace the current ones instead of conflicting with them, so that a
@@ -162,71 +179,82 @@ impl TypeRegistry {
     /// # Ok::<(), tidewire_idl::IdlError>(())
     /// ```
     pub fn may_be_replaced(&mut self) {
-        self.shipped = self.types.keys().cloned().collect();
+        self.replaceable = self.types.keys().cloned().collect();
     }
 
     fn parse(
         &self,
         path: &Path,
-        place: &InterfaceFile,
+        interface: &InterfaceFile,
         text: SourceText<'_>,
     ) -> Result<Parsed, IdlError> {
         if !ros::is_interface_file(path) {
             let context = ParseContext { include_dirs: &self.include_dirs, known: &self.types };
             return parse::idl(path, text, &context);
         }
-        let mut parsed = ros::parse(path, place, text)?;
-        let own: BTreeSet<String> = parsed.types.keys().cloned().collect();
-        parsed.resolve_ros_names(&|name| own.contains(name) || self.types.contains_key(name));
+        let mut parsed = ros::parse(path, interface, text)?;
+        let new_names: BTreeSet<String> = parsed.types.keys().cloned().collect();
+        parsed.resolve_ros_names(&|name| new_names.contains(name) || self.types.contains_key(name));
         Ok(parsed)
     }
 
-    /// Takes new definitions in, or none of them; [`Self::complete`] makes them usable.
+    /// Takes all new definitions in, or none of them. [`Self::build_handles`] makes them usable.
     fn merge(&mut self, mut parsed: Parsed, file: &Path) -> Result<(), IdlError> {
-        let mut replaced = false;
-        for (name, definition) in &mut parsed.types {
-            let Some(known) = self.types.get(name).filter(|known| *known != definition) else {
-                continue;
-            };
-            let keyed_by_pragma =
-                parsed.keyed_by_pragma.contains(name) || self.keyed_by_pragma.contains(name);
-            match keyed_by_pragma.then(|| parse::merge_keys(known, definition)).flatten() {
-                Some(joined) => *definition = joined,
-                None if self.shipped.contains(name) => {}
-                None => {
-                    let file = file.display().to_string();
-                    return Err(IdlError::Conflict { name: name.clone(), file });
-                }
-            }
-            replaced = true;
-        }
+        // Only this step can fail, and it leaves the registry as it is.
+        let replaces_any = self.reconcile(&mut parsed, file)?;
+
         for (name, definition) in parsed.types {
-            // From now on it is the user's.
-            if self.shipped.remove(&name) && self.types.get(&name) != Some(&definition) {
+            // From now on the type is the user's, and another definition of it is a conflict.
+            let was_replaceable = self.replaceable.remove(&name);
+            if was_replaceable && self.types.get(&name) != Some(&definition) {
                 self.nested.remove(&name);
                 self.inexact.remove(&name);
             }
             self.incomplete.insert(name.clone());
             self.types.insert(name, definition);
         }
+
         self.nested.extend(parsed.nested);
         self.inexact.extend(parsed.inexact);
         self.keyed_by_pragma.extend(parsed.keyed_by_pragma);
         self.aliases.extend(parsed.aliases);
-        if replaced {
-            self.renew();
+        if replaces_any {
+            self.drop_handles();
         }
         Ok(())
     }
 
+    /// Checks the new definitions that differ from known ones, and returns whether there are any. A
+    /// difference is allowed in a replaceable type, and in keys from pragmas, which are merged.
+    fn reconcile(&self, parsed: &mut Parsed, file: &Path) -> Result<bool, IdlError> {
+        let mut replaces_any = false;
+        for (name, definition) in &mut parsed.types {
+            let Some(known) = self.types.get(name) else { continue };
+            if known == definition {
+                continue;
+            }
+
+            let keyed_by_pragma =
+                parsed.keyed_by_pragma.contains(name) || self.keyed_by_pragma.contains(name);
+            if keyed_by_pragma && let Some(merged) = parse::merge_keys(known, definition) {
+                *definition = merged;
+            } else if !self.replaceable.contains(name) {
+                let file = file.display().to_string();
+                return Err(IdlError::Conflict { name: name.clone(), file });
+            }
+            replaces_any = true;
+        }
+        Ok(replaces_any)
+    }
+
     /// Drops all handles: a redefined type may be part of any other.
-    fn renew(&mut self) {
+    fn drop_handles(&mut self) {
         self.handles.clear();
         self.incomplete = self.types.keys().cloned().collect();
     }
 
     /// Makes the handles of new types, and of old ones that become complete by them.
-    fn complete(&mut self) {
+    fn build_handles(&mut self) {
         for name in std::mem::take(&mut self.incomplete) {
             let definition = self.types.get(&name);
             if !matches!(definition, Some(Definition::Struct { .. } | Definition::Union { .. }))
@@ -234,11 +262,16 @@ impl TypeRegistry {
             {
                 continue;
             }
-            match parse::collect_descriptor(&name, &self.types, &BTreeMap::new(), &self.inexact) {
-                // A handle that did not change stays the same allocation.
-                Some(made) if self.handles.get(&name).is_some_and(|old| **old == made) => {}
-                Some(made) => drop(self.handles.insert(name, Arc::new(made))),
-                None => drop(self.incomplete.insert(name)),
+
+            let descriptor =
+                parse::collect_descriptor(&name, &self.types, &BTreeMap::new(), &self.inexact);
+            let Some(descriptor) = descriptor else {
+                self.incomplete.insert(name);
+                continue;
+            };
+            // A handle that did not change stays the same allocation.
+            if self.handles.get(&name).is_none_or(|old| **old != descriptor) {
+                self.handles.insert(name, Arc::new(descriptor));
             }
         }
     }

@@ -18,11 +18,12 @@ use serde::de::{Deserializer, Error as _, SeqAccess, Visitor};
 use serde::ser::{SerializeSeq, Serializer};
 use serde::{Deserialize, Serialize};
 
-/// An element of a large array: any type that serde supports, and arrays of it.
+/// An element of a large array. It may be a large array itself, which lacks serde's traits, so this
+/// trait takes their place.
 pub trait Element: Sized {
-    /// As [`Serialize::serialize`].
+    /// Stands in for [`Serialize::serialize`].
     fn save<S: Serializer>(&self, s: S) -> Result<S::Ok, S::Error>;
-    /// As [`Deserialize::deserialize`].
+    /// Stands in for [`Deserialize::deserialize`].
     fn load<'de, D: Deserializer<'de>>(d: D) -> Result<Self, D::Error>;
 }
 
@@ -64,19 +65,19 @@ impl<T: Element, const N: usize> Element for [T; N] {
     }
 }
 
-/// Serialises an element.
-struct Out<'a, T>(&'a T);
+/// Gives an [`Element`] the trait `Serialize`.
+struct SerializeElement<'a, T>(&'a T);
 
-impl<T: Element> Serialize for Out<'_, T> {
+impl<T: Element> Serialize for SerializeElement<'_, T> {
     fn serialize<S: Serializer>(&self, s: S) -> Result<S::Ok, S::Error> {
         self.0.save(s)
     }
 }
 
-/// Deserialises an element.
-struct In<T>(T);
+/// Gives an [`Element`] the trait `Deserialize`.
+struct DeserializeElement<T>(T);
 
-impl<'de, T: Element> Deserialize<'de> for In<T> {
+impl<'de, T: Element> Deserialize<'de> for DeserializeElement<T> {
     fn deserialize<D: Deserializer<'de>>(d: D) -> Result<Self, D::Error> {
         T::load(d).map(Self)
     }
@@ -85,14 +86,14 @@ impl<'de, T: Element> Deserialize<'de> for In<T> {
 /// For `#[serde(with = …)]`.
 ///
 /// # Errors
-/// Those of the serializer.
+/// The serializer fails.
 pub fn serialize<T: Element, S: Serializer, const N: usize>(
     array: &[T; N],
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
     let mut seq = serializer.serialize_seq(Some(N))?;
     for element in array {
-        seq.serialize_element(&Out(element))?;
+        seq.serialize_element(&SerializeElement(element))?;
     }
     seq.end()
 }
@@ -100,54 +101,66 @@ pub fn serialize<T: Element, S: Serializer, const N: usize>(
 /// For `#[serde(with = …)]`.
 ///
 /// # Errors
-/// Another number of elements, or those of the deserializer.
+/// The array has another length, or the deserializer fails.
 pub fn deserialize<'de, T: Element, D: Deserializer<'de>, const N: usize>(
     deserializer: D,
 ) -> Result<[T; N], D::Error> {
-    struct Elements<T, const N: usize>(PhantomData<T>);
-    impl<'de, T: Element, const N: usize> Visitor<'de> for Elements<T, N> {
-        type Value = [T; N];
+    deserializer.deserialize_seq(ArrayVisitor::<T, N>(PhantomData))
+}
 
-        fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-            write!(f, "an array of {N} elements")
-        }
+/// A longer array grows only as its elements arrive.
+const MAX_RESERVED_ELEMENTS: usize = 4096;
 
-        fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<[T; N], A::Error> {
-            let mut out = Vec::with_capacity(N.min(4096));
-            while out.len() <= N
-                && let Some(In(element)) = seq.next_element::<In<T>>()?
-            {
-                out.push(element);
-            }
-            let found = out.len();
-            out.try_into().map_err(|_| A::Error::invalid_length(found, &self))
-        }
+struct ArrayVisitor<T, const N: usize>(PhantomData<T>);
+
+impl<'de, T: Element, const N: usize> Visitor<'de> for ArrayVisitor<T, N> {
+    type Value = [T; N];
+
+    fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "an array of {N} elements")
     }
-    deserializer.deserialize_seq(Elements::<T, N>(PhantomData))
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<[T; N], A::Error> {
+        let mut out = Vec::with_capacity(N.min(MAX_RESERVED_ELEMENTS));
+
+        // One element too many is enough to know that the length is wrong.
+        while out.len() <= N
+            && let Some(DeserializeElement(element)) =
+                seq.next_element::<DeserializeElement<T>>()?
+        {
+            out.push(element);
+        }
+        let found = out.len();
+        out.try_into().map_err(|_| A::Error::invalid_length(found, &self))
+    }
 }
 
 /// For `#[serde(with = …)]` of an `Option` of an array.
 pub mod option {
-    use super::{Deserialize, Deserializer, Element, In, Out, Serialize, Serializer};
+    use super::{
+        Deserialize, DeserializeElement, Deserializer, Element, Serialize, SerializeElement,
+        Serializer,
+    };
 
-    /// As [`super::serialize`].
+    /// Serialises an optional array.
     ///
     /// # Errors
-    /// Those of the serializer.
+    /// The serializer fails.
     pub fn serialize<T: Element, S: Serializer>(
         value: &Option<T>,
         serializer: S,
     ) -> Result<S::Ok, S::Error> {
-        value.as_ref().map(Out).serialize(serializer)
+        value.as_ref().map(SerializeElement).serialize(serializer)
     }
 
-    /// As [`super::deserialize`].
+    /// Deserialises an optional array.
     ///
     /// # Errors
-    /// As [`super::deserialize`].
+    /// The array has another length, or the deserializer fails.
     pub fn deserialize<'de, T: Element, D: Deserializer<'de>>(
         deserializer: D,
     ) -> Result<Option<T>, D::Error> {
-        Ok(Option::<In<T>>::deserialize(deserializer)?.map(|In(value)| value))
+        Ok(Option::<DeserializeElement<T>>::deserialize(deserializer)?
+            .map(|DeserializeElement(value)| value))
     }
 }

@@ -1,88 +1,83 @@
-//! The multi-line form `topic echo` prints: YAML's block style.
+//! Displays a [`Value`] in YAML's block style, as `topic echo` prints it.
+//!
+//! Single values and flat lists are written *inline*, after their name. Anything else is a *block*,
+//! with a line for each member or item. No line break follows the last line.
 
 use std::fmt::{self, Display, Formatter, Write};
 
-use super::Value;
+use super::{DISCRIMINATOR, Value};
+
+/// Longer runs of octets are cut off.
+const MAX_SHOWN_BYTES: usize = 64;
 
 impl Display for Value {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        block(self, f, 0, false)
+        write_block(self, f, 0)
     }
 }
 
-fn indent(f: &mut Formatter<'_>, depth: usize) -> fmt::Result {
-    write!(f, "{:width$}", "", width = depth * 2)
+fn new_line(f: &mut Formatter<'_>, depth: usize) -> fmt::Result {
+    write!(f, "\n{:width$}", "", width = depth * 2)
 }
 
 /// Whether the value fits behind `name: ` on one line.
-fn inline(value: &Value) -> bool {
+fn is_inline(value: &Value) -> bool {
     match value {
         Value::Struct(members) => members.is_empty() || value.decimal_text().is_some(),
         Value::Union { member, .. } => member.is_none(),
-        Value::Sequence(items) => items.iter().all(|v| match v {
-            Value::Struct(_) => v.decimal_text().is_some(),
-            _ => !matches!(v, Value::Union { .. } | Value::Sequence(_)),
+        Value::Sequence(items) => items.iter().all(|item| match item {
+            Value::Struct(_) => item.decimal_text().is_some(),
+            _ => !matches!(item, Value::Union { .. } | Value::Sequence(_)),
         }),
         _ => true,
     }
 }
 
-/// `continued`: the first line's indentation is already there (after `- `).
-fn block(value: &Value, f: &mut Formatter<'_>, depth: usize, continued: bool) -> fmt::Result {
-    let mut first = true;
-    let mut start = |f: &mut Formatter<'_>| {
-        if !std::mem::take(&mut first) {
-            f.write_char('\n')?;
-        } else if continued {
-            return Ok(());
-        }
-        indent(f, depth)
-    };
+/// Writes a value at `depth`. The caller has indented the first line, or begun it with `- `.
+fn write_block(value: &Value, f: &mut Formatter<'_>, depth: usize) -> fmt::Result {
+    if is_inline(value) {
+        return write_inline(value, f);
+    }
     match value {
-        _ if inline(value) => {
-            start(f)?;
-            scalar(value, f)
-        }
         Value::Struct(members) => {
-            for (name, value) in members {
-                start(f)?;
-                entry(name, value, f, depth)?;
+            for (index, (name, value)) in members.iter().enumerate() {
+                if index > 0 {
+                    new_line(f, depth)?;
+                }
+                write_member(name, value, f, depth)?;
             }
-            Ok(())
         }
-        Value::Union { discriminator, member } => {
-            start(f)?;
-            entry("$discriminator", discriminator, f, depth)?;
-            if let Some((name, value)) = member {
-                start(f)?;
-                entry(name, value, f, depth)?;
-            }
-            Ok(())
+        Value::Union { discriminator, member: Some((name, value)) } => {
+            write_member(DISCRIMINATOR, discriminator, f, depth)?;
+            new_line(f, depth)?;
+            write_member(name, value, f, depth)?;
         }
         Value::Sequence(items) => {
-            for item in items {
-                start(f)?;
+            for (index, item) in items.iter().enumerate() {
+                if index > 0 {
+                    new_line(f, depth)?;
+                }
                 f.write_str("- ")?;
-                block(item, f, depth + 1, true)?;
+                write_block(item, f, depth + 1)?;
             }
-            Ok(())
         }
-        _ => scalar(value, f),
+        _ => write_inline(value, f)?,
     }
+    Ok(())
 }
 
-fn entry(name: &str, value: &Value, f: &mut Formatter<'_>, depth: usize) -> fmt::Result {
+fn write_member(name: &str, value: &Value, f: &mut Formatter<'_>, depth: usize) -> fmt::Result {
     f.write_str(name)?;
     f.write_char(':')?;
-    if inline(value) {
+    if is_inline(value) {
         f.write_char(' ')?;
-        return scalar(value, f);
+        return write_inline(value, f);
     }
-    f.write_char('\n')?;
-    block(value, f, depth + 1, false)
+    new_line(f, depth + 1)?;
+    write_block(value, f, depth + 1)
 }
 
-fn scalar(value: &Value, f: &mut Formatter<'_>) -> fmt::Result {
+fn write_inline(value: &Value, f: &mut Formatter<'_>) -> fmt::Result {
     match value {
         Value::Null => f.write_str("null"),
         Value::Bool(v) => v.fmt(f),
@@ -97,50 +92,49 @@ fn scalar(value: &Value, f: &mut Formatter<'_>) -> fmt::Result {
         // `Debug` keeps the `.0` that distinguishes a float from an integer.
         Value::F32(v) => write!(f, "{v:?}"),
         Value::F64(v) => write!(f, "{v:?}"),
-        Value::Char(c) => text(c.encode_utf8(&mut [0; 4]), f),
-        Value::String(s) => text(s, f),
+        Value::Char(c) => write_text(c.encode_utf8(&mut [0; 4]), f),
+        Value::String(text) => write_text(text, f),
         Value::Enum { name, .. } => f.write_str(name),
         Value::Bitmask { value, flags } => {
             let names = if flags.is_empty() { "none".to_owned() } else { flags.join(" | ") };
             write!(f, "{value:#x} ({names})")
         }
-        Value::Bytes(bytes) => bytes_text(bytes, f),
+        Value::Bytes(bytes) => write_bytes(bytes, f),
         Value::Sequence(items) => {
             f.write_char('[')?;
             for (i, item) in items.iter().enumerate() {
                 if i > 0 {
                     f.write_str(", ")?;
                 }
-                scalar(item, f)?;
+                write_inline(item, f)?;
             }
             f.write_char(']')
         }
         Value::Struct(_) => f.write_str(value.decimal_text().unwrap_or("{}")),
         Value::Union { discriminator, .. } => {
             f.write_str("{$discriminator: ")?;
-            scalar(discriminator, f)?;
+            write_inline(discriminator, f)?;
             f.write_char('}')
         }
     }
 }
 
 /// Quotes what YAML would read as something else than this text.
-fn text(s: &str, f: &mut Formatter<'_>) -> fmt::Result {
-    let plain = s.chars().all(|c| c.is_alphanumeric() || "_-./ ".contains(c))
-        && s.starts_with(|c: char| c.is_alphabetic() || c == '/')
-        && !s.ends_with(' ')
-        && !matches!(s, "null" | "true" | "false" | "yes" | "no" | "on" | "off");
-    if plain { f.write_str(s) } else { write!(f, "{s:?}") }
+fn write_text(text: &str, f: &mut Formatter<'_>) -> fmt::Result {
+    let needs_no_quotes = text.chars().all(|c| c.is_alphanumeric() || "_-./ ".contains(c))
+        && text.starts_with(|c: char| c.is_alphabetic() || c == '/')
+        && !text.ends_with(' ')
+        && !matches!(text, "null" | "true" | "false" | "yes" | "no" | "on" | "off");
+    if needs_no_quotes { f.write_str(text) } else { write!(f, "{text:?}") }
 }
 
-fn bytes_text(bytes: &[u8], f: &mut Formatter<'_>) -> fmt::Result {
-    const SHOWN: usize = 64;
+fn write_bytes(bytes: &[u8], f: &mut Formatter<'_>) -> fmt::Result {
     write!(f, "<{} bytes>", bytes.len())?;
-    for (i, byte) in bytes.iter().take(SHOWN).enumerate() {
+    for (i, byte) in bytes.iter().take(MAX_SHOWN_BYTES).enumerate() {
         let gap = if i % 4 == 0 { " " } else { "" };
         write!(f, "{gap}{byte:02x}")?;
     }
-    if bytes.len() > SHOWN { f.write_str(" …") } else { Ok(()) }
+    if bytes.len() > MAX_SHOWN_BYTES { f.write_str(" …") } else { Ok(()) }
 }
 
 #[cfg(test)]

@@ -13,10 +13,12 @@
 
 mod display;
 mod json;
+mod read_json;
 
 use tidewire_text::Decimal;
 
-pub(crate) use json::{float_to_json, from_json};
+pub(crate) use json::float_to_json;
+pub(crate) use read_json::from_json;
 
 /// The only member of a `fixed`. No member in IDL can have this name.
 const DECIMAL: &str = "$decimal";
@@ -97,39 +99,42 @@ impl Value {
     /// Looks up a member by path: `accel.x`, `position[2]`, `items[0].name`; a union's member by
     /// its name. A negative index counts from the end. `None` if there is no such member.
     pub fn get(&self, path: &str) -> Option<&Self> {
-        let mut at = self;
+        let mut current = self;
         let mut rest = path;
         while !rest.is_empty() {
             if let Some(after) = rest.strip_prefix('[') {
                 let (index, after) = after.split_once(']')?;
-                let Self::Sequence(items) = at else { return None };
-                let index: isize = index.parse().ok()?;
-                at = items.get(if index < 0 {
-                    items.len().checked_add_signed(index)?
-                } else {
-                    index as usize
-                })?;
+                current = current.element(index.parse().ok()?)?;
                 rest = after;
             } else {
                 rest = rest.strip_prefix('.').unwrap_or(rest);
                 let end = rest.find(['.', '[']).unwrap_or(rest.len());
-                at = at.member(&rest[..end])?;
+                current = current.member(&rest[..end])?;
                 rest = &rest[end..];
             }
         }
-        Some(at)
+        Some(current)
     }
 
-    fn member(&self, name: &str) -> Option<&Self> {
+    fn element(&self, index: isize) -> Option<&Self> {
+        let Self::Sequence(items) = self else { return None };
+        let from_start =
+            if index < 0 { items.len().checked_add_signed(index)? } else { index as usize };
+        items.get(from_start)
+    }
+
+    fn member(&self, wanted: &str) -> Option<&Self> {
         match self {
-            Self::Struct(members) => members.iter().find(|(n, _)| n == name).map(|(_, v)| v),
-            Self::Union { discriminator, .. } if name == "$discriminator" => Some(discriminator),
-            Self::Union { member: Some((n, value)), .. } if n == name => Some(value),
+            Self::Struct(members) => {
+                members.iter().find(|(name, _)| name == wanted).map(|(_, value)| value)
+            }
+            Self::Union { discriminator, .. } if wanted == DISCRIMINATOR => Some(discriminator),
+            Self::Union { member: Some((name, value)), .. } if name == wanted => Some(value),
             _ => None,
         }
     }
 
-    /// A `fixed`.
+    /// The number, if the value is a `fixed`.
     pub fn as_decimal(&self) -> Option<Decimal> {
         Decimal::parse(self.decimal_text()?)
     }
@@ -175,7 +180,7 @@ impl Value {
     /// A string, or an enumeration's literal.
     pub fn as_str(&self) -> Option<&str> {
         match self {
-            Self::String(s) => Some(s),
+            Self::String(text) => Some(text),
             Self::Enum { name, .. } => Some(name),
             _ => None,
         }

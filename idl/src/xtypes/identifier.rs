@@ -1,8 +1,11 @@
-//! TypeIdentifiers (7.3.4.2): primitives, strings and plain collections in themselves, everything
-//! that has a name by the hash of its TypeObject.
+//! Writes TypeIdentifiers (DDS-XTypes 1.3, 7.3.4.2), by which a TypeObject refers to other types.
+//!
+//! The identifier of a primitive, a string, or a collection of those describes the type in full. A
+//! named type is identified by the hash of its TypeObject, which differs between the minimal and
+//! the complete [`Relation`].
 
-use super::wire::Out;
-use super::{Known, Relation};
+use super::wire::ObjectWriter;
+use super::{ObjectsByName, Relation, TypeHash};
 use crate::descriptor::{Primitive, TypeRef};
 
 /// The equivalence kind of a collection whose elements are fully descriptive.
@@ -10,9 +13,20 @@ const EK_BOTH: u8 = 0xf3;
 /// TryConstruct: elements that do not fit are discarded, the default without an annotation.
 pub(super) const DISCARD: u16 = 1;
 /// TK_NONE: no type.
-pub(super) const NONE: u8 = 0;
+pub(super) const TK_NONE: u8 = 0;
 
-fn primitive(primitive: Primitive) -> u8 {
+/// The two codes of a bounded type: one for bounds that fit a byte, and one for all others.
+struct BoundedKind {
+    small: u8,
+    large: u8,
+}
+
+const STRING: BoundedKind = BoundedKind { small: 0x70, large: 0x71 };
+const WSTRING: BoundedKind = BoundedKind { small: 0x72, large: 0x73 };
+const SEQUENCE: BoundedKind = BoundedKind { small: 0x80, large: 0x81 };
+const ARRAY: BoundedKind = BoundedKind { small: 0x90, large: 0x91 };
+
+fn primitive_kind(primitive: Primitive) -> u8 {
     match primitive {
         Primitive::Bool => 0x01,
         Primitive::Octet => 0x02,
@@ -31,27 +45,33 @@ fn primitive(primitive: Primitive) -> u8 {
     }
 }
 
-/// Whether the identifier is the same under every relation.
-fn is_descriptive(ty: &TypeRef) -> bool {
-    match ty {
-        TypeRef::Primitive(_) | TypeRef::String { .. } | TypeRef::WString { .. } => true,
-        TypeRef::Sequence { element, .. } | TypeRef::Array { element, .. } => {
-            is_descriptive(element)
-        }
-        TypeRef::Named(_) => false,
-    }
+fn write_collection_header(out: &mut ObjectWriter, element: &TypeRef, relation: Relation) {
+    // Without a named type in it, the identifier is the same under both relations.
+    out.u8(if element.named().is_none() { EK_BOTH } else { relation.kind() });
+    out.u16(DISCARD);
 }
 
-/// Writes `small` and a byte where the bound fits one, else `large` and four.
-fn bounded(out: &mut Out, kinds: [u8; 2], bound: u32, header: impl FnOnce(&mut Out)) {
+/// Writes the identifier of a named type.
+pub(super) fn write_hash(out: &mut ObjectWriter, relation: Relation, hash: TypeHash) {
+    out.u8(relation.kind());
+    out.raw(&hash.0);
+}
+
+/// Writes the kind, then `header`, then the bound in one byte or four. A bound of 0 means none.
+fn write_bounded(
+    out: &mut ObjectWriter,
+    kind: BoundedKind,
+    bound: u32,
+    header: impl FnOnce(&mut ObjectWriter),
+) {
     match u8::try_from(bound) {
         Ok(bound) => {
-            out.u8(kinds[0]);
+            out.u8(kind.small);
             header(out);
             out.u8(bound);
         }
         Err(_) => {
-            out.u8(kinds[1]);
+            out.u8(kind.large);
             header(out);
             out.u32(bound);
         }
@@ -59,33 +79,34 @@ fn bounded(out: &mut Out, kinds: [u8; 2], bound: u32, header: impl FnOnce(&mut O
 }
 
 /// Writes the identifier of `ty`, whose named parts are all `known`.
-pub(super) fn write(out: &mut Out, ty: &TypeRef, relation: Relation, known: &Known) {
-    let header = |out: &mut Out, element: &TypeRef| {
-        out.u8(if is_descriptive(element) { EK_BOTH } else { relation.kind() });
-        out.u16(DISCARD);
-    };
+pub(super) fn write(
+    out: &mut ObjectWriter,
+    ty: &TypeRef,
+    relation: Relation,
+    known: &ObjectsByName,
+) {
     match ty {
-        TypeRef::Primitive(kind) => out.u8(primitive(*kind)),
-        TypeRef::String { bound } => bounded(out, [0x70, 0x71], bound.unwrap_or(0), |_| {}),
-        TypeRef::WString { bound } => bounded(out, [0x72, 0x73], bound.unwrap_or(0), |_| {}),
+        TypeRef::Primitive(kind) => out.u8(primitive_kind(*kind)),
+        TypeRef::String { bound } => write_bounded(out, STRING, bound.unwrap_or(0), |_| {}),
+        TypeRef::WString { bound } => write_bounded(out, WSTRING, bound.unwrap_or(0), |_| {}),
         TypeRef::Sequence { element, bound } => {
-            bounded(out, [0x80, 0x81], bound.unwrap_or(0), |out| header(out, element));
+            write_bounded(out, SEQUENCE, bound.unwrap_or(0), |out| {
+                write_collection_header(out, element, relation)
+            });
             write(out, element, relation, known);
         }
         TypeRef::Array { element, dims } => {
-            let small: Option<Vec<u8>> = dims.iter().map(|n| u8::try_from(*n).ok()).collect();
-            out.u8(if small.is_some() { 0x90 } else { 0x91 });
-            header(out, element);
+            let small_dims: Option<Vec<u8>> =
+                dims.iter().map(|dim| u8::try_from(*dim).ok()).collect();
+            out.u8(if small_dims.is_some() { ARRAY.small } else { ARRAY.large });
+            write_collection_header(out, element, relation);
             out.u32(dims.len() as u32);
-            match small {
-                Some(small) => out.raw(&small),
-                None => dims.iter().for_each(|n| out.u32(*n)),
+            match small_dims {
+                Some(small_dims) => out.raw(&small_dims),
+                None => dims.iter().for_each(|dim| out.u32(*dim)),
             }
             write(out, element, relation, known);
         }
-        TypeRef::Named(name) => {
-            out.u8(relation.kind());
-            out.raw(&known[name].of(relation).hash.0);
-        }
+        TypeRef::Named(name) => write_hash(out, relation, known[name].under(relation).hash),
     }
 }

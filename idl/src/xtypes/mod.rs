@@ -1,5 +1,8 @@
-//! Types as DDS announces them (DDS-XTypes 1.3, 7.3 and 7.6.3.2): by a hash that says whether two
-//! programs mean the same, and by TypeObjects for those that do not know the type.
+//! Types as DDS announces them (DDS-XTypes 1.3, 7.3 and 7.6.3.2).
+//!
+//! A *TypeObject* is the serialised description of one named type, for programs that do not know
+//! it. Its hash tells whether two programs mean the same type. Each type has a minimal and a
+//! complete TypeObject (see [`Relation`]), and these refer to other named types by their hashes.
 //!
 //! ```
 //! use tidewire_idl::{TypeRegistry, xtypes::{Relation, TypeObjects}};
@@ -23,23 +26,29 @@ use md5::{Digest, Md5};
 
 use crate::descriptor::{Definition, TypeDescriptor, TypeRef};
 use crate::fixed::FixedType;
-use wire::Out;
+use identifier::write_hash;
+use wire::ObjectWriter;
 
 /// The longest name of a type or member in a TypeObject, in bytes.
 const MAX_NAME_BYTES: usize = 255;
-/// Deepest nesting of types in one another.
+/// Building recurses for each nested type. The limit also stops a type that contains itself.
 const MAX_DEPTH: usize = 64;
+
+// The member ids of the two halves of a TypeInformation.
+const MINIMAL_ID: u32 = 0x1001;
+const COMPLETE_ID: u32 = 0x1002;
 
 /// The equivalence relation under which two types are compared (7.3.4.1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Relation {
-    /// What assignability depends on.
+    /// Compares only what decides whether one type can be read as the other.
     Minimal,
-    /// Names and units, too.
+    /// Compares names and units too.
     Complete,
 }
 
 impl Relation {
+    /// The byte that stands for the relation: `EK_MINIMAL` or `EK_COMPLETE`.
     fn kind(self) -> u8 {
         match self {
             Self::Minimal => 0xf1,
@@ -87,19 +96,26 @@ pub enum TypeObjectError {
     Deep,
 }
 
-struct Object {
+struct HashedObject {
     hash: TypeHash,
     bytes: Vec<u8>,
 }
 
-/// A named type's TypeObjects.
-struct Pair {
-    minimal: Object,
-    complete: Object,
+impl HashedObject {
+    fn new(bytes: Vec<u8>) -> Self {
+        let digest = Md5::digest(&bytes);
+        Self { hash: TypeHash(std::array::from_fn(|i| digest[i])), bytes }
+    }
 }
 
-impl Pair {
-    fn of(&self, relation: Relation) -> &Object {
+/// A named type's TypeObjects.
+struct ObjectPair {
+    minimal: HashedObject,
+    complete: HashedObject,
+}
+
+impl ObjectPair {
+    fn under(&self, relation: Relation) -> &HashedObject {
         match relation {
             Relation::Minimal => &self.minimal,
             Relation::Complete => &self.complete,
@@ -107,38 +123,50 @@ impl Pair {
     }
 }
 
-type Known = BTreeMap<String, Pair>;
+type ObjectsByName = BTreeMap<String, ObjectPair>;
 
 /// Whether a sequence or array of named types is among its members.
-fn collects_types(definition: &Definition) -> bool {
-    fn named(ty: &TypeRef, inside: bool) -> bool {
-        match ty {
-            TypeRef::Named(_) => inside,
-            TypeRef::Sequence { element, .. } | TypeRef::Array { element, .. } => {
-                named(element, true)
-            }
-            _ => false,
-        }
-    }
+fn has_collection_of_named(definition: &Definition) -> bool {
     match definition {
-        Definition::Struct { members, .. } => members.iter().any(|m| named(&m.ty, false)),
-        Definition::Union { cases, .. } => cases.iter().any(|case| named(&case.member.ty, false)),
+        Definition::Struct { members, .. } => {
+            members.iter().any(|member| is_collection_of_named(&member.ty))
+        }
+        Definition::Union { cases, .. } => {
+            cases.iter().any(|case| is_collection_of_named(&case.member.ty))
+        }
         _ => false,
     }
+}
+
+fn is_collection_of_named(ty: &TypeRef) -> bool {
+    matches!(ty, TypeRef::Sequence { .. } | TypeRef::Array { .. }) && ty.named().is_some()
+}
+
+fn write_hash_and_size(
+    out: &mut ObjectWriter,
+    relation: Relation,
+    (hash, bytes): (TypeHash, &[u8]),
+) {
+    out.delimited(|out| {
+        write_hash(out, relation, hash);
+        out.u32(bytes.len() as u32);
+    });
 }
 
 /// A type's TypeObjects, and those of all types it refers to.
 pub struct TypeObjects {
     /// The type itself first, each before those it refers to.
     order: Vec<String>,
-    known: Known,
+    known: ObjectsByName,
 }
 
 impl TypeObjects {
-    /// Of a type and all it refers to: those that Cyclone DDS makes of the same IDL. Of the type
-    /// itself typedefs are resolved, and its `@autoid(HASH)`, `@hashid`, `@min` and `@max` are left
-    /// out. Then its hash is another one, and others compare it member by member; of parts they
-    /// compare the hash alone, so that inexact ones are refused.
+    /// Makes the TypeObjects that Cyclone DDS makes of the same IDL.
+    ///
+    /// A type is *inexact* if its IDL has something that a descriptor does not keep: typedefs,
+    /// `@autoid(HASH)`, `@hashid`, `@min` or `@max`. Its hash then differs from other vendors'. The
+    /// topic type itself may be inexact, because others go on to compare it member by member. The
+    /// types within it are compared by hash alone, so an inexact one is refused.
     ///
     /// # Errors
     /// A type that DDS cannot announce.
@@ -150,23 +178,24 @@ impl TypeObjects {
             return Err(TypeObjectError::Inexact(part.clone()));
         }
         // A typedef may be what a collection is made of, and that is compared by its hash.
-        if ty.inexact.contains(&ty.name) && collects_types(ty.root()) {
+        if ty.inexact.contains(&ty.name) && has_collection_of_named(ty.root()) {
             return Err(TypeObjectError::Inexact(ty.name.clone()));
         }
-        let mut it = Self { order: Vec::new(), known: Known::new() };
-        it.add(&ty.name, ty, 0)?;
-        Ok(it)
+
+        let mut objects = Self { order: Vec::new(), known: ObjectsByName::new() };
+        objects.add(&ty.name, ty, 0)?;
+        Ok(objects)
     }
 
     /// The hash that stands for the type itself.
     pub fn hash(&self, relation: Relation) -> TypeHash {
-        self.known[&self.order[0]].of(relation).hash
+        self.known[&self.order[0]].under(relation).hash
     }
 
     /// The TypeObjects under one relation with their hashes, the type itself first.
     pub fn objects(&self, relation: Relation) -> impl ExactSizeIterator<Item = (TypeHash, &[u8])> {
         self.order.iter().map(move |name| {
-            let object = self.known[name].of(relation);
+            let object = self.known[name].under(relation);
             (object.hash, object.bytes.as_slice())
         })
     }
@@ -174,53 +203,52 @@ impl TypeObjects {
     /// The TypeInformation that endpoints announce (7.6.3.2.1), without encapsulation header:
     /// XCDR2, little endian.
     pub fn information(&self) -> Vec<u8> {
-        let with_size = |out: &mut Out, relation: Relation, (hash, bytes): (TypeHash, &[u8])| {
+        ObjectWriter::bytes(|out| {
             out.delimited(|out| {
-                out.u8(relation.kind());
-                out.raw(&hash.0);
-                out.u32(bytes.len() as u32);
-            });
-        };
-        Out::bytes(|out| {
-            out.delimited(|out| {
-                for (id, relation) in [(0x1001, Relation::Minimal), (0x1002, Relation::Complete)] {
-                    out.parameter(id, |out| {
-                        out.delimited(|out| {
-                            let mut all = self.objects(relation);
-                            let root = all.next().expect("the type itself is known");
-                            with_size(out, relation, root);
-                            // Minimal ones of different types may be the same.
-                            let mut listed = BTreeSet::new();
-                            let others: Vec<_> = all.filter(|it| listed.insert(it.0)).collect();
-                            out.i32(others.len() as i32);
-                            out.each(others.into_iter(), |out, it| with_size(out, relation, it));
-                        });
-                    });
-                }
+                out.parameter(MINIMAL_ID, |out| self.write_dependencies(out, Relation::Minimal));
+                out.parameter(COMPLETE_ID, |out| self.write_dependencies(out, Relation::Complete));
             });
         })
+    }
+
+    /// Writes hash and size of the type's own TypeObject, and then of those that it depends on.
+    fn write_dependencies(&self, out: &mut ObjectWriter, relation: Relation) {
+        let mut objects = self.objects(relation);
+        let root = objects.next().expect("the type itself is known");
+
+        // Different types may have the same minimal TypeObject, which is listed once.
+        let mut listed = BTreeSet::new();
+        let mut dependencies: Vec<_> = objects.collect();
+        dependencies.retain(|(hash, _)| listed.insert(*hash));
+
+        out.delimited(|out| {
+            write_hash_and_size(out, relation, root);
+            out.i32(dependencies.len() as i32);
+            out.sequence(dependencies.into_iter(), |out, object| {
+                write_hash_and_size(out, relation, object)
+            });
+        });
     }
 
     /// All TypeObjects by their hashes, as Cyclone DDS takes them (its `TypeMapping`): XCDR2,
     /// little endian.
     pub fn mapping(&self) -> Vec<u8> {
-        let identifier = |out: &mut Out, relation: Relation, hash: TypeHash| {
-            out.u8(relation.kind());
-            out.raw(&hash.0);
-        };
-        Out::bytes(|out| {
+        ObjectWriter::bytes(|out| {
             for relation in [Relation::Minimal, Relation::Complete] {
-                out.each(self.objects(relation), |out, (hash, bytes)| {
-                    identifier(out, relation, hash);
-                    // It begins with its length, and so aligned.
+                out.sequence(self.objects(relation), |out, (hash, bytes)| {
+                    write_hash(out, relation, hash);
+
+                    // A TypeObject begins with its length. Writing that as a number aligns it.
                     let (length, body) = bytes.split_at(4);
                     out.u32(u32::from_le_bytes(length.try_into().expect("four bytes")));
                     out.raw(body);
                 });
             }
-            out.each(self.order.iter().map(|name| &self.known[name]), |out, pair| {
-                identifier(out, Relation::Complete, pair.complete.hash);
-                identifier(out, Relation::Minimal, pair.minimal.hash);
+
+            // The third list maps each complete hash to the minimal one.
+            out.sequence(self.order.iter().map(|name| &self.known[name]), |out, pair| {
+                write_hash(out, Relation::Complete, pair.complete.hash);
+                write_hash(out, Relation::Minimal, pair.minimal.hash);
             });
         })
     }
@@ -239,39 +267,48 @@ impl TypeObjects {
             return Err(TypeObjectError::Deep);
         }
         let definition = ty.get(name).ok_or_else(|| TypeObjectError::Unknown(name.to_owned()))?;
-        check(name, definition)?;
+        check_limits(name, definition)?;
+
+        // A TypeObject holds the hashes of the types within it, so those are made first.
         for part in crate::parse::referenced_types(definition) {
             self.add(part, ty, depth + 1)?;
         }
-        let object = |relation| {
-            let bytes = object::bytes(name, definition, relation, &self.known);
-            let digest = Md5::digest(&bytes);
-            Object { hash: TypeHash(std::array::from_fn(|i| digest[i])), bytes }
+        let minimal = object::bytes(name, definition, Relation::Minimal, &self.known);
+        let complete = object::bytes(name, definition, Relation::Complete, &self.known);
+        let pair = ObjectPair {
+            minimal: HashedObject::new(minimal),
+            complete: HashedObject::new(complete),
         };
-        let pair =
-            Pair { minimal: object(Relation::Minimal), complete: object(Relation::Complete) };
         self.known.insert(name.to_owned(), pair);
         Ok(())
     }
 }
 
 /// Checks that the type's names and labels fit a TypeObject.
-fn check(name: &str, definition: &Definition) -> Result<(), TypeObjectError> {
-    let fits = |name: &str| match name.len() {
-        0..=MAX_NAME_BYTES => Ok(()),
-        _ => Err(TypeObjectError::Name(name.to_owned())),
-    };
-    fits(name)?;
+fn check_limits(name: &str, definition: &Definition) -> Result<(), TypeObjectError> {
+    check_name(name)?;
     match definition {
-        Definition::Struct { members, .. } => members.iter().try_for_each(|m| fits(&m.name)),
+        Definition::Struct { members, .. } => {
+            members.iter().try_for_each(|member| check_name(&member.name))
+        }
         Definition::Union { cases, .. } => cases.iter().try_for_each(|case| {
-            let labels = &mut case.labels.iter();
-            match labels.find(|label| i32::try_from(**label).is_err()) {
-                Some(label) => Err(TypeObjectError::Label(*label)),
-                None => fits(&case.member.name),
+            if let Some(label) = case.labels.iter().find(|label| i32::try_from(**label).is_err()) {
+                return Err(TypeObjectError::Label(*label));
             }
+            check_name(&case.member.name)
         }),
-        Definition::Enum { literals, .. } => literals.iter().try_for_each(|(name, _)| fits(name)),
-        Definition::Bitmask { flags, .. } => flags.iter().try_for_each(|(name, _)| fits(name)),
+        Definition::Enum { literals, .. } => {
+            literals.iter().try_for_each(|(name, _)| check_name(name))
+        }
+        Definition::Bitmask { flags, .. } => {
+            flags.iter().try_for_each(|(name, _)| check_name(name))
+        }
     }
+}
+
+fn check_name(name: &str) -> Result<(), TypeObjectError> {
+    if name.len() > MAX_NAME_BYTES {
+        return Err(TypeObjectError::Name(name.to_owned()));
+    }
+    Ok(())
 }

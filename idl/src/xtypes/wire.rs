@@ -1,19 +1,21 @@
-//! XCDR2, little endian: the one encoding of TypeObjects (DDS-XTypes 1.3, 7.3.4.5).
+//! A small writer for XCDR2 in little endian, the one encoding of TypeObjects (DDS-XTypes 1.3,
+//! 7.3.4.5). Nested parts are written by closures, so that their lengths can be filled in
+//! afterwards.
 
 /// An output buffer; alignment counts from its first byte.
 #[derive(Default)]
-pub(super) struct Out(Vec<u8>);
+pub(super) struct ObjectWriter(Vec<u8>);
 
-impl Out {
-    /// What `write` writes, from an aligned start.
+impl ObjectWriter {
+    /// Runs `write` on an empty buffer, and returns the bytes.
     pub fn bytes(write: impl FnOnce(&mut Self)) -> Vec<u8> {
         let mut out = Self::default();
         write(&mut out);
         out.0
     }
 
-    fn align(&mut self, to: usize) {
-        self.0.resize(self.0.len().next_multiple_of(to), 0);
+    fn align(&mut self, alignment: usize) {
+        self.0.resize(self.0.len().next_multiple_of(alignment), 0);
     }
 
     pub fn u8(&mut self, value: u8) {
@@ -44,7 +46,8 @@ impl Out {
         self.u8(0);
     }
 
-    /// What is `@appendable`, or a sequence of anything but primitives: its length goes before it.
+    /// Puts its length in bytes before what `write` writes, as an `@appendable` type and a sequence
+    /// of anything but primitives require.
     pub fn delimited(&mut self, write: impl FnOnce(&mut Self)) {
         self.u32(0);
         let start = self.0.len();
@@ -54,7 +57,7 @@ impl Out {
     }
 
     /// A sequence of structures.
-    pub fn each<T>(
+    pub fn sequence<T>(
         &mut self,
         items: impl ExactSizeIterator<Item = T>,
         write: impl Fn(&mut Self, T),
