@@ -17,7 +17,7 @@ fn main() {
     let kinds = Builder::new().file("tests/idl/kinds.idl").output("kinds.rs");
     for builder in [shipped, kinds] {
         if let Err(error) = builder.compile() {
-            // Not through `Result`: the carets need the lines of `Display`.
+            // Returning the error would print its `Debug` form, without source lines and carets.
             eprintln!("{error}");
             std::process::exit(1);
         }

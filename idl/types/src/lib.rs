@@ -83,24 +83,24 @@ pub const ROS2_COMMON_IDL: &[(&str, &str)] = &[
 /// takes the place of a shipped one of the same name.
 pub fn registry() -> TypeRegistry {
     static SHIPPED: OnceLock<TypeRegistry> = OnceLock::new();
-    SHIPPED
-        .get_or_init(|| {
-            let mut types = TypeRegistry::new();
-            for (name, text) in ROS2_IDL.iter().chain(ROS2_COMMON_IDL) {
-                types.add_str(name, &without_includes(text)).expect("tested with every build");
-            }
-            types.may_be_replaced();
-            for (name, text) in IDL {
-                types
-                    .add_str(name, &without_includes(text))
-                    .expect("the build made code of the same text");
-            }
-            types
-        })
-        .clone()
+    SHIPPED.get_or_init(parse_shipped_types).clone()
 }
 
-/// Strips a text's includes, whose types are already registered.
+fn parse_shipped_types() -> TypeRegistry {
+    let mut types = TypeRegistry::new();
+    for (name, text) in ROS2_IDL.iter().chain(ROS2_COMMON_IDL) {
+        types.add_str(name, &without_includes(text)).expect("tested with every build");
+    }
+    // This applies to the types so far: users may replace ROS 2's, but not Tidewire's own.
+    types.may_be_replaced();
+
+    for (name, text) in IDL {
+        types.add_str(name, &without_includes(text)).expect("the build made code of the same text");
+    }
+    types
+}
+
+/// Blanks a text's includes. Their files are not on disk, and their types are already registered.
 fn without_includes(text: &str) -> String {
     let lines = text.lines().map(|line| if line.starts_with("#include") { "" } else { line });
     lines.flat_map(|line| [line, "\n"]).collect()

@@ -1,5 +1,7 @@
-//! Type descriptions of ROS 2 (REP 2011): their hashes, and descriptors from what a node's
-//! `~/get_type_description` returns.
+//! Converts between descriptors and the type descriptions of ROS 2 (REP 2011), and reads `/clock`.
+//!
+//! ROS 2 identifies a type by the SHA-256 of its description as JSON, which [`type_hash`] computes.
+//! [`from_description`] goes the other way, from what a node's `~/get_type_description` returns.
 //!
 //! ```
 //! let header = tidewire_types::registry().get("std_msgs/msg/Header").expect("it is shipped");
@@ -15,12 +17,14 @@ use sha2::{Digest, Sha256};
 use tidewire_idl::{Definition, Member, Primitive, TypeDescriptor, TypeRef, Value};
 use tidewire_text::hex;
 
-// The ids of `type_description_interfaces/msg/FieldType`.
+// The ids of `type_description_interfaces/msg/FieldType`. A field's id is the sum of its element's
+// id, which is below `ARRAY`, and its container's, which is a multiple of `ARRAY`.
 const NESTED: u8 = 1;
 const STRING: u8 = 17;
 const WSTRING: u8 = 18;
 const BOUNDED_STRING: u8 = 21;
 const BOUNDED_WSTRING: u8 = 22;
+const NO_CONTAINER: u8 = 0;
 const ARRAY: u8 = 48;
 const BOUNDED_SEQUENCE: u8 = 96;
 const SEQUENCE: u8 = 144;
@@ -46,89 +50,126 @@ pub const CLOCK_TYPE: &str = "rosgraph_msgs::msg::dds_::Clock_";
 
 /// The time in a message of that type, in ns.
 pub fn clock_time(payload: &[u8]) -> Option<i64> {
-    let word = |at: usize| {
-        let bytes = *payload.get(at..)?.first_chunk()?;
-        Some(if payload[1] & 1 == 1 {
-            u32::from_le_bytes(bytes)
-        } else {
-            u32::from_be_bytes(bytes)
-        })
-    };
-    Some(i64::from(word(4)? as i32) * 1_000_000_000 + i64::from(word(8)?))
+    // The two members follow the 4 bytes of the encapsulation header.
+    let seconds = word_at(payload, 4)? as i32;
+    let nanoseconds = word_at(payload, 8)?;
+    Some(i64::from(seconds) * 1_000_000_000 + i64::from(nanoseconds))
+}
+
+/// Reads 32 bits in the byte order that the payload's header names.
+fn word_at(payload: &[u8], offset: usize) -> Option<u32> {
+    let bytes = *payload.get(offset..)?.first_chunk()?;
+    let is_little_endian = payload[1] & 1 == 1;
+    Some(if is_little_endian { u32::from_le_bytes(bytes) } else { u32::from_be_bytes(bytes) })
 }
 
 /// The hash that ROS 2 computes of a type; `None` if it cannot have that type.
 pub fn type_hash(ty: &TypeDescriptor) -> Option<String> {
-    let mut all = BTreeMap::new();
+    // The text is hashed, so its spacing, and the order of keys and of types, must be ROS 2's.
+    let mut by_name = BTreeMap::new();
     for (name, definition) in &ty.types {
         let Definition::Struct { base: None, members, .. } = definition else { return None };
-        let (name, fields) =
-            (ros_name(name)?, members.iter().map(field).collect::<Option<Vec<_>>>()?);
+        let name = ros_name(name)?;
+        let fields = members.iter().map(field_json).collect::<Option<Vec<_>>>()?;
         let text = format!(r#"{{"type_name": "{name}", "fields": [{}]}}"#, fields.join(", "));
-        all.insert(name, text);
+        by_name.insert(name, text);
     }
-    let (own, others) =
-        (all.remove(&ros_name(&ty.name)?)?, all.into_values().collect::<Vec<_>>().join(", "));
-    let text =
-        format!(r#"{{"type_description": {own}, "referenced_type_descriptions": [{others}]}}"#);
+
+    let root = by_name.remove(&ros_name(&ty.name)?)?;
+    let referenced = by_name.into_values().collect::<Vec<_>>().join(", ");
+    let text = format!(
+        r#"{{"type_description": {root}, "referenced_type_descriptions": [{referenced}]}}"#
+    );
     Some(format!("RIHS01_{}", hex(&Sha256::digest(text))))
 }
 
-fn field(member: &Member) -> Option<String> {
+fn field_json(member: &Member) -> Option<String> {
     let (element, container, capacity) = match &member.ty {
         TypeRef::Array { element, dims } if dims.len() == 1 => (&**element, ARRAY, dims[0]),
         TypeRef::Sequence { element, bound: Some(bound) } => (&**element, BOUNDED_SEQUENCE, *bound),
         TypeRef::Sequence { element, bound: None } => (&**element, SEQUENCE, 0),
-        single => (single, 0, 0),
+        single => (single, NO_CONTAINER, 0),
     };
-    let (id, length, nested) = match element {
-        TypeRef::Primitive(own) => (PRIMITIVES.iter().find(|it| it.1 == *own)?.0, None, None),
-        TypeRef::String { bound } => (bound.map_or(STRING, |_| BOUNDED_STRING), *bound, None),
-        TypeRef::WString { bound } => (bound.map_or(WSTRING, |_| BOUNDED_WSTRING), *bound, None),
-        TypeRef::Named(name) => (NESTED, None, Some(ros_name(name)?)),
-        TypeRef::Array { .. } | TypeRef::Sequence { .. } => return None,
+    let id = element_id(element)? + container;
+    let length = match element {
+        TypeRef::String { bound } | TypeRef::WString { bound } => bound.unwrap_or(0),
+        _ => 0,
     };
-    let (name, id, length, nested) =
-        (&member.name, id + container, length.unwrap_or(0), nested.unwrap_or_default());
+    let nested = match element {
+        TypeRef::Named(name) => ros_name(name)?,
+        _ => String::new(),
+    };
+
+    let name = &member.name;
     Some(format!(
         r#"{{"name": "{name}", "type": {{"type_id": {id}, "capacity": {capacity}, "string_capacity": {length}, "nested_type_name": "{nested}"}}}}"#
     ))
 }
 
+/// `None` for a collection: ROS 2 has none within another, and no arrays of several dimensions.
+fn element_id(element: &TypeRef) -> Option<u8> {
+    match element {
+        TypeRef::Primitive(primitive) => {
+            PRIMITIVES.iter().find(|(_, known)| known == primitive).map(|(id, _)| *id)
+        }
+        TypeRef::String { bound: None } => Some(STRING),
+        TypeRef::String { bound: Some(_) } => Some(BOUNDED_STRING),
+        TypeRef::WString { bound: None } => Some(WSTRING),
+        TypeRef::WString { bound: Some(_) } => Some(BOUNDED_WSTRING),
+        TypeRef::Named(_) => Some(NESTED),
+        TypeRef::Array { .. } | TypeRef::Sequence { .. } => None,
+    }
+}
+
 /// The type that a `type_description_interfaces/msg/TypeDescription` describes; `None` if it is
 /// incomplete, or has a `long double`.
 pub fn from_description(description: &Value) -> Option<TypeDescriptor> {
-    let own = description.get("type_description")?;
-    let Value::Sequence(others) = description.get("referenced_type_descriptions")? else {
+    let root = description.get("type_description")?;
+    let Value::Sequence(referenced) = description.get("referenced_type_descriptions")? else {
         return None;
     };
-    let definition = |one: &Value| {
-        let Value::Sequence(fields) = one.get("fields")? else { return None };
-        let member = |(id, field): (usize, &Value)| {
-            Some(Member::new(id, field.get("name")?.as_str()?, field_type(field.get("type")?)?))
-        };
-        let members = fields.iter().enumerate().map(member).collect::<Option<_>>()?;
-        Some((dds_name(one.get("type_name")?)?, Definition::structure(members)))
-    };
-    let types = others.iter().chain([own]).map(definition).collect::<Option<_>>()?;
-    let ty =
-        TypeDescriptor { name: dds_name(own.get("type_name")?)?, types, inexact: BTreeSet::new() };
-    tidewire_idl::Codec::new(&ty).ok().map(|_| ty)
+
+    let mut types = BTreeMap::new();
+    for message in referenced.iter().chain([root]) {
+        types.insert(dds_name(message.get("type_name")?)?, message_definition(message)?);
+    }
+    let name = dds_name(root.get("type_name")?)?;
+    let ty = TypeDescriptor { name, types, inexact: BTreeSet::new() };
+
+    let is_usable = tidewire_idl::Codec::new(&ty).is_ok();
+    is_usable.then_some(ty)
+}
+
+fn message_definition(message: &Value) -> Option<Definition> {
+    let Value::Sequence(fields) = message.get("fields")? else { return None };
+    let mut members = Vec::new();
+    for (id, field) in fields.iter().enumerate() {
+        let name = field.get("name")?.as_str()?;
+        let ty = field_type(field.get("type")?)?;
+        members.push(Member::new(id, name, ty));
+    }
+    Some(Definition::structure(members))
 }
 
 fn field_type(ty: &Value) -> Option<TypeRef> {
     let number = |name| u32::try_from(ty.get(name)?.as_i64()?).ok();
     let id = u8::try_from(number("type_id")?).ok()?;
-    let element = match id % ARRAY {
+    let element_id = id % ARRAY;
+    let container = id - element_id;
+
+    let element = match element_id {
         NESTED => TypeRef::Named(dds_name(ty.get("nested_type_name")?)?),
         STRING => TypeRef::String { bound: None },
         WSTRING => TypeRef::WString { bound: None },
         BOUNDED_STRING => TypeRef::String { bound: Some(number("string_capacity")?) },
         BOUNDED_WSTRING => TypeRef::WString { bound: Some(number("string_capacity")?) },
-        id => TypeRef::Primitive(PRIMITIVES.iter().find(|it| it.0 == id)?.1),
+        _ => {
+            let (_, primitive) = PRIMITIVES.iter().find(|(known, _)| *known == element_id)?;
+            TypeRef::Primitive(*primitive)
+        }
     };
-    Some(match id - id % ARRAY {
-        0 => element,
+    Some(match container {
+        NO_CONTAINER => element,
         ARRAY => TypeRef::Array { element: element.into(), dims: vec![number("capacity")?] },
         BOUNDED_SEQUENCE => {
             TypeRef::Sequence { element: element.into(), bound: Some(number("capacity")?) }

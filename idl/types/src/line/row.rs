@@ -1,4 +1,8 @@
-//! Rows that borrow their strings.
+//! A row of line protocol that borrows its strings, which saves their allocations at high rates.
+//!
+//! The encoding is written by hand, and must give the same bytes as the generated [`Row`] of
+//! `line.idl`; the tests compare the two. A field's value is a union: its [`Kind`], then the
+//! scalar.
 
 use std::borrow::Cow;
 
@@ -12,6 +16,9 @@ use super::{Cell, Field, Kind, Row};
 const MAX_POINT_BYTES: usize = 63;
 const MAX_TAGS_BYTES: usize = 1023;
 const MAX_NAME_BYTES: usize = 255;
+
+/// A field is larger in memory than on the wire, so a longer list grows only as they are read.
+const MAX_RESERVED_FIELDS: usize = 64;
 
 /// A [`Row`] that borrows its strings where it can.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -54,9 +61,9 @@ impl<'a> RowRef<'a> {
     /// Bytes that are no row; the error names byte and member.
     pub fn decode(payload: &'a [u8]) -> Result<Self, CdrError> {
         let reader = &mut Reader::new(payload)?;
-        let point = text(reader, MAX_POINT_BYTES).within("point")?;
-        let tags = text(reader, MAX_TAGS_BYTES).within("tags")?;
-        let fields = fields(reader).within("fields")?;
+        let point = read_text(reader, MAX_POINT_BYTES).within("point")?;
+        let tags = read_text(reader, MAX_TAGS_BYTES).within("tags")?;
+        let fields = read_fields(reader).within("fields")?;
         reader.finish(false)?;
         Ok(Self { point, tags, fields })
     }
@@ -67,7 +74,8 @@ impl<'a> RowRef<'a> {
         let writer = &mut Writer::new(out, encoding, Row::EXTENSIBILITY);
         writer.string(&self.point);
         writer.string(&self.tags);
-        let all = writer.begin_collection();
+
+        let collection = writer.begin_collection();
         writer.count(self.fields.len());
         for (name, value) in &self.fields {
             writer.string(name);
@@ -80,7 +88,7 @@ impl<'a> RowRef<'a> {
                 ScalarRef::Text(value) => writer.string(value),
             }
         }
-        writer.end_collection(all);
+        writer.end_collection(collection);
     }
 
     /// Checks the lengths of its strings.
@@ -90,9 +98,10 @@ impl<'a> RowRef<'a> {
     pub fn validate(&self) -> Result<(), CdrError> {
         check_bound(self.point.len(), MAX_POINT_BYTES).within("point")?;
         check_bound(self.tags.len(), MAX_TAGS_BYTES).within("tags")?;
-        let long =
-            |(name, _): &(Cow<'_, str>, _)| check_bound(name.len(), MAX_NAME_BYTES).within("name");
-        self.fields.iter().try_for_each(long).within("fields")
+        for (name, _) in &self.fields {
+            check_bound(name.len(), MAX_NAME_BYTES).within("name").within("fields")?;
+        }
+        Ok(())
     }
 
     /// The instance's key hash, as [`TypeSupport::key_hash`] of a [`Row`] gives it.
@@ -101,10 +110,13 @@ impl<'a> RowRef<'a> {
         let writer = &mut Writer::for_key_hash(&mut key, Representation::Xcdr1);
         writer.string(&self.point);
         writer.string(&self.tags);
+
+        // A row's key may exceed 16 bytes, so its hash is always the MD5.
         finish_key_hash(&key, false)
     }
 
-    /// Each field as a sample by itself.
+    /// Each field as a sample by itself. An integer or flag goes both into `number`, where it may
+    /// be rounded, and into `integer`, which keeps all 64 bits.
     pub fn split(&self) -> impl Iterator<Item = Field> {
         self.fields.iter().map(|(name, value)| {
             let field = Field {
@@ -129,32 +141,33 @@ impl<'a> RowRef<'a> {
     }
 }
 
-fn fields<'a>(reader: &mut Reader<'a>) -> Result<Vec<(Cow<'a, str>, ScalarRef<'a>)>, CdrError> {
-    let all = reader.begin_collection()?;
+fn read_fields<'a>(
+    reader: &mut Reader<'a>,
+) -> Result<Vec<(Cow<'a, str>, ScalarRef<'a>)>, CdrError> {
+    let collection = reader.begin_collection()?;
     let count = reader.count(Cell::MIN_SIZE, usize::MAX)?;
-    // A row in memory is larger than on the wire: grow as they come.
-    let mut fields = Vec::with_capacity(count.min(64));
-    for at in 0..count {
-        fields.push(field(reader).within_index(at)?);
+    let mut fields = Vec::with_capacity(count.min(MAX_RESERVED_FIELDS));
+    for index in 0..count {
+        fields.push(read_field(reader).within_index(index)?);
     }
-    reader.end_collection(all)?;
+    reader.end_collection(collection)?;
     Ok(fields)
 }
 
-fn field<'a>(reader: &mut Reader<'a>) -> Result<(Cow<'a, str>, ScalarRef<'a>), CdrError> {
-    let name = text(reader, MAX_NAME_BYTES).within("name")?;
+fn read_field<'a>(reader: &mut Reader<'a>) -> Result<(Cow<'a, str>, ScalarRef<'a>), CdrError> {
+    let name = read_text(reader, MAX_NAME_BYTES).within("name")?;
     let value = match Kind::read(reader).within("value")? {
         Kind::Float => reader.f64().map(ScalarRef::Number),
         Kind::Integer => reader.i64().map(ScalarRef::Integer),
         Kind::Unsigned => reader.u64().map(ScalarRef::UnsignedInteger),
         Kind::Boolean => reader.bool().map(ScalarRef::Flag),
-        Kind::Text => text(reader, usize::MAX).map(ScalarRef::Text),
+        Kind::Text => read_text(reader, usize::MAX).map(ScalarRef::Text),
     };
     Ok((name, value.within("value")?))
 }
 
-/// UTF-8, or ISO 8859-1 as others may write it.
-fn text<'a>(reader: &mut Reader<'a>, bound: usize) -> Result<Cow<'a, str>, CdrError> {
+/// Borrows a string if it is UTF-8, or else converts it from ISO 8859-1, which others may write.
+fn read_text<'a>(reader: &mut Reader<'a>, bound: usize) -> Result<Cow<'a, str>, CdrError> {
     let bytes = reader.string_bytes(bound)?;
     Ok(match std::str::from_utf8(bytes) {
         Ok(text) => text.into(),

@@ -1,4 +1,7 @@
-//! Tags as one string, as in line protocol: `host=a,region=b`.
+//! Parses and formats a row's tags as one string, as in line protocol: `host=a,region=b`.
+//!
+//! A backslash escapes a comma, an equals sign or a space. Before anything else it stands for
+//! itself.
 
 use std::borrow::Cow;
 
@@ -21,7 +24,8 @@ pub enum TagsError {
     Backslash(String),
 }
 
-/// Formats tags. A row has them sorted by name, so that a series has exactly one string.
+/// Formats tags in the given order. For a row the caller sorts them by name, so that a series has
+/// exactly one string.
 ///
 /// # Errors
 /// A name or value that ends with a backslash: line protocol has no form for it.
@@ -45,12 +49,12 @@ pub fn write_tags<'a>(
 
 fn escape(text: &str, out: &mut String) {
     let mut rest = text;
-    while let Some(at) = rest.find(ESCAPED) {
-        out.push_str(&rest[..at]);
+    while let Some(position) = rest.find(ESCAPED) {
+        out.push_str(&rest[..position]);
         out.push('\\');
-        // They are ASCII.
-        out.push_str(&rest[at..=at]);
-        rest = &rest[at + 1..];
+        // The escaped characters are ASCII, so each is one byte.
+        out.push_str(&rest[position..=position]);
+        rest = &rest[position + 1..];
     }
     out.push_str(rest);
 }
@@ -66,51 +70,53 @@ pub fn read_tags(text: &str) -> Result<Tags<'_>, TagsError> {
     let mut tags = Vec::new();
     let mut rest = text;
     while !rest.is_empty() {
-        let (name, value) = match part(rest, b"=,") {
-            (name, Some((b'=', value))) if !name.is_empty() => (name, value),
+        let (name, after_name) = read_until(rest, b"=,");
+        let value_text = match after_name.strip_prefix('=') {
+            Some(value_text) if !name.is_empty() => value_text,
             _ => return Err(TagsError::NoTag(rest.to_owned())),
         };
-        let (value, next) = part(value, b",");
+        let (value, after_value) = read_until(value_text, b",");
+
         if tags.iter().any(|(known, _)| *known == name) {
             return Err(TagsError::Twice(name.into_owned()));
         }
         tags.push((name, value));
-        rest = match next {
-            Some((_, "")) => return Err(TagsError::NoTag(String::new())),
-            Some((_, rest)) => rest,
-            None => "",
+
+        rest = match after_value.strip_prefix(',') {
+            Some("") => return Err(TagsError::NoTag(String::new())),
+            Some(next_tag) => next_tag,
+            None => break,
         };
     }
     Ok(tags)
 }
 
-/// Splits at the first unescaped byte of `ends`: the part before it, that byte, and the rest.
-fn part<'a>(text: &'a str, ends: &[u8]) -> (Cow<'a, str>, Option<(u8, &'a str)>) {
+/// Splits before the first separator that is not escaped, and unescapes the first half.
+fn read_until<'a>(text: &'a str, separators: &[u8]) -> (Cow<'a, str>, &'a str) {
     let bytes = text.as_bytes();
-    let (mut at, mut plain) = (0, true);
-    while at < bytes.len() && !ends.contains(&bytes[at]) {
-        let escaped = bytes[at] == b'\\'
-            && bytes.get(at + 1).is_some_and(|next| ESCAPED.contains(&char::from(*next)));
-        plain &= !escaped;
-        at += if escaped { 2 } else { 1 };
+    let mut end = 0;
+    let mut has_escapes = false;
+    while end < bytes.len() && !separators.contains(&bytes[end]) {
+        let is_escape = bytes[end] == b'\\'
+            && bytes.get(end + 1).is_some_and(|next| ESCAPED.contains(&char::from(*next)));
+        has_escapes |= is_escape;
+        end += if is_escape { 2 } else { 1 };
     }
-    let next = bytes.get(at).map(|end| (*end, &text[at + 1..]));
-    let found = &text[..at];
-    (if plain { found.into() } else { unescape(found).into() }, next)
+
+    let (part, rest) = text.split_at(end);
+    let part = if has_escapes { unescape(part).into() } else { part.into() };
+    (part, rest)
 }
 
 fn unescape(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
-    while let Some(at) = rest.find('\\') {
-        let escaped = rest[at + 1..].starts_with(ESCAPED);
-        out.push_str(&rest[..if escaped { at } else { at + 1 }]);
-        rest = &rest[at + 1..];
-        if escaped {
-            // It is no beginning of another one.
-            out.push_str(&rest[..1]);
-            rest = &rest[1..];
+    while let Some((before, after)) = rest.split_once('\\') {
+        out.push_str(before);
+        if !after.starts_with(ESCAPED) {
+            out.push('\\');
         }
+        rest = after;
     }
     out + rest
 }
