@@ -1,4 +1,4 @@
-//! Exact decimal numbers.
+//! Exact decimal numbers, for values such as prices that a double would round.
 //!
 //! ```
 //! use tidewire_text::Decimal;
@@ -24,7 +24,8 @@ impl Decimal {
     /// The most digits, and the largest scale: those of Arrow's `Decimal128`.
     pub const MAX_DIGITS: u8 = 38;
 
-    /// Reads `-12.50`, `.5` or `1.25e3`, and keeps trailing zeros. `None` if it is no number or has too many digits.
+    /// Reads `-12.50`, `.5` or `1.25e3`, and keeps trailing zeros. `None` if it is no number or has
+    /// too many digits.
     pub fn parse(text: &str) -> Option<Self> {
         let (number, exponent) = match text.split_once(['e', 'E']) {
             Some((number, exponent)) => (number, exponent.parse::<i16>().ok()?),
@@ -35,26 +36,38 @@ impl Decimal {
         if whole.is_empty() && fraction.is_empty() {
             return None;
         }
-        let mut units = whole.bytes().chain(fraction.bytes()).try_fold(0i128, |units, byte| {
-            units.checked_mul(10)?.checked_add(char::from(byte).to_digit(10)?.into())
-        })?;
+
+        let mut units = 0i128;
+        for byte in whole.bytes().chain(fraction.bytes()) {
+            let digit = char::from(byte).to_digit(10)?;
+            units = units.checked_mul(10)?.checked_add(digit.into())?;
+        }
+
         let scale = i32::try_from(fraction.len()).ok()?.checked_sub(exponent.into())?;
+        // A scale cannot be negative, so `1e3` is stored as 1000.
         if scale < 0 {
             units = units.checked_mul(10i128.checked_pow(scale.unsigned_abs())?)?;
         }
         let units = if number.starts_with('-') { -units } else { units };
-        let decimal = Self { units, scale: u8::try_from(scale.max(0)).ok()? };
-        decimal.is_valid().then_some(decimal)
+        Self::checked(units, u8::try_from(scale.max(0)).ok()?)
+    }
+
+    /// The number, unless its digits or its scale exceed [`Self::MAX_DIGITS`].
+    fn checked(units: i128, scale: u8) -> Option<Self> {
+        let decimal = Self { units, scale };
+        (decimal.fits(Self::MAX_DIGITS) && scale <= Self::MAX_DIGITS).then_some(decimal)
     }
 
     /// The same number with another scale. `None` if that would round it, or take too many digits.
     pub fn with_scale(self, scale: u8) -> Option<Self> {
         let factor = 10i128.checked_pow(scale.abs_diff(self.scale).into())?;
-        let units = match scale >= self.scale {
-            true => self.units.checked_mul(factor)?,
-            false => (self.units % factor == 0).then_some(self.units / factor)?,
-        };
-        Some(Self { units, scale }).filter(|decimal| decimal.is_valid())
+        if scale >= self.scale {
+            Self::checked(self.units.checked_mul(factor)?, scale)
+        } else if self.units % factor == 0 {
+            Self::checked(self.units / factor, scale)
+        } else {
+            None
+        }
     }
 
     /// The shortest decimal that reads back as this float.
@@ -62,26 +75,32 @@ impl Decimal {
         Self::parse(&format!("{number:e}"))
     }
 
-    /// The nearest number with a scale; a tie is rounded away from zero. `None` if it takes too many digits.
+    /// The nearest number with a scale; a tie is rounded away from zero. `None` if it takes too
+    /// many digits.
     pub fn rounded(self, scale: u8) -> Option<Self> {
         if scale >= self.scale {
             return self.with_scale(scale);
         }
         let divisor = 10i128.checked_pow((self.scale - scale).into())?;
-        Some(Self { units: self.units / divisor + self.units % divisor / (divisor / 2), scale })
+        let remainder = self.units % divisor;
+        // This is 0 below half the divisor. From there on it is 1, with the sign of the number.
+        let carry = remainder / (divisor / 2);
+        Some(Self { units: self.units / divisor + carry, scale })
     }
 
     /// The same number without zeros at the end of its fraction.
     pub fn trimmed(mut self) -> Self {
         while self.scale > 0 && self.units % 10 == 0 {
-            (self.units, self.scale) = (self.units / 10, self.scale - 1);
+            self.units /= 10;
+            self.scale -= 1;
         }
         self
     }
 
-    /// The precision that SQL needs for it.
+    /// The precision that SQL needs for this number, which is never less than its scale.
     pub fn digits(self) -> u8 {
-        (self.units.unsigned_abs().checked_ilog10().map_or(0, |log| log + 1) as u8).max(self.scale)
+        let significant = self.units.unsigned_abs().checked_ilog10().map_or(0, |log| log + 1);
+        (significant as u8).max(self.scale)
     }
 
     /// Whether `units` has at most this many digits.
@@ -92,14 +111,12 @@ impl Decimal {
         }
     }
 
-    fn is_valid(self) -> bool {
-        self.fits(Self::MAX_DIGITS) && self.scale <= Self::MAX_DIGITS
-    }
-
     /// The nearest `f64`.
     pub fn to_f64(self) -> f64 {
+        /// The largest power of ten that fits a `u64`. A double keeps it exactly.
+        const MAX_EXACT_SCALE: u8 = 19;
         // Both operands are exact, so the quotient is rounded once.
-        if self.units.unsigned_abs() < 1 << 53 && self.scale <= 19 {
+        if self.units.unsigned_abs() < 1 << f64::MANTISSA_DIGITS && self.scale <= MAX_EXACT_SCALE {
             return self.units as i64 as f64 / 10u64.pow(self.scale.into()) as f64;
         }
         self.to_string().parse().unwrap_or(f64::NAN)
@@ -109,6 +126,7 @@ impl Decimal {
 impl fmt::Display for Decimal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let scale = usize::from(self.scale);
+        // The padding leaves at least one digit before the point.
         let mut text = format!("{:0width$}", self.units.unsigned_abs(), width = scale + 1);
         if scale > 0 {
             text.insert(text.len() - scale, '.');

@@ -1,11 +1,14 @@
-//! Durations in options, launch files and QoS profiles, and the delays between retries.
+//! Durations: parsing them from options, files and queries, converting them to the nanoseconds of
+//! timestamps, and the delays between retries.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+// These are in nanoseconds.
 const SECOND: u64 = 1_000_000_000;
 const DAY: u64 = 86_400 * SECOND;
 
-/// Parses a number and a unit: `5ns`, `10us`, `250ms`, `1.5s`, `2m`, `1h`, `30d`, `2w`, `1y` (365 days).
+/// Parses a number and a unit: `5ns`, `10us`, `250ms`, `1.5s`, `2m`, `1h`, `30d`, `2w`, `1y` (365
+/// days).
 ///
 /// ```
 /// use std::time::Duration;
@@ -17,7 +20,7 @@ const DAY: u64 = 86_400 * SECOND;
 pub fn parse_duration(text: &str) -> Option<Duration> {
     let text = text.trim();
     let (number, unit) = text.split_at(text.find(char::is_alphabetic)?);
-    let unit = match unit {
+    let unit_nanos = match unit {
         "ns" => 1,
         "us" | "µs" => 1_000,
         "ms" => 1_000_000,
@@ -29,30 +32,37 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
         "y" => 365 * DAY,
         _ => return None,
     };
+
+    // An integer does not go through a float, which would round a long one.
     let number = number.trim();
     let nanos = match number.parse::<u64>() {
-        Ok(integer) => u128::from(integer) * u128::from(unit),
+        Ok(integer) => u128::from(integer) * u128::from(unit_nanos),
         Err(_) => {
             let number = number.parse().ok().filter(|number: &f64| *number >= 0.0)?;
-            (number * unit as f64).round() as u128
+            (number * unit_nanos as f64).round() as u128
         }
     };
     (nanos <= Duration::MAX.as_nanos()).then(|| Duration::from_nanos_u128(nanos))
 }
 
-/// Adds up the terms of a duration in a query language, such as `1h30m`: `add` gets each count and its unit.
+/// Adds up the terms of a duration in a query language, such as `1h30m`. The units differ between
+/// languages, so `add` gets the sum so far, a count and its unit, and may refuse them.
 pub fn sum_terms<T: Default>(text: &str, add: impl Fn(T, i64, &str) -> Option<T>) -> Option<T> {
+    if text.is_empty() {
+        return None;
+    }
     let mut rest = text;
     let mut sum = T::default();
     while !rest.is_empty() {
-        let digits = rest.find(|c: char| !c.is_ascii_digit())?;
-        let count: i64 = rest[..digits].parse().ok()?;
-        rest = &rest[digits..];
-        let end = rest.find(|c: char| c.is_ascii_digit()).unwrap_or(rest.len());
-        sum = add(sum, count, &rest[..end])?;
-        rest = &rest[end..];
+        let count_end = rest.find(|c: char| !c.is_ascii_digit())?;
+        let count: i64 = rest[..count_end].parse().ok()?;
+        rest = &rest[count_end..];
+
+        let unit_end = rest.find(|c: char| c.is_ascii_digit()).unwrap_or(rest.len());
+        sum = add(sum, count, &rest[..unit_end])?;
+        rest = &rest[unit_end..];
     }
-    (!text.is_empty()).then_some(sum)
+    Some(sum)
 }
 
 /// A duration in the unit of timestamps. It saturates at 292 years.
@@ -86,7 +96,8 @@ pub struct Backoff {
 impl Backoff {
     /// The delay before retry number `retry`, counted from 0.
     pub fn delay(&self, retry: u32) -> Duration {
-        self.initial.saturating_mul(1u32.checked_shl(retry).unwrap_or(u32::MAX)).min(self.max)
+        let factor = 1u32.checked_shl(retry).unwrap_or(u32::MAX);
+        self.initial.saturating_mul(factor).min(self.max)
     }
 }
 
@@ -104,7 +115,7 @@ mod tests {
             ("2w", 14 * u128::from(DAY)),
             ("1000y", 365_000 * u128::from(DAY)),
         ] {
-            assert_eq!(parse_duration(text).map(|it| it.as_nanos()), Some(nanos), "{text}");
+            assert_eq!(parse_duration(text).map(|parsed| parsed.as_nanos()), Some(nanos), "{text}");
         }
         for wrong in ["", "s", "10", "-1s", "1e3s", "infs", "1 parsec", "1h30m", "999999999999y"] {
             assert_eq!(parse_duration(wrong), None, "{wrong}");

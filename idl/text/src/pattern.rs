@@ -10,14 +10,15 @@
 
 use std::str::Chars;
 
-/// Matches as POSIX `fnmatch` does (IEEE 1003.2-1992, B.6), which DDS uses for partitions and topic filters: `*` is any
-/// substring, `?` any character, `[a-z]` and `[!a-z]` one of a set, and `\` escapes. `/` and a leading `.` are not special.
+/// Matches as POSIX `fnmatch` does (IEEE 1003.2-1992, B.6), which DDS uses for partitions and topic
+/// filters: `*` is any substring, `?` any character, `[a-z]` and `[!a-z]` one of a set, and `\`
+/// escapes. `/` and a leading `.` are not special.
 pub fn fnmatch(pattern: &str, name: &str) -> bool {
     matches(pattern, name, shell_element)
 }
 
-/// Matches a pattern whose only wildcard is `*`: the syntax of token scopes. These patterns are stored, so a
-/// further wildcard would widen existing tokens.
+/// Matches a pattern whose only wildcard is `*`: the syntax of token scopes. These patterns are
+/// stored, so a further wildcard would widen existing tokens.
 pub fn star_match(pattern: &str, name: &str) -> bool {
     matches(pattern, name, |pattern, c| pattern.next() == Some(c))
 }
@@ -37,25 +38,38 @@ pub fn has_wildcard(text: &str) -> bool {
     false
 }
 
-/// `element` consumes one element of the pattern, and returns whether it matches a character.
+/// Where matching resumes after a mismatch.
+struct LastStar<'a> {
+    /// The pattern behind the star.
+    pattern: Chars<'a>,
+    /// The name behind what the star has matched so far.
+    name: Chars<'a>,
+}
+
+/// Handles the stars, and leaves the rest of the syntax to `element`. That consumes one element of
+/// the pattern, and returns whether it matches a character.
 fn matches(pattern: &str, name: &str, element: impl Fn(&mut Chars<'_>, char) -> bool) -> bool {
-    let (mut pattern, mut name) = (pattern.chars(), name.chars());
+    let mut pattern = pattern.chars();
+    let mut name = name.chars();
     // Backtracking to the last star suffices, so the time is at most the product of both lengths.
-    let mut star: Option<(Chars<'_>, Chars<'_>)> = None;
+    let mut last_star = None;
     loop {
         if let Some(rest) = pattern.as_str().strip_prefix('*') {
             if rest.is_empty() {
                 return true;
             }
             pattern = rest.chars();
-            star = Some((pattern.clone(), name.clone()));
+            last_star = Some(LastStar { pattern: pattern.clone(), name: name.clone() });
             continue;
         }
+
         let Some(c) = name.next() else { return pattern.as_str().is_empty() };
         if !element(&mut pattern, c) {
-            let Some((after_star, from)) = &mut star else { return false };
-            from.next();
-            (pattern, name) = (after_star.clone(), from.clone());
+            // The star takes one more character, and the rest of the pattern tries again.
+            let Some(star) = &mut last_star else { return false };
+            star.name.next();
+            pattern = star.pattern.clone();
+            name = star.name.clone();
         }
     }
 }
@@ -72,21 +86,27 @@ fn shell_element(pattern: &mut Chars<'_>, c: char) -> bool {
 
 /// Whether `c` is in the set that follows a `[`. Consumes nothing if the set is not closed.
 fn bracket_expression(pattern: &mut Chars<'_>, c: char) -> Option<bool> {
-    let negated = pattern.as_str().strip_prefix(['!', '^']);
-    let mut set = negated.unwrap_or(pattern.as_str()).chars();
-    let (mut found, mut is_first) = (false, true);
+    let after_negation = pattern.as_str().strip_prefix(['!', '^']);
+    let is_negated = after_negation.is_some();
+    let mut set = after_negation.unwrap_or(pattern.as_str()).chars();
+
+    let mut is_listed = false;
+    let mut is_first = true;
     loop {
+        // A `]` at the beginning of the set and a `-` at its end are ordinary characters.
         let low = match set.next()? {
             ']' if !is_first => break,
             '\\' => set.next()?,
             low => low,
         };
-        let is_range = set.as_str().strip_prefix('-').is_some_and(|it| !it.starts_with(']'));
+        let is_range = set.as_str().strip_prefix('-').is_some_and(|rest| !rest.starts_with(']'));
         let high = if is_range { set.nth(1)? } else { low };
-        (found, is_first) = (found || (low..=high).contains(&c), false);
+        is_listed |= (low..=high).contains(&c);
+        is_first = false;
     }
+
     *pattern = set;
-    Some(found != negated.is_some())
+    Some(is_listed != is_negated)
 }
 
 #[cfg(test)]

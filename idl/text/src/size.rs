@@ -1,16 +1,29 @@
 //! Sizes in bytes, parsed and printed.
 
-/// Bytes of `100GB` (powers of 1000), `512MiB`, `512Mi` or `1.5G` (powers of 1024) or a plain number.
+/// Parses `100GB` (powers of 1000), `512MiB`, `512Mi` or `1.5G` (powers of 1024) or a plain number
+/// of bytes. A number may have two decimal places.
 ///
 /// ```
 /// assert_eq!(tidewire_text::size::parse_size("1.5 kB"), Some(1500));
 /// ```
 pub fn parse_size(text: &str) -> Option<u64> {
     let text = text.trim();
-    let split = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
-    let (number, unit) = text.split_at(split);
+    let unit_start = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
+    let (number, unit) = text.split_at(unit_start);
+    let unit_bytes = bytes_in_unit(unit)?;
+
+    let (whole, hundredths) = match number.split_once('.') {
+        // There is no half byte.
+        Some(_) if unit_bytes == 1 => return None,
+        Some((whole, fraction)) => (whole, parse_hundredths(fraction)?),
+        None => (number, 0),
+    };
+    let whole_bytes = whole.parse::<u64>().ok()?.checked_mul(unit_bytes)?;
+    whole_bytes.checked_add(unit_bytes * hundredths / 100)
+}
+
+fn bytes_in_unit(unit: &str) -> Option<u64> {
     let unit = unit.trim().to_ascii_lowercase();
-    let step: u64 = if unit.len() == 2 && unit.ends_with('b') { 1000 } else { 1024 };
     let power = match unit.as_str() {
         "" | "b" => 0,
         "k" | "kb" | "ki" | "kib" => 1,
@@ -19,16 +32,18 @@ pub fn parse_size(text: &str) -> Option<u64> {
         "t" | "tb" | "ti" | "tib" => 4,
         _ => return None,
     };
-    let (whole, part) = match number.split_once('.') {
-        // There is no half byte, and `1.000` may be a thousand.
-        Some((_, part)) if power == 0 || part.len() > 2 => return None,
-        Some((whole, part)) => {
-            (whole, part.parse::<u64>().ok()? * 10u64.pow(2 - part.len() as u32))
-        }
-        None => (number, 0),
-    };
-    let unit = step.pow(power);
-    whole.parse::<u64>().ok()?.checked_mul(unit)?.checked_add(unit * part / 100)
+    let base: u64 = if matches!(unit.as_str(), "kb" | "mb" | "gb" | "tb") { 1000 } else { 1024 };
+    Some(base.pow(power))
+}
+
+/// Three places are refused, because `1.000` may mean a thousand.
+fn parse_hundredths(fraction: &str) -> Option<u64> {
+    let value: u64 = fraction.parse().ok()?;
+    match fraction.len() {
+        1 => Some(value * 10),
+        2 => Some(value),
+        _ => None,
+    }
 }
 
 /// Prints bytes in binary units.
@@ -38,12 +53,12 @@ pub fn parse_size(text: &str) -> Option<u64> {
 /// ```
 pub fn format_size(bytes: u64) -> String {
     const UNITS: [&str; 4] = ["KiB", "MiB", "GiB", "TiB"];
-    match (bytes.max(1).ilog(1024) as usize).min(UNITS.len()) {
-        0 => format!("{bytes} B"),
-        power => {
-            format!("{:.1} {}", bytes as f64 / (1u64 << (10 * power)) as f64, UNITS[power - 1])
-        }
+    if bytes < 1024 {
+        return format!("{bytes} B");
     }
+    let power = (bytes.ilog(1024) as usize).min(UNITS.len());
+    let unit_bytes = 1024u64.pow(power as u32);
+    format!("{:.1} {}", bytes as f64 / unit_bytes as f64, UNITS[power - 1])
 }
 
 #[cfg(test)]

@@ -1,13 +1,24 @@
+//! Decodes text chunk by chunk, for files that are too large to be held in memory.
+//!
+//! A chunk may end within a character or between CR and LF, so some state carries over to the next.
+
 use std::io::{self, Read};
 
 use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8};
 
-use super::{TextError, detect};
+use crate::decode::{TextError, detect};
 
 const CHUNK_BYTES: u64 = 64 * 1024;
 
-/// Text of any size, decoded while it is read, by the rules of [`decode`](super::decode). Reading gives UTF-8 in which
-/// every line ends in `\n`, the last one too, whatever the file has (CR LF, a lone CR).
+/// This is enough for any byte-order mark, and for two characters of UTF-16.
+const DETECTION_BYTES: u64 = 4;
+
+/// No character has more bytes than this.
+const TAIL_BYTES: usize = 4;
+
+/// Text of any size, decoded while it is read, by the rules of [`decode`](crate::decode()). Reading
+/// gives UTF-8 in which every line ends in `\n`, the last one too, whatever the file has (CR LF, a
+/// lone CR).
 ///
 /// Invalid text is an [`io::Error`] that holds a [`TextError`].
 ///
@@ -23,40 +34,35 @@ pub struct Stream<R> {
     inner: R,
     encoding: &'static Encoding,
     decoder: Decoder,
-    /// Bytes that were read to detect the encoding.
-    first: Vec<u8>,
-    /// The last bytes that the decoder took: a broken character may begin there.
-    tail: [u8; 4],
+    /// The bytes that were read to detect the encoding. They begin the first chunk.
+    head: Vec<u8>,
+    /// The last bytes of the previous chunks: a broken character may begin there.
+    tail: [u8; TAIL_BYTES],
+    /// The current chunk, decoded.
     text: Vec<u8>,
-    given: usize,
-    lines: Position,
-    ended: bool,
-}
-
-/// The current position in the text.
-struct Position {
-    line: usize,
-    column: usize,
-    after_cr: bool,
+    /// How many bytes of `text` the caller has read.
+    consumed: usize,
+    lines: LineTracker,
+    is_input_exhausted: bool,
 }
 
 impl<R: Read> Stream<R> {
     /// `encoding` applies if the text has no byte-order mark.
     pub fn new(mut inner: R, encoding: Option<&str>) -> Result<Self, TextError> {
-        let mut first = Vec::new();
-        inner.by_ref().take(4).read_to_end(&mut first)?;
-        let (encoding, mark) = detect(&first, encoding)?;
-        first.drain(..mark);
+        let mut head = Vec::new();
+        inner.by_ref().take(DETECTION_BYTES).read_to_end(&mut head)?;
+        let (encoding, mark_length) = detect(&head, encoding)?;
+        head.drain(..mark_length);
         Ok(Self {
             inner,
             encoding,
             decoder: encoding.new_decoder_without_bom_handling(),
-            first,
-            tail: [0; 4],
+            head,
+            tail: [0; TAIL_BYTES],
             text: Vec::new(),
-            given: 0,
-            lines: Position { line: 1, column: 1, after_cr: false },
-            ended: false,
+            consumed: 0,
+            lines: LineTracker { line: 1, column: 1, after_cr: false },
+            is_input_exhausted: false,
         })
     }
 
@@ -65,34 +71,52 @@ impl<R: Read> Stream<R> {
         self.encoding.name()
     }
 
-    /// Decodes the next bytes into `text`.
+    /// Decodes the next chunk into `text`. An empty last chunk makes the decoder finish.
     fn refill(&mut self) -> Result<(), TextError> {
-        let mut bytes = std::mem::take(&mut self.first);
-        self.inner.by_ref().take(CHUNK_BYTES).read_to_end(&mut bytes)?;
-        self.ended = bytes.is_empty();
-        // Three bytes of UTF-8 for one byte is the most that any encoding gives.
-        let mut text = vec![0; bytes.len() * 3 + 16];
-        let (result, read, written) =
-            self.decoder.decode_to_utf8_without_replacement(&bytes, &mut text, self.ended);
+        let mut chunk = std::mem::take(&mut self.head);
+        self.inner.by_ref().take(CHUNK_BYTES).read_to_end(&mut chunk)?;
+        self.is_input_exhausted = chunk.is_empty();
+
+        // Three bytes of UTF-8 for one byte is the most that any encoding gives. The rest is room
+        // for a character that began in the previous chunk.
+        let mut text = vec![0; chunk.len() * 3 + 16];
+        let (result, read, written) = self.decoder.decode_to_utf8_without_replacement(
+            &chunk,
+            &mut text,
+            self.is_input_exhausted,
+        );
         text.truncate(written);
-        self.lines.end_in_lf(&mut text);
-        if let DecoderResult::Malformed(length, after) = result {
-            let back = usize::from(length) + usize::from(after);
-            let byte = match read.checked_sub(back) {
-                Some(at) => bytes[at],
-                None => self.tail[(self.tail.len() + read).saturating_sub(back)],
-            };
-            return Err(self.malformed(byte));
+
+        // The valid text is counted first, so that an error has the position of the broken byte.
+        self.lines.normalize_line_ends(&mut text);
+        self.lines.advance(&text);
+        if let DecoderResult::Malformed(broken_length, read_beyond) = result {
+            let distance = usize::from(broken_length) + usize::from(read_beyond);
+            return Err(self.malformed(self.byte_before_end(&chunk[..read], distance)));
         }
-        if self.ended && self.lines.column > 1 {
+
+        if self.is_input_exhausted && self.lines.column > 1 {
             text.push(b'\n');
         }
-        for byte in &bytes[bytes.len().saturating_sub(self.tail.len())..] {
-            self.tail.rotate_left(1);
-            self.tail[3] = *byte;
-        }
-        (self.text, self.given) = (text, 0);
+        self.remember_tail(&chunk);
+        self.text = text;
+        self.consumed = 0;
         Ok(())
+    }
+
+    /// The input byte that lies `distance` before the end of `read`, perhaps in the previous chunk.
+    fn byte_before_end(&self, read: &[u8], distance: usize) -> u8 {
+        match read.len().checked_sub(distance) {
+            Some(index) => read[index],
+            None => self.tail[(TAIL_BYTES + read.len()).saturating_sub(distance)],
+        }
+    }
+
+    fn remember_tail(&mut self, chunk: &[u8]) {
+        for byte in &chunk[chunk.len().saturating_sub(TAIL_BYTES)..] {
+            self.tail.rotate_left(1);
+            self.tail[TAIL_BYTES - 1] = *byte;
+        }
     }
 
     fn malformed(&self, byte: u8) -> TextError {
@@ -104,39 +128,54 @@ impl<R: Read> Stream<R> {
     }
 }
 
-impl Position {
-    /// Normalises line ends to `\n`, and advances the position.
-    fn end_in_lf(&mut self, text: &mut Vec<u8>) {
-        if self.after_cr || text.contains(&b'\r') {
-            text.retain_mut(|byte| {
-                let second = *byte == b'\n' && self.after_cr;
-                self.after_cr = *byte == b'\r';
-                if self.after_cr {
-                    *byte = b'\n';
-                }
-                !second
-            });
-        }
-        self.line += text.iter().filter(|byte| **byte == b'\n').count();
-        self.column = match text.iter().rposition(|byte| *byte == b'\n') {
-            Some(at) => text.len() - at,
-            None => self.column + text.len(),
-        };
-    }
-}
-
 impl<R: Read> Read for Stream<R> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        while self.given == self.text.len() && !self.ended {
+        // A chunk may decode to nothing, and returning 0 would mean the end of the text.
+        while self.consumed == self.text.len() && !self.is_input_exhausted {
             self.refill().map_err(|error| match error {
                 TextError::Io(error) => error,
                 error => io::Error::new(io::ErrorKind::InvalidData, error),
             })?;
         }
-        let length = out.len().min(self.text.len() - self.given);
-        out[..length].copy_from_slice(&self.text[self.given..self.given + length]);
-        self.given += length;
+
+        let length = out.len().min(self.text.len() - self.consumed);
+        out[..length].copy_from_slice(&self.text[self.consumed..self.consumed + length]);
+        self.consumed += length;
         Ok(length)
+    }
+}
+
+/// The position behind the text that has been decoded. Both numbers count from 1.
+struct LineTracker {
+    line: usize,
+    /// This counts bytes.
+    column: usize,
+    /// The last byte was a CR, so an LF that follows belongs to the same line end.
+    after_cr: bool,
+}
+
+impl LineTracker {
+    /// Turns each CR into an LF, and drops the LF of a CR LF.
+    fn normalize_line_ends(&mut self, text: &mut Vec<u8>) {
+        if !self.after_cr && !text.contains(&b'\r') {
+            return;
+        }
+        text.retain_mut(|byte| {
+            let completes_cr_lf = *byte == b'\n' && self.after_cr;
+            self.after_cr = *byte == b'\r';
+            if self.after_cr {
+                *byte = b'\n';
+            }
+            !completes_cr_lf
+        });
+    }
+
+    fn advance(&mut self, text: &[u8]) {
+        self.line += text.iter().filter(|byte| **byte == b'\n').count();
+        self.column = match text.iter().rposition(|byte| *byte == b'\n') {
+            Some(last_line_end) => text.len() - last_line_end,
+            None => self.column + text.len(),
+        };
     }
 }
 

@@ -1,4 +1,6 @@
 //! Decompresses gzip and Zstandard while a file is read.
+//!
+//! A small file can expand without end, so both the output and the decoder's memory are limited.
 
 use std::io::{self, BufRead, BufReader, Cursor, Read};
 
@@ -9,13 +11,17 @@ use crate::size::format_size;
 /// Any file may expand to this size.
 const FREE_EXPANSION_BYTES: u64 = 256 << 20;
 
-/// Measurements compress 3 to 50 times.
+/// Beyond that, a file may expand this many times. Measurements compress 3 to 50 times.
 const MAX_EXPANSION_RATIO: u64 = 200;
 
-/// 128 MiB, which is also what the `zstd` command accepts without an option.
+/// The window may have 128 MiB, which is also what the `zstd` command accepts without an option.
 const MAX_ZSTD_WINDOW_LOG: u32 = 27;
 
-/// Whether a file that begins with these bytes is compressed with gzip or Zstandard. Four bytes are enough.
+const MAGIC_BYTES: u64 = 4;
+const BUFFER_BYTES: usize = 64 << 10;
+
+/// Whether a file that begins with these bytes is compressed with gzip or Zstandard. Four bytes are
+/// enough.
 pub fn is_packed(head: &[u8]) -> bool {
     is_gzip(head) || is_zstd(head)
 }
@@ -24,7 +30,7 @@ fn is_gzip(head: &[u8]) -> bool {
     head.starts_with(&[0x1f, 0x8b])
 }
 
-/// A frame, or a skippable frame, with which `pzstd` begins (RFC 8878, 3.1).
+/// Recognises a frame, or a skippable frame, with which `pzstd` begins (RFC 8878, 3.1).
 fn is_zstd(head: &[u8]) -> bool {
     matches!(head, [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..])
 }
@@ -37,14 +43,15 @@ pub fn max_expansion(packed_bytes: u64) -> u64 {
 /// The error of data that exceeds [`max_expansion`].
 pub fn expansion_error() -> io::Error {
     let what = format!(
-        "it expands to more than {} and {MAX_EXPANSION_RATIO} times its size: if that is right, decompress it first",
+        "it expands to more than {} and {MAX_EXPANSION_RATIO} times its size: if that is right, \
+         decompress it first",
         format_size(FREE_EXPANSION_BYTES)
     );
     io::Error::new(io::ErrorKind::FileTooLarge, what)
 }
 
-/// Reads a file's contents, and decompresses them if they are gzip or Zstandard, as in `tank.csv.gz`. Reading fails
-/// beyond [`max_expansion`].
+/// Reads a file's contents, and decompresses them if they are gzip or Zstandard, as in
+/// `tank.csv.gz`. Reading fails beyond [`max_expansion`].
 ///
 /// ```
 /// use std::io::Read;
@@ -58,50 +65,72 @@ pub fn expansion_error() -> io::Error {
 /// # Errors
 /// The first bytes cannot be read.
 pub fn unpack<'a>(mut inner: impl Read + Send + 'a) -> io::Result<Box<dyn Read + Send + 'a>> {
-    let mut first = Vec::new();
-    inner.by_ref().take(4).read_to_end(&mut first)?;
-    let (is_gzip, is_zstd) = (is_gzip(&first), is_zstd(&first));
-    let whole = Cursor::new(first).chain(inner);
+    let mut magic = Vec::new();
+    inner.by_ref().take(MAGIC_BYTES).read_to_end(&mut magic)?;
+    let is_gzip = is_gzip(&magic);
+    let is_zstd = is_zstd(&magic);
+    let whole = Cursor::new(magic).chain(inner);
     if !is_gzip && !is_zstd {
         return Ok(Box::new(whole));
     }
-    let packed = BufReader::with_capacity(64 << 10, whole).take(u64::MAX);
-    let decoder = if is_gzip {
-        Decoder::Gzip(Box::new(MultiGzDecoder::new(packed)))
+
+    let packed = BufReader::with_capacity(BUFFER_BYTES, whole).take(u64::MAX);
+    let decompressor = if is_gzip {
+        Decompressor::Gzip(Box::new(MultiGzDecoder::new(packed)))
     } else {
         let mut decoder = zstd::Decoder::with_buffer(packed)?;
         decoder.window_log_max(MAX_ZSTD_WINDOW_LOG)?;
-        Decoder::Zstd(decoder)
+        Decompressor::Zstd(decoder)
     };
-    Ok(Box::new(Unpacked { decoder, bytes: 0 }))
+    Ok(Box::new(BoundedUnpacker { decompressor, unpacked_bytes: 0 }))
 }
 
-/// `Take` counts the compressed bytes.
-enum Decoder<R> {
+/// The `Take` limits nothing. It counts the compressed bytes, down from `u64::MAX`.
+enum Decompressor<R> {
     Gzip(Box<MultiGzDecoder<io::Take<R>>>),
     Zstd(zstd::Decoder<'static, io::Take<R>>),
 }
 
-struct Unpacked<R> {
-    decoder: Decoder<R>,
-    bytes: u64,
+impl<R: BufRead> Decompressor<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        match self {
+            Self::Gzip(decoder) => decoder.read(buffer).map_err(|error| explain("gzip", &error)),
+            Self::Zstd(decoder) => decoder.read(buffer).map_err(|error| explain("zstd", &error)),
+        }
+    }
+
+    /// How many compressed bytes have been consumed.
+    fn packed_bytes(&self) -> u64 {
+        let input = match self {
+            Self::Gzip(decoder) => decoder.get_ref(),
+            Self::Zstd(decoder) => decoder.get_ref(),
+        };
+        u64::MAX - input.limit()
+    }
 }
 
-impl<R: BufRead> Read for Unpacked<R> {
-    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
-        let (name, read, left) = match &mut self.decoder {
-            Decoder::Gzip(decoder) => ("gzip", decoder.read(bytes), decoder.get_ref().limit()),
-            Decoder::Zstd(decoder) => ("zstd", decoder.read(bytes), decoder.get_ref().limit()),
-        };
-        let read = read.map_err(|error| {
-            let what = match error.to_string().contains("too much memory") {
-                true => "its zstd window exceeds 128 MiB: run `zstd -d --long=31` first".to_owned(),
-                false => format!("what {name} has compressed is damaged or cut off here: {error}"),
-            };
-            io::Error::new(error.kind(), what)
-        })?;
-        self.bytes += read as u64;
-        if self.bytes > max_expansion(u64::MAX - left) {
+/// Rewords the error of a decoder for the user.
+fn explain(codec: &str, error: &io::Error) -> io::Error {
+    // The `zstd` crate passes on only the text of an error, not its code.
+    let what = if error.to_string().contains("too much memory") {
+        "its zstd window exceeds 128 MiB: run `zstd -d --long=31` first".to_owned()
+    } else {
+        format!("what {codec} has compressed is damaged or cut off here: {error}")
+    };
+    io::Error::new(error.kind(), what)
+}
+
+/// Fails as soon as the output exceeds the [`max_expansion`] of the input so far.
+struct BoundedUnpacker<R> {
+    decompressor: Decompressor<R>,
+    unpacked_bytes: u64,
+}
+
+impl<R: BufRead> Read for BoundedUnpacker<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let read = self.decompressor.read(buffer)?;
+        self.unpacked_bytes += read as u64;
+        if self.unpacked_bytes > max_expansion(self.decompressor.packed_bytes()) {
             return Err(expansion_error());
         }
         Ok(read)
