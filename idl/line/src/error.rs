@@ -7,7 +7,7 @@ const MAX_MESSAGE_BYTES: usize = 1000;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("column {column}: {what}")]
 pub struct LineError {
-    /// Where, in characters from 1.
+    /// The position of the error, in characters from 1.
     pub column: usize,
     /// What is expected there.
     pub what: String,
@@ -23,6 +23,7 @@ pub fn shown(text: impl Into<String>) -> String {
     text.truncate(text.floor_char_boundary(MAX_MESSAGE_BYTES));
     if text.contains(char::is_control) {
         text = escape(&text);
+        // Escaping has made the text longer.
         text.truncate(text.floor_char_boundary(MAX_MESSAGE_BYTES));
     }
     text
@@ -30,14 +31,15 @@ pub fn shown(text: impl Into<String>) -> String {
 
 /// Escapes control characters as in Rust: `\n`, `\u{1b}`.
 fn escape(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
+    let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
-        match c.is_control() {
-            true => out.extend(c.escape_default()),
-            false => out.push(c),
+        if c.is_control() {
+            escaped.extend(c.escape_default());
+        } else {
+            escaped.push(c);
         }
     }
-    out
+    escaped
 }
 
 #[cfg(test)]

@@ -1,5 +1,17 @@
-//! The files that `influx_inspect export` writes and `influx -import` reads: line protocol with statements, and with
-//! comments that name the database and retention policy of the lines after them.
+//! The files that `influx_inspect export` writes and `influx -import` reads.
+//!
+//! They are line protocol, structured by comments that are called *directives* here:
+//!
+//! ```text
+//! # DDL
+//! CREATE DATABASE plant
+//! # DML
+//! # CONTEXT-DATABASE: plant
+//! # CONTEXT-RETENTION-POLICY: autogen
+//! pump flow=1 1
+//! ```
+//!
+//! Statements of InfluxQL follow `# DDL`. The *context* says where the points after it belong.
 
 use crate::{lines, parse};
 
@@ -7,20 +19,25 @@ use crate::{lines, parse};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Context {
     pub database: String,
+    /// The retention policy.
     pub policy: String,
 }
 
 impl Context {
     /// Applies a line if it is a `# CONTEXT-…` comment, and returns whether it is.
     pub fn update(&mut self, line: &[u8]) -> bool {
-        let Some(comment) = comment(line) else { return false };
-        let (part, name) = match comment.split_once(':') {
-            Some(("CONTEXT-DATABASE", name)) => (&mut self.database, name.trim()),
-            Some(("CONTEXT-RETENTION-POLICY", name)) => (&mut self.policy, name.trim()),
+        let Some((key, name)) = comment(line).and_then(|text| text.split_once(':')) else {
+            return false;
+        };
+        let field = match key {
+            "CONTEXT-DATABASE" => &mut self.database,
+            "CONTEXT-RETENTION-POLICY" => &mut self.policy,
             _ => return false,
         };
+
+        let name = name.trim();
         let unquoted = name.strip_prefix('"').and_then(|name| name.strip_suffix('"'));
-        unquoted.unwrap_or(name).clone_into(part);
+        unquoted.unwrap_or(name).clone_into(field);
         true
     }
 }
@@ -42,8 +59,9 @@ impl Context {
 /// ```
 #[derive(Clone, Debug, Default)]
 pub struct Export {
-    /// That of the latest part.
+    /// The context of the latest part.
     pub context: Context,
+    /// The latest directive was `# DDL`.
     is_ddl: bool,
 }
 
@@ -61,9 +79,12 @@ pub enum Part {
 impl Export {
     /// The kind and the length of the first part of a text. The text must consist of whole lines.
     pub fn part(&mut self, text: &[u8]) -> (Part, usize) {
+        // Most texts have no comment at all, and need not be split into lines.
         if !self.is_ddl && !text.contains(&b'#') {
             return (Part::Points, text.len());
         }
+
+        // A length includes the line feed, which the last line may lack.
         let length = |line: &[u8]| (line.len() + 1).min(text.len());
         let first = lines(text).next().unwrap_or_default();
         if is_directive(first) {
@@ -72,15 +93,21 @@ impl Export {
             return (Part::Comment, length(first));
         }
         if self.is_ddl {
-            let part = match std::str::from_utf8(first).map(parse) {
-                Ok(Ok(None)) => Part::Comment,
-                Ok(Err(_)) => Part::Statement,
-                Ok(Ok(Some(_))) | Err(_) => Part::Points,
-            };
-            return (part, length(first));
+            return (part_in_ddl(first), length(first));
         }
+
         let points = lines(text).take_while(|line| !is_directive(line));
         (Part::Points, points.map(length).sum::<usize>().min(text.len()))
+    }
+}
+
+/// Below `# DDL`, any text that is not line protocol is taken as a statement.
+fn part_in_ddl(line: &[u8]) -> Part {
+    let Ok(line) = std::str::from_utf8(line) else { return Part::Points };
+    match parse(line) {
+        Ok(Some(_)) => Part::Points,
+        Ok(None) => Part::Comment,
+        Err(_) => Part::Statement,
     }
 }
 
@@ -89,8 +116,10 @@ pub fn is_directive(line: &[u8]) -> bool {
     matches!(comment(line), Some("DDL" | "DML")) || Context::default().update(line)
 }
 
+/// The trimmed text behind the `#`, if a line is a comment.
 fn comment(line: &[u8]) -> Option<&str> {
-    std::str::from_utf8(line.trim_ascii().strip_prefix(b"#")?).ok().map(str::trim_start)
+    let text = line.trim_ascii().strip_prefix(b"#")?;
+    std::str::from_utf8(text).ok().map(str::trim_start)
 }
 
 #[cfg(test)]

@@ -19,10 +19,11 @@
 //! ```
 //!
 //! The syntax is that of InfluxDB 2 (reference/syntax/line-protocol): `\,` `\=` `\ ` in names and
-//! tags, `\"` and `\\` in strings, any other backslash stands for itself. Strings may hold line feeds, as
-//! InfluxDB's own clients write them.
+//! tags, `\"` and `\\` in strings, any other backslash stands for itself. Strings may hold line
+//! feeds, as InfluxDB's own clients write them.
 
 mod error;
+mod escape;
 pub mod export;
 mod parse;
 pub mod quality;
@@ -39,22 +40,23 @@ pub use search::{Found, Search, lines};
 /// would be ambiguous.
 pub const NANOSECONDS: &str = "# times count nanoseconds";
 
-/// Tags and fields a line may have.
+/// How many tags and fields a line may have together.
 pub const MAX_COLUMNS: usize = 1024;
 
 /// A parsed line. `Display` writes it again, without its line feed.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Line<'a> {
-    /// Before the first comma or space.
+    /// The name before the first comma or space.
     pub measurement: Cow<'a, str>,
-    /// In the order of the line; no name comes twice.
+    /// Names and values, in the order of the line; no name comes twice.
     pub tags: Vec<(Cow<'a, str>, Cow<'a, str>)>,
-    /// At least one, in the order of the line; no name comes twice.
+    /// There is at least one field. They are in the order of the line, and no name comes twice.
     pub fields: Vec<(Cow<'a, str>, FieldValue<'a>)>,
-    /// In the unit of the source's precision.
+    /// The line does not say in which unit this counts; the precision of its source does.
     pub timestamp: Option<i64>,
 }
 
+/// The value of a field. Its spelling determines its type.
 #[derive(Clone, Debug, PartialEq)]
 pub enum FieldValue<'a> {
     /// `1`, `1.5`, `-2e3`

@@ -1,228 +1,276 @@
-//! Parses one line.
+//! Parses one line: `measurement[,tag=value…] field=value[,field=value…] [timestamp]`.
+//!
+//! Names and strings borrow from the line, unless they have escapes.
 
 use std::borrow::Cow;
 use std::collections::HashSet;
 
+use crate::escape::{IN_MEASUREMENT, IN_NAME, IN_STRING, unescape};
 use crate::{FieldValue, Line, LineError, MAX_COLUMNS, shown};
 
 /// With more names than this, a hash set finds duplicates faster than a linear search.
 const MAX_LINEAR_SEARCH: usize = 32;
 
+/// Tags or fields: each name with its value.
+type NamedValues<'a, T> = Vec<(Cow<'a, str>, T)>;
+
 /// Reads one line without its end; `None` for a comment or an empty line.
 ///
 /// # Errors
-/// Where the line is not line protocol, by column (in characters, from 1), and what is expected there.
+/// The line is not line protocol. The error says where, and what is expected there.
 pub fn parse(line: &str) -> Result<Option<Line<'_>>, LineError> {
     let line = line.strip_suffix('\r').unwrap_or(line);
-    let mut at = Cursor { line, at: line.len() - line.trim_start_matches([' ', '\t']).len() };
-    if at.peek().is_none_or(|byte| byte == b'#') {
+    let indentation = line.len() - line.trim_start_matches([' ', '\t']).len();
+    let mut parser = LineParser { line, offset: indentation };
+    if parser.peek().is_none_or(|byte| byte == b'#') {
         return Ok(None);
     }
-    let measurement = at.name(b", ", b", ", "a measurement")?;
-    let (mut tags, mut names) = (Vec::new(), HashSet::new());
-    while at.eat(b',') {
-        let start = at.at;
-        let key = at.name(b"=, ", b",= ", "a tag name")?;
-        at.expect(b'=', "`=` and the tag's value")?;
-        let value = at.name(b",= ", b",= ", "a tag value")?;
-        at.check_column(&tags, &mut names, &key, start, "tag", tags.len())?;
-        tags.push((key, value));
+
+    let measurement = parser.name(IN_MEASUREMENT, "a measurement")?;
+    let tags = parser.tags()?;
+    if parser.skip_spaces() == 0 {
+        return Err(parser.error_here("expected a space and the fields"));
     }
-    if at.spaces() == 0 {
-        return Err(at.wrong(at.at, "expected a space and the fields"));
-    }
-    let (mut fields, mut names) = (Vec::new(), HashSet::new());
-    loop {
-        let start = at.at;
-        let key = at.name(b"=, ", b",= ", "a field name")?;
-        at.expect(b'=', "`=` and the field's value")?;
-        let value = at.value()?;
-        at.check_column(&fields, &mut names, &key, start, "field", tags.len() + fields.len())?;
-        fields.push((key, value));
-        if !at.eat(b',') {
-            break;
-        }
-    }
-    let spaces = at.spaces();
-    let mut timestamp = None;
-    if at.peek().is_some() {
-        if spaces == 0 {
-            return Err(at.wrong(at.at, "expected `,` and a field, or a space and the timestamp"));
-        }
-        let start = at.at;
-        let text = at.token();
-        let number =
-            text.parse().map_err(|_| at.wrong(start, "expected a timestamp: a 64-bit integer"))?;
-        timestamp = Some(number);
-        at.spaces();
-        if at.peek().is_some() {
-            return Err(at.wrong(at.at, "expected the end of the line"));
-        }
-    }
+    let fields = parser.fields(tags.len())?;
+    let timestamp = parser.timestamp()?;
     Ok(Some(Line { measurement, tags, fields, timestamp }))
 }
 
-struct Cursor<'a> {
+struct LineParser<'a> {
     line: &'a str,
-    at: usize,
+    /// How many bytes have been consumed.
+    offset: usize,
 }
 
-impl<'a> Cursor<'a> {
-    fn peek(&self) -> Option<u8> {
-        self.line.as_bytes().get(self.at).copied()
-    }
+impl<'a> LineParser<'a> {
+    fn tags(&mut self) -> Result<NamedValues<'a, Cow<'a, str>>, LineError> {
+        let mut tags = Vec::new();
+        let mut duplicates = DuplicateFinder::default();
+        while self.eat(b',') {
+            let start = self.offset;
+            let name = self.name(IN_NAME, "a tag name")?;
+            self.expect(b'=', "`=` and the tag's value")?;
+            let value = self.name(IN_NAME, "a tag value")?;
 
-    fn eat(&mut self, byte: u8) -> bool {
-        let found = self.peek() == Some(byte);
-        self.at += usize::from(found);
-        found
-    }
-
-    fn expect(&mut self, byte: u8, what: &str) -> Result<(), LineError> {
-        if self.eat(byte) { Ok(()) } else { Err(self.wrong(self.at, &format!("expected {what}"))) }
-    }
-
-    fn spaces(&mut self) -> usize {
-        let start = self.at;
-        while self.eat(b' ') {}
-        self.at - start
-    }
-
-    fn wrong(&self, at: usize, what: &str) -> LineError {
-        // Parsing stops at ASCII or the end, so this is a character boundary.
-        let column = self.line.get(..at).map_or(at, |before| before.chars().count()) + 1;
-        LineError { column, what: shown(what) }
-    }
-
-    /// Refuses duplicate and excess columns. `names` holds the known names once there are many.
-    fn check_column<T>(
-        &self,
-        known: &[(Cow<'a, str>, T)],
-        names: &mut HashSet<Cow<'a, str>>,
-        key: &str,
-        start: usize,
-        what: &str,
-        count: usize,
-    ) -> Result<(), LineError> {
-        let is_known = if known.len() < MAX_LINEAR_SEARCH {
-            known.iter().any(|(name, _)| name == key)
-        } else {
-            names.extend(known[names.len()..].iter().map(|(name, _)| name.clone()));
-            names.contains(key)
-        };
-        if is_known {
-            return Err(self.wrong(start, &format!("{what} `{key}` is given twice")));
+            if duplicates.is_among(&name, &tags) {
+                return Err(self.error_at(start, &format!("tag `{name}` is given twice")));
+            }
+            self.check_room(tags.len(), start)?;
+            tags.push((name, value));
         }
+        Ok(tags)
+    }
+
+    fn fields(&mut self, tag_count: usize) -> Result<NamedValues<'a, FieldValue<'a>>, LineError> {
+        let mut fields = Vec::new();
+        let mut duplicates = DuplicateFinder::default();
+        loop {
+            let start = self.offset;
+            let name = self.name(IN_NAME, "a field name")?;
+            self.expect(b'=', "`=` and the field's value")?;
+            let value = self.field_value()?;
+
+            if duplicates.is_among(&name, &fields) {
+                return Err(self.error_at(start, &format!("field `{name}` is given twice")));
+            }
+            self.check_room(tag_count + fields.len(), start)?;
+            fields.push((name, value));
+
+            if !self.eat(b',') {
+                return Ok(fields);
+            }
+        }
+    }
+
+    /// Refuses the tag or field at `start` if the `count` before it has reached the limit.
+    fn check_room(&self, count: usize, start: usize) -> Result<(), LineError> {
         if count >= MAX_COLUMNS {
-            return Err(self.wrong(start, &format!("more than {MAX_COLUMNS} tags and fields")));
+            return Err(self.error_at(start, &format!("more than {MAX_COLUMNS} tags and fields")));
         }
         Ok(())
     }
 
-    /// Reads until an unescaped byte of `stop`. A backslash escapes the bytes of `escaped`.
-    fn name(&mut self, stop: &[u8], escaped: &[u8], what: &str) -> Result<Cow<'a, str>, LineError> {
-        let (start, bytes) = (self.at, self.line.as_bytes());
-        let mut plain = true;
-        while let Some(&byte) = bytes.get(self.at) {
-            if byte == b'\\' && bytes.get(self.at + 1).is_some_and(|next| escaped.contains(next)) {
-                plain = false;
-                self.at += 2;
-            } else if stop.contains(&byte) {
+    /// Reads the rest of the line, which is a timestamp or nothing.
+    fn timestamp(&mut self) -> Result<Option<i64>, LineError> {
+        let spaces = self.skip_spaces();
+        if self.peek().is_none() {
+            return Ok(None);
+        }
+        if spaces == 0 {
+            return Err(self.error_here("expected `,` and a field, or a space and the timestamp"));
+        }
+
+        let start = self.offset;
+        let Ok(timestamp) = self.token().parse() else {
+            return Err(self.error_at(start, "expected a timestamp: a 64-bit integer"));
+        };
+
+        self.skip_spaces();
+        if self.peek().is_some() {
+            return Err(self.error_here("expected the end of the line"));
+        }
+        Ok(Some(timestamp))
+    }
+
+    /// Reads up to the first of the `delimiters` that is not escaped. `what` is for messages.
+    fn name(&mut self, delimiters: &[u8], what: &str) -> Result<Cow<'a, str>, LineError> {
+        let start = self.offset;
+        let mut has_escapes = false;
+        while let Some(byte) = self.peek() {
+            if byte == b'\\' && self.peek_second().is_some_and(|next| delimiters.contains(&next)) {
+                has_escapes = true;
+                self.offset += 2;
+            } else if delimiters.contains(&byte) {
                 break;
             } else {
-                self.at += 1;
+                self.offset += 1;
             }
         }
-        let text = &self.line[start..self.at];
+
+        let text = &self.line[start..self.offset];
         if text.is_empty() {
-            return Err(self.wrong(start, &format!("expected {what}")));
+            return Err(self.error_at(start, &format!("expected {what}")));
         }
         if text.contains('\0') {
-            return Err(self.wrong(start, &format!("{what} holds a NUL")));
+            return Err(self.error_at(start, &format!("{what} holds a NUL")));
         }
-        Ok(if plain { text.into() } else { unescape(text, escaped) })
+        Ok(if has_escapes { unescape(text, delimiters).into() } else { text.into() })
     }
 
-    /// Up to the next space, comma or the end.
-    fn token(&mut self) -> &'a str {
-        let rest = &self.line[self.at..];
-        let token = rest.split([' ', ',']).next().unwrap_or_default();
-        self.at += token.len();
-        token
-    }
-
-    fn value(&mut self) -> Result<FieldValue<'a>, LineError> {
-        let start = self.at;
+    fn field_value(&mut self) -> Result<FieldValue<'a>, LineError> {
         if self.peek() == Some(b'"') {
-            return self.string();
+            return self.string().map(FieldValue::String);
         }
-        let text = self.token();
-        let whole = |digits: &str| {
-            let digits = digits.strip_prefix('-').unwrap_or(digits);
-            !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit())
-        };
-        let value = match text {
-            "t" | "T" | "true" | "True" | "TRUE" => Some(FieldValue::Boolean(true)),
-            "f" | "F" | "false" | "False" | "FALSE" => Some(FieldValue::Boolean(false)),
-            _ => match (text.strip_suffix('i'), text.strip_suffix('u')) {
-                (Some(digits), _) if whole(digits) => digits.parse().ok().map(FieldValue::Integer),
-                (_, Some(digits)) if whole(digits) => digits.parse().ok().map(FieldValue::Unsigned),
-                // Rust also reads "inf" and "nan", which line protocol has not.
-                _ => Some(text)
-                    .filter(|text| {
-                        text.bytes().all(|b| b.is_ascii_digit() || b"+-.eE".contains(&b))
-                    })
-                    .and_then(|text| text.parse::<f64>().ok())
-                    .filter(|number| number.is_finite())
-                    .map(FieldValue::Float),
-            },
-        };
-        value.ok_or_else(|| {
-            self.wrong(
+        let start = self.offset;
+        unquoted_value(self.token()).ok_or_else(|| {
+            self.error_at(
                 start,
                 "expected a value: 1.5, 1i, 1u, true, false or \"text\", within 64 bits",
             )
         })
     }
 
-    fn string(&mut self) -> Result<FieldValue<'a>, LineError> {
-        let (open, bytes) = (self.at, self.line.as_bytes());
-        self.at += 1;
-        let (start, mut plain) = (self.at, true);
+    /// Reads a string with both its quotes.
+    fn string(&mut self) -> Result<Cow<'a, str>, LineError> {
+        let opening_quote = self.offset;
+        self.offset += 1;
+        let mut has_escapes = false;
         loop {
-            match bytes.get(self.at) {
-                None => return Err(self.wrong(open, "this string has no closing quote")),
-                Some(b'"') => break,
-                Some(b'\\') if matches!(bytes.get(self.at + 1), Some(b'"' | b'\\')) => {
-                    plain = false;
-                    self.at += 2;
+            match self.peek() {
+                None => {
+                    return Err(self.error_at(opening_quote, "this string has no closing quote"));
                 }
-                Some(_) => self.at += 1,
+                Some(b'"') => break,
+                Some(b'\\') if self.peek_second().is_some_and(|next| IN_STRING.contains(&next)) => {
+                    has_escapes = true;
+                    self.offset += 2;
+                }
+                Some(_) => self.offset += 1,
             }
         }
-        let text = &self.line[start..self.at];
-        self.at += 1;
+
+        let text = &self.line[opening_quote + 1..self.offset];
+        self.offset += 1;
         if text.contains('\0') {
-            return Err(self.wrong(open, "this string holds a NUL"));
+            return Err(self.error_at(opening_quote, "this string holds a NUL"));
         }
-        Ok(FieldValue::String(if plain { text.into() } else { unescape(text, b"\"\\") }))
+        Ok(if has_escapes { unescape(text, IN_STRING).into() } else { text.into() })
+    }
+
+    /// Reads up to the next space or comma, or to the end.
+    fn token(&mut self) -> &'a str {
+        let rest = &self.line[self.offset..];
+        let token = rest.split([' ', ',']).next().unwrap_or_default();
+        self.offset += token.len();
+        token
+    }
+
+    fn peek(&self) -> Option<u8> {
+        self.line.as_bytes().get(self.offset).copied()
+    }
+
+    fn peek_second(&self) -> Option<u8> {
+        self.line.as_bytes().get(self.offset + 1).copied()
+    }
+
+    /// Consumes a byte if it comes next, and says whether it did.
+    fn eat(&mut self, byte: u8) -> bool {
+        let found = self.peek() == Some(byte);
+        self.offset += usize::from(found);
+        found
+    }
+
+    fn expect(&mut self, byte: u8, what: &str) -> Result<(), LineError> {
+        if self.eat(byte) { Ok(()) } else { Err(self.error_here(&format!("expected {what}"))) }
+    }
+
+    /// Returns how many spaces there were.
+    fn skip_spaces(&mut self) -> usize {
+        let start = self.offset;
+        while self.eat(b' ') {}
+        self.offset - start
+    }
+
+    fn error_here(&self, what: &str) -> LineError {
+        self.error_at(self.offset, what)
+    }
+
+    fn error_at(&self, offset: usize, what: &str) -> LineError {
+        // Parsing stops at ASCII or the end, so this is a character boundary.
+        let column = self.line.get(..offset).map_or(offset, |before| before.chars().count()) + 1;
+        LineError { column, what: shown(what) }
     }
 }
 
-fn unescape(text: &str, escaped: &[u8]) -> Cow<'static, str> {
-    let mut out = String::with_capacity(text.len());
-    let mut chars = text.chars().peekable();
-    while let Some(c) = chars.next() {
-        let next = chars.peek().copied();
-        match next.filter(|next| next.is_ascii() && escaped.contains(&(*next as u8))) {
-            Some(next) if c == '\\' => {
-                out.push(next);
-                chars.next();
-            }
-            _ => out.push(c),
+/// Searches a growing list of tags or fields for a name.
+#[derive(Default)]
+struct DuplicateFinder<'a> {
+    /// The first names of the list. This stays empty while the list is short.
+    indexed: HashSet<Cow<'a, str>>,
+}
+
+impl<'a> DuplicateFinder<'a> {
+    /// `known` must extend the list of the previous call.
+    fn is_among<T>(&mut self, name: &str, known: &[(Cow<'a, str>, T)]) -> bool {
+        if known.len() < MAX_LINEAR_SEARCH {
+            return known.iter().any(|(known, _)| known == name);
         }
+        // The known names are distinct, so the size of the set says how many it has seen.
+        let added = &known[self.indexed.len()..];
+        self.indexed.extend(added.iter().map(|(name, _)| name.clone()));
+        self.indexed.contains(name)
     }
-    out.into()
+}
+
+/// Parses a boolean or a number.
+fn unquoted_value(text: &str) -> Option<FieldValue<'static>> {
+    match text {
+        "t" | "T" | "true" | "True" | "TRUE" => Some(FieldValue::Boolean(true)),
+        "f" | "F" | "false" | "False" | "FALSE" => Some(FieldValue::Boolean(false)),
+        _ if let Some(digits) = integer_before(text, 'i') => {
+            digits.parse().ok().map(FieldValue::Integer)
+        }
+        _ if let Some(digits) = integer_before(text, 'u') => {
+            digits.parse().ok().map(FieldValue::Unsigned)
+        }
+        _ => finite_float(text).map(FieldValue::Float),
+    }
+}
+
+/// The `-12` of `-12i`. A `+`, which Rust would accept, is refused.
+fn integer_before(text: &str, suffix: char) -> Option<&str> {
+    let integer = text.strip_suffix(suffix)?;
+    let digits = integer.strip_prefix('-').unwrap_or(integer);
+    let is_valid = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
+    is_valid.then_some(integer)
+}
+
+fn finite_float(text: &str) -> Option<f64> {
+    // Rust also reads "inf" and "nan", which line protocol does not have.
+    if !text.bytes().all(|byte| byte.is_ascii_digit() || b"+-.eE".contains(&byte)) {
+        return None;
+    }
+    text.parse::<f64>().ok().filter(|number| number.is_finite())
 }
 
 #[cfg(test)]

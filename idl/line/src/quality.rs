@@ -1,4 +1,7 @@
 //! The names of the fields that accompany a value whose quality is not good.
+//!
+//! Industrial sources report a status with each value. Ingestion and imports write these fields,
+//! and queries and rules recognise them by the same suffixes.
 
 /// A bad value of the field `x` is in `x_bad`, so that queries of `x` leave it out.
 pub const BAD_SUFFIX: &str = "_bad";

@@ -3,6 +3,8 @@
 //! An unbalanced quote must invalidate only its own line, not everything up to the next quote. So a
 //! string with line feeds is accepted only if a valid byte follows its closing quote.
 
+use crate::escape::{IN_NAME, IN_STRING};
+
 /// The lines of a text, without their ends.
 ///
 /// ```
@@ -37,11 +39,12 @@ pub fn lines(text: &[u8]) -> impl Iterator<Item = &[u8]> {
 /// ```
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Search {
-    /// The bytes scanned so far.
-    at: usize,
-    state: State,
-    /// The first line feed in the string that is open, or was just closed.
-    inside: Option<usize>,
+    /// How many bytes have been scanned.
+    offset: usize,
+    section: LineSection,
+    /// The offset of the first line feed in the string that is open, or was just closed. The line
+    /// ends there if this turns out to be no string.
+    quoted_line_feed: Option<usize>,
 }
 
 /// The result of a search.
@@ -55,8 +58,10 @@ pub enum Found {
     Open,
 }
 
+/// Where in a line the search is. It matters because a quote opens a string only as a field's
+/// value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum State {
+enum LineSection {
     /// Before the measurement.
     #[default]
     Start,
@@ -69,72 +74,82 @@ enum State {
     Value,
     String,
     /// After a closing quote.
-    Closed,
+    AfterString,
 }
 
 impl Search {
-    /// The offset of the line feed that ends the first line; `None` if it has not arrived yet.
-    fn end(&mut self, bytes: &[u8]) -> Option<usize> {
-        while let Some(&byte) = bytes.get(self.at) {
-            if byte == b'\\' && self.state != State::Comment {
-                // The escaped byte may not have arrived yet.
-                let next = bytes.get(self.at + 1)?;
-                let escaped: &[u8] = if self.state == State::String { b"\"\\" } else { b",= " };
-                self.at += usize::from(escaped.contains(next));
-            }
-            self.state = match (self.state, byte) {
-                (State::Closed, b',' | b' ' | b'\r') => {
-                    self.inside = None;
-                    State::Fields
-                }
-                // No string at all: the line ended at the first line feed since the quote.
-                (State::Closed, _) if byte != b'\n' && self.inside.is_some() => return self.inside,
-                (State::String, b'\n') => {
-                    self.inside.get_or_insert(self.at);
-                    State::String
-                }
-                (_, b'\n') => return Some(self.at),
-                (State::String, b'"') => State::Closed,
-                (State::String, _) => State::String,
-                (State::Start, b' ' | b'\t') => State::Start,
-                (State::Start, b'#') | (State::Comment, _) => State::Comment,
-                (State::Names, b' ') => State::Fields,
-                (State::Start | State::Names, _) => State::Names,
-                (State::Value, b'"') => State::String,
-                (_, b'=') => State::Value,
-                _ => State::Fields,
-            };
-            self.at += 1;
-        }
-        None
-    }
-
     /// Finds the first line of `bytes`, of at most `max` bytes. `bytes` must extend those of the
-    /// previous call. If `hurried`, an open string ends at its first line feed.
-    pub fn line(&mut self, bytes: &[u8], max: usize, hurried: bool) -> Found {
+    /// previous call. With `give_up_on_string`, the caller will not wait for a closing quote, and
+    /// an open string ends at its first line feed.
+    pub fn line(&mut self, bytes: &[u8], max: usize, give_up_on_string: bool) -> Found {
+        // The line feed does not count towards `max`.
+        let searched = &bytes[..bytes.len().min(max.saturating_add(1))];
+        if let Some(end) = self.find_end(searched) {
+            return Found::Whole(end);
+        }
+
         let is_long = bytes.len() > max;
-        let found = self.end(&bytes[..bytes.len().min(max.saturating_add(1))]);
-        let given_up = || self.end_of_open().filter(|_| hurried || is_long);
-        match found.or_else(given_up) {
-            Some(end) => Found::Whole(end),
-            None if is_long => Found::Long,
-            None => Found::Open,
+        match self.end_in_open_string() {
+            Some(end) if give_up_on_string || is_long => Found::Whole(end),
+            _ if is_long => Found::Long,
+            _ => Found::Open,
         }
     }
 
     /// How many bytes it has scanned.
     pub fn looked(&self) -> usize {
-        self.at
+        self.offset
     }
 
     /// Whether a string has reached a line feed, but not its closing quote.
     pub fn is_string_open(&self) -> bool {
-        self.end_of_open().is_some()
+        self.end_in_open_string().is_some()
     }
 
-    /// Where the line ends at the end of input or the size limit: an unclosed string is ignored.
-    fn end_of_open(&self) -> Option<usize> {
-        self.inside.filter(|_| self.state == State::String)
+    /// Where the line ends if the string that is open never closes.
+    fn end_in_open_string(&self) -> Option<usize> {
+        if self.section == LineSection::String { self.quoted_line_feed } else { None }
+    }
+
+    /// The offset of the line feed that ends the first line; `None` if it has not arrived yet.
+    fn find_end(&mut self, bytes: &[u8]) -> Option<usize> {
+        use LineSection::{AfterString, Comment, Fields, Names, Start, String, Value};
+        while let Some(&byte) = bytes.get(self.offset) {
+            if byte == b'\\' && self.section != Comment {
+                // The escaped byte may not have arrived yet.
+                let next = bytes.get(self.offset + 1)?;
+                let special = if self.section == String { IN_STRING } else { IN_NAME };
+                // An escaped byte is skipped, and its backslash counts as an ordinary one below.
+                self.offset += usize::from(special.contains(next));
+            }
+
+            self.section = match (self.section, byte) {
+                (AfterString, b',' | b' ' | b'\r') => {
+                    self.quoted_line_feed = None;
+                    Fields
+                }
+                // This byte cannot follow a string, so the quote before it belongs to a later line.
+                (AfterString, _) if byte != b'\n' && self.quoted_line_feed.is_some() => {
+                    return self.quoted_line_feed;
+                }
+                (String, b'\n') => {
+                    self.quoted_line_feed.get_or_insert(self.offset);
+                    String
+                }
+                (_, b'\n') => return Some(self.offset),
+                (String, b'"') => AfterString,
+                (String, _) => String,
+                (Start, b' ' | b'\t') => Start,
+                (Start, b'#') | (Comment, _) => Comment,
+                (Names, b' ') => Fields,
+                (Start | Names, _) => Names,
+                (Value, b'"') => String,
+                (_, b'=') => Value,
+                _ => Fields,
+            };
+            self.offset += 1;
+        }
+        None
     }
 }
 
@@ -144,11 +159,11 @@ mod tests {
 
     fn end(text: &str) -> Option<usize> {
         let mut search = Search::default();
-        let whole = search.end(text.as_bytes()).or_else(|| search.end_of_open());
+        let whole = search.find_end(text.as_bytes()).or_else(|| search.end_in_open_string());
         // The same, however it comes.
         let mut search = Search::default();
-        let found = (1..=text.len()).find_map(|upto| search.end(&text.as_bytes()[..upto]));
-        assert_eq!(found.or_else(|| search.end_of_open()), whole, "{text:?}");
+        let found = (1..=text.len()).find_map(|upto| search.find_end(&text.as_bytes()[..upto]));
+        assert_eq!(found.or_else(|| search.end_in_open_string()), whole, "{text:?}");
         whole
     }
 

@@ -1,45 +1,56 @@
-//! Formats a line.
+//! Formats a [`Line`] as line protocol, with the escapes that the parser removes.
 
 use std::fmt;
 
+use crate::escape::{IN_MEASUREMENT, IN_NAME, is_special};
 use crate::{FieldValue, Line};
 
-/// Writes a name or tag, and escapes its delimiters. A line feed becomes a space.
-fn name(f: &mut fmt::Formatter<'_>, text: &str, ends: &[char]) -> fmt::Result {
-    text.chars().try_for_each(|c| {
+/// Whole floats below this are written as bare digits.
+const MAX_BARE_FLOAT: f64 = 1e15;
+
+/// Writes a name or the value of a tag, and escapes its delimiters. The protocol cannot express a
+/// line feed or a trailing backslash here, so both are read back as a space.
+fn write_name(f: &mut fmt::Formatter<'_>, text: &str, delimiters: &[u8]) -> fmt::Result {
+    for c in text.chars() {
         let c = if c == '\n' { ' ' } else { c };
-        if ends.contains(&c) {
+        if is_special(c, delimiters) {
             f.write_str("\\")?;
         }
-        write!(f, "{c}")
-    })?;
-    // A trailing backslash would escape what follows.
-    if text.ends_with('\\') { f.write_str(" ") } else { Ok(()) }
+        write!(f, "{c}")?;
+    }
+    // Without this space, the backslash would escape the delimiter that follows.
+    if text.ends_with('\\') {
+        f.write_str(" ")?;
+    }
+    Ok(())
 }
 
 impl fmt::Display for Line<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        name(f, &self.measurement, &[',', ' '])?;
-        for (key, value) in &self.tags {
+        write_name(f, &self.measurement, IN_MEASUREMENT)?;
+        for (name, value) in &self.tags {
             f.write_str(",")?;
-            name(f, key, &[',', '=', ' '])?;
+            write_name(f, name, IN_NAME)?;
             f.write_str("=")?;
-            name(f, value, &[',', '=', ' '])?;
+            write_name(f, value, IN_NAME)?;
         }
-        for (at, (key, value)) in self.fields.iter().enumerate() {
-            f.write_str(if at == 0 { " " } else { "," })?;
-            name(f, key, &[',', '=', ' '])?;
+        for (index, (name, value)) in self.fields.iter().enumerate() {
+            f.write_str(if index == 0 { " " } else { "," })?;
+            write_name(f, name, IN_NAME)?;
             write!(f, "={value}")?;
         }
-        self.timestamp.map_or(Ok(()), |time| write!(f, " {time}"))
+        if let Some(timestamp) = self.timestamp {
+            write!(f, " {timestamp}")?;
+        }
+        Ok(())
     }
 }
 
 impl fmt::Display for FieldValue<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            // Shortest, and with an exponent where it would be long.
-            Self::Float(value) if value.fract() == 0.0 && value.abs() < 1e15 => {
+            // The shorter form is taken: `Display` omits the `.0`, and `Debug` uses an exponent.
+            Self::Float(value) if value.fract() == 0.0 && value.abs() < MAX_BARE_FLOAT => {
                 write!(f, "{value}")
             }
             Self::Float(value) => write!(f, "{value:?}"),
