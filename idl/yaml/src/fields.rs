@@ -1,17 +1,25 @@
-//! Maps with known keys, and the diagnostics of a file.
+//! Takes the tree of a file apart, and collects what is wrong with it.
+//!
+//! The methods of [`Problems`] each expect something: a map, a scalar, a duration. If they find
+//! something else, they record a problem and return `None`, and the caller goes on with the rest.
+//! Their `what` is how a message calls the expected thing, such as "a launch file".
 
 use std::rc::Rc;
 use std::time::Duration;
 
 use crate::parse_duration;
+use crate::problem::{MAX_PROBLEMS, Problem};
 use crate::scalar::is_null;
-use crate::span::{Problem, Span};
+use crate::span::Span;
 use crate::suggest;
 use crate::tree::{Key, Node, Scalar, Value};
 
-/// A map's entries, its `<<` merged in.
+/// YAML's merge key: `<<: *defaults` copies the entries of another map.
+const MERGE_KEY: &str = "<<";
+
+/// The entries of a map, including those that its `<<` merges in.
 pub struct Fields {
-    /// In the order of the file.
+    /// The map's own entries in the order of the file, and then the merged ones.
     pub entries: Vec<(Key, Rc<Node>)>,
     /// Where the map begins.
     pub span: Span,
@@ -27,9 +35,6 @@ impl Fields {
     }
 }
 
-/// More diagnostics at once are of no use.
-pub(crate) const MAX_PROBLEMS: usize = 50;
-
 /// Collects diagnostics. Reading continues after an error, so that all are shown at once.
 #[derive(Debug, Default)]
 pub struct Problems(Vec<Problem>);
@@ -37,14 +42,14 @@ pub struct Problems(Vec<Problem>);
 impl Problems {
     /// Adds a problem, unless it is a duplicate or the limit is reached.
     pub fn add(&mut self, span: &Span, what: impl Into<String>, remedy: impl Into<String>) {
-        let problem = Problem { span: span.clone(), what: what.into(), remedy: remedy.into() };
+        let problem = Problem::new(span.clone(), what, remedy);
         // An alias repeats the same text, and so the same error, in several places.
         if self.0.len() < MAX_PROBLEMS && !self.0.contains(&problem) {
             self.0.push(problem);
         }
     }
 
-    /// Adds those of another step.
+    /// Adds the problems of another step, without regard to duplicates or the limit.
     pub fn extend(&mut self, problems: impl IntoIterator<Item = Problem>) {
         self.0.extend(problems);
     }
@@ -54,12 +59,12 @@ impl Problems {
         self.0.is_empty()
     }
 
-    /// All of them, in the order found.
+    /// All problems, in the order in which they were found.
     pub fn into_vec(self) -> Vec<Problem> {
         self.0
     }
 
-    /// A map with any keys. `what` is what people call it: "a launch file".
+    /// Expects a map with any keys. A missing value counts as an empty map.
     pub fn map(&mut self, node: &Node, what: &str) -> Option<Fields> {
         match &node.value {
             Value::Map(entries) => {
@@ -77,7 +82,7 @@ impl Problems {
         }
     }
 
-    /// A map that knows these keys only.
+    /// Expects a map with `known` keys. Other keys are problems, but the map is still returned.
     pub fn fields(&mut self, node: &Node, what: &str, known: &[&str]) -> Option<Fields> {
         let fields = self.map(node, what)?;
         for (key, _) in &fields.entries {
@@ -89,22 +94,22 @@ impl Problems {
         Some(fields)
     }
 
-    /// Applies the merge key `<<`; explicit keys take precedence.
+    /// Applies the merge key. The map's own keys take precedence, and then earlier sources.
     fn merge(&mut self, entries: &[(Key, Rc<Node>)]) -> Vec<(Key, Rc<Node>)> {
         let mut merged: Vec<(Key, Rc<Node>)> =
-            entries.iter().filter(|(key, _)| key.text != "<<").cloned().collect();
-        for (_, node) in entries.iter().filter(|(key, _)| key.text == "<<") {
+            entries.iter().filter(|(key, _)| key.text != MERGE_KEY).cloned().collect();
+        for (_, node) in entries.iter().filter(|(key, _)| key.text == MERGE_KEY) {
             let sources = match &node.value {
                 Value::List(items) => items.clone(),
                 _ => vec![node.clone()],
             };
             for source in sources {
-                let Value::Map(more) = &source.value else {
+                let Value::Map(source_entries) = &source.value else {
                     let what = format!("`<<` takes maps, found {}", source.value.sort());
                     self.add(&source.span, what, "give it an alias of a map: `<<: *name`");
                     continue;
                 };
-                for (key, value) in self.merge(more) {
+                for (key, value) in self.merge(source_entries) {
                     if !merged.iter().any(|(known, _)| known.text == key.text) {
                         merged.push((key, value));
                     }
@@ -114,7 +119,7 @@ impl Problems {
         merged
     }
 
-    /// Requires a scalar.
+    /// Expects a single value that is not null.
     pub fn scalar<'n>(&mut self, node: &'n Node, what: &str) -> Option<&'n Scalar> {
         match &node.value {
             Value::Scalar(scalar) if !is_null(scalar) => Some(scalar),
@@ -126,6 +131,7 @@ impl Problems {
         }
     }
 
+    /// Parses a duration such as `500ms`.
     pub fn duration(&mut self, text: &str, span: &Span, what: &str) -> Option<Duration> {
         let parsed = parse_duration(text);
         if parsed.is_none() {

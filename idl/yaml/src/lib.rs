@@ -23,16 +23,22 @@
 //! ```
 
 mod fields;
+mod problem;
 mod read;
 mod scalar;
+mod source;
 mod span;
+mod syntax_error;
 mod tree;
 mod typography;
+mod verbatim;
 
 pub use fields::{Fields, Problems};
+pub use problem::Problem;
 pub use read::{Content, read};
 pub use scalar::{is_null, typed};
-pub use span::{Problem, Source, Span, Unreadable};
+pub use source::{Source, Unreadable};
+pub use span::Span;
 pub use tidewire_text::duration::parse_duration;
 pub use tidewire_text::size::parse_size;
 pub use tidewire_text::suggest;

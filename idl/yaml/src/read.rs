@@ -1,21 +1,34 @@
-//! From text to tree. Depth and expanded size are bounded, so no alias can blow it up.
+//! Builds the tree of a document from the events of the YAML parser.
+//!
+//! An *anchor* (`&name`) marks a node, and an *alias* (`*name`) repeats it. An alias shares the
+//! node, but code that walks the tree visits it each time. The limits on size therefore count every
+//! alias as what it stands for, so that a few lines cannot expand to billions of values.
 
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use saphyr_parser::{Event, Marker, Parser, ScalarStyle, ScanError, Tag};
+use saphyr_parser::{Event, Parser, ScalarStyle, Tag};
 
-use crate::fields::MAX_PROBLEMS;
-use crate::span::{Problem, Source, Span};
+use crate::problem::{MAX_PROBLEMS, Problem};
+use crate::source::Source;
+use crate::span::Span;
+use crate::syntax_error::{self, MAX_DEPTH};
 use crate::tree::{Key, Node, Scalar, Value};
 use crate::typography;
+use crate::verbatim::VerbatimFinder;
 
-const MAX_DEPTH: usize = 64;
-/// Nodes with every alias counted as what it stands for.
+/// How many nodes a tree may have, with its aliases expanded.
 const MAX_NODES: usize = 100_000;
+
 /// Readers copy the texts that they take, so a long one must not be repeated at will.
 const MAX_REPEATED_BYTES: usize = 16 << 20;
+
+/// The parser numbers anchors from 1.
+const NO_ANCHOR: usize = 0;
+
+/// The values of these keys are prose, which may hold any characters.
+const PROSE_KEYS: [&str; 2] = ["help", "text"];
 
 /// What a text holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,333 +44,273 @@ pub enum Content {
 /// # Errors
 /// All diagnostics up to the point where parsing cannot continue.
 pub fn read(source: &Arc<Source>, content: Content) -> Result<Rc<Node>, Vec<Problem>> {
-    // Inside brackets, and so all through JSON, a tab is a blank like others.
-    if !source.text.trim_start().starts_with(['{', '['])
-        && let Some(problem) = leading_tab(source)
-    {
+    if let Some(problem) = syntax_error::leading_tab(source) {
         return Err(vec![problem]);
     }
-    let mut reader = Reader {
-        source,
-        value: content == Content::Value,
-        open: Vec::new(),
-        anchors: HashMap::new(),
-        root: None,
-        size: Size::default(),
-        problems: Vec::new(),
-        at: Position::default(),
-    };
-    for event in Parser::new_from_str(&source.text) {
-        let step = match event {
-            Ok((event, span)) => {
-                let width = if span.start.line() == span.end.line() { span.len() } else { 1 };
-                reader.event(event, span.start, width)
-            }
-            Err(error) => Err(reader.malformed(&error)),
+
+    let mut builder = TreeBuilder::new(source, content);
+    if let Err(fatal) = builder.build() {
+        builder.problems.push(fatal);
+    }
+    if !builder.problems.is_empty() {
+        return Err(builder.problems);
+    }
+
+    builder.root.ok_or_else(|| {
+        let remedy = match content {
+            Content::Settings(remedy) => remedy,
+            Content::Value => "write a value",
         };
-        if let Err(problem) = step {
-            reader.problems.push(problem);
-            return Err(reader.problems);
-        }
-    }
-    match reader.root {
-        _ if !reader.problems.is_empty() => Err(reader.problems),
-        Some(root) => Ok(root),
-        None => Err(vec![Problem {
-            span: Span::new(source, 1, 1, 1),
-            what: "the file is empty".to_owned(),
-            remedy: match content {
-                Content::Settings(remedy) => remedy.to_owned(),
-                Content::Value => "write a value".to_owned(),
-            },
-        }]),
-    }
-}
-
-/// A line that starts with a tab is never right; the parser's own message comes much later.
-fn leading_tab(source: &Arc<Source>) -> Option<Problem> {
-    let (index, _) = source
-        .text
-        .lines()
-        .enumerate()
-        .find(|(_, line)| line.starts_with('\t') && !line.trim().is_empty())?;
-    Some(Problem {
-        span: Span::new(source, index + 1, 1, 1),
-        what: "a tab as indentation, which YAML forbids".to_owned(),
-        remedy: "indent with spaces".to_owned(),
+        vec![Problem::new(Span::new(source, 1, 1, 1), "the file is empty", remedy)]
     })
-}
-
-struct Reader<'s> {
-    source: &'s Arc<Source>,
-    value: bool,
-    open: Vec<Open>,
-    anchors: HashMap<usize, (Rc<Node>, Size)>,
-    root: Option<Rc<Node>>,
-    size: Size,
-    problems: Vec<Problem>,
-    /// The last position that was looked up.
-    at: Position,
 }
 
 /// The size of a part of the tree, with every alias counted as what it stands for.
 #[derive(Clone, Copy, Default)]
-struct Size {
+struct ExpandedSize {
     nodes: usize,
     text_bytes: usize,
 }
 
-/// A position in the text, by line and column from 1, and by byte offset.
-struct Position {
-    line: usize,
-    column: usize,
-    byte: usize,
-}
-
-impl Default for Position {
-    fn default() -> Self {
-        Self { line: 1, column: 1, byte: 0 }
-    }
+/// A complete node, as an alias repeats it.
+#[derive(Clone)]
+struct Subtree {
+    node: Rc<Node>,
+    size: ExpandedSize,
 }
 
 /// A list or map whose end has not come yet.
-struct Open {
+struct OpenCollection {
     anchor: usize,
     span: Span,
     /// The size of the tree when it was opened.
-    size_before: Size,
-    is_map: bool,
-    items: Vec<Rc<Node>>,
+    size_before: ExpandedSize,
+    children: OpenChildren,
+}
+
+enum OpenChildren {
+    List(Vec<Rc<Node>>),
+    Map(OpenMap),
+}
+
+#[derive(Default)]
+struct OpenMap {
     entries: Vec<(Key, Rc<Node>)>,
-    /// The line of each key so far.
+    /// The line on which each key first stood.
     key_lines: HashMap<String, usize>,
     /// A key that waits for its value.
-    key: Option<Key>,
+    pending_key: Option<Key>,
 }
 
-fn too_deep(span: Span) -> Problem {
-    Problem {
-        span,
-        what: format!("lists and maps nest deeper than {MAX_DEPTH}"),
-        remedy: "flatten the file, or include parts of it from others".to_owned(),
-    }
-}
+impl OpenMap {
+    /// Adds the next node. The parser gives keys and values in turn.
+    fn add(&mut self, node: Rc<Node>, problems: &mut Vec<Problem>) -> Result<(), Problem> {
+        if let Some(key) = self.pending_key.take() {
+            self.entries.push((key, node));
+            return Ok(());
+        }
 
-/// The remedies for the most common errors.
-fn remedy(info: &str, span: &Span) -> &'static str {
-    let before: String = span.text().chars().take(span.column).collect();
-    let braces = before.ends_with('$') || before.ends_with("${");
-    if braces || (info.contains("flow") && before.contains("${")) {
-        "put quotes around it: inside {…} and […] YAML requires them around `${…}`"
-    } else if info.contains("tab") {
-        "indent with spaces"
-    } else if info.contains("unknown anchor") {
-        "`*name` repeats what `&name` marks above it; quote a value that starts with `*`"
-    } else if info.contains("mapping values") {
-        "quote the value if `: ` belongs to it; else start a new line"
-    } else if info.contains("quoted scalar") {
-        "close the quote that opens here"
-    } else {
-        "check indentation, quotes and brackets here and on the line above; quote a value that has \
-         `: ` or ` #`, or starts with one of {}[]&*!|>%@"
-    }
-}
+        let Value::Scalar(scalar) = &node.value else {
+            let what = format!("{} as a key", node.value.sort());
+            let remedy = "keys are plain words; quote a value that starts with `{` or `[`";
+            return Err(Problem::new(node.span.clone(), what, remedy));
+        };
+        let key = Key { text: scalar.text.clone(), span: node.span.clone() };
 
-fn no_tags(tag: Option<&Tag>, span: &Span) -> Result<(), Problem> {
-    match tag.filter(|tag| !tag.is_yaml_core_schema()) {
-        None => Ok(()),
-        Some(tag) => Err(Problem {
-            span: span.clone(),
-            what: format!("tags such as `{tag}` are not supported"),
-            remedy: "remove the tag; quote a value that starts with `!`".to_owned(),
-        }),
+        // The merge key `<<` is no exception: YAML does not let it repeat either.
+        if let Some(line) = self.key_lines.get(&key.text) {
+            if problems.len() < MAX_PROBLEMS {
+                let what = format!("duplicate key `{}`; the first is on line {line}", key.text);
+                problems.push(Problem::new(
+                    key.span.clone(),
+                    what,
+                    "keep one of them, or rename it",
+                ));
+            }
+        } else {
+            self.key_lines.insert(key.text.clone(), key.span.line);
+        }
+        self.pending_key = Some(key);
+        Ok(())
     }
 }
 
-impl Reader<'_> {
-    /// The parser's own error, with a remedy.
-    fn malformed(&self, error: &ScanError) -> Problem {
-        let mark = error.marker();
-        let span = Span::new(self.source, mark.line().max(1), mark.col() + 1, 1);
-        let info = error.info();
-        if info.contains("recursion limit") {
-            return too_deep(span);
-        }
-        if let Some(problem) = typography::above(self.source, span.line) {
-            return problem;
-        }
-        let remedy = remedy(info, &span);
-        Problem { span, what: format!("not well-formed YAML: {info}"), remedy: remedy.to_owned() }
-    }
+/// An `Err` of any method is fatal: nothing after it is read.
+struct TreeBuilder<'s> {
+    source: &'s Arc<Source>,
+    content: Content,
+    /// The collections around the next node, the innermost last.
+    open: Vec<OpenCollection>,
+    anchors: HashMap<usize, Subtree>,
+    root: Option<Rc<Node>>,
+    /// The size of all complete nodes so far.
+    size: ExpandedSize,
+    /// The problems after which reading has continued.
+    problems: Vec<Problem>,
+    verbatim: VerbatimFinder<'s>,
+}
 
-    fn event(&mut self, event: Event, start: Marker, width: usize) -> Result<(), Problem> {
-        let span = Span::new(self.source, start.line().max(1), start.col() + 1, width);
-        match event {
-            Event::Nothing | Event::StreamStart | Event::StreamEnd | Event::DocumentEnd => Ok(()),
-            Event::DocumentStart(_) if self.root.is_some() => Err(Problem {
-                span,
-                what: "a second document in the file".to_owned(),
-                remedy: "the file is one document: remove `---`".to_owned(),
-            }),
-            Event::DocumentStart(_) => Ok(()),
-            Event::Scalar(text, style, anchor, tag) => {
-                no_tags(tag.as_deref(), &span)?;
-                let plain = style == ScalarStyle::Plain;
-                // Prose may hold any characters.
-                if plain && !self.value && !self.is_prose() {
-                    let problem = typography::in_scalar(&text, self.is_key(), &span);
-                    problem.map_or(Ok(()), Err)?;
-                }
-                let verbatim = self.verbatim(&text, plain, &span);
-                let size = Size { nodes: 1, text_bytes: text.len() };
-                let scalar = Scalar { text: text.into_owned(), plain, verbatim };
-                let node = Rc::new(Node { value: Value::Scalar(scalar), span });
-                self.place(node, anchor, size)
-            }
-            Event::Alias(id) => {
-                let Some((node, size)) = self.anchors.get(&id).cloned() else {
-                    return Err(Problem {
-                        span,
-                        what: "an alias inside its own anchor".to_owned(),
-                        remedy: "an alias can only repeat what is complete above it".to_owned(),
-                    });
-                };
-                self.place(node, 0, size)
-            }
-            Event::SequenceStart(anchor, tag) => {
-                no_tags(tag.as_deref(), &span)?;
-                self.open(anchor, span, false)
-            }
-            Event::MappingStart(anchor, tag) => {
-                no_tags(tag.as_deref(), &span)?;
-                self.open(anchor, span, true)
-            }
-            Event::SequenceEnd | Event::MappingEnd => self.close(),
+impl<'s> TreeBuilder<'s> {
+    fn new(source: &'s Arc<Source>, content: Content) -> Self {
+        Self {
+            source,
+            content,
+            open: Vec::new(),
+            anchors: HashMap::new(),
+            root: None,
+            size: ExpandedSize::default(),
+            problems: Vec::new(),
+            verbatim: VerbatimFinder::new(&source.text),
         }
     }
 
-    /// Whether a key comes next.
-    fn is_key(&self) -> bool {
-        self.open.last().is_some_and(|open| open.is_map && open.key.is_none())
-    }
-
-    /// Whether the next value is prose.
-    fn is_prose(&self) -> bool {
-        let key = self.open.last().and_then(|open| open.key.as_ref());
-        key.is_some_and(|key| ["help", "text"].contains(&key.text.as_str()))
-    }
-
-    /// Where the scalar's text starts, if it stands there as it is.
-    fn verbatim(&mut self, text: &str, plain: bool, span: &Span) -> Option<Span> {
-        let quote = usize::from(!plain);
-        let is_verbatim = self.from(span.line, span.column + quote).starts_with(text);
-        (is_verbatim && !text.contains('\n')).then(|| span.part(quote, text.chars().count()))
-    }
-
-    /// The text from a position on. Positions mostly ascend, so a long line is scanned once.
-    fn from(&mut self, line: usize, column: usize) -> &str {
-        if (line, column) < (self.at.line, self.at.column) {
-            self.at = Position::default();
+    fn build(&mut self) -> Result<(), Problem> {
+        for parsed in Parser::new_from_str(&self.source.text) {
+            let (event, range) =
+                parsed.map_err(|error| syntax_error::explain(self.source, &error))?;
+            // A span lies on one line, so a longer event is marked by its first character.
+            let width = if range.start.line() == range.end.line() { range.len() } else { 1 };
+            self.handle(event, Span::at_marker(self.source, &range.start, width))?;
         }
-        let (text, at) = (&self.source.text, &mut self.at);
-        while at.line < line {
-            let Some(end) = text[at.byte..].find('\n') else { return "" };
-            *at = Position { line: at.line + 1, column: 1, byte: at.byte + end + 1 };
-        }
-        for letter in text[at.byte..].chars().take_while(|letter| *letter != '\n') {
-            if at.column == column {
-                break;
-            }
-            at.column += 1;
-            at.byte += letter.len_utf8();
-        }
-        &text[at.byte..]
-    }
-
-    fn open(&mut self, anchor: usize, span: Span, is_map: bool) -> Result<(), Problem> {
-        if self.open.len() >= MAX_DEPTH {
-            return Err(too_deep(span));
-        }
-        self.open.push(Open {
-            anchor,
-            span: Span { width: 1, ..span },
-            size_before: self.size,
-            is_map,
-            items: Vec::new(),
-            entries: Vec::new(),
-            key_lines: HashMap::new(),
-            key: None,
-        });
         Ok(())
     }
 
-    fn close(&mut self) -> Result<(), Problem> {
+    fn handle(&mut self, event: Event, span: Span) -> Result<(), Problem> {
+        match event {
+            Event::Nothing | Event::StreamStart | Event::StreamEnd | Event::DocumentEnd => Ok(()),
+            Event::DocumentStart(_) if self.root.is_some() => {
+                let remedy = "the file is one document: remove `---`";
+                Err(Problem::new(span, "a second document in the file", remedy))
+            }
+            Event::DocumentStart(_) => Ok(()),
+            Event::Scalar(text, style, anchor, tag) => {
+                refuse_custom_tag(tag.as_deref(), &span)?;
+                let scalar = self.scalar(text.into_owned(), style, span)?;
+                self.attach(scalar, anchor)
+            }
+            Event::Alias(anchor) => {
+                // The parser refuses unknown anchors, so a missing one is still open.
+                let Some(subtree) = self.anchors.get(&anchor).cloned() else {
+                    let remedy = "an alias can only repeat what is complete above it";
+                    return Err(Problem::new(span, "an alias inside its own anchor", remedy));
+                };
+                self.attach(subtree, NO_ANCHOR)
+            }
+            Event::SequenceStart(anchor, tag) => {
+                refuse_custom_tag(tag.as_deref(), &span)?;
+                self.open_collection(anchor, span, OpenChildren::List(Vec::new()))
+            }
+            Event::MappingStart(anchor, tag) => {
+                refuse_custom_tag(tag.as_deref(), &span)?;
+                self.open_collection(anchor, span, OpenChildren::Map(OpenMap::default()))
+            }
+            Event::SequenceEnd | Event::MappingEnd => self.close_collection(),
+        }
+    }
+
+    fn scalar(&mut self, text: String, style: ScalarStyle, span: Span) -> Result<Subtree, Problem> {
+        let plain = style == ScalarStyle::Plain;
+        if plain && self.content != Content::Value && !self.expects_prose() {
+            typography::check_plain_scalar(&text, self.expects_key(), &span)?;
+        }
+
+        let verbatim = self.verbatim.find(&text, plain, &span);
+        let size = ExpandedSize { nodes: 1, text_bytes: text.len() };
+        let value = Value::Scalar(Scalar { text, plain, verbatim });
+        Ok(Subtree { node: Rc::new(Node { value, span }), size })
+    }
+
+    /// The map that the next node goes into, if it goes into one.
+    fn current_map(&self) -> Option<&OpenMap> {
+        match &self.open.last()?.children {
+            OpenChildren::Map(map) => Some(map),
+            OpenChildren::List(_) => None,
+        }
+    }
+
+    fn expects_key(&self) -> bool {
+        self.current_map().is_some_and(|map| map.pending_key.is_none())
+    }
+
+    fn expects_prose(&self) -> bool {
+        let key = self.current_map().and_then(|map| map.pending_key.as_ref());
+        key.is_some_and(|key| PROSE_KEYS.contains(&key.text.as_str()))
+    }
+
+    fn open_collection(
+        &mut self,
+        anchor: usize,
+        span: Span,
+        children: OpenChildren,
+    ) -> Result<(), Problem> {
+        if self.open.len() >= MAX_DEPTH {
+            return Err(syntax_error::too_deep(span));
+        }
+        let span = Span { width: 1, ..span };
+        self.open.push(OpenCollection { anchor, span, size_before: self.size, children });
+        Ok(())
+    }
+
+    fn close_collection(&mut self) -> Result<(), Problem> {
         let Some(open) = self.open.pop() else { return Ok(()) };
-        let value = if open.is_map { Value::Map(open.entries) } else { Value::List(open.items) };
-        let size = Size {
+        let value = match open.children {
+            OpenChildren::List(items) => Value::List(items),
+            OpenChildren::Map(map) => Value::Map(map.entries),
+        };
+        let node = Rc::new(Node { value, span: open.span });
+
+        // The children were counted as they came. That is undone, since `attach` counts the whole.
+        let size = ExpandedSize {
             nodes: self.size.nodes - open.size_before.nodes + 1,
             text_bytes: self.size.text_bytes - open.size_before.text_bytes,
         };
         self.size = open.size_before;
-        self.place(Rc::new(Node { value, span: open.span }), open.anchor, size)
+        self.attach(Subtree { node, size }, open.anchor)
     }
 
-    fn grow(&mut self, size: Size, span: &Span) -> Result<(), Problem> {
-        self.size.nodes += size.nodes;
-        self.size.text_bytes += size.text_bytes;
-        let (what, remedy) = if self.size.nodes > MAX_NODES {
-            let what = format!("more than {MAX_NODES} values, aliases expanded");
-            (what, "split the file and use fewer aliases of aliases")
-        } else if self.size.text_bytes > self.source.text.len() + MAX_REPEATED_BYTES {
-            let what = format!("aliases repeat more than {} MiB of text", MAX_REPEATED_BYTES >> 20);
-            (what, "use fewer aliases of this value")
-        } else {
-            return Ok(());
-        };
-        Err(Problem { span: span.clone(), what, remedy: remedy.to_owned() })
-    }
+    /// Puts a complete node into the collection around it, or makes it the root.
+    fn attach(&mut self, subtree: Subtree, anchor: usize) -> Result<(), Problem> {
+        self.grow(subtree.size, &subtree.node.span)?;
+        if anchor != NO_ANCHOR {
+            self.anchors.insert(anchor, subtree.clone());
+        }
 
-    /// Puts a complete node into what is open around it.
-    fn place(&mut self, node: Rc<Node>, anchor: usize, size: Size) -> Result<(), Problem> {
-        self.grow(size, &node.span)?;
-        if anchor > 0 {
-            self.anchors.insert(anchor, (node.clone(), size));
-        }
-        let Some(open) = self.open.last_mut() else {
-            self.root = Some(node);
-            return Ok(());
-        };
-        if !open.is_map {
-            open.items.push(node);
-            return Ok(());
-        }
-        match open.key.take() {
-            Some(key) => open.entries.push((key, node)),
-            None => {
-                let Value::Scalar(scalar) = &node.value else {
-                    return Err(Problem {
-                        span: node.span.clone(),
-                        what: format!("{} as a key", node.value.sort()),
-                        remedy: "keys are plain words; quote a value that starts with `{` or `[`"
-                            .to_owned(),
-                    });
-                };
-                let key = Key { text: scalar.text.clone(), span: node.span.clone() };
-                // `<<` may repeat in no YAML either, but gets its message from the merge.
-                match open.key_lines.get(&key.text) {
-                    None => drop(open.key_lines.insert(key.text.clone(), key.span.line)),
-                    Some(_) if self.problems.len() >= MAX_PROBLEMS => {}
-                    Some(line) => self.problems.push(Problem {
-                        span: key.span.clone(),
-                        what: format!("duplicate key `{}`; the first is on line {line}", key.text),
-                        remedy: "keep one of them, or rename it".to_owned(),
-                    }),
-                }
-                open.key = Some(key);
-            }
+        match self.open.last_mut().map(|parent| &mut parent.children) {
+            None => self.root = Some(subtree.node),
+            Some(OpenChildren::List(items)) => items.push(subtree.node),
+            Some(OpenChildren::Map(map)) => map.add(subtree.node, &mut self.problems)?,
         }
         Ok(())
     }
+
+    /// Adds to the size of the tree, and enforces its limits.
+    fn grow(&mut self, size: ExpandedSize, span: &Span) -> Result<(), Problem> {
+        self.size.nodes += size.nodes;
+        self.size.text_bytes += size.text_bytes;
+
+        if self.size.nodes > MAX_NODES {
+            let what = format!("more than {MAX_NODES} values, aliases expanded");
+            let remedy = "split the file and use fewer aliases of aliases";
+            return Err(Problem::new(span.clone(), what, remedy));
+        }
+        if self.size.text_bytes > self.source.text.len() + MAX_REPEATED_BYTES {
+            let what = format!("aliases repeat more than {} MiB of text", MAX_REPEATED_BYTES >> 20);
+            return Err(Problem::new(span.clone(), what, "use fewer aliases of this value"));
+        }
+        Ok(())
+    }
+}
+
+/// Tags of the core schema, such as `!!str`, are accepted and ignored.
+fn refuse_custom_tag(tag: Option<&Tag>, span: &Span) -> Result<(), Problem> {
+    if let Some(tag) = tag
+        && !tag.is_yaml_core_schema()
+    {
+        let what = format!("tags such as `{tag}` are not supported");
+        let remedy = "remove the tag; quote a value that starts with `!`";
+        return Err(Problem::new(span.clone(), what, remedy));
+    }
+    Ok(())
 }
 
 #[cfg(test)]

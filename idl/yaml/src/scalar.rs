@@ -1,44 +1,50 @@
-//! The types plain scalars have (YAML 1.2.2, 10.3.2, core schema).
+//! The types of plain scalars, that is, of values without quotes (YAML 1.2.2, 10.3.2, core schema).
 
 use serde_json::{Number, Value};
 
 use crate::tree::Scalar;
 
+const NULL_SPELLINGS: [&str; 5] = ["", "~", "null", "Null", "NULL"];
+
+/// Whether a scalar stands for no value. In quotes, `"null"` is a text.
 pub fn is_null(scalar: &Scalar) -> bool {
-    scalar.plain && matches!(scalar.text.as_str(), "" | "~" | "null" | "Null" | "NULL")
+    scalar.plain && NULL_SPELLINGS.contains(&scalar.text.as_str())
 }
 
 /// The value a plain scalar means; text where it means nothing else.
 pub fn typed(text: &str) -> Value {
+    if NULL_SPELLINGS.contains(&text) {
+        return Value::Null;
+    }
     match text {
-        "" | "~" | "null" | "Null" | "NULL" => return Value::Null,
-        "true" | "True" | "TRUE" => return Value::Bool(true),
-        "false" | "False" | "FALSE" => return Value::Bool(false),
-        _ => {}
+        "true" | "True" | "TRUE" => Value::Bool(true),
+        "false" | "False" | "FALSE" => Value::Bool(false),
+        _ => match integer(text).or_else(|| float(text)) {
+            Some(number) => Value::Number(number),
+            None => Value::String(text.to_owned()),
+        },
     }
-    if let Ok(integer) = text.strip_prefix('+').unwrap_or(text).parse::<i64>() {
-        return integer.into();
-    }
-    if let Ok(integer) = text.strip_prefix('+').unwrap_or(text).parse::<u64>() {
-        return integer.into();
-    }
+}
+
+fn integer(text: &str) -> Option<Number> {
     for (prefix, radix) in [("0x", 16), ("0o", 8)] {
-        if let Some(digits) = text.strip_prefix(prefix)
-            && let Ok(integer) = i64::from_str_radix(digits, radix)
-        {
-            return integer.into();
+        if let Some(digits) = text.strip_prefix(prefix) {
+            return i64::from_str_radix(digits, radix).ok().map(Number::from);
         }
     }
-    // Rust also parses `inf` and `nan`, which the core schema writes otherwise and JSON cannot carry.
-    let numeric = text.starts_with(|c: char| c.is_ascii_digit() || matches!(c, '+' | '-' | '.'))
-        && text.contains(|c: char| c.is_ascii_digit());
-    if numeric
-        && let Ok(float) = text.parse::<f64>()
-        && let Some(number) = Number::from_f64(float)
-    {
-        return Value::Number(number);
+    let decimal = text.strip_prefix('+').unwrap_or(text);
+    match decimal.parse::<i64>() {
+        Ok(signed) => Some(signed.into()),
+        Err(_) => decimal.parse::<u64>().ok().map(Number::from),
     }
-    Value::String(text.to_owned())
+}
+
+fn float(text: &str) -> Option<Number> {
+    // Rust also parses `inf` and `nan`, which the core schema writes otherwise and JSON cannot
+    // carry.
+    let is_numeric = text.starts_with(|c: char| c.is_ascii_digit() || matches!(c, '+' | '-' | '.'))
+        && text.contains(|c: char| c.is_ascii_digit());
+    if is_numeric { Number::from_f64(text.parse().ok()?) } else { None }
 }
 
 #[cfg(test)]

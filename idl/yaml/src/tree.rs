@@ -1,4 +1,6 @@
-//! The tree: scalars as written, lists, and maps in their order.
+//! The tree of a YAML document: scalars as written, lists, and maps in their order.
+//!
+//! Scalars have no type yet, and every node keeps its place in the file for later messages.
 
 use std::rc::Rc;
 
@@ -26,9 +28,9 @@ pub enum Value {
 /// One value as it is written.
 #[derive(Clone, Debug)]
 pub struct Scalar {
-    /// Without quotes, escapes and folding.
+    /// The text, with quotes, escapes and folding resolved.
     pub text: String,
-    /// Not quoted and not a block: `1` is a number then, and `"1"` is not.
+    /// The scalar is neither quoted nor a block. Only then can it be a number: `1`, but not `"1"`.
     pub plain: bool,
     /// Where the text itself starts if it stands in the file as it is, without escapes or folding.
     pub verbatim: Option<Span>,
@@ -51,37 +53,47 @@ impl Node {
         }
     }
 
-    /// Where a part of a scalar's text stands in the file. Line and column count from 1 within the text, which
-    /// may be in quotes, folded or a block. Where escapes hide the part, it is the beginning of the value.
+    /// Where a part of a scalar's text stands in the file. Line and column count from 1 within the
+    /// text, which may be in quotes, folded or a block. Where escapes hide the part, the result is
+    /// the beginning of the value.
     pub fn place(&self, line: usize, column: usize, width: usize) -> Span {
-        self.follow(line, column, width).unwrap_or_else(|| self.span.clone())
+        self.locate(line, column, width).unwrap_or_else(|| self.span.clone())
     }
 
     /// Maps a position in the value to the file by counting non-blanks, which YAML preserves.
-    fn follow(&self, line: usize, column: usize, width: usize) -> Option<Span> {
+    fn locate(&self, line: usize, column: usize, width: usize) -> Option<Span> {
         let Value::Scalar(Scalar { text, .. }) = &self.value else { return None };
-        let start: usize = text.split_inclusive('\n').take(line - 1).map(str::len).sum();
-        let before = text[..start].chars().chain(text[start..].chars().take(column - 1));
-        let before = before.filter(|c| !c.is_whitespace()).count();
-        let mut letters = self.span.letters().peekable();
-        let mut wanted = text.chars().filter(|c| !c.is_whitespace()).peekable();
-        // A quote may open it.
-        letters.next_if(|(_, letter)| Some(letter) != wanted.peek());
-        let mut last = None;
-        for _ in 0..before {
-            last = letters.next_if(|(_, letter)| wanted.next() == Some(*letter));
-            last.as_ref()?;
+        let mut in_value = text.chars().filter(|c| !c.is_whitespace()).peekable();
+        let mut in_file = self.span.non_blanks_onward().peekable();
+        // The file may have an opening quote, which the value lacks.
+        in_file.next_if(|(_, c)| Some(c) != in_value.peek());
+
+        let mut last_passed = None;
+        for _ in 0..non_blanks_before(text, line, column) {
+            let (span, c) = in_file.next()?;
+            if in_value.next() != Some(c) {
+                // An escape makes the two differ.
+                return None;
+            }
+            last_passed = Some(span);
         }
-        match wanted.peek() {
-            Some(_) => letters.next().map(|(place, _)| Span { width: width.max(1), ..place }),
-            // Something is missing at the end of the text.
-            None => last.map(|(last, _)| last.part(1, 1)),
+
+        if in_value.peek().is_none() {
+            // Something is missing at the end of the text, so the span lies just behind it.
+            return last_passed.map(|last| last.part(1, 1));
         }
+        in_file.next().map(|(span, _)| span.part(0, width))
     }
 }
 
+fn non_blanks_before(text: &str, line: usize, column: usize) -> usize {
+    let line_start: usize = text.split_inclusive('\n').take(line - 1).map(str::len).sum();
+    let before = text[..line_start].chars().chain(text[line_start..].chars().take(column - 1));
+    before.filter(|c| !c.is_whitespace()).count()
+}
+
 impl Value {
-    /// What it is, for "expected a map, found a list".
+    /// Names the sort of value for a message such as "expected a map, found a list".
     pub fn sort(&self) -> &'static str {
         match self {
             Self::Scalar(scalar) if is_null(scalar) => "nothing",

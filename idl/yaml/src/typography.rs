@@ -1,82 +1,82 @@
-//! Characters that word processors, chats and web pages put in place of plain ones. They look right and mean nothing
-//! to YAML.
+//! Finds the characters that word processors, chats and web pages put in place of plain spaces,
+//! quotes and dashes. They look right and mean nothing to YAML.
+//!
+//! They are reported only where the plain character would have been syntax.
 
 use std::sync::Arc;
 
-use crate::span::{Problem, Source, Span};
+use crate::problem::Problem;
+use crate::source::Source;
+use crate::span::Span;
 
-/// Blanks that do not part words in YAML.
+/// No-break spaces and spaces of special widths, which do not separate anything in YAML.
 const BLANKS: [char; 8] =
     ['\u{a0}', '\u{2002}', '\u{2003}', '\u{2007}', '\u{2009}', '\u{200b}', '\u{202f}', '\u{3000}'];
 const QUOTES: [char; 9] = ['“', '”', '„', '‟', '‘', '’', '‚', '«', '»'];
 const DASHES: [char; 3] = ['–', '—', '−'];
 
-fn blank(span: Span, blank: char) -> Problem {
-    Problem {
-        span,
-        what: format!(
-            "a whitespace character that is not a plain space (U+{:04X})",
-            u32::from(blank)
-        ),
-        remedy:
-            "delete it and type a space; editors and web pages put such characters into copied text"
-                .to_owned(),
-    }
-}
-
-fn dash(span: Span, dash: char) -> Problem {
-    Problem {
-        span,
-        what: format!("`{dash}` does not begin a list item"),
-        remedy: "write `-`; word processors substitute such dashes".to_owned(),
-    }
-}
-
-/// What is wrong with a scalar that has no quotes of YAML.
-pub(super) fn in_scalar(text: &str, is_key: bool, span: &Span) -> Option<Problem> {
+/// Checks a scalar that YAML has read as having no quotes.
+pub(crate) fn check_plain_scalar(text: &str, is_key: bool, span: &Span) -> Result<(), Problem> {
     let chars: Vec<char> = text.chars().collect();
-    let (first, last) = (chars.first()?, chars.last()?);
-    // Where a blank would part something: at the ends, behind `:` or a leading `-`, before `#`.
-    let parts = |at: usize| {
-        let before = at.checked_sub(1).map(|before| chars[before]);
-        let after = chars.get(at + 1);
-        before.is_none()
-            || after.is_none()
-            || before == Some(':')
-            || after == Some(&'#')
-            || at == 1 && before == Some('-')
-    };
-    if let Some(at) = (0..chars.len()).find(|at| BLANKS.contains(&chars[*at]) && parts(*at)) {
-        return Some(blank(span.part(at, 1), chars[at]));
+    for (index, &c) in chars.iter().enumerate() {
+        if BLANKS.contains(&c) && space_would_be_syntax(&chars[..index], &chars[index + 1..]) {
+            return Err(false_blank(span.part(index, 1), c));
+        }
     }
-    let quoted = QUOTES.contains(first) && (is_key || chars.len() > 1 && QUOTES.contains(last));
-    if quoted {
-        return Some(Problem {
-            span: span.part(0, 1),
-            what: format!("`{first}` is not a quote character in YAML"),
-            remedy: "write `\"`; word processors substitute such quotes".to_owned(),
-        });
+
+    let Some((&first, rest)) = chars.split_first() else { return Ok(()) };
+    // A key needs no closing quote: `“a: b”` is read as the key `“a`.
+    let has_closing_quote = rest.last().is_some_and(|last| QUOTES.contains(last));
+    if QUOTES.contains(&first) && (is_key || has_closing_quote) {
+        return Err(false_quote(span.part(0, 1), first));
     }
-    let item = DASHES.contains(first) && chars.get(1) == Some(&' ');
-    item.then(|| dash(span.part(0, 1), *first))
+    if DASHES.contains(&first) && rest.starts_with(&[' ']) {
+        return Err(false_dash(span.part(0, 1), first));
+    }
+    Ok(())
 }
 
-/// The first such blank in the indentation or behind a key, or such dash before an item, down to this line: what comes
-/// after it is misunderstood.
-pub(super) fn above(source: &Arc<Source>, line: usize) -> Option<Problem> {
-    source.text.lines().take(line).enumerate().find_map(|(index, text)| {
-        let mut before = ' ';
-        let mut indent = true;
-        for (column, c) in text.chars().enumerate() {
-            if BLANKS.contains(&c) && (indent || before == ':') {
-                return Some(blank(Span::new(source, index + 1, column + 1, 1), c));
+/// A space is syntax at either end of a scalar, behind a leading `-` or any `:`, and before `#`.
+fn space_would_be_syntax(before: &[char], after: &[char]) -> bool {
+    matches!(before, [] | ['-'] | [.., ':']) || matches!(after, [] | ['#', ..])
+}
+
+/// Searches down to `last_line` for a look-alike that breaks the structure of what follows it: a
+/// blank in the indentation or behind a key, or a dash before an item.
+pub(crate) fn first_in_structure(source: &Arc<Source>, last_line: usize) -> Option<Problem> {
+    for (line, text) in (1..=last_line).zip(source.text.lines()) {
+        let mut previous = ' ';
+        let mut is_in_indentation = true;
+        for (index, c) in text.chars().enumerate() {
+            if BLANKS.contains(&c) && (is_in_indentation || previous == ':') {
+                return Some(false_blank(Span::new(source, line, index + 1, 1), c));
             }
-            if DASHES.contains(&c) && indent && text.chars().nth(column + 1) == Some(' ') {
-                return Some(dash(Span::new(source, index + 1, column + 1, 1), c));
+            if DASHES.contains(&c) && is_in_indentation && text.chars().nth(index + 1) == Some(' ')
+            {
+                return Some(false_dash(Span::new(source, line, index + 1, 1), c));
             }
-            indent &= c == ' ' || c == '-';
-            before = c;
+            // The dashes of list items count as indentation.
+            is_in_indentation &= c == ' ' || c == '-';
+            previous = c;
         }
-        None
-    })
+    }
+    None
+}
+
+fn false_blank(span: Span, blank: char) -> Problem {
+    let what =
+        format!("a whitespace character that is not a plain space (U+{:04X})", u32::from(blank));
+    let remedy =
+        "delete it and type a space; editors and web pages put such characters into copied text";
+    Problem::new(span, what, remedy)
+}
+
+fn false_quote(span: Span, quote: char) -> Problem {
+    let what = format!("`{quote}` is not a quote character in YAML");
+    Problem::new(span, what, "write `\"`; word processors substitute such quotes")
+}
+
+fn false_dash(span: Span, dash: char) -> Problem {
+    let what = format!("`{dash}` does not begin a list item");
+    Problem::new(span, what, "write `-`; word processors substitute such dashes")
 }
