@@ -1,7 +1,12 @@
+//! Reads a whole file leniently: the caller gets every row, and every invalid line among them.
+//!
+//! Invalid lines at the end of a file, such as `end of file` or a legend, are a *footer* and no
+//! errors. A line that could belong to one is therefore held back until it is clear what follows.
+
 use crate::error::counted;
 use crate::{CsvError, Reading, Row};
 
-/// The maximum length of a footer.
+/// A longer run of invalid lines is reported as errors, which also bounds what is held back.
 const MAX_FOOTER_LINES: usize = 1000;
 
 /// A line of a file, as parsed.
@@ -50,28 +55,31 @@ impl Reading {
     ) -> Result<Option<String>, E> {
         let mut lines = self.lines()?;
         let separator = char::from(self.separator()).to_string();
-        // Invalid lines are errors only if rows follow them.
-        let mut below = Vec::new();
+        let mut held_back = Vec::new();
         while let Some((line, cells)) = lines.read()? {
             match self.row(line, &cells) {
                 Ok(Some(row)) => {
-                    below.drain(..).try_for_each(&mut *take)?;
+                    // A row shows that the invalid lines above it were no footer.
+                    held_back.drain(..).try_for_each(&mut *take)?;
                     take(Line::Row(row, &cells))?;
                 }
                 Ok(None) => {}
                 Err(row_error) => {
                     let text = cells.join(&separator);
-                    below.push(Line::Wrong { line, what: row_error.what, text });
-                    if !row_error.is_below || below.len() > MAX_FOOTER_LINES {
-                        below.drain(..).try_for_each(&mut *take)?;
+                    held_back.push(Line::Wrong { line, what: row_error.what, text });
+                    let may_be_footer = row_error.is_below && held_back.len() <= MAX_FOOTER_LINES;
+                    if !may_be_footer {
+                        held_back.drain(..).try_for_each(&mut *take)?;
                     }
                 }
             }
         }
-        Ok(below.first().and_then(|first| {
-            let Line::Wrong { line, what, .. } = first else { return None };
-            let lines = counted(below.len() as u64, "line");
-            Some(format!("skipped from line {line} on: {lines} below the table ({what})"))
-        }))
+        Ok(footer_note(&held_back))
     }
+}
+
+fn footer_note(footer: &[Line<'_>]) -> Option<String> {
+    let Some(Line::Wrong { line, what, .. }) = footer.first() else { return None };
+    let lines = counted(footer.len() as u64, "line");
+    Some(format!("skipped from line {line} on: {lines} below the table ({what})"))
 }

@@ -13,7 +13,10 @@ use std::sync::LazyLock;
 
 pub use crate::time::spread::Spread;
 
+// Times and durations in this crate are in nanoseconds.
 pub(crate) const SECOND: i64 = 1_000_000_000;
+pub(crate) const DAY: i128 = 86_400 * SECOND as i128;
+/// The mean Gregorian year.
 pub(crate) const YEAR: i128 = 31_556_952 * SECOND as i128;
 
 /// Seconds, milliseconds, microseconds and nanoseconds, in nanoseconds.
@@ -24,8 +27,9 @@ pub(crate) const EARLIEST: i128 = 100_000_000 * SECOND as i128;
 
 /// The present, but 2026 at least: a device without a clock starts in 1970.
 pub(crate) fn now() -> i128 {
+    const YEAR_2026: i128 = (2026 - 1970) * YEAR;
     static NOW: LazyLock<i128> =
-        LazyLock::new(|| jiff::Timestamp::now().as_nanosecond().max(56 * YEAR));
+        LazyLock::new(|| jiff::Timestamp::now().as_nanosecond().max(YEAR_2026));
     *NOW
 }
 
@@ -41,13 +45,15 @@ pub fn is_plausible(time_ns: i64) -> bool {
 
 /// The unit, in nanoseconds, in which a count since 1970 is a plausible time. There is at most one.
 pub fn unit_of(count: i64) -> Option<i64> {
-    let fits = |unit: &i64| count.checked_mul(*unit).is_some_and(is_plausible);
-    UNITS.into_iter().find(fits).filter(|_| !is_sentinel(count.into()))
+    if is_sentinel(count.into()) {
+        return None;
+    }
+    UNITS.into_iter().find(|unit| count.checked_mul(*unit).is_some_and(is_plausible))
 }
 
-/// The ends of the integer types, which programs write for "no time".
+/// Whether a count is a limit of an integer type, which programs write for "no time".
 pub(crate) fn is_sentinel(count: i128) -> bool {
-    const ENDS: [i128; 6] = [
+    const LIMITS: [i128; 6] = [
         i32::MIN as i128,
         i32::MAX as i128,
         u32::MAX as i128,
@@ -55,14 +61,16 @@ pub(crate) fn is_sentinel(count: i128) -> bool {
         i64::MAX as i128,
         u64::MAX as i128,
     ];
-    ENDS.contains(&count)
+    LIMITS.contains(&count)
 }
 
-/// A time for messages.
-pub(crate) fn shown(time_ns: i128) -> String {
-    // Within the years that the library takes.
-    match time_ns.abs() < 7_000 * YEAR {
-        true => jiff::Timestamp::from_nanosecond(time_ns).unwrap_or_default().to_string(),
-        false => format!("the year {}", 1970 + time_ns / YEAR),
+/// Formats a time for a message, however far away it is.
+pub(crate) fn display_time(time_ns: i128) -> String {
+    /// This far from 1970 is well within the years that jiff can represent.
+    const PRINTABLE: i128 = 7_000 * YEAR;
+    if time_ns.abs() < PRINTABLE {
+        jiff::Timestamp::from_nanosecond(time_ns).unwrap_or_default().to_string()
+    } else {
+        format!("the year {}", 1970 + time_ns / YEAR)
     }
 }

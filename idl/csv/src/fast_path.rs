@@ -1,34 +1,44 @@
 //! The fast path for machine-written tables: a header, commas, and nothing unusual in quotes.
+//!
+//! It spares the beginning of a streamed table the search for an encoding, a delimiter and a
+//! header. On anything unexpected it returns `None`, and the general path decides or reports.
 
 use std::path::Path;
 
 use csv::StringRecord;
 
-use crate::cell::{Appearance, look};
-use crate::inference::{Inference, Scan};
+use crate::cell::{Appearance, appearance};
+use crate::inference::{Inference, ScanMode};
 use crate::layout::Layout;
 use crate::source::{Dialect, Source};
-use crate::time::Format;
+use crate::time::TimeFormat;
 use crate::{Options, Table};
 
 const SAMPLED_ROWS: usize = 100;
 
+const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
+
 /// Infers a simple table from its first rows, unless a later row could change the time format.
 pub(crate) fn read(path: &Path, text: &[u8], options: &Options) -> Option<Table> {
-    let (layout, rows) = find(text, options)?;
-    let mut inference = Inference::new(path, &layout, options, Scan::Head).ok()?;
-    for (line, row) in (2..).zip(&rows) {
-        inference.take(line, row).ok()?;
-    }
-    let table = inference.finish(Source::memory(path, b"", None)).ok()?;
-    matches!(table.clock.format, Format::Iso | Format::Since(_)).then_some(table)
-}
-
-fn find(text: &[u8], options: &Options) -> Option<(Layout, Vec<StringRecord>)> {
     if !matches!(options.separator.as_str(), "" | ",") || !options.encoding.is_empty() {
         return None;
     }
-    let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
+    let lines = split_first_lines(text)?;
+    let (header, rows) = lines.split_first()?;
+    let layout = simple_layout(header, rows, &options.missing)?;
+
+    let mut inference = Inference::new(path, &layout, options, ScanMode::Head).ok()?;
+    // The header is line 1.
+    for (line, row) in (2..).zip(rows) {
+        inference.add_row(line, &StringRecord::from(row.as_slice())).ok()?;
+    }
+    let table = inference.finish(Source::empty(path)).ok()?;
+    matches!(table.time_spec.format, TimeFormat::Iso | TimeFormat::Since1970(_)).then_some(table)
+}
+
+/// The cells of the header and of the sampled rows. `None` if a line needs a real CSV parser.
+fn split_first_lines(text: &[u8]) -> Option<Vec<Vec<&str>>> {
+    let text = text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(text);
     let text = text.strip_suffix(b"\n").unwrap_or(text);
     let mut lines = Vec::new();
     for line in text.split(|byte| *byte == b'\n').take(SAMPLED_ROWS + 1) {
@@ -36,35 +46,38 @@ fn find(text: &[u8], options: &Options) -> Option<(Layout, Vec<StringRecord>)> {
         if line.is_empty() || line.starts_with('#') || line.contains('\r') {
             return None;
         }
-        lines.push(line.split(',').map(plain).collect::<Option<Vec<_>>>()?);
+        lines.push(line.split(',').map(unquote).collect::<Option<Vec<_>>>()?);
     }
-    let (header, rows) = lines.split_first()?;
-    let look = |cell: &&str| look(cell, &options.missing);
-    let is_header = header.len() > 1
-        && header
-            .iter()
-            .all(|cell| look(cell) == Appearance::Words && !cell.contains([';', '\t', '|']));
-    let is_data = |cell: &&str| matches!(look(cell), Appearance::Number | Appearance::Time);
-    let is_table = rows.iter().all(|row| row.len() == header.len());
-    if !is_header || !is_table || !rows.first()?.iter().any(is_data) {
+    Some(lines)
+}
+
+/// The layout, if the header is all words, data follows it, and all rows are as wide as it is.
+fn simple_layout(header: &[&str], rows: &[Vec<&str>], missing: &[String]) -> Option<Layout> {
+    let is_words = |cell: &str| appearance(cell, missing) == Appearance::Words;
+    // One of these characters could be the real delimiter.
+    let is_name = |cell: &&str| is_words(cell) && !cell.contains([';', '\t', '|']);
+    let is_data =
+        |cell: &&str| matches!(appearance(cell, missing), Appearance::Number | Appearance::Time);
+
+    let is_header = header.len() > 1 && header.iter().all(is_name);
+    let is_rectangular = rows.iter().all(|row| row.len() == header.len());
+    if !is_header || !is_rectangular || !rows.first()?.iter().any(is_data) {
         return None;
     }
-    let words = rows.iter().filter(|row| look(&row[0]) == Appearance::Words).count();
-    let owned = |row: &Vec<&str>| row.iter().map(|cell| (*cell).to_owned()).collect();
-    let layout = Layout {
-        dialect: Dialect { separator: b',', comments: words * 2 < rows.len(), skip: 1 },
-        names: owned(header),
-        units: Vec::new(),
-        header: Some(1),
-        titles: Vec::new(),
-        preamble: Vec::new(),
-        rows: rows.iter().map(owned).collect(),
-    };
-    Some((layout, rows.iter().map(|row| StringRecord::from(row.clone())).collect()))
+
+    // `#7` is data where the first column holds words; otherwise it begins a comment.
+    let has_comments = rows.iter().filter(|row| is_words(row[0])).count() * 2 < rows.len();
+    let dialect = Dialect { separator: b',', has_comments, skipped_lines: 1 };
+    let rows = rows.iter().map(|row| to_strings(row)).collect();
+    Some(Layout { header_line: Some(1), ..Layout::new(dialect, to_strings(header), rows) })
+}
+
+fn to_strings(cells: &[&str]) -> Vec<String> {
+    cells.iter().map(|cell| (*cell).to_owned()).collect()
 }
 
 /// A cell without its quotes; `None` if they hold a comma or a quote.
-fn plain(cell: &str) -> Option<&str> {
+fn unquote(cell: &str) -> Option<&str> {
     let inner = match cell.strip_prefix('"') {
         Some(rest) => rest.strip_suffix('"')?,
         None => cell,

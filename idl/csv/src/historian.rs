@@ -1,11 +1,16 @@
-//! Exports of process historians (PI, Wonderware, Ignition, WinCC): the long form, and states among numbers.
+//! Recognises two habits in the exports of process historians (PI, Wonderware, Ignition, WinCC).
+//!
+//! In the *long form*, each row has one value, and another column names its series (its "tag").
+//! A *state* is a word such as `Shutdown` that stands in place of a number.
+//!
+//! All names in this file are written and compared without case and punctuation.
 
-use crate::cell::{Appearance, look};
+use crate::cell::{Appearance, appearance};
 use crate::layout::Layout;
 use crate::options::normal;
 
 /// Names of the column that says which series a row is of.
-const SERIES: [&str; 12] = [
+const TAG_NAMES: [&str; 12] = [
     "tag",
     "tagname",
     "tagpath",
@@ -19,12 +24,14 @@ const SERIES: [&str; 12] = [
     "itemid",
     "datapoint",
 ];
-/// The same, but only beside a quality or numbers: other tables have them, too.
-const COMMON_SERIES: [&str; 8] =
+/// Other tables have these names, too, so they mark the series only beside a quality or numbers.
+const COMMON_SERIES_NAMES: [&str; 8] =
     ["name", "datasource", "path", "item", "itemname", "variable", "attribute", "signal"];
-const VALUES: [&str; 8] =
+/// Names of the column of values.
+const VALUE_NAMES: [&str; 8] =
     ["value", "varvalue", "tagvalue", "realvalue", "floatvalue", "val", "wert", "messwert"];
-const QUALITIES: [&str; 8] = [
+/// Names of the column that says whether a value is good.
+const QUALITY_NAMES: [&str; 8] = [
     "quality",
     "qualitycode",
     "opcquality",
@@ -61,58 +68,90 @@ const STATES: [&str; 22] = [
     "scantimeout",
 ];
 
+/// Longer cells are not compared with the states.
+const MAX_STATE_BYTES: usize = 16;
+
 /// Whether only historians give this name to the column of a row's series.
 pub fn is_tag_name(name: &str) -> bool {
-    SERIES.contains(&normal(name).as_str())
+    TAG_NAMES.contains(&normal(name).as_str())
 }
 
 /// Whether historians, among others, give this name to the column of a row's series.
 pub fn is_series_name(name: &str) -> bool {
-    is_tag_name(name) || COMMON_SERIES.contains(&normal(name).as_str())
+    is_tag_name(name) || COMMON_SERIES_NAMES.contains(&normal(name).as_str())
 }
 
 /// Whether a name means just "value".
 pub fn is_value_name(name: &str) -> bool {
-    VALUES.contains(&normal(name).as_str())
+    VALUE_NAMES.contains(&normal(name).as_str())
 }
 
 /// Whether a cell is one of the system states of a historian.
 pub(crate) fn is_state(cell: &str) -> bool {
     let letters =
-        || cell.bytes().filter(u8::is_ascii_alphanumeric).map(|it| it.to_ascii_lowercase());
-    cell.len() <= 16 && STATES.iter().any(|state| letters().eq(state.bytes()))
+        cell.bytes().filter(u8::is_ascii_alphanumeric).map(|byte| byte.to_ascii_lowercase());
+    cell.len() <= MAX_STATE_BYTES && STATES.iter().any(|state| letters.clone().eq(state.bytes()))
 }
 
-/// A table with a row for each value of each series: the indices of two of its cells.
+/// Where a row in long form has the name of its series and its value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LongForm {
-    pub series: usize,
-    pub value: usize,
+    pub series_cell: usize,
+    pub value_cell: usize,
 }
 
 impl LongForm {
-    /// Recognises it by the names of the columns, or without a header by their order. `time` are those of the time.
-    pub fn find(layout: &Layout, time: &[usize]) -> Option<Self> {
-        let looks = |at: usize| layout.cells(at).map(|cell| look(cell, &[]));
-        let has_numbers = |at: usize| looks(at).any(|look| look == Appearance::Number);
+    /// Recognises the long form. `time_cells` are the indices of the time columns.
+    pub fn find(layout: &Layout, time_cells: &[usize]) -> Option<Self> {
         if layout.names.iter().all(String::is_empty) {
-            // Tag, time, value and perhaps a quality, as PI lists them.
-            let is_long = time == [1]
-                && matches!(layout.names.len(), 3 | 4)
-                && looks(0).all(|look| look == Appearance::Words)
-                && has_numbers(2);
-            return is_long.then_some(Self { series: 0, value: 2 });
+            Self::find_by_order(layout, time_cells)
+        } else {
+            Self::find_by_names(layout, time_cells)
         }
-        let names: Vec<String> = layout.names.iter().map(|name| normal(name)).collect();
-        let find = |wanted: &[&str]| {
-            let at = |wanted: &&str| names.iter().position(|name| name == wanted);
-            wanted.iter().filter_map(at).find(|at| !time.contains(at))
-        };
-        let value = find(&VALUES)?;
-        let is_measured = |_: &usize| find(&QUALITIES).is_some() || has_numbers(value);
-        let series = find(&SERIES).or_else(|| find(&COMMON_SERIES).filter(is_measured));
-        // German for "day".
-        let is_day = |at: &usize| names[*at] == "tag" && names.iter().any(|name| name == "monat");
-        Some(Self { series: series.filter(|at| !is_day(at))?, value })
     }
+
+    /// Without a header, PI lists the tag, the time, the value and perhaps a quality.
+    fn find_by_order(layout: &Layout, time_cells: &[usize]) -> Option<Self> {
+        let form = Self { series_cell: 0, value_cell: 2 };
+        let fits = time_cells == [1]
+            && matches!(layout.names.len(), 3 | 4)
+            && layout
+                .cells(form.series_cell)
+                .all(|cell| appearance(cell, &[]) == Appearance::Words)
+            && has_numbers(layout, form.value_cell);
+        fits.then_some(form)
+    }
+
+    fn find_by_names(layout: &Layout, time_cells: &[usize]) -> Option<Self> {
+        let names: Vec<String> = layout.names.iter().map(|name| normal(name)).collect();
+        // A name that comes earlier in its list wins.
+        let find_any = |wanted: &[&str]| {
+            wanted
+                .iter()
+                .filter_map(|wanted| names.iter().position(|name| name == wanted))
+                .find(|index| !time_cells.contains(index))
+        };
+
+        let value_cell = find_any(&VALUE_NAMES)?;
+        let series_cell = match find_any(&TAG_NAMES) {
+            Some(index) => index,
+            None => {
+                let index = find_any(&COMMON_SERIES_NAMES)?;
+                if find_any(&QUALITY_NAMES).is_none() && !has_numbers(layout, value_cell) {
+                    return None;
+                }
+                index
+            }
+        };
+
+        // Beside `Monat`, `Tag` is German for "day".
+        if names[series_cell] == "tag" && names.iter().any(|name| name == "monat") {
+            return None;
+        }
+        Some(Self { series_cell, value_cell })
+    }
+}
+
+fn has_numbers(layout: &Layout, column: usize) -> bool {
+    layout.cells(column).any(|cell| appearance(cell, &[]) == Appearance::Number)
 }

@@ -1,5 +1,5 @@
-//! Tables in CSV files as instruments, spreadsheets and loggers write them: columns with names, units and kinds, and
-//! rows with their times.
+//! Tables in CSV files as instruments, spreadsheets and loggers write them: columns with names,
+//! units and kinds, and rows with their times.
 //!
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
@@ -30,6 +30,10 @@
 //! assert!(wrong.to_string().contains("--time-format day-first"), "{wrong}");
 //! # Ok::<(), tidewire_csv::CsvError>(())
 //! ```
+//!
+//! Inside, a file passes through these modules: `source` decodes it, `records` splits it into
+//! cells, `layout` finds the header and the first row, `time` chooses the time columns, and
+//! `inference` scans the rows for the types of the columns and the format of the times.
 
 mod cell;
 mod column;
@@ -45,6 +49,7 @@ mod number;
 mod options;
 mod precision;
 mod reading;
+mod records;
 mod rows;
 mod sheet;
 mod source;

@@ -1,115 +1,156 @@
 //! Numbers as people and spreadsheets write them: `1234.5`, `1.234,5`, `1 234,5`, `1'234.5`.
+//!
+//! A point or a comma may be the decimal sign or separate thousands. [`shape`] says which readings
+//! one cell allows; once the column has settled its decimal sign, [`value`] reads the cell.
+
+/// Units that may follow their number without a space.
+const UNIT_SYMBOLS: [char; 3] = ['%', '‰', '°'];
+
+/// A longer word behind a number is not taken as a unit.
+const MAX_UNIT_CHARS: usize = 8;
 
 /// Which decimal signs a cell allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Shape {
-    /// No sign, or none that matters.
+pub(crate) enum NumberShape {
+    /// The number has neither a point nor a comma.
     Whole,
-    /// Only a point makes it a number.
+    /// The decimal sign must be the point: `1.5` or `1,234,567`.
     Point,
-    /// Only a comma does.
+    /// The decimal sign must be the comma: `1,5` or `1.234.567`.
     Comma,
-    /// One point and three digits: `1.234`.
+    /// The point may be the decimal sign or separate thousands: `1.234`.
     EitherPoint,
-    /// One comma and three digits: `1,234`.
+    /// The comma may be the decimal sign or separate thousands: `1,234`.
     EitherComma,
 }
 
-const fn is_space(c: char) -> bool {
+/// Spaces and apostrophes can separate thousands, but are never a decimal sign.
+const fn is_spacer(c: char) -> bool {
     matches!(c, ' ' | '\u{a0}' | '\u{2009}' | '\u{202f}' | '\'' | '’')
 }
 
+/// Whether a text has nothing but digits. The empty text passes.
+pub(crate) fn all_digits(text: &str) -> bool {
+    text.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+pub(crate) fn has_digit(text: &str) -> bool {
+    text.bytes().any(|byte| byte.is_ascii_digit())
+}
+
+/// How many digits a text begins with.
+pub(crate) fn leading_digits(text: &str) -> usize {
+    text.bytes().take_while(u8::is_ascii_digit).count()
+}
+
 /// What kind of number the cell is, if it is one.
-pub(crate) fn shape(cell: &str) -> Option<Shape> {
+pub(crate) fn shape(cell: &str) -> Option<NumberShape> {
     let cell = cell.trim();
-    if cell.bytes().all(|b| b.is_ascii_digit()) {
-        return (!cell.is_empty()).then_some(Shape::Whole);
+    if all_digits(cell) {
+        return (!cell.is_empty()).then_some(NumberShape::Whole);
     }
-    if let Some(shape) = plain_shape(cell.as_bytes()) {
+    if let Some(shape) = common_shape(cell.as_bytes()) {
         return Some(shape);
     }
-    let body = cell.trim_start_matches(['+', '-', '−']);
-    if cell.chars().count() - body.chars().count() > 1 {
+
+    let unsigned = cell.trim_start_matches(['+', '-', '−']);
+    let signs = cell.chars().count() - unsigned.chars().count();
+    if signs > 1 {
         return None;
     }
-    let (body, exponent) = match body.find(['e', 'E']) {
-        Some(at) => (&body[..at], Some(&body[at + 1..])),
-        None => (body, None),
-    };
-    if let Some(exponent) = exponent {
-        let digits = exponent.strip_prefix(['+', '-']).unwrap_or(exponent);
-        if digits.is_empty() || !digits.bytes().all(|b| b.is_ascii_digit()) {
-            return None;
+    let mantissa = without_exponent(unsigned)?;
+    let has_exponent = mantissa.len() < unsigned.len();
+    mantissa_shape(mantissa, has_exponent)
+}
+
+/// A shortcut for `-12` and `12.5`, as most numbers are written. `None` decides nothing.
+fn common_shape(cell: &[u8]) -> Option<NumberShape> {
+    let unsigned = cell.strip_prefix(b"-").unwrap_or(cell);
+    let digits = unsigned.iter().take_while(|byte| byte.is_ascii_digit()).count();
+    match unsigned.split_at(digits) {
+        ([], _) => None,
+        (_, []) => Some(NumberShape::Whole),
+        (whole, [b'.', fraction @ ..]) if fraction.iter().all(u8::is_ascii_digit) => {
+            let is_ambiguous = may_be_thousands(whole, fraction);
+            Some(if is_ambiguous { NumberShape::EitherPoint } else { NumberShape::Point })
         }
+        _ => None,
     }
-    let points = body.matches('.').count();
-    let commas = body.matches(',').count();
-    let last = body.rfind(['.', ',']);
-    match (points, commas, last) {
-        (0, 0, _) => grouped(body, None).then_some(Shape::Whole),
-        (1, 0, Some(at)) | (0, 1, Some(at)) => {
-            let (whole, part) = (&body[..at], &body[at + 1..]);
-            let fits = part.bytes().all(|b| b.is_ascii_digit())
-                && (whole.is_empty() && !part.is_empty() || grouped(whole, None));
-            let either = exponent.is_none()
-                && part.len() == 3
-                && matches!(whole.len(), 1..=3)
-                && !whole.starts_with('0');
-            fits.then_some(match (points, either) {
-                (1, false) => Shape::Point,
-                (1, true) => Shape::EitherPoint,
-                (_, false) => Shape::Comma,
-                (_, true) => Shape::EitherComma,
+}
+
+/// What precedes the exponent, if there is one. `None` if the exponent is malformed.
+fn without_exponent(number: &str) -> Option<&str> {
+    let Some((mantissa, exponent)) = number.split_once(['e', 'E']) else { return Some(number) };
+    let digits = exponent.strip_prefix(['+', '-']).unwrap_or(exponent);
+    (!digits.is_empty() && all_digits(digits)).then_some(mantissa)
+}
+
+/// The shape of digits with any points and commas ("marks") between them.
+fn mantissa_shape(mantissa: &str, has_exponent: bool) -> Option<NumberShape> {
+    let Some(last_mark) = mantissa.rfind(['.', ',']) else {
+        return is_integer(mantissa).then_some(NumberShape::Whole);
+    };
+    let whole = &mantissa[..last_mark];
+    let fraction = &mantissa[last_mark + 1..];
+    if !all_digits(fraction) {
+        return None;
+    }
+
+    let last_is_point = mantissa[last_mark..].starts_with('.');
+    let points = mantissa.matches('.').count();
+    let commas = mantissa.matches(',').count();
+    match (points, commas) {
+        (1, 0) | (0, 1) => {
+            let is_valid = if whole.is_empty() { !fraction.is_empty() } else { is_integer(whole) };
+            let is_ambiguous =
+                !has_exponent && may_be_thousands(whole.as_bytes(), fraction.as_bytes());
+            is_valid.then_some(match (last_is_point, is_ambiguous) {
+                (true, false) => NumberShape::Point,
+                (true, true) => NumberShape::EitherPoint,
+                (false, false) => NumberShape::Comma,
+                (false, true) => NumberShape::EitherComma,
             })
         }
-        (_, 0, _) => grouped(body, Some('.')).then_some(Shape::Comma),
-        (0, _, _) => grouped(body, Some(',')).then_some(Shape::Point),
-        (_, _, Some(at)) => {
-            let (whole, part) = (&body[..at], &body[at + 1..]);
-            let (mark, shape) =
-                if body[at..].starts_with('.') { (',', Shape::Point) } else { ('.', Shape::Comma) };
-            let fits = part.bytes().all(|b| b.is_ascii_digit()) && grouped(whole, Some(mark));
-            fits.then_some(shape)
-        }
-        _ => None,
+        // A mark that repeats separates thousands, so the other one is the decimal sign.
+        (_, 0) => is_grouped_by(mantissa, '.').then_some(NumberShape::Comma),
+        (0, _) => is_grouped_by(mantissa, ',').then_some(NumberShape::Point),
+        // Where both occur, the last one is the decimal sign.
+        _ if last_is_point => is_grouped_by(whole, ',').then_some(NumberShape::Point),
+        _ => is_grouped_by(whole, '.').then_some(NumberShape::Comma),
     }
 }
 
-/// The shape of `-12` or `12.5`, as most numbers are written.
-fn plain_shape(cell: &[u8]) -> Option<Shape> {
-    let body = cell.strip_prefix(b"-").unwrap_or(cell);
-    let (whole, rest) = body.split_at(body.iter().take_while(|b| b.is_ascii_digit()).count());
-    match (whole, rest) {
-        ([], _) => None,
-        (_, []) => Some(Shape::Whole),
-        ([first, ..], [b'.', part @ ..]) if part.iter().all(u8::is_ascii_digit) => {
-            let either = part.len() == 3 && whole.len() <= 3 && *first != b'0';
-            Some(if either { Shape::EitherPoint } else { Shape::Point })
-        }
-        _ => None,
+/// Whether a single mark between these digits could separate thousands.
+fn may_be_thousands(before: &[u8], after: &[u8]) -> bool {
+    after.len() == 3 && matches!(before.len(), 1..=3) && before[0] != b'0'
+}
+
+/// Whether a text is digits, perhaps with spaces or apostrophes between thousands.
+fn is_integer(text: &str) -> bool {
+    match text.chars().find(|c| is_spacer(*c)) {
+        Some(spacer) => is_grouped_by(text, spacer),
+        None => !text.is_empty() && all_digits(text),
     }
 }
 
-/// Whether these are digits, in groups of three if `mark` or a space separates them.
-fn grouped(digits: &str, mark: Option<char>) -> bool {
-    let mark = mark.or_else(|| digits.chars().find(|c| is_space(*c)));
-    let Some(mark) = mark else {
-        return !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit());
-    };
-    digits.split(mark).enumerate().all(|(i, group)| {
-        let length = if i == 0 { matches!(group.len(), 1..=3) } else { group.len() == 3 };
-        length && group.bytes().all(|b| b.is_ascii_digit())
+/// Whether a text is digits with `mark` between all thousands.
+fn is_grouped_by(text: &str, mark: char) -> bool {
+    text.split(mark).enumerate().all(|(index, group)| {
+        let min_digits = if index == 0 { 1 } else { 3 };
+        (min_digits..=3).contains(&group.len()) && all_digits(group)
     })
 }
 
 /// The number and the unit of `4.25 bar`, `45%` or `21°C`. Letters directly after a number make it
 /// a code, such as `12A`.
-pub(crate) fn measured(cell: &str) -> Option<(&str, &str)> {
+pub(crate) fn split_unit(cell: &str) -> Option<(&str, &str)> {
     let cell = cell.trim();
-    let at = cell.find(|c: char| c.is_alphabetic() || matches!(c, '%' | '‰' | '°'))?;
-    let (number, unit) = cell.split_at(at);
-    let is_apart = number.ends_with(is_space) || unit.starts_with(['%', '‰', '°']);
-    let is_unit = unit.chars().count() <= 8
+    let unit_start = cell.find(|c: char| c.is_alphabetic() || UNIT_SYMBOLS.contains(&c))?;
+    let (number, unit) = cell.split_at(unit_start);
+
+    let is_apart = number.ends_with(is_spacer) || unit.starts_with(UNIT_SYMBOLS);
+    // The only digits that end a unit are the powers in `m2` and `m3`.
+    let is_unit = unit.chars().count() <= MAX_UNIT_CHARS
         && !unit.contains(char::is_whitespace)
         && !unit.ends_with(|c: char| c.is_ascii_digit() && !matches!(c, '2' | '3'));
     (is_apart && is_unit && shape(number).is_some()).then(|| (number.trim_end(), unit))
@@ -119,9 +160,9 @@ pub(crate) fn measured(cell: &str) -> Option<(&str, &str)> {
 pub(crate) fn value(cell: &str, decimal: char) -> Option<f64> {
     let cell = cell.trim();
     let fits = match shape(cell)? {
-        Shape::Whole | Shape::EitherPoint | Shape::EitherComma => true,
-        Shape::Point => decimal == '.',
-        Shape::Comma => decimal == ',',
+        NumberShape::Whole | NumberShape::EitherPoint | NumberShape::EitherComma => true,
+        NumberShape::Point => decimal == '.',
+        NumberShape::Comma => decimal == ',',
     };
     if !fits {
         return None;
@@ -131,17 +172,17 @@ pub(crate) fn value(cell: &str, decimal: char) -> Option<f64> {
     {
         return Some(value);
     }
-    plain(cell, decimal).parse().ok()
+    normalize(cell, decimal).parse().ok()
 }
 
 /// A number without digit grouping, and with a point as its decimal sign.
-pub(crate) fn plain(cell: &str, decimal: char) -> String {
+pub(crate) fn normalize(cell: &str, decimal: char) -> String {
     cell.chars()
         .filter_map(|c| match c {
             '−' => Some('-'),
             c if c == decimal => Some('.'),
             '.' | ',' => None,
-            c if is_space(c) => None,
+            c if is_spacer(c) => None,
             c => Some(c),
         })
         .collect()
@@ -154,25 +195,25 @@ mod tests {
     #[test]
     fn a_number_shows_its_decimal_sign_or_not() {
         for (cell, right) in [
-            ("12", Some(Shape::Whole)),
-            (" -3 ", Some(Shape::Whole)),
-            ("1 234 567", Some(Shape::Whole)),
-            ("1.5", Some(Shape::Point)),
-            ("0.125", Some(Shape::Point)),
-            (".5", Some(Shape::Point)),
-            ("5.", Some(Shape::Point)),
-            ("1234.567", Some(Shape::Point)),
-            ("1.234e5", Some(Shape::Point)),
-            ("1,234,567", Some(Shape::Point)),
-            ("1'234.5", Some(Shape::Point)),
-            ("1,234.5", Some(Shape::Point)),
-            ("1,5", Some(Shape::Comma)),
-            ("0,125", Some(Shape::Comma)),
-            ("1.234.567", Some(Shape::Comma)),
-            ("1\u{202f}234,5", Some(Shape::Comma)),
-            ("−1.234,5", Some(Shape::Comma)),
-            ("1.234", Some(Shape::EitherPoint)),
-            ("-12,345", Some(Shape::EitherComma)),
+            ("12", Some(NumberShape::Whole)),
+            (" -3 ", Some(NumberShape::Whole)),
+            ("1 234 567", Some(NumberShape::Whole)),
+            ("1.5", Some(NumberShape::Point)),
+            ("0.125", Some(NumberShape::Point)),
+            (".5", Some(NumberShape::Point)),
+            ("5.", Some(NumberShape::Point)),
+            ("1234.567", Some(NumberShape::Point)),
+            ("1.234e5", Some(NumberShape::Point)),
+            ("1,234,567", Some(NumberShape::Point)),
+            ("1'234.5", Some(NumberShape::Point)),
+            ("1,234.5", Some(NumberShape::Point)),
+            ("1,5", Some(NumberShape::Comma)),
+            ("0,125", Some(NumberShape::Comma)),
+            ("1.234.567", Some(NumberShape::Comma)),
+            ("1\u{202f}234,5", Some(NumberShape::Comma)),
+            ("−1.234,5", Some(NumberShape::Comma)),
+            ("1.234", Some(NumberShape::EitherPoint)),
+            ("-12,345", Some(NumberShape::EitherComma)),
             ("", None),
             ("-", None),
             (".", None),
@@ -205,7 +246,7 @@ mod tests {
             ("%", None),
             ("idle", None),
         ] {
-            assert_eq!(measured(cell), right, "{cell}");
+            assert_eq!(split_unit(cell), right, "{cell}");
         }
     }
 

@@ -1,3 +1,6 @@
+//! The options with which a user overrides detection. They are kept as typed, and validated where
+//! they are used.
+
 use crate::CsvError;
 
 /// Overrides of the detected format. An empty option is detected from the file.
@@ -7,9 +10,11 @@ pub struct Options {
     pub separator: String,
     /// The decimal sign, `.` or `,`; the other one then groups digits.
     pub decimal: String,
-    /// The column that holds the time, or several: date and time; year, month and day. By name, or by number from 1.
+    /// The column that holds the time, or several: date and time; year, month and day. Each is
+    /// given by its name, or by its number from 1.
     pub time: Vec<String>,
-    /// `s`, `ms`, `us`, `ns`, `excel`, `day-first`, `month-first`, `year-first`, or a pattern such as `%d/%m/%y %H:%M`.
+    /// `s`, `ms`, `us`, `ns`, `excel`, `day-first`, `month-first`, `year-first`, or a pattern such
+    /// as `%d/%m/%y %H:%M`.
     pub time_format: String,
     /// The zone of times that name none, such as `Europe/Berlin` or `+01:00`.
     pub zone: String,
@@ -30,17 +35,22 @@ impl Options {
         crate::time::zone(&self.zone)
     }
 
+    /// Whether the time format is a `strptime` pattern, rather than a keyword.
+    pub(crate) fn has_time_pattern(&self) -> bool {
+        self.time_format.contains('%')
+    }
+
     pub(crate) fn separator(&self) -> Result<Option<u8>, CsvError> {
         match self.separator.as_bytes() {
             [] => Ok(None),
             b"tab" | b"\\t" => Ok(Some(b'\t')),
-            [b'"' | b'\n' | b'\r'] => Err(self.wrong_separator()),
-            [one] if one.is_ascii() => Ok(Some(*one)),
-            _ => Err(self.wrong_separator()),
+            [b'"' | b'\n' | b'\r'] => Err(self.invalid_separator()),
+            [byte] if byte.is_ascii() => Ok(Some(*byte)),
+            _ => Err(self.invalid_separator()),
         }
     }
 
-    fn wrong_separator(&self) -> CsvError {
+    fn invalid_separator(&self) -> CsvError {
         let remedy = "give one character such as `;`, or `tab`".into();
         CsvError::Option { option: "separator", value: self.separator.clone(), remedy }
     }

@@ -1,11 +1,14 @@
 //! Tables without times, such as a list of devices.
+//!
+//! Little is inferred here: the first line is the header, and all rows are kept in memory as text.
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 
 use crate::layout::SEPARATORS;
+use crate::number::{self, NumberShape};
 use crate::source::{Dialect, Source};
-use crate::{CsvError, Options, number};
+use crate::{CsvError, Options};
 
 /// A small table: a header, and rows of cells as they are written.
 ///
@@ -23,7 +26,7 @@ use crate::{CsvError, Options, number};
 pub struct Sheet {
     /// The cells of the header.
     pub names: Vec<String>,
-    /// A cell for each name.
+    /// Each row has a cell for each name.
     pub rows: Vec<Vec<String>>,
     decimal: char,
 }
@@ -40,22 +43,22 @@ impl Sheet {
     /// Reads text; `path` is for messages only.
     ///
     /// # Errors
-    /// As [`Self::open`].
+    /// [`CsvError`] names the line and what to do.
     pub fn parse(path: &Path, text: &[u8], options: &Options) -> Result<Self, CsvError> {
         Self::read(&Source::memory(path, text, options.encoding()), options)
     }
 
     fn read(source: &Source, options: &Options) -> Result<Self, CsvError> {
-        let dialect = dialect(source, options.separator()?)?;
+        let dialect = detect_dialect(source, options.separator()?)?;
         let mut records = source.records(&dialect)?;
-        let cell = |cell: &str| cell.trim().to_owned();
         let Some((_, header)) = records.next()? else {
             return Err(CsvError::at(&source.path, 1, "the file is empty"));
         };
-        let names: Vec<String> = header.iter().map(cell).collect();
+        let names = trimmed_cells(header);
+
         let mut rows = Vec::new();
         while let Some((line, record)) = records.next()? {
-            let mut row: Vec<String> = record.iter().map(cell).collect();
+            let mut row = trimmed_cells(record);
             if row.iter().skip(names.len()).any(|cell| !cell.is_empty()) {
                 let what = format!("{} cells below a header of {}", row.len(), names.len());
                 return Err(CsvError::at(&source.path, line, what));
@@ -63,12 +66,13 @@ impl Sheet {
             row.resize(names.len(), String::new());
             rows.push(row);
         }
-        // With a semicolon as delimiter, the comma is the decimal sign if some number has one.
-        let has = |shape| rows.iter().flatten().any(|cell| number::shape(cell) == Some(shape));
-        let is_comma = has(number::Shape::Comma)
-            || has(number::Shape::EitherComma) && !has(number::Shape::Point);
-        let usual = if dialect.separator == b';' && is_comma { ',' } else { '.' };
-        Ok(Self { names, rows, decimal: options.decimal()?.unwrap_or(usual) })
+
+        let decimal = match options.decimal()? {
+            Some(given) => given,
+            None if dialect.separator == b';' && has_decimal_commas(&rows) => ',',
+            None => '.',
+        };
+        Ok(Self { names, rows, decimal })
     }
 
     /// The number in a cell, if it is one.
@@ -78,23 +82,42 @@ impl Sheet {
     }
 }
 
-/// The separator that makes most cells of the header.
-fn dialect(source: &Source, given: Option<u8>) -> Result<Dialect, CsvError> {
-    let dialect = |separator, skip| Dialect { separator, comments: false, skip };
+fn trimmed_cells(record: &csv::StringRecord) -> Vec<String> {
+    record.iter().map(|cell| cell.trim().to_owned()).collect()
+}
+
+/// Whether a number needs a decimal comma, or allows one (`1,234`) while none needs a point.
+fn has_decimal_commas(rows: &[Vec<String>]) -> bool {
+    let has = |shape| rows.iter().flatten().any(|cell| number::shape(cell) == Some(shape));
+    has(NumberShape::Comma) || (has(NumberShape::EitherComma) && !has(NumberShape::Point))
+}
+
+/// Takes the delimiter that is `given`, or else the one that the file names, or else the one that
+/// splits the header into most cells.
+fn detect_dialect(source: &Source, given: Option<u8>) -> Result<Dialect, CsvError> {
+    let dialect_with = |separator| Dialect { separator, has_comments: false, skipped_lines: 0 };
+
     // A spreadsheet's `sep=` line names the delimiter.
-    let mut line = String::new();
-    let read = BufReader::new(source.text()?).read_line(&mut line);
-    read.map_err(|error| CsvError::io(&source.path, error))?;
-    if let Some(separator) = line.trim_end_matches('\n').strip_prefix("sep=") {
-        return Ok(dialect(given.or(separator.bytes().next()).unwrap_or(b'\t'), 1));
+    let mut first_line = String::new();
+    BufReader::new(source.text()?)
+        .read_line(&mut first_line)
+        .map_err(|error| CsvError::io(&source.path, error))?;
+    if let Some(declared) = first_line.trim_end_matches('\n').strip_prefix("sep=") {
+        let separator = given.or(declared.bytes().next()).unwrap_or(b'\t');
+        return Ok(Dialect { skipped_lines: 1, ..dialect_with(separator) });
     }
-    let mut best = (0, dialect(given.unwrap_or(b','), 0));
-    for separator in SEPARATORS.into_iter().filter(|_| given.is_none()) {
-        let one = dialect(separator, 0);
-        let width = source.records(&one)?.next()?.map_or(0, |(_, record)| record.len());
-        if width > best.0 {
-            best = (width, one);
+    if let Some(separator) = given {
+        return Ok(dialect_with(separator));
+    }
+
+    let mut best = dialect_with(b',');
+    let mut best_width = 0;
+    for dialect in SEPARATORS.map(dialect_with) {
+        let width = source.records(&dialect)?.next()?.map_or(0, |(_, header)| header.len());
+        if width > best_width {
+            best = dialect;
+            best_width = width;
         }
     }
-    Ok(best.1)
+    Ok(best)
 }

@@ -1,13 +1,16 @@
-//! A CSV file that has been scanned once.
+//! A CSV file that has been scanned once: everything that is needed to read its rows, but no row.
+//!
+//! The layout (delimiter, header, first row) is detected from the beginning of the file. The types
+//! of the columns and the format of the times are then inferred from all rows.
 
 use std::io::Read;
 use std::path::Path;
 
 use crate::historian::LongForm;
-use crate::inference::{Inference, Scan};
-use crate::layout::{self, Heading};
+use crate::inference::{Inference, ScanMode};
+use crate::layout::{self, HeaderLines, Layout};
 use crate::rows::Rows;
-use crate::source::{Dialect, Source};
+use crate::source::{DecodedText, Dialect, Source};
 use crate::time::TimeSpec;
 use crate::{Column, CsvError, Kind, Options};
 
@@ -19,19 +22,23 @@ const HEAD_BYTES: u64 = 256 * 1024;
 pub struct Table {
     pub(crate) source: Source,
     pub(crate) dialect: Dialect,
-    pub(crate) clock: TimeSpec,
+    pub(crate) time_spec: TimeSpec,
+    /// The user's own markers of a missing value.
     pub(crate) missing: Vec<String>,
     pub(crate) columns: Vec<Column>,
-    pub(crate) heading: Heading,
+    /// Lines that repeat these are skipped.
+    pub(crate) header_lines: HeaderLines,
+    /// This is set for a historian's export that has a row for each value of each series.
     pub(crate) long_form: Option<LongForm>,
-    /// How many cells a row has, and how many up to the last one with a name.
+    /// How many cells a full row has.
     pub(crate) width: usize,
-    pub(crate) named: usize,
+    /// A row with fewer cells is invalid.
+    pub(crate) required_cells: usize,
     /// The decimal sign, if it is known.
     pub(crate) decimal: Option<char>,
     /// The first line that is out of time order.
-    pub(crate) back: Option<u64>,
-    pub(crate) count: u64,
+    pub(crate) first_unordered_line: Option<u64>,
+    pub(crate) row_count: u64,
     pub(crate) span: (i64, i64),
     pub(crate) facts: Vec<(&'static str, String)>,
     pub(crate) guesses: Vec<String>,
@@ -43,53 +50,46 @@ impl Table {
     /// # Errors
     /// [`CsvError`] names the line, the value and the option that resolves it.
     pub fn open(path: &Path, options: &Options) -> Result<Self, CsvError> {
-        Self::read(Source::file(path, options.encoding())?, options, Scan::Strict)
+        Self::scan(Source::file(path, options.encoding())?, options, ScanMode::Strict)
     }
 
     /// Reads text; `path` is for messages only.
     ///
     /// # Errors
-    /// As [`Self::open`].
+    /// [`CsvError`] names the line, the value and the option that resolves it.
     pub fn parse(path: &Path, text: &[u8], options: &Options) -> Result<Self, CsvError> {
-        Self::read(Source::memory(path, text, options.encoding()), options, Scan::Strict)
+        Self::scan(Source::memory(path, text, options.encoding()), options, ScanMode::Strict)
     }
 
-    pub(crate) fn read(source: Source, options: &Options, scan: Scan) -> Result<Self, CsvError> {
+    pub(crate) fn scan(
+        source: Source,
+        options: &Options,
+        mode: ScanMode,
+    ) -> Result<Self, CsvError> {
         let text = source.text()?;
         let encoding = text.encoding();
-        let mut head = Vec::new();
-        text.take(HEAD_BYTES).read_to_end(&mut head).map_err(|e| CsvError::io(&source.path, e))?;
-        let is_cut = head.len() as u64 == HEAD_BYTES;
-        if is_cut {
-            head.truncate(
-                head.iter().rposition(|byte| *byte == b'\n').map_or(head.len(), |at| at + 1),
-            );
-        }
-        let head = String::from_utf8_lossy(&head);
-        let layout = layout::find(&source.path, &head, options).map_err(|error| {
-            if !is_cut || head.len() as u64 > HEAD_BYTES / 2 {
-                return error;
-            }
-            let what = "this line is too long: the header and the first row must fit 256 KiB";
-            CsvError::at(&source.path, head.lines().count() as u64 + 1, what)
-        })?;
+        let layout = detect_layout(&source.path, text, options)?;
+
         let mut records = source.records(&layout.dialect)?;
-        let mut inference = Inference::new(&source.path, &layout, options, scan)?;
+        let mut inference = Inference::new(&source.path, &layout, options, mode)?;
         loop {
             match records.next() {
-                Ok(Some((line, row))) => inference.take(line, row)?,
+                Ok(Some((line, row))) => inference.add_row(line, row)?,
                 Ok(None) => break,
-                // Its unreadable end may be completed later.
-                Err(_) if scan == Scan::Head && inference.has_rows() => break,
+                // The beginning of a stream may end in the middle of something that the rest
+                // completes.
+                Err(_) if mode == ScanMode::Head && inference.has_rows() => break,
                 Err(error) => return Err(error),
             }
         }
+
         let mut table = inference.finish(source.clone())?;
         table.facts.insert(0, ("encoding", encoding.to_owned()));
         Ok(table)
     }
 
-    /// The columns of values, in the order of the file. Those that hold the time are not among them.
+    /// The columns of values, in the order of the file. Those that hold the time are not among
+    /// them.
     pub fn columns(&self) -> &[Column] {
         &self.columns
     }
@@ -103,7 +103,7 @@ impl Table {
 
     /// How many rows there are.
     pub fn count(&self) -> u64 {
-        self.count
+        self.row_count
     }
 
     /// The earliest and the latest time, in ns since 1970.
@@ -128,4 +128,24 @@ impl Table {
     pub fn rows(&self) -> Result<Rows<'_>, CsvError> {
         Rows::new(self)
     }
+}
+
+/// Detects the layout from the whole lines among the first [`HEAD_BYTES`] of `text`.
+fn detect_layout(path: &Path, text: DecodedText, options: &Options) -> Result<Layout, CsvError> {
+    let mut head = Vec::new();
+    text.take(HEAD_BYTES).read_to_end(&mut head).map_err(|error| CsvError::io(path, error))?;
+    let is_cut = head.len() as u64 == HEAD_BYTES;
+    if is_cut && let Some(last_line_end) = head.iter().rposition(|byte| *byte == b'\n') {
+        head.truncate(last_line_end + 1);
+    }
+    let head = String::from_utf8_lossy(&head);
+
+    let layout = layout::detect(path, &head, options);
+    // If the line that was cut off took half of the bytes, it is the likelier cause of a failure.
+    let has_lost_long_line = is_cut && head.len() as u64 <= HEAD_BYTES / 2;
+    if layout.is_err() && has_lost_long_line {
+        let what = "this line is too long: the header and the first row must fit 256 KiB";
+        return Err(CsvError::at(path, head.lines().count() as u64 + 1, what));
+    }
+    layout
 }

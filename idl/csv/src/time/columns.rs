@@ -1,47 +1,52 @@
-//! The columns that hold the time of a row.
+//! The columns that hold the time of a row, and how their cells are joined into one text.
+//!
+//! However a file splits or spells its times, [`TimeColumns::text`] yields a single text in a
+//! common spelling. The detection of the format and the parser see only that text.
 
 use std::borrow::Cow;
 
 use super::calendar::Calendar;
-use super::informal::{self, DateAndClock};
-use super::sample::{Content, content};
-use super::{interval, parts};
+use super::informal::InformalColumns;
+use super::interval;
 use crate::epoch::SECOND;
 use crate::layout::Layout;
-use crate::options::normal;
-use crate::{Options, number};
+use crate::number::has_digit;
 
-/// Seconds, and the parts of a second that another column may have.
-const SECONDS: [&str; 5] = ["seconds", "secs", "sec", "s", ""];
-const FRACTIONS: [(&str, usize); 10] = [
-    ("nanoseconds", 9),
-    ("nanosecs", 9),
-    ("nanosec", 9),
-    ("nanos", 9),
-    ("nsecs", 9),
-    ("nsec", 9),
-    ("microseconds", 6),
-    ("usecs", 6),
-    ("usec", 6),
-    ("millis", 3),
-];
+/// The text of a time of which a part is missing.
+const NO_TIME: Cow<'static, str> = Cow::Borrowed("");
 
+/// The cells of a time, by their indices in a row. A boxed variant amends the text of another.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum TimeColumns {
     One(usize),
     /// A date and a time of day.
-    Day(usize, usize),
-    /// Seconds, and a fraction with this many decimal places.
-    Parts(usize, usize, usize),
-    /// A time in whole seconds, and a column that counts this many nanoseconds.
-    Subseconds(Box<TimeColumns>, usize, i64),
+    DateAndClock {
+        date: usize,
+        clock: usize,
+    },
+    /// Seconds since 1970, and their fraction as a count with this many decimal `places`.
+    SecondsAndFraction {
+        seconds: usize,
+        fraction: usize,
+        places: usize,
+    },
+    /// A spelled-out time, and a `count` of `unit` nanoseconds that continues it.
+    WithSmallerPart {
+        time: Box<TimeColumns>,
+        count: usize,
+        unit: i64,
+    },
     /// Year, month, day and the like.
     Calendar(Calendar),
     /// Cells with a space between them, for a pattern.
     Joined(Vec<usize>),
     /// A time of 12 hours, and a column with AM and PM.
-    Meridiem(Box<TimeColumns>, usize),
-    Informal(DateAndClock),
+    WithMeridiem {
+        time: Box<TimeColumns>,
+        meridiem: usize,
+    },
+    /// A date and a time of day in spellings such as `8h30`.
+    Informal(InformalColumns),
     /// A time that ends as `08:00-08:15` does, in the end of an interval.
     IntervalStart(Box<TimeColumns>),
     /// A time that ends as `08:30:00:5` does, in milliseconds without leading zeros.
@@ -49,104 +54,149 @@ pub(crate) enum TimeColumns {
 }
 
 impl TimeColumns {
-    pub fn columns(&self) -> Vec<usize> {
+    /// The indices of all cells, the largest part first. There is at least one.
+    pub fn indices(&self) -> Vec<usize> {
         match self {
-            Self::One(one) => vec![*one],
-            Self::Day(one, two) | Self::Parts(one, two, _) => vec![*one, *two],
-            Self::Informal(both) => vec![both.date, both.clock],
-            Self::UnpaddedMilliseconds(time) | Self::IntervalStart(time) => time.columns(),
-            Self::Subseconds(whole, part, _) | Self::Meridiem(whole, part) => {
-                [whole.columns(), vec![*part]].concat()
-            }
-            Self::Calendar(calendar) => calendar.columns(),
-            Self::Joined(all) => all.clone(),
+            Self::One(index) => vec![*index],
+            Self::DateAndClock { date, clock } => vec![*date, *clock],
+            Self::SecondsAndFraction { seconds, fraction, .. } => vec![*seconds, *fraction],
+            Self::Informal(columns) => vec![columns.date, columns.clock],
+            Self::UnpaddedMilliseconds(time) | Self::IntervalStart(time) => time.indices(),
+            Self::WithSmallerPart { time, count, .. } => time.indices_and(*count),
+            Self::WithMeridiem { time, meridiem } => time.indices_and(*meridiem),
+            Self::Calendar(calendar) => calendar.indices(),
+            Self::Joined(indices) => indices.clone(),
         }
+    }
+
+    pub(super) fn indices_and(&self, further: usize) -> Vec<usize> {
+        let mut indices = self.indices();
+        indices.push(further);
+        indices
+    }
+
+    pub fn first_index(&self) -> usize {
+        self.indices()[0]
+    }
+
+    pub(super) fn with_meridiem(self, meridiem: usize) -> Self {
+        Self::WithMeridiem { time: Box::new(self), meridiem }
     }
 
     /// Whether a row has digits where its time belongs, and so is no footer.
-    pub fn has_digits<'r>(&self, cell: &dyn Fn(usize) -> Option<&'r str>) -> bool {
-        self.columns()
-            .into_iter()
-            .filter_map(cell)
-            .any(|it| it.contains(|c: char| c.is_ascii_digit()))
+    pub fn has_digits<'r>(&self, cell_at: &dyn Fn(usize) -> Option<&'r str>) -> bool {
+        self.indices().into_iter().filter_map(cell_at).any(has_digit)
     }
 
-    /// The text of a row's time; empty if a part is missing. `cell` returns its cells by index.
-    pub fn text<'r>(&self, cell: &dyn Fn(usize) -> Option<&'r str>) -> Cow<'r, str> {
-        let trimmed = |at: usize| cell(at).unwrap_or_default().trim();
-        let join = |between: &str| {
-            let cells: Vec<&str> = self.columns().into_iter().map(trimmed).collect();
-            if cells.contains(&"") { Cow::Borrowed("") } else { cells.join(between).into() }
+    /// The text of a row's time; empty if a part is missing. `cell_at` returns its cells by index.
+    pub fn text<'r>(&self, cell_at: &dyn Fn(usize) -> Option<&'r str>) -> Cow<'r, str> {
+        let trimmed = |index: usize| cell_at(index).unwrap_or_default().trim();
+        // Parts that make no time are joined in a form that a message can quote, and that cannot
+        // be mistaken for a time.
+        let or_raw_parts = |text: Option<String>| match text {
+            Some(text) => Cow::Owned(text),
+            None => self.join(trimmed, " | "),
         };
-        // Parts that make no time are shown in a form that is none, either.
-        let or_parts = |text: Option<String>| text.map_or_else(|| join(" | "), Cow::Owned);
+
         match self {
-            Self::One(one) => Cow::Borrowed(trimmed(*one)),
-            Self::Day(..) | Self::Joined(_) => join(" "),
-            Self::Parts(one, two, places) => match (trimmed(*one), trimmed(*two)) {
-                ("", _) | (_, "") => Cow::Borrowed(""),
-                (_, part) if part.len() > *places => Cow::Borrowed(""),
-                (whole, part) => format!("{whole}.{part:0>places$}").into(),
-            },
-            Self::Subseconds(whole, part, unit) => {
-                or_parts(with_subseconds(&whole.text(cell), trimmed(*part), *unit))
+            Self::One(index) => Cow::Borrowed(trimmed(*index)),
+            Self::DateAndClock { .. } | Self::Joined(_) => self.join(trimmed, " "),
+            Self::SecondsAndFraction { seconds, fraction, places } => {
+                decimal_seconds(trimmed(*seconds), trimmed(*fraction), *places)
             }
-            Self::Calendar(calendar) => or_parts(calendar.text(&trimmed)),
-            Self::Meridiem(time, at) => match (&*time.text(cell), trimmed(*at)) {
-                ("", _) | (_, "") => Cow::Borrowed(""),
-                (time, half) => format!("{time} {half}").into(),
-            },
-            Self::Informal(both) => or_parts(both.text(trimmed(both.date), trimmed(both.clock))),
-            Self::IntervalStart(time) => {
-                let text = time.text(cell);
-                interval::start(&text).map(str::to_owned).map_or(text, Cow::Owned)
+            Self::WithSmallerPart { time, count, unit } => {
+                or_raw_parts(insert_smaller_part(&time.text(cell_at), trimmed(*count), *unit))
             }
-            Self::UnpaddedMilliseconds(time) => {
-                let text = time.text(cell);
-                let padded =
-                    split_milliseconds(&text).map(|(whole, part)| format!("{whole}:{part:0>3}"));
-                padded.map_or(text, Cow::Owned)
+            Self::Calendar(calendar) => or_raw_parts(calendar.text(&trimmed)),
+            Self::WithMeridiem { time, meridiem } => {
+                append_meridiem(&time.text(cell_at), trimmed(*meridiem))
             }
+            Self::Informal(columns) => {
+                or_raw_parts(columns.text(trimmed(columns.date), trimmed(columns.clock)))
+            }
+            Self::IntervalStart(time) => cut_interval_end(time.text(cell_at)),
+            Self::UnpaddedMilliseconds(time) => pad_milliseconds(time.text(cell_at)),
         }
+    }
+
+    fn join<'r>(&self, cell_at: impl Fn(usize) -> &'r str, separator: &str) -> Cow<'r, str> {
+        let cells: Vec<&str> = self.indices().into_iter().map(cell_at).collect();
+        if cells.contains(&"") { NO_TIME } else { cells.join(separator).into() }
     }
 
     /// The texts of the first rows' times.
     pub(super) fn texts<'l>(&self, layout: &'l Layout) -> Vec<Cow<'l, str>> {
-        layout.rows.iter().map(|row| self.text(&|at| row.get(at).map(String::as_str))).collect()
+        layout
+            .rows
+            .iter()
+            .map(|row| self.text(&|index| row.get(index).map(String::as_str)))
+            .collect()
     }
 
-    /// Reads the digits after a third colon as a count if their number varies. A fraction would have a fixed width.
+    /// Reads the digits after a third colon as a count of milliseconds, if the first rows have up
+    /// to three and no leading zeros. A fraction would have a fixed width.
     pub fn with_unpadded_milliseconds(self, layout: &Layout) -> Self {
         let texts = self.texts(layout);
-        let parts: Vec<&str> =
-            texts.iter().filter_map(|text| Some(split_milliseconds(text)?.1)).collect();
-        let is_count = parts.iter().map(|part| part.len()).max() == Some(3)
-            && parts.iter().all(|part| part.len() == 1 || !part.starts_with('0'));
+        let endings = texts.iter().filter_map(|text| split_milliseconds(text));
+        let endings: Vec<&str> = endings.map(|(_, digits)| digits).collect();
+        let is_count = endings.iter().map(|digits| digits.len()).max() == Some(3)
+            && endings.iter().all(|digits| digits.len() == 1 || !digits.starts_with('0'));
         if is_count { Self::UnpaddedMilliseconds(Box::new(self)) } else { self }
     }
 
     /// The option that selects these columns.
     pub(super) fn option(&self, layout: &Layout) -> String {
-        let names: Vec<String> = self.columns().into_iter().map(|at| layout.label(at)).collect();
+        let names: Vec<String> =
+            self.indices().into_iter().map(|index| layout.label(index)).collect();
         format!("`--time '{}'`", names.join(","))
     }
 
-    /// The note on a column that was added to these.
-    pub(super) fn note_on_part(&self, layout: &Layout, at: usize) -> String {
+    /// The note on a further column that becomes part of the time. `self` is the time without it.
+    pub(super) fn note_on_part(&self, layout: &Layout, index: usize) -> String {
         format!(
             "column `{}` is read as part of the time; {} keeps it as a value",
-            layout.label(at),
+            layout.label(index),
             self.option(layout)
         )
     }
 
-    /// The note on one of these columns that was left out of the time.
-    pub(super) fn note_on_value(&self, layout: &Layout, at: usize) -> String {
+    /// The note on a column that is left out of the time. `self` is the time with it.
+    pub(super) fn note_on_value(&self, layout: &Layout, index: usize) -> String {
         format!(
             "column `{}` is read as a value; {} adds it to the time",
-            layout.label(at),
+            layout.label(index),
             self.option(layout)
         )
+    }
+}
+
+/// Joins `12` and `7` with three places to `12.007`.
+fn decimal_seconds(seconds: &str, fraction: &str, places: usize) -> Cow<'static, str> {
+    if seconds.is_empty() || fraction.is_empty() || fraction.len() > places {
+        return NO_TIME;
+    }
+    format!("{seconds}.{fraction:0>places$}").into()
+}
+
+fn append_meridiem(time: &str, meridiem: &str) -> Cow<'static, str> {
+    if time.is_empty() || meridiem.is_empty() {
+        return NO_TIME;
+    }
+    format!("{time} {meridiem}").into()
+}
+
+fn cut_interval_end(text: Cow<'_, str>) -> Cow<'_, str> {
+    match interval::start(&text) {
+        Some(start) => start.to_owned().into(),
+        None => text,
+    }
+}
+
+/// Turns `08:30:00:5` into `08:30:00:005`.
+fn pad_milliseconds(text: Cow<'_, str>) -> Cow<'_, str> {
+    match split_milliseconds(&text) {
+        Some((time, milliseconds)) => format!("{time}:{milliseconds:0>3}").into(),
+        None => text,
     }
 }
 
@@ -157,92 +207,20 @@ fn split_milliseconds(text: &str) -> Option<(&str, &str)> {
     if is_plain && clock.matches(':').count() == 3 { text.rsplit_once(':') } else { None }
 }
 
-/// Inserts a count of `unit` nanoseconds behind the seconds of a time, or whole seconds behind its minutes.
-fn with_subseconds(time: &str, count: &str, unit: i64) -> Option<String> {
+/// Inserts a count of `unit` nanoseconds behind the seconds of a time, or whole seconds behind its
+/// minutes. A suffix such as `PM` or an offset stays at the end.
+fn insert_smaller_part(time: &str, count: &str, unit: i64) -> Option<String> {
+    const FIELD_BYTES: usize = ":00".len();
     let nanoseconds = count.parse::<i64>().ok()?.checked_mul(unit)?;
-    let minutes = time.find(':')? + 3;
-    let (before, seconds) = match time.get(minutes..)?.starts_with(':') {
-        true => (minutes + 3, ""),
-        false => (minutes, ":00"),
-    };
-    let (whole, rest) = time.split_at_checked(before)?;
+
+    let (up_to_minutes, rest) = time.split_at_checked(time.find(':')? + FIELD_BYTES)?;
+    let (seconds, suffix) =
+        if rest.starts_with(':') { rest.split_at_checked(FIELD_BYTES)? } else { (":00", rest) };
+
     if unit == SECOND {
-        let (whole, own_seconds) = whole.split_at(minutes);
-        return matches!(own_seconds, "" | ":00").then(|| format!("{whole}:{count:0>2}{rest}"));
+        // Seconds of the time's own would contradict the count.
+        return (seconds == ":00").then(|| format!("{up_to_minutes}:{count:0>2}{suffix}"));
     }
-    let is_valid = (0..1_000_000_000).contains(&nanoseconds);
-    is_valid.then(|| format!("{whole}{seconds}.{nanoseconds:09}{rest}"))
-}
-
-/// The columns that `--time` names; `Err` has the one that is not there, or all if they make no time.
-pub(crate) fn named(layout: &Layout, options: &Options) -> Result<TimeColumns, String> {
-    let at = |name: &String| column(&layout.names, name).ok_or_else(|| name.clone());
-    let all = options.time.iter().map(at).collect::<Result<Vec<_>, _>>()?;
-    of(layout, &all, options.time_format.contains('%')).ok_or_else(|| options.time.join(","))
-}
-
-/// The time in these columns, largest part first. `has_pattern` if the user says how their cells are spelled.
-pub(super) fn of(layout: &Layout, all: &[usize], has_pattern: bool) -> Option<TimeColumns> {
-    let parts = || if has_pattern { None } else { parts::named(layout, all) };
-    match *all {
-        [one] => Some(TimeColumns::One(one)),
-        [ref time @ .., last] if parts::is_meridiem(layout, last) => {
-            let time =
-                of(layout, time, has_pattern).unwrap_or_else(|| TimeColumns::Joined(time.to_vec()));
-            Some(TimeColumns::Meridiem(Box::new(time), last))
-        }
-        [one, two] if !has_pattern && let Some(place) = informal::of(layout, one, two) => {
-            Some(place)
-        }
-        [one, two] if content(layout, two) == Content::Number => {
-            Some(fraction(layout, one, two).or_else(parts).unwrap_or(TimeColumns::Day(one, two)))
-        }
-        [one, two] => Some(TimeColumns::Day(one, two)),
-        _ if has_pattern => Some(TimeColumns::Joined(all.to_vec())),
-        _ => parts(),
-    }
-}
-
-/// The column of this name, or of this number from 1.
-pub(crate) fn column(names: &[String], wanted: &str) -> Option<usize> {
-    let exact = names.iter().position(|name| name == wanted.trim());
-    let alike =
-        || names.iter().position(|name| normal(name) == normal(wanted) && !normal(name).is_empty());
-    let digits = wanted.trim().trim_start_matches("column ");
-    let number = || digits.parse::<usize>().ok()?.checked_sub(1).filter(|at| *at < names.len());
-    exact.or_else(alike).or_else(number)
-}
-
-/// Seconds in one column and their fraction in the other, if the names say so.
-fn fraction(layout: &Layout, one: usize, two: usize) -> Option<TimeColumns> {
-    let (one_name, two_name) = (normal(&layout.names[one]), normal(&layout.names[two]));
-    let (stem, places) =
-        FRACTIONS.iter().find_map(|(end, places)| Some((two_name.strip_suffix(end)?, *places)))?;
-    // A separate timestamp has more digits than a fraction of a second.
-    let mut parts = layout.rows.iter().filter_map(|row| row.get(two));
-    if parts.any(|part| part.len() > places) {
-        return None;
-    }
-    let fits = SECONDS.iter().any(|end| one_name.strip_suffix(end) == Some(stem));
-    (fits && one != two).then_some(TimeColumns::Parts(one, two, places))
-}
-
-/// A column of numbers, with the one among `numbers` that holds the fractions of its seconds.
-pub(super) fn with_fraction(
-    layout: &Layout,
-    one: usize,
-    mut numbers: impl Iterator<Item = usize>,
-) -> TimeColumns {
-    numbers.find_map(|two| fraction(layout, one, two)).unwrap_or(TimeColumns::One(one))
-}
-
-/// The decimal sign of times that are numbers.
-pub(crate) fn decimal(layout: &Layout, place: &TimeColumns) -> char {
-    use number::Shape;
-    let column = place.columns()[0];
-    let cells = layout.rows.iter().filter_map(|row| row.get(column));
-    let comma = cells
-        .filter_map(|cell| number::shape(cell))
-        .any(|shape| matches!(shape, Shape::Comma | Shape::EitherComma));
-    if comma { ',' } else { '.' }
+    let is_fraction = (0..SECOND).contains(&nanoseconds);
+    is_fraction.then(|| format!("{up_to_minutes}{seconds}.{nanoseconds:09}{suffix}"))
 }

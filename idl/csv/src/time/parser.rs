@@ -1,192 +1,151 @@
-//! Converts the time cells of successive rows to timestamps.
-
-use std::hash::{DefaultHasher, Hash, Hasher};
+//! Converts the times of successive rows to timestamps, in nanoseconds since 1970.
+//!
+//! The format parses each cell by itself. This adds what depends on the table and on earlier rows:
+//! the zone, the hour that comes twice when summer time ends (a "fold"), outliers, and counts whose
+//! unit changes within the file.
 
 use jiff::civil::DateTime;
 use jiff::tz::{AmbiguousOffset, TimeZone};
 
-use super::columns::TimeColumns;
-use super::counts::PLACEHOLDER;
-use super::fold::{Folds, LocalTime};
-use super::format::{Count, Format, Reading};
-use super::spread::{Eras, MAX_GAP, PRESENT, Spread, era};
+use super::count::Count;
+use super::count_unit::OtherUnitRows;
+use super::error::TimeError;
+use super::fold::{FoldResolver, LocalTime};
+use super::format::ParsedTime;
+use super::spec::TimeSpec;
+use super::spread::{MAX_GAP, PRESENT, Spread, era_of};
 use super::zones;
-use crate::epoch::is_sentinel;
-use crate::error::counted;
-
-const OUT_OF_RANGE: &str = "is outside the years 1677 to 2262; see `--time-format`";
-pub(super) const SKIPPED_HOUR: &str =
-    "does not exist in its zone, where summer time begins; see `--zone`";
-
-/// How the time of a row is read.
-#[derive(Clone, Debug)]
-pub(crate) struct TimeSpec {
-    pub place: TimeColumns,
-    pub format: Format,
-    pub decimal: char,
-    pub zone: TimeZone,
-    /// The cell that has the zone of each row, in place of `zone`.
-    pub zone_cell: Option<usize>,
-    /// The cells that name a row's series.
-    pub series: Vec<usize>,
-    /// The first rows are ordered newest first.
-    pub is_descending: bool,
-    /// The eras in which a time is an error, unless the row before it is near. `None` if the user has named the
-    /// format.
-    pub rejected: Option<Eras>,
-}
-
-impl TimeSpec {
-    /// Whether a time is taken as it is, whatever the other rows are.
-    pub fn accepts(&self, time: i128) -> bool {
-        self.rejected.is_none_or(|rejected| {
-            let is_placeholder = match self.format {
-                // Of the placeholders, only this one can be in the present.
-                Format::Since(unit) => time == i128::from(i32::MAX) * i128::from(unit),
-                _ => false,
-            };
-            !rejected[era(time)] && !is_placeholder
-        })
-    }
-
-    /// Why a row is rejected whose time is an outlier.
-    pub fn outlier(&self) -> &'static str {
-        match self.format {
-            Format::Since(_) => {
-                "lies decades from the other times; if it is right, name its unit: `--time-format s`, `ms`, `us` or `ns`"
-            }
-            Format::Serial => {
-                "lies decades from the other times; if it is right, pass `--time-format excel`"
-            }
-            Format::Iso => {
-                "lies decades from the other times; if it is right, pass `--time-format year-first`"
-            }
-            _ => "lies decades from the other times; if it is right, pass `--time-format`",
-        }
-    }
-
-    fn series<'r>(&self, cell: &dyn Fn(usize) -> Option<&'r str>) -> Option<u64> {
-        (!self.series.is_empty()).then(|| {
-            let mut hasher = DefaultHasher::new();
-            self.series.iter().for_each(|at| cell(*at).map(str::trim).hash(&mut hasher));
-            hasher.finish()
-        })
-    }
-
-    /// Whether the zone's offset ever changes.
-    pub(super) fn has_folds(&self) -> bool {
-        self.zone_cell.is_some() || self.zone.to_fixed_offset().is_err()
-    }
-}
-
-/// The instants that a time without a zone can be.
-fn local(zone: &TimeZone, civil: DateTime) -> Result<LocalTime, &'static str> {
-    let (before, after) = match zone.to_ambiguous_timestamp(civil).offset() {
-        AmbiguousOffset::Unambiguous { offset } => (offset, offset),
-        AmbiguousOffset::Fold { before, after } => (before, after),
-        AmbiguousOffset::Gap { .. } => return Err(SKIPPED_HOUR),
-    };
-    let first = before.to_timestamp(civil).map_err(|_| OUT_OF_RANGE)?.as_nanosecond();
-    let repeat = i128::from(before.seconds() - after.seconds()) * 1_000_000_000;
-    let wall = first + i128::from(before.seconds()) * 1_000_000_000;
-    Ok(LocalTime { wall, first, repeat })
-}
+use crate::epoch::{SECOND, is_sentinel};
 
 /// Converts rows in file order: earlier rows disambiguate later ones.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TimeParser {
-    last: Option<i128>,
-    folds: Folds,
+    previous_time: Option<i128>,
+    folds: FoldResolver,
+    /// The accepted times, for the note on those that lie far from the others.
     spread: Spread,
-    /// How many counts were read in another unit than that of the column, and the first of them.
-    resized: Option<(u64, String, i64)>,
-    /// The last cell with a zone, since the next row most likely has the same.
-    row_zone: (String, Option<TimeZone>),
-    /// Some time named no zone.
-    pub zoneless: bool,
+    other_units: Option<OtherUnitRows>,
+    row_zone: ZoneCache,
+    /// Some time has named no zone.
+    pub has_local_times: bool,
 }
 
 impl TimeParser {
-    /// The timestamp of the next row, or why it has none. `text` is its time, and `cell` returns its cells by index.
-    pub fn step<'r>(
+    /// The timestamp of the next row. `text` is its time, and `cell_at` returns its cells by index.
+    pub fn parse_next<'r>(
         &mut self,
         spec: &TimeSpec,
         text: &str,
-        cell: &dyn Fn(usize) -> Option<&'r str>,
-    ) -> Result<i64, &'static str> {
-        let time = match spec.format.read(text, spec.decimal).ok_or("is not a valid time")? {
-            Reading::Instant(time) => self.check(spec, time)?,
-            Reading::Count(count, unit) => self.count(spec, count, unit, text)?,
-            Reading::Civil(civil) => {
-                let local = local(self.zone(spec, cell)?, civil)?;
-                self.check(spec, local.first)?;
-                self.zoneless = true;
-                match spec.has_folds() {
-                    true => self.folds.resolve(local, spec.series(cell), spec.is_descending),
-                    false => local.first,
-                }
-            }
+        cell_at: &dyn Fn(usize) -> Option<&'r str>,
+    ) -> Result<i64, TimeError> {
+        let time = match spec.format.parse(text, spec.decimal).ok_or(TimeError::Invalid)? {
+            ParsedTime::Instant(time) => self.check_plausible(spec, time)?,
+            ParsedTime::Count { count, unit } => self.resolve_count(spec, count, unit, text)?,
+            ParsedTime::Civil(civil) => self.resolve_civil(spec, civil, cell_at)?,
         };
-        let time_ns = i64::try_from(time).map_err(|_| OUT_OF_RANGE)?;
-        self.last = Some(time);
+
+        let time_ns = i64::try_from(time).map_err(|_| TimeError::OutOfRange)?;
+        self.previous_time = Some(time);
         self.spread.take(time_ns);
         Ok(time_ns)
     }
 
-    fn zone<'z, 'r>(
-        &'z mut self,
-        spec: &'z TimeSpec,
-        cell: &dyn Fn(usize) -> Option<&'r str>,
-    ) -> Result<&'z TimeZone, &'static str> {
-        let Some(at) = spec.zone_cell else { return Ok(&spec.zone) };
-        let name = cell(at).unwrap_or_default().trim();
-        if self.row_zone.0 != name {
-            self.row_zone = (name.to_owned(), zones::of_value(name));
+    /// Returns the time unless it is out of range or an outlier. A time near that of the previous
+    /// row is no outlier, so a long history may run into an era that the spec rejects.
+    fn check_plausible(&self, spec: &TimeSpec, time: i128) -> Result<i128, TimeError> {
+        if i64::try_from(time).is_err() {
+            return Err(TimeError::OutOfRange);
         }
-        self.row_zone
-            .1
-            .as_ref()
-            .ok_or("has no known zone in its row; `--zone` names one for all rows")
-    }
-
-    fn check(&self, spec: &TimeSpec, time: i128) -> Result<i128, &'static str> {
-        i64::try_from(time).map_err(|_| OUT_OF_RANGE)?;
-        let is_near = || self.last.is_some_and(|last| (time - last).abs() <= MAX_GAP);
-        if spec.accepts(time) || is_near() { Ok(time) } else { Err(spec.outlier()) }
+        let is_plausible = spec.accepts(time)
+            || self.previous_time.is_some_and(|previous| (time - previous).abs() <= MAX_GAP);
+        if is_plausible { Ok(time) } else { Err(spec.outlier_error()) }
     }
 
     /// A count in the unit of its column, or else in the one that makes it a time of the present.
-    fn count(
+    fn resolve_count(
         &mut self,
         spec: &TimeSpec,
         count: Count,
         unit: i64,
         text: &str,
-    ) -> Result<i128, &'static str> {
-        if spec.rejected.is_some() && is_sentinel(count.whole) {
-            return Err(PLACEHOLDER);
+    ) -> Result<i128, TimeError> {
+        // A unit that the user has named applies to every count.
+        let is_unit_inferred = spec.rejected_eras.is_some();
+        if is_unit_inferred && is_sentinel(count.whole) {
+            return Err(TimeError::Sentinel);
         }
-        self.check(spec, count.nanoseconds(unit)).or_else(|why| {
-            let own = count.unit().filter(|_| spec.rejected.is_some());
-            let own = own.filter(|own| era(count.nanoseconds(*own)) == PRESENT).ok_or(why)?;
-            self.resized.get_or_insert_with(|| (0, text.to_owned(), own)).0 += 1;
-            Ok(count.nanoseconds(own))
-        })
+
+        let in_column_unit = self.check_plausible(spec, count.nanoseconds(unit));
+        if in_column_unit.is_err()
+            && is_unit_inferred
+            && let Some(other_unit) = count.plausible_unit()
+            && era_of(count.nanoseconds(other_unit)) == PRESENT
+        {
+            let other_units = self.other_units.get_or_insert_with(|| OtherUnitRows {
+                rows: 0,
+                example: text.to_owned(),
+                example_unit: other_unit,
+            });
+            other_units.rows += 1;
+            return Ok(count.nanoseconds(other_unit));
+        }
+        in_column_unit
+    }
+
+    /// Applies the zone of the row or of the table to a local time.
+    fn resolve_civil<'r>(
+        &mut self,
+        spec: &TimeSpec,
+        civil: DateTime,
+        cell_at: &dyn Fn(usize) -> Option<&'r str>,
+    ) -> Result<i128, TimeError> {
+        let zone = match spec.zone_cell {
+            Some(index) => self.row_zone.look_up(cell_at(index).unwrap_or_default().trim())?,
+            None => &spec.zone,
+        };
+        let local = local_time(zone, civil)?;
+        // The check comes first, so that a rejected row leaves no trace in the order of the rows.
+        self.check_plausible(spec, local.earliest)?;
+        self.has_local_times = true;
+
+        if !spec.may_change_offset() {
+            return Ok(local.earliest);
+        }
+        Ok(self.folds.resolve(local, spec.series_key(cell_at), spec.is_descending))
     }
 
     /// What was in doubt in the rows so far.
     pub fn notes(&self) -> Vec<String> {
-        let resized = self.resized.as_ref().map(|(rows, first, unit)| resized(*rows, first, *unit));
-        [resized, self.spread.note(), self.folds.note()].into_iter().flatten().collect()
+        let unit_note = self.other_units.as_ref().map(OtherUnitRows::note);
+        [unit_note, self.spread.note(), self.folds.note()].into_iter().flatten().collect()
     }
 }
 
-/// The note on counts that are read in another unit than the rest.
-pub(super) fn resized(rows: u64, first: &str, unit: i64) -> String {
-    format!(
-        "the times change their unit, which is inferred from the size of each: `{first}` counts as {} ({} in \
-         another unit than the rest); `--time-format` names one unit for all",
-        Format::Since(unit).name(),
-        counted(rows, "row")
-    )
+/// The last cell with a zone, since the next row most likely has the same.
+#[derive(Clone, Debug, Default)]
+struct ZoneCache {
+    cell: String,
+    zone: Option<TimeZone>,
+}
+
+impl ZoneCache {
+    fn look_up(&mut self, cell: &str) -> Result<&TimeZone, TimeError> {
+        if self.cell != cell {
+            *self = Self { cell: cell.to_owned(), zone: zones::of_cell(cell) };
+        }
+        self.zone.as_ref().ok_or(TimeError::UnknownZone)
+    }
+}
+
+/// The instants that a time without a zone can be.
+fn local_time(zone: &TimeZone, civil: DateTime) -> Result<LocalTime, TimeError> {
+    let (before, after) = match zone.to_ambiguous_timestamp(civil).offset() {
+        AmbiguousOffset::Unambiguous { offset } => (offset, offset),
+        AmbiguousOffset::Fold { before, after } => (before, after),
+        AmbiguousOffset::Gap { .. } => return Err(TimeError::SkippedHour),
+    };
+    let earliest = before.to_timestamp(civil).map_err(|_| TimeError::OutOfRange)?.as_nanosecond();
+    let fold_length = i128::from(before.seconds() - after.seconds()) * i128::from(SECOND);
+    let wall = earliest + i128::from(before.seconds()) * i128::from(SECOND);
+    Ok(LocalTime { wall, earliest, fold_length })
 }

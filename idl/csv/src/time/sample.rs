@@ -1,63 +1,32 @@
 //! What the first rows show about a column that may hold the time.
+//!
+//! Ids, prices and meter readings can be as large as seconds since 1970. A [`TimeSample`] reads a
+//! column as times, and answers the questions by which the choice of the time tells them apart.
 
-use super::format::{Count, digits};
-use super::parse::{self, DateTimeParts, Order};
-use crate::cell::{Appearance, look};
-use crate::epoch::{SECOND, YEAR, is_sentinel, now};
+use jiff::civil::DateTime;
+use jiff::tz::Offset;
+
+use super::content::ColumnContent;
+use super::count::Count;
+use super::datetime::{self, DateOrder};
+use super::format::parse_digits;
+use crate::epoch::{DAY, SECOND, YEAR, is_sentinel, now};
 use crate::layout::Layout;
 
 const MINUTE: i128 = 60 * SECOND as i128;
-const DAY: i128 = 1440 * MINUTE;
+const YEAR_1998: i128 = (1998 - 1970) * YEAR;
 
-/// Smaller numbers are times only if their column's name says so.
-const MIN_COUNT: i128 = 900_000_000;
+/// Smaller numbers are times only if their column's name says so. As seconds, this is July 1998.
+pub(super) const MIN_ABSOLUTE_COUNT: i128 = 900_000_000;
 
-/// What most cells of a column are.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Content {
-    Number,
-    /// A date, perhaps with a time of day.
-    Date {
-        only: bool,
-    },
-    TimeOfDay,
-    Other,
-}
+/// The length of `20200309`, the shortest number that is taken as an absolute time.
+const COMPACT_DATE_DIGITS: usize = 8;
 
-pub(super) fn content(layout: &Layout, column: usize) -> Content {
-    let (mut numbers, mut days, mut moments, mut hours, mut all) = (0, 0, 0, 0, 0);
-    for cell in layout.cells(column) {
-        match look(cell, &[]) {
-            Appearance::Nothing => continue,
-            Appearance::Number => numbers += 1,
-            Appearance::Time => match parse::read(cell) {
-                Some(DateTimeParts { day: None, .. }) => hours += 1,
-                Some(DateTimeParts { time: None, .. }) => days += 1,
-                _ => moments += 1,
-            },
-            Appearance::Words => {}
-        }
-        all += 1;
-    }
-    // Half is enough: a word below the table may stand beside its only row.
-    let is_half = |count: usize| count > 0 && count * 2 >= all;
-    if is_half(days + moments) {
-        Content::Date { only: moments == 0 }
-    } else if is_half(hours) {
-        Content::TimeOfDay
-    } else if is_half(numbers) {
-        Content::Number
-    } else {
-        Content::Other
-    }
-}
+/// Two times of one event, such as its date and its close, are no further apart than this.
+const SAME_EVENT_DISTANCE: i128 = 2 * DAY;
 
-/// A number with either decimal sign.
-pub(super) fn count(cell: &str) -> Option<Count> {
-    Count::parse(cell, '.').or_else(|| Count::parse(cell, ','))
-}
-
-/// Whether four in five steps go the same way. Series may follow each other, each from the beginning.
+/// Whether four in five steps go the same way. The others allow for series that follow each other,
+/// each from the beginning.
 pub(super) fn is_ordered(values: impl Iterator<Item = i128>) -> bool {
     let values: Vec<i128> = values.collect();
     let ups = values.windows(2).filter(|pair| pair[0] < pair[1]).count();
@@ -67,68 +36,78 @@ pub(super) fn is_ordered(values: impl Iterator<Item = i128>) -> bool {
 
 /// A column whose cells are dates, or numbers that are plausible times.
 #[derive(Debug)]
-pub(super) struct Sample {
-    pub at: usize,
+pub(super) struct TimeSample {
+    /// The index of the column.
+    pub index: usize,
+    /// The times are written as numbers, not spelled out.
     pub is_number: bool,
-    /// Dates without a time of day.
-    pub is_day: bool,
-    /// Counts of a unit below the second, which few other numbers are large enough for.
-    pub is_fine: bool,
-    /// The unit of counts, in nanoseconds.
+    /// The cells are dates without a time of day.
+    pub is_date_only: bool,
+    /// The cells count a unit below the second, or are digits with a time of day (`202003091214`).
+    /// Few other numbers are that large.
+    pub is_long_number: bool,
+    /// The unit in nanoseconds, if the cells count from 1970.
     unit: Option<i64>,
-    /// For each row, roughly: zones are ignored.
+    /// The rough time of each row: zones are ignored.
     times: Vec<Option<i128>>,
 }
 
-impl Sample {
-    pub fn of(layout: &Layout, at: usize, content: Content) -> Option<Self> {
-        let cells = || layout.rows.iter().map(|row| row.get(at).map_or("", String::as_str));
-        let instant = |civil: jiff::civil::DateTime| {
-            Some(jiff::tz::Offset::UTC.to_timestamp(civil).ok()?.as_nanosecond())
-        };
-        if let Content::Date { only } = content {
-            let parts: Vec<_> = cells().map(parse::read).collect();
-            let fits = |order: &Order| parts.iter().flatten().all(|it| it.civil(*order).is_some());
-            let order = Order::ALL.into_iter().find(fits).unwrap_or(Order::Day);
-            let times = parts.iter().map(|parts| instant(parts.as_ref()?.civil(order)?)).collect();
-            return Some(Self {
-                at,
+impl TimeSample {
+    /// Reads the column `index`, which holds `content`. `None` if it has no absolute times.
+    pub fn new(layout: &Layout, index: usize, content: ColumnContent) -> Option<Self> {
+        // Empty cells are kept, so that two samples can be compared row by row.
+        let cells = layout.rows.iter().map(|row| row.get(index).map_or("", String::as_str));
+        match content {
+            ColumnContent::Date | ColumnContent::DateTime => Some(Self {
+                index,
                 is_number: false,
-                is_day: only,
-                is_fine: false,
+                is_date_only: content == ColumnContent::Date,
+                is_long_number: false,
+                unit: None,
+                times: spelled_times(cells),
+            }),
+            // Most columns of numbers are too short, and are not parsed at all.
+            ColumnContent::Number
+                if cells.clone().any(|cell| cell.len() >= COMPACT_DATE_DIGITS) =>
+            {
+                Self::from_numbers(index, &cells.collect::<Vec<_>>())
+            }
+            _ => None,
+        }
+    }
+
+    fn from_numbers(index: usize, cells: &[&str]) -> Option<Self> {
+        // Zero and the limits of integer types stand for "no time", and are not held against it.
+        let counts = || cells.iter().copied().filter_map(Count::parse_any);
+        let numbers =
+            counts().filter(|count| count.whole != 0 && !is_sentinel(count.whole)).count();
+        if numbers == 0 {
+            return None;
+        }
+
+        // They are digits such as `20200309` if more than three in four are valid dates.
+        let times: Vec<_> = cells.iter().map(|cell| as_utc(parse_digits(cell)?)).collect();
+        if times.iter().flatten().count() * 4 > numbers * 3 {
+            let is_date_only = cells.iter().all(|cell| cell.len() <= COMPACT_DATE_DIGITS);
+            let is_long_number = !is_date_only;
+            return Some(Self {
+                index,
+                is_number: true,
+                is_date_only,
+                is_long_number,
                 unit: None,
                 times,
             });
         }
-        // Most columns of numbers end here.
-        if content != Content::Number || cells().all(|cell| cell.len() < 8) {
+
+        // They count from 1970 if more than half are plausible.
+        let times: Vec<_> = cells.iter().map(|cell| counted_time(cell)).collect();
+        if times.iter().flatten().count() * 2 <= numbers {
             return None;
         }
-        let counts = || cells().filter_map(count);
-        let numbers = counts().filter(|it| it.whole != 0 && !is_sentinel(it.whole)).count();
-        let is_most = |times: &[Option<i128>], share: usize| {
-            numbers > 0 && times.iter().flatten().count() * share > numbers * (share - 1)
-        };
-        let times: Vec<_> = cells().map(|cell| instant(digits(cell)?)).collect();
-        if is_most(&times, 4) {
-            let is_day = cells().all(|cell| cell.len() <= 8);
-            return Some(Self { at, is_number: true, is_day, is_fine: !is_day, unit: None, times });
-        }
-        let time = |cell| {
-            let count = count(cell).filter(|count| count.whole >= MIN_COUNT)?;
-            Some(count.nanoseconds(count.unit()?))
-        };
-        let times: Vec<_> = cells().map(time).collect();
-        let unit = counts().filter_map(Count::unit).min();
-        let is_fine = unit.is_some_and(|unit| unit < SECOND);
-        is_most(&times, 2).then_some(Self {
-            at,
-            is_number: true,
-            is_day: false,
-            is_fine,
-            unit,
-            times,
-        })
+        let unit = counts().filter_map(Count::plausible_unit).min();
+        let is_long_number = unit.is_some_and(|unit| unit < SECOND);
+        Some(Self { index, is_number: true, is_date_only: false, is_long_number, unit, times })
     }
 
     fn times(&self) -> impl Iterator<Item = i128> {
@@ -141,7 +120,9 @@ impl Sample {
 
     /// How far the other column is from this one, in each row.
     fn distances(&self, other: &Self) -> impl Iterator<Item = i128> {
-        self.times.iter().zip(&other.times).filter_map(|(one, two)| Some(((*one)? - (*two)?).abs()))
+        let pairs =
+            self.times.iter().zip(&other.times).filter_map(|(time, other)| time.zip(*other));
+        pairs.map(|(time, other)| (time - other).abs())
     }
 
     pub fn is_ordered(&self) -> bool {
@@ -157,10 +138,11 @@ impl Sample {
         self.steps().any(|step| step == 0)
     }
 
-    /// Whether its numbers go in steps of one, as a sequence number does; or a time at 1 Hz or 1 kHz.
+    /// Whether its numbers go in steps of one, as a sequence number does. So does a time at 1 Hz or
+    /// 1 kHz.
     pub fn is_counter(&self) -> bool {
-        self.unit
-            .is_some_and(|unit| self.varies() && self.steps().all(|step| step.abs() == unit.into()))
+        let Some(unit) = self.unit else { return false };
+        self.varies() && self.steps().all(|step| step.abs() == unit.into())
     }
 
     /// Whether it advances as only times do.
@@ -170,24 +152,46 @@ impl Sample {
 
     /// Whether it mostly moves one way, even if some rows are late.
     pub fn drifts(&self) -> bool {
-        self.varies() && self.steps().sum::<i128>().abs() * 2 >= self.steps().map(i128::abs).sum()
+        let net_distance = self.steps().sum::<i128>().abs();
+        let total_distance: i128 = self.steps().map(i128::abs).sum();
+        self.varies() && net_distance * 2 >= total_distance
     }
 
     /// Whether most of its times lie between 1998 and next year.
     pub fn is_recent(&self) -> bool {
-        let recent = self.times().filter(|time| (28 * YEAR..now() + YEAR).contains(time));
+        let recent = self.times().filter(|time| (YEAR_1998..now() + YEAR).contains(time));
         recent.count() * 2 > self.times().count()
     }
 
     /// Whether both are times of the same events, such as the opening and the close of a day's bar.
-    pub fn agrees(&self, other: &Self) -> bool {
-        let near = self.distances(other).filter(|distance| *distance <= 2 * DAY);
+    pub fn agrees_with(&self, other: &Self) -> bool {
+        let near = self.distances(other).filter(|distance| *distance <= SAME_EVENT_DISTANCE);
         near.count() * 2 > self.distances(other).count()
     }
 
-    /// Whether it stands still while the other moves away, as the start of a query or an expiry does.
+    /// Whether it stands still while the other moves away, as the start of a query or an expiry
+    /// does.
     pub fn is_fixed_beside(&self, other: &Self) -> bool {
-        let near = if self.is_day { 2 * DAY } else { MINUTE };
+        let near = if self.is_date_only { SAME_EVENT_DISTANCE } else { MINUTE };
         !self.varies() && other.varies() && self.distances(other).any(|distance| distance > near)
     }
+}
+
+/// Reads dates in the first order of day, month and year that fits them all.
+fn spelled_times<'c>(cells: impl Iterator<Item = &'c str>) -> Vec<Option<i128>> {
+    let parsed: Vec<_> = cells.map(datetime::parse).collect();
+    let fits =
+        |order: &DateOrder| parsed.iter().flatten().all(|parts| parts.civil(*order).is_some());
+    let order = DateOrder::ALL.into_iter().find(fits).unwrap_or(DateOrder::DayMonthYear);
+    parsed.iter().map(|parts| as_utc(parts.as_ref()?.civil(order)?)).collect()
+}
+
+/// Reads a count since 1970 in the unit that its size implies.
+fn counted_time(cell: &str) -> Option<i128> {
+    let count = Count::parse_any(cell).filter(|count| count.whole >= MIN_ABSOLUTE_COUNT)?;
+    Some(count.nanoseconds(count.plausible_unit()?))
+}
+
+fn as_utc(civil: DateTime) -> Option<i128> {
+    Some(Offset::UTC.to_timestamp(civil).ok()?.as_nanosecond())
 }

@@ -1,53 +1,100 @@
-//! Finds outliers among times, in constant memory: the times of each era are summarised.
+//! Finds outliers among times, in constant memory.
+//!
+//! Time is divided into seven *eras*, and only the number and the range of the times in each are
+//! kept. The eras are cut so that typical mistakes fall in eras of their own, the *suspect* ones.
+//! The era with most rows is the *bulk*; those that a wide gap separates from it hold the outliers.
+//! Outliers are reported, and the less believable of them are *rejected*: their rows are errors.
 
-use crate::epoch::{SECOND, YEAR, latest, shown};
+use crate::epoch::{SECOND, YEAR, display_time, latest};
 use crate::error::counted;
 
 /// Times are outliers if they lie further from the others than this, and than the others span.
 pub(crate) const MAX_GAP: i128 = 20 * YEAR;
 
-/// Where the eras end, in seconds: 1901, 30 December 1969, March 1970, 2000 and 2001. The present
-/// and the far future follow.
-const ENDS: [i64; 5] = [-2_177_452_800, -172_800, 5_097_600, 946_684_800, 978_307_200];
-const ERAS: usize = ENDS.len() + 2;
+/// With fewer rows, no single time is reported just for standing alone.
+const MIN_ROWS_FOR_LONE_TIME: u64 = 5;
 
-/// Day 0 of spreadsheets and databases.
+/// Where the first five eras end, in seconds since 1970. [`PRESENT`] and [`FUTURE`] follow.
+const ERA_ENDS: [i64; 5] = [
+    -2_177_452_800, // 1901-01-01
+    -172_800,       // 1969-12-30
+    5_097_600,      // 1970-03-01
+    946_684_800,    // 2000-01-01
+    978_307_200,    // 2001-01-01
+];
+const ERA_COUNT: usize = ERA_ENDS.len() + 2;
+
+/// This era holds day 0 of spreadsheets and databases.
 const ANCIENT: usize = 0;
-/// Zero, unset clocks, and counts that are read in too small a unit.
+/// This era holds zero, unset clocks, and counts that are read in too small a unit.
 pub(crate) const EPOCH: usize = 2;
+/// This era lasts from 2001 to 20 years from now.
 pub(crate) const PRESENT: usize = 5;
-/// Also counts that are read in too large a unit.
+/// This era holds all later times, such as counts that are read in too large a unit.
 pub(crate) const FUTURE: usize = 6;
 
 /// The eras that wrong times typically fall in.
 const SUSPECT: [usize; 3] = [ANCIENT, EPOCH, FUTURE];
 
-pub(crate) fn era(time: i128) -> usize {
-    match ENDS.iter().rposition(|end| time >= i128::from(*end) * i128::from(SECOND)) {
+/// The index of the era of a time in nanoseconds since 1970.
+pub(crate) fn era_of(time: i128) -> usize {
+    match ERA_ENDS.iter().rposition(|end| time >= i128::from(*end) * i128::from(SECOND)) {
         None => ANCIENT,
-        Some(before) if before + 1 == PRESENT && time >= latest() => FUTURE,
-        Some(before) => before + 1,
+        Some(previous) if previous + 1 == PRESENT && time >= latest() => FUTURE,
+        Some(previous) => previous + 1,
     }
 }
 
-/// A set of eras.
-pub(crate) type Eras = [bool; ERAS];
+/// A set of eras: a flag for each index.
+pub(crate) type EraSet = [bool; ERA_COUNT];
 
+pub(crate) const NO_ERAS: EraSet = [false; ERA_COUNT];
+
+/// The times in one era. The other fields mean nothing while `rows` is 0.
 #[derive(Clone, Copy, Debug, Default)]
-struct Era {
+struct EraSummary {
     rows: u64,
     min: i128,
     max: i128,
-    /// The line of its first row.
-    line: u64,
+    first_line: u64,
+}
+
+/// The two earliest and the two latest times.
+#[derive(Clone, Copy, Debug)]
+struct ExtremeTimes {
+    earliest: i128,
+    second_earliest: i128,
+    second_latest: i128,
+    latest: i128,
+}
+
+impl Default for ExtremeTimes {
+    /// Any time displaces these values.
+    fn default() -> Self {
+        Self {
+            earliest: i128::MAX,
+            second_earliest: i128::MAX,
+            second_latest: i128::MIN,
+            latest: i128::MIN,
+        }
+    }
+}
+
+impl ExtremeTimes {
+    fn add(&mut self, time: i128) {
+        // Whichever loses the first place competes for the second.
+        self.second_earliest = self.second_earliest.min(self.earliest.max(time));
+        self.earliest = self.earliest.min(time);
+        self.second_latest = self.second_latest.max(self.latest.min(time));
+        self.latest = self.latest.max(time);
+    }
 }
 
 /// A summary of times, which shows whether some lie decades from the others.
 #[derive(Clone, Debug, Default)]
 pub struct Spread {
-    eras: [Era; ERAS],
-    /// The two earliest and the two latest times, in order; `None` before the first.
-    ends: Option<[i128; 4]>,
+    eras: [EraSummary; ERA_COUNT],
+    extremes: ExtremeTimes,
 }
 
 impl Spread {
@@ -59,97 +106,135 @@ impl Spread {
     /// Describes the outliers, if there are any.
     pub fn note(&self) -> Option<String> {
         let outliers = self.outliers();
-        let first = self.filled().find(|at| outliers[*at]);
-        let (rows, example) = first
-            .map(|at| (self.rows(&outliers), self.eras[at].min))
-            .or_else(|| Some((1, self.lone()?)))?;
+        let (rows, example) = match self.summaries(outliers).next() {
+            Some(first) => (self.summaries(outliers).map(|era| era.rows).sum(), first.min),
+            None => (1, self.lone_time()?),
+        };
         Some(format!(
             "the time of {} lies years from that of the others, such as {}; it is read as written",
             counted(rows, "row"),
-            shown(example)
+            display_time(example)
         ))
     }
 
-    /// A single time that is plausible, but a year from the others and ten times as far as they span.
-    fn lone(&self) -> Option<i128> {
-        let [first, second, last_but_one, last] =
-            self.ends.filter(|_| self.rows(&[true; ERAS]) > 4)?;
-        let far = YEAR.max(10 * (last_but_one - second));
-        (second - first > far).then_some(first).or((last - last_but_one > far).then_some(last))
+    /// A single time that the eras do not show as an outlier, but that is a year from the others
+    /// and ten times as far as they span.
+    fn lone_time(&self) -> Option<i128> {
+        if self.total_rows() < MIN_ROWS_FOR_LONE_TIME {
+            return None;
+        }
+        let ExtremeTimes { earliest, second_earliest, second_latest, latest } = self.extremes;
+        let max_distance = YEAR.max(10 * (second_latest - second_earliest));
+        if second_earliest - earliest > max_distance {
+            Some(earliest)
+        } else if latest - second_latest > max_distance {
+            Some(latest)
+        } else {
+            None
+        }
     }
 
     pub(crate) fn add(&mut self, line: u64, time: i128) {
-        self.ends = Some(match self.ends {
-            None => [time, i128::MAX, i128::MIN, time],
-            Some([a, b, c, d]) => {
-                [a.min(time), b.min(a.max(time)), c.max(d.min(time)), d.max(time)]
-            }
-        });
-        let era = &mut self.eras[era(time)];
+        self.extremes.add(time);
+
+        let era = &mut self.eras[era_of(time)];
         if era.rows == 0 {
-            *era = Era { rows: 0, min: time, max: time, line };
+            *era = EraSummary { rows: 0, min: time, max: time, first_line: line };
         }
-        (era.rows, era.min, era.max) = (era.rows + 1, era.min.min(time), era.max.max(time));
+        era.rows += 1;
+        era.min = era.min.min(time);
+        era.max = era.max.max(time);
     }
 
-    fn filled(&self) -> impl Iterator<Item = usize> {
-        (0..ERAS).filter(|at| self.eras[*at].rows > 0)
+    /// The indices of the eras that have rows, the earliest first.
+    fn filled_eras(&self) -> impl Iterator<Item = usize> {
+        (0..ERA_COUNT).filter(|index| self.eras[*index].rows > 0)
     }
 
-    pub(crate) fn rows(&self, eras: &Eras) -> u64 {
-        self.filled().filter(|at| eras[*at]).map(|at| self.eras[at].rows).sum()
+    /// The summaries of those of these eras that have rows, the earliest first.
+    fn summaries(&self, eras: EraSet) -> impl Iterator<Item = &EraSummary> {
+        self.filled_eras().filter(move |index| eras[*index]).map(|index| &self.eras[index])
+    }
+
+    fn total_rows(&self) -> u64 {
+        self.eras.iter().map(|era| era.rows).sum()
+    }
+
+    /// The earliest and the latest time, or zeros if there is none.
+    pub(crate) fn span(&self) -> (i128, i128) {
+        self.span_without(&NO_ERAS)
     }
 
     /// The earliest and the latest time outside the `rejected` eras.
-    pub(crate) fn span(&self, rejected: &Eras) -> (i128, i128) {
-        let kept = || self.filled().filter(|at| !rejected[*at]).map(|at| &self.eras[at]);
-        (kept().next().map_or(0, |era| era.min), kept().last().map_or(0, |era| era.max))
+    pub(crate) fn span_without(&self, rejected: &EraSet) -> (i128, i128) {
+        let kept = rejected.map(|is_rejected| !is_rejected);
+        let earliest = self.summaries(kept).next().map_or(0, |era| era.min);
+        let latest = self.summaries(kept).last().map_or(0, |era| era.max);
+        (earliest, latest)
     }
 
     /// The first line in one of these eras, and a time of that era.
-    pub(crate) fn first(&self, eras: &Eras) -> Option<(u64, i128)> {
-        self.filled().filter(|at| eras[*at]).map(|at| (self.eras[at].line, self.eras[at].min)).min()
+    pub(crate) fn first_in(&self, eras: &EraSet) -> Option<(u64, i128)> {
+        self.summaries(*eras).map(|era| (era.first_line, era.min)).min()
     }
 
-    /// The eras that a gap separates from the one with most rows.
-    pub(crate) fn outliers(&self) -> Eras {
+    /// The era with most rows. The present wins a tie, and the future loses it.
+    fn bulk_era(&self) -> Option<usize> {
+        self.filled_eras().max_by_key(|&index| {
+            // One suspect time that merely repeats is a placeholder, however many rows have it.
+            let era = &self.eras[index];
+            let is_placeholder = SUSPECT.contains(&index) && era.min == era.max;
+            let rows = if is_placeholder { 0 } else { era.rows };
+            (rows, index == PRESENT, index != FUTURE)
+        })
+    }
+
+    /// The eras that a gap separates from the bulk.
+    pub(crate) fn outliers(&self) -> EraSet {
         let mut outliers = self.eras.map(|era| era.rows > 0);
-        // A placeholder is one, however often it stands.
-        let weight = |at: &usize| {
-            let era = &self.eras[*at];
-            let is_placeholder = SUSPECT.contains(at) && era.min == era.max;
-            (if is_placeholder { 0 } else { era.rows }, *at == PRESENT, *at != FUTURE)
-        };
-        let Some(bulk) = self.filled().max_by_key(weight) else { return outliers };
-        let (mut min, mut max) = (self.eras[bulk].min, self.eras[bulk].max);
-        for at in (0..=bulk).rev().chain(bulk..ERAS) {
-            let era = &self.eras[at];
-            if era.rows > 0 && (min - era.max).max(era.min - max) <= MAX_GAP.max(max - min) {
-                outliers[at] = false;
-                (min, max) = (min.min(era.min), max.max(era.max));
+        let Some(bulk) = self.bulk_era() else { return outliers };
+
+        // The range of the bulk grows by each era that is near enough: first into the past, and
+        // then into the future.
+        let EraSummary { mut min, mut max, .. } = self.eras[bulk];
+        for index in (0..=bulk).rev().chain(bulk..ERA_COUNT) {
+            let era = &self.eras[index];
+            let gap = (min - era.max).max(era.min - max);
+            if era.rows > 0 && gap <= MAX_GAP.max(max - min) {
+                outliers[index] = false;
+                min = min.min(era.min);
+                max = max.max(era.max);
             }
         }
         outliers
     }
 
-    /// The eras whose rows are errors. A date in words is believed more readily than a count.
-    pub(crate) fn rejected(&self, is_count: bool) -> Eras {
-        let (outliers, all) = (self.outliers(), self.rows(&[true; ERAS]));
-        std::array::from_fn(|at| {
-            let rows = self.eras[at].rows;
-            outliers[at]
-                && match at {
-                    PRESENT => false,
-                    _ if SUSPECT.contains(&at) => is_count || rows * 3 <= all,
-                    _ => is_count && (rows == 1 && all > 2 || rows * 100 <= all),
-                }
+    /// The eras to reject if the times are written as counts: the suspect outliers, and the rare
+    /// ones outside the present.
+    pub(crate) fn rejected_counts(&self) -> EraSet {
+        let outliers = self.outliers();
+        let total = self.total_rows();
+        std::array::from_fn(|index| {
+            let rows = self.eras[index].rows;
+            let is_rare = (rows == 1 && total > 2) || rows * 100 <= total;
+            outliers[index] && index != PRESENT && (SUSPECT.contains(&index) || is_rare)
         })
     }
 
-    /// The same for rows that are still to come: also the suspect eras that are empty so far.
-    pub(crate) fn rejected_later(&self, mut rejected: Eras) -> Eras {
-        for at in SUSPECT {
-            rejected[at] |= self.eras[at].rows == 0;
+    /// The eras to reject if the times are written as dates, which are believed more readily: only
+    /// the suspect outliers with at most a third of the rows.
+    pub(crate) fn rejected_dates(&self) -> EraSet {
+        let outliers = self.outliers();
+        let total = self.total_rows();
+        std::array::from_fn(|index| {
+            outliers[index] && SUSPECT.contains(&index) && self.eras[index].rows * 3 <= total
+        })
+    }
+
+    /// Adds the suspect eras that are empty so far, to reject them in rows that are still to come.
+    pub(crate) fn with_unseen_suspects(&self, mut rejected: EraSet) -> EraSet {
+        for index in SUSPECT {
+            rejected[index] |= self.eras[index].rows == 0;
         }
         rejected
     }

@@ -1,40 +1,82 @@
 //! Chooses the time among columns of numbers that have no names.
+//!
+//! Ids and amounts reach the size of seconds since 1970, so the behaviour of the numbers in the
+//! first rows must decide. Read as times, a column is
+//!
+//! - *recent* if it lies between 1998 and next year,
+//! - a *counter* if it goes in steps of one,
+//! - *steady* if it moves one way and is no counter,
+//! - a *long number* if it is too large for most ids, as milliseconds since 1970 are.
 
-use super::sample::Sample;
+use super::sample::TimeSample;
 
-/// The columns that can be the time, from the left. Several are left only if they contradict each other.
-/// `has_clock` if another column holds times of day.
-pub(super) fn choose<'s>(all: &[&'s Sample], has_clock: bool) -> Vec<&'s Sample> {
-    let mut left = all.to_vec();
-    // Ids and amounts reach the size of seconds since 1970, so those need more evidence.
-    left.retain(|it| match (it.at, it.is_fine || it.is_day) {
-        (0, true) => true,
-        (0, false) => it.is_recent() && !(has_clock && it.is_counter()),
-        _ => it.is_recent() && (it.is_fine || it.is_steady()),
-    });
-    if left.iter().any(|it| it.is_recent() && it.is_fine) {
-        left.retain(|it| it.is_recent());
+/// The columns that can be the time, from the left. Several are left only if they contradict each
+/// other. `has_clock` says that another column holds times of day.
+pub(super) fn choose<'s>(samples: &[&'s TimeSample], has_clock: bool) -> Vec<&'s TimeSample> {
+    let mut contenders = shortlist(samples, has_clock);
+    let with_time_of_day = contenders.iter().find(|sample| !sample.is_date_only);
+    let Some(&favourite) = with_time_of_day.or(contenders.first()) else { return contenders };
+
+    if counts_seconds(favourite) {
+        // An id with gaps or a meter's reading advances as steadily as seconds do.
+        let is_rival = |sample: &TimeSample| {
+            sample.is_recent() && sample.drifts() && !sample.agrees_with(favourite)
+        };
+        if samples.iter().copied().any(is_rival) {
+            let is_in_dispute =
+                |sample: &&TimeSample| sample.index == favourite.index || is_rival(sample);
+            return samples.iter().copied().filter(is_in_dispute).collect();
+        }
+
+        // Steps of one, or a single row, are a time only if nothing else can be.
+        if favourite.is_counter() || !favourite.varies() {
+            contenders = samples.iter().copied().filter(|sample| sample.is_recent()).collect();
+        }
     }
-    if let Some(fine) = left.iter().find(|it| it.is_fine && !it.is_counter()).copied() {
-        // Ids do not repeat.
-        let is_time = |it: &Sample| it.repeats() && it.varies() && !fine.repeats();
-        let is_id = |it: &Sample| it.is_counter() || fine.is_steady() && !is_time(it);
-        left.retain(|it| it.is_fine || it.agrees(fine) || !is_id(it));
+
+    let is_undisputed = contenders.iter().all(|sample| sample.agrees_with(favourite));
+    if is_undisputed { vec![favourite] } else { contenders }
+}
+
+/// Drops the columns that are unlikely by themselves, and then those that a better one outshines.
+fn shortlist<'s>(samples: &[&'s TimeSample], has_clock: bool) -> Vec<&'s TimeSample> {
+    let mut kept = samples.to_vec();
+    kept.retain(|sample| is_likely_by_itself(sample, has_clock));
+
+    if kept.iter().any(|sample| sample.is_recent() && sample.is_long_number) {
+        kept.retain(|sample| sample.is_recent());
     }
-    if left.iter().any(|it| it.is_steady()) {
-        left.retain(|it| it.is_ordered());
+    if let Some(&long) = kept.iter().find(|sample| sample.is_long_number && !sample.is_counter()) {
+        kept.retain(|sample| !is_id_beside(sample, long));
     }
-    let Some(first) = left.iter().find(|it| !it.is_day).or(left.first()).copied() else {
-        return left;
-    };
-    // Steps of one, or a single row, are a time only if nothing else can be.
-    if !first.is_fine && !first.is_day && (first.is_counter() || !first.varies()) {
-        left = all.iter().copied().filter(|it| it.is_recent()).collect();
+    if kept.iter().any(|sample| sample.is_steady()) {
+        kept.retain(|sample| sample.is_ordered());
     }
-    // An id with gaps or a meter's reading advances as steadily as seconds do.
-    let is_rival = |it: &&Sample| it.is_recent() && it.drifts() && !it.agrees(first);
-    if !first.is_fine && !first.is_day && all.iter().any(is_rival) {
-        return all.iter().copied().filter(|it| it.at == first.at || is_rival(it)).collect();
+    kept
+}
+
+/// The first column needs less evidence than the others, and seconds need more than other forms.
+fn is_likely_by_itself(sample: &TimeSample, has_clock: bool) -> bool {
+    if sample.index > 0 {
+        return sample.is_recent() && (sample.is_long_number || sample.is_steady());
     }
-    if left.iter().all(|it| it.agrees(first)) { vec![first] } else { left }
+    if !counts_seconds(sample) {
+        return true;
+    }
+    let is_sequence_number = has_clock && sample.is_counter();
+    sample.is_recent() && !is_sequence_number
+}
+
+/// Whether a column is an id, given a column of `long` numbers that looks like a time.
+fn is_id_beside(sample: &TimeSample, long: &TimeSample) -> bool {
+    if sample.is_long_number || sample.agrees_with(long) {
+        return false;
+    }
+    // Ids do not repeat. If only this column does, the long numbers may be the ids.
+    let repeats_as_times_do = sample.repeats() && sample.varies() && !long.repeats();
+    sample.is_counter() || (long.is_steady() && !repeats_as_times_do)
+}
+
+fn counts_seconds(sample: &TimeSample) -> bool {
+    !sample.is_long_number && !sample.is_date_only
 }

@@ -1,11 +1,11 @@
-//! The zone of times that name none: from an option, the header, a column of zones, or a line above the table.
+//! Recognises time zones in text: in an option ([`zone`]), in a cell ([`of_cell`]), or anywhere in
+//! a header ([`mention`]). What could mean several zones is never guessed.
 
 use jiff::tz::{Offset, TimeZone};
 
-use super::parse;
-use crate::layout::Layout;
+use super::datetime::parse_offset;
+use crate::CsvError;
 use crate::options::normal;
-use crate::{CsvError, Options};
 
 /// Abbreviations by their offset in minutes.
 const ABBREVIATIONS: [(i32, &[&str]); 18] = [
@@ -30,7 +30,7 @@ const ABBREVIATIONS: [(i32, &[&str]); 18] = [
 ];
 
 /// A header that names both standard and summer time means a zone that changes between them.
-const PAIRS: [([&str; 2], &str); 10] = [
+const SEASONAL_PAIRS: [([&str; 2], &str); 10] = [
     (["CET", "CEST"], "Europe/Berlin"),
     (["MEZ", "MESZ"], "Europe/Berlin"),
     (["EET", "EEST"], "Europe/Helsinki"),
@@ -59,15 +59,22 @@ const LABELS: [&str; 9] = [
     "timezoneoffset",
 ];
 
+/// More letters than this behind an offset are taken as the name of a place.
+const MAX_LETTERS_BEHIND_OFFSET: usize = 3;
+
 /// What a text says about a zone.
 #[derive(Clone, Debug)]
-pub(crate) enum Mention {
+pub(crate) enum ZoneMention {
     Zone(TimeZone),
     /// It speaks of a zone, but does not identify one.
     Unclear,
 }
 
-impl Mention {
+impl ZoneMention {
+    fn fixed(offset: Offset) -> Self {
+        Self::Zone(TimeZone::fixed(offset))
+    }
+
     pub fn zone(self) -> Option<TimeZone> {
         match self {
             Self::Zone(zone) => Some(zone),
@@ -76,187 +83,7 @@ impl Mention {
     }
 }
 
-/// Where the zone of a table's local times comes from.
-#[derive(Clone, Debug)]
-pub(super) enum ZoneSource {
-    Option(TimeZone),
-    /// A text of the file, and what it says.
-    Text(String, Mention),
-    /// The index and the name of a column that has the zone of each row.
-    Column(usize, String),
-    Unknown,
-}
-
-impl ZoneSource {
-    /// `time` are the columns of the time.
-    pub fn find(layout: &Layout, time: &[usize], options: &Options) -> Result<Self, CsvError> {
-        if let Some(zone) = zone(&options.zone)? {
-            return Ok(Self::Option(zone));
-        }
-        let found = Self::in_header(layout, time)
-            .or_else(|| Self::in_column(layout))
-            .or_else(|| layout.titles.iter().find_map(|line| Self::in_title(line)));
-        Ok(found.unwrap_or(Self::Unknown))
-    }
-
-    fn in_header(layout: &Layout, time: &[usize]) -> Option<Self> {
-        let texts = time.iter().flat_map(|at| [layout.names.get(*at), layout.units.get(*at)]);
-        texts.flatten().find_map(|text| Some(Self::Text(text.clone(), mention(text)?)))
-    }
-
-    fn in_column(layout: &Layout) -> Option<Self> {
-        let at = (0..layout.names.len()).find(|at| holds_zones(layout, *at))?;
-        let name = layout.label(at);
-        Some(match layout.cells(at).find(|cell| of_value(cell).is_none()) {
-            Some(cell) => Self::Text(format!("{name}: {cell}"), Mention::Unclear),
-            None => Self::Column(at, name),
-        })
-    }
-
-    /// Reads a line such as `# Time zone: UTC-05:00`.
-    fn in_title(line: &str) -> Option<Self> {
-        let (key, value) = line.split_once([':', '=', ',', ';', '\t'])?;
-        if !is_label(key) {
-            return None;
-        }
-        let value = value.trim_matches([' ', '"', ',', ';', '\t']);
-        let mention = of_value(value).map(Mention::Zone).or_else(|| mention(value))?;
-        Some(Self::Text(value.to_owned(), mention))
-    }
-
-    /// The zone of all rows, unless each has its own.
-    pub fn zone(&self) -> TimeZone {
-        match self {
-            Self::Option(zone) | Self::Text(_, Mention::Zone(zone)) => zone.clone(),
-            _ => TimeZone::UTC,
-        }
-    }
-
-    pub fn column(&self) -> Option<usize> {
-        if let Self::Column(at, _) = self { Some(*at) } else { None }
-    }
-
-    /// The zone, for the facts of an import.
-    pub fn name(&self) -> String {
-        match self {
-            Self::Column(_, name) => format!("that of column `{name}`"),
-            _ => zone_name(&self.zone()),
-        }
-    }
-
-    /// Why local times cannot be read.
-    pub fn refusal(&self) -> Option<String> {
-        let Self::Text(text, Mention::Unclear) = self else { return None };
-        Some(format!(
-            "`{text}` does not say clearly which zone the times are in; name it as in `--zone America/Chicago`, \
-             `--zone +08:00` or `--zone UTC`"
-        ))
-    }
-
-    /// What the user should know if the table has local times.
-    pub fn note(&self) -> Option<String> {
-        let what = match self {
-            Self::Option(_) => return None,
-            Self::Text(..) if self.zone() == TimeZone::UTC => return None,
-            Self::Text(text, _) => format!("are in {}, as `{text}` says", self.name()),
-            Self::Column(_, name) => format!("take it from column `{name}`"),
-            Self::Unknown => "count as UTC".to_owned(),
-        };
-        Some(format!("times without a zone {what}; `--zone` names another"))
-    }
-}
-
-pub(super) fn is_label(name: &str) -> bool {
-    LABELS.contains(&normal(name).as_str())
-}
-
-fn holds_zones(layout: &Layout, at: usize) -> bool {
-    let Some(first) = layout.cells(at).next() else { return false };
-    match normal(&layout.names[at]).as_str() {
-        // These are also a part of a building, a sensor's offset, and a translation or torque along z.
-        "zone" | "offset" => first.contains([':', '/']) && of_value(first).is_some(),
-        "tz" => first.parse::<f64>().is_err() && mention(first).is_some(),
-        name => is_label(name),
-    }
-}
-
-/// The zone that a cell consists of.
-pub(super) fn of_value(text: &str) -> Option<TimeZone> {
-    // A bare number may count hours or minutes, and in either direction.
-    let is_hhmm = text.len() == 5 && text.starts_with(['+', '-']);
-    match (text.parse::<i32>(), parse::offset(text)) {
-        (Ok(0), _) => Some(TimeZone::UTC),
-        (Ok(_), _) if !is_hhmm => None,
-        (_, Some(offset)) => Some(TimeZone::fixed(offset)),
-        _ => mention(text)?.zone(),
-    }
-}
-
-/// The zone in a text such as `Date Time, GMT-07:00`, `Zeit (MEZ)` or `time [Europe/Oslo]`.
-pub(crate) fn mention(text: &str) -> Option<Mention> {
-    let tokens = text.split([' ', ',', ';', '(', ')', '[', ']']);
-    let mut places = tokens.clone().filter(|token| token.contains('/'));
-    if let Some(zone) = places.find_map(|place| TimeZone::get(place).ok()) {
-        return Some(Mention::Zone(zone));
-    }
-    let upper = text.to_ascii_uppercase();
-    let words: Vec<&str> = upper.split(|c: char| !c.is_alphanumeric()).collect();
-    if let Some((_, place)) =
-        PAIRS.iter().find(|(pair, _)| pair.iter().all(|it| words.contains(it)))
-    {
-        return Some(TimeZone::get(place).map_or(Mention::Unclear, Mention::Zone));
-    }
-    if let Some((_, rest)) = upper.split_once("UTC").or_else(|| upper.split_once("GMT")) {
-        return Some(after_utc(rest));
-    }
-    let mut offsets = tokens.filter(|token| token.len() >= "+0100".len());
-    if let Some(offset) = offsets.find_map(parse::offset) {
-        return Some(Mention::Zone(TimeZone::fixed(offset)));
-    }
-    // Only the last word counts, since `EST_TIME` is an estimate.
-    let last = text.rsplit(|c: char| !c.is_alphanumeric()).find(|word| !word.is_empty())?;
-    if AMBIGUOUS.contains(&last) {
-        return Some(Mention::Unclear);
-    }
-    abbreviation(last).map(|offset| Mention::Zone(TimeZone::fixed(offset)))
-}
-
-/// Reads the offset that may follow `UTC` or `GMT`.
-fn after_utc(rest: &str) -> Mention {
-    const SIGNS: [char; 3] = ['+', '-', '−'];
-    let rest = rest.replace([' ', '('], "");
-    let unsigned = rest.strip_prefix(SIGNS);
-    if !unsigned.is_some_and(|it| it.starts_with(|c: char| c.is_ascii_digit())) {
-        return Mention::Zone(TimeZone::UTC);
-    }
-    let is_of_offset = |c: char| c.is_ascii_digit() || matches!(c, ':' | '.') || SIGNS.contains(&c);
-    let (offset, behind) = rest.split_at(rest.find(|c| !is_of_offset(c)).unwrap_or(rest.len()));
-    // Windows writes `(UTC+01:00) Amsterdam, Berlin` also in summer, and `UTC+1/+2` does not say when it changes.
-    let has_more =
-        behind.chars().filter(|c| c.is_alphabetic()).count() > 3 || behind.starts_with('/');
-    match parse::offset(offset) {
-        Some(offset) if !has_more => Mention::Zone(TimeZone::fixed(offset)),
-        _ => Mention::Unclear,
-    }
-}
-
-/// The offset that a word such as `CEST` stands for.
-pub(super) fn abbreviation(word: &str) -> Option<Offset> {
-    if matches!(word, "est" | "Est") {
-        return None;
-    }
-    let is_word = |name: &&str| name.eq_ignore_ascii_case(word);
-    let (minutes, _) = ABBREVIATIONS.iter().find(|(_, names)| names.iter().any(is_word))?;
-    Offset::from_seconds(minutes * 60).ok()
-}
-
-fn zone_name(zone: &TimeZone) -> String {
-    let offset =
-        || zone.to_fixed_offset().map_or_else(|_| "UTC".into(), |offset| offset.to_string());
-    zone.iana_name().map_or_else(offset, str::to_owned)
-}
-
-/// The zone that a user names.
+/// The zone that a user names; `None` if the name is blank.
 ///
 /// # Errors
 /// It is neither the name of a zone nor an offset.
@@ -264,7 +91,7 @@ pub fn zone(name: &str) -> Result<Option<TimeZone>, CsvError> {
     if name.trim().is_empty() {
         return Ok(None);
     }
-    if let Some(offset) = parse::offset(name) {
+    if let Some(offset) = parse_offset(name) {
         return Ok(Some(TimeZone::fixed(offset)));
     }
     TimeZone::get(name.trim()).map(Some).map_err(|_| CsvError::Option {
@@ -272,4 +99,95 @@ pub fn zone(name: &str) -> Result<Option<TimeZone>, CsvError> {
         value: name.into(),
         remedy: "give a name such as Europe/Berlin, or an offset such as +01:00".into(),
     })
+}
+
+/// Whether a name means "time zone".
+pub(super) fn is_label(name: &str) -> bool {
+    LABELS.contains(&normal(name).as_str())
+}
+
+/// The zone that a cell consists of.
+pub(super) fn of_cell(text: &str) -> Option<TimeZone> {
+    let is_signed_hhmm = text.len() == "+0100".len() && text.starts_with(['+', '-']);
+    match text.parse::<i32>() {
+        Ok(0) => return Some(TimeZone::UTC),
+        // Any other bare number may count hours or minutes, and in either direction.
+        Ok(_) if !is_signed_hhmm => return None,
+        _ => {}
+    }
+    match parse_offset(text) {
+        Some(offset) => Some(TimeZone::fixed(offset)),
+        None => mention(text)?.zone(),
+    }
+}
+
+/// The zone in a text such as `Date Time, GMT-07:00`, `Zeit (MEZ)` or `time [Europe/Oslo]`.
+pub(crate) fn mention(text: &str) -> Option<ZoneMention> {
+    let tokens = text.split([' ', ',', ';', '(', ')', '[', ']']);
+    let mut places = tokens.clone().filter(|token| token.contains('/'));
+    if let Some(zone) = places.find_map(|place| TimeZone::get(place).ok()) {
+        return Some(ZoneMention::Zone(zone));
+    }
+
+    // Pairs come before UTC, which would take the first half of `GMT/BST`.
+    let upper = text.to_ascii_uppercase();
+    if let Some(place) = place_of_seasonal_pair(&upper) {
+        return Some(TimeZone::get(place).map_or(ZoneMention::Unclear, ZoneMention::Zone));
+    }
+    if let Some((_, rest)) = upper.split_once("UTC").or_else(|| upper.split_once("GMT")) {
+        return Some(after_utc(rest));
+    }
+
+    let mut offsets = tokens.filter(|token| token.len() >= "+0100".len());
+    if let Some(offset) = offsets.find_map(parse_offset) {
+        return Some(ZoneMention::fixed(offset));
+    }
+
+    // Only the last word counts, since `EST_TIME` is an estimate.
+    let last = text.rsplit(|c: char| !c.is_alphanumeric()).find(|word| !word.is_empty())?;
+    if AMBIGUOUS.contains(&last) {
+        return Some(ZoneMention::Unclear);
+    }
+    offset_of_abbreviation(last).map(ZoneMention::fixed)
+}
+
+/// The zone whose standard and summer time are both among the words of a text in upper case.
+fn place_of_seasonal_pair(upper: &str) -> Option<&'static str> {
+    let words: Vec<&str> = upper.split(|c: char| !c.is_alphanumeric()).collect();
+    let (_, place) =
+        SEASONAL_PAIRS.iter().find(|(pair, _)| pair.iter().all(|name| words.contains(name)))?;
+    Some(place)
+}
+
+/// Reads the offset that may follow `UTC` or `GMT`.
+fn after_utc(rest: &str) -> ZoneMention {
+    const SIGNS: [char; 3] = ['+', '-', '−'];
+    let rest = rest.replace([' ', '('], "");
+    let unsigned = rest.strip_prefix(SIGNS);
+    if !unsigned.is_some_and(|text| text.starts_with(|c: char| c.is_ascii_digit())) {
+        return ZoneMention::Zone(TimeZone::UTC);
+    }
+
+    let is_of_offset = |c: char| c.is_ascii_digit() || matches!(c, ':' | '.') || SIGNS.contains(&c);
+    let (offset, behind) = rest.split_at(rest.find(|c| !is_of_offset(c)).unwrap_or(rest.len()));
+
+    // Windows writes `(UTC+01:00) Amsterdam, Berlin` also in summer, and `UTC+1/+2` does not say
+    // when it changes.
+    let names_place =
+        behind.chars().filter(|c| c.is_alphabetic()).count() > MAX_LETTERS_BEHIND_OFFSET;
+    if names_place || behind.starts_with('/') {
+        return ZoneMention::Unclear;
+    }
+    parse_offset(offset).map_or(ZoneMention::Unclear, ZoneMention::fixed)
+}
+
+/// The offset that a word such as `CEST` stands for.
+pub(super) fn offset_of_abbreviation(word: &str) -> Option<Offset> {
+    // Unless it is in capitals, this is rather short for "estimate".
+    if matches!(word, "est" | "Est") {
+        return None;
+    }
+    let is_word = |name: &&str| name.eq_ignore_ascii_case(word);
+    let (minutes, _) = ABBREVIATIONS.iter().find(|(_, names)| names.iter().any(is_word))?;
+    Offset::from_seconds(minutes * 60).ok()
 }
