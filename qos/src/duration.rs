@@ -14,14 +14,15 @@ use std::str::FromStr;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use tidewire_text::duration::parse_duration;
 
-/// `Duration_t` (DDS 1.4, 2.3.2): never negative here, since every policy that carries one forbids it.
+/// `Duration_t` (DDS 1.4, 2.3.2). It is never negative here, since every policy that carries one
+/// forbids that.
 ///
-/// Ordered by length with [`Duration::INFINITE`] last. Printed, parsed and stored in JSON exactly, as
-/// `"250ms"`, `"10s"`, `"7ns"` or `"infinite"`.
+/// Durations are ordered by length, with [`Duration::INFINITE`] last. They are printed, parsed and
+/// stored in JSON exactly, as `"250ms"`, `"10s"`, `"7ns"` or `"infinite"`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Duration(u64);
 
-const NANOS: u64 = 1_000_000_000;
+pub(crate) const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
 impl Duration {
     pub const ZERO: Self = Self(0);
@@ -30,8 +31,9 @@ impl Duration {
     /// The longest finite duration.
     pub const MAX: Self = Self(u64::MAX - 1);
 
+    /// The result is always finite: this and the coarser units saturate at [`Duration::MAX`].
     pub const fn from_nanos(nanos: u64) -> Self {
-        Self(if nanos == u64::MAX { u64::MAX - 1 } else { nanos })
+        if nanos == Self::INFINITE.0 { Self::MAX } else { Self(nanos) }
     }
 
     pub const fn from_micros(micros: u64) -> Self {
@@ -43,26 +45,26 @@ impl Duration {
     }
 
     pub const fn from_secs(secs: u64) -> Self {
-        Self::from_nanos(secs.saturating_mul(NANOS))
+        Self::from_nanos(secs.saturating_mul(NANOS_PER_SECOND))
     }
 
     /// The two halves of `Duration_t`: `sec` and `nanosec`. The standard's infinite pair
-    /// (`0x7fffffff`, `0xffffffff` or `0x7fffffff`) becomes [`Duration::INFINITE`]; negative seconds
-    /// become zero.
+    /// (`0x7fffffff`, `0xffffffff` or `0x7fffffff`) becomes [`Duration::INFINITE`]; negative
+    /// seconds become zero.
     pub fn from_parts(sec: i32, nanosec: u32) -> Self {
         if sec == i32::MAX && nanosec >= i32::MAX as u32 {
             return Self::INFINITE;
         }
         match u64::try_from(sec) {
-            Ok(sec) => Self::from_nanos(sec * NANOS + u64::from(nanosec)),
+            Ok(sec) => Self::from_nanos(sec * NANOS_PER_SECOND + u64::from(nanosec)),
             Err(_) => Self::ZERO,
         }
     }
 
-    /// `sec` and `nanosec` as `Duration_t` carries them; durations past 68 years saturate to infinite.
+    /// `sec` and `nanosec` as `Duration_t` carries them. Past 68 years, they say infinite.
     pub fn to_parts(self) -> (i32, u32) {
-        match i32::try_from(self.0 / NANOS) {
-            Ok(sec) if self != Self::INFINITE => (sec, (self.0 % NANOS) as u32),
+        match i32::try_from(self.0 / NANOS_PER_SECOND) {
+            Ok(sec) if self != Self::INFINITE => (sec, (self.0 % NANOS_PER_SECOND) as u32),
             _ => (i32::MAX, u32::MAX),
         }
     }
@@ -97,15 +99,14 @@ impl From<std::time::Duration> for Duration {
 
 impl fmt::Display for Duration {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (value, unit) = match self.0 {
-            u64::MAX => return f.pad("infinite"),
-            0 => (0, "s"),
-            n if n % NANOS == 0 => (n / NANOS, "s"),
-            n if n % 1_000_000 == 0 => (n / 1_000_000, "ms"),
-            n if n % 1_000 == 0 => (n / 1_000, "us"),
-            n => (n, "ns"),
-        };
-        f.pad(&format!("{value}{unit}"))
+        let Some(nanos) = self.nanos() else { return f.pad("infinite") };
+        // The largest unit that loses nothing is taken.
+        for (unit_nanos, unit) in [(NANOS_PER_SECOND, "s"), (1_000_000, "ms"), (1_000, "us")] {
+            if nanos.is_multiple_of(unit_nanos) {
+                return f.pad(&format!("{}{unit}", nanos / unit_nanos));
+            }
+        }
+        f.pad(&format!("{nanos}ns"))
     }
 }
 
@@ -125,7 +126,8 @@ impl FromStr for Duration {
         if matches!(trimmed, "infinite" | "inf" | "INFINITE") {
             return Ok(Self::INFINITE);
         }
-        let nanos = parse_duration(trimmed).and_then(|it| u64::try_from(it.as_nanos()).ok());
+        let nanos =
+            parse_duration(trimmed).and_then(|parsed| u64::try_from(parsed.as_nanos()).ok());
         nanos.map(Self::from_nanos).ok_or_else(|| ParseDurationError(text.to_owned()))
     }
 }
@@ -149,7 +151,16 @@ mod tests {
 
     #[test]
     fn prints_exactly_what_it_parses() {
-        for nanos in [0, 1, 999, 1_000, 1_500_000, 2 * NANOS, 90 * NANOS + 1, u64::MAX - 1] {
+        for nanos in [
+            0,
+            1,
+            999,
+            1_000,
+            1_500_000,
+            2 * NANOS_PER_SECOND,
+            90 * NANOS_PER_SECOND + 1,
+            u64::MAX - 1,
+        ] {
             let duration = Duration::from_nanos(nanos);
             assert_eq!(duration.to_string().parse(), Ok(duration));
         }

@@ -1,222 +1,152 @@
-//! Resolves `base_name` references and rejects cycles (DDS-XML 1.0, 7.3.2.4).
+//! Resolves the `base_name`s of a file to the definitions that they name (DDS-XML 1.0, 7.3.2.4).
+//!
+//! A profile has *entities*, such as its `<datawriter_qos>`. A profile inherits from profiles. An
+//! entity inherits from profiles or from named entities of its own kind, and from the bases of its
+//! profile if it names none. All are identified by their indices in one list of profiles.
 
 use crate::error::Problem;
-use crate::library::full_name;
-use crate::xml::{BaseName, EntityKind, Foreign, ProfileDef};
+use crate::xml::{BaseName, EntityDef, EntityKind, IgnoredSetting, ProfileDef};
 use crate::{shipped, suggest};
 
+/// Something that can be inherited from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Target {
+pub(crate) enum DefinitionId {
     Profile(usize),
-    /// Profile and entity in it.
-    Entity(usize, usize),
+    Entity { profile: usize, entity: usize },
 }
 
-/// The bases of one profile and of its entities, in their order.
+impl DefinitionId {
+    /// The profile itself, or the one that holds the entity.
+    pub(crate) fn profile(self) -> usize {
+        match self {
+            Self::Profile(profile) | Self::Entity { profile, .. } => profile,
+        }
+    }
+}
+
+/// The bases of one profile and of its entities, in the order in which the file names them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Links {
-    pub bases: Vec<usize>,
-    pub entities: Vec<Vec<Target>>,
+pub(crate) struct ResolvedBases {
+    pub of_profile: Vec<DefinitionId>,
+    /// For each entity, the bases that it names itself.
+    pub of_entities: Vec<Vec<DefinitionId>>,
     /// Bases that exist only in RTI's library, and set no policy that we know.
-    pub foreign: Vec<Foreign>,
+    pub ignored: Vec<IgnoredSetting>,
 }
 
-impl Links {
+impl ResolvedBases {
     /// The sources of the policies that an entity does not set.
-    pub(crate) fn of_entity(&self, entity: usize) -> Vec<Target> {
-        match &self.entities[entity][..] {
-            [] => self.of_profile(),
-            own => own.to_vec(),
-        }
-    }
-
-    pub(crate) fn of_profile(&self) -> Vec<Target> {
-        self.bases.iter().copied().map(Target::Profile).collect()
+    pub(crate) fn inherited_by(&self, entity: usize) -> &[DefinitionId] {
+        let named = &self.of_entities[entity];
+        if named.is_empty() { &self.of_profile } else { named }
     }
 }
 
-/// Resolves every base, and reports unresolved ones and cycles.
-pub(crate) fn link(profiles: &[ProfileDef]) -> (Vec<Links>, Vec<Problem>) {
+/// The bases of each profile, or a problem for each name that means nothing. There may be cycles.
+pub(crate) fn resolve(profiles: &[ProfileDef]) -> Result<Vec<ResolvedBases>, Vec<Problem>> {
     let mut problems = Vec::new();
-    let mut links = Vec::new();
-    for (index, profile) in profiles.iter().enumerate() {
-        let mut foreign = Vec::new();
-        let mut missing = |base: &BaseName, sort: &str| {
-            if shipped::is_rti(&base.name) {
-                foreign
-                    .push(Foreign { what: format!("base {}", base.name), line: base.place.line });
-            } else {
-                problems.push(unresolved(profiles, base, sort));
-            }
-        };
-        let mut bases = Vec::new();
-        for base in &profile.bases {
-            match find_profile(profiles, index, &base.name) {
-                Some(found) => bases.push(found),
-                None => missing(base, "profile"),
-            }
-        }
-        let mut entities = Vec::new();
-        for entity in &profile.entities {
-            let mut targets = Vec::new();
-            for base in &entity.bases {
-                match find_target(profiles, index, entity.kind, &base.name) {
-                    Some(found) => targets.push(found),
-                    None => missing(base, &format!("profile or named <{}>", entity.kind.element())),
-                }
-            }
-            entities.push(targets);
-        }
-        links.push(Links { bases, entities, foreign });
+    let mut bases = Vec::new();
+    for current in 0..profiles.len() {
+        let resolver =
+            BaseResolver { profiles, current, ignored: Vec::new(), problems: &mut problems };
+        bases.push(resolver.resolve());
     }
-    if problems.is_empty() {
-        problems = cycles(profiles, &links);
-    }
-    (links, problems)
+    if problems.is_empty() { Ok(bases) } else { Err(problems) }
 }
 
-fn unresolved(profiles: &[ProfileDef], base: &BaseName, sort: &str) -> Problem {
-    let ours = profiles.iter().filter(|profile| !shipped::is_rti(&profile.library));
-    let names: Vec<String> = ours.map(full_name).collect();
-    let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    Problem {
-        what: format!("base_name `{}` names no {sort}", base.name),
-        remedy: suggest::remedy(&base.name, &names),
-        ..base.place.clone()
-    }
-}
-
-/// `Library::Profile` anywhere; `Profile` in the same library, then in the file, then shipped.
-fn find_profile(profiles: &[ProfileDef], from: usize, name: &str) -> Option<usize> {
-    let position = |test: &dyn Fn(&ProfileDef) -> bool| profiles.iter().position(test);
-    match name.split_once("::") {
-        Some((library, name)) if shipped::is_rti(library) => {
-            // Its older library for experiments has the same profiles.
-            let library = library.trim_end_matches("Exp");
-            std::iter::successors(Some(name), |name| Some(name.rsplit_once('.')?.0))
-                .find_map(|name| position(&|p| p.library == library && p.name == name))
-        }
-        Some((library, name)) => position(&|p| p.library == library && p.name == name),
-        None => position(&|p| p.library == profiles[from].library && p.name == name)
-            .or_else(|| position(&|p| p.name == name)),
-    }
-}
-
-fn find_target(
-    profiles: &[ProfileDef],
-    from: usize,
-    kind: EntityKind,
-    name: &str,
-) -> Option<Target> {
-    if let Some(profile) = find_profile(profiles, from, name) {
-        return Some(Target::Profile(profile));
-    }
-    let (profile, name) = match name.rsplit_once("::") {
-        Some((profile, name)) => (find_profile(profiles, from, profile)?, name),
-        None => (from, name),
-    };
-    let entities = &profiles[profile].entities;
-    let entity = entities.iter().position(|e| e.kind == kind && e.name.as_deref() == Some(name))?;
-    Some(Target::Entity(profile, entity))
-}
-
-/// A depth-first search for cycles, one entity kind at a time: a writer may inherit from a profile
-/// whose reader inherits back.
-fn cycles(profiles: &[ProfileDef], links: &[Links]) -> Vec<Problem> {
-    let mut problems: Vec<Problem> = Vec::new();
-    for kind in EntityKind::ALL {
-        let mut walk = Walk {
-            profiles,
-            links,
-            kind,
-            path: Vec::new(),
-            done: Vec::new(),
-            problems: Vec::new(),
-        };
-        for index in 0..profiles.len() {
-            walk.visit(Target::Profile(index));
-        }
-        for problem in walk.problems {
-            let known =
-                problems.iter().any(|p| (p.line, p.column) == (problem.line, problem.column));
-            if !known {
-                problems.push(problem);
-            }
-        }
-    }
-    problems
-}
-
-struct Walk<'a> {
+/// Resolves the names in the `current` profile.
+struct BaseResolver<'a> {
     profiles: &'a [ProfileDef],
-    links: &'a [Links],
-    kind: EntityKind,
-    path: Vec<Target>,
-    done: Vec<Target>,
-    problems: Vec<Problem>,
+    current: usize,
+    ignored: Vec<IgnoredSetting>,
+    problems: &'a mut Vec<Problem>,
 }
 
-impl Walk<'_> {
-    fn visit(&mut self, target: Target) {
-        if self.done.contains(&target) {
-            return;
-        }
-        if let Some(start) = self.path.iter().position(|seen| *seen == target) {
-            self.report(start);
-            return;
-        }
-        self.path.push(target);
-        match target {
-            Target::Profile(p) => {
-                for (e, entity) in self.profiles[p].entities.iter().enumerate() {
-                    if entity.kind == self.kind {
-                        self.visit(Target::Entity(p, e));
-                    }
-                }
-                for base in self.links[p].of_profile() {
-                    self.visit(base);
-                }
-            }
-            Target::Entity(p, e) => {
-                for base in self.links[p].of_entity(e) {
-                    self.visit(base);
-                }
+impl BaseResolver<'_> {
+    fn resolve(mut self) -> ResolvedBases {
+        let profile = &self.profiles[self.current];
+        let mut of_profile = Vec::new();
+        for base in &profile.bases {
+            match self.find_profile(&base.name) {
+                Some(found) => of_profile.push(DefinitionId::Profile(found)),
+                None => self.report_missing(base, "profile"),
             }
         }
-        self.path.pop();
-        self.done.push(target);
+
+        let of_entities =
+            profile.entities.iter().map(|entity| self.resolve_entity(entity)).collect();
+        ResolvedBases { of_profile, of_entities, ignored: self.ignored }
     }
 
-    fn report(&mut self, start: usize) {
-        let circle = &self.path[start..];
-        let mut names: Vec<String> = Vec::new();
-        for target in circle.iter().chain(&circle[..1]) {
-            let name = match *target {
-                Target::Profile(p) => full_name(&self.profiles[p]),
-                Target::Entity(p, e) => match &self.profiles[p].entities[e].name {
-                    Some(name) => format!("{}::{name}", full_name(&self.profiles[p])),
-                    None => full_name(&self.profiles[p]),
-                },
-            };
-            if names.last() != Some(&name) || circle.len() == 1 {
-                names.push(name);
+    fn resolve_entity(&mut self, entity: &EntityDef) -> Vec<DefinitionId> {
+        let mut resolved = Vec::new();
+        for base in &entity.bases {
+            if let Some(profile) = self.find_profile(&base.name) {
+                resolved.push(DefinitionId::Profile(profile));
+            } else if let Some(found) = self.find_entity(entity.kind, &base.name) {
+                resolved.push(found);
+            } else {
+                self.report_missing(base, &format!("profile or named <{}>", entity.kind.element()));
             }
         }
-        if names.len() == 1 {
-            names.push(names[0].clone());
-        }
-        let place = circle.iter().rev().find_map(|target| match *target {
-            Target::Profile(p) => self.profiles[p].bases.first().map(|base| &base.place),
-            Target::Entity(p, e) => {
-                self.profiles[p].entities[e].bases.first().map(|base| &base.place)
+        resolved
+    }
+
+    /// Finds `Library::Profile` anywhere. A bare `Profile` is looked for in the current library,
+    /// and then in the whole list, where the file's profiles precede the shipped ones.
+    fn find_profile(&self, name: &str) -> Option<usize> {
+        match name.split_once("::") {
+            Some((library, name)) if shipped::is_rti(library) => {
+                self.find_rti_profile(library, name)
             }
-        });
-        if let Some(place) = place {
-            self.problems.push(Problem {
-                what: format!("the profiles inherit in a cycle: {}", names.join(" -> ")),
-                remedy: "remove one base_name of the cycle".to_owned(),
-                ..place.clone()
-            });
+            Some((library, name)) => self.find_in_library(library, name),
+            None => self
+                .find_in_library(&self.profiles[self.current].library, name)
+                .or_else(|| self.profiles.iter().position(|profile| profile.name == name)),
         }
+    }
+
+    /// Only some of RTI's profiles are shipped. An unknown `A.B.C` falls back to `A.B`, then `A`.
+    fn find_rti_profile(&self, library: &str, mut name: &str) -> Option<usize> {
+        // RTI's older library for experiments has the same profiles.
+        let library = library.trim_end_matches("Exp");
+        loop {
+            if let Some(found) = self.find_in_library(library, name) {
+                return Some(found);
+            }
+            name = &name[..name.rfind('.')?];
+        }
+    }
+
+    fn find_in_library(&self, library: &str, name: &str) -> Option<usize> {
+        self.profiles.iter().position(|profile| profile.library == library && profile.name == name)
+    }
+
+    /// Finds `[Library::]Profile::entity`, or a bare `entity` of the current profile.
+    fn find_entity(&self, kind: EntityKind, name: &str) -> Option<DefinitionId> {
+        let (profile, name) = match name.rsplit_once("::") {
+            Some((profile, name)) => (self.find_profile(profile)?, name),
+            None => (self.current, name),
+        };
+        let entities = &self.profiles[profile].entities;
+        let entity = entities
+            .iter()
+            .position(|entity| entity.kind == kind && entity.name.as_deref() == Some(name))?;
+        Some(DefinitionId::Entity { profile, entity })
+    }
+
+    /// A base that is built into RTI's product only earns a warning; any other is a problem.
+    fn report_missing(&mut self, base: &BaseName, expected: &str) {
+        if shipped::is_rti(&base.name) {
+            let what = format!("base {}", base.name);
+            self.ignored.push(IgnoredSetting { what, line: base.place.line });
+            return;
+        }
+
+        let suggested = self.profiles.iter().filter(|profile| !shipped::is_rti(&profile.library));
+        let names: Vec<String> = suggested.map(ProfileDef::full_name).collect();
+        let names: Vec<&str> = names.iter().map(String::as_str).collect();
+        let what = format!("base_name `{}` names no {expected}", base.name);
+        self.problems.push(base.place.problem(what, suggest::remedy(&base.name, &names)));
     }
 }

@@ -14,6 +14,7 @@
 //! # Ok::<(), tidewire_qos::QosError>(())
 //! ```
 
+mod cycles;
 pub mod duration;
 pub mod error;
 /// The patterns of partitions and topic filters.

@@ -1,4 +1,7 @@
-//! Profile files: parsed whole, inheritance checked, profiles found by name.
+//! A file of QoS profiles, and how a profile is found in it by name.
+//!
+//! A file is checked as a whole when it is loaded: its markup, its inheritance, and the consistency
+//! of its policies. A [`Library`] stands for the file, which may have several `<qos_library>`s.
 //!
 //! ```
 //! use tidewire_qos::Library;
@@ -20,23 +23,26 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::error::Problem;
-use crate::inherit::{self, Links};
-use crate::xml::{self, Foreign, ProfileDef};
-use crate::{Profile, QosError, shipped, suggest};
+use crate::inherit::{self, ResolvedBases};
+use crate::xml::{self, IgnoredSetting, ProfileDef};
+use crate::{Profile, QosError, cycles, shipped, suggest};
 
 /// The profiles of one DDS-XML file, with the shipped ones behind them as bases.
 #[derive(Clone)]
 pub struct Library {
-    pub(crate) set: Arc<Set>,
+    linked: Arc<LinkedProfiles>,
 }
 
-/// What a [`Library`] and its profiles share. The file's own profiles come first.
-pub(crate) struct Set {
-    pub name: String,
+/// What a [`Library`] and its [`Profile`]s share: definitions whose inheritance has no cycles.
+pub(crate) struct LinkedProfiles {
+    /// What messages call the file.
+    pub file: String,
+    /// The file's own profiles come first, and the shipped ones follow.
     pub profiles: Vec<ProfileDef>,
-    pub links: Vec<Links>,
-    /// Ignored settings outside of profiles.
-    pub foreign: Vec<Foreign>,
+    /// The bases of each of the `profiles`.
+    pub bases: Vec<ResolvedBases>,
+    /// The ignored settings outside of profiles.
+    pub ignored: Vec<IgnoredSetting>,
 }
 
 impl Library {
@@ -63,117 +69,131 @@ impl Library {
     /// [`QosError::Document`] with every problem: markup, misspelt elements, invalid values,
     /// unresolved or cyclic bases, and profiles whose policies contradict each other.
     pub fn parse(name: &str, source: &str) -> Result<Self, QosError> {
-        let xml::Document { mut profiles, foreign, problems } = xml::parse(name, source);
-        if !problems.is_empty() {
-            return Err(QosError::Document { problems });
-        }
+        let xml::ParsedFile { mut profiles, ignored, problems } = xml::parse(name, source);
+        fail_if_any(problems)?;
         profiles.extend(shipped::bases().iter().cloned());
-        Self::link(name, profiles, foreign)
+        Self::link(name, profiles, ignored)
     }
 
     /// Our own profiles: what [`crate::load`] finds by name without a file.
     pub fn shipped() -> Self {
-        Self { set: shipped::set() }
+        shipped::library()
     }
 
+    /// Resolves the inheritance among `profiles`, and checks the result.
     pub(crate) fn link(
-        name: &str,
+        file: &str,
         profiles: Vec<ProfileDef>,
-        foreign: Vec<Foreign>,
+        ignored: Vec<IgnoredSetting>,
     ) -> Result<Self, QosError> {
-        let (links, problems) = inherit::link(&profiles);
-        if !problems.is_empty() {
-            return Err(QosError::Document { problems });
-        }
-        let library =
-            Self { set: Arc::new(Set { name: name.to_owned(), profiles, links, foreign }) };
-        let problems = library.contradictions();
-        if problems.is_empty() { Ok(library) } else { Err(QosError::Document { problems }) }
+        let bases =
+            inherit::resolve(&profiles).map_err(|problems| QosError::Document { problems })?;
+        fail_if_any(cycles::find(&profiles, &bases))?;
+
+        let linked = LinkedProfiles { file: file.to_owned(), profiles, bases, ignored };
+        let library = Self { linked: Arc::new(linked) };
+        fail_if_any(library.contradictions())?;
+        Ok(library)
     }
 
     /// The profiles' names in file order: `Library::Profile`, or `Profile` outside a library.
     pub fn names(&self) -> Vec<String> {
-        self.own().map(|(_, profile)| full_name(profile)).collect()
+        self.listed().iter().map(ProfileDef::full_name).collect()
     }
 
-    /// A profile by `Library::Profile`, or by `Profile` alone where one library has it. The file's own
-    /// profiles go before the shipped ones.
+    /// A profile by `Library::Profile`, or by `Profile` alone where one library has it. The file's
+    /// own profiles go before the shipped ones.
     ///
     /// # Errors
     /// [`QosError::UnknownProfile`] with the nearest name, [`QosError::Ambiguous`].
     pub fn profile(&self, name: &str) -> Result<Profile, QosError> {
-        for shipped in [false, true] {
-            let find = |whole: bool| -> Vec<usize> {
-                let profiles = self.set.profiles.iter().enumerate();
-                let named = |p: &ProfileDef| full_name(p) == name || (!whole && p.name == name);
-                profiles.filter(|(_, p)| p.shipped == shipped && named(p)).map(|(i, _)| i).collect()
-            };
-            let mut found = find(true);
-            if found.is_empty() {
-                found = find(false);
-            }
-            match found[..] {
-                [] => {}
-                [index] => return Ok(Profile { set: self.set.clone(), index }),
-                _ => {
-                    let known = found.iter().map(|&i| full_name(&self.set.profiles[i])).collect();
-                    return Err(QosError::Ambiguous {
-                        name: name.to_owned(),
-                        place: self.set.name.clone(),
-                        known,
-                    });
-                }
-            }
+        match self.best_matches(name).as_slice() {
+            [] => Err(self.unknown_profile(name)),
+            [index] => Ok(self.profile_at(*index)),
+            several => Err(QosError::Ambiguous {
+                name: name.to_owned(),
+                place: self.linked.file.clone(),
+                known: several
+                    .iter()
+                    .map(|index| self.linked.profiles[*index].full_name())
+                    .collect(),
+            }),
         }
-        let mut known: Vec<String> = self.names();
-        if !name.contains("::") {
-            known = self.own().map(|(_, profile)| profile.name.clone()).collect();
-        }
-        let known: Vec<&str> = known.iter().map(String::as_str).collect();
-        Err(QosError::UnknownProfile {
-            name: name.to_owned(),
-            place: self.set.name.clone(),
-            remedy: suggest::remedy(name, &known),
-        })
     }
 
-    /// The profile a file means when none is named: the one marked `is_default_qos`, or its only one.
+    /// The profile a file means when none is named: the one marked `is_default_qos`, or its only
+    /// one.
     ///
     /// # Errors
     /// [`QosError::ProfileNeeded`].
     pub fn default_profile(&self) -> Result<Profile, QosError> {
-        let own: Vec<_> = self.own().collect();
-        let mut marked = own.iter().filter(|(_, profile)| profile.is_default);
-        let index = match (marked.next(), marked.next(), &own[..]) {
-            (Some((index, _)), None, _) | (None, None, [(index, _)]) => *index,
-            _ => {
-                return Err(QosError::ProfileNeeded {
-                    place: self.set.name.clone(),
-                    known: self.names(),
-                });
+        let listed = self.listed();
+        let marked: Vec<usize> =
+            (0..listed.len()).filter(|index| listed[*index].is_default).collect();
+        match marked[..] {
+            [index] => Ok(self.profile_at(index)),
+            [] if listed.len() == 1 => Ok(self.profile_at(0)),
+            _ => Err(QosError::ProfileNeeded {
+                place: self.linked.file.clone(),
+                known: self.names(),
+            }),
+        }
+    }
+
+    /// The profiles that users see: the file's own, or all of them in the shipped library. They
+    /// come first, so their indices are those of the whole list.
+    fn listed(&self) -> &[ProfileDef] {
+        let profiles = &self.linked.profiles;
+        let from_file = profiles.iter().take_while(|profile| !profile.is_shipped).count();
+        if from_file == 0 { profiles } else { &profiles[..from_file] }
+    }
+
+    fn profile_at(&self, index: usize) -> Profile {
+        Profile { linked: self.linked.clone(), index }
+    }
+
+    /// The indices of the profiles that a name fits best. The file's profiles go before the shipped
+    /// ones, and within each of these groups a full name goes before a bare one.
+    fn best_matches(&self, name: &str) -> Vec<usize> {
+        let profiles = &self.linked.profiles;
+        for is_shipped in [false, true] {
+            let group =
+                (0..profiles.len()).filter(|index| profiles[*index].is_shipped == is_shipped);
+            let mut found: Vec<usize> =
+                group.clone().filter(|index| profiles[*index].full_name() == name).collect();
+            if found.is_empty() {
+                found = group.filter(|index| profiles[*index].name == name).collect();
             }
+            if !found.is_empty() {
+                return found;
+            }
+        }
+        Vec::new()
+    }
+
+    fn unknown_profile(&self, name: &str) -> QosError {
+        // The suggestions have the form in which the user has written the name.
+        let known = if name.contains("::") {
+            self.names()
+        } else {
+            self.listed().iter().map(|profile| profile.name.clone()).collect()
         };
-        Ok(Profile { set: self.set.clone(), index })
+        let known: Vec<&str> = known.iter().map(String::as_str).collect();
+        QosError::UnknownProfile {
+            name: name.to_owned(),
+            place: self.linked.file.clone(),
+            remedy: suggest::remedy(name, &known),
+        }
     }
 
-    /// The file's own profiles; of the shipped library, all.
-    fn own(&self) -> impl Iterator<Item = (usize, &ProfileDef)> {
-        let all = self.set.profiles.iter().all(|profile| profile.shipped);
-        self.set.profiles.iter().enumerate().filter(move |(_, profile)| all || !profile.shipped)
-    }
-
-    /// Profiles whose resolved QoS is refused by [`crate::Qos::validate`].
+    /// What [`crate::Qos::validate`] would refuse in the listed profiles, with their bases applied.
     fn contradictions(&self) -> Vec<Problem> {
         let mut problems = Vec::new();
-        for (index, _) in self.own() {
-            let profile = Profile { set: self.set.clone(), index };
-            for (place, qos) in profile.every_qos() {
+        for index in 0..self.listed().len() {
+            for (place, qos) in self.profile_at(index).qos_to_validate() {
                 for found in qos.inconsistencies() {
-                    let problem = Problem {
-                        what: format!("{}: {}", found.policy, found.what),
-                        remedy: found.remedy,
-                        ..place.clone()
-                    };
+                    let problem =
+                        place.problem(format!("{}: {}", found.policy, found.what), found.remedy);
                     if !problems.contains(&problem) {
                         problems.push(problem);
                     }
@@ -184,9 +204,6 @@ impl Library {
     }
 }
 
-pub(crate) fn full_name(profile: &ProfileDef) -> String {
-    match profile.library.as_str() {
-        "" => profile.name.clone(),
-        library => format!("{library}::{}", profile.name),
-    }
+fn fail_if_any(problems: Vec<Problem>) -> Result<(), QosError> {
+    if problems.is_empty() { Ok(()) } else { Err(QosError::Document { problems }) }
 }

@@ -1,4 +1,4 @@
-//! What `--qos FILE[::PROFILE]` takes.
+//! Finds the profile that a user names, as in `--qos FILE[::PROFILE]`.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -6,8 +6,10 @@ use std::sync::Mutex;
 
 use crate::{Library, Profile, QosError};
 
-/// Finds a profile by `FILE.xml`, `FILE.xml::Profile`, `FILE.xml::Library::Profile`, or, for a shipped
-/// one, by `Profile` or `Library::Profile` alone.
+const SEPARATOR: &str = "::";
+
+/// Finds a profile by `FILE.xml`, `FILE.xml::Profile`, `FILE.xml::Library::Profile`, or, for a
+/// shipped one, by `Profile` or `Library::Profile` alone.
 ///
 /// ```
 /// assert_eq!(tidewire_qos::load("ros2::SensorData")?.reader_qos("scan").history.to_string(), "KEEP_LAST(5)");
@@ -15,50 +17,51 @@ use crate::{Library, Profile, QosError};
 /// # Ok::<(), tidewire_qos::QosError>(())
 /// ```
 ///
-/// Unsupported settings in the profile are logged as a warning ([`Profile::warning`]), once per process.
+/// Unsupported settings in the profile are logged as a warning ([`Profile::warning`]), once per
+/// process.
 ///
 /// # Errors
 /// Any [`QosError`] except `Inconsistent`.
 pub fn load(spec: &str) -> Result<Profile, QosError> {
-    static WARNED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-    let profile = find(spec)?;
+    let profile = match split(spec) {
+        (Some(file), Some(name)) => Library::load(file)?.profile(name)?,
+        (Some(file), None) => Library::load(file)?.default_profile()?,
+        (None, _) => Library::shipped().profile(spec)?,
+    };
     if let Some(warning) = profile.warning() {
-        let mut warned = WARNED.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-        if warned.insert(warning.clone()) {
-            tracing::warn!("{warning}");
-        }
+        warn_once(&warning);
     }
     Ok(profile)
 }
 
-fn find(spec: &str) -> Result<Profile, QosError> {
-    match split(spec) {
-        (Some(file), profile) => {
-            let library = Library::load(file)?;
-            match profile {
-                Some(name) => library.profile(name),
-                None => library.default_profile(),
-            }
-        }
-        (None, _) => Library::shipped().profile(spec),
+fn warn_once(warning: &str) {
+    static WARNED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    let mut warned = WARNED.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+    if warned.insert(warning.to_owned()) {
+        tracing::warn!("{warning}");
     }
 }
 
-/// The file, if the text names one, and the profile. A file is what ends in `.xml`, has a `/`, or
-/// exists.
+/// Splits a spec into its file and its profile. A file is what ends in `.xml`, exists, or has a
+/// `/`.
 fn split(spec: &str) -> (Option<&str>, Option<&str>) {
-    let mut ends: Vec<usize> = spec.match_indices("::").map(|(i, _)| i).collect();
-    ends.push(spec.len());
-    for &end in &ends {
+    // Both a path and the name of a profile may contain `::`, so each one is tried from the left.
+    let separators = spec.match_indices(SEPARATOR).map(|(index, _)| index);
+    for end in separators.chain([spec.len()]) {
         let file = &spec[..end];
         if file.ends_with(".xml") || Path::new(file).is_file() {
-            return (Some(file), spec.get(end + 2..));
+            return (Some(file), spec.get(end + SEPARATOR.len()..));
         }
     }
-    if spec.contains('/') {
-        return (Some(&spec[..ends[0]]), spec.get(ends[0] + 2..));
+
+    if !spec.contains('/') {
+        return (None, Some(spec));
     }
-    (None, Some(spec))
+    // This file does not exist, and the error should say that rather than "unknown profile".
+    match spec.split_once(SEPARATOR) {
+        Some((file, profile)) => (Some(file), Some(profile)),
+        None => (Some(spec), None),
+    }
 }
 
 #[cfg(test)]

@@ -1,5 +1,8 @@
-//! Names of topics and types as ROS 2 writes them: `/scan` of `sensor_msgs/msg/LaserScan` is `rt/scan` of
-//! `sensor_msgs::msg::dds_::LaserScan_` on the bus. Wherever users name a topic, both forms are valid.
+//! Converts the names of topics and types between ROS 2 and the bus.
+//!
+//! ROS 2's `/scan` of `sensor_msgs/msg/LaserScan` is `rt/scan` of
+//! `sensor_msgs::msg::dds_::LaserScan_` on the bus. Wherever users name a topic, both forms are
+//! valid.
 //!
 //! ```
 //! use tidewire_qos::names::{is_called, matches};
@@ -56,15 +59,15 @@ pub fn is_called(topic: &str, name: &str) -> bool {
 
 /// Whether a name or a shell pattern means a topic of the bus.
 pub fn matches(pattern: &str, topic: &str) -> bool {
-    is_called(topic, pattern)
-        || fnmatch(pattern, topic)
-        || pattern.starts_with('/') && ros_topic(topic).is_some_and(|own| fnmatch(pattern, own))
+    if is_called(topic, pattern) || fnmatch(pattern, topic) {
+        return true;
+    }
+    // Only a pattern that is written as in ROS 2 is tried on the ROS 2 name.
+    pattern.starts_with('/') && ros_topic(topic).is_some_and(|ros_name| fnmatch(pattern, ros_name))
 }
 
 /// The topic that `name` refers to. An exact match wins.
-pub fn find<'t>(topics: impl Iterator<Item = &'t str> + Clone, name: &str) -> Option<&'t str> {
-    topics
-        .clone()
-        .find(|topic| *topic == name)
-        .or_else(|| topics.into_iter().find(|topic| is_called(topic, name)))
+pub fn find<'t>(mut topics: impl Iterator<Item = &'t str> + Clone, name: &str) -> Option<&'t str> {
+    let exact = topics.clone().find(|topic| *topic == name);
+    exact.or_else(|| topics.find(|topic| is_called(topic, name)))
 }

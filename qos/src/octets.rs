@@ -1,4 +1,5 @@
-//! Octet sequences as text: hexadecimal and base64.
+//! Parses the octets of USER_DATA, TOPIC_DATA and GROUP_DATA from text: hexadecimal digits, the
+//! lists that vendors write, and base64.
 
 /// Pairs of hexadecimal digits; blanks, commas and a `0x` before each pair are tolerated.
 pub(crate) fn from_hex(text: &str) -> Option<Vec<u8>> {
@@ -9,50 +10,57 @@ pub(crate) fn from_hex(text: &str) -> Option<Vec<u8>> {
     tidewire_text::unhex(&digits)
 }
 
-/// Octets as vendors list them: `34, 0x2c` with commas, where only `0x` makes one hexadecimal; `5.3.1.F1` with points,
-/// where all are.
+/// Octets as vendors list them: `34, 0x2c` with commas, where only `0x` makes one hexadecimal, or
+/// `5.3.1.F1` with points, where all are.
 pub(crate) fn from_list(text: &str) -> Option<Vec<u8>> {
+    let default_radix = if text.contains('.') { 16 } else { 10 };
     let mut octets = Vec::new();
     for part in text.split(|c: char| c.is_whitespace() || matches!(c, ',' | '.')) {
         match part.strip_prefix("0x") {
             Some(digits) if digits.len() > 2 => octets.extend(from_hex(digits)?),
             Some(digits) => octets.push(u8::from_str_radix(digits, 16).ok()?),
             None if part.is_empty() => {}
-            None if text.contains('.') => octets.push(u8::from_str_radix(part, 16).ok()?),
-            None => octets.push(part.parse().ok()?),
+            None => octets.push(u8::from_str_radix(part, default_radix).ok()?),
         }
     }
     Some(octets)
 }
 
-/// RFC 4648 base64, the lexical form of `xs:base64Binary`; blanks are skipped, padding is required.
+/// Base64 as in RFC 4648 and `xs:base64Binary`. Blanks are skipped, and padding is required.
 pub(crate) fn from_base64(text: &str) -> Option<Vec<u8>> {
-    let symbols: Vec<u8> = text.bytes().filter(|b| !b.is_ascii_whitespace()).collect();
+    let symbols: Vec<u8> = text.bytes().filter(|byte| !byte.is_ascii_whitespace()).collect();
     if !symbols.len().is_multiple_of(4) {
         return None;
     }
-    let padding = symbols.iter().rev().take_while(|&&b| b == b'=').count();
+    let padding = symbols.iter().rev().take_while(|symbol| **symbol == b'=').count();
     if padding > 2 {
         return None;
     }
+
+    // Each symbol shifts six bits in at the bottom, and an octet is taken whenever eight are there.
     let mut octets = Vec::with_capacity(symbols.len() / 4 * 3);
     let mut bits = 0u32;
-    for (i, &symbol) in symbols[..symbols.len() - padding].iter().enumerate() {
-        let value = match symbol {
-            b'A'..=b'Z' => symbol - b'A',
-            b'a'..=b'z' => symbol - b'a' + 26,
-            b'0'..=b'9' => symbol - b'0' + 52,
-            b'+' => 62,
-            b'/' => 63,
-            _ => return None,
-        };
-        bits = bits << 6 | u32::from(value);
-        if i % 4 > 0 {
-            // Six bits at a time: after the 2nd, 3rd and 4th symbol one more octet is complete.
-            octets.push((bits >> (6 - 2 * (i % 4))) as u8);
+    let mut pending_bits = 0;
+    for &symbol in &symbols[..symbols.len() - padding] {
+        bits = bits << 6 | u32::from(base64_value(symbol)?);
+        pending_bits += 6;
+        if pending_bits >= 8 {
+            pending_bits -= 8;
+            octets.push((bits >> pending_bits) as u8);
         }
     }
     Some(octets)
+}
+
+fn base64_value(symbol: u8) -> Option<u8> {
+    Some(match symbol {
+        b'A'..=b'Z' => symbol - b'A',
+        b'a'..=b'z' => symbol - b'a' + 26,
+        b'0'..=b'9' => symbol - b'0' + 52,
+        b'+' => 62,
+        b'/' => 63,
+        _ => return None,
+    })
 }
 
 #[cfg(test)]

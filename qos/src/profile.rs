@@ -1,9 +1,10 @@
 //! A profile and the QoS it gives each entity of each topic.
 //!
-//! A topic uses the profile's first element whose `topic_filter` matches, or else the one without a
-//! filter. Unset policies come from the element's `base_name`, then the profile's `base_name`, then
-//! the standard's defaults. A writer also gets the profile's topic policies, which its own
-//! override, and its publisher policies; a reader likewise.
+//! An *entity* is an element of a profile, such as a `<datawriter_qos>` or a `<topic_qos>`. Of each
+//! kind, a topic uses the first whose `topic_filter` matches, or else the one without a filter.
+//! Unset policies come from the entity's `base_name`, or from the profile's if it has none, and
+//! then from the standard's defaults. A writer also gets the profile's topic policies, which its
+//! own override, and its publisher policies; a reader likewise.
 //!
 //! ```
 //! let profile = tidewire_qos::load("Event")?;
@@ -16,17 +17,21 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::error::Problem;
+use crate::error::{FilePlace, Problem};
 use crate::fnmatch::fnmatch;
-use crate::inherit::Target;
-use crate::library::{Set, full_name};
-use crate::xml::{self, Draft, EntityKind, Foreign};
+use crate::inherit::DefinitionId;
+use crate::library::LinkedProfiles;
+use crate::xml::{self, EntityDef, EntityKind, IgnoredSetting, ProfileDef, QosDraft};
 use crate::{Qos, QosError, Security};
+
+/// The name that filters are matched against where no particular topic is meant.
+const NO_TOPIC: &str = "";
 
 /// A QoS profile, which gives the QoS of a writer or reader by topic.
 #[derive(Clone)]
 pub struct Profile {
-    pub(crate) set: Arc<Set>,
+    /// All profiles of the file, since this one may inherit from any.
+    pub(crate) linked: Arc<LinkedProfiles>,
     pub(crate) index: usize,
 }
 
@@ -39,12 +44,12 @@ impl fmt::Debug for Profile {
 impl Profile {
     /// `Library::Profile`, or `Profile` if it is in no library.
     pub fn name(&self) -> String {
-        full_name(&self.set.profiles[self.index])
+        self.definition().full_name()
     }
 
     /// The profile's file, as it was named.
     pub fn file(&self) -> &str {
-        &self.set.profiles[self.index].place.file
+        &self.definition().place.file
     }
 
     /// A warning that lists the ignored settings of the profile and its bases, such as participant
@@ -62,25 +67,7 @@ impl Profile {
     /// # Ok::<(), tidewire_qos::QosError>(())
     /// ```
     pub fn warning(&self) -> Option<String> {
-        let mut foreign: Vec<&Foreign> = Vec::new();
-        let mut open = vec![self.index];
-        let mut seen = Vec::new();
-        while let Some(index) = open.pop() {
-            let (profile, links) = (&self.set.profiles[index], &self.set.links[index]);
-            if profile.shipped || seen.contains(&index) {
-                continue;
-            }
-            seen.push(index);
-            foreign.extend(links.foreign.iter().chain(&profile.foreign));
-            open.extend(links.entities.iter().flatten().map(|target| match target {
-                Target::Profile(profile) | Target::Entity(profile, _) => *profile,
-            }));
-            open.extend(&links.bases);
-        }
-        if !seen.is_empty() {
-            foreign.extend(&self.set.foreign);
-        }
-        let list = xml::list(foreign)?;
+        let list = xml::list_ignored(&self.ignored_settings())?;
         Some(format!(
             "{}: {} is used without these settings, which Tidewire does not have: {list}",
             self.file(),
@@ -113,9 +100,10 @@ impl Profile {
         self.resolve(Qos::default_reader(), &[EntityKind::Topic], topic)
     }
 
-    /// The participant's: only `user_data` and `entity_factory` can differ from the defaults.
+    /// The QoS of the participant. Only `user_data` and `entity_factory` can differ from the
+    /// defaults.
     pub fn participant_qos(&self) -> Qos {
-        self.resolve(Qos::default_reader(), &[EntityKind::Participant], "")
+        self.resolve(Qos::default_reader(), &[EntityKind::Participant], NO_TOPIC)
     }
 
     /// DDS Security of the participant, if the profile or a base of it has the properties.
@@ -123,98 +111,160 @@ impl Profile {
     /// # Errors
     /// [`QosError::Document`] if the properties are incomplete, or include unsupported ones.
     pub fn security(&self) -> Result<Option<Security>, QosError> {
-        let mut draft = Draft::new(Qos::default_reader());
-        self.apply(Target::Profile(self.index), EntityKind::Participant, "", &mut draft);
+        let mut draft = QosDraft::new(Qos::default_reader());
+        self.apply(
+            DefinitionId::Profile(self.index),
+            EntityKind::Participant,
+            NO_TOPIC,
+            &mut draft,
+        );
         let properties =
             draft.into_properties().map_err(|problems| QosError::Document { problems })?;
-        Security::of(&properties).map_err(|missing| {
-            let problem = |name: &str| Problem {
-                what: format!("DDS Security without the property `{name}`"),
-                remedy: format!(
-                    "add <element><name>{name}</name><value>file:PATH</value></element> to <property> \
-                     in its <domain_participant_qos>, or remove all of them"
-                ),
-                ..self.set.profiles[self.index].place.clone()
-            };
-            QosError::Document { problems: missing.into_iter().map(problem).collect() }
+
+        Security::from_properties(&properties).map_err(|missing| {
+            let problems = missing.iter().map(|name| self.missing_property(name)).collect();
+            QosError::Document { problems }
         })
     }
 
+    fn missing_property(&self, name: &str) -> Problem {
+        let what = format!("DDS Security without the property `{name}`");
+        let remedy = format!(
+            "add <element><name>{name}</name><value>file:PATH</value></element> to <property> in \
+             its <domain_participant_qos>, or remove all of them"
+        );
+        self.definition().place.problem(what, remedy)
+    }
+
+    fn definition(&self) -> &ProfileDef {
+        &self.linked.profiles[self.index]
+    }
+
+    /// What is ignored in this profile, in all of the file that it inherits from, and outside of
+    /// profiles. Shipped profiles cause no warnings.
+    fn ignored_settings(&self) -> Vec<&IgnoredSetting> {
+        let mut ignored = Vec::new();
+        let mut pending = vec![self.index];
+        let mut visited = Vec::new();
+        while let Some(index) = pending.pop() {
+            let profile = &self.linked.profiles[index];
+            if profile.is_shipped || visited.contains(&index) {
+                continue;
+            }
+            visited.push(index);
+
+            let bases = &self.linked.bases[index];
+            ignored.extend(bases.ignored.iter().chain(&profile.ignored));
+            let inherited = bases.of_entities.iter().flatten().chain(&bases.of_profile);
+            pending.extend(inherited.map(|base| base.profile()));
+        }
+
+        if !self.definition().is_shipped {
+            ignored.extend(&self.linked.ignored);
+        }
+        ignored
+    }
+
+    /// Applies the entities of these `kinds` to `default`. A later kind overrides an earlier one.
     fn resolve(&self, default: Qos, kinds: &[EntityKind], topic: &str) -> Qos {
-        let mut draft = Draft::new(default);
+        let mut draft = QosDraft::new(default);
         for kind in kinds {
-            self.apply(Target::Profile(self.index), *kind, topic, &mut draft);
+            self.apply(DefinitionId::Profile(self.index), *kind, topic, &mut draft);
         }
         draft.finish()
     }
 
-    /// Applies the bases first, then the target's own settings.
-    fn apply(&self, target: Target, kind: EntityKind, topic: &str, draft: &mut Draft) {
-        let mut chain = Vec::new();
-        self.chain(target, kind, topic, &mut Vec::new(), &mut chain);
-        for (profile, entity) in chain.into_iter().rev() {
-            for setting in &self.set.profiles[profile].entities[entity].settings {
+    /// Applies what `start` inherits, and then its own settings, which thereby override.
+    fn apply(&self, start: DefinitionId, kind: EntityKind, topic: &str, draft: &mut QosDraft) {
+        let mut ancestry = Ancestry {
+            linked: &self.linked,
+            kind,
+            topic,
+            visited: Vec::new(),
+            entities: Vec::new(),
+        };
+        ancestry.collect(start);
+        for entity in ancestry.entities.into_iter().rev() {
+            for setting in &entity.settings {
                 setting(draft);
             }
         }
     }
 
-    /// The entities that `target` inherits from, highest precedence first. Each appears once, since a
-    /// later application overwrites an earlier one. It terminates because linking rejected cycles.
-    fn chain(
-        &self,
-        target: Target,
-        kind: EntityKind,
-        topic: &str,
-        seen: &mut Vec<Target>,
-        chain: &mut Vec<(usize, usize)>,
-    ) {
-        if seen.contains(&target) {
-            return;
-        }
-        seen.push(target);
-        let bases = match target {
-            Target::Profile(profile) => match self.select(profile, kind, topic) {
-                Some(entity) => vec![Target::Entity(profile, entity)],
-                None => self.set.links[profile].of_profile(),
-            },
-            Target::Entity(profile, entity) => {
-                chain.push((profile, entity));
-                self.set.links[profile].of_entity(entity)
-            }
-        };
-        for base in bases.into_iter().rev() {
-            self.chain(base, kind, topic, seen, chain);
-        }
-    }
-
-    fn select(&self, profile: usize, kind: EntityKind, topic: &str) -> Option<usize> {
-        let entities = &self.set.profiles[profile].entities;
-        let find = |test: &dyn Fn(Option<&str>, bool) -> bool| {
-            entities.iter().position(|entity| {
-                entity.kind == kind && test(entity.topic_filter.as_deref(), entity.name.is_none())
-            })
-        };
-        let matches = |filter: &str| filter.split(',').any(|glob| fnmatch(glob.trim(), topic));
-        find(&|filter, _| filter.is_some_and(matches))
-            .or_else(|| find(&|filter, nameless| filter.is_none() && nameless))
-            .or_else(|| find(&|filter, _| filter.is_none()))
-    }
-
-    /// Every QoS that this profile can yield, each with the place to report its errors.
-    pub(crate) fn every_qos(&self) -> Vec<(&Problem, Qos)> {
-        let profile = &self.set.profiles[self.index];
-        let mut all =
-            vec![(&profile.place, self.writer_qos("")), (&profile.place, self.reader_qos(""))];
-        for (e, entity) in profile.entities.iter().enumerate() {
+    /// The QoS of a writer, of a reader, and of each entity by itself, with the places at which
+    /// their contradictions are reported.
+    pub(crate) fn qos_to_validate(&self) -> Vec<(&FilePlace, Qos)> {
+        let profile = self.definition();
+        let mut resolved = vec![
+            (&profile.place, self.writer_qos(NO_TOPIC)),
+            (&profile.place, self.reader_qos(NO_TOPIC)),
+        ];
+        for (index, entity) in profile.entities.iter().enumerate() {
             let default = match entity.kind {
                 EntityKind::Writer => Qos::default_writer(),
                 _ => Qos::default_reader(),
             };
-            let mut draft = Draft::new(default);
-            self.apply(Target::Entity(self.index, e), entity.kind, "", &mut draft);
-            all.push((&entity.place, draft.finish()));
+            let mut draft = QosDraft::new(default);
+            let id = DefinitionId::Entity { profile: self.index, entity: index };
+            self.apply(id, entity.kind, NO_TOPIC, &mut draft);
+            resolved.push((&entity.place, draft.finish()));
         }
-        all
+        resolved
     }
+}
+
+/// Collects the entities of one kind that contribute to the QoS of a topic.
+struct Ancestry<'a> {
+    linked: &'a LinkedProfiles,
+    kind: EntityKind,
+    topic: &'a str,
+    visited: Vec<DefinitionId>,
+    /// The entity with the highest precedence comes first.
+    entities: Vec<&'a EntityDef>,
+}
+
+impl Ancestry<'_> {
+    fn collect(&mut self, id: DefinitionId) {
+        // Linking has rejected cycles, but two paths may lead to one base. The first has the higher
+        // precedence, and would overwrite all that the second sets.
+        if self.visited.contains(&id) {
+            return;
+        }
+        self.visited.push(id);
+
+        let LinkedProfiles { profiles, bases, .. } = self.linked;
+        let inherited = match id {
+            DefinitionId::Profile(profile) => {
+                if let Some(entity) = select_entity(&profiles[profile], self.kind, self.topic) {
+                    return self.collect(DefinitionId::Entity { profile, entity });
+                }
+                bases[profile].of_profile.as_slice()
+            }
+            DefinitionId::Entity { profile, entity } => {
+                self.entities.push(&profiles[profile].entities[entity]);
+                bases[profile].inherited_by(entity)
+            }
+        };
+
+        // A later base overrides an earlier one.
+        for base in inherited.iter().rev() {
+            self.collect(*base);
+        }
+    }
+}
+
+/// The index of the entity for a topic: the first whose filter matches, or else the one with
+/// neither a filter nor a name, or else the first without a filter.
+fn select_entity(profile: &ProfileDef, kind: EntityKind, topic: &str) -> Option<usize> {
+    let of_kind = || profile.entities.iter().enumerate().filter(|(_, entity)| entity.kind == kind);
+    let (index, _) = of_kind()
+        .find(|(_, entity)| has_matching_filter(entity, topic))
+        .or_else(|| of_kind().find(|(_, entity)| entity.is_catch_all()))
+        .or_else(|| of_kind().find(|(_, entity)| entity.topic_filter.is_none()))?;
+    Some(index)
+}
+
+fn has_matching_filter(entity: &EntityDef, topic: &str) -> bool {
+    let Some(filter) = &entity.topic_filter else { return false };
+    filter.split(',').any(|pattern| fnmatch(pattern.trim(), topic))
 }

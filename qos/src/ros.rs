@@ -1,5 +1,8 @@
 //! QoS as ROS 2 writes it: in its bags, and in files of overrides for them.
 //!
+//! A *profile* is here a YAML map of policies. A bag has a list of them for each topic, one for
+//! each publisher. Older releases write the values of policies as numbers, and newer ones as words.
+//!
 //! ```
 //! use tidewire_qos::{policy::Durability, ros};
 //! let latched = ros::offered("- {history: 1, depth: 1, reliability: 1, durability: 1}").unwrap();
@@ -7,19 +10,26 @@
 //! assert_eq!(ros::offered(&ros::profiles(&latched)), Some(latched));
 //! ```
 
-use std::fmt::{Display, Write};
 use std::str::FromStr;
 
 use tidewire_yaml::{Content, Fields, Node, Problems, Source, read};
 
+use crate::duration::NANOS_PER_SECOND;
 use crate::policy::{Durability, History, LivelinessKind, Reliability};
 use crate::{Duration, Qos, check};
 
 /// ROS 2's depth for `keep_last` without one.
-const DEPTH: u32 = 10;
+const DEFAULT_DEPTH: u32 = 10;
 
-/// The minimum depth for several publishers together, since a bag does not record which wrote a sample.
+/// The minimum depth for several publishers together, since a bag does not record which of them
+/// wrote a sample.
 const MIN_COMBINED_DEPTH: u32 = 64;
+
+/// ROS 2 writes an infinite duration as this many nanoseconds, or as zero.
+const INFINITE_NANOS: u64 = i64::MAX.unsigned_abs();
+
+/// The release Foxy wrote it as this many seconds, which had only 32 bits.
+const FOXY_INFINITE_SECONDS: u64 = i32::MAX as u64;
 
 const KEYS: [&str; 9] = [
     "history",
@@ -33,6 +43,88 @@ const KEYS: [&str; 9] = [
     // This concerns names, not QoS.
     "avoid_ros_namespace_conventions",
 ];
+
+/// The words that leave a policy unchanged.
+const UNSET_WORDS: [&str; 3] = ["system_default", "unknown", "best_available"];
+
+/// How ROS 2 spells a policy that is a choice of two.
+struct RosPolicy<T> {
+    key: &'static str,
+    choices: [RosChoice<T>; 2],
+    /// The numbers that stand for the [`UNSET_WORDS`] in this policy.
+    unset_numbers: &'static [&'static str],
+}
+
+struct RosChoice<T> {
+    word: &'static str,
+    number: &'static str,
+    value: T,
+}
+
+const KEEPS_ALL: RosPolicy<bool> = RosPolicy {
+    key: "history",
+    choices: [
+        RosChoice { word: "keep_last", number: "1", value: false },
+        RosChoice { word: "keep_all", number: "2", value: true },
+    ],
+    unset_numbers: &["0", "3"],
+};
+
+const IS_RELIABLE: RosPolicy<bool> = RosPolicy {
+    key: "reliability",
+    choices: [
+        RosChoice { word: "reliable", number: "1", value: true },
+        RosChoice { word: "best_effort", number: "2", value: false },
+    ],
+    unset_numbers: &["0", "3", "4"],
+};
+
+const DURABILITY: RosPolicy<Durability> = RosPolicy {
+    key: "durability",
+    choices: [
+        RosChoice { word: "volatile", number: "2", value: Durability::Volatile },
+        RosChoice { word: "transient_local", number: "1", value: Durability::TransientLocal },
+    ],
+    unset_numbers: &["0", "3", "4"],
+};
+
+const LIVELINESS: RosPolicy<LivelinessKind> = RosPolicy {
+    key: "liveliness",
+    choices: [
+        RosChoice { word: "automatic", number: "1", value: LivelinessKind::Automatic },
+        RosChoice { word: "manual_by_topic", number: "3", value: LivelinessKind::ManualByTopic },
+    ],
+    unset_numbers: &["0", "4", "5"],
+};
+
+impl<T: Copy + PartialEq> RosPolicy<T> {
+    /// The value in a profile. `None` if it is absent, unset or invalid.
+    fn read(&self, fields: &Fields, problems: &mut Problems) -> Option<T> {
+        let node = fields.get(self.key)?;
+        let text = problems.scalar(node, &format!("`{}`", self.key))?.text.as_str();
+        if UNSET_WORDS.contains(&text) || self.unset_numbers.contains(&text) {
+            return None;
+        }
+        if let Some(choice) = self.choices.iter().find(|choice| choice.number == text) {
+            return Some(choice.value);
+        }
+
+        // These are the spellings that an error suggests.
+        let [first, second] = &self.choices;
+        let words = [
+            (first.word, Some(first.value)),
+            (second.word, Some(second.value)),
+            ("system_default", None),
+        ];
+        problems.choice(text, &node.span, self.key, &words).flatten()
+    }
+
+    /// The number of a value. One that ROS 2 lacks, such as PERSISTENT, gets the second choice.
+    fn number_of(&self, value: T) -> &'static str {
+        let [first, second] = &self.choices;
+        if value == first.value { first.number } else { second.number }
+    }
+}
 
 /// The policies that a profile sets. `None` leaves a policy unchanged.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -52,41 +144,45 @@ pub struct Changes {
 pub fn offered(profiles: &str) -> Option<Qos> {
     let root = read(&Source::new("offered_qos_profiles", profiles), Content::Value).ok()?;
     let mut problems = Problems::default();
-    let own = root.list().into_iter().map(|profile| {
+    let mut offers = Vec::new();
+    for profile in root.list() {
         let mut qos = Qos::default_writer();
         Changes::read(&profile, &mut problems).apply(&mut qos);
-        qos
-    });
-    let own: Vec<Qos> = own.collect();
-    let (several, mut qos) = (own.len() > 1, own.into_iter().reduce(Qos::or_stronger)?);
-    if several && let History::KeepLast(depth) = qos.history {
-        qos.history = History::KeepLast(depth.max(MIN_COMBINED_DEPTH));
+        offers.push(qos);
     }
-    problems.is_empty().then_some(qos)
+    if !problems.is_empty() {
+        return None;
+    }
+
+    let has_several_publishers = offers.len() > 1;
+    let mut combined = offers.into_iter().reduce(Qos::or_stronger)?;
+    if has_several_publishers && let History::KeepLast(depth) = combined.history {
+        combined.history = History::KeepLast(depth.max(MIN_COMBINED_DEPTH));
+    }
+    Some(combined)
 }
 
-/// A writer's QoS as such a list, which every release of ROS 2 reads.
+/// A writer's QoS as a bag's `offered_qos_profiles`. It has numbers, which every release reads.
 pub fn profiles(offered: &Qos) -> String {
-    let (history, depth) = match offered.history {
-        History::KeepLast(depth) => (1, depth),
-        History::KeepAll => (2, 0),
-    };
-    let reliability = if offered.reliability.is_reliable() { 1 } else { 2 };
-    let durability = if offered.durability > Durability::Volatile { 1 } else { 2 };
-    let liveliness = if offered.liveliness.kind == LivelinessKind::Automatic { 1 } else { 3 };
-    let mut text = format!(
-        "- history: {history}\n  depth: {depth}\n  reliability: {reliability}\n  durability: {durability}\n"
-    );
-    let mut span = |name: &str, length: Duration| {
-        let nanos = length.nanos().unwrap_or(i64::MAX.unsigned_abs());
-        let (sec, nsec) = (nanos / 1_000_000_000, nanos % 1_000_000_000);
-        let _ = write!(text, "  {name}:\n    sec: {sec}\n    nsec: {nsec}\n");
-    };
-    span("deadline", offered.deadline);
-    span("lifespan", offered.lifespan);
-    span("liveliness_lease_duration", offered.liveliness.lease);
-    let _ = write!(text, "  liveliness: {liveliness}\n  avoid_ros_namespace_conventions: false");
-    text
+    let lines = [
+        format!("- history: {}", KEEPS_ALL.number_of(offered.history == History::KeepAll)),
+        format!("  depth: {}", offered.history.depth().unwrap_or(0)),
+        format!("  reliability: {}", IS_RELIABLE.number_of(offered.reliability.is_reliable())),
+        format!("  durability: {}", DURABILITY.number_of(offered.durability)),
+        duration_entry("deadline", offered.deadline),
+        duration_entry("lifespan", offered.lifespan),
+        duration_entry("liveliness_lease_duration", offered.liveliness.lease),
+        format!("  liveliness: {}", LIVELINESS.number_of(offered.liveliness.kind)),
+        "  avoid_ros_namespace_conventions: false".to_owned(),
+    ];
+    lines.join("\n")
+}
+
+fn duration_entry(key: &str, duration: Duration) -> String {
+    let nanos = duration.nanos().unwrap_or(INFINITE_NANOS);
+    let sec = nanos / NANOS_PER_SECOND;
+    let nsec = nanos % NANOS_PER_SECOND;
+    format!("  {key}:\n    sec: {sec}\n    nsec: {nsec}")
 }
 
 impl Qos {
@@ -98,12 +194,12 @@ impl Qos {
         }
         let reliability =
             if other.reliability.is_reliable() { other.reliability } else { self.reliability };
-        let durability =
-            if self.durability > other.durability { self.durability } else { other.durability };
+        let durability = self.durability.max(other.durability);
         Self { reliability, durability, ..other }
     }
 
-    /// The hash of its type that an endpoint of ROS 2 announces since Iron (REP 2011), such as `RIHS01_df66…`.
+    /// The hash of its type that an endpoint of ROS 2 announces since Iron (REP 2011), such as
+    /// `RIHS01_df66…`.
     pub fn ros_type_hash(&self) -> Option<&str> {
         let mut entries = std::str::from_utf8(&self.user_data).ok()?.split(';');
         entries
@@ -123,38 +219,16 @@ impl Changes {
         let Some(fields) = problems.fields(node, "the QoS of a topic", &KEYS) else {
             return Self::default();
         };
-        let (keep_last, keep_all) = (Some(false), Some(true));
-        let histories =
-            [("keep_last", keep_last), ("keep_all", keep_all), ("1", keep_last), ("2", keep_all)];
-        let (reliable, best_effort) = (Some(true), Some(false));
-        let reliabilities = [
-            ("reliable", reliable),
-            ("best_effort", best_effort),
-            ("1", reliable),
-            ("2", best_effort),
-        ];
-        let (held, volatile) = (Some(Durability::TransientLocal), Some(Durability::Volatile));
-        let durabilities =
-            [("volatile", volatile), ("transient_local", held), ("1", held), ("2", volatile)];
-        let (automatic, manual) =
-            (Some(LivelinessKind::Automatic), Some(LivelinessKind::ManualByTopic));
-        let kinds = [
-            ("automatic", automatic),
-            ("manual_by_topic", manual),
-            ("1", automatic),
-            ("3", manual),
-        ];
-        let keep_all = word(&fields, "history", &histories, problems);
         Self {
-            keep_all,
-            // With an unknown history, the depth is meaningless.
-            depth: number(&fields, "depth", 0, problems).filter(|depth| *depth > 0),
-            reliable: word(&fields, "reliability", &reliabilities, problems),
-            durability: word(&fields, "durability", &durabilities, problems),
-            deadline: span(&fields, "deadline", problems),
-            lifespan: span(&fields, "lifespan", problems),
-            liveliness: word(&fields, "liveliness", &kinds, problems),
-            lease: span(&fields, "liveliness_lease_duration", problems),
+            keep_all: KEEPS_ALL.read(&fields, problems),
+            // Beside an unknown history, bags have a depth of 0, which is meaningless.
+            depth: read_unsigned(&fields, "depth", problems).filter(|depth| *depth > 0),
+            reliable: IS_RELIABLE.read(&fields, problems),
+            durability: DURABILITY.read(&fields, problems),
+            deadline: read_duration(&fields, "deadline", problems),
+            lifespan: read_duration(&fields, "lifespan", problems),
+            liveliness: LIVELINESS.read(&fields, problems),
+            lease: read_duration(&fields, "liveliness_lease_duration", problems),
         }
     }
 
@@ -163,16 +237,18 @@ impl Changes {
         match (self.keep_all, self.depth) {
             (Some(true), _) => qos.history = History::KeepAll,
             (_, Some(depth)) => qos.history = History::KeepLast(depth),
-            (Some(false), None) => qos.history = History::KeepLast(DEPTH),
+            (Some(false), None) => qos.history = History::KeepLast(DEFAULT_DEPTH),
             (None, None) => {}
         }
         match self.reliable {
+            // A QoS that is reliable already keeps its `max_blocking_time`.
             Some(true) if !qos.reliability.is_reliable() => {
                 qos.reliability = Reliability::reliable();
             }
             Some(false) => qos.reliability = Reliability::BestEffort,
             _ => {}
         }
+
         qos.durability = self.durability.unwrap_or(qos.durability);
         qos.deadline = self.deadline.unwrap_or(qos.deadline);
         qos.lifespan = self.lifespan.unwrap_or(qos.lifespan);
@@ -181,57 +257,30 @@ impl Changes {
     }
 }
 
-fn word<T: Copy>(
-    fields: &Fields,
-    key: &str,
-    words: &[(&str, Option<T>)],
-    problems: &mut Problems,
-) -> Option<T> {
+/// Reads a key as the unsigned integer type `T`. `None` if it is absent or invalid.
+fn read_unsigned<T: FromStr>(fields: &Fields, key: &str, problems: &mut Problems) -> Option<T> {
     let node = fields.get(key)?;
     let text = &problems.scalar(node, &format!("`{key}`"))?.text;
-    // System-default and unknown values leave the policy unchanged. Older ROS 2 releases write them as numbers.
-    let open = match key {
-        "history" => ["0", "3", "3"],
-        "reliability" | "durability" => ["0", "3", "4"],
-        _ => ["0", "4", "5"],
-    };
-    if open.contains(&text.as_str()) || ["unknown", "best_available"].contains(&text.as_str()) {
-        return None;
-    }
-    let all = [words, &[("system_default", None)]].concat();
-    let named: Vec<_> = all.iter().copied().filter(|(word, _)| word.len() > 1).collect();
-    let known = all.iter().find(|(word, _)| word == text);
-    known
-        .map_or_else(|| problems.choice(text, &node.span, key, &named), |(_, value)| Some(*value))?
-}
-
-fn number<T>(fields: &Fields, key: &str, least: T, problems: &mut Problems) -> Option<T>
-where
-    T: FromStr + PartialOrd + Display,
-{
-    let node = fields.get(key)?;
-    let text = &problems.scalar(node, &format!("`{key}`"))?.text;
-    let number = text.parse().ok().filter(|number| *number >= least);
+    let number = text.parse().ok();
     if number.is_none() {
-        let what = format!("`{key}` must be an integer of at least {least}, not `{text}`");
+        let what = format!("`{key}` must be an integer of at least 0, not `{text}`");
         problems.add(&node.span, what, format!("write for example `{key}: 10`"));
     }
     number
 }
 
-fn span(fields: &Fields, key: &str, problems: &mut Problems) -> Option<Duration> {
+/// Reads a map of `sec` and `nsec`, of which either may be absent.
+fn read_duration(fields: &Fields, key: &str, problems: &mut Problems) -> Option<Duration> {
     let parts = problems.fields(fields.get(key)?, &format!("`{key}`"), &["sec", "nsec"])?;
-    let mut part = |name| match parts.get(name) {
-        Some(_) => number(&parts, name, 0_u64, problems),
+    let mut read_part = |name| match parts.get(name) {
+        Some(_) => read_unsigned::<u64>(&parts, name, problems),
         None => Some(0),
     };
-    let (seconds, nanos) = (part("sec")?, part("nsec")?);
-    let nanos = seconds.saturating_mul(1_000_000_000).saturating_add(nanos);
-    // ROS 2 writes "infinite" as zero or as the maximum. Foxy's seconds had 32 bits.
-    let is_open = nanos == 0
-        || seconds == u64::from(i32::MAX.unsigned_abs())
-        || nanos >= i64::MAX.unsigned_abs();
-    Some(if is_open { Duration::INFINITE } else { Duration::from_nanos(nanos) })
+    let seconds = read_part("sec")?;
+    let nanos = seconds.saturating_mul(NANOS_PER_SECOND).saturating_add(read_part("nsec")?);
+
+    let is_infinite = nanos == 0 || nanos >= INFINITE_NANOS || seconds == FOXY_INFINITE_SECONDS;
+    Some(if is_infinite { Duration::INFINITE } else { Duration::from_nanos(nanos) })
 }
 
 #[cfg(test)]
@@ -244,7 +293,7 @@ mod tests {
         let changes = Changes::read(&root, &mut problems);
         match problems.into_vec()[..] {
             [] => Ok(changes),
-            ref all => Err(all.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")),
+            ref found => Err(found.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")),
         }
     }
 

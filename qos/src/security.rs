@@ -23,8 +23,10 @@
 use std::fmt;
 use std::path::Path;
 
+/// The credentials of a participant.
+///
 /// Every certificate, key and document is a URI: `file:PATH`, relative to the working directory, or
-/// `data:,` and the text itself (PEM; S/MIME of the two documents).
+/// `data:,` and the text itself, which is PEM, or S/MIME for the two documents.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Security {
     /// Certificate of the authority that signs the identities of the domain.
@@ -37,30 +39,42 @@ pub struct Security {
     pub password: Option<String>,
     /// Certificate of the authority that signs the two documents below.
     pub permissions_ca: String,
-    /// What the domain protects, and how: signed, the same for all its participants.
+    /// The signed document on what the domain protects, and how. All participants have the same.
     pub governance: String,
-    /// What this participant may join, publish and subscribe: signed.
+    /// The signed document on what this participant may join, publish and subscribe.
     pub permissions: String,
 }
 
+const IDENTITY_CA: &str = "dds.sec.auth.identity_ca";
+const IDENTITY_CERTIFICATE: &str = "dds.sec.auth.identity_certificate";
+const PRIVATE_KEY: &str = "dds.sec.auth.private_key";
 pub(crate) const PASSWORD: &str = "dds.sec.auth.password";
+const PERMISSIONS_CA: &str = "dds.sec.access.permissions_ca";
+const GOVERNANCE: &str = "dds.sec.access.governance";
+const PERMISSIONS: &str = "dds.sec.access.permissions";
 
-const REQUIRED: [&str; 6] = [
-    "dds.sec.auth.identity_ca",
-    "dds.sec.auth.identity_certificate",
-    "dds.sec.auth.private_key",
-    "dds.sec.access.permissions_ca",
-    "dds.sec.access.governance",
-    "dds.sec.access.permissions",
+/// The names of the supported properties. All but the password are required.
+pub(crate) const PROPERTIES: [&str; 7] = [
+    IDENTITY_CA,
+    IDENTITY_CERTIFICATE,
+    PRIVATE_KEY,
+    PASSWORD,
+    PERMISSIONS_CA,
+    GOVERNANCE,
+    PERMISSIONS,
 ];
 
-pub(crate) const PROPERTIES: [&str; 7] =
-    [REQUIRED[0], REQUIRED[1], REQUIRED[2], PASSWORD, REQUIRED[3], REQUIRED[4], REQUIRED[5]];
+/// A property as a profile sets it.
+#[derive(Clone)]
+pub(crate) struct SecurityProperty {
+    pub name: String,
+    pub value: String,
+}
 
 impl Security {
-    /// The files of a folder as ROS 2 names them in an enclave, and `deploy/security.sh` makes them:
-    /// `identity_ca.cert.pem`, `cert.pem`, `key.pem`, `permissions_ca.cert.pem`, `governance.p7s`,
-    /// `permissions.p7s`.
+    /// The files of a folder as ROS 2 names them in an enclave, and `deploy/security.sh` makes
+    /// them: `identity_ca.cert.pem`, `cert.pem`, `key.pem`, `permissions_ca.cert.pem`,
+    /// `governance.p7s`, `permissions.p7s`.
     pub fn in_folder(folder: impl AsRef<Path>) -> Self {
         let file = |name: &str| format!("file:{}", folder.as_ref().join(name).display());
         Self {
@@ -77,46 +91,47 @@ impl Security {
     /// Name and value of each property, as PropertyQosPolicy has them.
     pub fn properties(&self) -> impl Iterator<Item = (&'static str, &str)> {
         let required = [
-            &self.identity_ca,
-            &self.identity_certificate,
-            &self.private_key,
-            &self.permissions_ca,
-            &self.governance,
-            &self.permissions,
+            (IDENTITY_CA, self.identity_ca.as_str()),
+            (IDENTITY_CERTIFICATE, self.identity_certificate.as_str()),
+            (PRIVATE_KEY, self.private_key.as_str()),
+            (PERMISSIONS_CA, self.permissions_ca.as_str()),
+            (GOVERNANCE, self.governance.as_str()),
+            (PERMISSIONS, self.permissions.as_str()),
         ];
-        let required = REQUIRED.into_iter().zip(required.map(String::as_str));
-        required.chain(self.password.as_deref().map(|password| (PASSWORD, password)))
+        let password = self.password.as_deref().map(|password| (PASSWORD, password));
+        required.into_iter().chain(password)
     }
 
     /// Builds it from a profile's properties: `None` if there are none, an error with the missing
     /// names if they are incomplete.
-    pub(crate) fn of(properties: &[(String, String)]) -> Result<Option<Self>, Vec<&'static str>> {
+    pub(crate) fn from_properties(
+        properties: &[SecurityProperty],
+    ) -> Result<Option<Self>, Vec<&'static str>> {
         if properties.is_empty() {
             return Ok(None);
         }
-        let find = |name: &str| {
-            properties.iter().find(|(known, _)| known == name).map(|(_, value)| value.clone())
+        let value_of = |name: &str| {
+            let property = properties.iter().find(|property| property.name == name)?;
+            Some(property.value.clone())
         };
-        let missing: Vec<_> = REQUIRED.into_iter().filter(|name| find(name).is_none()).collect();
-        let [
-            Some(ca),
-            Some(certificate),
-            Some(key),
-            Some(permissions_ca),
-            Some(governance),
-            Some(permissions),
-        ] = REQUIRED.map(find)
-        else {
+
+        let missing: Vec<_> = PROPERTIES
+            .into_iter()
+            .filter(|name| *name != PASSWORD && value_of(name).is_none())
+            .collect();
+        if !missing.is_empty() {
             return Err(missing);
-        };
+        }
+
+        let required = |name| value_of(name).unwrap_or_default();
         Ok(Some(Self {
-            identity_ca: ca,
-            identity_certificate: certificate,
-            private_key: key,
-            password: find(PASSWORD),
-            permissions_ca,
-            governance,
-            permissions,
+            identity_ca: required(IDENTITY_CA),
+            identity_certificate: required(IDENTITY_CERTIFICATE),
+            private_key: required(PRIVATE_KEY),
+            password: value_of(PASSWORD),
+            permissions_ca: required(PERMISSIONS_CA),
+            governance: required(GOVERNANCE),
+            permissions: required(PERMISSIONS),
         }))
     }
 }
@@ -124,11 +139,11 @@ impl Security {
 /// Omits secrets: the password and inline keys.
 impl fmt::Debug for Security {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut out = f.debug_map();
+        let mut map = f.debug_map();
         for (name, value) in self.properties() {
             let shown = if value.starts_with("file:") { value } else { "(not shown)" };
-            out.entry(&name, &shown);
+            map.entry(&name, &shown);
         }
-        out.finish()
+        map.finish()
     }
 }

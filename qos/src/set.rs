@@ -1,4 +1,7 @@
 //! [`Qos`]: every policy of one endpoint together, with the standard's defaults and our presets.
+//!
+//! An *endpoint* is a writer or a reader. A writer *offers* its policies, and a reader *requests*
+//! them. An *instance* is the samples of a topic that share one value of its key.
 
 use std::fmt;
 
@@ -6,15 +9,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::Duration;
 use crate::policy::{
-    DataRepresentation, DestinationOrder, Durability, DurabilityService, EntityFactory, History,
-    Liveliness, Ownership, Presentation, ReaderDataLifecycle, Reliability, ResourceLimits,
-    TypeConsistency, WriterDataLifecycle,
+    AccessScope, DataRepresentation, DestinationOrder, Durability, DurabilityService,
+    EntityFactory, History, Liveliness, LivelinessKind, Ownership, Presentation,
+    ReaderDataLifecycle, Reliability, ResourceLimits, TypeConsistency, TypeConsistencyKind,
+    WriterDataLifecycle,
 };
 
 /// All policies of one reader or writer, those of its topic, group and participant included
 /// (DDS 1.4, 2.2.3).
 ///
-/// Stored beside a recording as JSON; absent fields there take the reader's defaults.
+/// It is stored beside a recording as JSON; absent fields there take the reader's defaults.
 ///
 /// ```
 /// use tidewire_qos::{Duration, Qos, policy::History};
@@ -30,37 +34,40 @@ pub struct Qos {
     pub durability_service: DurabilityService,
     pub history: History,
     pub resource_limits: ResourceLimits,
-    /// Longest time between two samples of an instance (DDS 1.4, 2.2.3.7). Offered at most requested.
+    /// The longest time between two samples of an instance (DDS 1.4, 2.2.3.7). The offer must not
+    /// exceed the request.
     pub deadline: Duration,
-    /// Delay the application tolerates; a hint (DDS 1.4, 2.2.3.8). Offered at most requested.
+    /// A hint at the delay that the application tolerates (DDS 1.4, 2.2.3.8). The offer must not
+    /// exceed the request.
     pub latency_budget: Duration,
-    /// How long a sample is worth delivering (DDS 1.4, 2.2.3.16); of writers.
+    /// How long a writer's sample is worth delivering (DDS 1.4, 2.2.3.16).
     pub lifespan: Duration,
     pub liveliness: Liveliness,
     pub ownership: Ownership,
-    /// Strength under [`Ownership::Exclusive`]: the highest wins (DDS 1.4, 2.2.3.10); of writers.
+    /// A writer's strength under [`Ownership::Exclusive`]: the highest wins (DDS 1.4, 2.2.3.10).
     pub ownership_strength: i32,
     /// Names and `fnmatch` patterns (DDS 1.4, 2.2.3.13). Empty means the default partition, `""`.
     pub partition: Vec<String>,
-    /// Least time between two samples of an instance for this reader (DDS 1.4, 2.2.3.12).
+    /// The least time between two samples of an instance for this reader (DDS 1.4, 2.2.3.12).
     pub time_based_filter: Duration,
     pub destination_order: DestinationOrder,
     pub presentation: Presentation,
-    /// A hint to the transport (DDS 1.4, 2.2.3.15); of writers.
+    /// A writer's hint to the transport (DDS 1.4, 2.2.3.15).
     pub transport_priority: i32,
-    /// Octets that discovery carries to other participants (DDS 1.4, 2.2.3.1 to 2.2.3.3).
-    #[serde(with = "octets", skip_serializing_if = "Vec::is_empty")]
+    /// Discovery carries these octets, and those of the next two fields, to other participants
+    /// (DDS 1.4, 2.2.3.1 to 2.2.3.3).
+    #[serde(with = "hex_string", skip_serializing_if = "Vec::is_empty")]
     pub user_data: Vec<u8>,
-    #[serde(with = "octets", skip_serializing_if = "Vec::is_empty")]
+    #[serde(with = "hex_string", skip_serializing_if = "Vec::is_empty")]
     pub topic_data: Vec<u8>,
-    #[serde(with = "octets", skip_serializing_if = "Vec::is_empty")]
+    #[serde(with = "hex_string", skip_serializing_if = "Vec::is_empty")]
     pub group_data: Vec<u8>,
     pub writer_data_lifecycle: WriterDataLifecycle,
     pub reader_data_lifecycle: ReaderDataLifecycle,
     pub entity_factory: EntityFactory,
     pub type_consistency: TypeConsistency,
-    /// In order of preference; empty means XCDR1 (DDS-XTypes 1.3, 7.6.3.1.1). A writer uses the first,
-    /// a reader accepts any.
+    /// The encodings in order of preference; empty means XCDR1 (DDS-XTypes 1.3, 7.6.3.1.1). A
+    /// writer uses the first, and a reader accepts any.
     pub data_representation: Vec<DataRepresentation>,
 }
 
@@ -72,8 +79,10 @@ impl Default for Qos {
 }
 
 impl Qos {
-    /// A DataReader's defaults (DDS 1.4, table in 2.2.3): BEST_EFFORT, VOLATILE, KEEP_LAST(1), no limits.
+    /// A DataReader's defaults (DDS 1.4, table in 2.2.3): BEST_EFFORT, VOLATILE, KEEP_LAST(1), no
+    /// limits.
     pub const fn default_reader() -> Self {
+        // A `const fn` cannot call `Default::default`, so the policies' defaults are repeated here.
         Self {
             reliability: Reliability::BestEffort,
             durability: Durability::Volatile,
@@ -87,17 +96,14 @@ impl Qos {
             deadline: Duration::INFINITE,
             latency_budget: Duration::ZERO,
             lifespan: Duration::INFINITE,
-            liveliness: Liveliness {
-                kind: crate::policy::LivelinessKind::Automatic,
-                lease: Duration::INFINITE,
-            },
+            liveliness: Liveliness { kind: LivelinessKind::Automatic, lease: Duration::INFINITE },
             ownership: Ownership::Shared,
             ownership_strength: 0,
             partition: Vec::new(),
             time_based_filter: Duration::ZERO,
             destination_order: DestinationOrder::ByReceptionTimestamp,
             presentation: Presentation {
-                access_scope: crate::policy::AccessScope::Instance,
+                access_scope: AccessScope::Instance,
                 coherent_access: false,
                 ordered_access: false,
             },
@@ -112,7 +118,7 @@ impl Qos {
             },
             entity_factory: EntityFactory { autoenable_created_entities: true },
             type_consistency: TypeConsistency {
-                kind: crate::policy::TypeConsistencyKind::AllowTypeCoercion,
+                kind: TypeConsistencyKind::AllowTypeCoercion,
                 ignore_sequence_bounds: true,
                 ignore_string_bounds: true,
                 ignore_member_names: false,
@@ -180,36 +186,34 @@ impl Qos {
     }
 }
 
-/// The short form: reliability, history and durability, then each other policy that is not at its default.
+/// The short form: reliability, history and durability, and then the commonly used policies that
+/// are not at their defaults.
 impl fmt::Display for Qos {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let default = Self::default_reader();
         write!(f, "{} {} {}", self.reliability, self.history, self.durability)?;
+
         if let Reliability::Reliable { max_blocking_time } = self.reliability
             && max_blocking_time != Reliability::DEFAULT_MAX_BLOCKING_TIME
         {
             write!(f, " max_blocking_time={max_blocking_time}")?;
         }
-        let limits = &self.resource_limits;
-        for (name, limit) in [
-            ("max_samples", limits.max_samples),
-            ("max_instances", limits.max_instances),
-            ("max_samples_per_instance", limits.max_samples_per_instance),
-        ] {
+        for (name, limit) in self.resource_limits.by_name() {
             if let Some(limit) = limit {
                 write!(f, " {name}={limit}")?;
             }
         }
-        for (name, value, usual) in [
+        for (name, value, default_value) in [
             ("deadline", self.deadline, default.deadline),
             ("latency_budget", self.latency_budget, default.latency_budget),
             ("lifespan", self.lifespan, default.lifespan),
             ("time_based_filter", self.time_based_filter, default.time_based_filter),
         ] {
-            if value != usual {
+            if value != default_value {
                 write!(f, " {name}={value}")?;
             }
         }
+
         if self.liveliness != default.liveliness {
             write!(f, " liveliness={}/{}", self.liveliness.kind, self.liveliness.lease)?;
         }
@@ -228,6 +232,7 @@ impl fmt::Display for Qos {
         if self.transport_priority != 0 {
             write!(f, " transport_priority={}", self.transport_priority)?;
         }
+
         for (name, data) in [
             ("user_data", &self.user_data),
             ("topic_data", &self.topic_data),
@@ -246,7 +251,7 @@ impl fmt::Display for Qos {
 }
 
 /// Octet policies in JSON: one string of hexadecimal digits.
-mod octets {
+mod hex_string {
     use serde::{Deserialize, Deserializer, Serializer};
 
     pub fn serialize<S: Serializer>(data: &[u8], serializer: S) -> Result<S::Ok, S::Error> {

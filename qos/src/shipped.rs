@@ -1,9 +1,11 @@
 //! The profiles that come with the crate: `qos/profiles/*.xml`, compiled in.
+//!
+//! Those of Tidewire and ROS 2 are offered to users by name. Stand-ins for the profiles that are
+//! built into RTI's product are not; they exist so that files from there find their bases.
 
-use std::sync::{Arc, LazyLock};
+use std::sync::LazyLock;
 
 use crate::Library;
-use crate::library::{Set, full_name};
 use crate::xml::{self, ProfileDef};
 
 const FILES: [(&str, &str); 2] = [
@@ -11,6 +13,7 @@ const FILES: [(&str, &str); 2] = [
     ("ros2.xml", include_str!("../profiles/ros2.xml")),
 ];
 
+/// The profiles that are offered by name.
 static DEFINITIONS: LazyLock<Vec<ProfileDef>> =
     LazyLock::new(|| FILES.iter().flat_map(|(file, source)| read(file, source)).collect());
 
@@ -19,21 +22,16 @@ static BASES: LazyLock<Vec<ProfileDef>> = LazyLock::new(|| {
     DEFINITIONS.iter().cloned().chain(rti).collect()
 });
 
-fn read(file: &str, source: &str) -> Vec<ProfileDef> {
-    let xml::Document { profiles, problems, .. } = xml::parse(file, source);
-    // Compiled in and checked by a test: nothing from outside can get here.
-    assert!(problems.is_empty(), "shipped profiles: {}", problems[0]);
-    profiles.into_iter().map(|p| ProfileDef { shipped: true, ..p }).collect()
-}
-
-static SET: LazyLock<Arc<Set>> = LazyLock::new(|| {
+static LIBRARY: LazyLock<Library> = LazyLock::new(|| {
     Library::link("the shipped profiles", DEFINITIONS.clone(), Vec::new())
         .expect("the shipped profiles are compiled in and checked by a test")
-        .set
 });
 
-pub(crate) fn definitions() -> &'static [ProfileDef] {
-    &DEFINITIONS
+fn read(file: &str, source: &str) -> Vec<ProfileDef> {
+    let xml::ParsedFile { profiles, problems, .. } = xml::parse(file, source);
+    // No input can cause this panic: the files are compiled in, and a test checks them.
+    assert!(problems.is_empty(), "shipped profiles: {}", problems[0]);
+    profiles.into_iter().map(|profile| ProfileDef { is_shipped: true, ..profile }).collect()
 }
 
 /// What a file may inherit from: our profiles and, for files that come from there, RTI's.
@@ -46,13 +44,13 @@ pub(crate) fn is_rti(name: &str) -> bool {
     name.starts_with("BuiltinQos")
 }
 
-pub(crate) fn set() -> Arc<Set> {
-    SET.clone()
+pub(crate) fn library() -> Library {
+    LIBRARY.clone()
 }
 
 /// The shipped profiles' names, as `Library::Profile`.
 pub fn names() -> Vec<String> {
-    definitions().iter().map(full_name).collect()
+    DEFINITIONS.iter().map(ProfileDef::full_name).collect()
 }
 
 /// The shipped files' names and texts, to copy from.

@@ -1,5 +1,8 @@
 //! Which policies the bus supports on which transport, according to its conformance suite.
 //!
+//! The suite tries each policy, and its findings are kept in `qos/support.json`, which is compiled
+//! in.
+//!
 //! ```
 //! use tidewire_qos::policy::Policy;
 //! use tidewire_qos::support::{Support, table};
@@ -27,7 +30,7 @@ pub enum Support {
     Hint,
     /// Rejected when the endpoint is created, or at the call that needs it.
     Refused,
-    /// It has no meaning there.
+    /// The policy has no meaning in this combination.
     NotApplicable,
 }
 
@@ -48,13 +51,13 @@ impl fmt::Display for Support {
 pub struct Entry {
     /// The policy.
     pub policy: Policy,
-    /// The value or the aspect of it; empty where there is only one.
+    /// The value or the aspect of the policy that was tried; empty where there is only one.
     pub value: String,
     /// `shm`, or the name of a DDS backend.
     pub transport: String,
-    /// Typed endpoints, or raw ones.
+    /// Whether the endpoints were typed, rather than raw.
     pub typed: bool,
-    /// Topics with a key, or without.
+    /// Whether the topic had a key.
     pub keyed: bool,
     /// What was found.
     pub support: Support,
@@ -65,11 +68,11 @@ pub struct Entry {
 /// All findings, in the order of the suite.
 pub fn table() -> &'static [Entry] {
     static TABLE: OnceLock<Vec<Entry>> = OnceLock::new();
-    // The suite wrote it, and a test reads it.
+    // The test below fails if the file cannot be parsed.
     TABLE.get_or_init(|| serde_json::from_str(include_str!("../support.json")).unwrap_or_default())
 }
 
-/// As `support.json` is written: one finding a line.
+/// Formats findings as in `support.json`, one on each line.
 pub fn to_json(entries: &[Entry]) -> String {
     let lines: Vec<String> =
         entries.iter().filter_map(|entry| serde_json::to_string(entry).ok()).collect();

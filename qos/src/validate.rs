@@ -42,112 +42,130 @@ impl Qos {
 
     /// Everything [`Qos::validate`] would refuse.
     pub fn inconsistencies(&self) -> Vec<Inconsistency> {
-        let mut found = Vec::new();
-        let mut add = |policy, what: String, remedy: &str| {
-            found.push(Inconsistency { policy, what, remedy: remedy.to_owned() });
-        };
-        check_storage(self.history, &self.resource_limits, "", &mut add);
-        check_storage(
-            self.durability_service.history,
-            &self.durability_service.resource_limits,
-            "durability_service: ",
-            &mut add,
-        );
-        if self.deadline < self.time_based_filter {
-            add(
+        let mut checker = ConsistencyChecker::default();
+        checker.check_storage("", self.history, &self.resource_limits);
+        let service = &self.durability_service;
+        checker.check_storage("durability_service: ", service.history, &service.resource_limits);
+        checker.check_durations(self);
+        checker.check_representations(self);
+        checker.found
+    }
+}
+
+#[derive(Default)]
+struct ConsistencyChecker {
+    found: Vec<Inconsistency>,
+}
+
+impl ConsistencyChecker {
+    fn report(&mut self, policy: Policy, what: impl Into<String>, remedy: &str) {
+        self.found.push(Inconsistency { policy, what: what.into(), remedy: remedy.to_owned() });
+    }
+
+    /// An endpoint and its durability service each have a history and limits. `prefix` begins the
+    /// messages, to say whose these are.
+    fn check_storage(&mut self, prefix: &str, history: History, limits: &ResourceLimits) {
+        self.check_limits(prefix, limits);
+        if let History::KeepLast(depth) = history {
+            self.check_depth(prefix, depth, limits);
+        }
+    }
+
+    fn check_limits(&mut self, prefix: &str, limits: &ResourceLimits) {
+        for (name, limit) in limits.by_name() {
+            if limit == Some(0) {
+                self.report(
+                    Policy::ResourceLimits,
+                    format!("{prefix}{name} is 0, so nothing can be stored"),
+                    "give at least 1, or LENGTH_UNLIMITED",
+                );
+            }
+        }
+
+        if let Some(total) = limits.max_samples
+            && let Some(per_instance) = limits.max_samples_per_instance
+            && total < per_instance
+        {
+            self.report(
+                Policy::ResourceLimits,
+                format!(
+                    "{prefix}max_samples {total} is below max_samples_per_instance {per_instance} \
+                     (DDS 1.4, 2.2.3.19)"
+                ),
+                "raise max_samples or lower max_samples_per_instance",
+            );
+        }
+    }
+
+    fn check_depth(&mut self, prefix: &str, depth: u32, limits: &ResourceLimits) {
+        if depth == 0 {
+            self.report(
+                Policy::History,
+                format!("{prefix}KEEP_LAST with depth 0 keeps nothing"),
+                "give a depth of at least 1, or KEEP_ALL",
+            );
+        }
+
+        for (name, limit) in [
+            ("max_samples_per_instance", limits.max_samples_per_instance),
+            ("max_samples", limits.max_samples),
+        ] {
+            if let Some(limit) = limit
+                && depth > limit
+            {
+                self.report(
+                    Policy::History,
+                    format!("{prefix}depth {depth} exceeds {name} {limit} (DDS 1.4, 2.2.3.18)"),
+                    "lower the depth or raise the limit",
+                );
+            }
+        }
+    }
+
+    fn check_durations(&mut self, qos: &Qos) {
+        if qos.deadline < qos.time_based_filter {
+            self.report(
                 Policy::Deadline,
                 format!(
-                    "deadline {} is shorter than the time_based_filter's separation {}, so it would \
-                     be missed at every sample (DDS 1.4, 2.2.3.7)",
-                    self.deadline, self.time_based_filter
+                    "deadline {} is shorter than the time_based_filter's separation {}, so it \
+                     would be missed at every sample (DDS 1.4, 2.2.3.7)",
+                    qos.deadline, qos.time_based_filter
                 ),
                 "lengthen the deadline or shorten minimum_separation",
             );
         }
-        if self.deadline.is_zero() {
-            add(
+        if qos.deadline.is_zero() {
+            self.report(
                 Policy::Deadline,
-                "a deadline of zero is missed at once".to_owned(),
+                "a deadline of zero is missed at once",
                 "give a period above zero, or `infinite` for none",
             );
         }
-        if self.liveliness.lease.is_zero() {
-            add(
+        if qos.liveliness.lease.is_zero() {
+            self.report(
                 Policy::Liveliness,
-                "a lease of zero is lost at once".to_owned(),
+                "a lease of zero is lost at once",
                 "give a lease_duration above zero, or `infinite`",
             );
         }
-        if self.lifespan.is_zero() {
-            add(
+        if qos.lifespan.is_zero() {
+            self.report(
                 Policy::Lifespan,
-                "a lifespan of zero drops every sample before it arrives".to_owned(),
+                "a lifespan of zero drops every sample before it arrives",
                 "give a duration above zero, or `infinite`",
             );
         }
-        for (i, representation) in self.data_representation.iter().enumerate() {
-            if self.data_representation[..i].contains(representation) {
-                add(
+    }
+
+    fn check_representations(&mut self, qos: &Qos) {
+        for (index, representation) in qos.data_representation.iter().enumerate() {
+            if qos.data_representation[..index].contains(representation) {
+                self.report(
                     Policy::DataRepresentation,
                     format!("{representation} is listed twice"),
                     "list each representation once, the preferred first",
                 );
             }
-        }
-        found
-    }
-}
-
-fn check_storage(
-    history: History,
-    limits: &ResourceLimits,
-    prefix: &str,
-    add: &mut impl FnMut(Policy, String, &str),
-) {
-    for (name, limit) in [
-        ("max_samples", limits.max_samples),
-        ("max_instances", limits.max_instances),
-        ("max_samples_per_instance", limits.max_samples_per_instance),
-    ] {
-        if limit == Some(0) {
-            add(
-                Policy::ResourceLimits,
-                format!("{prefix}{name} is 0, so nothing can be stored"),
-                "give at least 1, or LENGTH_UNLIMITED",
-            );
-        }
-    }
-    if let (Some(all), Some(each)) = (limits.max_samples, limits.max_samples_per_instance)
-        && all < each
-    {
-        add(
-            Policy::ResourceLimits,
-            format!(
-                "{prefix}max_samples {all} is below max_samples_per_instance {each} (DDS 1.4, 2.2.3.19)"
-            ),
-            "raise max_samples or lower max_samples_per_instance",
-        );
-    }
-    let History::KeepLast(depth) = history else { return };
-    if depth == 0 {
-        add(
-            Policy::History,
-            format!("{prefix}KEEP_LAST with depth 0 keeps nothing"),
-            "give a depth of at least 1, or KEEP_ALL",
-        );
-    }
-    for (name, limit) in [
-        ("max_samples_per_instance", limits.max_samples_per_instance),
-        ("max_samples", limits.max_samples),
-    ] {
-        if let Some(limit) = limit
-            && depth > limit
-        {
-            add(
-                Policy::History,
-                format!("{prefix}depth {depth} exceeds {name} {limit} (DDS 1.4, 2.2.3.18)"),
-                "lower the depth or raise the limit",
-            );
         }
     }
 }

@@ -1,4 +1,7 @@
 //! Policies on what is delivered and kept: reliability, durability, history, limits.
+//!
+//! A writer *offers* a policy, and a reader *requests* it. An *instance* is the samples of a topic
+//! that share one value of its key. A *late joiner* is a reader that appears after a write.
 
 use std::fmt;
 
@@ -76,7 +79,7 @@ impl fmt::Display for Durability {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum History {
-    /// The last `depth` samples of each instance; `depth` is at least 1 (see [`crate::Qos::validate`]).
+    /// This many of the last samples of each instance. [`crate::Qos::validate`] refuses 0.
     KeepLast(u32),
     /// Everything, up to [`ResourceLimits`].
     KeepAll,
@@ -111,7 +114,7 @@ impl fmt::Display for History {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ResourceLimits {
-    /// Samples over all instances.
+    /// The limit on the samples of all instances together.
     pub max_samples: Option<u32>,
     pub max_instances: Option<u32>,
     pub max_samples_per_instance: Option<u32>,
@@ -121,11 +124,21 @@ impl ResourceLimits {
     /// No limit at all: the default.
     pub const UNLIMITED: Self =
         Self { max_samples: None, max_instances: None, max_samples_per_instance: None };
+
+    /// Each limit with its name in the standard.
+    pub(crate) fn by_name(&self) -> [(&'static str, Option<u32>); 3] {
+        [
+            ("max_samples", self.max_samples),
+            ("max_instances", self.max_instances),
+            ("max_samples_per_instance", self.max_samples_per_instance),
+        ]
+    }
 }
 
 impl fmt::Display for ResourceLimits {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let show = |limit: Option<u32>| limit.map_or("unlimited".to_owned(), |n| n.to_string());
+        let show =
+            |limit: Option<u32>| limit.map_or("unlimited".to_owned(), |count| count.to_string());
         write!(
             f,
             "max_samples {}, max_instances {}, max_samples_per_instance {}",

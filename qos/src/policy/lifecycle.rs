@@ -1,4 +1,8 @@
 //! Policies on being alive and who may write: liveliness, ownership, data lifecycles.
+//!
+//! A writer *offers* a policy, and a reader *requests* it. An *instance* is the samples of a topic
+//! that share one value of its key. A writer *unregisters* an instance that it will not write any
+//! more, and *disposes* one that has ceased to exist.
 
 use std::fmt;
 
@@ -31,8 +35,8 @@ impl fmt::Display for LivelinessKind {
     }
 }
 
-/// LIVELINESS (DDS 1.4, 2.2.3.11). Offered kind must be at least, and offered lease at most, what is
-/// requested.
+/// LIVELINESS (DDS 1.4, 2.2.3.11). The offered kind must be at least, and the offered lease at
+/// most, what is requested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Liveliness {
@@ -60,7 +64,7 @@ pub enum Ownership {
     /// Every writer's samples are delivered.
     #[default]
     Shared,
-    /// Per instance, only the strongest live writer's.
+    /// For each instance, only the samples of the strongest live writer are delivered.
     Exclusive,
 }
 
@@ -91,7 +95,9 @@ impl Default for WriterDataLifecycle {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ReaderDataLifecycle {
+    /// How long a reader keeps the samples of an instance that has no live writer.
     pub autopurge_nowriter_samples_delay: Duration,
+    /// How long a reader keeps the samples of an instance that is disposed.
     pub autopurge_disposed_samples_delay: Duration,
 }
 
@@ -108,6 +114,7 @@ impl Default for ReaderDataLifecycle {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub struct EntityFactory {
+    /// Entities are enabled as they are created, rather than by a later call.
     pub autoenable_created_entities: bool,
 }
 

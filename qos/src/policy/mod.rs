@@ -1,4 +1,5 @@
-//! One type per policy, with the standard's defaults.
+//! The values of the policies as types, with the standard's defaults, and [`Policy`], which names
+//! them. A policy that is just a duration, a number or a list is only a field of [`crate::Qos`].
 //!
 //! ```
 //! use tidewire_qos::policy::{Durability, History, Policy};
@@ -21,6 +22,7 @@ pub use lifecycle::*;
 pub use order::*;
 pub use xtypes::*;
 
+/// Defines [`Policy`], the list of all and their names from one table, so that they cannot differ.
 macro_rules! policies {
     ($($(#[$doc:meta])* $variant:ident = $id:literal, $name:literal;)*) => {
         /// The policies by name, with `QosPolicyId_t` (DDS 1.4, 2.3.3; DDS-XTypes 1.3, 7.6.3).

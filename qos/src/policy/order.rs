@@ -4,15 +4,17 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// DESTINATION_ORDER (DDS 1.4, 2.2.3.17). Offered must be at least what is requested, in the order of
-/// the variants.
+/// DESTINATION_ORDER (DDS 1.4, 2.2.3.17): which of the samples with one key counts as the latest.
+/// A writer must offer at least what a reader requests, in the order of the variants.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 #[serde(rename_all = "snake_case")]
 pub enum DestinationOrder {
+    /// The last to arrive counts, which may differ between readers.
     #[default]
     ByReceptionTimestamp,
+    /// The writers' timestamps decide, so all readers agree.
     BySourceTimestamp,
 }
 
@@ -31,9 +33,12 @@ impl fmt::Display for DestinationOrder {
 )]
 #[serde(rename_all = "snake_case")]
 pub enum AccessScope {
+    /// The samples of a topic that have the same key.
     #[default]
     Instance,
+    /// All samples of one writer or reader.
     Topic,
+    /// The samples of all writers of a publisher, or of all readers of a subscriber.
     Group,
 }
 
@@ -47,13 +52,15 @@ impl fmt::Display for AccessScope {
     }
 }
 
-/// PRESENTATION (DDS 1.4, 2.2.3.6), of publisher and subscriber. Offered scope must be at least the
-/// requested one, and what is requested coherent or ordered must be offered so.
+/// PRESENTATION (DDS 1.4, 2.2.3.6). A publisher must offer at least the scope that a subscriber
+/// requests, and each of the two flags that it requests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Presentation {
     pub access_scope: AccessScope,
+    /// Changes that are written as a set become visible together.
     pub coherent_access: bool,
+    /// Changes are read in the order in which they were written.
     pub ordered_access: bool,
 }
 

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// One entry of DATA_REPRESENTATION (DDS-XTypes 1.3, 7.6.3.1).
+/// An encoding of samples, as DATA_REPRESENTATION lists them (DDS-XTypes 1.3, 7.6.3.1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[repr(i16)]
@@ -44,7 +44,8 @@ impl fmt::Display for DataRepresentation {
     }
 }
 
-/// Whether a reader accepts writers of an assignable type or only of its own (DDS-XTypes 1.3, 7.6.3.4).
+/// Whether a reader accepts writers of an assignable type, or only of its own (DDS-XTypes 1.3,
+/// 7.6.3.4).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TypeConsistencyKind {
@@ -62,15 +63,21 @@ impl fmt::Display for TypeConsistencyKind {
     }
 }
 
-/// TYPE_CONSISTENCY_ENFORCEMENT (DDS-XTypes 1.3, 7.6.3.4), of readers.
+/// TYPE_CONSISTENCY_ENFORCEMENT (DDS-XTypes 1.3, 7.6.3.4): how far a writer's type may differ from
+/// that of a reader. Only readers have this policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub struct TypeConsistency {
     pub kind: TypeConsistencyKind,
+    /// The writer's sequences may have a larger bound.
     pub ignore_sequence_bounds: bool,
+    /// The writer's strings may have a larger bound.
     pub ignore_string_bounds: bool,
+    /// Members are matched by their ids alone.
     pub ignore_member_names: bool,
+    /// The writer's type must have every member of the reader's.
     pub prevent_type_widening: bool,
+    /// A writer that sends no type information is refused.
     pub force_type_validation: bool,
 }
 

@@ -1,170 +1,211 @@
 //! Fast DDS's own format: `<profiles>` with one element for each endpoint, participant and topic.
 //!
+//! ```text
+//! <data_writer profile_name="…" is_default_profile="true">
+//!   <qos><latencyBudget>…</latencyBudget></qos>
+//!   <topic><historyQos>…</historyQos></topic>
+//! </data_writer>
+//! ```
+//!
 //! Its policy names are ours in camel case (`latencyBudget`), and its enumerators lack the suffix.
 //! Elements with the same `profile_name` form one profile. Those marked `is_default_profile` form
 //! one together, since Fast DDS gives each endpoint the default of its kind.
 
 use roxmltree::Node;
 
-use super::element::Reader;
-use super::foreign::Foreign;
-use super::policy::{self, allowed};
-use super::{EntityDef, EntityKind, ProfileDef};
+use super::policy::{self, allowed_policies, first_owner};
+use super::reader::{XmlReader, child_elements};
+use super::{EntityDef, EntityKind, IgnoredSetting, PolicySetting, ProfileDef};
 
-/// Group and topic policies, which this format lists with those of an endpoint.
-const SHARED: [&str; 4] = ["presentation", "partition", "group_data", "topic_data"];
+/// These are policies of a group or a topic, which this format lists with those of an endpoint.
+const EXTRA_ENDPOINT_POLICIES: [&str; 4] =
+    ["presentation", "partition", "group_data", "topic_data"];
 
-impl Reader<'_> {
-    pub(super) fn fast_profiles(&mut self, node: Node, profiles: &mut Vec<ProfileDef>) {
-        self.fast = true;
-        self.no_text(node);
-        let mut defaults: Vec<(String, EntityDef)> = Vec::new();
-        for child in node.children().filter(Node::is_element) {
-            let kind = match child.tag_name().name() {
-                "data_writer" | "publisher" => EntityKind::Writer,
-                "data_reader" | "subscriber" => EntityKind::Reader,
-                "topic" => EntityKind::Topic,
-                "participant" => EntityKind::Participant,
-                _ => {
-                    self.unknown(child, &["data_writer", "data_reader", "topic", "participant"]);
-                    continue;
-                }
+/// One element in `<profiles>`.
+#[derive(Clone)]
+struct FastDdsEntry {
+    profile_name: String,
+    is_default: bool,
+    entity: EntityDef,
+}
+
+impl XmlReader<'_> {
+    /// Reads `<profiles>`, which is the root or stands in `<dds>` beside elements of the standard.
+    pub(super) fn fast_dds_profiles(&mut self, node: Node, profiles: &mut Vec<ProfileDef>) {
+        self.is_fast_dds = true;
+        self.refuse_text(node);
+
+        let mut defaults = Vec::new();
+        for child in child_elements(node) {
+            let Some(kind) = entity_kind(child.tag_name().name()) else {
+                self.report_or_ignore(
+                    child,
+                    &["data_writer", "data_reader", "topic", "participant"],
+                );
+                continue;
             };
-            let outside = std::mem::take(&mut self.foreign);
-            self.attributes(child, &["profile_name", "is_default_profile"]);
-            let Some(name) = self.required(child, "profile_name") else { continue };
-            let is_default = self.marked(child, "is_default_profile");
-            let entity = self.fast_entity(child, kind);
-            let foreign = std::mem::replace(&mut self.foreign, outside);
-            if is_default {
-                defaults.push((name.clone(), entity.clone()));
+            let (entry, ignored) =
+                self.collect_ignored(|reader| reader.fast_dds_entry(child, kind));
+            let Some(entry) = entry else { continue };
+
+            if entry.is_default {
+                defaults.push(entry.clone());
             }
-            self.fast_add(profiles, name, entity, foreign);
+            self.add_to_profile(profiles, entry, ignored);
         }
-        add_default(profiles, &defaults);
-        self.fast = false;
+
+        set_default_profile(profiles, &defaults);
+        self.is_fast_dds = false;
     }
 
-    /// Puts an entity to the profile of its name.
-    fn fast_add(
+    fn fast_dds_entry(&mut self, node: Node, kind: EntityKind) -> Option<FastDdsEntry> {
+        self.check_attributes(node, &["profile_name", "is_default_profile"]);
+        let profile_name = self.required_attribute(node, "profile_name")?;
+        let is_default = self.boolean_attribute(node, "is_default_profile");
+        let entity = EntityDef {
+            kind,
+            name: None,
+            bases: Vec::new(),
+            topic_filter: None,
+            settings: self.fast_dds_settings(node, kind),
+            place: self.at_element(node),
+        };
+        Some(FastDdsEntry { profile_name, is_default, entity })
+    }
+
+    /// Adds an entry to the profile of its name, which the first such entry creates.
+    fn add_to_profile(
         &mut self,
         profiles: &mut Vec<ProfileDef>,
-        name: String,
-        entity: EntityDef,
-        foreign: Vec<Foreign>,
+        entry: FastDdsEntry,
+        ignored: Vec<IgnoredSetting>,
     ) {
-        match find(profiles, &name) {
-            Some(profile) if profile.entities.iter().any(|e| e.kind == entity.kind) => {
+        let FastDdsEntry { profile_name: name, entity, .. } = entry;
+        match find_profile(profiles, &name) {
+            Some(profile) if profile.entities.iter().any(|other| other.kind == entity.kind) => {
                 let what = format!("a second profile `{name}` of this kind");
-                self.problem(entity.place, what, "rename one of them".to_owned());
+                self.report(entity.place, what, "rename one of them");
             }
             Some(profile) => {
                 profile.entities.push(entity);
-                profile.foreign.extend(foreign);
+                profile.ignored.extend(ignored);
             }
             None => profiles.push(ProfileDef {
                 name,
                 place: entity.place.clone(),
                 entities: vec![entity],
-                foreign,
+                ignored,
                 ..ProfileDef::default()
             }),
         }
     }
 
-    fn fast_entity(&mut self, node: Node, kind: EntityKind) -> EntityDef {
+    fn fast_dds_settings(&mut self, node: Node, kind: EntityKind) -> Vec<PolicySetting> {
+        // Only a topic has its policies as direct children. The others have them in sections.
+        let sections: &[&str] = match kind {
+            EntityKind::Topic => return self.fast_dds_policies(node, kind),
+            EntityKind::Participant => &["rtps"],
+            _ => &["qos", "topic"],
+        };
+
         let mut settings = Vec::new();
         if kind == EntityKind::Writer {
             // By default, Fast DDS's writers keep samples for late joiners.
             settings.push(policy::transient_local());
         }
-        let groups: &[&str] = match kind {
-            EntityKind::Topic => &[],
-            EntityKind::Participant => &["rtps"],
-            _ => &["qos", "topic"],
-        };
-        if groups.is_empty() {
-            self.fast_policies(node, kind, &mut settings);
-        } else {
-            for child in node.children().filter(Node::is_element) {
-                if groups.contains(&child.tag_name().name()) {
-                    self.fast_policies(child, kind, &mut settings);
-                } else {
-                    self.unknown(child, groups);
-                }
+        for child in child_elements(node) {
+            if sections.contains(&child.tag_name().name()) {
+                settings.extend(self.fast_dds_policies(child, kind));
+            } else {
+                self.report_or_ignore(child, sections);
             }
         }
-        EntityDef {
-            kind,
-            name: None,
-            bases: Vec::new(),
-            topic_filter: None,
-            settings,
-            place: self.at(node),
-        }
+        settings
     }
 
-    fn fast_policies(&mut self, node: Node, kind: EntityKind, settings: &mut Vec<super::Setting>) {
-        let is_endpoint = matches!(kind, EntityKind::Writer | EntityKind::Reader);
-        for child in node.children().filter(Node::is_element) {
-            let name = snake(child.tag_name().name());
-            if allowed(kind).contains(&&*name) || (is_endpoint && SHARED.contains(&&*name)) {
+    fn fast_dds_policies(&mut self, node: Node, kind: EntityKind) -> Vec<PolicySetting> {
+        let mut settings = Vec::new();
+        for child in child_elements(node) {
+            let name = standard_name(child.tag_name().name());
+            if is_policy_of(kind, &name) {
                 settings.push(self.policy(child, &name));
-            } else if EntityKind::ALL.into_iter().any(|kind| allowed(kind).contains(&&*name)) {
+            } else if first_owner(&name).is_some() {
+                // A policy of another kind of entity is no error in this format.
                 self.ignore(child);
             } else {
-                self.unknown(child, allowed(kind));
+                self.report_or_ignore(child, allowed_policies(kind));
             }
         }
+        settings
     }
 }
 
-/// The default of the file: the profile that is marked so, or `A+B` of what is marked in the profiles `A` and `B`.
-fn add_default(profiles: &mut Vec<ProfileDef>, defaults: &[(String, EntityDef)]) {
+/// In this format, `<publisher>` and `<subscriber>` mean the endpoints, not their groups.
+fn entity_kind(element: &str) -> Option<EntityKind> {
+    Some(match element {
+        "data_writer" | "publisher" => EntityKind::Writer,
+        "data_reader" | "subscriber" => EntityKind::Reader,
+        "topic" => EntityKind::Topic,
+        "participant" => EntityKind::Participant,
+        _ => return None,
+    })
+}
+
+fn is_policy_of(kind: EntityKind, name: &str) -> bool {
+    let is_endpoint = matches!(kind, EntityKind::Writer | EntityKind::Reader);
+    allowed_policies(kind).contains(&name)
+        || (is_endpoint && EXTRA_ENDPOINT_POLICIES.contains(&name))
+}
+
+/// Marks the profile of the `defaults` as the file's default. If they belong to several profiles,
+/// `A` and `B`, a new profile `A+B` is made of them.
+fn set_default_profile(profiles: &mut Vec<ProfileDef>, defaults: &[FastDdsEntry]) {
+    let Some(first) = defaults.first() else { return };
     let mut names: Vec<&str> = Vec::new();
-    for (name, _) in defaults {
-        if !names.contains(&name.as_str()) {
-            names.push(name);
+    for entry in defaults {
+        if !names.contains(&entry.profile_name.as_str()) {
+            names.push(&entry.profile_name);
         }
     }
     if let [only] = names[..]
-        && let Some(profile) = find(profiles, only)
+        && let Some(profile) = find_profile(profiles, only)
     {
         profile.is_default = true;
         return;
     }
-    let Some((_, first)) = defaults.first() else { return };
-    let of_them = |profile: &&ProfileDef| names.contains(&profile.name.as_str());
-    let foreign = profiles.iter().filter(of_them).flat_map(|p| p.foreign.clone()).collect();
+
     let mut name = names.join("+");
-    while find(profiles, &name).is_some() {
+    // The file may use that name itself.
+    while find_profile(profiles, &name).is_some() {
         name.push('+');
     }
+    let sources = profiles.iter().filter(|profile| names.contains(&profile.name.as_str()));
+    let ignored = sources.flat_map(|profile| profile.ignored.clone()).collect();
     profiles.push(ProfileDef {
         name,
-        place: first.place.clone(),
-        entities: defaults.iter().map(|(_, entity)| entity.clone()).collect(),
-        foreign,
+        place: first.entity.place.clone(),
+        entities: defaults.iter().map(|entry| entry.entity.clone()).collect(),
+        ignored,
         is_default: true,
         ..ProfileDef::default()
     });
 }
 
 /// Finds a profile outside any library.
-fn find<'p>(profiles: &'p mut [ProfileDef], name: &str) -> Option<&'p mut ProfileDef> {
+fn find_profile<'p>(profiles: &'p mut [ProfileDef], name: &str) -> Option<&'p mut ProfileDef> {
     profiles.iter_mut().find(|profile| profile.library.is_empty() && profile.name == name)
 }
 
-/// `latencyBudget`, `historyQos` and `propertiesPolicy` as DDS-XML has them.
-fn snake(name: &str) -> String {
-    let mut snake = String::new();
+/// Converts names such as `latencyBudget`, `historyQos` and `propertiesPolicy` to those of DDS-XML.
+fn standard_name(name: &str) -> String {
+    let mut snake_case = String::new();
     for c in name.chars() {
         if c.is_ascii_uppercase() {
-            snake.push('_');
+            snake_case.push('_');
         }
-        snake.push(c.to_ascii_lowercase());
+        snake_case.push(c.to_ascii_lowercase());
     }
-    match snake.as_str() {
+    match snake_case.as_str() {
         "properties_policy" => "property".to_owned(),
         other => other.strip_suffix("_qos").unwrap_or(other).to_owned(),
     }

@@ -1,26 +1,35 @@
-//! Parses OMG DDS-XML 1.0, "Building Block QoS" (7.3.2), into profiles. Each error has its place.
+//! Parses OMG DDS-XML 1.0, "Building Block QoS" (7.3.2), and the vendors' dialects of it.
+//!
+//! The result is *definitions*: what the file says, before any inheritance. A [`ProfileDef`] has an
+//! [`EntityDef`] for each element such as `<datawriter_qos>`, and that has a [`PolicySetting`] for
+//! each policy in it. A QoS is built later, by applying the settings of an entity's bases and then
+//! its own to a [`QosDraft`].
 
 mod document;
-mod element;
+mod duration;
+mod encoding;
 mod fastdds;
-mod foreign;
+mod ignored;
+mod place;
 mod policy;
 mod property;
-mod text;
+mod reader;
 mod value;
+mod variables;
 
-pub(crate) use document::{Document, parse};
-pub(crate) use foreign::{Foreign, list};
-pub(crate) use policy::Draft;
-pub(crate) use text::decode;
+pub(crate) use document::{ParsedFile, parse};
+pub(crate) use encoding::decode;
+pub(crate) use ignored::{IgnoredSetting, list_ignored};
+pub(crate) use policy::QosDraft;
 
 use std::sync::Arc;
 
-use crate::error::Problem;
+use crate::error::FilePlace;
 
 /// What one policy element does to the QoS under construction.
-pub(crate) type Setting = Arc<dyn Fn(&mut Draft) + Send + Sync>;
+pub(crate) type PolicySetting = Arc<dyn Fn(&mut QosDraft) + Send + Sync>;
 
+/// The things in DDS that have a QoS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum EntityKind {
     Writer,
@@ -54,7 +63,7 @@ impl EntityKind {
     }
 
     pub(crate) fn from_element(name: &str) -> Option<Self> {
-        // What several vendors write.
+        // Several vendors use these spellings.
         if matches!(name, "participant_qos" | "domainparticipant_qos") {
             return Some(Self::Participant);
         }
@@ -66,32 +75,51 @@ impl EntityKind {
 #[derive(Clone, Debug)]
 pub(crate) struct BaseName {
     pub name: String,
-    /// Ready but for `what` and `remedy`.
-    pub place: Problem,
+    pub place: FilePlace,
 }
 
 /// A `<qos_profile>`, or what another format has for one.
 #[derive(Clone, Default)]
 pub(crate) struct ProfileDef {
-    /// Empty for a profile outside a library.
+    /// This is empty for a profile outside a library.
     pub library: String,
     pub name: String,
     pub bases: Vec<BaseName>,
+    /// The file marks this profile as the one to use if none is named.
     pub is_default: bool,
     pub entities: Vec<EntityDef>,
-    pub place: Problem,
-    pub foreign: Vec<Foreign>,
-    /// One of ours, compiled in.
-    pub shipped: bool,
+    pub place: FilePlace,
+    pub ignored: Vec<IgnoredSetting>,
+    /// The profile is compiled in, and not from the user's file.
+    pub is_shipped: bool,
+}
+
+impl ProfileDef {
+    /// `Library::Profile`, or `Profile` outside a library.
+    pub(crate) fn full_name(&self) -> String {
+        match self.library.as_str() {
+            "" => self.name.clone(),
+            library => format!("{library}::{}", self.name),
+        }
+    }
 }
 
 /// A `<datawriter_qos>`, `<topic_qos>` and so on inside a profile.
 #[derive(Clone)]
 pub(crate) struct EntityDef {
     pub kind: EntityKind,
+    /// Other entities can inherit from this one by its name.
     pub name: Option<String>,
     pub bases: Vec<BaseName>,
+    /// Patterns of the topics that it applies to, separated by commas.
     pub topic_filter: Option<String>,
-    pub settings: Vec<Setting>,
-    pub place: Problem,
+    pub settings: Vec<PolicySetting>,
+    pub place: FilePlace,
+}
+
+impl EntityDef {
+    /// Whether this is the entity for all topics that no filter matches.
+    pub(crate) fn is_catch_all(&self) -> bool {
+        self.topic_filter.is_none() && self.name.is_none()
+    }
 }

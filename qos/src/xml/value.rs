@@ -1,37 +1,49 @@
-//! Values of policy fields: durations, enumerators, counts, booleans, octets and lists of names.
+//! Reads the simple values of policy fields: texts, enumerators, booleans, counts and octets.
+//!
+//! Every field of a policy is optional, so most methods take an `Option<Node>`. They return `None`
+//! both if the field is absent and if it is invalid, which they report.
 
 use roxmltree::Node;
 
-use super::element::Reader;
+use super::reader::{XmlReader, has_child_elements, literal_text};
 use crate::octets::{from_base64, from_hex, from_list};
-use crate::{Duration, suggest};
+use crate::suggest;
 
 /// The enumerators of a policy. DDS-XML writes each with `suffix`, Fast DDS without it, and RTI
 /// also with the prefix `DDS_`.
 pub(super) struct Enumerators<T: 'static> {
     pub suffix: &'static str,
+    /// Each name, without prefix and suffix, and what it stands for.
     pub values: &'static [(&'static str, T)],
 }
 
 impl<T: Copy> Enumerators<T> {
     fn find(&self, text: &str) -> Option<T> {
-        let word = self.bare(text);
+        let word = self.without_affixes(text);
         self.values.iter().find(|(name, _)| *name == word).map(|(_, value)| *value)
     }
 
-    fn bare<'t>(&self, text: &'t str) -> &'t str {
-        let word = text.strip_prefix("DDS_").unwrap_or(text);
+    fn without_affixes<'t>(&self, text: &'t str) -> &'t str {
+        let word = without_dds_prefix(text);
         word.strip_suffix(self.suffix).unwrap_or(word)
     }
 
     /// What would have been right, as the document's format writes it.
-    fn remedy(&self, wrong: &str, fast: bool) -> String {
-        let suffix = if fast { "" } else { self.suffix };
-        let near = suggest::nearest(self.bare(wrong), self.values.iter().map(|(name, _)| *name));
+    fn remedy(&self, wrong: &str, is_fast_dds: bool) -> String {
+        let suffix = if is_fast_dds { "" } else { self.suffix };
+        let near = suggest::nearest(
+            self.without_affixes(wrong),
+            self.values.iter().map(|(name, _)| *name),
+        );
         let names: Vec<_> = self.values.iter().map(|(name, _)| format!("{name}{suffix}")).collect();
         let names: Vec<_> = names.iter().map(String::as_str).collect();
         suggest::format_remedy(near.map(|near| format!("{near}{suffix}")).as_deref(), &names)
     }
+}
+
+/// RTI may write any constant with this prefix.
+pub(super) fn without_dds_prefix(text: &str) -> &str {
+    text.strip_prefix("DDS_").unwrap_or(text)
 }
 
 const BOOLEAN: Enumerators<bool> = Enumerators {
@@ -39,84 +51,62 @@ const BOOLEAN: Enumerators<bool> = Enumerators {
     values: &[("true", true), ("false", false), ("1", true), ("0", false)],
 };
 
-impl Reader<'_> {
-    /// The element's text, trimmed; a problem if it is empty or holds elements.
+impl XmlReader<'_> {
+    /// The element's text, trimmed and with its variables expanded. It is a problem if the element
+    /// is empty or holds elements.
     pub(super) fn text(&mut self, node: Node) -> Option<String> {
-        self.attributes(node, &[]);
+        self.check_attributes(node, &[]);
         let element = node.tag_name().name();
-        if let Some(child) = node.children().find(Node::is_element) {
+        if let Some(child) = node.first_element_child() {
             let what = format!("<{element}> takes a value, not elements");
-            self.problem(self.at(child), what, format!("write <{element}>VALUE</{element}>"));
-            return None;
-        }
-        let text = plain(node);
-        if text.is_empty() {
-            let what = format!("<{element}> is empty");
-            self.problem(
-                self.at(node),
+            self.report(
+                self.at_element(child),
                 what,
-                "give it a value, or leave the element out".to_owned(),
+                format!("write <{element}>VALUE</{element}>"),
             );
             return None;
         }
-        self.expanded(node, text)
-    }
 
-    /// Takes RTI's `<configuration_variables>`.
-    pub(super) fn variables(&mut self, root: Node) {
-        let is = |name: &'static str| move |node: &Node| node.has_tag_name(name);
-        let lists = root.children().filter(is("configuration_variables"));
-        for element in lists.flat_map(|list| list.descendants()).filter(is("element")) {
-            let part = |name| element.children().find(is(name)).map(plain);
-            if let (Some(name), Some(value)) = (part("name"), part("value")) {
-                self.variables.insert(name, value);
-            }
+        let text = literal_text(node);
+        if text.is_empty() {
+            let what = format!("<{element}> is empty");
+            self.report(self.at_element(node), what, "give it a value, or leave the element out");
+            return None;
         }
+        self.expand_variables(node, &text)
     }
 
-    /// With the values of `$(NAME)`, as RTI writes it, and `${NAME}`, as Fast DDS does.
-    fn expanded(&mut self, node: Node, text: String) -> Option<String> {
-        let (mut out, mut rest) = (String::new(), text.as_str());
-        while let Some(at) = [rest.find("$("), rest.find("${")].into_iter().flatten().min() {
-            let close = if rest[at..].starts_with("$(") { ')' } else { '}' };
-            let Some(end) = rest[at..].find(close) else { break };
-            let name = &rest[at + 2..at + end];
-            let Some(value) =
-                std::env::var(name).ok().or_else(|| self.variables.get(name).cloned())
-            else {
-                let what = format!("the variable `{name}` has no value");
-                let remedy = format!("set it in the environment: `export {name}=…`");
-                self.problem(self.at_text(node), what, remedy);
-                return None;
-            };
-            out.push_str(&rest[..at]);
-            out.push_str(&value);
-            rest = &rest[at + end + 1..];
+    /// The name of a partition. It may be empty, and is taken literally.
+    pub(super) fn partition_name(&mut self, node: Node) -> Option<String> {
+        if has_child_elements(node) {
+            // This reports the children.
+            return self.text(node);
         }
-        Some(out + rest)
+        Some(literal_text(node))
     }
 
-    pub(super) fn choice<T: Copy>(
+    pub(super) fn enumerator<T: Copy>(
         &mut self,
         node: Option<Node>,
-        words: &Enumerators<T>,
+        enumerators: &Enumerators<T>,
     ) -> Option<T> {
         let node = node?;
         let text = self.text(node)?;
-        if let Some(value) = words.find(&text) {
+        if let Some(value) = enumerators.find(&text) {
             return Some(value);
         }
         let what = format!("`{text}` is not a value of <{}>", node.tag_name().name());
-        self.problem(self.at_text(node), what, words.remedy(&text, self.fast));
+        self.report(self.at_text(node), what, enumerators.remedy(&text, self.is_fast_dds));
         None
     }
 
-    /// `xs:boolean`, in capitals too.
+    /// Reads `xs:boolean`, and accepts capitals too.
     pub(super) fn boolean(&mut self, node: Option<Node>) -> Option<bool> {
-        if let Some(value) = node.and_then(|node| BOOLEAN.find(&plain(node).to_ascii_lowercase())) {
+        if let Some(value) = BOOLEAN.find(&literal_text(node?).to_ascii_lowercase()) {
             return Some(value);
         }
-        self.choice(node, &BOOLEAN)
+        // What is left is a variable or a mistake.
+        self.enumerator(node, &BOOLEAN)
     }
 
     pub(super) fn integer(&mut self, node: Option<Node>) -> Option<i32> {
@@ -124,8 +114,7 @@ impl Reader<'_> {
         let text = self.text(node)?;
         let value = text.parse().ok();
         if value.is_none() {
-            let what = format!("`{text}` in <{}> is not a 32-bit integer", node.tag_name().name());
-            self.problem(self.at_text(node), what, "write an integer".to_owned());
+            self.report_value(node, &text, "a 32-bit integer", "write an integer");
         }
         value
     }
@@ -134,175 +123,65 @@ impl Reader<'_> {
     pub(super) fn depth(&mut self, node: Option<Node>) -> Option<u32> {
         let node = node?;
         let text = self.text(node)?;
-        match text.parse::<u32>() {
-            Ok(depth) if depth >= 1 && depth <= i32::MAX as u32 => Some(depth),
-            _ => {
-                let what = format!("`{text}` in <{}> is not a depth", node.tag_name().name());
-                let remedy = "write an integer of at least 1; for everything use \
-                              KEEP_ALL_HISTORY_QOS";
-                self.problem(self.at_text(node), what, remedy.to_owned());
-                None
-            }
+        let depth = parse_positive(&text);
+        if depth.is_none() {
+            let remedy = "write an integer of at least 1; for everything use KEEP_ALL_HISTORY_QOS";
+            self.report_value(node, &text, "a depth", remedy);
         }
+        depth
     }
 
     /// A resource limit: `Some(None)` is LENGTH_UNLIMITED.
     pub(super) fn limit(&mut self, node: Option<Node>) -> Option<Option<u32>> {
         let node = node?;
         let text = self.text(node)?;
-        let unlimited = matches!(text.as_str(), "LENGTH_UNLIMITED" | "DDS_LENGTH_UNLIMITED" | "-1");
-        if unlimited || (self.fast && text == "0") {
+        let is_unlimited =
+            matches!(text.as_str(), "LENGTH_UNLIMITED" | "DDS_LENGTH_UNLIMITED" | "-1");
+        if is_unlimited || (self.is_fast_dds && text == "0") {
             return Some(None);
         }
-        match text.parse::<u32>() {
-            Ok(limit) if limit >= 1 && limit <= i32::MAX as u32 => Some(Some(limit)),
-            _ => {
-                let what = format!("`{text}` in <{}> is not a limit", node.tag_name().name());
-                let remedy = "write an integer of at least 1, or LENGTH_UNLIMITED".to_owned();
-                self.problem(self.at_text(node), what, remedy);
-                None
-            }
-        }
-    }
 
-    /// `<sec>` and `<nanosec>`; either may be absent and is zero then. An infinite second makes the
-    /// whole infinite.
-    pub(super) fn duration(&mut self, node: Option<Node>) -> Option<Duration> {
-        let node = node?;
-        if !node.children().any(|child| child.is_element()) {
-            let text = plain(node);
-            let element = node.tag_name().name();
-            let remedy = match text.parse::<Duration>() {
-                Ok(Duration::INFINITE) => format!(
-                    "write <{element}><sec>DURATION_INFINITE_SEC</sec>\
-                     <nanosec>DURATION_INFINITE_NSEC</nanosec></{element}>"
-                ),
-                Ok(duration) => {
-                    let (sec, nanosec) = duration.to_parts();
-                    format!(
-                        "write <{element}><sec>{sec}</sec><nanosec>{nanosec}</nanosec></{element}>"
-                    )
-                }
-                Err(_) => format!("write <{element}><sec>S</sec><nanosec>N</nanosec></{element}>"),
-            };
-            if is_infinite(&text, "") {
-                return Some(Duration::INFINITE);
-            }
-            let what = format!("<{element}> takes <sec> and <nanosec>");
-            self.problem(self.at_text(node), what, remedy);
+        let Some(limit) = parse_positive(&text) else {
+            let remedy = "write an integer of at least 1, or LENGTH_UNLIMITED";
+            self.report_value(node, &text, "a limit", remedy);
             return None;
-        }
-        let fields = self.parts(node, &["sec", "nanosec"]);
-        let sec = self.duration_part(fields.get("sec").copied(), "SEC", i32::MAX as u32);
-        let nanosec = self.duration_part(fields.get("nanosec").copied(), "NSEC", 999_999_999);
-        match (sec, nanosec) {
-            (Part::Wrong, _) | (_, Part::Wrong) => None,
-            (Part::Infinite, _) => Some(Duration::INFINITE),
-            (Part::Value(0), Part::Infinite) if !fields.contains_key("sec") => {
-                Some(Duration::INFINITE)
-            }
-            (Part::Value(_), Part::Infinite) => {
-                let place =
-                    fields.get("nanosec").map_or_else(|| self.at(node), |n| self.at_text(*n));
-                self.problem(
-                    place,
-                    "infinite nanoseconds beside finite seconds".to_owned(),
-                    "write DURATION_INFINITE_SEC too, or a number of nanoseconds".to_owned(),
-                );
-                None
-            }
-            (Part::Value(sec), Part::Value(nanosec)) => {
-                Some(Duration::from_nanos(u64::from(sec) * 1_000_000_000 + u64::from(nanosec)))
-            }
-        }
+        };
+        Some(Some(limit))
     }
 
-    fn duration_part(&mut self, node: Option<Node>, unit: &str, max: u32) -> Part {
-        let Some(node) = node else { return Part::Value(0) };
-        let Some(text) = self.text(node) else { return Part::Wrong };
-        if is_infinite(&text, unit) || (unit == "SEC" && text == "2147483647") {
-            return Part::Infinite;
-        }
-        if unit == "NSEC" && matches!(text.as_str(), "4294967295" | "2147483647") {
-            return Part::Infinite;
-        }
-        if text.strip_prefix("DDS_").unwrap_or(&text) == format!("DURATION_ZERO_{unit}") {
-            return Part::Value(0);
-        }
-        match text.parse::<u32>() {
-            Ok(value) if value <= max => Part::Value(value),
-            _ => {
-                let what = format!("`{text}` in <{}> is not 0 to {max}", node.tag_name().name());
-                let remedy =
-                    format!("write an integer, DURATION_INFINITE_{unit} or DURATION_ZERO_{unit}");
-                self.problem(self.at_text(node), what, remedy);
-                Part::Wrong
-            }
-        }
-    }
-
-    /// `<value>` of user, topic and group data: `xs:base64Binary` as the standard says, a list of octets where `0x`
-    /// or separators mark one, hexadecimal digits where it cannot be base64.
+    /// The `<value>` of user, topic and group data, which may be empty.
     pub(super) fn octets(&mut self, node: Option<Node>) -> Option<Vec<u8>> {
         let node = node?;
-        if !node.children().any(|child| child.is_element()) && plain(node).is_empty() {
+        if !has_child_elements(node) && literal_text(node).is_empty() {
             return Some(Vec::new());
         }
+
         let text = self.text(node)?;
-        // Base64 may have `0x` too, but hardly at the start of a word.
-        let mut words = text.split_whitespace();
-        let list = text.contains([',', '.']) || words.any(|word| word.starts_with("0x"));
-        let octets =
-            if list { from_list(&text) } else { from_base64(&text).or_else(|| from_hex(&text)) };
+        let octets = parse_octets(&text);
         if octets.is_none() {
             let what = format!("`{text}` is neither base64 nor hexadecimal octets");
-            let remedy = "write base64 (`cHVtcA==`) or hexadecimal (`0x70, 0x75`)".to_owned();
-            self.problem(self.at_text(node), what, remedy);
+            let remedy = "write base64 (`cHVtcA==`) or hexadecimal (`0x70, 0x75`)";
+            self.report(self.at_text(node), what, remedy);
         }
         octets
     }
 
-    /// A list of elements called `item`, as partitions and data representations have; none is an empty list.
-    pub(super) fn elements<'a, 'i>(&mut self, node: Node<'a, 'i>, item: &str) -> Vec<Node<'a, 'i>> {
-        self.attributes(node, &[]);
-        self.no_text(node);
-        let mut elements = Vec::new();
-        for child in node.children().filter(Node::is_element) {
-            if child.tag_name().name() == item {
-                elements.push(child);
-            } else {
-                self.wrong(child, &[item]);
-            }
-        }
-        elements
-    }
-
-    /// The text of one `<element>` that may be empty.
-    pub(super) fn name(&mut self, node: Node) -> Option<String> {
-        if node.children().any(|child| child.is_element()) {
-            self.text(node)
-        } else {
-            Some(plain(node))
-        }
+    fn report_value(&mut self, node: Node, text: &str, expected: &str, remedy: &str) {
+        let what = format!("`{text}` in <{}> is not {expected}", node.tag_name().name());
+        self.report(self.at_text(node), what, remedy);
     }
 }
 
-/// The spellings of an infinite duration, or of its part `unit`.
-fn is_infinite(text: &str, unit: &str) -> bool {
-    let word = text.strip_prefix("DDS_").unwrap_or(text);
-    matches!(word, "DURATION_INFINITY" | "DURATION_INFINITE")
-        || word.strip_prefix("DURATION_INFINITE_").is_some_and(|part| part == unit)
+/// DDS carries depths and limits as signed integers of 32 bits.
+fn parse_positive(text: &str) -> Option<u32> {
+    text.parse().ok().filter(|count| (1..=i32::MAX as u32).contains(count))
 }
 
-enum Part {
-    Value(u32),
-    Infinite,
-    Wrong,
-}
-
-/// All text directly in an element, comments and entities resolved, trimmed.
-fn plain(node: Node) -> String {
-    let text: String =
-        node.children().filter(|child| child.is_text()).filter_map(|child| child.text()).collect();
-    text.trim().to_owned()
+/// Octets are `xs:base64Binary` as the standard says, or a list where `0x` or separators mark one,
+/// or hexadecimal digits where they cannot be base64.
+fn parse_octets(text: &str) -> Option<Vec<u8>> {
+    // Base64 may have `0x` too, but hardly at the start of a word.
+    let mut words = text.split_whitespace();
+    let is_list = text.contains([',', '.']) || words.any(|word| word.starts_with("0x"));
+    if is_list { from_list(text) } else { from_base64(text).or_else(|| from_hex(text)) }
 }
