@@ -1,4 +1,9 @@
-//! What all threads of a bridge share.
+//! What all threads of a bridge share: the logs, the routes, the state of the links, and the
+//! current errors.
+//!
+//! A *feed* is the log of one site's writers that share a topic, a type and a QoS. One of another
+//! site is *consumed* here by an outlet, which publishes it on the bus, or by the inbox if it has
+//! uploads.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,23 +13,23 @@ use parking_lot::Mutex;
 
 use crate::log::feed::Feed;
 use crate::log::peer::{REVISION, Subscription};
-use crate::log::position::Position;
+use crate::log::position::ConsumerPosition;
 use crate::log::store::LogStore;
-use crate::points::Points;
+use crate::points::PointNames;
 use crate::{BridgeOptions, Error, Options, Routes};
 
-pub struct Context {
+pub struct BridgeContext {
     pub routes: Arc<Routes>,
     pub store: LogStore,
-    pub points: Points,
+    pub points: PointNames,
     pub consumers: LocalConsumers,
-    pub syncs: Syncs,
-    /// By site.
+    pub syncs: SyncRounds,
+    /// The state of each link, by the name of the other site.
     pub links: Mutex<BTreeMap<String, Arc<Mutex<LinkState>>>>,
-    /// How far each feed of another site is published, or stored by the inbox.
-    pub positions: Mutex<BTreeMap<String, Arc<Position>>>,
+    /// How far each feed of another site is consumed, by the feed's key.
+    positions: Mutex<BTreeMap<String, Arc<ConsumerPosition>>>,
     /// Current errors that keep samples from the log or the recording, by activity.
-    pub troubles: Mutex<BTreeMap<&'static str, String>>,
+    pub errors: Mutex<BTreeMap<&'static str, String>>,
     /// Samples of plain zenoh programs that were not valid.
     pub refused: AtomicU64,
     has_ended: AtomicBool,
@@ -40,37 +45,42 @@ pub struct LocalConsumers {
 /// The state of the link to a site.
 #[derive(Clone, Debug, Default)]
 pub struct LinkState {
+    /// Whether the site has accepted a session, so that samples can go there.
     pub is_joined: bool,
+    /// Whether the bandwidth limit holds samples back, and not the link.
     pub is_at_limit: bool,
-    pub trouble: Option<String>,
+    /// Why the last session failed, until samples arrive again.
+    pub error: Option<String>,
     /// Which start of the site's bridge this is.
     pub run: String,
-    /// Earlier ones that seem alive, oldest first. They were killed just now, or have been given the same site name.
+    /// Earlier ones that seem alive, oldest first. They were killed just now, or have been given
+    /// the same site name.
     pub displaced_runs: Vec<String>,
-    /// Seconds.
+    /// The time of a round trip in seconds, or 0 until it is measured.
     pub round_trip: f64,
-    /// Bytes on the wire.
+    /// The bytes sent to the site, including packet headers.
     pub sent: u64,
     pub sent_samples: u64,
     /// The site's backlog for this one, in samples.
     pub to_come: u64,
 }
 
-/// Counts the rounds in which all logs are synced.
+/// Counts the rounds in which all logs are synced. A receiver notes the round that will cover a
+/// message, and acknowledges the message as being on disk once that round is done.
 #[derive(Default)]
-pub struct Syncs {
+pub struct SyncRounds {
     begun: AtomicU64,
     done: AtomicU64,
 }
 
-impl Syncs {
+impl SyncRounds {
     /// The first round that covers everything appended so far.
     pub fn next(&self) -> u64 {
         self.begun.load(Ordering::SeqCst) + 1
     }
 }
 
-impl Context {
+impl BridgeContext {
     pub fn open(
         bridge: &BridgeOptions,
         options: &Options,
@@ -84,14 +94,14 @@ impl Context {
         }
         let store = LogStore::open(bridge, options, routes.clone())?;
         Ok(Self {
-            points: Points::open(&bridge.site, options)?,
+            points: PointNames::open(&bridge.site, options)?,
             routes,
             store,
             consumers,
-            syncs: Syncs::default(),
+            syncs: SyncRounds::default(),
             links: Mutex::default(),
             positions: Mutex::default(),
-            troubles: Mutex::default(),
+            errors: Mutex::default(),
             refused: AtomicU64::new(0),
             has_ended: AtomicBool::new(false),
         })
@@ -105,10 +115,12 @@ impl Context {
     pub fn end(&self) {
         self.has_ended.store(true, Ordering::Release);
         self.store.events.raise();
-        self.store.feeds().iter().for_each(|feed| feed.events.raise());
+        for feed in self.store.feeds() {
+            feed.events.raise();
+        }
     }
 
-    /// Syncs all logs. Only one thread may call it at a time.
+    /// SyncRounds all logs. Only one thread may call it at a time.
     pub fn sync(&self) -> Result<(), Error> {
         self.store.check_folder()?;
         let round = self.syncs.begun.fetch_add(1, Ordering::SeqCst) + 1;
@@ -117,7 +129,8 @@ impl Context {
         Ok(())
     }
 
-    /// Whether what was appended before a round of [`Syncs`] is as safe as this log can make it.
+    /// Whether what was appended before a round of [`SyncRounds`] is as safe as this log can make
+    /// it.
     pub fn is_synced(&self, round: u64) -> bool {
         self.store.is_in_memory() || self.syncs.done.load(Ordering::SeqCst) >= round
     }
@@ -139,23 +152,35 @@ impl Context {
         feed.is_received && (!feed.is_upload() || self.consumers.has_inbox)
     }
 
-    /// How far such a feed is consumed.
-    pub fn position_of(&self, feed: &Feed) -> Result<Arc<Position>, Error> {
+    /// The position of a feed's consumer, which is opened on first use.
+    pub fn position_of(&self, feed: &Feed) -> Result<Arc<ConsumerPosition>, Error> {
         let mut positions = self.positions.lock();
         if let Some(known) = positions.get(&feed.key) {
             return Ok(known.clone());
         }
-        let position = Arc::new(Position::open(feed)?);
+        let position = Arc::new(ConsumerPosition::open(feed)?);
         positions.insert(feed.key.clone(), position.clone());
         Ok(position)
     }
 
+    /// The position of a feed's consumer, if that has started.
+    pub fn known_position(&self, feed: &Feed) -> Option<Arc<ConsumerPosition>> {
+        self.positions.lock().get(&feed.key).cloned()
+    }
+
+    /// The index of the next entry for a feed's consumer, or 0 if that has not started.
+    pub fn consumed_until(&self, feed: &Feed) -> u64 {
+        self.positions.lock().get(&feed.key).map_or(0, |position| position.index())
+    }
+
+    /// What this site tells another one that opens a session.
     pub fn subscription(&self) -> Subscription {
         let peers = self.store.peers.lock();
         let neighbours = peers.iter().filter(|(_, peer)| peer.has_connected());
         let is_in_memory = self.store.is_in_memory();
         Subscription {
-            // Given a new id, a bridge of an earlier release would send again what was published here before the restart.
+            // Given a new id, a bridge of an earlier release would send again what was published
+            // here before the restart.
             store_id: if is_in_memory { 0 } else { self.store.id },
             memory_id: is_in_memory.then_some(self.store.id),
             allow: self.routes.inwards().allow.clone(),
@@ -167,19 +192,25 @@ impl Context {
         }
     }
 
-    /// Records the outcome of an activity, and logs a warning when it begins to fail.
-    pub fn note<T, E: std::fmt::Display>(
+    /// Shows the outcome of a recurring activity in the status, and returns its value. A warning is
+    /// logged only when the activity begins to fail. `activity` says what a failure means to the
+    /// user.
+    pub fn report<T, E: std::fmt::Display>(
         &self,
         activity: &'static str,
         outcome: Result<T, E>,
     ) -> Option<T> {
-        let mut troubles = self.troubles.lock();
+        let mut errors = self.errors.lock();
         match &outcome {
-            Ok(_) => drop(troubles.remove(activity)),
-            Err(error) if troubles.insert(activity, format!("{activity}: {error}")).is_none() => {
-                tracing::warn!("{activity}: {error}")
+            Ok(_) => {
+                errors.remove(activity);
             }
-            Err(_) => {}
+            Err(error) => {
+                let previous = errors.insert(activity, format!("{activity}: {error}"));
+                if previous.is_none() {
+                    tracing::warn!("{activity}: {error}");
+                }
+            }
         }
         outcome.ok()
     }

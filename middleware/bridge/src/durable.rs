@@ -1,4 +1,7 @@
-//! The bridge under the names of a store-and-forward one, whose log is on disk: see [`Options::new`].
+//! The bridge's interface under the names that store-and-forward programs use.
+//!
+//! There is only one bridge, so this module mostly re-exports. It keeps its log on disk if it gets
+//! [`Options::new`].
 //!
 //! ```
 //! use std::sync::atomic::{AtomicBool, Ordering};
@@ -34,6 +37,7 @@ pub use crate::status::{Behind, Dropped, Flow, Site, Status, forget};
 pub fn is_message(bytes: &[u8]) -> bool {
     use crate::link::batch::Batch;
     use crate::link::message::{Message, Request};
+
     match Message::parse(bytes.to_vec().into()) {
         Some(Message::Request(_, Request::Data { fragments, .. })) => {
             fragments.into_iter().all(|fragment| Batch::decode(fragment.bytes).is_some())

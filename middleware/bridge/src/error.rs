@@ -1,3 +1,6 @@
+//! The errors that stop a bridge. [`BridgeError`] has those of the bus, zenoh and the basic
+//! options. [`Error`] adds those of the log and of forwarding.
+
 use std::path::{Path, PathBuf};
 
 /// An error of a collaborator in the [`Hooks`](crate::Hooks).
@@ -28,7 +31,7 @@ pub enum BridgeError {
 
 impl From<zenoh::Error> for BridgeError {
     fn from(error: zenoh::Error) -> Self {
-        Self::Zenoh(plain(&error.to_string()))
+        Self::Zenoh(without_source_locations(&error.to_string()))
     }
 }
 
@@ -66,6 +69,7 @@ pub enum Error {
 }
 
 impl Error {
+    /// Makes the argument for `map_err`. `doing` is a verb that follows "cannot", such as "read".
     pub(crate) fn io(doing: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> Self {
         move |source| Self::Io { doing, path: path.to_owned(), source }
     }
@@ -82,7 +86,7 @@ impl From<zenoh::Error> for Error {
 }
 
 /// Removes zenoh's source locations (` at /…/tcp.rs:61.`), which help no user.
-fn plain(text: &str) -> String {
+fn without_source_locations(text: &str) -> String {
     let location = regex::Regex::new(r" at [^ ]*\.rs:\d+\.?").expect("the pattern is a constant");
     location.replace_all(text, "").into_owned()
 }
@@ -92,7 +96,7 @@ mod tests {
     #[test]
     fn places_in_sources_are_left_out() {
         let text = "no listener: [busy (os error 98) at /a/b/tcp.rs:61.] at /a/unicast.rs:338.";
-        assert_eq!(super::plain(text), "no listener: [busy (os error 98)]");
-        assert_eq!(super::plain("at first sight"), "at first sight");
+        assert_eq!(super::without_source_locations(text), "no listener: [busy (os error 98)]");
+        assert_eq!(super::without_source_locations("at first sight"), "at first sight");
     }
 }

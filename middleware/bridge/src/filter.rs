@@ -18,24 +18,26 @@ use tidewire_qos::names::ROS_GRAPH;
 
 use crate::BridgeError;
 
-/// Compiled patterns. A topic passes if an allow pattern matches and no deny pattern does. A topic of ROS 2's services needs
-/// a pattern that [names it as such](tidewire_bus::select).
+/// Compiled patterns. A topic passes if an allow pattern matches and no deny pattern does. A topic
+/// of ROS 2's services needs a pattern that [names it as such](tidewire_bus::select).
 #[derive(Clone, Debug)]
 pub struct Filter {
     allow: RegexSet,
-    /// Those of `allow` that name ROS 2's services.
+    /// The patterns of `allow` that name ROS 2's services. Only they let a service's topics pass.
     services: RegexSet,
     deny: RegexSet,
 }
 
 impl Filter {
-    /// `*` stands for any run of characters, `?` for one. A pattern that begins with `/` also matches the names of ROS 2.
+    /// Compiles globs. `*` stands for any run of characters, `?` for one. A pattern that begins
+    /// with `/` also matches the names of ROS 2.
     ///
     /// # Errors
-    /// Too large a pattern.
+    /// A pattern is too large.
     pub fn new(allow: &[String], deny: &[String]) -> Result<Self, BridgeError> {
-        let services: Vec<String> = allow.iter().filter(|it| is_ros_service(it)).cloned().collect();
-        Ok(Self { allow: set(allow)?, services: set(&services)?, deny: set(deny)? })
+        let services: Vec<String> =
+            allow.iter().filter(|pattern| is_ros_service(pattern)).cloned().collect();
+        Ok(Self { allow: compile(allow)?, services: compile(&services)?, deny: compile(deny)? })
     }
 
     /// Whether samples of `topic` cross.
@@ -47,19 +49,29 @@ impl Filter {
     }
 }
 
-fn set(patterns: &[String]) -> Result<RegexSet, BridgeError> {
-    let regex = |pattern: &String| {
-        let body = regex::escape(pattern).replace(r"\*", ".*").replace(r"\?", ".");
-        let ros_prefix = if pattern.starts_with('/') { "(rt)?" } else { "" };
-        let text = format!("^{ros_prefix}{body}$");
-        Regex::new(&text).map(|_| text).map_err(|error| BridgeError::Pattern {
-            pattern: pattern.clone(),
-            detail: error.to_string(),
-        })
-    };
-    let texts = patterns.iter().map(regex).collect::<Result<Vec<_>, _>>()?;
-    RegexSet::new(texts).map_err(|error| BridgeError::Pattern {
+fn compile(patterns: &[String]) -> Result<RegexSet, BridgeError> {
+    let mut regexes = Vec::new();
+    for pattern in patterns {
+        let regex = glob_to_regex(pattern);
+        // Each is compiled alone first, so that an error can name its pattern.
+        if let Err(error) = Regex::new(&regex) {
+            return Err(BridgeError::Pattern {
+                pattern: pattern.clone(),
+                detail: error.to_string(),
+            });
+        }
+        regexes.push(regex);
+    }
+
+    RegexSet::new(regexes).map_err(|error| BridgeError::Pattern {
         pattern: patterns.join(" "),
         detail: error.to_string(),
     })
+}
+
+fn glob_to_regex(pattern: &str) -> String {
+    let body = regex::escape(pattern).replace(r"\*", ".*").replace(r"\?", ".");
+    // The topic `/cmd_vel` of ROS 2 is `rt/cmd_vel` on the bus.
+    let ros_prefix = if pattern.starts_with('/') { "(rt)?" } else { "" };
+    format!("^{ros_prefix}{body}$")
 }

@@ -1,5 +1,9 @@
 //! Where a bridge keeps its log, and how it forwards each topic.
+//!
+//! The user gives [`Options`] with lists of topic patterns. Each topic's settings are looked up in
+//! them once, and kept as a [`TopicRule`].
 
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -9,7 +13,16 @@ use crate::Error;
 use crate::filter::Filter;
 use crate::options::is_site;
 
-/// Settings of the log and of forwarding. Where several patterns match a topic, the first one counts.
+/// The rate limits that are accepted, in samples per second.
+const VALID_RATES: RangeInclusive<f64> = 1e-6..=1e9;
+
+/// The lowest bandwidth limit, in bytes per second.
+const MIN_BANDWIDTH: u64 = 1000;
+
+const MIN_LOG_BYTES: u64 = 1_000_000;
+
+/// Settings of the log and of forwarding. Where several patterns match a topic, the first one
+/// counts.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Options {
@@ -24,7 +37,8 @@ pub struct Options {
     pub bandwidth: Option<u64>,
     /// Whether samples from one site are relayed to the others.
     pub relay: bool,
-    /// Patterns of this site's topics, with the samples a second that cross of each writer and instance.
+    /// Patterns of this site's topics, with the samples a second that cross of each writer and
+    /// instance.
     pub rate: Vec<(String, f64)>,
     /// Patterns with a priority: the higher one goes first. Other topics have 0.
     pub priority: Vec<(String, i32)>,
@@ -34,7 +48,8 @@ pub struct Options {
     pub in_order: Vec<String>,
     /// Patterns of topics whose backlog is not sent after an outage.
     pub live_only: Vec<String>,
-    /// Patterns of topics that only leave this site, beside those that are allowed in both directions.
+    /// Patterns of topics that only leave this site, beside those that are allowed in both
+    /// directions.
     pub send: Vec<String>,
     /// Patterns of topics that only enter this site.
     pub receive: Vec<String>,
@@ -44,7 +59,8 @@ pub struct Options {
     pub on_demand: Vec<String>,
     /// Patterns of topics that have a namespace here for each other site.
     pub namespaced: Vec<String>,
-    /// Patterns of this site's topics whose writers are never slowed down. What the bridge cannot keep then counts as lost.
+    /// Patterns of this site's topics whose writers are never slowed down. What the bridge cannot
+    /// keep then counts as lost.
     pub never_block: Vec<String>,
 }
 
@@ -77,6 +93,7 @@ impl Options {
         Self { is_in_memory: true, relay: false, ..Self::new(PathBuf::new()) }
     }
 
+    /// The folder of the log, or `None` if that is in memory.
     pub(crate) fn log_dir(&self) -> Option<&Path> {
         (!self.is_in_memory).then_some(&self.dir)
     }
@@ -86,44 +103,48 @@ impl Options {
     /// # Errors
     /// [`Error::Option`] says what to write instead.
     pub fn check(&self) -> Result<(), Error> {
-        let wrong = |what: String| Err(Error::Option(what));
+        let invalid = |what: String| Err(Error::Option(what));
         if let Some(site) = self.sites.iter().find(|site| !is_site(site)) {
             return Err(crate::BridgeError::Site(site.clone()).into());
         }
-        if let Some((topic, rate)) = self.rate.iter().find(|(_, it)| !(1e-6..=1e9).contains(it)) {
-            return wrong(format!(
+        if let Some((topic, rate)) = self.rate.iter().find(|(_, rate)| !VALID_RATES.contains(rate))
+        {
+            return invalid(format!(
                 "{rate} is not a valid rate for `{topic}`: give samples per second, such as 10 or 0.5"
             ));
         }
         if let Some((topic, _)) = self.max_age.iter().find(|(_, age)| age.is_zero()) {
-            return wrong(format!(
+            return invalid(format!(
                 "no sample of `{topic}` could cross: give it a maximum age above 0"
             ));
         }
-        if self.bandwidth.is_some_and(|bytes| bytes < 1000) {
-            return wrong("a bridge needs a bandwidth of at least 8kbit".to_owned());
+        if self.bandwidth.is_some_and(|bytes| bytes < MIN_BANDWIDTH) {
+            return invalid("a bridge needs a bandwidth of at least 8kbit".to_owned());
         }
-        if self.max_size.is_some_and(|bytes| bytes < 1_000_000) {
-            return wrong("a bridge's log needs a size of at least 1MB".to_owned());
+        if self.max_size.is_some_and(|bytes| bytes < MIN_LOG_BYTES) {
+            return invalid("a bridge's log needs a size of at least 1MB".to_owned());
         }
         Ok(())
     }
 
     /// The options that apply to a topic by any of its names.
-    pub(crate) fn rule(&self, names: &[&str]) -> Rule {
-        let any = |patterns: &[String]| selects_any(patterns, names);
-        // An age for `cmd_vel` also holds for /cmd_vel, since a forgotten slash must not let old commands through.
+    pub(crate) fn rule(&self, names: &[&str]) -> TopicRule {
+        let is_selected = |patterns: &[String]| selects_any(patterns, names);
+
+        // An age for `cmd_vel` also holds for /cmd_vel, since a forgotten slash must not let old
+        // commands through.
         let relative_names = names.iter().filter_map(|name| ros_topic(name)?.strip_prefix('/'));
-        let aged_names: Vec<&str> = names.iter().copied().chain(relative_names).collect();
-        Rule {
+        let lenient_names: Vec<&str> = names.iter().copied().chain(relative_names).collect();
+
+        TopicRule {
             rate: first_value(&self.rate, names),
             priority: first_value(&self.priority, names).unwrap_or(0),
-            compress: any(&self.compress),
-            in_order: any(&self.in_order),
-            live_only: any(&self.live_only),
-            max_age: first_value(&self.max_age, &aged_names),
-            on_demand: any(&self.on_demand),
-            never_block: selects_any(&self.never_block, &aged_names),
+            compress: is_selected(&self.compress),
+            in_order: is_selected(&self.in_order),
+            live_only: is_selected(&self.live_only),
+            max_age: first_value(&self.max_age, &lenient_names),
+            on_demand: is_selected(&self.on_demand),
+            never_block: selects_any(&self.never_block, &lenient_names),
         }
     }
 }
@@ -137,13 +158,14 @@ fn selects_any(patterns: &[String], names: &[&str]) -> bool {
     patterns.iter().any(|pattern| selects(pattern, names))
 }
 
+/// The value of the first pattern that selects one of the names.
 fn first_value<T: Copy>(values: &[(String, T)], names: &[&str]) -> Option<T> {
     values.iter().find(|(pattern, _)| selects(pattern, names)).map(|(_, value)| *value)
 }
 
-/// The options of one topic.
+/// The [`Options`] that apply to one topic. The fields mean the same as there.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Rule {
+pub struct TopicRule {
     pub rate: Option<f64>,
     pub priority: i32,
     pub compress: bool,

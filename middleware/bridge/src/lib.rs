@@ -2,7 +2,8 @@
 //!
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
-//! This is the only crate that uses zenoh. Every sample goes through a log at each site, which is in memory or on disk:
+//! This is the only crate that uses zenoh. Every sample goes through a log at each site, which is
+//! in memory or on disk:
 //!
 //! ```text
 //! bus → intake → log → sender ~ zenoh ~ receiver → log → outlet → bus
@@ -10,12 +11,17 @@
 //!                                                      → recording
 //! ```
 //!
-//! Each consumer of a log remembers its index, and the log is trimmed to what some consumer still lacks. The origin site numbers
-//! each sample, and every log accepts each number once, so a sample may be resent or come by two routes. The outlet publishes
-//! through one proxy writer for each remote writer, and no intake reads a proxy, so there are no loops.
+//! Each consumer of a log remembers its index, and the log is trimmed to what some consumer still
+//! lacks. The origin site numbers each sample, and every log accepts each number once, so a sample
+//! may be resent or come by two routes. The outlet publishes through one proxy writer for each
+//! remote writer, and no intake reads a proxy, so there are no loops.
 //!
-//! Start reading at [`run_with`]. `log` has the feeds and their two storages, `link` the protocol between two sites, `bus` the
-//! readers and writers within one, and `routes` decides what goes where. `docs/guides/bridge.md` has the guarantees.
+//! A *feed* is the log of one site's writers that share a topic, a type and a QoS. A *peer* is a
+//! site that the bridge keeps samples for, and a *run* is one start of a bridge.
+//!
+//! Start reading at [`run_with`]. `log` has the feeds and their two storages, `link` the protocol
+//! between two sites, `bus` the readers and writers within one, and `routes` decides what goes
+//! where. `docs/guides/bridge.md` has the guarantees.
 //!
 //! ```
 //! use tidewire_bridge::BridgeOptions;
@@ -69,6 +75,7 @@ pub use upload::{Inbox, Outbox, TopicTest};
 
 use routes::Routes;
 
+/// Starts a named thread.
 fn spawn(
     name: &str,
     work: impl FnOnce() + Send + 'static,

@@ -1,5 +1,8 @@
-//! The reasons for which a consumer never gets a sample.
+//! The reasons for which a sample never reaches another site, this site's bus, or the recording.
+//!
+//! Each feed counts its dropped samples by [`Loss`], and the status shows the counts.
 
+/// Why samples were dropped. [`Self::why`] explains each variant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Loss {
     Damaged,

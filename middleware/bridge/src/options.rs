@@ -1,9 +1,22 @@
+//! The settings that every bridge has: its site, its DDS domain, its endpoints and its topics. This
+//! file validates them, and turns them into zenoh's configuration.
+
 use serde::{Deserialize, Serialize};
 use tidewire_bus::origin::BRIDGE_PREFIX;
 
 use crate::BridgeError;
 use crate::filter::Filter;
 use crate::tls::is_secured;
+
+/// A site's name is part of file names, whose length is limited.
+pub(crate) const MAX_SITE_BYTES: usize = 200;
+
+/// How long a link may need for 64 KiB, in µs, before zenoh closes it. Only dedicated threads wait
+/// for it.
+const SEND_TIMEOUT_US: &str = "30000000";
+
+/// Zenoh retries a connection after 0.2 s, and then ever more slowly, down to once in 4 s.
+const RETRY: &str = "{ period_init_ms: 200, period_max_ms: 4000, period_increase_factor: 2 }";
 
 /// How the bridge takes part in the zenoh network.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,7 +39,8 @@ pub struct BridgeOptions {
     pub domain: u16,
     /// Peer, or client of a router.
     pub mode: Mode,
-    /// Endpoints to listen on, e.g. `tcp/0.0.0.0:7447`. Empty: none, or a port on loopback with `scouting`.
+    /// Endpoints to listen on, e.g. `tcp/0.0.0.0:7447`. Empty: none, or a port on loopback with
+    /// `scouting`.
     pub listen: Vec<String>,
     /// Endpoints of the other sites or of the router. Lost connections are retried for ever.
     pub connect: Vec<String>,
@@ -36,16 +50,19 @@ pub struct BridgeOptions {
     pub allow: Vec<String>,
     /// Topics that never cross, though allowed.
     pub deny: Vec<String>,
-    /// `FILE[::PROFILE]` or a shipped QoS profile for this side's readers and writers; else what the topics' writers offer.
+    /// `FILE[::PROFILE]` or a shipped QoS profile for this side's readers and writers; else what
+    /// the topics' writers offer.
     pub qos: Option<String>,
     /// Network interfaces to use in the domain, by name or address; empty: all.
     pub interfaces: Vec<String>,
     /// Addresses of hosts to look for the domain's participants on instead of by multicast.
     pub peers: Vec<String>,
-    /// The limit on the history that a log in memory keeps for sites that join later, over all topics, in MiB: the last samples of
-    /// TRANSIENT_LOCAL writers. Beyond it a topic's oldest are dropped.
+    /// The limit on the history that a log in memory keeps for sites that join later, over all
+    /// topics, in MiB: the last samples of TRANSIENT_LOCAL writers. Beyond it a topic's oldest are
+    /// dropped.
     pub history_mib: u64,
-    /// The participant's name, else the site's. Bridges recognise each other's samples by its prefix `tidewire-bridge:`.
+    /// The participant's name, else the site's. Bridges recognise each other's samples by its
+    /// prefix `tidewire-bridge:`.
     pub name: Option<String>,
 }
 
@@ -78,12 +95,14 @@ impl BridgeOptions {
         Filter::new(&self.allow, &self.deny)
     }
 
-    /// What other participants see.
+    /// The name that other participants see. It has the prefix of bridges once, even if the user
+    /// has written that.
     pub(crate) fn participant_name(&self) -> String {
         let name = self.name.as_deref().unwrap_or(&self.site);
         format!("{BRIDGE_PREFIX}{}", name.strip_prefix(BRIDGE_PREFIX).unwrap_or(name))
     }
 
+    /// Validates the site's name and the endpoints.
     pub(crate) fn check(&self) -> Result<(), BridgeError> {
         if !is_site(&self.site) {
             return Err(BridgeError::Site(self.site.clone()));
@@ -102,7 +121,7 @@ impl BridgeOptions {
             Mode::Peer => "\"peer\"",
             Mode::Client => "\"client\"",
         };
-        let list = |items: &[String]| serde_json::Value::from(items.to_vec()).to_string();
+        let json_list = |items: &[String]| serde_json::Value::from(items.to_vec()).to_string();
         let mut config = zenoh::Config::default();
         let mut set = |key: &'static str, value: String| {
             config.insert_json5(key, &value).map_err(|error| BridgeError::Config {
@@ -111,32 +130,37 @@ impl BridgeOptions {
                 detail: error.to_string(),
             })
         };
+
         set("mode", mode.into())?;
-        let is_secure = self.listen.iter().chain(&self.connect).any(|it| is_secured(it));
+
+        let is_secure =
+            self.listen.iter().chain(&self.connect).any(|endpoint| is_secured(endpoint));
         if self.listen.is_empty() && self.scouting && self.mode == Mode::Peer && !is_secure {
-            // Bridges that find each other need a listener. Zenoh's default would be on every interface.
+            // Bridges that find each other need a listener. Zenoh's default would be on every
+            // interface.
             set("listen/endpoints", "[\"tcp/127.0.0.1:0\"]".into())?;
         } else {
-            set("listen/endpoints", list(&self.listen))?;
+            set("listen/endpoints", json_list(&self.listen))?;
         }
+
         // Only configured links exist, never one to an address that another site names.
         set("scouting/gossip/enabled", "false".into())?;
-        set("connect/endpoints", list(&self.connect))?;
+        set("connect/endpoints", json_list(&self.connect))?;
         set("connect/timeout_ms", "-1".into())?;
         set("connect/exit_on_failure", "false".into())?;
         set("connect/retry", RETRY.into())?;
         set("scouting/multicast/enabled", self.scouting.to_string())?;
+
         set(
             "transport/link/tx/queue/congestion_control/block/wait_before_close",
             SEND_TIMEOUT_US.into(),
         )?;
-        // With zenoh's default of two batches, the sender and zenoh's thread wake each other several times for one message.
+        // With zenoh's default of two batches, the sender and zenoh's thread wake each other
+        // several times for one message.
         set("transport/link/tx/queue/size/data", "8".into())?;
         Ok(config)
     }
 }
-
-pub(crate) const MAX_SITE_BYTES: usize = 200;
 
 /// Whether a name can stand in zenoh's keys and in the names of files.
 pub(crate) fn is_site(name: &str) -> bool {
@@ -147,23 +171,20 @@ pub(crate) fn is_site_character(character: char) -> bool {
     character.is_ascii_alphanumeric() || character == '-' || character == '_'
 }
 
-/// `tcp/address:port` or `tls/address:port` with certificates: no other transport is built in.
+/// Whether a text is `tcp/address:port`, or `tls/address:port` with certificates. No other
+/// transport is built in.
 fn is_endpoint(text: &str) -> bool {
-    let is_secure = is_secured(text);
     // Zenoh's own `?metadata` and `#configuration` may follow.
-    let address = text.split(['?', '#']).next().and_then(|text| {
-        text.strip_prefix("tcp/").or(text.strip_prefix("tls/").filter(|_| is_secure))
-    });
-    address
-        .and_then(|address| address.rsplit_once(':'))
-        .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
+    let locator = text.split(['?', '#']).next().unwrap_or_default();
+    let address = match locator.split_once('/') {
+        Some(("tcp", address)) => address,
+        Some(("tls", address)) if is_secured(text) => address,
+        _ => return false,
+    };
+
+    let Some((host, port)) = address.rsplit_once(':') else { return false };
+    !host.is_empty() && port.parse::<u16>().is_ok()
 }
-
-/// How long a link may need for 64 KiB, in µs, before zenoh closes it. Only dedicated threads wait for it.
-const SEND_TIMEOUT_US: &str = "30000000";
-
-/// First retry after 0.2 s, then slower up to one in 4 s.
-const RETRY: &str = "{ period_init_ms: 200, period_max_ms: 4000, period_increase_factor: 2 }";
 
 #[cfg(test)]
 mod tests {

@@ -1,7 +1,8 @@
-//! Logs → a recording, each sample exactly once, even across crashes.
+//! Copies the logs into a recording, each sample exactly once, even across crashes.
 //!
-//! A round hands over the next samples of each feed, syncs the recording, and then saves the indexes. After a crash the recording
-//! may already have samples of the first round, and of no other: each round takes at least what the same round took before.
+//! A round hands over the next samples of each feed, syncs the recording, and then saves the
+//! indexes. After a crash the recording may already have samples of the first round, and of no
+//! other: each round takes at least what the same round took before.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,20 +11,25 @@ use std::time::Duration;
 use tidewire_bus::origin::Origin;
 use tidewire_idl::Sample;
 
-use crate::context::Context;
+use crate::context::BridgeContext;
 use crate::log::Cursor;
 use crate::log::feed::Feed;
 use crate::loss::Loss;
 use crate::{Failure, Topic};
 
-/// For each feed.
+/// How much a round takes of each feed.
 const ROUND_BYTES: usize = 4 << 20;
+
+/// The pause after a round that has caught up, and after one that has failed.
+const IDLE_POLL: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 const ACTIVITY: &str = "samples cannot be recorded, and wait in the log";
 
 /// Where a bridge records all that crosses, both ways.
 pub trait Recording: Send {
-    /// Appends samples of a topic. With `may_have` it may already contain some of them, and skips those.
+    /// Appends samples of a topic. With `may_have` it may already contain some of them, and skips
+    /// those.
     ///
     /// # Errors
     /// It cannot store them now. The same samples are passed again.
@@ -32,72 +38,96 @@ pub trait Recording: Send {
     /// Waits until all appended samples are on disk.
     ///
     /// # Errors
-    /// As [`Self::keep`].
+    /// They cannot be stored now, and are passed again.
     fn sync(&mut self) -> Result<(), Failure>;
 }
 
+/// Reads one feed for the recording.
+struct RecordingCursor {
+    cursor: Cursor,
+    /// Whether the recording may have the next samples already. That holds until the first ones are
+    /// handed over.
+    may_repeat: bool,
+}
+
 /// Runs until the bridge has ended and the recording has everything.
-pub fn run(context: &Context, recording: &mut dyn Recording) {
+pub fn run(context: &BridgeContext, recording: &mut dyn Recording) {
     let mut cursors = HashMap::new();
     loop {
+        // The flag is read first, so that a whole round follows the end.
         let has_ended = context.has_ended();
-        let is_more = context.note(ACTIVITY, round(context, recording, &mut cursors));
-        if is_more.is_none() {
-            cursors.clear();
+        let outcome = record_round(context, recording, &mut cursors);
+        let pause = match context.report(ACTIVITY, outcome) {
+            Some(has_more) if has_more => continue,
+            Some(_) => IDLE_POLL,
+            None => {
+                // The failed round is repeated from the saved indexes.
+                cursors.clear();
+                RETRY_DELAY
+            }
+        };
+
+        if has_ended {
+            return;
         }
-        match is_more {
-            Some(true) => {}
-            _ if has_ended => return,
-            Some(false) => std::thread::sleep(Duration::from_millis(100)),
-            None => std::thread::sleep(Duration::from_secs(1)),
-        }
+        std::thread::sleep(pause);
     }
 }
 
-/// Returns whether there is more. Each cursor has a flag that is set until it has handed over its first samples.
-fn round(
-    context: &Context,
+/// Records the next samples of each feed, and returns whether there are more.
+fn record_round(
+    context: &BridgeContext,
     recording: &mut dyn Recording,
-    cursors: &mut HashMap<String, (Cursor, bool)>,
+    cursors: &mut HashMap<String, RecordingCursor>,
 ) -> Result<bool, Failure> {
-    let (before, mut is_more) = (context.store.recorded.lock().clone(), false);
-    let mut indexes = before.clone();
+    let saved_indexes = context.store.recorded.lock().clone();
+    let mut indexes = saved_indexes.clone();
+    let mut has_more = false;
     for feed in context.store.feeds().iter().filter(|feed| !feed.is_upload()) {
         let index = indexes.entry(feed.key.clone()).or_default();
-        let (cursor, may_have) =
-            cursors.entry(feed.key.clone()).or_insert_with(|| (Cursor::new(*index), true));
-        // Only synced entries: after a power failure the rest would come from their site again.
-        let until = feed.log.synced();
-        let mut samples: Vec<_> = cursor
-            .read(&feed.log, until, ROUND_BYTES)?
-            .into_iter()
-            .map(|it| it.entry.sample)
-            .collect();
+        let RecordingCursor { cursor, may_repeat } = cursors
+            .entry(feed.key.clone())
+            .or_insert_with(|| RecordingCursor { cursor: Cursor::new(*index), may_repeat: true });
+
+        // Only synced entries are read: after a power failure the rest would come from their site
+        // again.
+        let until = feed.log.first_unsynced();
+        let entries = cursor.read(&feed.log, until, ROUND_BYTES)?;
+        let mut samples: Vec<_> = entries.into_iter().map(|stored| stored.entry.sample).collect();
         feed.count_dropped(cursor.take_damaged(), Loss::Damaged);
+
         if !samples.is_empty() {
             let topic = as_seen_here(context, feed, &mut samples);
-            recording.keep(&topic, &samples, std::mem::take(may_have))?;
+            recording.keep(&topic, &samples, *may_repeat)?;
+            *may_repeat = false;
         }
-        (*index, is_more) = (cursor.index(), is_more || cursor.index() < until);
+        *index = cursor.index();
+        has_more |= cursor.index() < until;
     }
-    if indexes != before {
+
+    if indexes != saved_indexes {
         recording.sync()?;
         context.store.save_recorded(indexes)?;
     }
-    Ok(is_more)
+    Ok(has_more)
 }
 
-/// Gives the samples of another site the points, and their topic the name and origin, that they have on this site's bus.
-fn as_seen_here(context: &Context, feed: &Feed, samples: &mut [Sample]) -> Topic {
+/// Gives the samples of another site the points, and their topic the name and origin, that they
+/// have on this site's bus.
+fn as_seen_here(context: &BridgeContext, feed: &Feed, samples: &mut [Sample]) -> Topic {
     let mut topic = feed.meta.topic.clone();
     if feed.is_own {
         return topic;
     }
+
     topic.name.clone_from(&feed.local_name);
     Origin { site: feed.meta.origin().to_owned(), point: String::new() }.announce(&mut topic.qos);
-    for run in samples.chunk_by_mut(|one, next| one.info.point == next.info.point) {
-        let point: Arc<str> = context.points.of_writer(feed, &run[0].info.point).into();
-        run.iter_mut().for_each(|sample| sample.info.point = point.clone());
+
+    for same_point in samples.chunk_by_mut(|one, next| one.info.point == next.info.point) {
+        let point: Arc<str> = context.points.of_writer(feed, &same_point[0].info.point).into();
+        for sample in same_point {
+            sample.info.point = point.clone();
+        }
     }
     topic
 }

@@ -1,4 +1,8 @@
 //! Which topics go where, and under which names.
+//!
+//! Each direction has its own patterns. A *namespaced* topic has one name here for each other site:
+//! `/battery` of `robot1` arrives as `/robot1/battery`, and `/robot1/cmd_vel` goes to that site
+//! alone, as `/cmd_vel`. On the bus, the topics of ROS 2 have `rt` before these names.
 
 use std::collections::BTreeSet;
 
@@ -7,14 +11,17 @@ use tidewire_bus::origin::{in_namespace, out_of_namespace};
 use tidewire_qos::names::{ROS_GRAPH, dds_topic, ros_topic};
 
 use crate::filter::Filter;
-use crate::forwarding::Rule;
+use crate::forwarding::TopicRule;
 use crate::{BridgeError, BridgeOptions, Options};
+
+/// The patterns that match every topic, or every topic of ROS 2.
+const CATCH_ALL_PATTERNS: [&str; 3] = ["*", "/*", "rt/*"];
 
 /// The directions and namespaces of a bridge.
 pub struct Routes {
     options: Options,
-    outwards: Patterns,
-    inwards: Patterns,
+    outwards: DirectionPatterns,
+    inwards: DirectionPatterns,
     namespaced: Filter,
     /// The patterns of `namespaced` that do not match every topic.
     named_namespaced: Filter,
@@ -23,17 +30,18 @@ pub struct Routes {
 }
 
 /// The topics of one direction.
-pub struct Patterns {
+pub struct DirectionPatterns {
     pub allow: Vec<String>,
     pub deny: Vec<String>,
     filter: Filter,
 }
 
-impl Patterns {
+impl DirectionPatterns {
     fn new(bridge: &BridgeOptions, one_way: &[String]) -> Result<Self, BridgeError> {
         let allow = with_bus_names(&[&bridge.allow, one_way].concat());
         let mut deny = with_bus_names(&bridge.deny);
-        // Other programs learn these patterns, and a bridge of an earlier release would send this topic.
+        // Other programs learn these patterns, and a bridge of an earlier release would send this
+        // topic.
         deny.push(ROS_GRAPH.to_owned());
         Ok(Self { filter: Filter::new(&allow, &deny)?, allow, deny })
     }
@@ -43,7 +51,8 @@ impl Patterns {
     }
 }
 
-/// Adds the form that bridges of earlier releases understand to each pattern that is written as in ROS 2.
+/// Adds the form that bridges of earlier releases understand to each pattern that is written as in
+/// ROS 2.
 fn with_bus_names(patterns: &[String]) -> Vec<String> {
     let bus_names = patterns.iter().filter_map(|pattern| dds_topic(pattern));
     patterns.iter().cloned().chain(bus_names).collect()
@@ -51,34 +60,41 @@ fn with_bus_names(patterns: &[String]) -> Vec<String> {
 
 impl Routes {
     pub fn new(bridge: &BridgeOptions, options: &Options) -> Result<Self, BridgeError> {
-        let is_named = |pattern: &&String| !["*", "/*", "rt/*"].contains(&pattern.as_str());
+        let is_named = |pattern: &&String| !CATCH_ALL_PATTERNS.contains(&pattern.as_str());
         let named: Vec<String> = options.namespaced.iter().filter(is_named).cloned().collect();
         Ok(Self {
             named_namespaced: Filter::new(&named, &[])?,
             options: options.clone(),
-            outwards: Patterns::new(bridge, &options.send)?,
-            inwards: Patterns::new(bridge, &options.receive)?,
+            outwards: DirectionPatterns::new(bridge, &options.send)?,
+            inwards: DirectionPatterns::new(bridge, &options.receive)?,
             namespaced: Filter::new(&options.namespaced, &[])?,
             sites: RwLock::default(),
         })
     }
 
-    /// The topics that have a maximum age and cannot cross, which suggests a misspelt name. Patterns are not examined.
+    /// The topics that have a maximum age and cannot cross, which suggests a misspelt name.
+    /// Patterns are not examined.
     pub fn unused_ages(&self) -> Vec<&str> {
-        let crosses = |topic: &str| {
+        let names = self.options.max_age.iter().map(|(name, _)| name.as_str());
+        names
+            .filter(|name| !name.contains(['*', '?']) && !self.may_name_crossing_topic(name))
+            .collect()
+    }
+
+    /// Whether a topic can cross under this name, or under the same name in ROS 2.
+    fn may_name_crossing_topic(&self, name: &str) -> bool {
+        let in_ros = format!("rt/{}", name.trim_start_matches('/'));
+        [name, &in_ros].into_iter().any(|topic| {
             self.outwards.passes(topic)
                 || self.inwards.passes(topic)
                 || self.namespaced.passes(topic)
-        };
-        let is_used = |name: &str| {
-            let in_ros = format!("rt/{}", name.trim_start_matches('/'));
-            let forms = [name.to_owned(), in_ros];
-            let unqualified = forms.iter().filter_map(|form| without_namespace(form));
-            let mut namespaced = unqualified.filter(|it| self.namespaced.passes(it));
-            forms.iter().any(|form| crosses(form)) || namespaced.next().is_some()
-        };
-        let names = self.options.max_age.iter().map(|(name, _)| name.as_str());
-        names.filter(|name| !name.contains(['*', '?']) && !is_used(name)).collect()
+                || self.name_within_namespace(topic).is_some()
+        })
+    }
+
+    /// The rest of a name after its first part, if that rest is a namespaced topic.
+    fn name_within_namespace(&self, topic: &str) -> Option<String> {
+        without_namespace(topic).filter(|name| self.namespaced.passes(name))
     }
 
     /// What a topic of another site is called here.
@@ -93,23 +109,27 @@ impl Routes {
     }
 
     /// The topics that leave this site, by their names here.
-    pub fn outwards(&self) -> &Patterns {
+    pub fn outwards(&self) -> &DirectionPatterns {
         &self.outwards
     }
 
     /// The topics that enter this site, by their names at the sending site.
-    pub fn inwards(&self) -> &Patterns {
+    pub fn inwards(&self) -> &DirectionPatterns {
         &self.inwards
     }
 
+    /// Makes a site's name a namespace.
     pub fn add_site(&self, site: &str) {
         let mut sites = self.sites.write();
-        if !sites.insert(site.to_owned()) || self.options.namespaced.is_empty() {
+        let is_new = sites.insert(site.to_owned());
+        if !is_new || self.options.namespaced.is_empty() {
             return;
         }
+
+        // Names are adapted to the rules of ROS 2, so `agv-1` and `agv_1` become the same.
         let namespace = |site: &str| in_namespace(site, "rt/");
-        if let Some(twin) = sites.iter().find(|it| *it != site && namespace(it) == namespace(site))
-        {
+        let is_twin = |other: &&String| *other != site && namespace(other) == namespace(site);
+        if let Some(twin) = sites.iter().find(is_twin) {
             tracing::warn!(
                 "the sites {site:?} and {twin:?} have the same namespace in ROS 2, so neither can be addressed: rename one"
             );
@@ -121,7 +141,8 @@ impl Routes {
         self.sites.read().len()
     }
 
-    /// The name under which a site gets a local topic. It is `None` for a topic in the namespace of another site.
+    /// The name under which a site gets a local topic. It is `None` for a topic in the namespace of
+    /// another site.
     pub fn name_for(&self, site: &str, topic: &str) -> Option<String> {
         let addressed_to =
             |site: &str| out_of_namespace(site, topic).filter(|name| self.namespaced.passes(name));
@@ -133,30 +154,38 @@ impl Routes {
         if let Some(name) = addressed_to(site) {
             return Some(name);
         }
+
+        // A topic for a site that has not connected yet must not go to all others. A catch-all
+        // pattern cannot tell that, since it takes any first part of a name for a namespace.
         let is_for_unknown_site =
-            without_namespace(topic).is_some_and(|it| self.named_namespaced.passes(&it));
+            without_namespace(topic).is_some_and(|name| self.named_namespaced.passes(&name));
         (!is_for_unknown_site).then(|| topic.to_owned())
     }
 
-    /// The options of a local topic. One in a site's namespace also has those of its name at that site.
-    pub fn own_rule(&self, topic: &str) -> Rule {
-        match without_namespace(topic).filter(|name| self.namespaced.passes(name)) {
+    /// The options of a local topic. One in a site's namespace also has those of its name at that
+    /// site.
+    pub fn own_rule(&self, topic: &str) -> TopicRule {
+        match self.name_within_namespace(topic) {
             Some(name) => self.options.rule(&[topic, &name]),
             None => self.options.rule(&[topic]),
         }
     }
 
     /// The options of another site's topic, by its name there or here.
-    pub fn remote_rule(&self, site: &str, topic: &str) -> Rule {
+    pub fn remote_rule(&self, site: &str, topic: &str) -> TopicRule {
         self.options.rule(&[topic, &self.local_name(site, topic)])
     }
 }
 
+/// Removes the first part of a name: `rt/robot1/cmd_vel` becomes `rt/cmd_vel`. `None` if it has
+/// only one.
 fn without_namespace(topic: &str) -> Option<String> {
-    match ros_topic(topic) {
-        Some(name) => Some(format!("rt/{}", name[1..].split_once('/')?.1)),
-        None => Some(topic.split_once('/')?.1.to_owned()),
+    if let Some(ros_name) = ros_topic(topic) {
+        let (_namespace, rest) = ros_name[1..].split_once('/')?;
+        return Some(format!("rt/{rest}"));
     }
+    let (_namespace, rest) = topic.split_once('/')?;
+    Some(rest.to_owned())
 }
 
 #[cfg(test)]

@@ -1,4 +1,9 @@
 //! Starts the threads of a bridge, and ends them in order.
+//!
+//! The calling thread runs the [`MainLoop`], whose *intake* reads the bus into the logs. It also
+//! starts the *outlets*, which publish other sites' samples, and the *transport* to those sites.
+//! One more thread syncs the logs, one trims them and reports the status, and the recording, the
+//! outbox and the inbox have one each.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,10 +14,10 @@ use tidewire_idl::TypeRegistry;
 use crate::bus::intake::Intake;
 use crate::bus::outlets::Outlets;
 use crate::bus::{Bus, DiscoveryTimer};
-use crate::context::{Context, LocalConsumers};
+use crate::context::{BridgeContext, LocalConsumers};
 use crate::link::connect::Connecting;
 use crate::link::transport::Transport;
-use crate::status::Watch;
+use crate::status::collect::StatusCollector;
 use crate::{
     BridgeOptions, Error, Inbox, Mode, Options, Outbox, Past, Recording, Status, record, trim,
     upload,
@@ -22,11 +27,14 @@ use crate::{
 const SYNC_INTERVAL: Duration = Duration::from_millis(100);
 const REVIEW_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How long live samples are held at the start, until the recording has all that was written before them.
+/// How long live samples are held at the start, until the recording has all that was written before
+/// them.
 const BACKFILL_OVERLAP: Duration = Duration::from_secs(2);
 
 /// How long shutdown waits for samples in flight, in both directions.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
+
+const DRAIN_POLL: Duration = Duration::from_millis(20);
 
 /// The optional collaborators of a bridge.
 #[derive(Default)]
@@ -34,7 +42,8 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct Hooks<'a> {
     /// Records all samples that cross, in both directions.
     pub recording: Option<&'a mut dyn Recording>,
-    /// Supplies the samples that were written here while the bridge was not running. It needs a log on disk.
+    /// Supplies the samples that were written here while the bridge was not running. It needs a log
+    /// on disk.
     pub past: Option<&'a mut dyn Past>,
     /// Called twice a second with the status, once both sides are open.
     #[doc(alias = "on_status")]
@@ -48,8 +57,8 @@ pub struct Hooks<'a> {
 /// Bridges until `stop` is set. `types` are those that travel with this site's topics.
 ///
 /// # Errors
-/// Invalid options, a folder that cannot be used, a domain that cannot be joined, or zenoh cannot start; later only a failing disk.
-/// An unreachable site is no error, nor is a full disk.
+/// Invalid options, a folder that cannot be used, a domain that cannot be joined, or zenoh cannot
+/// start; later only a failing disk. An unreachable site is no error, nor is a full disk.
 pub fn run_with(
     bridge: &BridgeOptions,
     options: &Options,
@@ -57,13 +66,20 @@ pub fn run_with(
     stop: &AtomicBool,
     hooks: Hooks<'_>,
 ) -> Result<(), Error> {
-    let told = hooks.told;
-    let observe = |_: &Context, status: &Status| told.map_or((), |told| told(status));
+    let on_status = hooks.told;
+    let observe = |_: &BridgeContext, status: &Status| {
+        if let Some(on_status) = on_status {
+            on_status(status);
+        }
+    };
     run_observed(bridge, options, types, stop, hooks, &observe, || {})
 }
 
-type Observer<'a> = &'a (dyn Fn(&Context, &Status) + Sync);
+/// Gets each new status.
+type Observer<'a> = &'a (dyn Fn(&BridgeContext, &Status) + Sync);
 
+/// Like [`run_with`], with an observer that can look into the bridge. `ready` is called once both
+/// sides are open.
 pub fn run_observed(
     bridge: &BridgeOptions,
     options: &Options,
@@ -77,7 +93,7 @@ pub fn run_observed(
     let Hooks { recording, mut past, outbox, inbox, .. } = hooks;
     let consumers =
         LocalConsumers { has_recording: recording.is_some(), has_inbox: inbox.is_some() };
-    let context = Arc::new(Context::open(bridge, options, consumers)?);
+    let context = Arc::new(BridgeContext::open(bridge, options, consumers)?);
     let mut main = MainLoop::start(&context, bridge, types, &mut past, stop)?;
     ready();
 
@@ -86,9 +102,9 @@ pub fn run_observed(
         let context = &context;
         let syncer = scope.spawn(|| every(SYNC_INTERVAL, &is_closing, || context.sync()));
         scope.spawn(|| {
-            let mut watch = Watch::default();
+            let mut collector = StatusCollector::default();
             every(REVIEW_INTERVAL, &is_closing, || {
-                review(context, &mut watch, observe);
+                review(context, &mut collector, observe);
                 Ok(())
             })
         });
@@ -101,17 +117,27 @@ pub fn run_observed(
         if let Some(inbox) = inbox {
             scope.spawn(move || upload::receive(context, inbox));
         }
+
+        // The syncer finishes early only if the disk has failed.
         let outcome = main.run(past, stop, || syncer.is_finished());
         main.drain();
+
+        // The last sync comes before the end, so that the receivers can acknowledge all that is in
+        // the logs, and the recording gets it.
         is_closing.store(true, Ordering::Release);
         let synced = syncer.join();
         context.end();
-        outcome.and(synced.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+        let synced = synced.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        outcome.and(synced)
     });
+
     let closed = main.close();
-    trim::count_remainder(&context);
-    review(&context, &mut Watch::default(), observe);
-    outcome.and(closed).and_then(|()| context.store.save_peers())
+    trim::count_lost_at_stop(&context);
+    review(&context, &mut StatusCollector::default(), observe);
+
+    outcome?;
+    closed?;
+    context.store.save_peers()
 }
 
 fn check(bridge: &BridgeOptions, options: &Options, hooks: &Hooks<'_>) -> Result<(), Error> {
@@ -121,8 +147,9 @@ fn check(bridge: &BridgeOptions, options: &Options, hooks: &Hooks<'_>) -> Result
         let what = format!("`sites` lists the other sites: remove `{}`", bridge.site);
         return Err(Error::Option(what));
     }
-    let resumes = hooks.past.is_some() || hooks.outbox.is_some() || hooks.inbox.is_some();
-    if resumes && options.log_dir().is_none() {
+
+    let needs_disk = hooks.past.is_some() || hooks.outbox.is_some() || hooks.inbox.is_some();
+    if needs_disk && options.log_dir().is_none() {
         return Err(Error::Option("backfills and uploads need a log on disk".to_owned()));
     }
     Ok(())
@@ -130,7 +157,7 @@ fn check(bridge: &BridgeOptions, options: &Options, hooks: &Hooks<'_>) -> Result
 
 /// What the thread that reads the bus owns.
 struct MainLoop {
-    context: Arc<Context>,
+    context: Arc<BridgeContext>,
     bus: Arc<Bus>,
     intake: Intake,
     outlets: Outlets,
@@ -142,7 +169,7 @@ struct MainLoop {
 
 impl MainLoop {
     fn start(
-        context: &Arc<Context>,
+        context: &Arc<BridgeContext>,
         bridge: &BridgeOptions,
         types: &TypeRegistry,
         past: &mut Option<&mut dyn Past>,
@@ -151,14 +178,18 @@ impl MainLoop {
         let config = bridge.zenoh()?;
         let mut intake = Intake::new(context)?;
         if let Some(past) = past {
+            // This first pass fills most of the gap. `run` makes a second one for the rest.
             intake.backfill(*past, stop)?;
             intake.is_backfilling = true;
         }
         let bus = Arc::new(Bus::join(bridge, types, &context.routes)?);
         intake.remember_participants(&bus)?;
-        // IMPORTANT: before anything is received. Each outlet reads where its log ends.
+
+        // IMPORTANT: the outlets start before anything is received. Each one limits its saved
+        // position to where its log ends.
         let mut outlets = Outlets::new(context, &bus);
-        outlets.open()?;
+        outlets.start_new()?;
+
         let connecting = Connecting::start(bridge, config)?;
         let mut main = Self {
             context: context.clone(),
@@ -169,10 +200,15 @@ impl MainLoop {
             mode: bridge.mode,
             transport: None,
         };
-        main.connect().inspect_err(|_| context.end())?;
+        if let Err(error) = main.connect() {
+            // The outlets are running already.
+            context.end();
+            return Err(error);
+        }
         Ok(main)
     }
 
+    /// Opens the transport as soon as there is a zenoh session.
     fn connect(&mut self) -> Result<(), Error> {
         if self.transport.is_none()
             && let Some(session) = self.connecting.poll(Duration::ZERO)?
@@ -182,6 +218,7 @@ impl MainLoop {
         Ok(())
     }
 
+    /// Reads the bus until the bridge is stopped or has failed.
     fn run(
         &mut self,
         mut past: Option<&mut dyn Past>,
@@ -191,46 +228,56 @@ impl MainLoop {
         let begun = Instant::now();
         let mut discovery = DiscoveryTimer::default();
         while !stop.load(Ordering::Relaxed) && !has_failed() {
-            if let Some(past) = past.take_if(|_| begun.elapsed() > BACKFILL_OVERLAP) {
+            let is_backfill_due = past.is_some() && begun.elapsed() > BACKFILL_OVERLAP;
+            if is_backfill_due && let Some(past) = past.take() {
                 self.intake.backfill(past, stop)?;
                 // After an interrupted backfill the held samples must not get ahead of the gap.
                 self.intake.is_backfilling = stop.load(Ordering::Relaxed);
             }
+
             self.connect()?;
-            if discovery.is_due(&self.bus, self.intake.is_waiting()) {
+            if discovery.poll(&self.bus, self.intake.is_waiting()) {
                 let topics = self.bus.participant.topics();
                 self.intake.discover(&self.bus, &topics);
                 self.outlets.note_readers(&topics);
             }
-            let is_more = self.intake.drain(&self.bus);
+
+            let may_have_more = self.intake.drain(&self.bus);
             self.intake.save_progress(&self.bus);
-            self.context
-                .note("a topic of another site cannot be written here", self.outlets.open());
-            if !is_more {
+            self.start_new_outlets();
+            if !may_have_more {
                 self.bus.participant.wait(self.intake.poll_interval());
             }
         }
         Ok(())
     }
 
-    /// Samples from before the stop still cross. The deadline is for writers that never cease.
+    fn start_new_outlets(&mut self) {
+        let outcome = self.outlets.start_new();
+        self.context.report("a topic of another site cannot be written here", outcome);
+    }
+
+    /// Lets the samples from before the stop still cross. The deadline is for writers that never
+    /// cease.
     fn drain(&mut self) {
         let deadline = Instant::now() + DRAIN_TIMEOUT;
         self.intake.discover(&self.bus, &self.bus.participant.topics());
         while Instant::now() < deadline {
-            if !self.intake.drain(&self.bus) {
-                if !self.intake.is_blocked() {
-                    break;
-                }
-                std::thread::sleep(self.intake.poll_interval());
+            let may_have_more = self.intake.drain(&self.bus);
+            if may_have_more {
+                continue;
             }
+            if !self.intake.is_blocked() {
+                break;
+            }
+            std::thread::sleep(self.intake.poll_interval());
         }
-        self.intake.end(&self.bus);
-        let mut watch = Watch::default();
-        while !is_settled(&watch.look(&self.context)) && Instant::now() < deadline {
-            self.context
-                .note("a topic of another site cannot be written here", self.outlets.open());
-            std::thread::sleep(Duration::from_millis(20));
+        self.intake.finish(&self.bus);
+
+        let mut collector = StatusCollector::default();
+        while !is_settled(&collector.collect(&self.context)) && Instant::now() < deadline {
+            self.start_new_outlets();
+            std::thread::sleep(DRAIN_POLL);
         }
     }
 
@@ -243,13 +290,13 @@ impl MainLoop {
 
 /// Runs `work` periodically, and once more at the end.
 fn every(
-    pause: Duration,
+    interval: Duration,
     is_closing: &AtomicBool,
     mut work: impl FnMut() -> Result<(), Error>,
 ) -> Result<(), Error> {
     loop {
         let is_last = is_closing.load(Ordering::Acquire);
-        let due = Instant::now() + pause;
+        let due = Instant::now() + interval;
         work()?;
         if is_last {
             return Ok(());
@@ -260,18 +307,23 @@ fn every(
     }
 }
 
-fn review(context: &Context, watch: &mut Watch, observe: Observer<'_>) {
-    let store = &context.store;
-    // It trims first: saving the peers' state needs disk space.
-    let maintained =
-        trim::trim(context).and_then(|()| store.forget()).and_then(|()| store.save_peers());
-    context.note("the log cannot be maintained", maintained);
-    let status = watch.look(context);
-    if let Some(dir) = store.dir() {
+/// Maintains the logs, and reports the status.
+fn review(context: &BridgeContext, collector: &mut StatusCollector, observe: Observer<'_>) {
+    context.report("the log cannot be maintained", maintain(context));
+
+    let status = collector.collect(context);
+    if let Some(dir) = context.store.dir() {
         // If the write fails, the previous status stays, with its time.
         let _ = status.write(dir);
     }
     observe(context, &status);
+}
+
+fn maintain(context: &BridgeContext) -> Result<(), Error> {
+    // Trimming comes first, since saving the peers' state needs disk space.
+    trim::trim(context)?;
+    context.store.forget_marked_sites()?;
+    context.store.save_peers()
 }
 
 /// Whether all connected sites and all outlets have caught up.

@@ -1,4 +1,5 @@
-//! Waiting for events and conditions.
+//! Two ways for a thread of the bridge to wait: by polling a condition, or for a [`Signal`] that
+//! another thread raises.
 
 use std::time::{Duration, Instant};
 
@@ -30,7 +31,7 @@ impl Signal {
         self.changed.notify_all();
     }
 
-    /// Waits until the count differs from `seen`.
+    /// Waits until the count differs from `seen`, for at most `timeout`.
     pub fn wait(&self, seen: u64, timeout: Duration) {
         let mut count = self.count.lock();
         if *count == seen {

@@ -1,5 +1,10 @@
 //! Links with mutual TLS.
+//!
+//! Zenoh does the encryption, and takes its settings as `#key=value;…` after each endpoint.
+//! [`Tls::secure`] adds those. Zenoh does not report why a handshake fails, so [`Tls::why_not`]
+//! makes one of its own.
 
+use std::fmt::Display;
 use std::io::Read;
 use std::net::{TcpStream, ToSocketAddrs};
 use std::path::{Path, PathBuf};
@@ -17,7 +22,17 @@ use crate::BridgeOptions;
 #[error("{0}")]
 pub struct TlsError(String);
 
-/// Files in PEM. Each side takes only certificates that the authority has signed.
+impl TlsError {
+    fn from_cause(cause: impl Display) -> Self {
+        Self(cause.to_string())
+    }
+
+    fn in_file(option: &str, path: &Path, what: impl Display) -> Self {
+        Self(format!("{option} {}: {what}", path.display()))
+    }
+}
+
+/// The PEM files of a site. Each side takes only certificates that the authority has signed.
 ///
 /// ```no_run
 /// use tidewire_bridge::{BridgeOptions, Tls};
@@ -32,14 +47,14 @@ pub struct Tls {
     pub ca: PathBuf,
     /// This site's certificate.
     pub cert: PathBuf,
-    /// Its private key.
+    /// The private key of that certificate.
     pub key: PathBuf,
 }
 
-/// In the settings of an endpoint: the other side has to show a certificate.
+/// The setting of an endpoint that makes the other side show a certificate.
 const MUTUAL: &str = "enable_mtls=true";
 
-/// For each step of a handshake.
+/// How long each step of a diagnostic handshake may take.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Tls {
@@ -48,17 +63,17 @@ impl Tls {
     /// # Errors
     /// A file cannot be read or is not what it should be, or an endpoint is without TLS.
     pub fn secure(&self, options: &mut BridgeOptions) -> Result<(), TlsError> {
-        let (ca, cert) = (
-            file("tls_ca", &self.ca, "CERTIFICATE")?,
-            file("tls_cert", &self.cert, "CERTIFICATE")?,
-        );
-        let key = file("tls_key", &self.key, "PRIVATE KEY")?;
-        self.client().map_err(TlsError)?;
+        let ca = checked_pem_path("tls_ca", &self.ca, "CERTIFICATE")?;
+        let cert = checked_pem_path("tls_cert", &self.cert, "CERTIFICATE")?;
+        let key = checked_pem_path("tls_key", &self.key, "PRIVATE KEY")?;
+        // This checks that the files can be parsed, and that the key is the certificate's.
+        self.client_config()?;
         if options.scouting {
             return Err(TlsError(
                 "scouting would join sites without TLS: name them with `connect`".to_owned(),
             ));
         }
+
         for (side, endpoints) in
             [("listen", &mut options.listen), ("connect", &mut options.connect)]
         {
@@ -68,17 +83,17 @@ impl Tls {
                         "{side} {endpoint:?} would not be encrypted; write tls/{host_port}"
                     )));
                 }
-                let sign = if endpoint.contains('#') { ';' } else { '#' };
+                let separator = if endpoint.contains('#') { ';' } else { '#' };
                 endpoint.push_str(&format!(
-                    "{sign}root_ca_certificate_file={ca};{side}_certificate_file={cert};{side}_private_key_file={key};{MUTUAL};close_link_on_expiration=true"
+                    "{separator}root_ca_certificate_file={ca};{side}_certificate_file={cert};{side}_private_key_file={key};{MUTUAL};close_link_on_expiration=true"
                 ));
             }
         }
         Ok(())
     }
 
-    /// Performs a handshake with an endpoint to find out why TLS fails there, which zenoh does not report. `Ok(None)` if it
-    /// succeeds.
+    /// Performs a handshake with an endpoint to find out why TLS fails there, which zenoh does not
+    /// report. `Ok(None)` if it succeeds.
     ///
     /// # Errors
     /// The endpoint cannot be reached now.
@@ -87,32 +102,47 @@ impl Tls {
             endpoint.trim_start_matches("tls/").split(['?', '#']).next().unwrap_or_default();
         let host =
             host_port.rsplit_once(':').map_or(host_port, |(host, _)| host).trim_matches(['[', ']']);
+
         let address = host_port.to_socket_addrs()?.next().ok_or(std::io::ErrorKind::NotFound)?;
         let socket = TcpStream::connect_timeout(&address, HANDSHAKE_TIMEOUT)?;
         socket.set_read_timeout(Some(HANDSHAKE_TIMEOUT))?;
+
         let name = ServerName::try_from(host.to_owned()).map_err(std::io::Error::other)?;
-        let config = Arc::new(self.client().map_err(std::io::Error::other)?);
+        let config = Arc::new(self.client_config().map_err(std::io::Error::other)?);
         let link = ClientConnection::new(config, name).map_err(std::io::Error::other)?;
+
         // A rejection of our certificate arrives only after the handshake.
         let Err(error) = StreamOwned::new(link, socket).read(&mut [0]) else { return Ok(None) };
-        Ok(error.get_ref().and_then(|inner| inner.downcast_ref()).map(|error| match error {
-            rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
-                format!("the certificate of {host_port} is not signed by the authority in {}", self.ca.display())
-            }
-            rustls::Error::InvalidCertificate(why) => format!("the certificate of {host_port} is refused: {why}"),
-            rustls::Error::AlertReceived(why) => {
-                format!("{host_port} refuses the certificate in {} ({why:?}): was it issued by the CA that is trusted there?", self.cert.display())
-            }
-            error => format!("{host_port} does not speak TLS as expected: {error}"),
-        }))
+        // Any other error, such as the timeout of the read, is no failure of TLS.
+        let tls_error = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
+        Ok(tls_error.map(|error| self.explain(error, host_port)))
     }
 
-    fn client(&self) -> Result<ClientConfig, String> {
-        let roots = tidewire_tls::roots(&self.ca).map_err(|error| error.to_string())?;
+    fn explain(&self, error: &rustls::Error, host_port: &str) -> String {
+        let ca = self.ca.display();
+        let cert = self.cert.display();
+        match error {
+            rustls::Error::InvalidCertificate(
+                CertificateError::UnknownIssuer | CertificateError::BadSignature,
+            ) => {
+                format!("the certificate of {host_port} is not signed by the authority in {ca}")
+            }
+            rustls::Error::InvalidCertificate(why) => {
+                format!("the certificate of {host_port} is refused: {why}")
+            }
+            rustls::Error::AlertReceived(why) => format!(
+                "{host_port} refuses the certificate in {cert} ({why:?}): was it issued by the CA that is trusted there?"
+            ),
+            error => format!("{host_port} does not speak TLS as expected: {error}"),
+        }
+    }
+
+    fn client_config(&self) -> Result<ClientConfig, TlsError> {
+        let roots = tidewire_tls::roots(&self.ca).map_err(TlsError::from_cause)?;
         let identity =
-            tidewire_tls::identity(&self.cert, &self.key).map_err(|error| error.to_string())?;
+            tidewire_tls::identity(&self.cert, &self.key).map_err(TlsError::from_cause)?;
         let builder =
-            tidewire_tls::client(rustls::DEFAULT_VERSIONS).map_err(|error| error.to_string())?;
+            tidewire_tls::client(rustls::DEFAULT_VERSIONS).map_err(TlsError::from_cause)?;
         let identity = Arc::new(SingleCertAndKey::from(identity));
         Ok(builder.with_root_certificates(roots).with_client_cert_resolver(identity))
     }
@@ -123,18 +153,19 @@ pub(crate) fn is_secured(endpoint: &str) -> bool {
     endpoint.contains(MUTUAL)
 }
 
-/// A file's name as an endpoint can have it.
-fn file(option: &str, path: &Path, holds: &str) -> Result<String, TlsError> {
-    let wrong =
-        |what: &dyn std::fmt::Display| TlsError(format!("{option} {}: {what}", path.display()));
-    let text = std::fs::read(path).map_err(|error| wrong(&error))?;
-    let text = String::from_utf8_lossy(&text);
-    if !text.contains(&format!("{holds}-----")) || text.contains("ENCRYPTED") {
-        return Err(wrong(&format!(
-            "it has no {} in PEM, without a password",
-            holds.to_lowercase()
-        )));
+/// Checks that a file has a PEM section with this label, and returns its path for the settings of
+/// an endpoint.
+fn checked_pem_path(option: &str, path: &Path, label: &str) -> Result<String, TlsError> {
+    let bytes = std::fs::read(path).map_err(|error| TlsError::in_file(option, path, error))?;
+    let text = String::from_utf8_lossy(&bytes);
+    if !text.contains(&format!("{label}-----")) || text.contains("ENCRYPTED") {
+        let what = format!("it has no {} in PEM, without a password", label.to_lowercase());
+        return Err(TlsError::in_file(option, path, what));
     }
-    let name = path.to_str().filter(|name| !name.contains([';', '#', '?', '|']));
-    name.map(str::to_owned).ok_or_else(|| wrong(&"give it a name without `;`, `#`, `?` and `|`"))
+
+    // These characters are separators in an endpoint.
+    match path.to_str() {
+        Some(name) if !name.contains([';', '#', '?', '|']) => Ok(name.to_owned()),
+        _ => Err(TlsError::in_file(option, path, "give it a name without `;`, `#`, `?` and `|`")),
+    }
 }

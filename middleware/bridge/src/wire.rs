@@ -1,8 +1,9 @@
 //! How a plain zenoh program sends samples to bridges.
 //!
-//! It puts each sample's CDR on the key `tidewire/SITE/TOPIC`, with a [`Header`] as JSON in the attachment. `v` guards against a
-//! layout that the other side does not know. Bridges use another protocol among themselves (`docs/reference/file-formats.md`).
-//! [`Request`] and [`Position`] belong to the in-memory bridge of release 0.1, and remain only for programs that name them.
+//! It puts each sample's CDR on the key `tidewire/SITE/TOPIC`, with a [`Header`] as JSON in the
+//! attachment. `v` guards against a layout that the other side does not know. Bridges use another
+//! protocol among themselves (`docs/reference/file-formats.md`). [`Request`] and [`Position`]
+//! belong to the in-memory bridge of release 0.1, and remain only for programs that name them.
 //!
 //! ```
 //! use tidewire_bridge::wire::{Header, topic_of, key_of};
@@ -32,11 +33,13 @@ pub struct Header {
     pub reliable: bool,
     /// Samples per instance a late site gets: 0 = VOLATILE, n = TRANSIENT_LOCAL KEEP_LAST(n).
     pub late: u32,
-    /// The original writer and its count: names a sample across sites. 0: it has no number.
+    /// The GUID of the original writer. Together with `sequence` it names a sample across sites.
     pub writer: [u8; 16],
+    /// The writer's sequence number, or 0 if the sample has none.
     pub sequence: u64,
-    /// ns since the Unix epoch.
+    /// When the sample was written, in ns since the Unix epoch.
     pub source_time: i64,
+    /// The key hash of the sample's instance.
     pub key: [u8; 16],
     /// 0 alive, 1 disposed, 2 unregistered; then the payload is the serialised key.
     pub state: u8,
@@ -84,10 +87,13 @@ impl Header {
         struct Version {
             v: u32,
         }
+
+        // The version is read alone first, since another one may have other fields.
         let Version { v } = serde_json::from_slice(bytes)?;
         if v != VERSION {
             return Err(HeaderError::Version(v));
         }
+
         let header: Self = serde_json::from_slice(bytes)?;
         InstanceState::from_u8(header.state).ok_or(HeaderError::State(header.state))?;
         Ok(header)
@@ -125,7 +131,7 @@ pub struct Request {
     pub after: Option<u64>,
     /// The position up to which it has written all samples to its domain.
     pub done: u64,
-    /// Its credit in bytes: about this many are sent at most, and at least one sample.
+    /// The site's credit in bytes: about this many are sent at most, and at least one sample.
     #[doc(alias = "credit")]
     pub room: u64,
 }
@@ -148,13 +154,12 @@ impl Position {
     /// Reads an attachment that [`before`](Self::before) made.
     ///
     /// # Errors
-    /// As [`Header::parse`].
+    /// The attachment is too short, or [`Header::parse`] fails.
     pub fn parse(bytes: &[u8]) -> Result<(Self, Header), HeaderError> {
-        let Some((numbers, json)) = bytes.split_first_chunk::<16>() else {
-            return Err(HeaderError::Place(bytes.len()));
-        };
-        let number = |half: &[u8]| half.iter().rev().fold(0, |n, &byte| n << 8 | u64::from(byte));
-        let position = Self { at: number(&numbers[..8]), missed: number(&numbers[8..]) };
+        let too_short = || HeaderError::Place(bytes.len());
+        let (at, rest) = bytes.split_first_chunk().ok_or_else(too_short)?;
+        let (missed, json) = rest.split_first_chunk().ok_or_else(too_short)?;
+        let position = Self { at: u64::from_le_bytes(*at), missed: u64::from_le_bytes(*missed) };
         Ok((position, Header::parse(json)?))
     }
 }
@@ -162,23 +167,16 @@ impl Position {
 /// The topic in a token `tidewire/SITE/@feed/RUN/TOPIC` of an in-memory bridge of release 0.1.
 pub(crate) fn feed_topic_of(key: &str) -> Option<String> {
     let (_, rest) = key.split_once("/@feed/")?;
-    unescaped(rest.split_once('/')?.1)
+    let (_run, topic) = rest.split_once('/')?;
+    unescaped(topic)
 }
 
 /// The zenoh key of a topic of a site. Characters that mean something to zenoh are %-escaped.
 pub fn key_of(site: &str, topic: &str) -> String {
-    escaped(format!("tidewire/{site}/"), topic)
-}
-
-/// `key` and after it the topic, so that zenoh takes it and no wildcard is in it.
-fn escaped(mut key: String, topic: &str) -> String {
-    let trimmed = topic.strip_prefix('/').map_or(topic, |rest| {
-        key.push_str("%2F");
-        rest
-    });
+    let mut key = format!("tidewire/{site}/");
     let mut after_slash = true;
-    for c in trimmed.chars() {
-        // An empty chunk is no zenoh key: the second of two slashes is escaped too.
+    for c in topic.chars() {
+        // No part of a zenoh key may be empty, so the second of two slashes is escaped, too.
         if matches!(c, '*' | '$' | '?' | '#' | '%' | '@') || (c == '/' && after_slash) {
             key.push_str(&format!("%{:02X}", c as u32));
         } else {
@@ -186,6 +184,8 @@ fn escaped(mut key: String, topic: &str) -> String {
         }
         after_slash = c == '/';
     }
+
+    // A slash at the end would leave an empty part as well.
     if key.ends_with('/') {
         key.pop();
         key.push_str("%2F");
@@ -199,13 +199,15 @@ pub fn topic_of(key: &str) -> Option<(&str, String)> {
     Some((site, unescaped(escaped)?))
 }
 
+/// Resolves the %-escapes of a topic; `None` if one is malformed.
 fn unescaped(escaped: &str) -> Option<String> {
     let mut topic = String::with_capacity(escaped.len());
     let mut rest = escaped;
     while let Some((plain, tail)) = rest.split_once('%') {
         topic.push_str(plain);
         let code = tail.get(..2)?;
-        topic.push(char::from(u8::from_str_radix(code, 16).ok()?));
+        let byte = u8::from_str_radix(code, 16).ok()?;
+        topic.push(char::from(byte));
         rest = tail.get(2..)?;
     }
     topic.push_str(rest);

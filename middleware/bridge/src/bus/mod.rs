@@ -1,8 +1,11 @@
-//! Between the logs and this site's bus.
+//! Moves samples between the logs and this site's bus. This file has the bridge's DDS participants.
 //!
-//! The `intake` has a `source` for each topic, which reads its `writer`s and hands their samples to the `inlet` of their feed. There
-//! is a `throttle` where a rate is set, and a `backfill` of what the bridge missed. In the other direction, `outlets` starts an
-//! `outlet` for each feed of another site, which publishes through a `proxy` for each remote writer.
+//! - Outwards, the `intake` has a `source` for each topic, which reads each local `writer` and
+//!   hands its samples to the `inlet` of its feed. `ros` finds a writer's node and type, a
+//!   `throttle` limits the rate, `stall` breaks deadlocks, and `backfill` adds what the bridge has
+//!   missed.
+//! - Inwards, `outlets` starts an `outlet` for each feed of another site. That publishes through a
+//!   `proxy` for each remote writer, which is a local writer with the same type and QoS.
 
 pub mod backfill;
 mod inlet;
@@ -10,6 +13,7 @@ pub mod intake;
 mod outlet;
 pub mod outlets;
 mod proxy;
+mod ros;
 mod source;
 mod stall;
 mod throttle;
@@ -28,11 +32,13 @@ use tidewire_qos::Profile;
 
 use crate::{BridgeError, BridgeOptions, Routes};
 
-/// Topics are examined on each discovery event, and at this interval; or at the short one while samples wait for an answer.
+/// Topics are examined on each discovery event, and at this interval; or at the short one while
+/// samples wait for an answer.
 const DISCOVERY_INTERVAL: Duration = Duration::from_millis(200);
 const SHORT_DISCOVERY_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Shared memory takes 64 writers of a topic on a host, and 2,048 endpoints of a participant. Proxies leave room for the others.
+/// Shared memory takes 64 writers of a topic on a host, and 2,048 endpoints of a participant.
+/// Proxies leave room for the others.
 const MAX_SHARED_PROXIES_PER_TOPIC: usize = 32;
 const MAX_SHARED_PROXIES: usize = 1024;
 
@@ -45,12 +51,15 @@ pub fn is_bridge(participant: &str) -> bool {
 pub struct Bus {
     pub participant: Participant,
     pub types: TypeRegistry,
+    /// The user's QoS profile, which replaces what the writers offer.
     pub profile: Option<Profile>,
+    /// Makes the types of the proxies on ROS 2 topics available to other participants.
     pub type_offers: TypeOffers,
     options: BridgeOptions,
     /// A participant on DDS alone, for the proxies that shared memory has no room for.
     overflow: Mutex<Option<Participant>>,
-    /// Each proxy on shared memory holds a clone of its topic's value.
+    /// Counts the proxies on shared memory by topic. Each holds a clone of its topic's `Arc`, so
+    /// its slot is free again when it is dropped.
     shared_slots: Mutex<HashMap<String, Arc<()>>>,
     /// Makes writers wait until the bridge reads their topic.
     _follower: TopicFollower,
@@ -63,22 +72,21 @@ pub struct ProxyHost {
 }
 
 impl Bus {
+    /// Joins the domain, and announces which topics this bridge forwards.
     pub fn join(
         options: &BridgeOptions,
         types: &TypeRegistry,
         routes: &Routes,
     ) -> Result<Self, BridgeError> {
-        let profile = options.qos.as_deref().map(|spec| {
-            tidewire_qos::load(spec)
-                .map_err(|source| BridgeError::Qos { spec: spec.to_owned(), source })
-        });
-        let profile = profile.transpose()?;
+        let profile = options.qos.as_deref().map(load_profile).transpose()?;
         let failed = |source| BridgeError::Join { domain: options.domain, source };
         let participant = builder(options, profile.clone()).build().map_err(failed)?;
+
         // What the proxies publish never leaves this site again.
         participant.ignore_own_writers();
         let outwards = routes.outwards();
         let follower = participant.relay_topics(&outwards.allow, &outwards.deny).map_err(failed)?;
+
         Ok(Self {
             participant,
             types: types.clone(),
@@ -102,6 +110,7 @@ impl Bus {
             return Ok(ProxyHost { participant: self.participant.clone(), _slot: Some(slot) });
         }
         drop(slots);
+
         let mut overflow = self.overflow.lock();
         let participant = match &*overflow {
             Some(participant) => participant.clone(),
@@ -109,45 +118,63 @@ impl Bus {
                 tracing::info!(topic, "further writers of other sites are published on DDS alone");
                 let builder = builder(&self.options, self.profile.clone());
                 let dds_alone = Transports { dds: true, shm: false };
-                overflow.insert(builder.transports(dds_alone).build()?).clone()
+                let participant = builder.transports(dds_alone).build()?;
+                *overflow = Some(participant.clone());
+                participant
             }
         };
         Ok(ProxyHost { participant, _slot: None })
     }
 
-    /// The GUID prefixes of the bridge's participants.
+    /// The GUID prefixes of the bridge's participants. It does not wait for an outlet that is
+    /// creating the overflow participant, and leaves that out then.
     pub fn prefixes(&self) -> Vec<[u8; 12]> {
-        let overflow =
-            self.overflow.try_lock().and_then(|it| it.as_ref().map(Participant::guid_prefix));
-        overflow.into_iter().chain([self.participant.guid_prefix()]).collect()
+        let mut prefixes = Vec::new();
+        if let Some(overflow) = self.overflow.try_lock()
+            && let Some(participant) = &*overflow
+        {
+            prefixes.push(participant.guid_prefix());
+        }
+        prefixes.push(self.participant.guid_prefix());
+        prefixes
     }
 }
 
+fn load_profile(spec: &str) -> Result<Profile, BridgeError> {
+    tidewire_qos::load(spec).map_err(|source| BridgeError::Qos { spec: spec.to_owned(), source })
+}
+
 fn builder(options: &BridgeOptions, profile: Option<Profile>) -> Builder {
-    let builder = Participant::builder()
+    let mut builder = Participant::builder()
         .domain(options.domain)
         .name(options.participant_name())
         .profile(profile)
         .peers(options.peers.clone());
-    options
-        .interfaces
-        .iter()
-        .fold(builder, |builder, interface| builder.interface(interface.clone()))
+    for interface in &options.interfaces {
+        builder = builder.interface(interface.clone());
+    }
+    builder
 }
 
-/// When the topics were last examined, and the count of [changes](Participant::changes) then.
+/// Decides when the topics of the bus are examined again.
 #[derive(Default)]
-pub struct DiscoveryTimer(Option<(Instant, u64)>);
+pub struct DiscoveryTimer {
+    last_examined: Option<Instant>,
+    /// The count of [changes](Participant::changes) at that time.
+    seen_changes: u64,
+}
 
 impl DiscoveryTimer {
-    pub fn is_due(&mut self, bus: &Bus, is_urgent: bool) -> bool {
-        // It is read first, so that a concurrent change is found next time.
+    /// Returns whether the topics should be examined now, and restarts the timer if so.
+    pub fn poll(&mut self, bus: &Bus, is_urgent: bool) -> bool {
+        // The count is read before the topics are, so that a concurrent change is found next time.
         let changes = bus.participant.changes();
         let interval = if is_urgent { SHORT_DISCOVERY_INTERVAL } else { DISCOVERY_INTERVAL };
-        let is_due =
-            self.0.is_none_or(|(then, seen)| seen != changes || then.elapsed() >= interval);
+        let is_due = changes != self.seen_changes
+            || self.last_examined.is_none_or(|last| last.elapsed() >= interval);
         if is_due {
-            self.0 = Some((Instant::now(), changes));
+            self.last_examined = Some(Instant::now());
+            self.seen_changes = changes;
         }
         is_due
     }

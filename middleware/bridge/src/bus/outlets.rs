@@ -1,4 +1,5 @@
-//! The threads that publish the feeds of other sites.
+//! Starts and ends the outlets. An *outlet* is a thread that publishes one feed of another site on
+//! this site's bus.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -10,46 +11,49 @@ use tidewire_bus::TopicInfo;
 
 use super::outlet::Outlet;
 use super::{Bus, is_bridge};
-use crate::context::Context;
+use crate::context::BridgeContext;
 use crate::signal::poll_until;
 use crate::{Error, spawn};
 
 pub struct Outlets {
-    context: Arc<Context>,
+    context: Arc<BridgeContext>,
     bus: Arc<Bus>,
     /// How many of the store's feeds were examined.
-    known: usize,
+    known_feeds: usize,
     threads: Vec<JoinHandle<()>>,
 }
 
 impl Outlets {
-    pub fn new(context: &Arc<Context>, bus: &Arc<Bus>) -> Self {
-        Self { context: context.clone(), bus: bus.clone(), known: 0, threads: Vec::new() }
+    pub fn new(context: &Arc<BridgeContext>, bus: &Arc<Bus>) -> Self {
+        Self { context: context.clone(), bus: bus.clone(), known_feeds: 0, threads: Vec::new() }
     }
 
     /// Starts an outlet for each new feed that is published here.
-    pub fn open(&mut self) -> Result<(), Error> {
-        for feed in self.context.store.feeds_from(self.known) {
+    pub fn start_new(&mut self) -> Result<(), Error> {
+        for feed in self.context.store.feeds_from(self.known_feeds) {
             if self.context.consumes(&feed) {
                 let position = self.context.position_of(&feed)?;
+                // Uploads have a position, too, but it is the inbox that consumes them.
                 if !feed.is_upload() {
                     let outlet = Outlet::new(&self.context, &self.bus, feed, position);
                     self.threads.push(spawn("bridge-write", || outlet.run())?);
                 }
             }
-            self.known += 1;
+            self.known_feeds += 1;
         }
         Ok(())
     }
 
-    /// Tells the feeds whether a program here reads them.
+    /// Tells the feeds whether a program here reads them, which decides whether those on demand
+    /// cross. Bridges do not count.
     pub fn note_readers(&self, topics: &[TopicInfo]) {
         let is_read = |topic: &&TopicInfo| {
             topic.readers.iter().any(|reader| !reader.own && !is_bridge(&reader.participant_name))
         };
-        let read: HashSet<&str> = topics.iter().filter(is_read).map(|topic| &*topic.name).collect();
+        let read_topics: HashSet<&str> =
+            topics.iter().filter(is_read).map(|topic| &*topic.name).collect();
         for feed in self.context.store.feeds() {
-            feed.has_reader.store(read.contains(&*feed.local_name), Ordering::Relaxed);
+            feed.has_reader.store(read_topics.contains(&*feed.local_name), Ordering::Relaxed);
         }
     }
 

@@ -1,4 +1,9 @@
-//! A writer at this site that stands for one of another site, with its type, QoS and collection point.
+//! A proxy: a writer at this site that stands for one of another site, with its type, QoS and
+//! collection point.
+//!
+//! Its DDS writers are created on first use. They never give up on a RELIABLE reader, since samples
+//! can wait in the log. A *follower* is a program, such as a recorder, that has announced that it
+//! will read the topic.
 
 use std::time::{Duration, Instant};
 
@@ -14,35 +19,40 @@ use crate::Topic;
 /// How long readers on other hosts get to acknowledge everything.
 const ACK_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Longer than any writer waits for the followers of its topic.
+/// This is longer than any writer waits for the followers of its topic.
 const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub struct Proxy {
     pub origin: Origin,
-    /// For XCDR1 and XCDR2, since a writer has to announce its representation.
-    writers: [Option<ProxyWriter>; 2],
+    /// A writer has to announce its data representation, so there is one for each.
+    xcdr1: Option<ProxyWriter>,
+    xcdr2: Option<ProxyWriter>,
     /// When it was created, or has last written.
     pub last_used: Instant,
 }
 
 pub struct ProxyWriter {
     writer: RawWriter,
+    /// Whether the writer has waited for the topic's followers, which it does once.
     is_followed: bool,
+    /// Keeps the writer's participant and its slot in shared memory.
     _host: ProxyHost,
 }
 
 impl Proxy {
     pub fn new(origin: Origin) -> Self {
-        Self { origin, writers: [None, None], last_used: Instant::now() }
+        Self { origin, xcdr1: None, xcdr2: None, last_used: Instant::now() }
     }
 
     /// Appears on the bus before its first sample, so that readers have matched by then.
     pub fn announce(&mut self, bus: &Bus, topic: &Topic) -> Result<(), BusError> {
         let representation = topic.qos.representations()[0];
-        self.open(bus, topic, topic.depth(), representation).map(drop)
+        self.open(bus, topic, topic.depth(), representation)?;
+        Ok(())
     }
 
-    /// The writer for a sample. It returns once the topic's followers, such as a recorder, read that writer.
+    /// The writer for a sample. It returns once the topic's followers, such as a recorder, read
+    /// that writer.
     pub fn writer_for(
         &mut self,
         bus: &Bus,
@@ -53,7 +63,9 @@ impl Proxy {
         let representation =
             representation_of(&sample.payload).unwrap_or(DataRepresentation::Xcdr1);
         let writer = self.open(bus, topic, topic.depth_at(&sample.info), representation)?;
-        if !std::mem::replace(&mut writer.is_followed, true) {
+
+        if !writer.is_followed {
+            writer.is_followed = true;
             // Other writers' samples must not wait in this thread's batch meanwhile.
             WriteBatch::begin().flush();
             writer.writer.wait_for_followers(FOLLOWER_TIMEOUT);
@@ -61,6 +73,8 @@ impl Proxy {
         Ok(writer)
     }
 
+    /// The writer for a representation, which is created with this depth of history if there is
+    /// none.
     fn open(
         &mut self,
         bus: &Bus,
@@ -68,24 +82,31 @@ impl Proxy {
         depth: Option<usize>,
         representation: DataRepresentation,
     ) -> Result<&mut ProxyWriter, BusError> {
-        match &mut self.writers[usize::from(representation == DataRepresentation::Xcdr2)] {
+        let slot = if representation == DataRepresentation::Xcdr2 {
+            &mut self.xcdr2
+        } else {
+            &mut self.xcdr1
+        };
+        match slot {
             Some(writer) => Ok(writer),
-            none => {
-                Ok(none.insert(ProxyWriter::new(bus, topic, &self.origin, depth, representation)?))
+            None => {
+                let writer = ProxyWriter::new(bus, topic, &self.origin, depth, representation)?;
+                Ok(slot.insert(writer))
             }
         }
     }
 
     /// Waits until readers on other hosts have all that it has written.
     pub fn settle(&self) {
-        for proxy in self.writers.iter().flatten() {
+        for proxy in [&self.xcdr1, &self.xcdr2].into_iter().flatten() {
             proxy.writer.wait_for_acknowledgments(ACK_TIMEOUT);
         }
     }
 }
 
 impl ProxyWriter {
-    /// It has the type and QoS that the topic has at its origin, as far as this bus supports them.
+    /// Creates a writer with the type and QoS that the topic has at its origin, as far as this bus
+    /// supports them.
     fn new(
         bus: &Bus,
         topic: &Topic,
@@ -97,48 +118,60 @@ impl ProxyWriter {
         let raw = RawTopic::new(&topic.name, &topic.type_name, topic.keyed);
         let described = topic.descriptor.clone().map(TypeHandle::new);
         let ty = described.or_else(|| bus.types.get(&topic.type_name));
-        let open = |mut qos: Qos| {
+
+        let create_with = |mut qos: Qos| {
             qos.data_representation = vec![representation];
             if let Reliability::Reliable { max_blocking_time } = &mut qos.reliability {
                 // A reader may take as long as it needs: the samples wait in the log.
                 *max_blocking_time = tidewire_qos::Duration::INFINITE;
             }
-            if let Some(ty) = ty.as_ref().filter(|_| is_ros(&topic.name, &topic.type_name)) {
+            if let Some(ty) = &ty
+                && is_ros(&topic.name, &topic.type_name)
+            {
                 bus.type_offers.add(&bus.participant, ty, &qos);
             }
             host.participant.proxy_writer(&raw, ty.as_ref(), &qos, origin)
         };
+
         let writer = match &bus.profile {
             Some(profile) => {
                 let qos = profile.writer_qos(&topic.name);
-                open(Qos { lifespan: qos.lifespan.min(topic.qos.lifespan), ..qos })?
+                create_with(Qos { lifespan: qos.lifespan.min(topic.qos.lifespan), ..qos })?
             }
             None => {
                 let offered = as_offered(topic, depth);
-                open(offered.clone()).or_else(|error| {
-                    let writer = open(essentials_of(&offered))?;
-                    tracing::warn!(
-                        "topic {:?} of another site has only its reliability, durability and lifespan here: {error}",
-                        topic.name
-                    );
-                    Ok::<_, BusError>(writer)
-                })?
+                match create_with(offered.clone()) {
+                    Ok(writer) => writer,
+                    Err(error) => {
+                        let writer = create_with(essentials_of(&offered))?;
+                        tracing::warn!(
+                            "topic {:?} of another site has only its reliability, durability and lifespan here: {error}",
+                            topic.name
+                        );
+                        writer
+                    }
+                }
             }
         };
         Ok(Self { writer, is_followed: false, _host: host })
     }
 
-    /// Waits for RELIABLE readers as long as it takes.
+    /// Writes a sample, and waits for RELIABLE readers as long as it takes.
     pub fn write(&self, sample: &Sample, source_time: i64) -> Result<(), WriteError> {
         loop {
             match self.writer.forward(sample, source_time) {
-                Err(WriteError::Timeout { .. }) => _ = self.writer.take_back(),
+                Err(WriteError::Timeout { .. }) => {
+                    // The retry gets the same sequence number, so that readers count no loss.
+                    self.writer.take_back();
+                }
                 other => return other,
             }
         }
     }
 }
 
+/// The QoS of the original writer, with the changes that a proxy needs. `depth` is that of the
+/// history for late joiners, if there is one.
 fn as_offered(topic: &Topic, depth: Option<usize>) -> Qos {
     let mut qos = topic.qos.clone();
     // Disposals are forwarded as they were. Stopping the bridge must not dispose any instance.

@@ -1,7 +1,12 @@
-//! What the intake knows of one local writer.
+//! What the bridge knows of one local writer.
 //!
-//! Shared memory delivers samples before discovery has listed their writer, and ROS 2 tells a writer's node and type later still.
-//! So a writer's first samples are held until its feed can be described, or for a few seconds at most.
+//! Shared memory delivers samples before discovery has listed their writer, and ROS 2 tells a
+//! writer's node and type later still. So a writer's first samples are held until its feed can be
+//! described, or for a few seconds at most.
+//!
+//! A topic may have several readers, and more than one can match a writer. The writer's *own
+//! reader* is the one that requests just what the writer offers. Until that has matched, samples
+//! are *borrowed* from the others.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -9,14 +14,15 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use tidewire_bus::{EndpointInfo, now_ns};
-use tidewire_idl::{KeyHash, Sample, TypeHandle};
+use tidewire_idl::{KeyHash, Sample, SampleInfo, TypeHandle};
 use tidewire_memory::Charge;
 use tidewire_qos::{Durability, History, Qos};
 use tidewire_ros::Graph;
 
 use crate::log::checkpoint::WriterProgress;
 
-/// How long samples wait for the discovery of their writer. One that has come and gone quickly is never discovered.
+/// How long samples wait for the discovery of their writer. One that has come and gone quickly is
+/// never discovered.
 const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A writer sends its history in one go, so this long after the first sample its depth can be told.
@@ -30,10 +36,10 @@ pub struct LocalWriter {
     pub endpoint: Option<EndpointInfo>,
     /// Whether `endpoint` is taken from another writer, since this one was never discovered.
     pub is_presumed: bool,
-    /// The index of the reader that requests what it offers.
+    /// The index of the writer's own reader among those of its topic.
     pub reader: Option<usize>,
     pub ty: Option<TypeHandle>,
-    /// Its ROS 2 node.
+    /// The ROS 2 node that has the writer.
     pub node: Option<Arc<str>>,
     /// Whether its node or its type may still come.
     pub awaits_ros: bool,
@@ -45,11 +51,14 @@ pub struct LocalWriter {
     first_seen: Instant,
     /// The same in ns since 1970. Samples that were written earlier are history.
     first_seen_ns: i64,
-    /// Samples with the index of the reader that has delivered them, and since when there are any.
-    held: Vec<(usize, Sample)>,
+
+    /// The samples that wait for an assignment.
+    held: Vec<HeldSample>,
     held_bytes: usize,
+    /// Counts `held_bytes` against the process's memory budget.
     charge: Charge,
     held_since: Option<Instant>,
+
     /// Whether its own reader has delivered a sample.
     has_own_sample: bool,
     /// The last sequence number that was taken from another reader before that.
@@ -57,12 +66,27 @@ pub struct LocalWriter {
 }
 
 /// Where a writer's samples go.
+#[derive(Clone, Copy)]
 pub struct Assignment {
+    /// The index of the inlet, which leads into the writer's feed.
     pub inlet: usize,
     /// The samples up to here were in the log already when the writer was assigned.
     pub logged: Option<WriterProgress>,
-    /// Whether it was away since, or something that describes it has changed.
+    /// Whether the writer was away since, or something that describes it has changed.
     pub is_outdated: bool,
+}
+
+impl Assignment {
+    /// Whether a sample is a repeat of one from before the assignment.
+    pub fn was_logged(&self, info: &SampleInfo) -> bool {
+        self.logged.is_some_and(|logged| logged.includes(info))
+    }
+}
+
+pub struct HeldSample {
+    /// The index of the reader that has delivered the sample.
+    pub reader: usize,
+    pub sample: Sample,
 }
 
 impl LocalWriter {
@@ -93,7 +117,8 @@ impl LocalWriter {
         self.first_seen.elapsed()
     }
 
-    /// A participant's name may be discovered after its writers, and a writer may change its lifespan while it lives.
+    /// Takes over what discovery says now. A participant's name may be discovered after its
+    /// writers, and a writer may change its lifespan while it lives.
     pub fn update(&mut self, listed: &EndpointInfo) {
         let Some(known) = &mut self.endpoint else { return };
         let is_renamed = self.node.is_none() && known.participant_name != listed.participant_name;
@@ -104,11 +129,17 @@ impl LocalWriter {
         }
     }
 
-    /// Has it assigned again, since its feed or its listing may change.
+    /// Requests a new assignment, since the writer's feed or its listing may change.
     pub fn mark_outdated(&mut self) {
         if let Some(assignment) = &mut self.assignment {
             assignment.is_outdated = true;
         }
+    }
+
+    /// Whether the writer has no current assignment, and may still have samples to forward.
+    pub fn needs_assignment(&self) -> bool {
+        let is_alive = self.gone_since.is_none() || self.has_held();
+        is_alive && self.assignment.is_none_or(|assignment| assignment.is_outdated)
     }
 
     /// Whether its samples may come through shared memory.
@@ -116,7 +147,7 @@ impl LocalWriter {
         self.endpoint.as_ref().is_none_or(|endpoint| endpoint.local || self.is_presumed)
     }
 
-    /// Its collection point.
+    /// The writer's collection point, which is its node or else its participant.
     pub fn point(&self) -> Option<&Arc<str>> {
         self.node.as_ref().or(self.endpoint.as_ref().map(|endpoint| &endpoint.participant_name))
     }
@@ -127,7 +158,7 @@ impl LocalWriter {
         self.held_bytes += payload.len();
         self.charge.set(self.held_bytes);
         self.held_since.get_or_insert_with(Instant::now);
-        self.held.push((reader, Sample { payload, info: sample.info }));
+        self.held.push(HeldSample { reader, sample: Sample { payload, info: sample.info } });
     }
 
     pub fn has_held(&self) -> bool {
@@ -136,20 +167,20 @@ impl LocalWriter {
 
     /// The source time of its first held sample.
     pub fn first_held_time(&self) -> Option<i64> {
-        self.held.first().map(|(_, sample)| sample.info.source_time)
+        self.held.first().map(|held| held.sample.info.source_time)
     }
 
-    pub fn take_held(&mut self) -> Vec<(usize, Sample)> {
+    pub fn take_held(&mut self) -> Vec<HeldSample> {
         self.held_bytes = 0;
         self.charge.set(0);
         self.held_since = None;
         std::mem::take(&mut self.held)
     }
 
-    /// The last reader that has delivered a held sample, and that sample's point.
+    /// The newest reader that has delivered a held sample, and the point of its last one.
     pub fn last_held(&self) -> Option<(usize, &Arc<str>)> {
-        let (reader, sample) = self.held.iter().max_by_key(|(reader, _)| *reader)?;
-        Some((*reader, &sample.info.point))
+        let held = self.held.iter().max_by_key(|held| held.reader)?;
+        Some((held.reader, &held.sample.info.point))
     }
 
     /// Whether enough is known to describe its feed, or waiting longer would do more harm.
@@ -166,25 +197,34 @@ impl LocalWriter {
         if !self.keeps_history() {
             return true;
         }
+
+        // The depth of the history shows only once the writer has served that.
         let Some(since) = self.held_since else { return false };
-        let is_history =
-            |(_, sample): &(usize, Sample)| sample.info.source_time < self.first_seen_ns;
-        since.elapsed() > HISTORY_WINDOW || !self.held.first().is_some_and(is_history)
+        let is_serving_history = self.held.first().is_some_and(|held| self.is_history(held));
+        since.elapsed() > HISTORY_WINDOW || !is_serving_history
+    }
+
+    fn is_history(&self, held: &HeldSample) -> bool {
+        held.sample.info.source_time < self.first_seen_ns
     }
 
     fn keeps_history(&self) -> bool {
-        self.endpoint.as_ref().is_some_and(|it| it.qos.durability > Durability::Volatile)
+        self.endpoint
+            .as_ref()
+            .is_some_and(|endpoint| endpoint.qos.durability > Durability::Volatile)
     }
 
-    /// What it offers. DDS does not announce the depth, but that is at least what the writer has served as history.
+    /// The QoS that the writer offers. DDS does not announce the depth, but that is at least what
+    /// the writer has served as history.
     pub fn offered(&self) -> Option<Qos> {
         let mut qos = self.endpoint.as_ref()?.qos.clone();
         let mut served: HashMap<KeyHash, u32> = HashMap::new();
-        for (reader, Sample { info, .. }) in &self.held {
-            if Some(*reader) == self.reader && info.source_time < self.first_seen_ns {
-                *served.entry(info.key).or_default() += 1;
+        for held in &self.held {
+            if Some(held.reader) == self.reader && self.is_history(held) {
+                *served.entry(held.sample.info.key).or_default() += 1;
             }
         }
+
         if let History::KeepLast(depth) = &mut qos.history
             && self.keeps_history()
         {
@@ -193,16 +233,21 @@ impl LocalWriter {
         Some(qos)
     }
 
-    /// Whether a sample from one of the topic's readers is to be forwarded, and has not been before.
+    /// Notes a sample from one of the topic's readers. Returns whether it is to be forwarded, and
+    /// has not been before.
     ///
-    /// A reader that requests less gets the writer's samples, too. They count only until the writer's own reader has matched.
-    pub fn accepts(&mut self, reader: usize, sample: &Sample) -> bool {
+    /// A reader that requests less gets the writer's samples, too. They count only until the
+    /// writer's own reader has matched.
+    pub fn admit(&mut self, reader: usize, sample: &Sample) -> bool {
         let sequence = sample.info.sequence;
         if Some(reader) == self.reader {
             self.has_own_sample = true;
+            // A sample without a sequence number is never borrowed.
             return sequence == 0 || sequence > self.borrowed_until;
         }
-        // The own reader gets the history, with these samples in it.
+
+        // Nothing is borrowed of a writer with a history, since its own reader gets that with these
+        // samples in it.
         if self.has_own_sample || self.keeps_history() || sequence <= self.borrowed_until {
             return false;
         }

@@ -1,4 +1,5 @@
-//! Opens a zenoh session in the background. Zenoh blocks a client until a router answers, and tries only its first endpoint.
+//! Opens a zenoh session in the background. Zenoh blocks a client until a router answers, and tries
+//! only its first endpoint.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -7,39 +8,52 @@ use crossbeam_channel::Receiver;
 use tidewire_text::duration::Backoff;
 use zenoh::{Config, Session, Wait};
 
-use crate::{BridgeError, BridgeOptions, Mode};
+use crate::{BridgeError, BridgeOptions, Mode, spawn};
 
-/// How long a client tries each endpoint, in ms. It doubles with each round, for links with slow handshakes.
+/// How long a client tries each endpoint. It doubles with each round, for links with slow
+/// handshakes.
 const CONNECT_TIMEOUT: Backoff =
     Backoff { initial: Duration::from_secs(1), max: Duration::from_secs(8) };
 
 /// A session that is being opened. Dropping it ends the attempts.
 pub(crate) struct Connecting {
     opened: Receiver<zenoh::Result<Session>>,
+    /// The connecting thread has a weak reference to this, and gives up once it is gone.
     _wanted: Arc<()>,
 }
 
 impl Connecting {
-    /// A peer's session is open when this returns.
+    /// Begins to open a session. Only a client needs a thread for that: a peer's session is open
+    /// when this returns.
     pub fn start(options: &BridgeOptions, config: Config) -> Result<Self, BridgeError> {
-        let ((sender, opened), wanted) = (crossbeam_channel::bounded(1), Arc::new(()));
+        let (sender, opened) = crossbeam_channel::bounded(1);
+        let wanted = Arc::new(());
         if options.mode == Mode::Client && !options.connect.is_empty() {
-            let (routers, wanted) = (options.connect.clone(), Arc::downgrade(&wanted));
-            let work = move || drop(sender.send(connect(config, routers, &wanted)));
-            std::thread::Builder::new().name("bridge-connect".into()).spawn(work)?;
+            let routers = options.connect.clone();
+            let wanted = Arc::downgrade(&wanted);
+            spawn("bridge-connect", move || {
+                let outcome = connect(config, routers, &wanted);
+                // The bridge may have stopped meanwhile.
+                let _ = sender.send(outcome);
+            })?;
         } else {
-            let _ = sender.send(Ok(zenoh::open(config).wait()?));
+            let session = zenoh::open(config).wait()?;
+            let _ = sender.send(Ok(session));
         }
         Ok(Self { opened, _wanted: wanted })
     }
 
     /// The session, if it opens within `timeout`.
     pub fn poll(&self, timeout: Duration) -> zenoh::Result<Option<Session>> {
-        self.opened.recv_timeout(timeout).ok().transpose()
+        match self.opened.recv_timeout(timeout) {
+            Ok(outcome) => outcome.map(Some),
+            Err(_) => Ok(None),
+        }
     }
 }
 
-/// Tries the routers in turn. The session keeps all of them: after a lost connection zenoh tries each itself.
+/// Tries the routers in turn. The session keeps all of them: after a lost connection zenoh tries
+/// each itself.
 fn connect(
     mut config: Config,
     mut routers: Vec<String>,
@@ -47,13 +61,15 @@ fn connect(
 ) -> zenoh::Result<Session> {
     let mut attempts = 0;
     loop {
-        let timeout = CONNECT_TIMEOUT.delay((attempts / routers.len()) as u32).as_millis();
+        let round = attempts / routers.len();
+        let timeout = CONNECT_TIMEOUT.delay(round as u32).as_millis();
         config.insert_json5("connect/timeout_ms", &timeout.to_string())?;
         config.insert_json5("connect/endpoints", &serde_json::to_string(&routers)?)?;
         match zenoh::open(config.clone()).wait() {
             Err(error) if is_unreachable(&error) && wanted.strong_count() > 0 => {}
             outcome => return outcome,
         }
+
         attempts += 1;
         if attempts == routers.len() {
             tracing::warn!("no router is reachable; the bridge keeps retrying");
@@ -62,7 +78,7 @@ fn connect(
     }
 }
 
-/// Zenoh's errors have no kinds.
+/// Zenoh's errors have no kinds, so only the text tells that no router has answered.
 fn is_unreachable(error: &zenoh::Error) -> bool {
     error.to_string().contains("Unable to connect to any of")
 }

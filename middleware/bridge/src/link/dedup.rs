@@ -1,4 +1,8 @@
 //! Deduplicates the samples of plain zenoh programs.
+//!
+//! Bridges number their samples for this purpose, but a program gives only its writer and that
+//! writer's sequence number, which is 0 if there is none. Memory is bounded by keeping the writers
+//! in two *generations*: when the recent one is full, it replaces the older one.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -6,34 +10,38 @@ use tidewire_idl::InstanceState;
 
 use crate::wire::Header;
 
-/// How many gaps in a writer's sequence numbers are remembered, and how many of its unnumbered disposals.
+/// How many gaps in a writer's sequence numbers are remembered, and how many of its unnumbered
+/// disposals.
 const MAX_GAPS: usize = 16 * 1024;
 
-/// A writer is forgotten after this many others, so at most 65,536 are remembered: more than joined sites have at a time, and 20 MB
-/// without gaps. Forgetting one too early only writes its history twice.
+/// A writer is forgotten after this many others, so at most 65,536 are remembered: more than joined
+/// sites have at a time, and 20 MB without gaps. Forgetting one too early only writes its history
+/// twice.
 const WRITERS_PER_GENERATION: usize = 32 * 1024;
 
 /// Ensures that a sample which arrives both live and as history is written once, in either order.
 #[derive(Default)]
-pub struct Seen {
+pub struct Deduplicator {
     /// The writers of the current generation.
-    recent: HashMap<[u8; 16], Window>,
+    recent: HashMap<[u8; 16], SequenceWindow>,
     /// The writers of the previous generation that have been silent since.
-    older: HashMap<[u8; 16], Window>,
+    older: HashMap<[u8; 16], SequenceWindow>,
 }
 
-impl Seen {
-    /// Whether this sample is new; notes it.
+impl Deduplicator {
+    /// Remembers a sample, and returns whether it is new.
     pub fn is_new(&mut self, header: &Header) -> bool {
         let window = self.window(header.writer);
         match (header.sequence, header.state()) {
+            // Nothing tells an unnumbered value from its repeat.
             (0, InstanceState::Alive) => true,
-            (0, _) => window.note_end(header),
-            (number, _) => window.note(number),
+            (0, _) => window.insert_end(header),
+            (number, _) => window.insert_number(number),
         }
     }
 
-    fn window(&mut self, writer: [u8; 16]) -> &mut Window {
+    /// What was seen of a writer, which moves into the recent generation.
+    fn window(&mut self, writer: [u8; 16]) -> &mut SequenceWindow {
         if !self.recent.contains_key(&writer) {
             let known = self.older.remove(&writer).unwrap_or_default();
             if self.recent.len() >= WRITERS_PER_GENERATION {
@@ -45,36 +53,55 @@ impl Seen {
     }
 }
 
-/// One writer's seen sequence numbers. Without gaps they need only `floor`, or one run if the first were missed.
+/// One writer's seen sequence numbers. Without gaps they need only `floor`, or one run if the first
+/// were missed.
 #[derive(Default)]
-struct Window {
+struct SequenceWindow {
     /// Everything up to here counts as seen.
     floor: u64,
     /// Numbers above it that were seen: the first and the last of each run without gaps.
     runs: BTreeMap<u64, u64>,
-    /// Disposals without a sequence number, as those of `dds_writedispose`: time, instance and state identify them. Written twice,
-    /// one would also dispose what was written to its instance since.
-    ends: BTreeSet<(i64, [u8; 16], u8)>,
+    /// The disposals and unregisters without a sequence number, such as those of
+    /// `dds_writedispose`. Written twice, one would also dispose what was written to its instance
+    /// since.
+    ends: BTreeSet<InstanceEnd>,
 }
 
-impl Window {
-    fn note(&mut self, number: u64) -> bool {
+/// What identifies an unnumbered disposal or unregister. The oldest sorts first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct InstanceEnd {
+    source_time: i64,
+    key: [u8; 16],
+    state: u8,
+}
+
+impl SequenceWindow {
+    /// Remembers a sequence number, and returns whether it is new.
+    fn insert_number(&mut self, number: u64) -> bool {
         if number <= self.floor {
             return false;
         }
+
+        // The number joins the run that ends right before it, and the one that begins right after
+        // it.
         let before = self.runs.range(..=number).next_back().map(|(&first, &last)| (first, last));
         let first = match before {
             Some((_, last)) if number <= last => return false,
             Some((first, last)) if last + 1 == number => first,
             _ => number,
         };
-        let next = number.checked_add(1);
-        let last = next.and_then(|next| self.runs.remove(&next)).unwrap_or(number);
+        let last = match number.checked_add(1) {
+            Some(next) => self.runs.remove(&next).unwrap_or(number),
+            None => number,
+        };
+
         if first == self.floor + 1 {
             self.floor = last;
             return true;
         }
         self.runs.insert(first, last);
+
+        // Beyond the limit, the oldest gap counts as seen.
         if self.runs.len() > MAX_GAPS
             && let Some((_, last)) = self.runs.pop_first()
         {
@@ -83,12 +110,14 @@ impl Window {
         true
     }
 
-    fn note_end(&mut self, header: &Header) -> bool {
-        let new = self.ends.insert((header.source_time, header.key, header.state));
+    fn insert_end(&mut self, header: &Header) -> bool {
+        let end =
+            InstanceEnd { source_time: header.source_time, key: header.key, state: header.state };
+        let is_new = self.ends.insert(end);
         if self.ends.len() > MAX_GAPS {
             self.ends.pop_first();
         }
-        new
+        is_new
     }
 }
 
@@ -109,7 +138,7 @@ mod tests {
 
     #[test]
     fn a_sample_is_new_once() {
-        let mut seen = Seen::default();
+        let mut seen = Deduplicator::default();
         assert!(seen.is_new(&sample(1)));
         assert!(seen.is_new(&sample(2)));
         assert!(!seen.is_new(&sample(2)));
@@ -122,7 +151,7 @@ mod tests {
 
     #[test]
     fn numbers_in_any_order_are_deduplicated() {
-        let mut seen = Seen::default();
+        let mut seen = Deduplicator::default();
         // 7 has no divisor in common with 1,000: every number comes once.
         let numbers = || (0..1000).map(|i| i * 7 % 1000 + 1);
         assert!(numbers().all(|number| seen.is_new(&sample(number))));
@@ -134,7 +163,7 @@ mod tests {
     #[test]
     fn a_count_without_gaps_costs_nothing() {
         for first in [1, 500] {
-            let mut seen = Seen::default();
+            let mut seen = Deduplicator::default();
             assert!((first..100_000).all(|number| seen.is_new(&sample(number))));
             let runs = &seen.recent[&header().writer].runs;
             assert!(runs.len() <= 1, "{} runs after {first}..", runs.len());
@@ -143,7 +172,7 @@ mod tests {
 
     #[test]
     fn gaps_are_remembered_as_far_as_the_window() {
-        let mut seen = Seen::default();
+        let mut seen = Deduplicator::default();
         for number in 1..=2 * MAX_GAPS as u64 {
             assert!(seen.is_new(&sample(2 * number)));
         }
@@ -156,7 +185,7 @@ mod tests {
 
     #[test]
     fn writers_least_recently_heard_are_forgotten() {
-        let mut seen = Seen::default();
+        let mut seen = Deduplicator::default();
         let constant = of_writer(u32::MAX);
         assert!(seen.is_new(&constant));
         for writer in 0..5 * WRITERS_PER_GENERATION as u32 {
@@ -169,7 +198,7 @@ mod tests {
 
     #[test]
     fn what_has_no_number_is_new_but_an_end_that_comes_again() {
-        let mut seen = Seen::default();
+        let mut seen = Deduplicator::default();
         let value = Header { source_time: 7, ..sample(1) };
         let end = Header { sequence: 0, state: 1, ..value.clone() };
         assert!(seen.is_new(&value));

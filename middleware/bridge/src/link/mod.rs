@@ -1,6 +1,12 @@
-//! The protocol between two sites. In each direction a `sender` reads `batch`es from the logs and sends them in `message`s, at the
-//! rate that its `pacer` allows. The `receiver` appends them to its logs and acknowledges. `transport` carries both over zenoh,
-//! where `programs` may put samples, too, and `outdated` bridges are told to upgrade.
+//! The protocol between two sites.
+//!
+//! - A `sender` reads `batch`es from the logs, and sends them in `message`s at the rate that its
+//!   `pacer` allows. It has a `track` for each feed.
+//! - The other site's `receiver` appends them to its logs, and acknowledges them.
+//! - `transport` runs a sender and a receiver for each site, over the zenoh session that `connect`
+//!   opens.
+//! - Plain zenoh `programs` may put samples, too. `dedup` drops their repeats.
+//! - Bridges that are `outdated` are told to upgrade.
 
 pub mod batch;
 pub mod connect;

@@ -1,5 +1,13 @@
-//! Receives what one site sends, and only appends it to the logs. So no local reader can block the link: a full log in memory
-//! pauses its own feed alone.
+//! Receives what one site sends, and only appends it to the logs. So no local reader can block the
+//! link: a full log in memory pauses its own feed alone.
+//!
+//! The site opens a *session* with a hello, and then sends numbered data messages. Any gap or error
+//! ends the session with a refusal, after which the site resends what was not acknowledged as being
+//! on disk.
+//!
+//! A message has *fragments* of batches, which are put together in their *lane*. Each feed has a
+//! *track* of two lanes. The receiver reports an *interest* for a track to pause it, or to say that
+//! its topic has no reader here.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
@@ -11,9 +19,11 @@ use crossbeam_channel::Receiver;
 use tidewire_bus::now_ns;
 
 use super::batch::{Batch, MAX_BATCH_BYTES};
-use super::message::{Fragment, Greeting, Interest, Message, Request, Response, VERSION, run_id};
+use super::message::{
+    Fragment, Greeting, Interest, LANES_PER_TRACK, Message, Request, Response, VERSION, run_id,
+};
 use super::transport::Link;
-use crate::context::Context;
+use crate::context::BridgeContext;
 use crate::log::Log;
 use crate::log::feed::Feed;
 use crate::log::topic::{FeedMeta, FeedSource, WriterList};
@@ -24,23 +34,33 @@ use crate::{Error, trim};
 const MAX_LANES: usize = 8192;
 const MAX_PARTIAL_BYTES: usize = 4 * MAX_BATCH_BYTES;
 
+/// A smaller fragment is copied, so that it does not keep the whole message that it came in.
 const MIN_SHARED_FRAGMENT_BYTES: usize = 64 << 10;
 
+/// A feed whose route has more sites than this counts as malformed.
 const MAX_HOPS: usize = 32;
 
-/// A bridge of release 0.1 cannot be paused. Its session is refused when a feed in memory has a backlog of this size.
+/// How many more queued requests are handled after the first before a response, for which the site
+/// is waiting.
+const MAX_FURTHER_REQUESTS: usize = 16;
+
+/// A bridge of release 0.1 cannot be paused. Its session is refused when a feed in memory has a
+/// backlog of this size.
 const MAX_UNPAUSED_BACKLOG_BYTES: usize = 32 << 20;
 
 /// Chunks of uploads that may wait for the inbox.
 const MAX_UNSTORED_CHUNKS: u64 = 16;
 
-/// How often the interests are sent again. A lost end of a pause would otherwise stop a feed for good.
+/// How often the interests are sent again. A lost end of a pause would otherwise stop a feed for
+/// good.
 const INTERESTS_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Creating hundreds of feeds on disk takes seconds. Acknowledgements at this interval tell the site that the link is well.
+/// Creating hundreds of feeds on disk takes seconds. Acknowledgements at this interval tell the
+/// site that the link is well.
 const BUSY_ACK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// How long the receiver waits for a message before it looks at paused feeds, at unsynced messages, or at anything else.
+/// How long the receiver waits for a message before it looks at paused feeds, at unsynced messages,
+/// or at anything else.
 const PAUSED_POLL: Duration = Duration::from_millis(2);
 const UNSYNCED_POLL: Duration = Duration::from_millis(50);
 const IDLE_POLL: Duration = Duration::from_millis(100);
@@ -67,60 +87,80 @@ enum Refusal {
     Log(#[from] Error),
 }
 
+/// A request as the transport hands it over.
+pub struct ReceivedRequest {
+    pub session_id: u32,
+    pub request: Request,
+    pub received: Instant,
+}
+
 pub struct LinkReceiver {
-    context: Arc<Context>,
+    context: Arc<BridgeContext>,
     link: Arc<Link>,
+    /// The times in acknowledgements count from here.
     clock: Instant,
     /// When it last acknowledged something, or had nothing to acknowledge.
     last_ack: Instant,
-    session: Option<Session>,
-    /// A session between the site and another bridge that has this one's name. Any response would disturb it.
+    session: Option<ReceiveSession>,
+    /// A session between the site and another bridge that has this one's name. Any response would
+    /// disturb it.
     foreign_session: Option<u32>,
     /// The last displaced bridge that was reported.
     reported_run: Option<u64>,
 }
 
 #[derive(Default)]
-struct Session {
+struct ReceiveSession {
     id: u32,
     /// Whether the site obeys interests.
     is_current_release: bool,
-    /// How many sites had been forgotten when it began. After another one the site needs the list of neighbours again.
+    /// How many sites had been forgotten when it began. After another one the site needs the list
+    /// of neighbours again.
     forgotten: u64,
-    /// The last message received, and when.
+    /// The number of the last data message that was received.
     number: u64,
+    /// When that was, in µs of the receiver's clock.
     micros: u64,
-    /// The last message on disk, and both numbers as last acknowledged.
+    /// The number of the last data message that is on disk.
     synced: u64,
-    acked: (u64, u64),
-    /// The last message before each pending sync.
-    unsynced: VecDeque<(u64, u64)>,
-    lanes: HashMap<u64, Lane>,
+    /// What the last acknowledgement said of `number` and `synced`.
+    acked_number: u64,
+    acked_synced: u64,
+    unsynced: VecDeque<PendingSync>,
+    lanes: HashMap<u64, ReceiveLane>,
+    /// The memory that the incomplete batches of all lanes take.
     partial_bytes: usize,
-    /// By track, the feeds that are on demand or have been full.
+    /// The tracks whose interest is reported, since their feed is on demand or has been full.
     watched: BTreeMap<u64, TrackFeed>,
     /// The interests as last reported, and when that was.
     interests: Vec<(u64, Interest)>,
     reported: Option<Instant>,
 }
 
+/// The messages up to `last_message` are on disk once this round of syncs is done.
+struct PendingSync {
+    round: u64,
+    last_message: u64,
+}
+
 #[derive(Clone)]
 struct TrackFeed {
     feed: Arc<Feed>,
-    /// As the site describes it now. A bridge of release 0.1 has stored the feed without that.
+    /// Also follows what the site says now, since a feed that release 0.1 has stored lacks this
+    /// flag.
     is_on_demand: bool,
 }
 
 #[derive(Default)]
-struct Lane {
-    /// `None` until it is described, and where it is not wanted here.
+struct ReceiveLane {
+    /// `None` until the site has described the feed, and if the feed is not wanted here.
     feed: Option<TrackFeed>,
     /// The fragments of an incomplete batch.
     parts: Vec<Bytes>,
 }
 
 impl LinkReceiver {
-    pub fn new(context: Arc<Context>, link: Arc<Link>) -> Self {
+    pub fn new(context: Arc<BridgeContext>, link: Arc<Link>) -> Self {
         Self {
             context,
             link,
@@ -133,77 +173,118 @@ impl LinkReceiver {
     }
 
     /// Runs until the bridge ends.
-    pub fn run(mut self, requests: &Receiver<(u32, Request, Instant)>) {
+    pub fn run(mut self, requests: &Receiver<ReceivedRequest>) {
         while !self.context.has_ended() {
-            let timeout = self.session.as_ref().map_or(IDLE_POLL, Session::poll_interval);
+            let timeout = self.session.as_ref().map_or(IDLE_POLL, ReceiveSession::poll_interval);
             let first = requests.recv_timeout(timeout);
             self.last_ack = Instant::now();
-            // Bounded, since the site waits for an acknowledgement.
-            for (id, request, received) in first.into_iter().chain(requests.try_iter().take(16)) {
-                if let Err(refusal) = self.take(id, request, received) {
-                    self.session.take_if(|own| own.id == id);
-                    self.link.send(&Message::Response(id, Response::Refusal(refusal.to_string())));
-                }
+
+            let further = requests.try_iter().take(MAX_FURTHER_REQUESTS);
+            for request in first.into_iter().chain(further) {
+                self.handle(request);
             }
             self.respond();
         }
         self.respond();
     }
 
-    fn take(&mut self, id: u32, request: Request, received: Instant) -> Result<(), Refusal> {
-        let forgotten = self.context.store.forgotten.load(Ordering::Relaxed);
-        match request {
-            Request::Hello { greeting: Some(it), .. } if it.to_run != self.link.own_run => {
-                self.foreign_session = Some(id);
-            }
-            Request::Data { .. } if self.foreign_session == Some(id) => {}
-            Request::Hello { version: VERSION, greeting } => {
-                if let Some(greeting) = &greeting {
-                    self.refuse_displaced(greeting.from_run)?;
-                    self.learn_from(greeting);
-                }
-                let is_current_release = greeting.is_some();
-                self.session =
-                    Some(Session { id, forgotten, is_current_release, ..Session::default() });
-                let welcome = Response::Welcome(self.context.subscription());
-                self.link.send(&Message::Response(id, welcome));
-            }
-            Request::Hello { .. } => return Err(Refusal::Version),
+    fn handle(&mut self, request: ReceivedRequest) {
+        let ReceivedRequest { session_id, request, received } = request;
+        let outcome = match request {
+            Request::Hello { version, greeting } => self.on_hello(session_id, version, greeting),
             Request::Data { number, behind, fragments } => {
-                let is_next =
-                    |it: &Session| (it.id, it.number + 1, it.forgotten) == (id, number, forgotten);
-                let session = self.session.as_mut().filter(|it| is_next(it)).ok_or(Refusal::Gap)?;
-                for fragment in fragments {
-                    session.take(fragment, &self.context, &self.link.site)?;
-                    if self.last_ack.elapsed() > BUSY_ACK_INTERVAL {
-                        self.last_ack = Instant::now();
-                        self.link.send(&session.acknowledge());
-                    }
-                }
-                session.number = number;
-                session.micros = (received - self.clock).as_micros() as u64;
-                let sync = self.context.syncs.next();
-                session.unsynced.pop_back_if(|(same, _)| *same == sync);
-                session.unsynced.push_back((sync, number));
-                self.link.state.lock().to_come = behind;
+                self.on_data(session_id, number, behind, fragments, received)
             }
+        };
+
+        if let Err(refusal) = outcome {
+            if self.session.as_ref().is_some_and(|session| session.id == session_id) {
+                self.session = None;
+            }
+            self.link.send(&Message::Response(session_id, Response::Refusal(refusal.to_string())));
         }
+    }
+
+    /// Begins a session in place of the current one, unless the hello is meant for another bridge.
+    fn on_hello(
+        &mut self,
+        id: u32,
+        version: u64,
+        greeting: Option<Greeting>,
+    ) -> Result<(), Refusal> {
+        let forgotten = self.context.store.forgotten.load(Ordering::Relaxed);
+        if greeting.is_some_and(|greeting| greeting.to_run != self.link.own_run) {
+            self.foreign_session = Some(id);
+            return Ok(());
+        }
+        if version != VERSION {
+            return Err(Refusal::Version);
+        }
+        if let Some(greeting) = &greeting {
+            self.refuse_displaced(greeting.from_run)?;
+            self.learn_from(greeting);
+        }
+
+        let is_current_release = greeting.is_some();
+        self.session =
+            Some(ReceiveSession { id, forgotten, is_current_release, ..ReceiveSession::default() });
+        let welcome = Response::Welcome(self.context.subscription());
+        self.link.send(&Message::Response(id, welcome));
         Ok(())
     }
 
-    /// Of two bridges with one site name, only the newer has the link. So a robot that has rebooted need not wait for its former self.
+    /// Appends the batches that a data message completes, if it is the next one of the session.
+    fn on_data(
+        &mut self,
+        id: u32,
+        number: u64,
+        behind: u64,
+        fragments: Vec<Fragment>,
+        received: Instant,
+    ) -> Result<(), Refusal> {
+        let forgotten = self.context.store.forgotten.load(Ordering::Relaxed);
+        if self.foreign_session == Some(id) {
+            return Ok(());
+        }
+        let Some(session) = &mut self.session else { return Err(Refusal::Gap) };
+        if session.id != id || session.number + 1 != number || session.forgotten != forgotten {
+            return Err(Refusal::Gap);
+        }
+
+        for fragment in fragments {
+            session.on_fragment(fragment, &self.context, &self.link.site)?;
+            if self.last_ack.elapsed() > BUSY_ACK_INTERVAL {
+                self.last_ack = Instant::now();
+                self.link.send(&session.acknowledge());
+            }
+        }
+        session.number = number;
+        session.micros = (received - self.clock).as_micros() as u64;
+
+        // Only the last message before each sync needs to be remembered.
+        let round = self.context.syncs.next();
+        session.unsynced.pop_back_if(|pending| pending.round == round);
+        session.unsynced.push_back(PendingSync { round, last_message: number });
+        self.link.state.lock().to_come = behind;
+        Ok(())
+    }
+
+    /// Only the newer of two bridges with one site name has the link. So a robot that has rebooted
+    /// need not wait for its former self.
     fn refuse_displaced(&mut self, run: u64) -> Result<(), Refusal> {
-        if !self.link.state.lock().displaced_runs.iter().any(|it| run_id(it) == run) {
+        if !self.link.state.lock().displaced_runs.iter().any(|displaced| run_id(displaced) == run) {
             return Ok(());
         }
         let refusal = Refusal::Displaced(self.link.site.clone());
-        if self.reported_run.replace(run) != Some(run) {
+        if self.reported_run != Some(run) {
+            self.reported_run = Some(run);
             tracing::warn!("a bridge is refused, since {refusal}");
         }
         Err(refusal)
     }
 
-    /// The site's clock must be known before its first sample is checked for its age.
+    /// Notes the site's clock, which must be known before its first sample is checked for its age,
+    /// and drops the writers that an earlier log of the site has listed.
     fn learn_from(&self, greeting: &Greeting) {
         let store = &self.context.store;
         let site = &self.link.site;
@@ -214,29 +295,34 @@ impl LinkReceiver {
         store.drop_writers_of(site, Some(greeting.store_id));
     }
 
+    /// Sends the interests and an acknowledgement, as far as they are due.
     fn respond(&mut self) {
         let Some(session) = &mut self.session else { return };
         // IMPORTANT: a pause goes before the acknowledgement, which lets the site send more.
         if let Some(interests) = session.interests_to_report(&self.context) {
             self.link.send(&Message::Response(session.id, Response::Interests(interests)));
         }
-        while let Some((_, number)) =
-            session.unsynced.pop_front_if(|(sync, _)| self.context.is_synced(*sync))
+
+        while let Some(done) =
+            session.unsynced.pop_front_if(|pending| self.context.is_synced(pending.round))
         {
-            session.synced = number;
+            session.synced = done.last_message;
         }
-        let Session { number, synced, .. } = *session;
+
+        let has_received_more = session.number > session.acked_number;
         // While more is coming, the next acknowledgement will report what is on disk.
-        if number > session.acked.0 || synced > session.acked.1 && session.unsynced.is_empty() {
+        let has_synced_all = session.synced > session.acked_synced && session.unsynced.is_empty();
+        if has_received_more || has_synced_all {
             self.link.send(&session.acknowledge());
         }
     }
 }
 
-impl Session {
+impl ReceiveSession {
     fn acknowledge(&mut self) -> Message {
         let Self { id, number, micros, synced, .. } = *self;
-        self.acked = (number, synced);
+        self.acked_number = number;
+        self.acked_synced = synced;
         Message::Response(id, Response::Ack { number, micros, synced, clock: Some(now_ns()) })
     }
 
@@ -250,10 +336,12 @@ impl Session {
         }
     }
 
-    fn interests_to_report(&mut self, context: &Context) -> Option<Vec<(u64, Interest)>> {
+    /// The interests, if they have changed or are due to be repeated. They then count as reported.
+    fn interests_to_report(&mut self, context: &BridgeContext) -> Option<Vec<(u64, Interest)>> {
         if !self.is_current_release || self.watched.is_empty() {
             return None;
         }
+
         let watched = self.watched.iter();
         let interests: Vec<_> =
             watched.map(|(track, feed)| (*track, interest(context, feed))).collect();
@@ -261,15 +349,23 @@ impl Session {
         if is_recent && interests == self.interests {
             return None;
         }
+
         self.interests.clone_from(&interests);
         self.reported = Some(Instant::now());
         Some(interests)
     }
 
-    fn take(&mut self, fragment: Fragment, context: &Context, site: &str) -> Result<(), Refusal> {
+    /// Collects a fragment. If it completes a batch of a wanted feed, appends that to the log.
+    fn on_fragment(
+        &mut self,
+        fragment: Fragment,
+        context: &BridgeContext,
+        site: &str,
+    ) -> Result<(), Refusal> {
         let lane_number = fragment.lane;
         let Some(whole) = self.assemble(fragment)? else { return Ok(()) };
         let batch = Batch::decode(whole).ok_or(Refusal::Malformed)?;
+
         let lane = self.lanes.entry(lane_number).or_default();
         if let Some(meta) = batch.meta {
             let on_demand = meta.on_demand;
@@ -278,26 +374,30 @@ impl Session {
                 feed.map(|feed| TrackFeed { is_on_demand: on_demand || feed.is_on_demand(), feed });
         }
         let Some(track) = lane.feed.clone() else { return Ok(()) };
+
         let feed = &track.feed;
         if let Some(writers) = batch.writers {
             update_writers(feed, site, writers);
         }
-        if let Log::Memory(log) = &feed.log
-            && !self.is_current_release
-            && !trim::make_space(context, feed)
-            && log.backlog_bytes() > MAX_UNPAUSED_BACKLOG_BYTES
-        {
+        if !self.is_current_release && is_overrun(context, feed) {
             return Err(Refusal::ReaderStalled(feed.meta.topic.name.clone()));
         }
-        context.points.note(feed, batch.entries.iter().map(|entry| &entry.sample.info));
-        let taken = feed.take(batch.entries);
+
         context
-            .note("samples of other sites cannot be stored, and stay queued there", taken.as_ref());
-        taken?;
+            .points
+            .observe_instances(feed, batch.entries.iter().map(|entry| &entry.sample.info));
+        let appended = feed.append_received(batch.entries);
+        context.report(
+            "samples of other sites cannot be stored, and stay queued there",
+            appended.as_ref(),
+        );
+        appended?;
+
         if track.is_on_demand || !has_space(context, feed) {
-            self.watched.insert(lane_number / 2, track.clone());
+            self.watched.insert(lane_number / LANES_PER_TRACK, track.clone());
         }
         if feed.is_sent {
+            // The senders that relay the feed have work now.
             context.store.events.raise();
         }
         Ok(())
@@ -310,14 +410,15 @@ impl Session {
         if self.lanes.len() > MAX_LANES || self.partial_bytes > MAX_PARTIAL_BYTES {
             return Err(Refusal::TooMuchInFlight);
         }
+
         let parts = &mut self.lanes.entry(lane).or_default().parts;
         if !is_last {
-            // A small fragment must not keep the whole message that it came in.
             let is_small = bytes.len() < MIN_SHARED_FRAGMENT_BYTES;
             parts.push(if is_small { Bytes::copy_from_slice(&bytes) } else { bytes });
             self.partial_bytes += size_of::<Bytes>();
             return Ok(None);
         }
+
         self.partial_bytes -= parts.len() * size_of::<Bytes>();
         let whole = if parts.is_empty() {
             bytes
@@ -331,7 +432,11 @@ impl Session {
 }
 
 /// The feed that a site has described, if it is wanted here.
-fn open_feed(context: &Context, site: &str, meta: FeedMeta) -> Result<Option<Arc<Feed>>, Refusal> {
+fn open_feed(
+    context: &BridgeContext,
+    site: &str,
+    meta: FeedMeta,
+) -> Result<Option<Arc<Feed>>, Refusal> {
     let route = &meta.route;
     let is_valid = route.len() <= MAX_HOPS
         && route.last().is_some_and(|last| last == site)
@@ -340,13 +445,16 @@ fn open_feed(context: &Context, site: &str, meta: FeedMeta) -> Result<Option<Arc
     if !is_valid {
         return Err(Refusal::Malformed);
     }
+
+    // A feed that has passed this site before has come round a ring.
     if !context.receives(&meta.topic.name) || route.contains(&context.store.site) {
         return Ok(None);
     }
-    Ok(Some(context.store.feed(meta)?))
+    Ok(Some(context.store.open_feed(meta)?))
 }
 
-/// The origin site's own list always counts. A relayed one may have been overtaken on another route.
+/// Adopts a list of writers. The origin site's own list always counts, but a relayed one may have
+/// been overtaken on another route.
 fn update_writers(feed: &Feed, site: &str, writers: WriterList) {
     let known = feed.writers();
     if *known != writers && (feed.meta.origin() == site || writers.version > known.version) {
@@ -354,16 +462,25 @@ fn update_writers(feed: &Feed, site: &str, writers: WriterList) {
     }
 }
 
-/// Uploads wait at their own site while the inbox lags, since nothing evicts them here.
-fn has_space(context: &Context, feed: &Feed) -> bool {
+/// Whether a feed can take more, after trimming it. Uploads wait at their own site while the inbox
+/// lags, since nothing evicts them here.
+fn has_space(context: &BridgeContext, feed: &Feed) -> bool {
     if !feed.is_upload() {
         return trim::make_space(context, feed);
     }
-    let stored = context.positions.lock().get(&feed.key).map_or(0, |position| position.index());
-    feed.log.next().saturating_sub(stored) < MAX_UNSTORED_CHUNKS
+    let stored = context.consumed_until(feed);
+    feed.log.next_index().saturating_sub(stored) < MAX_UNSTORED_CHUNKS
 }
 
-fn interest(context: &Context, TrackFeed { feed, is_on_demand }: &TrackFeed) -> Interest {
+/// Whether a log in memory has grown too far, under a sender that cannot be paused.
+fn is_overrun(context: &BridgeContext, feed: &Feed) -> bool {
+    let Log::Memory(log) = &feed.log else { return false };
+    !trim::make_space(context, feed) && log.backlog_bytes() > MAX_UNPAUSED_BACKLOG_BYTES
+}
+
+/// What this site wants of a track now. Demand comes from a reader here, or from a site that the
+/// feed is relayed to.
+fn interest(context: &BridgeContext, TrackFeed { feed, is_on_demand }: &TrackFeed) -> Interest {
     let has_demand =
         feed.has_reader.load(Ordering::Relaxed) || feed.demand.load(Ordering::Relaxed) > 0;
     if *is_on_demand && !has_demand {

@@ -1,4 +1,15 @@
-//! Sends one site all that it lacks: by priority, and within a priority live samples before the backlog.
+//! Sends one site all that it lacks: by priority, and within a priority live samples before the
+//! backlog.
+//!
+//! The sender repeats a hello until the site welcomes it, which opens a *session*. The session has
+//! a *track* for each feed that the site wants, and each track has two *lanes*: one for *live*
+//! samples, and one for the *backlog* of an outage. Each data message takes a fragment from as many
+//! lanes as the pacer allows.
+//!
+//! Entries count as delivered only when the site has acknowledged them as being on disk. So any
+//! failure simply ends the session, and the next one sends the rest again.
+//!
+//! Times of the type `f64` are in seconds, and count from the start of the sender.
 
 use std::cmp::Reverse;
 use std::collections::{HashMap, VecDeque};
@@ -10,71 +21,113 @@ use std::time::{Duration, Instant};
 use crossbeam_channel::Receiver;
 use tidewire_bus::now_ns;
 
-use super::message::{Greeting, Interest, Message, Request, Response, VERSION, run_id};
+use super::message::{Fragment, Greeting, Interest, Message, Request, Response, VERSION, run_id};
 use super::pacer::{Allowance, Pacer};
-use super::track::{Class, Track, TrackStart};
-use super::transport::{Link, PACKET_HEADER_BYTES, on_wire};
+use super::track::{LaneClass, Track, TrackStart};
+use super::transport::{Link, PACKET_HEADER_BYTES, wire_size};
 use crate::Error;
-use crate::context::Context;
+use crate::context::BridgeContext;
 use crate::log::feed::Feed;
 use crate::log::peer::{REVISION, Subscription};
-use crate::log::random;
+use crate::log::random_id;
+use crate::log::topic::FeedMeta;
 
-/// Seconds until a handshake is retried, until an idle link is probed, and until a silent site is given up.
+/// How long the sender waits before it repeats a hello, or tries again after an error.
 const RETRY_S: f64 = 1.0;
+
+/// An idle link gets an empty data message at this interval.
 const KEEP_ALIVE_S: f64 = 2.0;
+
+/// A session ends when a message has not been acknowledged for this long.
 const SILENCE_TIMEOUT_S: f64 = 120.0;
+
+/// The sender wakes at least this often, since no event tells that a keep-alive is due or the link
+/// has stalled.
+const MAX_WAIT_S: f64 = RETRY_S / 4.0;
 
 /// An event for the sender.
 pub enum LinkEvent {
     /// The site became reachable or unreachable. Messages in flight may be lost.
     Reachable(bool),
+    /// The site has responded in the session with this id.
     Response(u32, Response),
 }
 
 pub struct LinkSender {
-    context: Arc<Context>,
+    context: Arc<BridgeContext>,
     link: Arc<Link>,
     clock: Instant,
     is_reachable: bool,
-    session: u32,
+    /// The id of the session that is open, or that the hellos ask for.
+    session_id: u32,
     /// When to send the next hello.
     next_hello: f64,
-    open: Option<Session>,
+    session: Option<SendSession>,
 }
 
 /// A session that the site has accepted.
-struct Session {
+struct SendSession {
+    /// Whether the site runs a release after 0.1.
     is_current_release: bool,
+    /// A track's position in here is its number in the protocol.
     tracks: Vec<Track>,
-    /// How many of the store's feeds were examined, and how many existed when the session began.
-    known: usize,
-    before: usize,
+    /// How many of the store's feeds were examined.
+    known_feeds: usize,
+    /// How many feeds existed when the session began.
+    initial_feeds: usize,
     pacer: Pacer,
+    /// The number of the last data message, and when that was sent.
     number: u64,
-    last: f64,
-    /// Batches that are not on the site's disk yet: the message with the last fragment, the track, and the indexes.
-    unsynced: VecDeque<(u64, usize, Range<u64>)>,
+    last_sent: f64,
+    /// The batches that are not on the site's disk yet, oldest first.
+    unsynced: VecDeque<SentBatch>,
+}
+
+struct SentBatch {
+    /// The number of the message with the batch's last fragment.
+    message: u64,
+    track: usize,
+    /// The batch's entries in the feed's log.
+    indexes: Range<u64>,
+}
+
+#[derive(Clone, Copy)]
+struct LaneId {
+    track: usize,
+    class: LaneClass,
 }
 
 impl LinkSender {
-    pub fn new(context: Arc<Context>, link: Arc<Link>) -> Self {
+    pub fn new(context: Arc<BridgeContext>, link: Arc<Link>) -> Self {
         let clock = Instant::now();
-        Self { context, link, clock, is_reachable: false, session: 0, next_hello: 0.0, open: None }
+        Self {
+            context,
+            link,
+            clock,
+            is_reachable: false,
+            session_id: 0,
+            next_hello: 0.0,
+            session: None,
+        }
     }
 
     /// Runs until the bridge ends.
     pub fn run(mut self, events: &Receiver<LinkEvent>) {
         while !self.context.has_ended() {
             let seen = self.context.store.events.count();
-            events.try_iter().for_each(|event| self.handle(event));
-            let now = self.now();
-            let wait = self.work(now).unwrap_or_else(|error| {
-                self.begin(RETRY_S, Some(error.to_string()));
-                RETRY_S
-            });
+            for event in events.try_iter() {
+                self.handle(event);
+            }
+
+            let wait = match self.send_next(self.now()) {
+                Ok(wait) => wait,
+                Err(error) => {
+                    self.restart_session(RETRY_S, Some(error.to_string()));
+                    RETRY_S
+                }
+            };
             if wait > 0.0 {
-                let wait = Duration::from_secs_f64(wait.min(RETRY_S / 4.0));
+                let wait = Duration::from_secs_f64(wait.min(MAX_WAIT_S));
                 self.context.store.events.wait(seen, wait);
             }
         }
@@ -84,245 +137,352 @@ impl LinkSender {
         self.clock.elapsed().as_secs_f64()
     }
 
-    /// Ends the session, and begins another one after `after` seconds.
-    fn begin(&mut self, after: f64, trouble: Option<String>) {
-        (self.session, self.next_hello, self.open) = (random() as u32, self.now() + after, None);
+    /// Ends the session, and asks for another one after `delay` seconds. The status shows `error`
+    /// as the reason.
+    fn restart_session(&mut self, delay: f64, error: Option<String>) {
+        self.session_id = random_id() as u32;
+        self.next_hello = self.now() + delay;
+        self.session = None;
+
         let mut state = self.link.state.lock();
-        if let Some(trouble) = trouble.as_ref().filter(|_| state.trouble != trouble) {
-            tracing::warn!("samples do not reach site {:?}: {trouble}", self.link.site);
+        if state.error != error
+            && let Some(error) = &error
+        {
+            tracing::warn!("samples do not reach site {:?}: {error}", self.link.site);
         }
-        (state.is_joined, state.trouble) = (false, trouble);
+        state.is_joined = false;
+        state.error = error;
     }
 
     fn handle(&mut self, event: LinkEvent) {
-        let response = match event {
+        match event {
             LinkEvent::Reachable(is_reachable) => {
                 self.is_reachable = is_reachable;
                 if is_reachable && self.context.store.is_in_memory() {
                     // Samples from now on are kept for it, although the handshake takes a while.
                     self.context.store.admit(&self.link.site);
                 }
-                return self.begin(0.0, None);
+                self.restart_session(0.0, None);
             }
-            LinkEvent::Response(id, _) if id != self.session || !self.is_reachable => return,
-            LinkEvent::Response(_, response) => response,
-        };
-        match response {
-            Response::Refusal(why) if why.is_empty() => self.begin(0.0, None),
-            Response::Refusal(why) => self.begin(RETRY_S, Some(format!("it reports: {why}"))),
-            Response::Welcome(subscription) if self.open.is_none() => self.welcome(subscription),
-            Response::Welcome(_) => {}
-            Response::Ack { number, micros, synced, clock } => {
-                self.acknowledge(number, micros, synced, clock);
-            }
-            Response::Interests(interests) => {
-                let obeyed = self.open.as_mut().map_or(Ok(()), |open| open.obey(&interests));
-                if let Err(error) = obeyed {
-                    self.begin(RETRY_S, Some(error.to_string()));
+            LinkEvent::Response(id, response) => {
+                if id == self.session_id && self.is_reachable {
+                    self.on_response(response);
                 }
             }
         }
     }
 
-    fn welcome(&mut self, subscription: Subscription) {
+    fn on_response(&mut self, response: Response) {
+        match response {
+            // The site only asks for a new session, as after a lost message.
+            Response::Refusal(why) if why.is_empty() => self.restart_session(0.0, None),
+            Response::Refusal(why) => {
+                self.restart_session(RETRY_S, Some(format!("it reports: {why}")))
+            }
+            Response::Welcome(subscription) if self.session.is_none() => {
+                self.on_welcome(subscription)
+            }
+            // A repeated hello is welcomed again.
+            Response::Welcome(_) => {}
+            Response::Ack { number, micros, synced, clock } => {
+                self.on_ack(number, micros, synced, clock);
+            }
+            Response::Interests(interests) => {
+                if let Some(session) = &mut self.session
+                    && let Err(error) = session.set_interests(&interests)
+                {
+                    self.restart_session(RETRY_S, Some(error.to_string()));
+                }
+            }
+        }
+    }
+
+    fn on_welcome(&mut self, subscription: Subscription) {
         let store = &self.context.store;
         let now = self.now();
         let is_current_release = subscription.revision >= REVISION;
         tracing::info!(site = self.link.site, is_current_release, "a site has joined");
         store.subscribe(&self.link.site, subscription);
-        self.open = Some(Session {
+        self.session = Some(SendSession {
             is_current_release,
             tracks: Vec::new(),
-            known: 0,
-            before: store.feeds().len(),
+            known_feeds: 0,
+            initial_feeds: store.feeds().len(),
             pacer: Pacer::new(store.options.bandwidth, now),
             number: 0,
-            // It sends at once: the first acknowledgement measures the round trip.
-            last: now - KEEP_ALIVE_S,
+            // A keep-alive goes at once, so that its acknowledgement measures the round trip.
+            last_sent: now - KEEP_ALIVE_S,
             unsynced: VecDeque::new(),
         });
         self.link.state.lock().is_joined = true;
     }
 
-    fn acknowledge(&mut self, number: u64, micros: u64, synced: u64, clock: Option<i64>) {
+    /// Handles the fields of a [`Response::Ack`]: updates the pacer and the site's clock, and marks
+    /// what is on the site's disk as delivered.
+    fn on_ack(&mut self, number: u64, micros: u64, synced: u64, clock: Option<i64>) {
         let now = self.now();
         let received = now_ns();
-        let Some(open) = &mut self.open else { return };
-        let sent = open.pacer.sent_at(number).map(|then| received - ((now - then) * 1e9) as i64);
-        open.pacer.arrived(now, number, micros as f64 / 1e6);
+        let Some(session) = &mut self.session else { return };
+
+        // The pacer forgets an acknowledged message, so its time is converted to the wall clock
+        // first.
+        let sent =
+            session.pacer.sent_at(number).map(|sent_at| received - ((now - sent_at) * 1e9) as i64);
+        session.pacer.on_ack(now, number, micros as f64 / 1e6);
         // TCP acknowledges a response in a packet of its own, unless data leave soon.
-        open.pacer.charge(now, (PACKET_HEADER_BYTES / 2) as f64);
+        session.pacer.charge(now, (PACKET_HEADER_BYTES / 2) as f64);
+
         let mut peers = self.context.store.peers.lock();
         let Some(peer) = peers.get_mut(&self.link.site) else {
-            // The operator had it forgotten, but it is connected.
+            // The operator had the site forgotten, but it is connected. A new session admits it
+            // again.
             drop(peers);
-            return self.begin(0.0, None);
+            return self.restart_session(0.0, None);
         };
         peer.heard = Some(received);
-        if let (Some(clock), Some(_)) = (clock, sent) {
+        if let Some(clock) = clock
+            && sent.is_some()
+        {
             peer.observe_clock(clock, sent, received);
         }
-        let mut is_synced = false;
-        while let Some((_, at, indexes)) = open.unsynced.pop_front_if(|it| it.0 <= synced) {
-            open.tracks[at].confirm(&indexes);
-            peer.of(&open.tracks[at].feed.key).add(indexes);
-            is_synced = true;
+
+        let mut has_delivered = false;
+        while let Some(batch) = session.unsynced.pop_front_if(|batch| batch.message <= synced) {
+            let track = &mut session.tracks[batch.track];
+            track.confirm(&batch.indexes);
+            peer.delivered_mut(&track.feed.key).add(batch.indexes);
+            has_delivered = true;
         }
         drop(peers);
+
         let mut state = self.link.state.lock();
-        state.round_trip = open.pacer.round_trip;
-        state.is_at_limit = open.pacer.is_at_limit();
-        if is_synced {
-            state.trouble = None;
+        state.round_trip = session.pacer.round_trip;
+        state.is_at_limit = session.pacer.is_at_limit();
+        if has_delivered {
+            state.error = None;
         }
     }
 
     /// Sends one message if one is due, and returns for how many seconds there is nothing to do.
-    fn work(&mut self, now: f64) -> Result<f64, Error> {
-        let Some(open) = &mut self.open else {
-            if self.is_reachable && now >= self.next_hello {
-                self.next_hello = now + RETRY_S;
-                let greeting = Some(Greeting {
-                    store_id: self.context.store.id,
-                    clock: now_ns(),
-                    from_run: self.link.own_run,
-                    to_run: run_id(&self.link.state.lock().run),
-                });
-                let hello = Request::Hello { version: VERSION, greeting };
-                self.link.send(&Message::Request(self.session, hello));
-            }
-            return Ok(if self.is_reachable { self.next_hello - now } else { RETRY_S });
-        };
-        if open.pacer.waits_since().is_some_and(|since| now - since > SILENCE_TIMEOUT_S) {
-            self.begin(0.0, Some("it does not respond".to_owned()));
+    fn send_next(&mut self, now: f64) -> Result<f64, Error> {
+        let Some(session) = &mut self.session else { return Ok(self.send_hello_if_due(now)) };
+        if session.pacer.waits_since().is_some_and(|since| now - since > SILENCE_TIMEOUT_S) {
+            self.restart_session(0.0, Some("it does not respond".to_owned()));
             return Ok(0.0);
         }
-        open.review(&self.context, &self.link.site, now);
-        open.pacer.charge(now, self.link.response_bytes.swap(0, Ordering::Relaxed) as f64);
-        let Some(data) = open.next(now)? else {
-            return Ok(open.pacer.due(now).map_or(RETRY_S, |due| due - now));
+
+        session.review(&self.context, &self.link.site, now);
+        // The responses of this site's receiver go the same way, and count against the same limit.
+        let response_bytes = self.link.response_bytes.swap(0, Ordering::Relaxed);
+        session.pacer.charge(now, response_bytes as f64);
+
+        let Some(data) = session.next_message(now)? else {
+            return Ok(session.pacer.due(now).map_or(RETRY_S, |due| due - now));
         };
-        let size = on_wire(self.link.send(&Message::Request(self.session, data)));
-        let has_backlog = open.tracks.iter().any(|track| track.has(Class::Backlog));
-        open.pacer.sent(now, open.number, size as f64, has_backlog);
-        let samples = open.tracks.iter_mut().map(|track| std::mem::take(&mut track.sent_samples));
-        self.link.state.lock().sent_samples += samples.sum::<u64>();
-        open.release_best_effort(&self.context, &self.link.site);
+        let size = self.link.send(&Message::Request(self.session_id, data));
+
+        let has_backlog = session.tracks.iter().any(|track| track.can_send(LaneClass::Backlog));
+        session.pacer.on_sent(now, session.number, wire_size(size) as f64, has_backlog);
+        let mut sent_samples = 0;
+        for track in &mut session.tracks {
+            sent_samples += std::mem::take(&mut track.sent_samples);
+        }
+        self.link.state.lock().sent_samples += sent_samples;
+        session.release_best_effort(&self.context, &self.link.site);
         Ok(0.0)
+    }
+
+    /// Returns the seconds until the next hello may be due.
+    fn send_hello_if_due(&mut self, now: f64) -> f64 {
+        if !self.is_reachable {
+            return RETRY_S;
+        }
+        if now >= self.next_hello {
+            self.next_hello = now + RETRY_S;
+            let greeting = Some(Greeting {
+                store_id: self.context.store.id,
+                clock: now_ns(),
+                from_run: self.link.own_run,
+                to_run: run_id(&self.link.state.lock().run),
+            });
+            let hello = Request::Hello { version: VERSION, greeting };
+            self.link.send(&Message::Request(self.session_id, hello));
+        }
+        self.next_hello - now
     }
 }
 
-impl Session {
+impl SendSession {
     /// Adds tracks for new feeds, and moves live samples that waited too long to the backlog.
-    fn review(&mut self, context: &Context, site: &str, now: f64) {
-        for feed in context.store.feeds_from(self.known) {
-            self.known += 1;
+    fn review(&mut self, context: &BridgeContext, site: &str, now: f64) {
+        for feed in context.store.feeds_from(self.known_feeds) {
+            self.known_feeds += 1;
             self.add_track(context, site, feed);
         }
+
         let is_link_stalled = self.pacer.is_stalled(now);
         for track in &mut self.tracks {
+            // What a track skips counts as delivered, so that it can be trimmed.
             for skipped in track.review(now, is_link_stalled) {
                 if let Some(peer) = context.store.peers.lock().get_mut(site) {
-                    peer.of(&track.feed.key).add(skipped);
+                    peer.delivered_mut(&track.feed.key).add(skipped);
                 }
             }
         }
     }
 
-    fn add_track(&mut self, context: &Context, site: &str, feed: Arc<Feed>) {
+    /// Adds a track for a feed, if the site gets that feed.
+    fn add_track(&mut self, context: &BridgeContext, site: &str, feed: Arc<Feed>) {
         let mut peers = context.store.peers.lock();
         let Some(peer) = peers.get_mut(site) else { return };
         let Some(name) = peer.name_of(site, &feed, &context.routes) else { return };
-        let mut meta = feed.meta.clone();
-        meta.is_addressed |= name != meta.topic.name;
-        meta.topic.name = name;
-        meta.topic.limit_age(feed.rule.max_age);
+
+        let meta = describe_for_peer(&feed, name, &context.store.site);
         if feed.rule.max_age.is_some() && !self.is_current_release {
             tracing::warn!(
                 "site {site:?} runs release 0.1, and publishes samples of {:?} that grow too old on the link: upgrade it",
                 meta.topic.name
             );
         }
-        if !feed.is_own {
-            meta.route.push(context.store.site.clone());
-        }
-        let is_former =
-            |at: &usize| feed.is_in_order() && feed.meta.follows(&self.tracks[*at].feed.meta);
-        let former = (0..self.tracks.len()).filter(is_former).collect();
+
         let start = TrackStart {
             number: self.tracks.len() as u64,
             meta,
-            has: peer.of(&feed.key),
-            is_new: self.known > self.before,
+            delivered: peer.delivered_mut(&feed.key),
+            is_new: self.known_feeds > self.initial_feeds,
             is_current_release: self.is_current_release,
+            predecessors: self.predecessors_of(&feed),
         };
-        let mut track = Track::new(feed, start);
-        track.former = former;
-        self.tracks.push(track);
+        self.tracks.push(Track::new(feed, start));
     }
 
-    fn obey(&mut self, interests: &[(u64, Interest)]) -> Result<(), Error> {
+    /// The tracks of the same topic and origin that began before a feed, if that has to keep its
+    /// order.
+    fn predecessors_of(&self, feed: &Feed) -> Vec<usize> {
+        if !feed.is_in_order() {
+            return Vec::new();
+        }
+        (0..self.tracks.len())
+            .filter(|&track| feed.meta.follows(&self.tracks[track].feed.meta))
+            .collect()
+    }
+
+    /// Applies what the site wants of each track. One that it does not mention has its default.
+    fn set_interests(&mut self, interests: &[(u64, Interest)]) -> Result<(), Error> {
         let reported: HashMap<u64, Interest> = interests.iter().copied().collect();
         for (number, track) in (0..).zip(&mut self.tracks) {
-            track
-                .set_interest(reported.get(&number).copied().unwrap_or(track.default_interest()))?;
+            let interest = reported.get(&number).copied().unwrap_or(track.default_interest());
+            track.set_interest(interest)?;
         }
         Ok(())
     }
 
-    /// A log in memory never sends a BEST_EFFORT sample twice, so it does not keep those that are in flight.
-    fn release_best_effort(&self, context: &Context, site: &str) {
+    /// A log in memory never sends a BEST_EFFORT sample twice, so it does not keep those that are
+    /// in flight.
+    fn release_best_effort(&self, context: &BridgeContext, site: &str) {
         if !context.store.is_in_memory() {
             return;
         }
-        let just_sent =
-            self.unsynced.iter().rev().take_while(|(number, ..)| *number == self.number);
-        for (_, at, indexes) in just_sent {
-            let feed = &self.tracks[*at].feed;
+        let just_sent = self.unsynced.iter().rev().take_while(|batch| batch.message == self.number);
+        for batch in just_sent {
+            let feed = &self.tracks[batch.track].feed;
             if !feed.is_reliable()
                 && let Some(peer) = context.store.peers.lock().get_mut(site)
             {
-                peer.of(&feed.key).add(indexes.clone());
+                peer.delivered_mut(&feed.key).add(batch.indexes.clone());
             }
         }
     }
 
     /// The next message, if one may go now.
-    fn next(&mut self, now: f64) -> Result<Option<Request>, Error> {
-        let mut allowance = self.pacer.allowance(now);
-        if allowance.all == 0 {
+    fn next_message(&mut self, now: f64) -> Result<Option<Request>, Error> {
+        let allowance = self.pacer.allowance(now);
+        if allowance.total == 0 {
             return Ok(None);
         }
-        let lanes = (0..self.tracks.len()).flat_map(|at| [(at, Class::Live), (at, Class::Backlog)]);
-        let mut lanes: Vec<_> = lanes.filter(|(at, class)| self.tracks[*at].has(*class)).collect();
-        // In an ordered topic, the samples of writers that are gone go first.
-        let busy: Vec<usize> = lanes.iter().map(|(at, _)| *at).collect();
-        let goes_first = |at: &usize| busy.contains(at) && !self.tracks[*at].feed.has_writers();
-        lanes.retain(|(at, _)| !self.tracks[*at].former.iter().any(goes_first));
-        lanes.sort_by_key(|(at, class)| {
-            (Reverse(self.tracks[*at].feed.rule.priority), *class, self.tracks[*at].served)
-        });
-        let (number, mut fragments) = (self.number + 1, Vec::new());
-        for (at, class) in lanes {
-            let (track, Allowance { all, old }) = (&mut self.tracks[at], allowance);
-            let own = if class == Class::Backlog { old.min(all) } else { all };
-            if own == 0 || !track.has(class) {
-                continue;
-            }
-            let (fragment, indexes) = track.fragment(class, own)?;
-            allowance.all = all.saturating_sub(fragment.bytes.len());
-            if class == Class::Backlog {
-                allowance.old = old.saturating_sub(fragment.bytes.len());
-            }
-            track.served = number;
-            self.unsynced.extend(indexes.map(|indexes| (number, at, indexes)));
-            fragments.push(fragment);
-        }
-        if fragments.is_empty() && now - self.last < KEEP_ALIVE_S {
+
+        let number = self.number + 1;
+        let fragments = self.take_fragments(number, allowance)?;
+        if fragments.is_empty() && now - self.last_sent < KEEP_ALIVE_S {
             return Ok(None);
         }
-        (self.number, self.last) = (number, now);
-        let behind = self.tracks.iter().map(Track::behind).sum();
+
+        self.number = number;
+        self.last_sent = now;
+        let behind = self.tracks.iter().map(Track::backlog_samples).sum();
         Ok(Some(Request::Data { number, behind, fragments }))
     }
+
+    /// Fills the message with this number with a fragment of each lane, as far as the allowance
+    /// goes.
+    fn take_fragments(
+        &mut self,
+        message: u64,
+        mut allowance: Allowance,
+    ) -> Result<Vec<Fragment>, Error> {
+        let mut fragments = Vec::new();
+        for lane in self.ready_lanes() {
+            let track = &mut self.tracks[lane.track];
+            let bytes = match lane.class {
+                LaneClass::Live => allowance.total,
+                LaneClass::Backlog => allowance.backlog.min(allowance.total),
+            };
+            // The track's other lane may just have begun a batch that this one has to wait for.
+            if bytes == 0 || !track.can_send(lane.class) {
+                continue;
+            }
+
+            let (fragment, completed) = track.next_fragment(lane.class, bytes)?;
+            allowance.total = allowance.total.saturating_sub(fragment.bytes.len());
+            if lane.class == LaneClass::Backlog {
+                allowance.backlog = allowance.backlog.saturating_sub(fragment.bytes.len());
+            }
+
+            track.last_message = message;
+            if let Some(indexes) = completed {
+                self.unsynced.push_back(SentBatch { message, track: lane.track, indexes });
+            }
+            fragments.push(fragment);
+        }
+        Ok(fragments)
+    }
+
+    /// The lanes that have something to send: by priority, then live before backlog, and then the
+    /// one first that has waited longest.
+    fn ready_lanes(&self) -> Vec<LaneId> {
+        let mut lanes = Vec::new();
+        for (number, track) in self.tracks.iter().enumerate() {
+            for class in [LaneClass::Live, LaneClass::Backlog] {
+                if track.can_send(class) {
+                    lanes.push(LaneId { track: number, class });
+                }
+            }
+        }
+
+        // In an ordered topic, the samples of writers that are gone go first.
+        let busy: Vec<usize> = lanes.iter().map(|lane| lane.track).collect();
+        let goes_first =
+            |track: &usize| busy.contains(track) && !self.tracks[*track].feed.has_writers();
+        lanes.retain(|lane| !self.tracks[lane.track].predecessors.iter().any(goes_first));
+
+        lanes.sort_by_key(|lane| {
+            let track = &self.tracks[lane.track];
+            (Reverse(track.feed.rule.priority), lane.class, track.last_message)
+        });
+        lanes
+    }
+}
+
+/// The description of a feed for a site that gets its topic under this name.
+fn describe_for_peer(feed: &Feed, name: String, own_site: &str) -> FeedMeta {
+    let mut meta = feed.meta.clone();
+    // A topic changes its name only if it is in the namespace of that site, and so meant for it
+    // alone.
+    meta.is_addressed |= name != meta.topic.name;
+    meta.topic.name = name;
+    meta.topic.limit_age(feed.rule.max_age);
+    if !feed.is_own {
+        meta.route.push(own_site.to_owned());
+    }
+    meta
 }

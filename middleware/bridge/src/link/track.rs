@@ -1,4 +1,11 @@
-//! The send state of one feed in one session: live samples use one lane, the backlog another.
+//! A track: what remains to be sent of one feed, in one session with one site.
+//!
+//! Samples that are appended during the session are *live*. What the site lacked at its start is
+//! the *backlog*, and live samples join that if the link stalls. Each class has a cursor into the
+//! log and a *lane*, which sends one batch at a time in fragments. So live samples can overtake the
+//! backlog, unless the feed has to keep its order.
+//!
+//! The site's *interest* can pause the track, or make it skip samples while there is no reader.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -11,10 +18,10 @@ use tidewire_idl::InstanceState;
 use tidewire_text::duration::saturating_nanos;
 
 use super::batch::Batch;
-use super::message::{Fragment, Interest};
+use super::message::{Fragment, Interest, LANES_PER_TRACK};
 use crate::Error;
 use crate::log::Cursor;
-use crate::log::entry::Stored;
+use crate::log::entry::StoredEntry;
 use crate::log::feed::Feed;
 use crate::log::ranges::Ranges;
 use crate::log::topic::FeedMeta;
@@ -26,17 +33,37 @@ const MIN_BATCH_BYTES: usize = 16 << 10;
 /// Seconds after which an unsent sample is no longer live.
 const MAX_LIVE_AGE_S: f64 = 2.0;
 
+/// Which of a track's lanes is meant. Live samples sort first, and have the lower lane number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Class {
+pub enum LaneClass {
     Live,
     Backlog,
 }
 
+impl LaneClass {
+    fn other(self) -> Self {
+        match self {
+            Self::Live => Self::Backlog,
+            Self::Backlog => Self::Live,
+        }
+    }
+}
+
+/// The live samples before the index `until` have waited at least `since` this time, in seconds.
+#[derive(Clone, Copy)]
+struct LiveWait {
+    since: f64,
+    until: u64,
+}
+
 /// A batch that is being sent.
 #[derive(Default)]
-struct Lane {
+struct SendLane {
+    /// The part of the encoded batch that has not been sent yet.
     rest: Bytes,
+    /// The batch's entries in the log.
     indexes: Range<u64>,
+    /// Whether a batch of this lane has described the feed to the site.
     is_described: bool,
 }
 
@@ -46,11 +73,13 @@ pub struct TrackStart<'a> {
     /// The feed as it is described to the site, with the route up to here.
     pub meta: FeedMeta,
     /// The indexes that the site has.
-    pub has: &'a Ranges,
+    pub delivered: &'a Ranges,
     /// Whether the feed was created during the session, so that all of it is live.
     pub is_new: bool,
     /// Whether the site understands lists of writers, and reports its interest.
     pub is_current_release: bool,
+    /// See [`Track::predecessors`].
+    pub predecessors: Vec<usize>,
 }
 
 pub struct Track {
@@ -59,34 +88,37 @@ pub struct Track {
     number: u64,
     is_current_release: bool,
     interest: Interest,
-    /// Whether samples may have been skipped for lack of a reader, so that the next one needs the history.
+    /// Whether samples may have been skipped for lack of a reader, so that the next one needs the
+    /// history.
     owes_history: bool,
-    live: Cursor,
+    live_cursor: Cursor,
     /// The live batches that the site has not confirmed yet, oldest first.
     unconfirmed: VecDeque<Range<u64>>,
-    /// Where the unconfirmed live samples begin, as the feed knows it, so that it can slow down its writers.
+    /// Where the unconfirmed live samples begin, as the feed knows it, so that it can slow down its
+    /// writers.
     live_position: Arc<AtomicU64>,
-    old: Cursor,
+    backlog_cursor: Cursor,
     /// The backlog: unsent indexes before the live ones, oldest first.
-    behind: VecDeque<Range<u64>>,
-    lanes: [Lane; 2],
-    /// When the log ended at this index, with live samples waiting.
-    waiting: Option<(f64, u64)>,
+    backlog: VecDeque<Range<u64>>,
+    lanes: [SendLane; 2],
+    /// Measures how long unsent live samples have been waiting.
+    waiting: Option<LiveWait>,
     /// The version of the list of writers that the site has.
-    listed: Option<i64>,
-    /// The number of the last message that it was in.
-    pub served: u64,
-    /// The tracks of the same topic that began earlier. It waits for those that have no writers any more.
-    pub former: Vec<usize>,
+    listed_version: Option<i64>,
+    /// The number of the last message that had a fragment of this track.
+    pub last_message: u64,
+    /// The tracks of the same topic that began earlier. It waits for those that have no writers any
+    /// more.
+    pub predecessors: Vec<usize>,
     /// Samples that were put into batches since the sender last took this count.
     pub sent_samples: u64,
 }
 
 impl Track {
     pub fn new(feed: Arc<Feed>, start: TrackStart<'_>) -> Self {
-        let live = if start.is_new { Cursor::new(0) } else { Cursor::at_end(&feed.log) };
+        let live_cursor = if start.is_new { Cursor::new(0) } else { Cursor::at_end(&feed.log) };
         let mut track = Self {
-            behind: start.has.gaps(feed.log.indexes().start..live.index()).collect(),
+            backlog: start.delivered.gaps(feed.log.indexes().start..live_cursor.index()).collect(),
             owes_history: feed.is_on_demand(),
             live_position: feed.add_live_position(),
             feed,
@@ -94,21 +126,24 @@ impl Track {
             number: start.number,
             is_current_release: start.is_current_release,
             interest: Interest::NoReader,
-            live,
+            live_cursor,
             unconfirmed: VecDeque::new(),
-            old: Cursor::new(0),
+            backlog_cursor: Cursor::new(0),
             lanes: Default::default(),
             waiting: None,
-            listed: None,
-            served: 0,
-            former: Vec::new(),
+            listed_version: None,
+            last_message: 0,
+            predecessors: start.predecessors,
             sent_samples: 0,
         };
-        track.count_demand(track.default_interest());
+
+        // The track begins as `NoReader`, which is no demand, so that this call counts it.
+        track.switch_interest(track.default_interest());
         track
     }
 
-    /// What holds as long as the site reports nothing. A feed on demand is then neither sent nor skipped.
+    /// What holds as long as the site reports nothing. A feed on demand is then neither sent nor
+    /// skipped.
     pub fn default_interest(&self) -> Interest {
         if self.meta.on_demand && self.is_current_release {
             Interest::Paused
@@ -117,23 +152,38 @@ impl Track {
         }
     }
 
+    /// Applies what the site has reported.
     pub fn set_interest(&mut self, interest: Interest) -> Result<(), Error> {
-        self.owes_history |= interest == Interest::NoReader;
-        if interest == Interest::Wanted && std::mem::take(&mut self.owes_history) {
-            // The reader is a late joiner. The site drops those samples that it has already.
-            let history = self.feed.history(self.live.index())?;
-            let history = history.iter().map(|stored| stored.index..stored.index + 1);
-            let mut owed = Ranges::default();
-            self.behind.drain(..).chain(history).for_each(|range| owed.add(range));
-            self.behind = Vec::from(owed).into_iter().map(|(start, end)| start..end).collect();
+        if interest == Interest::NoReader {
+            self.owes_history = true;
+        } else if interest == Interest::Wanted && self.owes_history {
+            self.owes_history = false;
+            self.add_history_to_backlog()?;
         }
-        self.count_demand(interest);
+        self.switch_interest(interest);
         Ok(())
     }
 
-    fn count_demand(&mut self, interest: Interest) {
-        let had_demand = std::mem::replace(&mut self.interest, interest) != Interest::NoReader;
+    /// A new reader is a late joiner. The site drops those samples that it has already.
+    fn add_history_to_backlog(&mut self) -> Result<(), Error> {
+        let history = self.feed.history(self.live_cursor.index())?;
+        let mut owed = Ranges::default();
+        for range in self.backlog.drain(..) {
+            owed.add(range);
+        }
+        for stored in &history {
+            owed.add(stored.index..stored.index + 1);
+        }
+        self.backlog = Vec::from(owed).into_iter().map(|(start, end)| start..end).collect();
+        Ok(())
+    }
+
+    /// Changes the interest, and with it the feed's count of the sites that want it.
+    fn switch_interest(&mut self, interest: Interest) {
+        let had_demand = self.interest != Interest::NoReader;
         let has_demand = interest != Interest::NoReader;
+        self.interest = interest;
+
         if has_demand && !had_demand {
             self.feed.demand.fetch_add(1, Ordering::Relaxed);
         } else if had_demand && !has_demand {
@@ -142,35 +192,45 @@ impl Track {
     }
 
     /// The size of the backlog, in samples.
-    pub fn behind(&self) -> u64 {
-        self.behind.iter().map(|range| range.end - range.start).sum()
+    pub fn backlog_samples(&self) -> u64 {
+        self.backlog.iter().map(|range| range.end - range.start).sum()
     }
 
-    /// Moves live samples to the backlog if a stalled link has made them wait too long. Returns those that are not to be sent at all.
+    /// Moves live samples to the backlog if a stalled link has made them wait too long. Returns
+    /// those that are not to be sent at all.
     pub fn review(&mut self, now: f64, is_link_stalled: bool) -> Vec<Range<u64>> {
         let is_unread = self.interest == Interest::NoReader;
         // On a link that is merely slow, newer samples must not overtake them.
         let is_overtaken =
-            self.is_live_overdue(now) && (is_link_stalled || self.feed.is_live_only());
+            self.check_live_overdue(now) && (is_link_stalled || self.feed.is_live_only());
         // Uploads are never urgent, so they go at the pace of a backlog.
         if is_unread || self.feed.is_upload() || is_overtaken {
             self.move_live_to_backlog();
         }
+
+        // Writers wait for a slow link, but not for one that has an outage.
         let awaited = if is_link_stalled { u64::MAX } else { self.first_unconfirmed() };
         self.live_position.store(awaited, Ordering::Relaxed);
-        if self.behind.is_empty() {
+
+        self.skip_unwanted_backlog()
+    }
+
+    /// Removes and returns the backlog, if the site has no reader or the topic is live only.
+    fn skip_unwanted_backlog(&mut self) -> Vec<Range<u64>> {
+        if self.backlog.is_empty() {
             // An idle cursor would keep a removed segment's file open.
-            self.old = Cursor::new(0);
+            self.backlog_cursor = Cursor::new(0);
             return Vec::new();
         }
-        if is_unread {
-            self.feed.undemanded.fetch_add(self.behind(), Ordering::Relaxed);
+
+        if self.interest == Interest::NoReader {
+            self.feed.undemanded.fetch_add(self.backlog_samples(), Ordering::Relaxed);
         } else if self.feed.is_live_only() {
-            self.feed.count_dropped(self.behind(), Loss::NotLive);
+            self.feed.count_dropped(self.backlog_samples(), Loss::NotLive);
         } else {
             return Vec::new();
         }
-        self.behind.drain(..).collect()
+        self.backlog.drain(..).collect()
     }
 
     /// Notes that the site has the batch with these indexes.
@@ -179,129 +239,181 @@ impl Track {
     }
 
     fn first_unconfirmed(&self) -> u64 {
-        self.unconfirmed.front().map_or(self.live.index(), |oldest| oldest.start)
+        self.unconfirmed.front().map_or(self.live_cursor.index(), |oldest| oldest.start)
     }
 
-    fn is_live_overdue(&mut self, now: f64) -> bool {
-        let index = self.live.index();
-        match self.waiting.filter(|(_, until)| index < *until) {
-            Some((since, _)) => now - since >= MAX_LIVE_AGE_S,
-            None => {
-                let end = self.feed.log.next();
-                self.waiting = (index < end).then_some((now, end));
-                false
-            }
+    /// Whether a live sample has waited too long. Once the samples that were timed have left, it
+    /// begins to time those that wait now.
+    fn check_live_overdue(&mut self, now: f64) -> bool {
+        let index = self.live_cursor.index();
+        if let Some(wait) = self.waiting
+            && index < wait.until
+        {
+            return now - wait.since >= MAX_LIVE_AGE_S;
         }
+
+        let end = self.feed.log.next_index();
+        self.waiting = (index < end).then_some(LiveWait { since: now, until: end });
+        false
     }
 
     fn move_live_to_backlog(&mut self) {
-        let index = self.live.index();
-        if index >= self.feed.log.next() {
+        let index = self.live_cursor.index();
+        if index >= self.feed.log.next_index() {
             return;
         }
-        self.live = Cursor::at_end(&self.feed.log);
+        self.live_cursor = Cursor::at_end(&self.feed.log);
         self.waiting = None;
-        match self.behind.back_mut().filter(|last| last.end == index) {
-            Some(last) => last.end = self.live.index(),
-            None => self.behind.push_back(index..self.live.index()),
+        match self.backlog.back_mut() {
+            Some(last) if last.end == index => last.end = self.live_cursor.index(),
+            _ => self.backlog.push_back(index..self.live_cursor.index()),
         }
     }
 
-    /// Whether it has something of a class that may go now.
-    pub fn has(&self, class: Class) -> bool {
-        if !self.lanes[class as usize].rest.is_empty() {
+    /// Whether a lane has something that may go now.
+    pub fn can_send(&self, class: LaneClass) -> bool {
+        if self.is_within_batch(class) {
             return true;
         }
-        let is_other_lane_busy = !self.lanes[1 - class as usize].rest.is_empty();
-        self.has_samples(class) && !(self.feed.is_in_order() && is_other_lane_busy)
-            || class == Class::Live && self.has_unlisted_writers() && !is_other_lane_busy
+        if self.is_within_batch(class.other()) {
+            // A new batch could overtake that of the other lane.
+            return self.has_samples(class) && !self.feed.is_in_order();
+        }
+        // A changed list of writers goes on the live lane even without samples.
+        self.has_samples(class) || (class == LaneClass::Live && self.has_unlisted_writers())
     }
 
-    fn has_samples(&self, class: Class) -> bool {
-        self.interest == Interest::Wanted
-            && match class {
-                Class::Backlog => !self.behind.is_empty(),
-                Class::Live => {
-                    let follows_backlog = self.feed.is_in_order() && !self.behind.is_empty();
-                    self.live.index() < self.feed.log.next() && !follows_backlog
-                }
+    fn is_within_batch(&self, class: LaneClass) -> bool {
+        !self.lanes[class as usize].rest.is_empty()
+    }
+
+    fn has_samples(&self, class: LaneClass) -> bool {
+        if self.interest != Interest::Wanted {
+            return false;
+        }
+        match class {
+            LaneClass::Backlog => !self.backlog.is_empty(),
+            LaneClass::Live => {
+                let follows_backlog = self.feed.is_in_order() && !self.backlog.is_empty();
+                self.live_cursor.index() < self.feed.log.next_index() && !follows_backlog
             }
+        }
     }
 
+    /// Whether the site lacks the current list of the feed's writers.
     fn has_unlisted_writers(&self) -> bool {
         self.is_current_release
             && self.meta.lists_writers
-            && self.listed != Some(self.feed.writers().version)
+            && self.listed_version != Some(self.feed.writers().version)
     }
 
-    /// The next fragment of a class, within `allowance`. The last fragment of a batch comes with the batch's indexes.
-    pub fn fragment(
+    /// The next fragment of a class, within `allowance`. The last fragment of a batch comes with
+    /// the batch's indexes.
+    pub fn next_fragment(
         &mut self,
-        class: Class,
+        class: LaneClass,
         allowance: usize,
     ) -> Result<(Fragment, Option<Range<u64>>), Error> {
-        if self.lanes[class as usize].rest.is_empty() {
+        if !self.is_within_batch(class) {
             self.begin_batch(class, allowance.max(MIN_BATCH_BYTES))?;
         }
+
         let lane = &mut self.lanes[class as usize];
-        // A batch ends with the sample that fills it. That little more is not worth a message of its own.
+        // A batch ends with the sample that fills it. That little more is not worth a message of
+        // its own.
         let fits = lane.rest.len() <= allowance + allowance / 2;
         let bytes = lane.rest.split_to(if fits { lane.rest.len() } else { allowance });
         let is_last = lane.rest.is_empty();
-        let fragment = Fragment { lane: self.number * 2 + class as u64, is_last, bytes };
+        let fragment =
+            Fragment { lane: self.number * LANES_PER_TRACK + class as u64, is_last, bytes };
         Ok((fragment, is_last.then(|| lane.indexes.clone())))
     }
 
-    /// A feed from before its maximum age was set, or one that is relayed, may be known to the site with a longer lifespan.
-    /// A bridge of release 0.1 checks no age at all.
-    fn drop_overage(&self, entries: &mut Vec<Stored>) {
+    /// Drops the values that are past the maximum age, where the site cannot be relied on to do so.
+    ///
+    /// A feed from before its maximum age was set, or one that is relayed, may be known to the site
+    /// with a longer lifespan. A bridge of release 0.1 checks no age at all.
+    fn drop_expired(&self, entries: &mut Vec<StoredEntry>) {
         let Some(max_age) = self.feed.rule.max_age else { return };
         let knows_age = self.meta.topic.qos.lifespan == self.feed.meta.topic.qos.lifespan;
         if knows_age && self.is_current_release {
             return;
         }
+
         let oldest = now_ns().saturating_sub(saturating_nanos(max_age));
         let before = entries.len();
-        entries.retain(|it| it.at >= oldest || it.entry.sample.info.state != InstanceState::Alive);
+        entries.retain(|stored| {
+            stored.appended_at >= oldest || stored.entry.sample.info.state != InstanceState::Alive
+        });
         self.feed.count_dropped((before - entries.len()) as u64, Loss::Expired);
     }
 
-    fn begin_batch(&mut self, class: Class, bytes: usize) -> Result<(), Error> {
-        let range = match self.behind.front() {
-            _ if !self.has_samples(class) => self.live.index()..self.live.index(),
-            Some(oldest) if class == Class::Backlog => oldest.clone(),
-            _ => self.live.index()..u64::MAX,
-        };
-        let cursor = if class == Class::Backlog { &mut self.old } else { &mut self.live };
-        cursor.seek(range.start);
-        let mut stored = cursor.read(&self.feed.log, range.end, bytes)?;
-        self.feed.count_dropped(cursor.take_damaged(), Loss::Damaged);
-        let indexes = range.start..cursor.index();
-        if let (Class::Backlog, Some(oldest)) = (class, self.behind.front_mut()) {
-            oldest.start = indexes.end;
-            self.behind.pop_front_if(|oldest| oldest.is_empty());
-        }
-        if class == Class::Live {
-            self.unconfirmed.push_back(indexes.clone());
-        }
-        self.drop_overage(&mut stored);
-        // IMPORTANT: the writers are read after the entries, so that no sample arrives before its writer is listed.
-        let writers = self.has_unlisted_writers().then(|| (*self.feed.writers()).clone());
-        self.listed = writers.as_ref().map(|list| list.version).or(self.listed);
+    /// Encodes the next batch of a lane, with about `bytes` of entries.
+    fn begin_batch(&mut self, class: LaneClass, bytes: usize) -> Result<(), Error> {
+        let (mut stored, indexes) = self.read_entries(class, bytes)?;
+        self.drop_expired(&mut stored);
         self.sent_samples += stored.len() as u64;
+
+        // IMPORTANT: the writers are read after the entries, so that no sample arrives before its
+        // writer is listed.
+        let writers = self.has_unlisted_writers().then(|| (*self.feed.writers()).clone());
+        if let Some(writers) = &writers {
+            self.listed_version = Some(writers.version);
+        }
+
         let lane = &mut self.lanes[class as usize];
         let batch = Batch {
             meta: (!lane.is_described).then(|| self.meta.clone()),
             writers,
             entries: stored.into_iter().map(|stored| stored.entry).collect(),
         };
-        *lane = Lane { rest: batch.encode(self.feed.rule.compress), indexes, is_described: true };
+        *lane =
+            SendLane { rest: batch.encode(self.feed.rule.compress), indexes, is_described: true };
         Ok(())
+    }
+
+    /// Takes a lane's next entries from the log. Returns them with the indexes that it has passed,
+    /// which include those of trimmed and damaged entries.
+    fn read_entries(
+        &mut self,
+        class: LaneClass,
+        bytes: usize,
+    ) -> Result<(Vec<StoredEntry>, Range<u64>), Error> {
+        let range = self.unsent_range(class);
+        let cursor = match class {
+            LaneClass::Live => &mut self.live_cursor,
+            LaneClass::Backlog => &mut self.backlog_cursor,
+        };
+        cursor.seek(range.start);
+        let stored = cursor.read(&self.feed.log, range.end, bytes)?;
+        self.feed.count_dropped(cursor.take_damaged(), Loss::Damaged);
+        let indexes = range.start..cursor.index();
+
+        if class == LaneClass::Live {
+            self.unconfirmed.push_back(indexes.clone());
+        } else if let Some(oldest) = self.backlog.front_mut() {
+            oldest.start = indexes.end;
+            self.backlog.pop_front_if(|oldest| oldest.is_empty());
+        }
+        Ok((stored, indexes))
+    }
+
+    /// The indexes that a lane's next batch is taken from. There are none if it only lists the
+    /// writers.
+    fn unsent_range(&self, class: LaneClass) -> Range<u64> {
+        let live_start = self.live_cursor.index();
+        if !self.has_samples(class) {
+            return live_start..live_start;
+        }
+        match self.backlog.front() {
+            Some(oldest) if class == LaneClass::Backlog => oldest.clone(),
+            _ => live_start..u64::MAX,
+        }
     }
 }
 
 impl Drop for Track {
     fn drop(&mut self) {
-        self.count_demand(Interest::NoReader);
+        self.switch_interest(Interest::NoReader);
     }
 }

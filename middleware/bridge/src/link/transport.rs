@@ -1,9 +1,14 @@
-//! Carries messages over zenoh. Each discovered site gets a sender and a receiver, each on a thread of its own.
+//! Carries messages over zenoh. Each discovered site gets a sender and a receiver, each on a thread
+//! of its own.
 //!
 //! | key | what it is |
 //! |---|---|
 //! | `tidewire/SITE/@log/RUN` | the token of a bridge; RUN is new with each start |
 //! | `tidewire/SITE/@link/FROM` | messages for a site |
+//!
+//! Zenoh's callbacks must not block, so they only queue what they get. A message goes straight to
+//! its site's [`Mailbox`]. Liveliness tokens, and messages of sites that have no mailbox yet, go to
+//! the [`Dispatcher`], which starts the threads.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,7 +17,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use crossbeam_channel::{RecvTimeoutError, Sender};
+use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
 use parking_lot::Mutex;
 use zenoh::Wait;
 use zenoh::bytes::ZBytes;
@@ -20,18 +25,22 @@ use zenoh::pubsub::Publisher;
 use zenoh::qos::CongestionControl;
 use zenoh::sample::{Locality, SampleKind};
 
-use super::message::{Message, Request, run_id};
+use super::message::{Message, run_id};
 use super::outdated::OutdatedBridges;
 use super::programs;
-use super::receiver::LinkReceiver;
+use super::receiver::{LinkReceiver, ReceivedRequest};
 use super::sender::{LinkEvent, LinkSender};
-use crate::context::{Context, LinkState};
+use crate::context::{BridgeContext, LinkState};
 use crate::options::is_site;
 use crate::signal::poll_until;
 use crate::{Error, Mode, spawn};
 
-/// Bounded, since any program on zenoh can announce more.
+/// The number of sites is bounded, since any program on zenoh can announce more.
 const MAX_SITES: usize = 1024;
+const THREADS_PER_SITE: usize = 2;
+
+/// How long the receivers get at the end to send their last acknowledgements.
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A site only sends a window of messages. Beyond this they are dropped, and resent.
 const MAX_QUEUED_MESSAGES: usize = 16_384;
@@ -42,13 +51,18 @@ const NOTICE_INTERVAL: Duration = Duration::from_millis(200);
 /// Bytes of the TCP, IP and Ethernet headers.
 pub const PACKET_HEADER_BYTES: usize = 66;
 
+/// What a TCP packet carries on Ethernet.
+const PACKET_PAYLOAD_BYTES: usize = 1448;
+
+const ZENOH_FRAMING_BYTES: usize = 16;
+
 /// A message's approximate size on the wire, with zenoh's framing and the packet headers.
-pub fn on_wire(message: usize) -> usize {
-    let framed = message + 16;
-    framed + framed.div_ceil(1448) * PACKET_HEADER_BYTES
+pub fn wire_size(message_bytes: usize) -> usize {
+    let framed = message_bytes + ZENOH_FRAMING_BYTES;
+    framed + framed.div_ceil(PACKET_PAYLOAD_BYTES) * PACKET_HEADER_BYTES
 }
 
-/// The link to one site.
+/// The link to one site, which that site's sender and receiver share.
 pub struct Link {
     pub site: String,
     pub state: Arc<Mutex<LinkState>>,
@@ -60,34 +74,48 @@ pub struct Link {
 }
 
 impl Link {
-    /// Returns the message's size. If it cannot be sent, the other side notices the gap.
+    /// Sends a message, and returns its size. If it cannot be sent, the other side notices the gap.
     pub fn send(&self, message: &Message) -> usize {
         let mut writer = ZBytes::writer();
-        message.to_pieces().into_iter().for_each(|piece| writer.append(piece.into()));
+        for piece in message.to_pieces() {
+            writer.append(piece.into());
+        }
         let bytes = writer.finish();
         let size = bytes.len();
         if let Err(error) = self.publisher.put(bytes).wait() {
             tracing::debug!(site = self.site, %error, "a message could not be sent");
         }
+
         if let Message::Response(..) = message {
-            self.response_bytes.fetch_add(on_wire(size) as u64, Ordering::Relaxed);
+            self.response_bytes.fetch_add(wire_size(size) as u64, Ordering::Relaxed);
         }
-        self.state.lock().sent += on_wire(size) as u64;
+        self.state.lock().sent += wire_size(size) as u64;
         size
     }
 }
 
-/// What zenoh's threads hand over. They must not block.
-enum Event {
-    Token { site: String, run: String, is_reachable: bool },
-    Message(String, Message, Instant),
+/// What the dispatcher is told.
+enum TransportEvent {
+    /// A bridge of another site has appeared or disappeared.
+    Token {
+        site: String,
+        run: String,
+        is_reachable: bool,
+    },
+    /// A site that had no mailbox has sent a message.
+    Message {
+        site: String,
+        message: Message,
+        received: Instant,
+    },
     End,
 }
 
+/// The queues to a site's threads: `events` to its sender, and `requests` to its receiver.
 #[derive(Clone)]
 struct Mailbox {
     events: Sender<LinkEvent>,
-    requests: Sender<(u32, Request, Instant)>,
+    requests: Sender<ReceivedRequest>,
 }
 
 type Mailboxes = Arc<Mutex<HashMap<String, Mailbox>>>;
@@ -95,107 +123,121 @@ type Mailboxes = Arc<Mutex<HashMap<String, Mailbox>>>;
 /// All links, until it is closed.
 pub struct Transport {
     session: zenoh::Session,
-    events: Sender<Event>,
+    events: Sender<TransportEvent>,
     thread: JoinHandle<()>,
 }
 
 impl Transport {
+    /// Subscribes to other bridges and programs, and then announces this bridge.
     pub fn open(
-        context: &Arc<Context>,
+        context: &Arc<BridgeContext>,
         session: zenoh::Session,
         mode: Mode,
     ) -> Result<Self, Error> {
-        let (site, run) = (context.store.site.clone(), session.zid().to_string());
-        let (mailboxes, (events, event_queue)) =
-            (Mailboxes::default(), crossbeam_channel::bounded(MAX_QUEUED_MESSAGES));
-        let take = {
-            let (context, mailboxes, events) = (context.clone(), mailboxes.clone(), events.clone());
-            move |sample: zenoh::sample::Sample| {
-                let from = sample.key_expr().as_str().rsplit('/').next().unwrap_or_default();
-                let bytes = Bytes::from(sample.payload().to_bytes().into_owned());
-                let Some(message) = Message::parse(bytes) else { return };
-                let now = Instant::now();
-                match mailboxes.lock().get(from) {
-                    Some(mailbox) => mailbox.take(&context, message, now),
-                    None => drop(events.try_send(Event::Message(from.to_owned(), message, now))),
-                }
-            }
-        };
-        let messages = session.declare_subscriber(format!("tidewire/{site}/@link/*"));
-        messages.allowed_origin(Locality::Remote).callback(take).background().wait()?;
-        let see = {
-            let (events, own, own_run) = (events.clone(), site.clone(), run.clone());
-            move |token: zenoh::sample::Sample| {
-                let key = token.key_expr().as_str().strip_prefix("tidewire/");
-                let Some((site, run)) = key.and_then(|key| key.split_once("/@log/")) else {
-                    return;
-                };
-                let is_reachable = token.kind() == SampleKind::Put;
-                if site != own {
-                    let (site, run) = (site.to_owned(), run.to_owned());
-                    let _ = events.try_send(Event::Token { site, run, is_reachable });
-                } else if run != own_run && is_reachable {
-                    tracing::warn!(
-                        "another bridge calls its site {own:?}, too: give each site a name of its own"
-                    );
-                }
-            }
-        };
-        let tokens = session.liveliness();
-        let bridges = tokens.declare_subscriber("tidewire/*/@log/*").history(true);
-        bridges.callback(see).background().wait()?;
+        let site = &context.store.site;
+        let run = session.zid().to_string();
+        let mailboxes = Mailboxes::default();
+        let (events, event_queue) = crossbeam_channel::bounded(MAX_QUEUED_MESSAGES);
+
+        subscribe_to_messages(&session, context.clone(), mailboxes.clone(), events.clone())?;
+        subscribe_to_tokens(&session, site.clone(), run.clone(), events.clone())?;
         programs::subscribe(context, &session)?;
         let outdated = OutdatedBridges::watch(context, &session)?;
-        let token = tokens.declare_token(format!("tidewire/{site}/@log/{run}")).wait()?;
-        let (context, (runs, threads)) = (context.clone(), Default::default());
-        let mut dispatcher =
-            Dispatcher { context, session: session.clone(), mailboxes, runs, threads };
-        let work = move || {
-            let mut may_need_client_mode = mode == Mode::Peer;
-            loop {
-                match event_queue.recv_timeout(NOTICE_INTERVAL) {
-                    Ok(Event::End) | Err(RecvTimeoutError::Disconnected) => break,
-                    Ok(event) => dispatcher.handle(event),
-                    Err(RecvTimeoutError::Timeout) => {
-                        outdated.notify();
-                        if may_need_client_mode && dispatcher.has_only_routers() {
-                            may_need_client_mode = false;
-                            tracing::warn!(
-                                "a zenoh router passes nothing between peers: give the bridges --mode client"
-                            );
-                        }
-                    }
-                }
-            }
-            // Lets the receivers send their last acknowledgements.
-            let is_done = || dispatcher.threads.iter().all(JoinHandle::is_finished);
-            poll_until(Duration::from_millis(500), is_done);
-            drop(token);
+        let token =
+            session.liveliness().declare_token(format!("tidewire/{site}/@log/{run}")).wait()?;
+
+        let mut dispatcher = Dispatcher {
+            context: context.clone(),
+            session: session.clone(),
+            mailboxes,
+            runs: HashMap::new(),
+            threads: Vec::new(),
         };
-        Ok(Self { session, events, thread: spawn("bridge-sites", work)? })
+        let thread = spawn("bridge-sites", move || {
+            dispatcher.run(&event_queue, &outdated, mode);
+            // Other sites ignore acknowledgements once the token is gone.
+            poll_until(CLOSE_TIMEOUT, || dispatcher.threads.iter().all(JoinHandle::is_finished));
+            drop(token);
+        })?;
+        Ok(Self { session, events, thread })
     }
 
-    /// After the bridge has ended.
+    /// Stops the dispatcher and closes the zenoh session. Call it after the bridge has ended.
     pub fn close(self) -> Result<(), Error> {
-        let _ = self.events.send(Event::End);
+        let _ = self.events.send(TransportEvent::End);
         let _ = self.thread.join();
         Ok(self.session.close().wait()?)
     }
 }
 
-impl Mailbox {
-    fn take(&self, context: &Context, message: Message, received: Instant) {
-        match message {
-            Message::Request(id, request) => drop(self.requests.try_send((id, request, received))),
-            Message::Response(session, response) if self.events.len() < MAX_QUEUED_MESSAGES => {
-                self.notify(context, LinkEvent::Response(session, response))
+fn subscribe_to_messages(
+    session: &zenoh::Session,
+    context: Arc<BridgeContext>,
+    mailboxes: Mailboxes,
+    events: Sender<TransportEvent>,
+) -> zenoh::Result<()> {
+    let key = format!("tidewire/{}/@link/*", context.store.site);
+    let on_message = move |sample: zenoh::sample::Sample| {
+        let site = sample.key_expr().as_str().rsplit('/').next().unwrap_or_default();
+        let bytes = Bytes::from(sample.payload().to_bytes().into_owned());
+        let Some(message) = Message::parse(bytes) else { return };
+
+        let received = Instant::now();
+        match mailboxes.lock().get(site) {
+            Some(mailbox) => mailbox.deliver(&context, message, received),
+            None => {
+                let site = site.to_owned();
+                let _ = events.try_send(TransportEvent::Message { site, message, received });
             }
-            Message::Response(..) => {}
+        }
+    };
+    let subscriber = session.declare_subscriber(key).allowed_origin(Locality::Remote);
+    subscriber.callback(on_message).background().wait()
+}
+
+fn subscribe_to_tokens(
+    session: &zenoh::Session,
+    own_site: String,
+    own_run: String,
+    events: Sender<TransportEvent>,
+) -> zenoh::Result<()> {
+    let on_token = move |token: zenoh::sample::Sample| {
+        let Some(key) = token.key_expr().as_str().strip_prefix("tidewire/") else { return };
+        let Some((site, run)) = key.split_once("/@log/") else { return };
+
+        let is_reachable = token.kind() == SampleKind::Put;
+        if site != own_site {
+            let event =
+                TransportEvent::Token { site: site.to_owned(), run: run.to_owned(), is_reachable };
+            let _ = events.try_send(event);
+        } else if run != own_run && is_reachable {
+            tracing::warn!(
+                "another bridge calls its site {own_site:?}, too: give each site a name of its own"
+            );
+        }
+    };
+    let subscriber = session.liveliness().declare_subscriber("tidewire/*/@log/*").history(true);
+    subscriber.callback(on_token).background().wait()
+}
+
+impl Mailbox {
+    /// Queues a message for the site's receiver or sender, and drops it if that queue is full.
+    fn deliver(&self, context: &BridgeContext, message: Message, received: Instant) {
+        match message {
+            Message::Request(session_id, request) => {
+                let _ = self.requests.try_send(ReceivedRequest { session_id, request, received });
+            }
+            Message::Response(session_id, response) => {
+                // The queue itself is unbounded, so that it always takes a change of reachability.
+                if self.events.len() < MAX_QUEUED_MESSAGES {
+                    self.notify(context, LinkEvent::Response(session_id, response));
+                }
+            }
         }
     }
 
-    fn notify(&self, context: &Context, event: LinkEvent) {
-        // Its sender ends with the bridge.
+    fn notify(&self, context: &BridgeContext, event: LinkEvent) {
+        // This fails only after the sender has ended with the bridge.
         let _ = self.events.send(event);
         context.store.events.raise();
     }
@@ -203,34 +245,65 @@ impl Mailbox {
 
 /// Starts the sender and receiver of each site, and notifies them of its liveliness.
 struct Dispatcher {
-    context: Arc<Context>,
+    context: Arc<BridgeContext>,
     session: zenoh::Session,
     mailboxes: Mailboxes,
-    /// The runs of each site's bridge that seem alive, oldest first: a killed one is detected only later.
+    /// The runs of each site's bridge that seem alive, oldest first: a killed one is detected only
+    /// later.
     runs: HashMap<String, Vec<String>>,
     threads: Vec<JoinHandle<()>>,
 }
 
 impl Dispatcher {
-    fn handle(&mut self, event: Event) {
-        let (Event::Token { site, .. } | Event::Message(site, ..)) = &event else { return };
+    /// Handles events until the transport is closed.
+    fn run(&mut self, events: &Receiver<TransportEvent>, outdated: &OutdatedBridges, mode: Mode) {
+        let mut may_need_client_mode = mode == Mode::Peer;
+        loop {
+            match events.recv_timeout(NOTICE_INTERVAL) {
+                Ok(TransportEvent::End) | Err(RecvTimeoutError::Disconnected) => return,
+                Ok(event) => self.handle(event),
+                Err(RecvTimeoutError::Timeout) => {
+                    outdated.notify();
+                    if may_need_client_mode && self.has_only_routers() {
+                        may_need_client_mode = false;
+                        tracing::warn!(
+                            "a zenoh router passes nothing between peers: give the bridges --mode client"
+                        );
+                    }
+                }
+            }
+        }
+    }
+
+    fn handle(&mut self, event: TransportEvent) {
+        let (TransportEvent::Token { site, .. } | TransportEvent::Message { site, .. }) = &event
+        else {
+            return;
+        };
         let mailbox = match self.mailbox(site) {
             Ok(Some(mailbox)) => mailbox,
             Ok(None) => return,
-            Err(error) => return tracing::error!("nothing is sent to site {site:?}: {error}"),
+            Err(error) => {
+                tracing::error!("nothing is sent to site {site:?}: {error}");
+                return;
+            }
         };
+
         match event {
-            Event::Token { site, run, is_reachable } => {
+            TransportEvent::Token { site, run, is_reachable } => {
                 if let Some(is_reachable) = self.update_runs(&site, run, is_reachable) {
                     mailbox.notify(&self.context, LinkEvent::Reachable(is_reachable));
                 }
             }
-            Event::Message(_, message, received) => mailbox.take(&self.context, message, received),
-            Event::End => {}
+            TransportEvent::Message { message, received, .. } => {
+                mailbox.deliver(&self.context, message, received)
+            }
+            TransportEvent::End => {}
         }
     }
 
-    /// Gives the link to the newest run. If that is another one now, returns whether there is any.
+    /// Gives the link to the newest run of a site. Returns `None` if that is the same as before,
+    /// and else whether the site is reachable now.
     fn update_runs(&mut self, site: &str, run: String, is_alive: bool) -> Option<bool> {
         let runs = self.runs.entry(site.to_owned()).or_default();
         let newest_before = runs.last().cloned();
@@ -239,13 +312,18 @@ impl Dispatcher {
         } else if !runs.contains(&run) {
             runs.push(run);
         }
+
         let link = self.context.links.lock().get(site).cloned();
-        if let Some((link, (newest, displaced))) = link.zip(runs.split_last()) {
+        if let Some(link) = link
+            && let Some((newest, displaced)) = runs.split_last()
+        {
             let mut link = link.lock();
             link.run.clone_from(newest);
             link.displaced_runs = displaced.to_vec();
         }
-        (runs.last() != newest_before.as_ref()).then_some(!runs.is_empty())
+
+        let has_changed = runs.last() != newest_before.as_ref();
+        has_changed.then_some(!runs.is_empty())
     }
 
     /// Whether a router is linked, and no other site has been heard of.
@@ -253,11 +331,22 @@ impl Dispatcher {
         self.runs.is_empty() && self.session.info().routers_zid().wait().next().is_some()
     }
 
+    /// The mailbox of a site, whose link is started if it is new. `None` if the name is invalid, or
+    /// there are too many sites.
     fn mailbox(&mut self, site: &str) -> Result<Option<Mailbox>, Error> {
-        let known = self.mailboxes.lock().get(site).cloned();
-        if known.is_some() || !is_site(site) || self.threads.len() >= 2 * MAX_SITES {
-            return Ok(known);
+        if let Some(known) = self.mailboxes.lock().get(site) {
+            return Ok(Some(known.clone()));
         }
+        if !is_site(site) || self.threads.len() >= THREADS_PER_SITE * MAX_SITES {
+            return Ok(None);
+        }
+
+        let mailbox = self.start_link(site)?;
+        self.mailboxes.lock().insert(site.to_owned(), mailbox.clone());
+        Ok(Some(mailbox))
+    }
+
+    fn start_link(&mut self, site: &str) -> Result<Mailbox, Error> {
         let key = format!("tidewire/{site}/@link/{}", self.context.store.site);
         let publisher = self.session.declare_publisher(key);
         let publisher = publisher.congestion_control(CongestionControl::Block).express(true);
@@ -268,13 +357,13 @@ impl Dispatcher {
             response_bytes: AtomicU64::new(0),
             publisher: publisher.allowed_destination(Locality::Remote).wait()?,
         });
+
         let (events, event_queue) = crossbeam_channel::unbounded();
         let (requests, request_queue) = crossbeam_channel::bounded(MAX_QUEUED_MESSAGES);
         let sender = LinkSender::new(self.context.clone(), link.clone());
         let receiver = LinkReceiver::new(self.context.clone(), link);
         self.threads.push(spawn("bridge-send", move || sender.run(&event_queue))?);
         self.threads.push(spawn("bridge-receive", move || receiver.run(&request_queue))?);
-        let mailbox = Mailbox { events, requests };
-        Ok(Some(self.mailboxes.lock().entry(site.to_owned()).or_insert(mailbox).clone()))
+        Ok(Mailbox { events, requests })
     }
 }

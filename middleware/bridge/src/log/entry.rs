@@ -1,16 +1,30 @@
-//! The encoding of samples, on disk and on the link. Each stores only what differs from the one before it (`docs/reference/file-formats.md`).
+//! The entries of a log, and their encoding on disk and on the link.
+//!
+//! An entry stores only what differs from the one before it (`docs/reference/file-formats.md`):
+//!
+//! ```text
+//! | state and flags: u8 | four deltas: zigzag varints | writer? | key? | point? | payload |
+//! ```
 
 use bytes::{Buf, Bytes};
 use tidewire_idl::{Guid, InstanceState, KeyHash, Sample, SampleInfo};
 
-const WRITER: u8 = 4;
-const KEY: u8 = 8;
-const POINT: u8 = 16;
+use super::varint::{put_bytes, put_varint, take_bytes, take_varint};
 
-/// A decoding limit. No frame and no batch has half as many.
+// These flags say which fields differ from the previous entry, and so are stored. The two bits
+// below them hold the instance state.
+const HAS_WRITER: u8 = 4;
+const HAS_KEY: u8 = 8;
+const HAS_POINT: u8 = 16;
+
+/// A rough size of an entry's flags, deltas and payload length.
+const ENCODED_OVERHEAD_BYTES: usize = 12;
+
+/// More entries than this in one buffer count as malformed. No frame and no batch has half as many.
 const MAX_ENTRIES: usize = 1 << 16;
 
-/// What a sample may take in memory beside its payload, with its share of the indexes and of spare capacity.
+/// What a sample may take in memory beside its payload, with its share of the indexes and of spare
+/// capacity.
 const MEMORY_OVERHEAD_BYTES: usize = 400;
 
 /// A sample with the number that its origin site gave it.
@@ -21,64 +35,44 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// Its approximate encoded size.
+    /// The approximate encoded size.
     pub fn size(&self) -> usize {
-        self.sample.payload.len() + 12
+        self.sample.payload.len() + ENCODED_OVERHEAD_BYTES
     }
 }
 
 /// An entry with its position in a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Stored {
+pub struct StoredEntry {
     pub index: u64,
     /// When it was appended, in ns since 1970.
-    pub at: i64,
+    pub appended_at: i64,
     pub entry: Entry,
 }
 
-impl Stored {
-    /// What it counts against the limits of a log in memory.
+impl StoredEntry {
+    /// The bytes that the entry counts against the limits of a log in memory.
     pub fn weight(&self) -> usize {
         self.entry.sample.payload.len() + MEMORY_OVERHEAD_BYTES
     }
 }
 
-pub fn put_varint(out: &mut Vec<u8>, mut number: u64) {
-    while number >= 0x80 {
-        out.push(number as u8 | 0x80);
-        number >>= 7;
-    }
-    out.push(number as u8);
-}
-
-pub fn take_varint(bytes: &mut Bytes) -> Option<u64> {
-    let mut number = 0;
-    for shift in (0..64).step_by(7) {
-        let byte = bytes.try_get_u8().ok()?;
-        number |= u64::from(byte & 0x7f) << shift;
-        if byte < 0x80 {
-            return Some(number);
-        }
-    }
-    None
-}
-
-pub fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
-    put_varint(out, bytes.len() as u64);
-    out.extend_from_slice(bytes);
-}
-
-pub fn take_bytes(bytes: &mut Bytes) -> Option<Bytes> {
-    let len = usize::try_from(take_varint(bytes)?).ok().filter(|len| *len <= bytes.len())?;
-    Some(bytes.split_to(len))
-}
-
 /// The fields that are delta-encoded.
-fn counts(number: u64, info: &SampleInfo) -> [u64; 4] {
+fn delta_fields(number: u64, info: &SampleInfo) -> [u64; 4] {
     let delay = info.reception_time.wrapping_sub(info.source_time);
     [number, info.sequence, info.source_time as u64, delay as u64]
 }
 
+/// Maps 0, -1, 1, -2… to 0, 1, 2, 3…, so that a small delta of either sign makes a short varint.
+fn zigzag(delta: i64) -> u64 {
+    ((delta << 1) ^ (delta >> 63)) as u64
+}
+
+fn unzigzag(encoded: u64) -> i64 {
+    ((encoded >> 1) ^ (encoded & 1).wrapping_neg()) as i64
+}
+
+/// What the first entry of a buffer is compared with.
 fn zero_info() -> SampleInfo {
     SampleInfo {
         source_time: 0,
@@ -98,59 +92,73 @@ pub fn capacity_for(entries: &[Entry]) -> usize {
     entries.iter().map(size).sum::<usize>() + SPARE_BYTES
 }
 
+/// Appends the encoding of entries to `out`.
 pub fn put<'e>(out: &mut Vec<u8>, entries: impl IntoIterator<Item = &'e Entry>) {
-    let first = zero_info();
-    let (mut before, mut last) = (&first, [0; 4]);
+    let initial_info = zero_info();
+    let mut previous_info = &initial_info;
+    let mut previous_fields = [0; 4];
     for Entry { number, sample: Sample { info, payload } } in entries {
-        let flag = |differs: bool, flag: u8| if differs { flag } else { 0 };
-        let flags = flag(info.writer != before.writer, WRITER)
-            | flag(info.key != before.key, KEY)
-            | flag(info.point != before.point, POINT);
+        let flag_if = |differs: bool, flag: u8| if differs { flag } else { 0 };
+        let flags = flag_if(info.writer != previous_info.writer, HAS_WRITER)
+            | flag_if(info.key != previous_info.key, HAS_KEY)
+            | flag_if(info.point != previous_info.point, HAS_POINT);
         out.push(info.state as u8 | flags);
-        let own = counts(*number, info);
-        for (own, last) in own.into_iter().zip(last) {
-            let step = own.wrapping_sub(last) as i64;
-            put_varint(out, (step << 1 ^ step >> 63) as u64);
+
+        let fields = delta_fields(*number, info);
+        for (field, previous) in fields.into_iter().zip(previous_fields) {
+            put_varint(out, zigzag(field.wrapping_sub(previous) as i64));
         }
-        if flags & WRITER != 0 {
+
+        if flags & HAS_WRITER != 0 {
             out.extend(info.writer.0);
         }
-        if flags & KEY != 0 {
+        if flags & HAS_KEY != 0 {
             out.extend(info.key.0);
         }
-        if flags & POINT != 0 {
+        if flags & HAS_POINT != 0 {
             put_bytes(out, info.point.as_bytes());
         }
         put_bytes(out, payload);
-        (before, last) = (info, own);
+
+        previous_info = info;
+        previous_fields = fields;
     }
 }
 
 /// Decodes what [`put`] wrote; `None` if the bytes are malformed.
 pub fn take(mut bytes: Bytes) -> Option<Vec<Entry>> {
-    let (mut all, mut info, mut counts) = (Vec::new(), zero_info(), [0_u64; 4]);
+    let mut entries = Vec::new();
+    // These two carry over from each entry to the next.
+    let mut info = zero_info();
+    let mut fields = [0_u64; 4];
     while let Ok(flags) = bytes.try_get_u8() {
-        (all.len() < MAX_ENTRIES).then_some(())?;
-        info.state = InstanceState::from_u8(flags & !(WRITER | KEY | POINT))?;
-        for count in &mut counts {
-            let step = take_varint(&mut bytes)?;
-            *count = count.wrapping_add(step >> 1 ^ (step & 1).wrapping_neg());
+        if entries.len() >= MAX_ENTRIES {
+            return None;
         }
-        (info.sequence, info.source_time) = (counts[1], counts[2] as i64);
-        info.reception_time = counts[2].wrapping_add(counts[3]) as i64;
-        if flags & WRITER != 0 {
+        info.state = InstanceState::from_u8(flags & !(HAS_WRITER | HAS_KEY | HAS_POINT))?;
+
+        for field in &mut fields {
+            let delta = unzigzag(take_varint(&mut bytes)?);
+            *field = field.wrapping_add_signed(delta);
+        }
+        let [number, sequence, source_time, delay] = fields;
+        info.sequence = sequence;
+        info.source_time = source_time as i64;
+        info.reception_time = source_time.wrapping_add(delay) as i64;
+
+        if flags & HAS_WRITER != 0 {
             bytes.try_copy_to_slice(&mut info.writer.0).ok()?;
         }
-        if flags & KEY != 0 {
+        if flags & HAS_KEY != 0 {
             bytes.try_copy_to_slice(&mut info.key.0).ok()?;
         }
-        if flags & POINT != 0 {
+        if flags & HAS_POINT != 0 {
             info.point = std::str::from_utf8(&take_bytes(&mut bytes)?).ok()?.into();
         }
         let sample = Sample { info: info.clone(), payload: take_bytes(&mut bytes)? };
-        all.push(Entry { number: counts[0], sample });
+        entries.push(Entry { number, sample });
     }
-    Some(all)
+    Some(entries)
 }
 
 #[cfg(test)]

@@ -1,5 +1,12 @@
-//! What a bridge holds. A `store` has a `feed` for each `topic` of each site, and the state of each `peer`. A feed's samples are
-//! entries of a [`Log`], in `memory` or on `disk`, which [`Cursor`]s read.
+//! The samples that a bridge holds, and the interface that hides whether they are in memory or on
+//! disk.
+//!
+//! The `store` has all feeds, and the state of each `peer`, which is a neighbouring site. A `feed`
+//! is the stream of samples of one site's writers that share a `topic`, a type and a QoS. Its
+//! samples are the entries of a [`Log`], which [`Cursor`]s read.
+//!
+//! An entry's *index* is its position in this site's log. Its *number* is given by the site where
+//! it was written, and is the same at all sites.
 
 pub mod checkpoint;
 pub mod disk;
@@ -14,12 +21,13 @@ pub mod store;
 #[cfg(test)]
 mod tests;
 pub mod topic;
+pub mod varint;
 
 use std::ops::Range;
 
 use disk::cursor::DiskCursor;
 use disk::segments::DiskLog;
-use entry::{Entry, Stored};
+use entry::{Entry, StoredEntry};
 use memory::MemoryLog;
 
 use crate::Error;
@@ -32,22 +40,23 @@ pub enum Log {
 
 impl Log {
     /// The index of the next entry.
-    pub fn next(&self) -> u64 {
+    pub fn next_index(&self) -> u64 {
         match self {
-            Self::Memory(log) => log.next(),
-            Self::Disk(log) => log.next(),
+            Self::Memory(log) => log.next_index(),
+            Self::Disk(log) => log.next_index(),
         }
     }
 
     /// The first index that a power failure could reuse.
-    pub fn synced(&self) -> u64 {
+    pub fn first_unsynced(&self) -> u64 {
         match self {
-            Self::Memory(log) => log.next(),
-            Self::Disk(log) => log.synced(),
+            Self::Memory(log) => log.next_index(),
+            Self::Disk(log) => log.first_unsynced(),
         }
     }
 
-    /// The indexes that it still has. The history for late joiners has gaps.
+    /// The range from the oldest entry that is left to the end. Its older part has gaps if only the
+    /// history for late joiners is kept there.
     pub fn indexes(&self) -> Range<u64> {
         match self {
             Self::Memory(log) => log.indexes(),
@@ -55,7 +64,7 @@ impl Log {
         }
     }
 
-    /// Its size in bytes.
+    /// The size of the log in bytes.
     pub fn size(&self) -> u64 {
         match self {
             Self::Memory(log) => log.size(),
@@ -63,27 +72,30 @@ impl Log {
         }
     }
 
-    /// Moves entries into the log, and tells `appended` of each. After an error the rest stay in `entries`.
+    /// Moves entries into the log, and calls `on_appended` for each. After an error the rest stay
+    /// in `entries`.
     pub fn append(
         &self,
         entries: &mut Vec<Entry>,
-        appended: &mut impl FnMut(&Entry),
+        on_appended: &mut impl FnMut(&Entry),
     ) -> Result<(), Error> {
         match self {
             Self::Memory(log) => {
-                entries.iter().for_each(appended);
+                entries.iter().for_each(on_appended);
                 log.append(entries.drain(..));
             }
             Self::Disk(log) => {
+                // One append fills at most one segment.
                 while !entries.is_empty() {
                     let count = log.append(entries)?;
-                    entries.drain(..count).for_each(|entry| appended(&entry));
+                    entries.drain(..count).for_each(|entry| on_appended(&entry));
                 }
             }
         }
         Ok(())
     }
 
+    /// Makes all earlier appends survive a power failure, if the log is on disk.
     pub fn sync(&self) -> Result<(), Error> {
         match self {
             Self::Memory(_) => Ok(()),
@@ -108,7 +120,7 @@ impl Cursor {
     /// A cursor for the entries that are appended from now on.
     pub fn at_end(log: &Log) -> Self {
         match log {
-            Log::Memory(log) => Self::new(log.next()),
+            Log::Memory(log) => Self::new(log.next_index()),
             Log::Disk(log) => {
                 let disk = DiskCursor::at_end(log);
                 Self { index: disk.index(), disk: Some(disk) }
@@ -124,12 +136,13 @@ impl Cursor {
         self.index = index;
     }
 
-    /// The next entries before the index `until`: about `bytes` of them, and at least one if there is one.
-    pub fn read(&mut self, log: &Log, until: u64, bytes: usize) -> Result<Vec<Stored>, Error> {
+    /// Reads the next entries before the index `until`: about `bytes` of them, and at least one if
+    /// there is one. The cursor also advances over entries that are trimmed or damaged.
+    pub fn read(&mut self, log: &Log, until: u64, bytes: usize) -> Result<Vec<StoredEntry>, Error> {
         match log {
             Log::Memory(log) => Ok(log.read(&mut self.index, until, bytes)),
             Log::Disk(log) => {
-                let disk = self.on_disk(log);
+                let disk = self.disk_cursor(log);
                 let entries = disk.read(log, until, bytes);
                 self.index = disk.index();
                 entries
@@ -137,31 +150,36 @@ impl Cursor {
         }
     }
 
-    /// When the next entry was appended, in ns since 1970.
-    pub fn next_time(&mut self, log: &Log) -> Option<i64> {
+    /// When the next entry was appended, in ns since 1970. The cursor does not move.
+    pub fn peek_append_time(&mut self, log: &Log) -> Option<i64> {
         match log {
             Log::Memory(log) => {
                 let mut index = self.index;
-                Some(log.read(&mut index, u64::MAX, 1).first()?.at)
+                let entries = log.read(&mut index, u64::MAX, 1);
+                entries.first().map(|stored| stored.appended_at)
             }
-            Log::Disk(log) => Some(self.on_disk(log).peek(log).ok()??.at),
+            Log::Disk(log) => {
+                let next = self.disk_cursor(log).peek(log).ok()?;
+                next.map(|stored| stored.appended_at)
+            }
         }
     }
 
-    /// How many entries it could not read since the last call.
+    /// How many damaged entries the cursor has skipped since the last call.
     pub fn take_damaged(&mut self) -> u64 {
         self.disk.as_mut().map_or(0, |disk| std::mem::take(&mut disk.damaged))
     }
 
-    fn on_disk(&mut self, log: &DiskLog) -> &mut DiskCursor {
+    /// The cursor on the segment files, moved to this cursor's index.
+    fn disk_cursor(&mut self, log: &DiskLog) -> &mut DiskCursor {
         let disk = self.disk.get_or_insert_with(|| DiskCursor::new(self.index));
         disk.seek(log, self.index);
         disk
     }
 }
 
-/// A random id.
-pub fn random() -> u64 {
+/// A random id. Its randomness comes from the keys of the standard library's hasher.
+pub fn random_id() -> u64 {
     use std::hash::{BuildHasher, RandomState};
     RandomState::new().hash_one(tidewire_bus::now_ns())
 }

@@ -1,4 +1,8 @@
-//! The state of a neighbouring site: what it subscribes to, and what it has acknowledged.
+//! What a bridge knows of a *peer*, which is a site that it has a link to or expects one to: the
+//! topics that the peer subscribes to, the entries that it has acknowledged, and its clock.
+//!
+//! A log on disk saves this state, so that sending resumes after a restart. The `rename` attributes
+//! keep the names that are in those files and on the wire.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -10,25 +14,33 @@ use super::ranges::Ranges;
 use crate::Routes;
 use crate::filter::Filter;
 
-/// What this release has added to version 1 of the protocol: lists of writers, interests and clocks.
+/// What this release has added to version 1 of the protocol: lists of writers, interests and
+/// clocks.
 pub const REVISION: u32 = 1;
+
+// The time of the last response and the clock offset change all the time. They are saved only when
+// they change by these steps.
+const SAVED_HEARD_STEP_NS: i64 = 60_000_000_000;
+const SAVED_CLOCK_STEP_NS: i64 = 100_000_000;
 
 /// What a site announces in the handshake.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Subscription {
-    /// The id of its log on disk. With a new one it has nothing.
+    /// The id of the site's log on disk. A new id means that the site has lost what it had.
     #[serde(rename = "depot")]
     pub store_id: u64,
-    /// The id of its log in memory, which is new with each start.
+    /// The id of the site's log in memory, which is new with each start.
     #[serde(default)]
     pub memory_id: Option<u64>,
+    /// Patterns of the topics that the site takes, unless `deny` matches them.
     pub allow: Vec<String>,
     pub deny: Vec<String>,
-    /// Its own neighbours, whose samples need not be relayed to it.
+    /// The site's own peers, whose samples need not be relayed to it.
     pub neighbours: Vec<String>,
-    /// Its [`REVISION`]. That of release 0.1 is 0.
+    /// The site's [`REVISION`]. That of release 0.1 is 0.
     #[serde(default)]
     pub revision: u32,
+    /// Whether the site has an inbox for snapshots.
     #[serde(default)]
     pub takes_uploads: bool,
     /// Patterns of topics that it takes only while it has a reader.
@@ -38,11 +50,13 @@ pub struct Subscription {
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct PeerState {
-    /// `None` until it has connected.
+    /// `None` until the peer has connected.
     #[serde(rename = "wishes")]
     pub subscription: Option<Subscription>,
-    /// The indexes that are in its log, by feed.
-    pub has: BTreeMap<String, Ranges>,
+    /// For each feed's key, the indexes of this site's log that need not be sent to the peer: it
+    /// has acknowledged them, or they were given up.
+    #[serde(rename = "has")]
+    pub delivered: BTreeMap<String, Ranges>,
     /// When it last responded, in ns since 1970.
     pub heard: Option<i64>,
     /// When this start of the bridge began to keep samples for it, in ns since 1970.
@@ -57,6 +71,7 @@ pub struct PeerState {
     /// Caches [`Self::wants`], by feed, for one generation of the routes.
     #[serde(skip)]
     wanted: BTreeMap<String, bool>,
+    /// The generation of the routes for which `wanted` is valid.
     #[serde(skip)]
     routes_generation: usize,
 }
@@ -64,8 +79,9 @@ pub struct PeerState {
 impl PeerState {
     /// The part that is worth a disk write when it changes.
     pub fn saved_part<'a>((site, peer): (&'a String, &'a Self)) -> impl PartialEq + 'a {
-        let heard_minute = peer.heard.map(|ns| ns / 60_000_000_000);
-        (site, &peer.subscription, &peer.has, heard_minute, peer.clock_offset / 100_000_000)
+        let heard = peer.heard.map(|ns| ns / SAVED_HEARD_STEP_NS);
+        let clock_offset = peer.clock_offset / SAVED_CLOCK_STEP_NS;
+        (site, &peer.subscription, &peer.delivered, heard, clock_offset)
     }
 
     pub fn has_connected(&self) -> bool {
@@ -76,12 +92,11 @@ impl PeerState {
         self.subscription.as_ref().is_some_and(|subscription| subscription.takes_uploads)
     }
 
-    /// Whether it takes every sample of a topic that is sent to it.
+    /// Whether the peer takes every sample of a topic that is sent to it.
     pub fn takes_in_full(&self, topic: &str) -> bool {
-        self.subscription.as_ref().is_some_and(|wishes| {
-            let left_out = [&wishes.deny[..], &wishes.on_demand].concat();
-            Filter::new(&wishes.allow, &left_out).is_ok_and(|filter| filter.passes(topic))
-        })
+        let Some(subscription) = &self.subscription else { return false };
+        let left_out = [&subscription.deny[..], &subscription.on_demand].concat();
+        Filter::new(&subscription.allow, &left_out).is_ok_and(|filter| filter.passes(topic))
     }
 
     pub fn subscribe(&mut self, subscription: Subscription) {
@@ -89,24 +104,28 @@ impl PeerState {
         self.wanted.clear();
     }
 
-    /// Learns that its clock showed `remote` at some time between `sent` and `received` by this site's clock.
+    /// Learns that the peer's clock showed `remote` at some time between `sent` and `received` by
+    /// this site's clock. A greeting answers no message, and so has no `sent`.
     ///
-    /// The offset changes only if it cannot be right, and then as near to 0 as possible. So clocks that agree are never corrected.
+    /// The offset changes only if it cannot be right, and then as near to 0 as possible. So clocks
+    /// that agree are never corrected.
     pub fn observe_clock(&mut self, remote: i64, sent: Option<i64>, received: i64) {
         self.unmeasured_since = sent.is_none().then(Instant::now);
-        let least = remote.saturating_sub(received);
-        let most = sent.map_or(i64::MAX, |sent| remote.saturating_sub(sent)).max(least);
-        if !(least..=most).contains(&self.clock_offset) {
-            self.clock_offset = 0.clamp(least, most);
+        let min_offset = remote.saturating_sub(received);
+        let max_offset = sent.map_or(i64::MAX, |sent| remote.saturating_sub(sent)).max(min_offset);
+        if !(min_offset..=max_offset).contains(&self.clock_offset) {
+            self.clock_offset = 0.clamp(min_offset, max_offset);
         }
     }
 
-    /// Whether this site gets a feed.
+    /// Whether the peer, whose name is `site`, gets a feed.
     pub fn wants(&mut self, site: &str, feed: &Feed, routes: &Routes) -> bool {
         let generation = routes.generation();
-        if std::mem::replace(&mut self.routes_generation, generation) != generation {
+        if self.routes_generation != generation {
+            self.routes_generation = generation;
             self.wanted.clear();
         }
+
         if let Some(wanted) = self.wanted.get(&feed.key) {
             return *wanted;
         }
@@ -115,7 +134,8 @@ impl PeerState {
         wanted
     }
 
-    /// The name under which this site gets a feed, if it does. No feed returns to a site on its route, so there are no loops.
+    /// The topic name under which the peer gets a feed, if it does. No feed returns to a site on
+    /// its route, so there are no loops.
     pub fn name_of(&self, site: &str, feed: &Feed, routes: &Routes) -> Option<String> {
         let meta = &feed.meta;
         if !feed.is_sent || meta.route.iter().any(|passed| passed == site) {
@@ -124,23 +144,28 @@ impl PeerState {
         if feed.is_upload() {
             return self.takes_uploads().then(|| meta.topic.name.clone());
         }
+
         let name = if feed.is_own {
             routes.name_for(site, &meta.topic.name)?
         } else {
             meta.topic.name.clone()
         };
+
+        // Until a peer has said what it wants, everything is kept for it.
         let Some(subscription) = &self.subscription else { return Some(name) };
-        let has_own_link =
-            !feed.is_own && subscription.neighbours.iter().any(|it| it == meta.origin());
+        let has_own_link = !feed.is_own
+            && subscription.neighbours.iter().any(|neighbour| neighbour == meta.origin());
         let filter = Filter::new(&subscription.allow, &subscription.deny).ok()?;
         (!has_own_link && filter.passes(&name)).then_some(name)
     }
 
-    pub fn of(&mut self, key: &str) -> &mut Ranges {
-        if !self.has.contains_key(key) {
-            self.has.insert(key.to_owned(), Ranges::default());
+    /// The indexes of a feed that need not be sent to the peer.
+    pub fn delivered_mut(&mut self, feed_key: &str) -> &mut Ranges {
+        // `entry` would allocate a key on each call.
+        if !self.delivered.contains_key(feed_key) {
+            self.delivered.insert(feed_key.to_owned(), Ranges::default());
         }
-        self.has.get_mut(key).expect("it is there now")
+        self.delivered.get_mut(feed_key).expect("it is there now")
     }
 }
 

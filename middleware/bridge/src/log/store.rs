@@ -1,4 +1,8 @@
-//! All feeds of a bridge, and how far each neighbour and the recording have consumed them.
+//! All feeds of a bridge, and how far each peer and the recording have consumed them.
+//!
+//! A *feed* is the log of one site's writers that share a topic, a type and a QoS. A *peer* is a
+//! site that this bridge keeps samples for. The store is either wholly in memory or wholly in a
+//! folder, from which it recovers at the start.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -8,15 +12,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::{Mutex, RwLock, RwLockUpgradableReadGuard};
 use tidewire_bus::now_ns;
 
-use super::disk::folder::Folder;
+use super::disk::folder::LogFolder;
 use super::disk::{load, save};
-use super::feed::{Feed, Storage, Treatment};
+use super::feed::{Feed, FeedStorage, FeedTreatment};
 use super::memory::HistoryBudget;
 use super::peer::{PeerState, Subscription};
-use super::random;
+use super::random_id;
 use super::ranges::Ranges;
 use super::topic::{FeedMeta, FeedSource, UPLOADS};
-use crate::forwarding::Rule;
+use crate::forwarding::TopicRule;
 use crate::loss::Loss;
 use crate::signal::Signal;
 use crate::{BridgeOptions, Error, Options, Routes};
@@ -24,29 +28,35 @@ use crate::{BridgeOptions, Error, Options, Routes};
 /// Bytes of a segment, unless the whole log is small.
 const SEGMENT_BYTES: u64 = 8 << 20;
 
-/// Bounded, since any program on zenoh can announce more.
+/// Space is freed by whole segments, so a log with a size limit has room for at least this many.
+const MIN_SEGMENTS_PER_LIMIT: u64 = 16;
+
+/// The number of feeds is bounded, since any program on zenoh can announce more.
 const MAX_FEEDS: usize = 4096;
 
-/// How long an empty feed is remembered after another has replaced it: its entries might come again.
+/// How long an empty feed is remembered after another has replaced it: its entries might come
+/// again.
 const FORMER_FEED_TTL_NS: i64 = 30 * 86_400_000_000_000;
 
 const PEERS_FILE: &str = "sites.json";
 const RECORDED_FILE: &str = "recorded.json";
 
 pub struct LogStore {
+    /// The name of this site.
     pub site: String,
+    /// Tells this log from an earlier or later one of the same site.
     pub id: u64,
     pub options: Options,
     routes: Arc<Routes>,
     /// `None` if the log is in memory.
-    pub folder: Option<Folder>,
+    pub folder: Option<LogFolder>,
     history_budget: Arc<HistoryBudget>,
-    /// In the order of their creation. None is removed while the bridge runs.
+    /// The feeds in the order of their creation. None is removed while the bridge runs.
     feeds: RwLock<Vec<Arc<Feed>>>,
-    /// By site.
+    /// The state of each peer, by the name of its site.
     pub peers: Mutex<BTreeMap<String, PeerState>>,
     /// `peers` as last saved.
-    saved: Mutex<Option<BTreeMap<String, PeerState>>>,
+    saved_peers: Mutex<Option<BTreeMap<String, PeerState>>>,
     /// The index up to which the recording has each feed.
     pub recorded: Mutex<BTreeMap<String, u64>>,
     /// How often a site was forgotten.
@@ -61,10 +71,10 @@ impl LogStore {
         options: &Options,
         routes: Arc<Routes>,
     ) -> Result<Self, Error> {
-        let folder = options.log_dir().map(|dir| Folder::open(dir, &bridge.site)).transpose()?;
+        let folder = options.log_dir().map(|dir| LogFolder::open(dir, &bridge.site)).transpose()?;
         let store = Self {
             site: bridge.site.clone(),
-            id: folder.as_ref().map_or_else(random, |folder| folder.id),
+            id: folder.as_ref().map_or_else(random_id, |folder| folder.id),
             options: options.clone(),
             routes,
             folder,
@@ -72,25 +82,41 @@ impl LogStore {
             feeds: RwLock::default(),
             peers: Mutex::default(),
             recorded: Mutex::default(),
-            saved: Mutex::default(),
+            saved_peers: Mutex::default(),
             forgotten: AtomicU64::new(0),
             events: Signal::default(),
         };
         if let Some(folder) = &store.folder {
             store.recover(folder)?;
         }
-        options.sites.iter().for_each(|site| store.admit(site));
-        store.peers.lock().keys().for_each(|site| store.routes.add_site(site));
+
+        for site in &options.sites {
+            store.admit(site);
+        }
+        for site in store.peers.lock().keys() {
+            store.routes.add_site(site);
+        }
         store.save_peers()?;
         Ok(store)
     }
 
-    fn recover(&self, folder: &Folder) -> Result<(), Error> {
+    fn recover(&self, folder: &LogFolder) -> Result<(), Error> {
         *self.peers.lock() = load(&folder.dir.join(PEERS_FILE))?.unwrap_or_default();
         *self.recorded.lock() = load(&folder.dir.join(RECORDED_FILE))?.unwrap_or_default();
         for meta in folder.feeds()? {
-            self.feed(meta)?;
+            self.open_feed(meta)?;
         }
+        self.remove_expired_feeds(folder)?;
+        self.forget_marked_sites()?;
+
+        // IMPORTANT: this comes before any append. A power failure may have lost acknowledged
+        // entries, and their indexes are reused.
+        self.clamp_consumers_to_logs();
+        Ok(())
+    }
+
+    /// Removes the empty feeds that others have replaced long ago.
+    fn remove_expired_feeds(&self, folder: &LogFolder) -> Result<(), Error> {
         for feed in self.feeds() {
             let is_long_replaced = self.feeds().iter().any(|later| {
                 later.meta.follows(&feed.meta) && later.meta.created < now_ns() - FORMER_FEED_TTL_NS
@@ -100,16 +126,27 @@ impl LogStore {
                 folder.remove_feed(&feed.key)?;
             }
         }
-        self.forget()?;
-        // IMPORTANT: before any append. A power failure may have lost acknowledged entries, and their indexes are reused.
-        let ends: BTreeMap<_, _> =
-            self.feeds().iter().map(|feed| (feed.key.clone(), feed.log.next())).collect();
-        for peer in self.peers.lock().values_mut() {
-            peer.has.retain(|key, has| ends.get(key).map(|end| has.cut(*end)).is_some());
-        }
-        let clamp = |key: &String, at: &mut u64| ends.get(key).map(|end| *at = (*at).min(*end));
-        self.recorded.lock().retain(|key, at| clamp(key, at).is_some());
         Ok(())
+    }
+
+    /// Makes the peers and the recording claim no index beyond the end of a log, and no feed that
+    /// is gone.
+    fn clamp_consumers_to_logs(&self) {
+        let ends: BTreeMap<_, _> =
+            self.feeds().iter().map(|feed| (feed.key.clone(), feed.log.next_index())).collect();
+
+        for peer in self.peers.lock().values_mut() {
+            peer.delivered.retain(|key, _| ends.contains_key(key));
+            for (key, delivered) in &mut peer.delivered {
+                delivered.truncate(ends[key]);
+            }
+        }
+
+        let mut recorded = self.recorded.lock();
+        recorded.retain(|key, _| ends.contains_key(key));
+        for (key, index) in recorded.iter_mut() {
+            *index = ends[key].min(*index);
+        }
     }
 
     pub fn is_in_memory(&self) -> bool {
@@ -120,11 +157,12 @@ impl LogStore {
         self.folder.as_ref().map(|folder| &*folder.dir)
     }
 
+    /// Fails if the folder has been removed.
     pub fn check_folder(&self) -> Result<(), Error> {
-        self.folder.as_ref().map_or(Ok(()), Folder::check)
+        self.folder.as_ref().map_or(Ok(()), LogFolder::check)
     }
 
-    /// What numbers the entries of this site's feeds.
+    /// The kind of source that this site's own feeds have.
     pub fn source(&self) -> FeedSource {
         if self.is_in_memory() { FeedSource::Memory } else { FeedSource::Disk }
     }
@@ -133,23 +171,27 @@ impl LogStore {
         self.feeds_from(0)
     }
 
-    /// The feeds after the first `known`.
+    /// The feeds after the first `known`. A caller that counts those it has seen gets only the new
+    /// ones.
     pub fn feeds_from(&self, known: usize) -> Vec<Arc<Feed>> {
         self.feeds.read()[known..].to_vec()
     }
 
     /// The feeds of one topic of a site, the newest first.
     pub fn feeds_of(&self, site: &str, topic: &str) -> Vec<Arc<Feed>> {
-        let all = self.feeds.read();
-        let same = all.iter().filter(|it| it.meta.origin() == site && it.meta.topic.name == topic);
-        let mut same: Vec<_> = same.cloned().collect();
-        same.sort_by_key(|feed| std::cmp::Reverse(feed.meta.created));
-        same
+        let feeds = self.feeds.read();
+        let matching =
+            feeds.iter().filter(|feed| feed.meta.origin() == site && feed.meta.topic.name == topic);
+        let mut matching: Vec<_> = matching.cloned().collect();
+        matching.sort_by_key(|feed| std::cmp::Reverse(feed.meta.created));
+        matching
     }
 
     /// The feed with this description, which is created if it is new.
-    pub fn feed(&self, meta: FeedMeta) -> Result<Arc<Feed>, Error> {
+    pub fn open_feed(&self, meta: FeedMeta) -> Result<Arc<Feed>, Error> {
         let key = meta.key();
+
+        // This lock excludes other creators, but lets readers go on while the files are created.
         let feeds = self.feeds.upgradable_read();
         if let Some(known) = feeds.iter().find(|feed| feed.key == key) {
             return Ok(known.clone());
@@ -157,40 +199,54 @@ impl LogStore {
         if feeds.len() >= MAX_FEEDS {
             return Err(Error::TooManyFeeds(MAX_FEEDS));
         }
+
         let dir = self.folder.as_ref().map(|folder| folder.feed_dir(&key));
         let storage = match &dir {
             Some(dir) => {
-                let share = self.options.max_size.map_or(u64::MAX, |max| max / 16);
-                Storage::Disk { dir, segment_bytes: share.min(SEGMENT_BYTES) }
+                let share =
+                    self.options.max_size.map_or(u64::MAX, |max| max / MIN_SEGMENTS_PER_LIMIT);
+                FeedStorage::Disk { dir, segment_bytes: share.min(SEGMENT_BYTES) }
             }
-            None => Storage::Memory(self.history_budget.clone()),
+            None => FeedStorage::Memory(self.history_budget.clone()),
         };
         let treatment = self.treatment_of(&meta);
         let feed = Arc::new(Feed::open(meta, treatment, storage)?);
         tracing::debug!(feed = feed.key, topic = feed.meta.topic.name, "a feed is open");
+
         RwLockUpgradableReadGuard::upgrade(feeds).push(feed.clone());
         self.events.raise();
         Ok(feed)
     }
 
-    fn treatment_of(&self, meta: &FeedMeta) -> Treatment {
+    /// Decides what this site does with a feed: one of uploads, one of its own, or one of another
+    /// site.
+    fn treatment_of(&self, meta: &FeedMeta) -> FeedTreatment {
         let topic = &meta.topic.name;
         let is_own = meta.origin() == self.site;
         let local_name = topic.clone();
         if topic == UPLOADS {
-            let rule = Rule { priority: i32::MIN, compress: true, ..Rule::default() };
-            return Treatment { is_own, is_sent: is_own, is_received: !is_own, local_name, rule };
+            let rule = TopicRule { priority: i32::MIN, compress: true, ..TopicRule::default() };
+            return FeedTreatment {
+                is_own,
+                is_sent: is_own,
+                is_received: !is_own,
+                local_name,
+                rule,
+            };
         }
+
         let routes = &self.routes;
         if is_own {
             let is_sent = routes.outwards().passes(topic);
             let rule = routes.own_rule(topic);
-            return Treatment { is_own, is_sent, is_received: false, local_name, rule };
+            return FeedTreatment { is_own, is_sent, is_received: false, local_name, rule };
         }
-        // A program's samples reach all bridges that it is linked to, and have no numbers by which to tell a repeat.
+
+        // A program's samples reach all bridges that it is linked to, and have no numbers by which
+        // to tell a repeat.
         let is_relayed =
             self.options.relay && meta.source != FeedSource::Program && !meta.is_addressed;
-        Treatment {
+        FeedTreatment {
             is_own,
             is_sent: is_relayed && routes.outwards().passes(topic),
             is_received: routes.inwards().passes(topic),
@@ -205,12 +261,17 @@ impl LogStore {
     }
 
     /// The earlier feeds of the same topic and site that have no writers any more.
-    pub fn former(&self, feed: &Feed) -> Vec<Arc<Feed>> {
-        let all = self.feeds.read();
-        all.iter().filter(|it| feed.meta.follows(&it.meta) && !it.has_writers()).cloned().collect()
+    pub fn predecessors_without_writers(&self, feed: &Feed) -> Vec<Arc<Feed>> {
+        let feeds = self.feeds.read();
+        feeds
+            .iter()
+            .filter(|other| feed.meta.follows(&other.meta) && !other.has_writers())
+            .cloned()
+            .collect()
     }
 
-    /// Begins to keep samples for a site. A log in memory owes it only the history of what was written before.
+    /// Begins to keep samples for a site. A log in memory owes it only the history of what was
+    /// written before.
     pub fn admit(&self, site: &str) {
         self.routes.add_site(site);
         let feeds = self.feeds();
@@ -218,48 +279,62 @@ impl LogStore {
         if peers.contains_key(site) {
             return;
         }
+
         let peer = peers.entry(site.to_owned()).or_default();
         peer.admitted = now_ns();
         if self.is_in_memory() {
             for feed in feeds.iter().filter(|feed| !feed.has_history()) {
-                peer.of(&feed.key).add(0..feed.log.next());
+                peer.delivered_mut(&feed.key).add(0..feed.log.next_index());
             }
         }
     }
 
-    /// A site has accepted a session.
+    /// Notes what a site subscribes to, when it has accepted a session.
     pub fn subscribe(&self, site: &str, subscription: Subscription) {
         self.admit(site);
         let feeds = self.feeds();
         let mut peers = self.peers.lock();
         let peer = peers.entry(site.to_owned()).or_default();
-        let log_of = |it: &Subscription| (it.store_id, it.memory_id);
-        let has_new_log = peer
-            .subscription
-            .as_ref()
-            .is_some_and(|before| log_of(before) != log_of(&subscription));
+
+        let has_new_log = peer.subscription.as_ref().is_some_and(|before| {
+            before.store_id != subscription.store_id || before.memory_id != subscription.memory_id
+        });
         let is_peer_in_memory = subscription.memory_id.is_some();
         peer.subscribe(subscription);
         peer.heard = Some(now_ns());
-        if !has_new_log {
-            return;
-        }
-        for feed in feeds {
-            if !self.is_in_memory() && !is_peer_in_memory {
-                peer.has.remove(&feed.key);
-            } else if feed.has_history() {
-                owe_history(peer.of(&feed.key), &feed);
-            } else if self.is_in_memory() {
-                // The site may have published some of the backlog before, and cannot tell which.
-                if peer.wants(site, &feed, &self.routes) {
-                    let lacking = peer.of(&feed.key).lacks(feed.log.indexes());
-                    feed.count_dropped(lacking, Loss::SiteRestarted);
-                }
-                peer.of(&feed.key).add(0..feed.log.next());
+
+        if has_new_log {
+            for feed in feeds {
+                self.reset_delivery(site, peer, &feed, is_peer_in_memory);
             }
         }
     }
 
+    /// Decides what a peer that has lost its log gets of a feed.
+    fn reset_delivery(
+        &self,
+        site: &str,
+        peer: &mut PeerState,
+        feed: &Feed,
+        is_peer_in_memory: bool,
+    ) {
+        if !self.is_in_memory() && !is_peer_in_memory {
+            // Between two logs on disk, all that is left is sent again.
+            peer.delivered.remove(&feed.key);
+        } else if feed.has_history() {
+            owe_history(peer.delivered_mut(&feed.key), feed);
+        } else if self.is_in_memory() {
+            // The backlog is dropped: the site may have published some of it before, and cannot
+            // tell which.
+            if peer.wants(site, feed, &self.routes) {
+                let lacking = peer.delivered_mut(&feed.key).count_missing(feed.log.indexes());
+                feed.count_dropped(lacking, Loss::SiteRestarted);
+            }
+            peer.delivered_mut(&feed.key).add(0..feed.log.next_index());
+        }
+    }
+
+    /// Saves how far the recording has each feed. Only then may trimming remove those entries.
     pub fn save_recorded(&self, indexes: BTreeMap<String, u64>) -> Result<(), Error> {
         if let Some(dir) = self.dir() {
             save(&dir.join(RECORDED_FILE), &indexes)?;
@@ -268,21 +343,26 @@ impl LogStore {
         Ok(())
     }
 
+    /// Saves the state of the peers, if it has changed enough to be worth a write.
     pub fn save_peers(&self) -> Result<(), Error> {
         let Some(dir) = self.dir() else { return Ok(()) };
         let peers = self.peers.lock().clone();
-        let mut saved = self.saved.lock();
-        if saved.as_ref().is_none_or(|saved| {
-            !saved.iter().map(PeerState::saved_part).eq(peers.iter().map(PeerState::saved_part))
-        }) {
+        let mut saved_peers = self.saved_peers.lock();
+        let is_unchanged = saved_peers.as_ref().is_some_and(|saved_peers| {
+            saved_peers
+                .iter()
+                .map(PeerState::saved_part)
+                .eq(peers.iter().map(PeerState::saved_part))
+        });
+        if !is_unchanged {
             save(&dir.join(PEERS_FILE), &peers)?;
-            *saved = Some(peers);
+            *saved_peers = Some(peers);
         }
         Ok(())
     }
 
     /// Drops the state of the sites that the operator has asked to forget.
-    pub fn forget(&self) -> Result<(), Error> {
+    pub fn forget_marked_sites(&self) -> Result<(), Error> {
         let Some(folder) = &self.folder else { return Ok(()) };
         for site in folder.sites_to_forget()? {
             self.peers.lock().remove(&site);
@@ -294,7 +374,7 @@ impl LogStore {
         Ok(())
     }
 
-    /// Takes a site's writers for gone, unless its log `store_id` has listed them.
+    /// Empties the lists of a site's writers, except those that come from its log `store_id`.
     pub fn drop_writers_of(&self, site: &str, store_id: Option<u64>) {
         for feed in self.feeds().iter().filter(|feed| feed.meta.origin() == site) {
             let listed = feed.writers();
@@ -309,10 +389,10 @@ impl LogStore {
 }
 
 /// Makes a site lack a feed's history again, but not the samples that the history has replaced.
-fn owe_history(has: &mut Ranges, feed: &Feed) {
+fn owe_history(delivered: &mut Ranges, feed: &Feed) {
     match feed.history(u64::MAX) {
-        Ok(history) => has.remove(history.iter().map(|stored| stored.index)),
+        Ok(history) => delivered.remove(history.iter().map(|stored| stored.index)),
         // The sender will meet the same error, and report it.
-        Err(_) => *has = Ranges::default(),
+        Err(_) => *delivered = Ranges::default(),
     }
 }

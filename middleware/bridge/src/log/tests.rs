@@ -1,3 +1,6 @@
+//! Tests of feeds on disk and in memory: deduplication, recovery, damage, and the history for late
+//! joiners.
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -7,7 +10,7 @@ use tidewire_qos::Qos;
 
 use super::Cursor;
 use super::entry::Entry;
-use super::feed::{Feed, Storage, Treatment};
+use super::feed::{Feed, FeedStorage, FeedTreatment};
 use super::memory::HistoryBudget;
 use super::store::LogStore;
 use super::topic::{FeedMeta, FeedSource, ListedWriter, Topic, WriterList};
@@ -15,6 +18,7 @@ use crate::loss::Loss;
 use crate::testing::sample;
 use crate::{BridgeOptions, Error, Options, Routes};
 
+/// Describes the feed of a keyed topic at the site `mine`.
 fn meta(qos: Qos) -> FeedMeta {
     let topic =
         Topic { name: "t".into(), type_name: "T".into(), keyed: true, descriptor: None, qos };
@@ -28,10 +32,15 @@ fn store(site: &str, options: &Options) -> Result<LogStore, Error> {
 
 fn in_memory(qos: Qos, history_mib: u64) -> Feed {
     let meta = FeedMeta { source: FeedSource::Memory, ..meta(qos) };
-    Feed::open(meta, Treatment::default(), Storage::Memory(HistoryBudget::of_mib(history_mib)))
-        .unwrap()
+    Feed::open(
+        meta,
+        FeedTreatment::default(),
+        FeedStorage::Memory(HistoryBudget::of_mib(history_mib)),
+    )
+    .unwrap()
 }
 
+/// Trims with nothing protected, and returns how many entries are lost.
 fn trim_memory(feed: &Feed, until: u64) -> u64 {
     let super::Log::Memory(log) = &feed.log else { panic!("it is on disk") };
     log.trim_before(until, u64::MAX, &feed.meta.topic, &feed.writers())
@@ -50,27 +59,35 @@ fn of_writer(writer: u8, number: u64) -> Entry {
     Entry { number, sample }
 }
 
-/// Each segment takes ten entries.
+/// Opens a feed on disk, each segment of which takes ten entries of [`add`].
 fn open(dir: &Path, qos: Qos) -> Feed {
-    Feed::open(meta(qos), Treatment::default(), Storage::Disk { dir, segment_bytes: 1500 }).unwrap()
+    Feed::open(meta(qos), FeedTreatment::default(), FeedStorage::Disk { dir, segment_bytes: 1500 })
+        .unwrap()
 }
 
-/// Each in a batch of its own.
+/// Receives entries of three instances in turn, each in a frame of its own.
 fn add(feed: &Feed, numbers: impl IntoIterator<Item = u64>) {
     for number in numbers {
-        feed.take(vec![Entry { number, sample: sample(number as u8 % 3 + 1, 100) }]).unwrap();
+        feed.append_received(vec![Entry { number, sample: sample(number as u8 % 3 + 1, 100) }])
+            .unwrap();
     }
 }
 
+/// Reads to the end of the log, and returns the entries' numbers.
 fn numbers(feed: &Feed, cursor: &mut Cursor) -> Vec<u64> {
-    cursor.read(&feed.log, u64::MAX, usize::MAX).unwrap().iter().map(|it| it.entry.number).collect()
+    cursor
+        .read(&feed.log, u64::MAX, usize::MAX)
+        .unwrap()
+        .iter()
+        .map(|stored| stored.entry.number)
+        .collect()
 }
 
 fn segments(dir: &Path) -> Vec<PathBuf> {
-    let mut all: Vec<_> = fs::read_dir(dir).unwrap().map(|it| it.unwrap().path()).collect();
-    all.retain(|path| path.extension().is_some_and(|it| it == "log"));
-    all.sort();
-    all
+    let mut paths: Vec<_> = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect();
+    paths.retain(|path| path.extension().is_some_and(|extension| extension == "log"));
+    paths.sort();
+    paths
 }
 
 #[test]
@@ -84,6 +101,7 @@ fn a_number_is_taken_once_also_after_its_entry_has_gone_and_after_a_restart() {
     assert_eq!(feed.log.indexes(), 30..60);
     add(&feed, [60]);
     drop(feed);
+
     let feed = open(dir.path(), Qos::reliable());
     add(&feed, 0..62);
     assert_eq!(numbers(&feed, &mut Cursor::new(0)), [&all[30..], &[60, 61]].concat());
@@ -94,7 +112,7 @@ fn a_burst_makes_segments_of_the_usual_size() {
     let dir = tempfile::tempdir().unwrap();
     let feed = open(dir.path(), Qos::reliable());
     let mut burst = vec![sample(1, 100); 1000];
-    feed.write(&mut burst).unwrap();
+    feed.append_new(&mut burst).unwrap();
     assert!(burst.is_empty() && numbers(&feed, &mut Cursor::new(0)).len() == 1000);
     let sizes = segments(dir.path()).into_iter().map(|path| fs::metadata(path).unwrap().len());
     assert!(sizes.max() < Some(2 * 1500));
@@ -106,13 +124,16 @@ fn cursors_go_anywhere_and_follow_a_log_that_grows() {
     let feed = open(dir.path(), Qos::reliable());
     std::thread::scope(|scope| {
         scope.spawn(|| add(&feed, 0..3000));
-        let (mut cursor, mut all) = (Cursor::new(0), Vec::new());
+        let mut cursor = Cursor::new(0);
+        let mut all = Vec::new();
         while cursor.index() < 3000 {
             all.extend(numbers(&feed, &mut cursor));
         }
         assert!(all.into_iter().eq(0..3000));
     });
-    let (mut live, mut cursor) = (Cursor::at_end(&feed.log), Cursor::new(0));
+
+    let mut live = Cursor::at_end(&feed.log);
+    let mut cursor = Cursor::new(0);
     for index in [2999, 7, 8, 3, 1234, 1239, 1240] {
         cursor.seek(index);
         assert_eq!(cursor.read(&feed.log, u64::MAX, 1).unwrap()[0].entry.number, index);
@@ -130,7 +151,7 @@ fn a_log_that_is_cut_anywhere_keeps_what_is_whole_and_takes_the_rest_again() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join(format!("{:020}.log", 0)), &bytes[..len]).unwrap();
         let feed = open(dir.path(), Qos::reliable());
-        assert_eq!(feed.log.next() as usize, len / (bytes.len() / 3));
+        assert_eq!(feed.log.next_index() as usize, len / (bytes.len() / 3));
         add(&feed, 0..3);
         let mut cursor = Cursor::new(0);
         assert_eq!((numbers(&feed, &mut cursor), cursor.take_damaged()), (vec![0, 1, 2], 0));
@@ -144,14 +165,15 @@ fn a_damaged_byte_costs_its_batch_and_is_counted() {
     add(&feed, 0..20);
     let first = &segments(dir.path())[0];
     let bytes = fs::read(first).unwrap();
-    let each = bytes.len() / 10;
-    for at in (4 * each..5 * each).chain(9 * each..10 * each) {
+    let frame_bytes = bytes.len() / 10;
+    for offset in (4 * frame_bytes..5 * frame_bytes).chain(9 * frame_bytes..10 * frame_bytes) {
         let mut damaged = bytes.clone();
-        damaged[at] ^= 0x10;
+        damaged[offset] ^= 0x10;
         fs::write(first, damaged).unwrap();
         let mut cursor = Cursor::new(0);
-        let left: Vec<u64> = (0..20).filter(|number| *number as usize != at / each).collect();
-        assert_eq!((numbers(&feed, &mut cursor), cursor.take_damaged()), (left, 1), "{at}");
+        let left: Vec<u64> =
+            (0..20).filter(|number| *number as usize != offset / frame_bytes).collect();
+        assert_eq!((numbers(&feed, &mut cursor), cursor.take_damaged()), (left, 1), "{offset}");
     }
 }
 
@@ -163,15 +185,19 @@ fn the_last_samples_of_each_instance_outlive_their_segments() {
     add(&feed, 0..40);
     let mut end = sample(3, 4);
     end.info.state = InstanceState::Unregistered;
-    feed.take(vec![Entry { number: 40, sample: end }]).unwrap();
+    feed.append_received(vec![Entry { number: 40, sample: end }]).unwrap();
     feed.remove_segments(41, true, true).unwrap();
     assert_eq!(segments(dir.path()).len(), 1);
     drop(feed);
+
     let feed = open(dir.path(), qos);
     add(&feed, 0..43);
     assert_eq!(numbers(&feed, &mut Cursor::new(0)), [34, 36, 37, 39, 41, 42]);
     let state = feed.history(43).unwrap();
-    assert_eq!(state.iter().map(|it| it.entry.number).collect::<Vec<_>>(), [34, 37, 39, 41, 42]);
+    assert_eq!(
+        state.iter().map(|stored| stored.entry.number).collect::<Vec<_>>(),
+        [34, 37, 39, 41, 42]
+    );
 }
 
 #[test]
@@ -179,11 +205,13 @@ fn entries_lost_to_a_power_cut_leave_neither_acks_nor_numbers_to_new_ones() {
     let dir = tempfile::tempdir().unwrap();
     let options = Options::new(dir.path());
     let store = self::store("mine", &options).unwrap();
-    let feed = store.feed(meta(Qos::reliable())).unwrap();
-    (0..2).for_each(|_| feed.write(&mut vec![sample(1, 100)]).unwrap());
+    let feed = store.open_feed(meta(Qos::reliable())).unwrap();
+    (0..2).for_each(|_| feed.append_new(&mut vec![sample(1, 100)]).unwrap());
     let sent = numbers(&feed, &mut Cursor::new(0));
-    store.peers.lock().entry("office".into()).or_default().of(&feed.key).add(0..2);
+    store.peers.lock().entry("office".into()).or_default().delivered_mut(&feed.key).add(0..2);
     store.save_peers().unwrap();
+
+    // The power cut tears the second entry, which the office has acknowledged.
     let file =
         fs::File::options().write(true).open(&segments(feed.dir.as_ref().unwrap())[0]).unwrap();
     file.set_len(feed.log.size() - 1).unwrap();
@@ -193,8 +221,8 @@ fn entries_lost_to_a_power_cut_leave_neither_acks_nor_numbers_to_new_ones() {
     assert!(self::store("ship", &options).err().unwrap().to_string().contains("site `mine`"));
     let store = self::store("mine", &options).unwrap();
     let feed = &store.feeds()[0];
-    feed.write(&mut vec![sample(1, 100)]).unwrap();
-    assert!(!store.peers.lock().get_mut("office").unwrap().of(&feed.key).has(1));
+    feed.append_new(&mut vec![sample(1, 100)]).unwrap();
+    assert!(!store.peers.lock().get_mut("office").unwrap().delivered_mut(&feed.key).contains(1));
     assert!(numbers(feed, &mut Cursor::new(1))[0] > sent[1]);
 }
 
@@ -215,15 +243,18 @@ fn a_writer_takes_its_own_history_along_to_another_feed() {
     let dir = tempfile::tempdir().unwrap();
     let options = Options::new(dir.path());
     let store = store("mine", &options).unwrap();
-    let first = store.feed(meta(latched())).unwrap();
+    let first = store.open_feed(meta(latched())).unwrap();
     let written = [of_writer(1, 1), of_writer(1, 2), of_writer(2, 3)];
-    first.write(&mut written.map(|entry| entry.sample).into()).unwrap();
-    let second = store.feed(FeedMeta { id: 2, created: 2, ..meta(latched()) }).unwrap();
+    first.append_new(&mut written.map(|entry| entry.sample).into()).unwrap();
+    let second = store.open_feed(FeedMeta { id: 2, created: 2, ..meta(latched()) }).unwrap();
     second.inherit(&first, &Guid([1; 16])).unwrap();
     drop((first, second, store));
     let second = self::store("mine", &options).unwrap().feeds_of("mine", "t").remove(0);
     let history = second.history(u64::MAX).unwrap();
-    assert_eq!(history.iter().map(|it| it.entry.sample.info.sequence).collect::<Vec<_>>(), [2]);
+    assert_eq!(
+        history.iter().map(|stored| stored.entry.sample.info.sequence).collect::<Vec<_>>(),
+        [2]
+    );
     assert!(second.progress_of(&Guid([1; 16])).is_some());
 }
 
@@ -233,7 +264,8 @@ fn each_living_writer_keeps_its_history_and_that_of_the_gone_is_bounded() {
     for feed in [open(dir.path(), latched()), in_memory(latched(), 1)] {
         let alive = vec![ListedWriter { guid: [1; 16], point: "lidar".into() }];
         feed.set_writers(WriterList::default().followed_by(1, alive));
-        feed.take((1..=100).map(|number| of_writer(number as u8, number)).collect()).unwrap();
+        feed.append_received((1..=100).map(|number| of_writer(number as u8, number)).collect())
+            .unwrap();
         match feed.dir {
             Some(_) => feed.remove_segments(100, true, true).unwrap(),
             None => assert_eq!(trim_memory(&feed, 100), 83),
@@ -247,7 +279,8 @@ fn each_living_writer_keeps_its_history_and_that_of_the_gone_is_bounded() {
 #[test]
 fn the_history_takes_over_a_backlog_only_as_far_as_nothing_awaited_is_replaced() {
     let feed = in_memory(latched(), 1);
-    feed.take(vec![of_writer(1, 1), of_writer(2, 2), of_writer(1, 3), of_writer(3, 4)]).unwrap();
+    feed.append_received(vec![of_writer(1, 1), of_writer(2, 2), of_writer(1, 3), of_writer(3, 4)])
+        .unwrap();
     let super::Log::Memory(log) = &feed.log else { panic!("it is on disk") };
     assert_eq!(log.trim_before(4, 0, &feed.meta.topic, &feed.writers()), 0);
     assert_eq!(log.backlog(), 2..4);
@@ -259,7 +292,7 @@ fn the_history_takes_over_a_backlog_only_as_far_as_nothing_awaited_is_replaced()
 fn the_history_in_memory_keeps_to_its_budget() {
     let feed = in_memory(latched(), 1);
     let large = |number| Entry { number, sample: sample(number as u8, 300 << 10) };
-    feed.take((1..=10).map(large).collect()).unwrap();
+    feed.append_received((1..=10).map(large).collect()).unwrap();
     trim_memory(&feed, 9);
     assert_eq!(numbers(&feed, &mut Cursor::new(0)), [7, 8, 9, 10]);
 }
@@ -272,8 +305,9 @@ fn what_a_log_in_memory_has_dropped_is_counted_and_its_repeated_history_is_not_t
     assert_eq!(volatile.losses.lock().get(&Loss::NeverSent), Some(&3));
 
     let feed = in_memory(latched(), 1);
-    feed.take(vec![of_writer(1, 1)]).unwrap();
-    feed.take(vec![Entry { number: 900, ..of_writer(1, 1) }, of_writer(1, 901)]).unwrap();
+    feed.append_received(vec![of_writer(1, 1)]).unwrap();
+    feed.append_received(vec![Entry { number: 900, ..of_writer(1, 1) }, of_writer(1, 901)])
+        .unwrap();
     assert_eq!(numbers(&feed, &mut Cursor::new(0)), [1, 901]);
 }
 
@@ -284,7 +318,7 @@ fn samples_with_unknown_keys_do_not_replace_each_other() {
         open(dir.path(), Qos { history: tidewire_qos::History::KeepLast(1), ..Qos::event() });
     let mut entries: Vec<_> = (0..5).map(|number| Entry { number, sample: sample(0, 4) }).collect();
     entries[3].sample.info.state = InstanceState::Unregistered;
-    feed.take(entries).unwrap();
+    feed.append_received(entries).unwrap();
     feed.remove_segments(5, true, true).unwrap();
     assert_eq!(feed.history(5).unwrap().len(), 5);
 }

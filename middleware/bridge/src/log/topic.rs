@@ -1,4 +1,9 @@
-//! What describes a feed: its topic, its route and its writers.
+//! What describes a feed, which is the stream of one site's writers that share a topic, a type and
+//! a QoS.
+//!
+//! [`FeedMeta`] never changes, and [`WriterList`] changes as writers come and go. Both are saved
+//! beside the feed's log and sent to other sites as JSON, so the `rename` attributes keep their
+//! names. The *origin* is the site where the samples are written.
 
 use std::hash::{DefaultHasher, Hasher};
 use std::sync::Arc;
@@ -19,7 +24,7 @@ const UNKNOWN_KEY_DEPTH: usize = 1024;
 /// A topic as it is defined at its origin site.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Topic {
-    /// Its name on the bus.
+    /// The topic's name on the bus.
     pub name: String,
     /// The name of its type.
     pub type_name: String,
@@ -37,16 +42,19 @@ impl Topic {
         self.keyed && self.descriptor.is_none() && info.key == KeyHash::default()
     }
 
-    /// How many samples late joiners get of a sample's instance, or of all unknown instances together.
+    /// How many samples late joiners get of a sample's instance, or of all unknown instances
+    /// together.
     pub(crate) fn depth_at(&self, info: &SampleInfo) -> Option<usize> {
-        self.depth().map(|depth| {
-            if self.has_unknown_key(info) { depth.max(UNKNOWN_KEY_DEPTH) } else { depth }
-        })
+        let depth = self.depth()?;
+        Some(if self.has_unknown_key(info) { depth.max(UNKNOWN_KEY_DEPTH) } else { depth })
     }
 
     /// How many samples of each instance late joiners get; `None` if it is VOLATILE.
     pub(crate) fn depth(&self) -> Option<usize> {
-        (self.qos.durability >= Durability::TransientLocal).then_some(match self.qos.history {
+        if self.qos.durability < Durability::TransientLocal {
+            return None;
+        }
+        Some(match self.qos.history {
             History::KeepLast(depth) => depth.max(1) as usize,
             History::KeepAll => KEEP_ALL_DEPTH,
         })
@@ -72,9 +80,11 @@ impl Topic {
     }
 }
 
-/// The immutable description of a feed, which travels with it. Bridges of release 0.1 neither write nor relay the last four fields.
+/// The immutable description of a feed, which travels with it. Bridges of release 0.1 neither write
+/// nor relay the last four fields.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct FeedMeta {
+    /// Tells the feed from the others of its origin site.
     pub id: u64,
     /// When it was created, in ns since 1970.
     #[serde(rename = "born")]
@@ -105,7 +115,8 @@ pub enum FeedSource {
     /// A bridge with a log on disk, which has each sample once.
     #[default]
     Disk,
-    /// A bridge with a log in memory. It may drop samples, and sends its writers' history again after a restart.
+    /// A bridge with a log in memory. It may drop samples, and sends its writers' history again
+    /// after a restart.
     Memory,
     /// This bridge, for a plain zenoh program.
     Program,
@@ -127,10 +138,13 @@ impl FeedMeta {
         }
     }
 
-    /// Unless the feed comes from a disk, its id follows from its description, so that a restart continues it.
+    /// Gives a new feed its id and its time of creation.
+    ///
+    /// A feed that does not come from a disk has nowhere to remember a random id. Its id follows
+    /// from its description instead, so that a restart continues it.
     pub fn begun_at(mut self, created: i64) -> Self {
         self.id = match self.source {
-            FeedSource::Disk => super::random(),
+            FeedSource::Disk => super::random_id(),
             FeedSource::Memory | FeedSource::Program => {
                 let mut hasher = DefaultHasher::new();
                 hasher.write(&serde_json::to_vec(&self).expect("plain data with string keys"));
@@ -151,7 +165,7 @@ impl FeedMeta {
             && (self.origin(), &self.topic.name) == (other.origin(), &other.topic.name)
     }
 
-    /// Its folder's name, and its key in the peers' state.
+    /// The name of the feed's folder, which is also its key in the peers' state.
     pub fn key(&self) -> String {
         format!("{}-{:016x}", self.origin(), self.id)
     }
@@ -162,7 +176,7 @@ impl FeedMeta {
 pub struct WriterList {
     /// The id of the origin site's log.
     pub store_id: u64,
-    /// It grows with each change.
+    /// Grows with each change, so that a site can tell the newer of two lists.
     pub version: i64,
     pub writers: Vec<ListedWriter>,
 }
@@ -170,7 +184,7 @@ pub struct WriterList {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListedWriter {
     pub guid: [u8; 16],
-    /// Its collection point at its own site.
+    /// The writer's collection point at its own site.
     pub point: String,
 }
 
@@ -179,7 +193,8 @@ impl WriterList {
         self.writers.iter().find(|listed| listed.guid == writer.0).map(|listed| &*listed.point)
     }
 
-    /// The version after this one.
+    /// The list that replaces this one. Its version is at least the time, so that it also exceeds
+    /// those from before a restart.
     pub fn followed_by(&self, store_id: u64, writers: Vec<ListedWriter>) -> Arc<Self> {
         let version = tidewire_bus::now_ns().max(self.version.saturating_add(1));
         Arc::new(Self { store_id, version, writers })

@@ -1,11 +1,19 @@
-//! The frames of a segment (`docs/reference/file-formats.md`).
+//! The frames of a segment file. A frame holds entries with consecutive indexes under one checksum.
+//!
+//! ```text
+//! | length: u32 | CRC-32: u32 | first index: u64 | time: i64 | entries |
+//! ```
+//!
+//! Compressed entries are the byte [`LZ4`], their plain size as a varint, and an LZ4 block.
+//! `docs/reference/file-formats.md` calls a frame a batch.
 
 use bytes::{Buf, Bytes};
 use tidewire_log::Layout;
 
-use crate::log::entry::{self, Entry, put_varint, take_varint};
+use crate::log::entry::{self, Entry};
+use crate::log::varint::{put_varint, take_varint};
 
-/// A frame is a batch: the index of its first entry and the time, which its length leaves out, and then the entries.
+/// The length counts only the entries, and not the 16 bytes of index and time.
 pub const LAYOUT: Layout = Layout { lengths: 1..=u32::MAX as usize, uncounted: 16 };
 
 /// Marks entries that are compressed. No entry begins with it.
@@ -17,14 +25,20 @@ const MAX_LZ4_RATIO: usize = 256;
 /// After a frame that does not compress, this many are written without trying.
 const SKIPPED_FRAMES: u32 = 32;
 
-pub fn put(out: &mut Vec<u8>, first: u64, at: i64, entries: &[Entry]) {
-    put_with(out, first, at, |out| entry::put(out, entries));
+/// Appends an uncompressed frame to `out`. `appended_at` is in ns since 1970.
+pub fn put(out: &mut Vec<u8>, first_index: u64, appended_at: i64, entries: &[Entry]) {
+    put_with(out, first_index, appended_at, |out| entry::put(out, entries));
 }
 
-fn put_with(out: &mut Vec<u8>, first: u64, at: i64, put_entries: impl FnOnce(&mut Vec<u8>)) {
+fn put_with(
+    out: &mut Vec<u8>,
+    first_index: u64,
+    appended_at: i64,
+    put_entries: impl FnOnce(&mut Vec<u8>),
+) {
     LAYOUT.put(out, |out| {
-        out.extend(first.to_le_bytes());
-        out.extend(at.to_le_bytes());
+        out.extend(first_index.to_le_bytes());
+        out.extend(appended_at.to_le_bytes());
         put_entries(out);
     });
 }
@@ -34,12 +48,14 @@ pub fn take_entries(mut bytes: Bytes) -> Option<Vec<Entry>> {
     if bytes.first() != Some(&LZ4) {
         return entry::take(bytes);
     }
+
     bytes.advance(1);
     let size = usize::try_from(take_varint(&mut bytes)?).ok()?;
     if size / MAX_LZ4_RATIO > bytes.len() {
         return None;
     }
-    entry::take(lz4_flex::block::decompress(&bytes, size).ok()?.into())
+    let plain = lz4_flex::block::decompress(&bytes, size).ok()?;
+    entry::take(plain.into())
 }
 
 /// Compresses the frames of one log, as long as that pays.
@@ -50,19 +66,27 @@ pub struct Compressor {
 
 impl Compressor {
     /// Like [`put`], and compressed if that saves a quarter.
-    pub fn put(&mut self, out: &mut Vec<u8>, first: u64, at: i64, entries: &[Entry]) {
+    pub fn put(
+        &mut self,
+        out: &mut Vec<u8>,
+        first_index: u64,
+        appended_at: i64,
+        entries: &[Entry],
+    ) {
         if self.frames_to_skip > 0 {
             self.frames_to_skip -= 1;
-            return put(out, first, at, entries);
+            return put(out, first_index, appended_at, entries);
         }
+
         let mut plain = Vec::with_capacity(entry::capacity_for(entries));
         entry::put(&mut plain, entries);
         let compressed = lz4_flex::block::compress(&plain);
         if compressed.len() > plain.len() / 4 * 3 {
             self.frames_to_skip = SKIPPED_FRAMES;
-            return put_with(out, first, at, |out| out.extend_from_slice(&plain));
+            return put_with(out, first_index, appended_at, |out| out.extend_from_slice(&plain));
         }
-        put_with(out, first, at, |out| {
+
+        put_with(out, first_index, appended_at, |out| {
             out.push(LZ4);
             put_varint(out, plain.len() as u64);
             out.extend_from_slice(&compressed);
@@ -82,7 +106,7 @@ mod tests {
     #[test]
     fn entries_come_back_whether_they_compress_or_not() {
         let mut noisy = sample(1, 0);
-        noisy.payload = (0..2_000).flat_map(|_| crate::log::random().to_le_bytes()).collect();
+        noisy.payload = (0..2_000).flat_map(|_| crate::log::random_id().to_le_bytes()).collect();
         for (sample, is_compressed) in [(sample(1, 1 << 20), true), (noisy, false)] {
             let entries = [Entry { number: 7, sample }];
             let mut frame = Vec::new();

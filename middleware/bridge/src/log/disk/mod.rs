@@ -1,4 +1,8 @@
-//! A log on disk: a `folder` has the `segments` of each feed, which a `cursor` reads, and small files that are replaced whole.
+//! A log on disk.
+//!
+//! The `folder` has the `segments` of each feed. They consist of `frame`s, which a `cursor` reads
+//! from the file or from the `tail` in memory. All other state is in small JSON files that are
+//! replaced whole, by [`save`] and [`load`].
 
 pub mod cursor;
 pub mod folder;
@@ -16,31 +20,47 @@ use tidewire_log::files::{self, OsFiles, if_exists};
 
 use crate::Error;
 
-/// What makes a folder a bridge's.
+/// The file that makes a folder a bridge's.
 pub const MANIFEST: &str = "bridge.json";
+
+/// The file in a feed's folder that describes the feed.
+pub const FEED_FILE: &str = "feed.json";
+
+/// The deepest files are `feeds/KEY/NAME`, so the log's folder is at most this far above a file.
+const MAX_FILE_DEPTH: usize = 3;
 
 /// A file that reserves disk space. It is removed when a small file cannot be written otherwise.
 pub const RESERVE: &str = "reserve";
 
 /// Replaces a file atomically and durably.
 pub fn replace(path: &Path, bytes: &[u8]) -> Result<(), Error> {
-    let write = || files::replace(&OsFiles, path, bytes);
-    let written = write().or_else(|error| {
-        // No segment can be removed before a file is written, so a full disk would stay full.
-        let is_freed =
-            |dir: &Path| dir.join(MANIFEST).exists() && fs::remove_file(dir.join(RESERVE)).is_ok();
-        match error.kind() == ErrorKind::StorageFull
-            && path.ancestors().skip(1).take(3).any(is_freed)
-        {
-            true => write(),
-            false => Err(error),
-        }
-    });
+    let mut written = files::replace(&OsFiles, path, bytes);
+
+    // No segment can be removed before a checkpoint is written, so without the reserve a full disk
+    // would stay full.
+    let is_disk_full = written.as_ref().is_err_and(|error| error.kind() == ErrorKind::StorageFull);
+    if is_disk_full && release_reserve(path) {
+        written = files::replace(&OsFiles, path, bytes);
+    }
     written.map_err(Error::io("write", path))
 }
 
+/// Removes the reserve of the log that a file belongs to. Returns whether it did.
+fn release_reserve(file: &Path) -> bool {
+    for dir in file.ancestors().skip(1).take(MAX_FILE_DEPTH) {
+        if dir.join(MANIFEST).exists() && fs::remove_file(dir.join(RESERVE)).is_ok() {
+            return true;
+        }
+    }
+    false
+}
+
+/// Replaces a file by the JSON of a value.
 pub fn save(path: &Path, value: &impl Serialize) -> Result<(), Error> {
-    replace(path, &serde_json::to_vec(value).map_err(|it| Error::io("write", path)(it.into()))?)
+    let json = serde_json::to_vec(value)
+        .map_err(std::io::Error::from)
+        .map_err(Error::io("write", path))?;
+    replace(path, &json)
 }
 
 /// What [`save`] wrote; `None` if there is no such file.

@@ -1,9 +1,16 @@
-//! A feed's segmented log: entries in the order of their arrival, each with an index from 0.
+//! A feed's log on disk: entries in the order of their arrival, each with an index from 0.
+//!
+//! The log is a row of *segments*, which are files named by their first index. Entries are appended
+//! in checksummed *frames* to the last one, the *active* segment. Space is freed at the front, by
+//! whole segments: they are removed, or *compacted* into one that has only what late joiners get.
+//!
+//! An append reaches the file at once, and becomes durable with the next [`DiskLog::sync`].
 
 use std::collections::VecDeque;
 use std::fs::{self, File, remove_file};
 use std::io::ErrorKind;
 use std::ops::Range;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,10 +24,10 @@ use super::cursor::DiskCursor;
 use super::frame::{self, Compressor};
 use super::tail::Tail;
 use crate::Error;
-use crate::log::entry::{self, Entry, Stored};
+use crate::log::entry::{self, Entry, StoredEntry};
 
-/// Frames are compressed once this much waits for a sync, which comes ten times a second. At such rates the disk is the bottleneck,
-/// and at lower ones compression would only add latency.
+/// Frames are compressed once this much waits for a sync, which comes ten times a second. At such
+/// rates the disk is the bottleneck, and at lower ones compression would only add latency.
 const BUSY_BYTES: usize = 4 << 20;
 
 /// Approximate bytes of entries in one frame.
@@ -35,176 +42,245 @@ pub struct Segment {
     pub len: AtomicU64,
     /// When it was created, in ns since 1970.
     pub begun: i64,
-    /// It has only what [`DiskLog::compact`] has kept.
+    /// Whether [`DiskLog::compact`] has written the segment in this run of the bridge.
     is_compacted: bool,
+}
+
+/// Where a log ends at one moment.
+pub struct LogEnd {
+    /// The index of the next entry.
+    pub index: u64,
+    /// The segment that the next entry goes to, unless it begins a new one.
+    pub last_segment: Option<Arc<Segment>>,
+    /// The size of that segment.
+    pub offset: u64,
+}
+
+/// The age and the contents of a segment that could be evicted.
+pub struct SegmentSpan {
+    /// When the segment was created, in ns since 1970.
+    pub begun: i64,
+    pub indexes: Range<u64>,
 }
 
 pub struct DiskLog {
     files: Segments,
-    /// A segment is rolled at this size.
+    /// A new segment begins when the active one has reached this size.
     segment_bytes: u64,
-    /// The index of the next entry, and of the first that may not be on disk.
+    /// The index of the next entry.
     next: AtomicU64,
+    /// The index of the first entry that may not be on disk.
     synced: AtomicU64,
-    state: Mutex<State>,
-    /// It has a lock of its own, since `state` is locked during a write.
+    state: Mutex<DiskLogState>,
+    /// The last frames, for cursors that keep up. They have a lock of their own, since `state` is
+    /// locked during a write.
     tail: Mutex<Tail>,
     /// Why a sync has failed, if one ever has.
     failure: Mutex<Option<ErrorKind>>,
 }
 
 #[derive(Default)]
-struct State {
+struct DiskLogState {
     segments: VecDeque<Arc<Segment>>,
-    /// The last segment, while it is appended to.
-    open: Option<Arc<File>>,
+    /// The file of the last segment, while it is appended to.
+    active_file: Option<Arc<File>>,
+    /// The files that were appended to since the last sync.
     unsynced: Vec<Arc<File>>,
+    /// Whether the next sync has to include the folder.
     has_new_files: bool,
-    /// The bytes of the entries that were appended since the last sync, and between the two before it.
-    recent_bytes: [usize; 2],
+    /// The bytes of the entries that were appended since the last sync.
+    bytes_since_sync: usize,
+    /// The same for the interval between the last two syncs.
+    bytes_of_last_sync: usize,
     compressor: Compressor,
 }
 
+impl DiskLogState {
+    /// Encodes entries as frames, which are compressed while the log is busy.
+    fn encode(&mut self, entries: &[Entry], first_index: u64, now: i64) -> Vec<u8> {
+        let is_busy = self.bytes_since_sync > BUSY_BYTES || self.bytes_of_last_sync > BUSY_BYTES;
+        let plain_bytes = entry::capacity_for(entries);
+        self.bytes_since_sync += plain_bytes;
+
+        let mut frames = Vec::with_capacity(if is_busy { 0 } else { plain_bytes });
+        let mut done = 0;
+        while done < entries.len() {
+            let count = count_to_fill(&entries[done..], FRAME_BYTES);
+            let index = first_index + done as u64;
+            let frame_entries = &entries[done..done + count];
+            if is_busy {
+                self.compressor.put(&mut frames, index, now, frame_entries);
+            } else {
+                frame::put(&mut frames, index, now, frame_entries);
+            }
+            done += count;
+        }
+        frames
+    }
+
+    /// The position in `segments` of the one that has an index, or 0 if the index is before all.
+    fn position_of_index(&self, index: u64) -> usize {
+        self.segments.partition_point(|segment| segment.first <= index).saturating_sub(1)
+    }
+
+    /// The position in `segments` after a segment, or 0 if that has been removed.
+    fn position_after(&self, segment: &Segment) -> usize {
+        let position = self.segments.partition_point(|other| other.first < segment.first);
+        // A removed segment may have been compacted into another with the same first index.
+        match self.segments.get(position) {
+            Some(found) if std::ptr::eq(segment, &**found) => position + 1,
+            _ => 0,
+        }
+    }
+}
+
 impl DiskLog {
-    /// Opens a log whose entries before the index `checkpoint` were on disk. `found` gets the later ones. A torn tail is cut off.
-    /// Damage stays in its file, where cursors count the entries that it costs.
+    /// Opens a log whose entries before the index `checkpoint` are known to have been on disk.
+    /// `on_recovered` gets all entries from that index's segment on.
     pub fn open(
         dir: &Path,
         segment_bytes: u64,
         checkpoint: u64,
-        found: &mut dyn FnMut(&Entry),
+        on_recovered: &mut dyn FnMut(&Entry),
     ) -> Result<Self, Error> {
-        let (files, mut segments) = (Segments::new(dir, "log"), Vec::new());
+        let files = Segments::new(dir, "log");
+        let mut found = Vec::new();
         for (first, path) in files.list().map_err(Error::io("list", dir))? {
-            let meta = path.metadata().map_err(Error::io("read", &path))?;
-            let begun = std::os::unix::fs::MetadataExt::mtime(&meta).saturating_mul(1_000_000_000);
-            segments.push(Segment::new(first, path, meta.len(), begun));
+            let metadata = path.metadata().map_err(Error::io("read", &path))?;
+            // The time of the last write stands in for that of the creation.
+            let begun = metadata.mtime().saturating_mul(1_000_000_000);
+            found.push(Segment::new(first, path, metadata.len(), begun));
         }
-        let unsynced = segments.partition_point(|it| it.first <= checkpoint).saturating_sub(1);
-        let mut next = checkpoint;
-        for (at, segment) in segments.iter().enumerate().skip(unsynced) {
-            let mut read = segment.first;
-            let whole = DiskCursor::walk(segment, &mut |Stored { index, entry, .. }| {
-                read = read.max(index + 1);
-                next = next.max(read);
-                found(&entry);
-            })?;
-            let (path, rest) = (segment.path.display(), segment.size() - whole);
-            // Only a write that was not synced can be torn.
-            if rest > 0 && (at + 1 < segments.len() || read < checkpoint) {
-                tracing::warn!(%path, "its last {rest} bytes are damaged: their entries are skipped");
-                continue;
+        let next = recover(&found, checkpoint, on_recovered)?;
+
+        let mut state = DiskLogState { has_new_files: true, ..DiskLogState::default() };
+        for segment in found {
+            // An empty segment would collide with the next one of its name.
+            let is_removed = segment.size() == 0 && remove_file(&segment.path).is_ok();
+            if !is_removed {
+                state.segments.push_back(segment);
             }
-            if rest > 0 {
-                tracing::warn!(%path, "cut off {rest} bytes of an incomplete batch");
-            }
-            tidewire_log::truncate(&segment.path, whole)
-                .map_err(Error::io("write", &segment.path))?;
-            segment.len.store(whole, Ordering::Release);
         }
-        // An empty segment would collide with the next one of its name.
-        segments.retain(|segment| segment.size() > 0 || remove_file(&segment.path).is_err());
-        let state = State { segments: segments.into(), has_new_files: true, ..State::default() };
-        let (synced, failure) = (next.into(), Mutex::default());
+
         Ok(Self {
             files,
             segment_bytes,
             next: next.into(),
-            synced,
-            failure,
+            synced: next.into(),
+            failure: Mutex::default(),
             state: state.into(),
             tail: Mutex::default(),
         })
     }
 
-    pub fn next(&self) -> u64 {
+    pub fn next_index(&self) -> u64 {
         self.next.load(Ordering::Acquire)
     }
 
-    pub fn synced(&self) -> u64 {
+    pub fn first_unsynced(&self) -> u64 {
         self.synced.load(Ordering::Acquire)
     }
 
     /// The indexes that it still has.
     pub fn indexes(&self) -> Range<u64> {
         let state = self.state.lock();
-        state.segments.front().map_or(self.next(), |segment| segment.first)..self.next()
+        let end = self.next_index();
+        let start = state.segments.front().map_or(end, |segment| segment.first);
+        start..end
     }
 
     pub fn size(&self) -> u64 {
         self.state.lock().segments.iter().map(|segment| segment.size()).sum()
     }
 
-    /// Appends as many leading entries as fill a segment, or none on an error. They survive this process at once, and a power
-    /// failure after [`Self::sync`].
+    /// Appends as many leading entries as fill a segment, and returns their number; or none on an
+    /// error. They survive this process at once, and a power failure after [`Self::sync`].
     pub fn append(&self, entries: &[Entry]) -> Result<usize, Error> {
         let mut state = self.state.lock();
-        let (next, now) = (self.next(), now_ns());
-        let last = state.segments.back().filter(|last| last.size() < self.segment_bytes).cloned();
-        let (segment, file) = match last.zip(state.open.clone()) {
-            Some(open) => open,
-            None => {
-                let path = self.files.path(next);
-                let file = self.files.create(next, &[]).map_err(Error::io("write", &path))?;
-                let (file, segment) = (Arc::new(file), Segment::new(next, path, 0, now));
-                state.segments.push_back(segment.clone());
-                (state.open, state.has_new_files) = (Some(file.clone()), true);
-                (segment, file)
-            }
-        };
+        let next = self.next_index();
+        let now = now_ns();
+        let (segment, file) = self.active_segment(&mut state, now)?;
+
         // Space is freed by whole segments, so a burst must not make a large one.
         let space = self.segment_bytes.saturating_sub(segment.size()).max(1);
-        let entries = &entries[..count_to_fill(entries, space.try_into().unwrap_or(usize::MAX))];
-        let is_busy = state.recent_bytes.iter().any(|bytes| *bytes > BUSY_BYTES);
-        let capacity = entry::capacity_for(entries);
-        state.recent_bytes[0] += capacity;
-        let mut frames = Vec::with_capacity(if is_busy { 0 } else { capacity });
-        let mut done = 0;
-        while done < entries.len() {
-            let count = count_to_fill(&entries[done..], FRAME_BYTES);
-            let first = next + done as u64;
-            let some = &entries[done..done + count];
-            if is_busy {
-                state.compressor.put(&mut frames, first, now, some);
-            } else {
-                frame::put(&mut frames, first, now, some);
-            }
-            done += count;
-        }
+        let count = count_to_fill(entries, space.try_into().unwrap_or(usize::MAX));
+        let entries = &entries[..count];
+        let mut frames = state.encode(entries, next, now);
         tidewire_log::append(&file, segment.size(), &frames)
             .map_err(Error::io("write", &segment.path))?;
+
+        // The index grows last, so that a cursor which sees it also finds the bytes.
         let written = frames.len() as u64;
         frames.shrink_to_fit();
         self.tail.lock().push(segment.clone(), segment.size(), frames.into());
         segment.len.fetch_add(written, Ordering::Release);
         self.next.store(next + entries.len() as u64, Ordering::Release);
+
         if !state.unsynced.last().is_some_and(|last| Arc::ptr_eq(last, &file)) {
             state.unsynced.push(file);
         }
         Ok(entries.len())
     }
 
+    /// The segment to append to, which is created if the last one is full or closed.
+    fn active_segment(
+        &self,
+        state: &mut DiskLogState,
+        now: i64,
+    ) -> Result<(Arc<Segment>, Arc<File>), Error> {
+        if let Some(last) = state.segments.back()
+            && last.size() < self.segment_bytes
+            && let Some(file) = &state.active_file
+        {
+            return Ok((last.clone(), file.clone()));
+        }
+
+        let first = self.next_index();
+        let path = self.files.path(first);
+        let file = Arc::new(self.files.create(first, &[]).map_err(Error::io("write", &path))?);
+        let segment = Segment::new(first, path, 0, now);
+        state.segments.push_back(segment.clone());
+        state.active_file = Some(file.clone());
+        state.has_new_files = true;
+        Ok((segment, file))
+    }
+
     /// Makes all earlier appends durable, without blocking further ones.
     pub fn sync(&self) -> Result<(), Error> {
-        // IMPORTANT: syncs are serialised. A caller that finds nothing to sync must not return before a running sync has.
+        // IMPORTANT: syncs are serialised. A caller that finds nothing to sync must not return
+        // before a running sync has.
         let mut failure = self.failure.lock();
+
         let mut state = self.state.lock();
-        let (next, files) = (self.next(), std::mem::take(&mut state.unsynced));
+        let next = self.next_index();
+        let files = std::mem::take(&mut state.unsynced);
         let has_new_files = std::mem::take(&mut state.has_new_files);
-        state.recent_bytes = [0, state.recent_bytes[0]];
+        state.bytes_of_last_sync = std::mem::take(&mut state.bytes_since_sync);
         drop(state);
+
         if files.is_empty() {
             // The log has been idle since the last sync.
             *self.tail.lock() = Tail::default();
         }
-        let sync = || {
-            files.iter().try_for_each(|file| file.sync_data())?;
-            if has_new_files { self.files.sync() } else { Ok(()) }
-        };
-        // A second try may succeed without having written.
-        *failure = failure.or(sync().err().map(|error| error.kind()));
-        failure.map_or(Ok(()), |kind| Err(Error::io("write", self.files.dir())(kind.into())))?;
+
+        // A failure is final, since a second try may succeed without having written.
+        if let Err(error) = self.sync_files(&files, has_new_files) {
+            failure.get_or_insert(error.kind());
+        }
+        if let Some(kind) = *failure {
+            return Err(Error::io("write", self.files.dir())(kind.into()));
+        }
         self.synced.store(next, Ordering::Release);
+        Ok(())
+    }
+
+    fn sync_files(&self, files: &[Arc<File>], has_new_files: bool) -> std::io::Result<()> {
+        for file in files {
+            file.sync_data()?;
+        }
+        if has_new_files {
+            self.files.sync()?;
+        }
         Ok(())
     }
 
@@ -213,91 +289,120 @@ impl DiskLog {
         self.tail.lock().frames_at(segment, offset)
     }
 
-    /// The segment that has an index, else the first later one; but none up to `after`.
-    pub fn segment_of(
+    /// Opens the segment that has an index, or else the first later one. It skips all up to and
+    /// including the one that the caller has `finished`.
+    pub fn open_segment(
         &self,
         index: u64,
-        after: Option<&Segment>,
+        finished: Option<&Segment>,
     ) -> Result<Option<(Arc<Segment>, File)>, Error> {
         let state = self.state.lock();
-        let own = state.segments.partition_point(|it| it.first <= index).saturating_sub(1);
-        // A removed segment may have been compacted into another of the same name.
-        let is_it = |at: &usize| {
-            after.zip(state.segments.get(*at)).is_some_and(|(after, it)| std::ptr::eq(after, &**it))
-        };
-        let at = after.map(|after| state.segments.partition_point(|it| it.first < after.first));
-        let least = at.filter(is_it).map_or(0, |at| at + 1);
-        // Opened under the lock, so that it is not removed meanwhile.
-        let open = |it: &Arc<Segment>| {
-            Ok((it.clone(), File::open(&it.path).map_err(Error::io("read", &it.path))?))
-        };
-        state.segments.get(own.max(least)).map(open).transpose()
+        let first_unread = finished.map_or(0, |finished| state.position_after(finished));
+        let position = state.position_of_index(index).max(first_unread);
+        let Some(segment) = state.segments.get(position) else { return Ok(None) };
+
+        // The file is opened under the lock, so that it is not removed meanwhile.
+        let file = File::open(&segment.path).map_err(Error::io("read", &segment.path))?;
+        Ok(Some((segment.clone(), file)))
     }
 
-    /// The index of the next entry, and its segment and offset unless the log rolls first.
-    pub fn end(&self) -> (u64, Option<(Arc<Segment>, u64)>) {
+    pub fn end(&self) -> LogEnd {
         let state = self.state.lock();
-        (self.next(), state.segments.back().map(|last| (last.clone(), last.size())))
+        let last = state.segments.back();
+        LogEnd {
+            index: self.next_index(),
+            last_segment: last.cloned(),
+            offset: last.map_or(0, |last| last.size()),
+        }
     }
 
-    /// The creation time and the indexes of the oldest segment that can be removed.
-    pub fn oldest(&self) -> Option<(i64, Range<u64>)> {
+    /// The first index of the last segment, or 0 if there is none.
+    pub fn last_segment_start(&self) -> u64 {
+        self.state.lock().segments.back().map_or(0, |last| last.first)
+    }
+
+    /// The oldest segment that is neither compacted nor empty.
+    pub fn oldest_evictable(&self) -> Option<SegmentSpan> {
         let state = self.state.lock();
-        let at = state.segments.iter().position(|it| !it.is_compacted && it.size() > 0)?;
-        let end = state.segments.get(at + 1).map_or(self.next(), |it| it.first);
-        Some((state.segments[at].begun, state.segments[at].first..end))
+        let position = state
+            .segments
+            .iter()
+            .position(|segment| !segment.is_compacted && segment.size() > 0)?;
+        let segment = &state.segments[position];
+        let end = state.segments.get(position + 1).map_or(self.next_index(), |next| next.first);
+        Some(SegmentSpan { begun: segment.begun, indexes: segment.first..end })
     }
 
-    /// The segments that have nothing from `until` on. The active one is included, and closed, if it was created before `begun`.
-    pub fn removable(&self, until: u64, begun: i64) -> Vec<Arc<Segment>> {
+    /// The segments that have nothing from the index `until` on. The active one is among them only
+    /// if it was created before the given time, and is then closed to further appends.
+    pub fn prepare_removal(&self, until: u64, close_if_begun_before: i64) -> Vec<Arc<Segment>> {
         let mut state = self.state.lock();
-        let mut count = state.segments.partition_point(|it| it.first <= until).saturating_sub(1);
-        if until >= self.next()
-            && state.segments.back().is_some_and(|it| it.begun < begun && it.size() > 0)
+        let mut count = state.position_of_index(until);
+        if until >= self.next_index()
+            && let Some(last) = state.segments.back()
+            && last.begun < close_if_begun_before
+            && last.size() > 0
         {
-            (state.open, count) = (None, state.segments.len());
+            state.active_file = None;
+            count = state.segments.len();
         }
         state.segments.iter().take(count).cloned().collect()
     }
 
-    /// Removes these, which are its first ones.
+    /// Removes segments, which must be the first ones of the log.
     pub fn remove(&self, old: &[Arc<Segment>]) -> Result<(), Error> {
         self.state.lock().segments.drain(..old.len());
-        Self::unlink(old)
+        remove_files(old)
     }
 
-    fn unlink(old: &[Arc<Segment>]) -> Result<(), Error> {
-        old.iter().try_for_each(|it| remove_file(&it.path).map_err(Error::io("remove", &it.path)))
-    }
-
-    /// Whether enough was appended since the last [`Self::compact`] to be worth another one.
+    /// Whether enough was appended since the last [`Self::compact`] to be worth another one, which
+    /// rewrites all that the last one has kept.
     pub fn is_worth_compacting(old: &[Arc<Segment>], is_urgent: bool) -> bool {
-        let size = |is_compacted| {
-            old.iter().filter(|it| it.is_compacted == is_compacted).map(|it| it.size()).sum::<u64>()
-        };
-        size(false) > 0 && (is_urgent || size(false) >= size(true) / 2)
+        let mut compacted_bytes = 0;
+        let mut new_bytes = 0;
+        for segment in old {
+            if segment.is_compacted {
+                compacted_bytes += segment.size();
+            } else {
+                new_bytes += segment.size();
+            }
+        }
+        new_bytes > 0 && (is_urgent || new_bytes >= compacted_bytes / 2)
     }
 
-    /// Replaces its first segments by one with the entries that are `left` of them.
-    pub fn compact(&self, old: &[Arc<Segment>], left: &[Stored]) -> Result<(), Error> {
-        let (Some(oldest), false) = (old.first(), left.is_empty()) else { return self.remove(old) };
+    /// Replaces the first segments of the log by one with the entries that are `kept` of them.
+    pub fn compact(&self, old: &[Arc<Segment>], kept: &[StoredEntry]) -> Result<(), Error> {
+        if old.is_empty() || kept.is_empty() {
+            return self.remove(old);
+        }
+        let oldest = &old[0];
+
+        // The indexes have gaps, so each entry gets a frame of its own.
         let mut bytes = Vec::new();
-        left.iter().for_each(|it| {
-            frame::put(&mut bytes, it.index, it.at, std::slice::from_ref(&it.entry))
-        });
+        for StoredEntry { index, appended_at, entry } in kept {
+            frame::put(&mut bytes, *index, *appended_at, std::slice::from_ref(entry));
+        }
         let temp = oldest.path.with_extension("new");
         super::replace(&temp, &bytes)?;
-        let (path, len) = (oldest.path.clone(), (bytes.len() as u64).into());
-        let compacted =
-            Segment { first: oldest.first, path, len, begun: oldest.begun, is_compacted: true };
+        let compacted = Segment {
+            first: oldest.first,
+            path: oldest.path.clone(),
+            len: AtomicU64::new(bytes.len() as u64),
+            begun: oldest.begun,
+            is_compacted: true,
+        };
+
+        // The file is renamed under the lock, so that no cursor opens it as the old segment.
         let mut state = self.state.lock();
         fs::rename(&temp, &oldest.path).map_err(Error::io("write", &oldest.path))?;
         state.segments.drain(..old.len());
         state.segments.push_front(Arc::new(compacted));
         drop(state);
-        // IMPORTANT: the rename is synced first. Otherwise a power failure could leave neither the old segments nor the new one.
+
+        // IMPORTANT: the rename is synced first. Otherwise a power failure could leave neither the
+        // old segments nor the new one.
         self.files.sync().map_err(Error::io("write", self.files.dir()))?;
-        Self::unlink(&old[1..])
+        remove_files(&old[1..])
     }
 }
 
@@ -311,12 +416,59 @@ impl Segment {
     }
 }
 
-/// How many leading entries it takes to fill `bytes`.
+/// Reads the segments from the one with the index `checkpoint` on, and returns the index of the
+/// next entry.
+///
+/// A torn tail is cut off. Damage stays in its file, where cursors count the entries that it costs.
+fn recover(
+    segments: &[Arc<Segment>],
+    checkpoint: u64,
+    on_recovered: &mut dyn FnMut(&Entry),
+) -> Result<u64, Error> {
+    let covered = segments.partition_point(|segment| segment.first <= checkpoint).saturating_sub(1);
+    let mut next = checkpoint;
+    for (position, segment) in segments.iter().enumerate().skip(covered) {
+        let mut read_until = segment.first;
+        let valid_bytes =
+            DiskCursor::walk(segment, &mut |StoredEntry { index, entry, .. }| {
+                read_until = read_until.max(index + 1);
+                next = next.max(read_until);
+                on_recovered(&entry);
+            })?;
+
+        let invalid_bytes = segment.size() - valid_bytes;
+        if invalid_bytes > 0 {
+            let path = segment.path.display();
+            // Only a write that was not synced can be torn.
+            let may_be_torn = position + 1 == segments.len() && read_until >= checkpoint;
+            if !may_be_torn {
+                tracing::warn!(%path, "its last {invalid_bytes} bytes are damaged: their entries are skipped");
+                continue;
+            }
+            tracing::warn!(%path, "cut off {invalid_bytes} bytes of an incomplete batch");
+        }
+        tidewire_log::truncate(&segment.path, valid_bytes)
+            .map_err(Error::io("write", &segment.path))?;
+        segment.len.store(valid_bytes, Ordering::Release);
+    }
+    Ok(next)
+}
+
+fn remove_files(segments: &[Arc<Segment>]) -> Result<(), Error> {
+    for segment in segments {
+        remove_file(&segment.path).map_err(Error::io("remove", &segment.path))?;
+    }
+    Ok(())
+}
+
+/// How many leading entries it takes to fill `bytes`. The last of them may reach beyond that.
 fn count_to_fill(entries: &[Entry], bytes: usize) -> usize {
     let mut size = 0;
-    let fits = |entry: &&Entry| {
+    for (count, entry) in entries.iter().enumerate() {
+        if size >= bytes {
+            return count;
+        }
         size += entry.size();
-        size - entry.size() < bytes
-    };
-    entries.iter().take_while(fits).count()
+    }
+    entries.len()
 }
