@@ -1,4 +1,7 @@
-//! The syntax tree of an expression, before type checking.
+//! The syntax tree of an expression, as the parser builds it. Its names are not yet resolved
+//! against a type.
+//!
+//! A *span* is a range of bytes in the expression's text, which errors point at.
 
 use std::ops::Range;
 
@@ -6,6 +9,7 @@ use tidewire_idl::cdr::FieldStep;
 
 use crate::error::Problem;
 
+/// A condition. The last three variants are *predicates*, which compare terms.
 #[derive(Clone, Debug)]
 pub(crate) enum Expr {
     And(Vec<Expr>),
@@ -13,9 +17,35 @@ pub(crate) enum Expr {
     Not(Box<Expr>),
     Compare { left: Term, op: Op, right: Term },
     Like { text: Term, pattern: Term },
-    Between { value: Term, not: bool, low: Term, high: Term },
+    Between { value: Term, is_negated: bool, low: Term, high: Term },
 }
 
+impl Expr {
+    /// Checks that each path begins like one of these names, and reports the first that does not.
+    pub fn check_names(&self, names: &[&str]) -> Result<(), Problem> {
+        match self {
+            Self::And(operands) | Self::Or(operands) => {
+                operands.iter().try_for_each(|operand| operand.check_names(names))
+            }
+            Self::Not(inner) => inner.check_names(names),
+            Self::Compare { left, right, .. } => {
+                left.check_name(names)?;
+                right.check_name(names)
+            }
+            Self::Like { text, pattern } => {
+                text.check_name(names)?;
+                pattern.check_name(names)
+            }
+            Self::Between { value, low, high, .. } => {
+                value.check_name(names)?;
+                low.check_name(names)?;
+                high.check_name(names)
+            }
+        }
+    }
+}
+
+/// A comparison operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Op {
     Equal,
@@ -24,42 +54,6 @@ pub(crate) enum Op {
     LessEqual,
     Greater,
     GreaterEqual,
-}
-
-impl Expr {
-    /// Whether all members are among these.
-    pub fn check_names(&self, names: &[&str]) -> Result<(), Problem> {
-        match self {
-            Self::And(all) | Self::Or(all) => all.iter().try_for_each(|it| it.check_names(names)),
-            Self::Not(inner) => inner.check_names(names),
-            Self::Compare { left, right, .. } => {
-                [left, right].map(|term| term.check(names)).into_iter().collect()
-            }
-            Self::Like { text, pattern } => {
-                [text, pattern].map(|term| term.check(names)).into_iter().collect()
-            }
-            Self::Between { value, low, high, .. } => {
-                [value, low, high].map(|term| term.check(names)).into_iter().collect()
-            }
-        }
-    }
-}
-
-impl Term {
-    fn check(&self, names: &[&str]) -> Result<(), Problem> {
-        let TermKind::Path(steps) = &self.kind else { return Ok(()) };
-        let Some((FieldStep::Member(first), span)) = steps.first() else { return Ok(()) };
-        // A name may have dots and brackets of its own.
-        let is_it = |name: &&&str| {
-            name.strip_prefix(first.as_str())
-                .is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
-        };
-        if names.iter().any(|name| is_it(&name)) {
-            return Ok(());
-        }
-        let problem = Problem::new(span.clone(), format!("there is no `{first}`"));
-        Err(problem.help(format!("there is {}", names.join(", "))))
-    }
 }
 
 impl Op {
@@ -82,17 +76,38 @@ pub(crate) struct Term {
     pub span: Range<usize>,
 }
 
+impl Term {
+    fn check_name(&self, names: &[&str]) -> Result<(), Problem> {
+        let TermKind::Path(steps) = &self.kind else { return Ok(()) };
+        let Some((FieldStep::Member(first), span)) = steps.first() else { return Ok(()) };
+        if names.iter().any(|name| begins_with_member(name, first)) {
+            return Ok(());
+        }
+
+        let problem = Problem::new(span.clone(), format!("there is no `{first}`"));
+        Err(problem.help(format!("there is {}", names.join(", "))))
+    }
+}
+
+/// A known name may be a path itself, such as `accel.x` or `position[2]`.
+fn begins_with_member(name: &str, member: &str) -> bool {
+    name.strip_prefix(member).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
+}
+
+/// A member or an index in a path, with its span.
+pub(crate) type SpannedStep = (FieldStep, Range<usize>);
+
 #[derive(Clone, Debug)]
 pub(crate) enum TermKind {
     /// A field; or an enumerator, if it is one name.
-    Path(Vec<(FieldStep, Range<usize>)>),
+    Path(Vec<SpannedStep>),
     /// `Scope::NAME`: an enumerator.
     Scoped(Vec<String>),
     Integer(i128),
     Float(f64),
-    /// As written, without its quotes.
+    /// A string without its quotes. Its escapes are not resolved yet.
     Text(String),
     Bool(bool),
-    /// `%n`.
+    /// The parameter `%n`.
     Parameter(usize),
 }

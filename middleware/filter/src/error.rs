@@ -1,4 +1,7 @@
 //! Errors in an expression or its parameters.
+//!
+//! The lexer, the parser and the checker report a [`Problem`] with a range of bytes. It becomes a
+//! public [`FilterError`] once it is joined with the text that it points into.
 
 use std::ops::Range;
 
@@ -29,7 +32,7 @@ pub enum FilterError {
     /// A parameter is not a value, or has the wrong type for its place.
     #[error("{diagnostic}")]
     Parameter {
-        /// Its index: 0 for `%0`.
+        /// The parameter's number: 0 for `%0`.
         index: usize,
         /// What is wrong with it.
         diagnostic: Box<Diagnostic>,
@@ -42,7 +45,7 @@ pub enum FilterError {
     Parameters {
         /// One more than the highest `%n`.
         needed: usize,
-        /// As given.
+        /// How many values were given.
         given: usize,
     },
     /// The description of the type cannot be used.
@@ -61,11 +64,11 @@ impl FilterError {
 }
 
 /// The file name that diagnostics show for an expression.
-pub(crate) const FILE: &str = "filter";
+const FILE: &str = "filter";
 
 #[derive(Clone, Debug)]
 pub(crate) struct Problem {
-    /// Bytes of the text.
+    /// The bytes of the text that the problem points at.
     pub span: Range<usize>,
     pub message: String,
     pub help: Option<String>,
@@ -81,13 +84,21 @@ impl Problem {
         self
     }
 
-    /// With the line it is in.
+    /// The error for a problem in this expression.
+    pub fn in_expression(self, expression: &str) -> FilterError {
+        FilterError::Expression(self.diagnostic(FILE, expression))
+    }
+
+    /// Locates the problem in its text. The mark covers at least one character, and stays on the
+    /// first line.
     pub fn diagnostic(self, file: &str, text: &str) -> Box<Diagnostic> {
         let start = text.floor_char_boundary(self.span.start);
         let end = text.floor_char_boundary(self.span.end).max(start);
+
         let before = &text[..start];
-        let line_start = before.rfind('\n').map_or(0, |at| at + 1);
-        let line_end = text[start..].find('\n').map_or(text.len(), |at| start + at);
+        let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
+        let line_end = text[start..].find('\n').map_or(text.len(), |newline| start + newline);
+
         Box::new(Diagnostic {
             file: file.to_owned(),
             line: before.matches('\n').count() + 1,

@@ -1,20 +1,25 @@
-//! Evaluates a checked expression.
+//! Evaluates a checked expression on the field values of one sample.
+//!
+//! A dispose carries only the key, so the logic has three values: a condition is `None` if it
+//! depends on a field that is *unknown*, since it is not in the key. That differs from a field that
+//! is *absent* from a sample, such as an unset optional member, which makes its predicate false.
 
 use std::cmp::Ordering;
 
 use tidewire_idl::cdr::FieldValue;
 
 use crate::ast::Op;
-use crate::check::{Node, Operand, Program};
+use crate::check::{Condition, Operand, Program};
 use crate::constant::Constant;
 
-/// The fields of one sample or, if `KEY`, of a serialised key, where only some are known.
-pub(crate) struct Sample<'a, const KEY: bool> {
+/// The fields of one sample or, if `KEY_ONLY`, of a serialised key, where only some are known.
+pub(crate) struct Evaluator<'a, const KEY_ONLY: bool> {
     pub program: &'a Program,
     pub constants: &'a [Constant],
     pub values: &'a [FieldValue<'a>],
 }
 
+/// A field or a constant, widened so that all integers and all floats have one type each.
 #[derive(Clone, Copy)]
 enum Comparable<'a> {
     Bool(bool),
@@ -24,14 +29,14 @@ enum Comparable<'a> {
     Char(char),
 }
 
-impl<const KEY: bool> Sample<'_, KEY> {
+impl<const KEY_ONLY: bool> Evaluator<'_, KEY_ONLY> {
     /// Evaluates a condition. For a key, `None` if the result depends on non-key fields.
-    pub fn is(&self, node: &Node) -> Option<bool> {
-        match node {
-            Node::And(list) => self.all(list, false),
-            Node::Or(list) => self.all(list, true),
-            Node::Not(inner) => self.is(inner).map(|value| !value),
-            Node::Compare { field, op, with } => {
+    pub fn evaluate(&self, condition: &Condition) -> Option<bool> {
+        match condition {
+            Condition::And(operands) => self.evaluate_until(operands, false),
+            Condition::Or(operands) => self.evaluate_until(operands, true),
+            Condition::Not(inner) => self.evaluate(inner).map(|value| !value),
+            Condition::Compare { field, op, with } => {
                 let left = self.field(*field)?;
                 let right = match with {
                     Operand::Field(other) => self.field(*other)?,
@@ -39,7 +44,7 @@ impl<const KEY: bool> Sample<'_, KEY> {
                 };
                 Some(left.zip(right).is_some_and(|(left, right)| holds(left, *op, right)))
             }
-            Node::Like { field, pattern } => {
+            Condition::Like { field, pattern } => {
                 let value = self.field(*field)?;
                 let Some(Constant::Pattern(pattern)) = self.constants.get(*pattern) else {
                     return Some(false);
@@ -50,13 +55,16 @@ impl<const KEY: bool> Sample<'_, KEY> {
                     _ => false,
                 })
             }
-            Node::Between { field, not, low, high } => {
+            Condition::Between { field, is_negated, low, high } => {
                 let value = self.field(*field)?;
-                let (low, high) = (self.constant(*low), self.constant(*high));
+                let low = self.constant(*low);
+                let high = self.constant(*high);
                 let (Some(value), Some(low), Some(high)) = (value, low, high) else {
                     return Some(false);
                 };
-                Some(if *not {
+
+                // NOT BETWEEN is no plain negation: a NaN is neither inside nor outside.
+                Some(if *is_negated {
                     holds(value, Op::Less, low) || holds(value, Op::Greater, high)
                 } else {
                     holds(value, Op::GreaterEqual, low) && holds(value, Op::LessEqual, high)
@@ -67,41 +75,42 @@ impl<const KEY: bool> Sample<'_, KEY> {
 
     /// Three-valued AND and OR: the first `decisive` result wins. Otherwise any unknown makes the
     /// result unknown.
-    fn all(&self, list: &[Node], decisive: bool) -> Option<bool> {
-        let mut known = true;
-        for node in list {
-            match self.is(node) {
+    fn evaluate_until(&self, operands: &[Condition], decisive: bool) -> Option<bool> {
+        let mut are_all_known = true;
+        for condition in operands {
+            match self.evaluate(condition) {
                 Some(value) if value == decisive => return Some(decisive),
                 Some(_) => {}
-                None => known = false,
+                None => are_all_known = false,
             }
         }
-        known.then_some(!decisive)
+        are_all_known.then_some(!decisive)
     }
 
-    /// A field's value: `None` if it is not in the key, `Some(None)` if it is absent from the sample.
+    /// A field's value: `None` if it is not in the key, `Some(None)` if it is absent from the
+    /// sample.
     fn field(&self, slot: usize) -> Option<Option<Comparable<'_>>> {
-        if KEY && !self.program.fields.get(slot).is_some_and(|field| field.key) {
+        if KEY_ONLY && !self.program.fields.get(slot).is_some_and(|field| field.key) {
             return None;
         }
         Some(match self.values.get(slot)? {
             FieldValue::Null => None,
-            FieldValue::Bool(v) => Some(Comparable::Bool(*v)),
-            FieldValue::I64(v) => Some(Comparable::Integer(i128::from(*v))),
-            FieldValue::U64(v) => Some(Comparable::Integer(i128::from(*v))),
-            FieldValue::F32(v) => Some(Comparable::Float(f64::from(*v))),
-            FieldValue::F64(v) => Some(Comparable::Float(*v)),
-            FieldValue::Char(v) => Some(Comparable::Char(*v)),
-            FieldValue::Text(v) => Some(Comparable::Text(v)),
+            FieldValue::Bool(value) => Some(Comparable::Bool(*value)),
+            FieldValue::I64(value) => Some(Comparable::Integer(i128::from(*value))),
+            FieldValue::U64(value) => Some(Comparable::Integer(i128::from(*value))),
+            FieldValue::F32(value) => Some(Comparable::Float(f64::from(*value))),
+            FieldValue::F64(value) => Some(Comparable::Float(*value)),
+            FieldValue::Char(value) => Some(Comparable::Char(*value)),
+            FieldValue::Text(value) => Some(Comparable::Text(value)),
         })
     }
 
     fn constant(&self, index: usize) -> Option<Comparable<'_>> {
         Some(match self.constants.get(index)? {
-            Constant::Bool(v) => Comparable::Bool(*v),
-            Constant::Integer(v) => Comparable::Integer(*v),
-            Constant::Float(v) => Comparable::Float(*v),
-            Constant::Text(v) => Comparable::Text(v),
+            Constant::Bool(value) => Comparable::Bool(*value),
+            Constant::Integer(value) => Comparable::Integer(*value),
+            Constant::Float(value) => Comparable::Float(*value),
+            Constant::Text(value) => Comparable::Text(value),
             Constant::Pattern(_) => return None,
         })
     }
@@ -119,14 +128,14 @@ fn holds(left: Comparable<'_>, op: Op, right: Comparable<'_>) -> bool {
     }
 }
 
-/// `None` if a NaN is among them.
+/// Compares two values; `None` if one is a NaN.
 fn order(left: Comparable<'_>, right: Comparable<'_>) -> Option<Ordering> {
     use Comparable::{Bool, Char, Float, Integer, Text};
     match (left, right) {
         (Integer(a), Integer(b)) => Some(a.cmp(&b)),
         (Float(a), Float(b)) => a.partial_cmp(&b),
-        (Integer(a), Float(b)) => exactly(a, b),
-        (Float(a), Integer(b)) => exactly(b, a).map(Ordering::reverse),
+        (Integer(a), Float(b)) => compare_exactly(a, b),
+        (Float(a), Integer(b)) => compare_exactly(b, a).map(Ordering::reverse),
         (Text(a), Text(b)) => Some(a.cmp(b)),
         (Char(a), Char(b)) => Some(a.cmp(&b)),
         (Char(a), Text(b)) => Some((*a.encode_utf8(&mut [0; 4])).cmp(b)),
@@ -137,13 +146,16 @@ fn order(left: Comparable<'_>, right: Comparable<'_>) -> Option<Ordering> {
     }
 }
 
-/// An integer of 64 bits and a floating point number, without rounding either.
-fn exactly(integer: i128, float: f64) -> Option<Ordering> {
+/// Compares an integer of 64 bits with a floating point number, without rounding either.
+fn compare_exactly(integer: i128, float: f64) -> Option<Ordering> {
     if float.is_nan() {
         return None;
     }
-    // Saturates: beyond every integer of 64 bits, and infinities.
+
+    // The cast saturates, so huge numbers and infinities end up beyond every integer of 64 bits.
     let whole = float.trunc() as i128;
+    // If the whole parts are equal, the fraction decides. Adding 0.0 turns -0.0 into 0.0, which
+    // `total_cmp` would tell apart.
     Some(integer.cmp(&whole).then_with(|| 0.0f64.total_cmp(&(float.fract() + 0.0))))
 }
 
@@ -168,8 +180,8 @@ mod tests {
             (5, f64::NEG_INFINITY, Greater),
             (5, 1e300, Less),
         ] {
-            assert_eq!(exactly(integer, float), Some(expected), "{integer} {float}");
+            assert_eq!(compare_exactly(integer, float), Some(expected), "{integer} {float}");
         }
-        assert_eq!(exactly(5, f64::NAN), None);
+        assert_eq!(compare_exactly(5, f64::NAN), None);
     }
 }

@@ -1,4 +1,8 @@
-//! A filter: an expression, its parameters, and a type.
+//! The public [`Filter`]: an expression that is checked against a type, with its current
+//! parameters.
+//!
+//! To test a sample, it reads the fields that the expression names into a buffer, and evaluates the
+//! expression on those.
 
 use std::fmt;
 use std::sync::Arc;
@@ -8,8 +12,8 @@ use tidewire_idl::{CdrError, InstanceState, TypeDescriptor};
 
 use crate::check::Program;
 use crate::constant::Constant;
-use crate::error::{FILE, FilterError};
-use crate::eval::Sample;
+use crate::error::FilterError;
+use crate::eval::Evaluator;
 use crate::parse;
 
 /// Up to this many fields are evaluated without allocating.
@@ -37,9 +41,10 @@ pub struct Filter {
     expression: Arc<str>,
     parameters: Arc<[String]>,
     program: Arc<Program>,
+    /// The literals and the parameters, converted to the types of their fields.
     constants: Arc<[Constant]>,
-    /// Whether the expression can be evaluated on a serialised key.
-    on_key: bool,
+    /// Whether the expression names a field of the key. Otherwise a key alone decides nothing.
+    uses_key: bool,
 }
 
 impl fmt::Debug for Filter {
@@ -68,14 +73,16 @@ impl Filter {
         let program = Program::new(ty, expression)?;
         let parameters = owned(parameters);
         let constants = program.constants(&parameters)?.into();
+
         let fields = &program.fields;
-        let on_key = (0..fields.len()).any(|i| fields.get(i).is_some_and(|field| field.key));
+        let uses_key =
+            (0..fields.len()).any(|slot| fields.get(slot).is_some_and(|field| field.key));
         Ok(Self {
             expression: expression.into(),
             parameters,
             program: Arc::new(program),
             constants,
-            on_key,
+            uses_key,
         })
     }
 
@@ -84,10 +91,8 @@ impl Filter {
     /// # Errors
     /// An invalid expression.
     pub fn check_grammar(expression: &str) -> Result<(), FilterError> {
-        match parse::expression(expression) {
-            Ok(_) => Ok(()),
-            Err(problem) => Err(FilterError::Expression(problem.diagnostic(FILE, expression))),
-        }
+        parse::expression(expression).map_err(|problem| problem.in_expression(expression))?;
+        Ok(())
     }
 
     /// Checks the syntax of an expression, and that it uses only these member names.
@@ -97,7 +102,7 @@ impl Filter {
     pub fn check_names(expression: &str, names: &[&str]) -> Result<(), FilterError> {
         parse::expression(expression)
             .and_then(|expr| expr.check_names(names))
-            .map_err(|problem| FilterError::Expression(problem.diagnostic(FILE, expression)))
+            .map_err(|problem| problem.in_expression(expression))
     }
 
     /// The expression.
@@ -113,7 +118,7 @@ impl Filter {
     /// Changes all parameters at once (`set_expression_parameters`, DDS 1.4, 2.2.2.3.3.2).
     ///
     /// # Errors
-    /// As [`Self::new`]; the old ones then stay.
+    /// An invalid parameter, or the wrong number of them. The old ones then stay.
     pub fn set_parameters(&mut self, parameters: &[&str]) -> Result<(), FilterError> {
         let parameters = owned(parameters);
         self.constants = self.program.constants(&parameters)?.into();
@@ -135,13 +140,13 @@ impl Filter {
         }
     }
 
-    /// Whether the samples of an instance can pass, from its serialised key as a dispose carries it;
-    /// `None` where other fields than the key decide.
+    /// Whether the samples of an instance can pass, from its serialised key as a dispose carries
+    /// it; `None` where other fields than the key decide.
     ///
     /// # Errors
     /// The bytes are not a valid key of the type.
     pub fn matches_key(&self, key_payload: &[u8]) -> Result<Option<bool>, CdrError> {
-        if !self.on_key {
+        if !self.uses_key {
             return Ok(None);
         }
         let mut values = vec![FieldValue::Null; self.program.fields.len()];
@@ -149,16 +154,16 @@ impl Filter {
         Ok(self.evaluate::<true>(&values))
     }
 
-    /// Whether a reader keeps a sample. An undecodable one passes, so that decoding reports the error. A dispose or unregister is
-    /// filtered out only if its key alone excludes the instance.
+    /// Whether a reader keeps a sample. An undecodable one passes, so that decoding reports the
+    /// error. A dispose or unregister is filtered out only if its key alone excludes the instance.
     pub fn passes(&self, state: InstanceState, payload: &[u8]) -> bool {
         match state {
             InstanceState::Alive => self.matches(payload).unwrap_or(true),
-            _ => self.matches_key(payload).ok().flatten().unwrap_or(true),
+            _ => !matches!(self.matches_key(payload), Ok(Some(false))),
         }
     }
 
-    /// `values` has at least one element per field.
+    /// Tests a sample with `values` as the buffer, which has at least one element per field.
     fn matches_in<'p>(
         &self,
         payload: &'p [u8],
@@ -168,9 +173,9 @@ impl Filter {
         Ok(self.evaluate::<false>(values).unwrap_or(false))
     }
 
-    fn evaluate<const KEY: bool>(&self, values: &[FieldValue<'_>]) -> Option<bool> {
+    fn evaluate<const KEY_ONLY: bool>(&self, values: &[FieldValue<'_>]) -> Option<bool> {
         let Self { program, constants, .. } = self;
-        Sample::<KEY> { program, constants, values }.is(&program.root)
+        Evaluator::<KEY_ONLY> { program, constants, values }.evaluate(&program.root)
     }
 }
 

@@ -39,11 +39,12 @@
 //!
 //! # Semantics
 //!
-//! - Integers compare exactly, signed with unsigned and with floating point numbers. NaN is equal to
-//!   nothing, itself included, and neither less nor greater; `x <> x` finds it. A literal with a point
-//!   or exponent that is compared with a `float` is rounded to `float` first, so that `x = 0.1` can
-//!   be true.
-//! - Strings compare by code points; a character is a string of length 1. Enumerations compare by number.
+//! - Integers compare exactly, signed with unsigned and with floating point numbers. NaN is equal
+//!   to nothing, itself included, and neither less nor greater; `x <> x` finds it. A literal with a
+//!   point or exponent that is compared with a `float` is rounded to `float` first, so that
+//!   `x = 0.1` can be true.
+//! - Strings compare by code points; a character is a string of length 1. Enumerations compare by
+//!   number.
 //! - A predicate on something that is not there is false, whatever its operator: an absent optional
 //!   member, another case of a union, an element past the end of a sequence. `NOT` of it is true. A
 //!   member that an older writer does not know has its default.

@@ -1,4 +1,4 @@
-//! LIKE: `%` is any run of characters, `_` is one.
+//! The patterns of LIKE: `%` is any run of characters and `_` is one, unless they are escaped.
 
 use crate::lex::Letter;
 
@@ -8,8 +8,16 @@ pub(crate) struct Pattern(Vec<Piece>);
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Piece {
     Char(char),
-    One,
-    Many,
+    AnyChar,
+    AnyRun,
+}
+
+/// Where matching resumes after a mismatch.
+struct Backtrack<'t> {
+    /// The index of the piece after the last `%`.
+    index: usize,
+    /// The text after what that `%` has taken so far.
+    rest: std::str::Chars<'t>,
 }
 
 impl Pattern {
@@ -17,11 +25,13 @@ impl Pattern {
         let mut pieces = Vec::with_capacity(letters.len());
         for letter in letters {
             let piece = match letter {
-                Letter { char: '%', escaped: false } => Piece::Many,
-                Letter { char: '_', escaped: false } => Piece::One,
+                Letter { char: '%', escaped: false } => Piece::AnyRun,
+                Letter { char: '_', escaped: false } => Piece::AnyChar,
                 letter => Piece::Char(letter.char),
             };
-            if piece != Piece::Many || pieces.last() != Some(&Piece::Many) {
+
+            // Several `%` in a row mean the same as one.
+            if piece != Piece::AnyRun || pieces.last() != Some(&Piece::AnyRun) {
                 pieces.push(piece);
             }
         }
@@ -32,37 +42,41 @@ impl Pattern {
     /// the product of both lengths.
     pub fn matches(&self, text: &str) -> bool {
         let pieces = &self.0;
-        let (mut at, mut rest) = (0, text.chars());
-        let mut retry: Option<(usize, std::str::Chars<'_>)> = None;
+        let mut index = 0;
+        let mut rest = text.chars();
+        let mut backtrack = None;
         loop {
-            let piece = pieces.get(at);
-            if piece == Some(&Piece::Many) {
-                if at + 1 == pieces.len() {
+            let piece = pieces.get(index);
+            if piece == Some(&Piece::AnyRun) {
+                if index + 1 == pieces.len() {
                     return true;
                 }
-                retry = Some((at, rest.clone()));
-                at += 1;
+                // A `%` takes nothing at first.
+                index += 1;
+                backtrack = Some(Backtrack { index, rest: rest.clone() });
                 continue;
             }
+
             let fits = match (piece, rest.next()) {
                 (None, None) => return true,
-                (Some(Piece::One), Some(_)) => true,
+                (Some(Piece::AnyChar), Some(_)) => true,
                 (Some(Piece::Char(wanted)), Some(found)) => *wanted == found,
                 // The text is used up: no other place for a `%` can help.
                 (Some(_), None) => return false,
                 _ => false,
             };
             if fits {
-                at += 1;
+                index += 1;
                 continue;
             }
-            let Some((many, mut from)) = retry.take() else { return false };
-            if from.next().is_none() {
+
+            // The last `%` takes one more character, and matching resumes after it.
+            let Some(resume) = &mut backtrack else { return false };
+            if resume.rest.next().is_none() {
                 return false;
             }
-            at = many + 1;
-            rest = from.clone();
-            retry = Some((many, from));
+            index = resume.index;
+            rest = resume.rest.clone();
         }
     }
 }
