@@ -1,4 +1,9 @@
-//! Which ROS 2 node an endpoint belongs to. A ROS 2 process is one DDS participant for all its nodes.
+//! Which ROS 2 node an endpoint belongs to. A ROS 2 process is one DDS participant for all its
+//! nodes.
+//!
+//! DDS does not know of nodes, so each such participant has a writer on `ros_discovery_info`, where
+//! it *lists* its nodes and their endpoints. [`Graph`] reads those lists whenever its owner calls
+//! [`Graph::take`].
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -8,7 +13,7 @@ use tidewire_bus::{BusError, Guid, Participant, RawReader, TopicInfo};
 use tidewire_idl::InstanceState;
 use tidewire_qos::names::ROS_GRAPH;
 
-use crate::entities::{self, Entities};
+use crate::entities::{self, ListedNode};
 
 /// Endpoints whose node is remembered. Beyond it those that have ended are forgotten.
 const MAX_ENDPOINTS: usize = 1 << 16;
@@ -16,18 +21,20 @@ const MAX_ENDPOINTS: usize = 1 << 16;
 /// The ROS 2 nodes of a domain.
 #[derive(Default)]
 pub struct Graph {
-    /// There as long as the topic has a writer.
+    /// The reader of the lists. It exists only while their topic has a writer.
     reader: Option<RawReader>,
+    /// The writers of the lists, one for each participant of ROS 2.
     writers: Vec<Guid>,
     /// The last message of each writer.
-    listed: BTreeMap<Guid, Vec<Entities>>,
-    /// Also of endpoints that have ended: their samples may still be on their way.
+    listed: BTreeMap<Guid, Vec<ListedNode>>,
+    /// The node of each endpoint, also of those that have ended: their samples may still be on
+    /// their way.
     nodes: HashMap<Guid, Arc<str>>,
 }
 
 impl Graph {
-    /// How long a participant may take to list its nodes. What is TRANSIENT_LOCAL comes at once, or with the writer's next HEARTBEAT:
-    /// after 3 s from Fast DDS.
+    /// How long a participant may take to list its nodes. What is TRANSIENT_LOCAL comes at once, or
+    /// with the writer's next HEARTBEAT: after 3 s from Fast DDS.
     pub const TIMEOUT: Duration = Duration::from_secs(5);
 
     /// Takes what the participants have listed by now.
@@ -39,22 +46,16 @@ impl Graph {
         participant: &Participant,
         topics: &[TopicInfo],
     ) -> Result<(), BusError> {
-        let info = topics.iter().filter(|topic| topic.name == ROS_GRAPH);
-        self.writers = info.flat_map(|topic| &topic.writers).map(|writer| writer.guid).collect();
+        let graph_topics = topics.iter().filter(|topic| topic.name == ROS_GRAPH);
+        self.writers =
+            graph_topics.flat_map(|topic| &topic.writers).map(|writer| writer.guid).collect();
         if self.reader.is_none() && !self.writers.is_empty() {
             let (topic, qos) = entities::topic();
             self.reader = Some(participant.raw_reader(&topic, &qos)?);
         }
-        let mut samples = Vec::new();
-        self.reader.iter().for_each(|reader| _ = reader.take_into(&mut samples, usize::MAX));
-        for sample in samples.iter().filter(|it| it.info.state == InstanceState::Alive) {
-            let (writer, listed) = (sample.info.writer, entities::decode(&sample.payload));
-            if listed.is_none() {
-                tracing::warn!("what {writer} writes on `{ROS_GRAPH}` cannot be read");
-            }
-            self.nodes.extend(listed.iter().flatten().flat_map(endpoints));
-            self.listed.insert(writer, listed.unwrap_or_default());
-        }
+
+        self.read_lists();
+
         self.listed.retain(|writer, _| self.writers.contains(writer));
         if self.nodes.len() > MAX_ENDPOINTS {
             self.nodes = self.listed.values().flatten().flat_map(endpoints).collect();
@@ -63,6 +64,24 @@ impl Graph {
             self.reader = None;
         }
         Ok(())
+    }
+
+    fn read_lists(&mut self) {
+        let Some(reader) = &self.reader else { return };
+        let mut samples = Vec::new();
+        reader.take_into(&mut samples, usize::MAX);
+
+        for sample in samples.iter().filter(|sample| sample.info.state == InstanceState::Alive) {
+            let writer = sample.info.writer;
+            let Some(nodes) = entities::decode(&sample.payload) else {
+                tracing::warn!("what {writer} writes on `{ROS_GRAPH}` cannot be read");
+                // The list counts as empty, so that the graph can still become complete.
+                self.listed.insert(writer, Vec::new());
+                continue;
+            };
+            self.nodes.extend(nodes.iter().flat_map(endpoints));
+            self.listed.insert(writer, nodes);
+        }
     }
 
     /// Whether every ROS 2 participant has listed its nodes.
@@ -82,13 +101,15 @@ impl Graph {
 
     /// The nodes of a participant, by what its GUIDs begin with.
     pub fn nodes_in(&self, prefix: &[u8; 12]) -> Vec<&str> {
-        let inside = self.listed.values().flatten().filter(|it| it.participant.prefix() == *prefix);
-        inside.map(|it| &*it.node).collect()
+        let nodes =
+            self.listed.values().flatten().filter(|listed| listed.participant.prefix() == *prefix);
+        nodes.map(|listed| &*listed.node).collect()
     }
 }
 
-fn endpoints(of: &Entities) -> impl Iterator<Item = (Guid, Arc<str>)> {
-    of.endpoints.iter().map(|endpoint| (*endpoint, of.node.clone()))
+/// Pairs each endpoint of a node with the node's name.
+fn endpoints(listed: &ListedNode) -> impl Iterator<Item = (Guid, Arc<str>)> {
+    listed.endpoints.iter().map(|endpoint| (*endpoint, listed.node.clone()))
 }
 
 #[cfg(test)]
@@ -101,18 +122,22 @@ mod tests {
     fn one_reader_serves_as_long_as_there_is_a_writer_and_waits_for_none() {
         let domain = tidewire_bus::testing::free_domain();
         let join = |name: &str| Participant::builder().domain(domain).name(name).build().unwrap();
-        let ((here, there), (topic, qos)) = ((join("here"), join("there")), entities::topic());
+        let here = join("here");
+        let there = join("there");
+        let (topic, qos) = entities::topic();
         // A silent writer, like that of a node that hangs.
         let _silent = there.raw_writer(&topic, &qos).unwrap();
         let writer = there.raw_writer(&topic, &qos).unwrap();
-        let (mut graph, mut readers) = (Graph::default(), Vec::new());
-        for (form, name) in ["first", "second"].into_iter().enumerate() {
+
+        let mut graph = Graph::default();
+        let mut readers = Vec::new();
+        for (layout, name) in entities::GidLayout::ALL.into_iter().zip(["first", "second"]) {
             let node = crate::NodeEntry {
                 name: name.into(),
                 writers: vec![Guid([2; 16])],
                 readers: vec![],
             };
-            writer.write(&entities::encode(form, [1; 12], &[node]).unwrap(), 0, None).unwrap();
+            writer.write(&entities::encode(layout, [1; 12], &[node]).unwrap(), 0, None).unwrap();
             let deadline = Instant::now() + Graph::TIMEOUT * 4;
             while graph.node_of(&Guid([2; 16])).is_none_or(|node| node[1..] != *name) {
                 assert!(Instant::now() < deadline, "the node is not listed");

@@ -2,9 +2,10 @@
 //!
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
-//! [`Graph`] knows which node an endpoint belongs to, [`describe`] asks a node for the definition of a type, [`Descriptions`] does so
-//! in the background, and [`Node`] makes our own endpoints nodes. [`rosbag2`] offers the services of a recorder and a player.
-//! [`settings`] reads the variables of ROS 2. Names are in `tidewire_qos::names`.
+//! [`Graph`] knows which node an endpoint belongs to, [`describe`] asks a node for the definition
+//! of a type, [`Descriptions`] does so in the background, and [`Node`] makes our own endpoints
+//! nodes. [`rosbag2`] offers the services of a recorder and a player. [`settings`] reads the
+//! variables of ROS 2. Names are in `tidewire_qos::names`.
 //!
 //! ```
 //! use tidewire_bus::{Participant, testing};

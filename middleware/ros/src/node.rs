@@ -1,6 +1,7 @@
-//! Our own endpoints as nodes of ROS 2.
+//! Makes Tidewire's own endpoints appear as nodes of ROS 2, by listing them on
+//! `ros_discovery_info`.
 
-use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -8,15 +9,17 @@ use tidewire_bus::{Guid, Participant, RawWriter, now_ns};
 use tidewire_qos::History;
 use tidewire_qos::names::ROS_GRAPH;
 
-use crate::entities::{self, NodeEntry};
+use crate::entities::{self, GidLayout, NodeEntry};
 
 /// How often to check for a ROS 2 participant.
-const INTERVAL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Lists the nodes of a participant, until it is dropped.
 ///
-/// It waits for a participant of ROS 2 first: the message has another layout until Humble, and neither release can read the other's.
+/// It waits for a participant of ROS 2 first: the message has another layout until Humble, and
+/// neither release can read the other's.
 pub struct Node {
+    /// Nothing is ever sent. Dropping it tells the thread to end.
     stop: Option<Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
@@ -42,20 +45,7 @@ impl Node {
     pub fn start_all(participant: &Participant, nodes: Vec<NodeEntry>) -> std::io::Result<Self> {
         let (stop, stopped) = channel();
         let participant = participant.clone();
-        let run = move || {
-            let layout = loop {
-                if let Some(layout) = Layout::discover(&participant) {
-                    break layout;
-                }
-                if stopped.recv_timeout(INTERVAL) != Err(RecvTimeoutError::Timeout) {
-                    return;
-                }
-            };
-            match announce(&participant, &layout, &nodes) {
-                Ok(_writer) => _ = stopped.recv(),
-                Err(error) => tracing::warn!(%error, "ROS 2 does not list this program as a node"),
-            }
-        };
+        let run = move || list_until_stopped(&participant, &nodes, &stopped);
         let thread = std::thread::Builder::new().name("tidewire-ros-node".into()).spawn(run)?;
         Ok(Self { stop: Some(stop), thread: Some(thread) })
     }
@@ -64,17 +54,38 @@ impl Node {
 impl Drop for Node {
     fn drop(&mut self) {
         drop(self.stop.take());
-        self.thread.take().map(JoinHandle::join);
+        if let Some(thread) = self.thread.take() {
+            let _ = thread.join();
+        }
+    }
+}
+
+fn list_until_stopped(participant: &Participant, nodes: &[NodeEntry], stopped: &Receiver<()>) {
+    let format = loop {
+        if let Some(format) = GraphFormat::discover(participant) {
+            break format;
+        }
+        if stopped.recv_timeout(POLL_INTERVAL) != Err(RecvTimeoutError::Timeout) {
+            return;
+        }
+    };
+
+    match announce(participant, &format, nodes) {
+        Ok(_writer) => {
+            // The writer has to live on, to serve the list to participants that join later.
+            let _ = stopped.recv();
+        }
+        Err(error) => tracing::warn!(%error, "ROS 2 does not list this program as a node"),
     }
 }
 
 /// How the participants of ROS 2 list their nodes.
-struct Layout {
+struct GraphFormat {
     /// The hash of the message's type. Hashes came with the newer layout.
     type_hash: Option<String>,
 }
 
-impl Layout {
+impl GraphFormat {
     /// `None` while no participant lists nodes.
     fn discover(participant: &Participant) -> Option<Self> {
         let topics = participant.topics();
@@ -83,27 +94,30 @@ impl Layout {
         (!writers.is_empty()).then(|| Self { type_hash: type_hash.map(str::to_owned) })
     }
 
-    /// Its index in [`entities::FORMS`].
-    fn form(&self) -> usize {
-        usize::from(self.type_hash.is_none())
+    fn gid_layout(&self) -> GidLayout {
+        if self.type_hash.is_some() { GidLayout::SinceIron } else { GidLayout::UntilHumble }
     }
 }
 
+/// Writes the list of nodes, and returns its writer.
 fn announce(
     participant: &Participant,
-    layout: &Layout,
+    format: &GraphFormat,
     nodes: &[NodeEntry],
 ) -> Result<RawWriter, Box<dyn std::error::Error>> {
     let (topic, mut qos) = entities::topic();
     qos.history = History::KeepLast(1);
-    // Otherwise another of our programs, which finds only this writer, would take the domain for one of Humble.
-    if let Some(hash) = &layout.type_hash
+
+    // Without the hash, another of our programs, which finds only this writer, would take the
+    // domain for one of Humble.
+    if let Some(hash) = &format.type_hash
         && participant.announces_data()
     {
         qos.set_ros_type_hash(hash);
     }
+
     let writer = participant.raw_writer(&topic, &qos)?;
-    let message = entities::encode(layout.form(), writer.guid().prefix(), nodes);
+    let message = entities::encode(format.gid_layout(), writer.guid().prefix(), nodes);
     writer.write(&message.ok_or("its message cannot be encoded")?, now_ns(), None)?;
     Ok(writer)
 }

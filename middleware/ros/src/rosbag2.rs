@@ -1,5 +1,8 @@
 //! The services of rosbag2's recorder and player, as `rosbag2_interfaces` of Jazzy defines them.
 //!
+//! They let the tools of ROS 2 control Tidewire's recorder and player. This module only translates:
+//! its owner takes each [`Call`], carries it out, and replies.
+//!
 //! ```
 //! use tidewire_bus::{Participant, testing};
 //! use tidewire_ros::rosbag2::{Reply, Request, Services};
@@ -53,45 +56,50 @@ pub enum Reply {
 /// A request that awaits its [reply](Services::reply).
 pub struct Call {
     pub request: Request,
+    /// The index of the server that has received the call.
     server: usize,
     caller: Caller,
 }
 
-/// Requests and responses have one member each, which is called `value` here.
-struct Definition {
+/// One service. Its request and its response have one member each, which is called `value` here.
+struct ServiceDefinition {
     name: &'static str,
     type_name: &'static str,
+    /// The IDL type of the request's member.
     request: &'static str,
+    /// The IDL type of the response's member.
     response: &'static str,
+    /// Interprets the request's member.
     read: fn(&Value) -> Option<Request>,
 }
 
 /// ROS 2 gives a message without members one of this type.
 const NOTHING: &str = "uint8";
 
-static PAUSE: [Definition; 4] = [
-    Definition {
+/// The recorder and the player both offer these.
+static PAUSE_SERVICES: [ServiceDefinition; 4] = [
+    ServiceDefinition {
         name: "pause",
         type_name: "Pause",
         request: NOTHING,
         response: NOTHING,
         read: |_| Some(Request::Pause),
     },
-    Definition {
+    ServiceDefinition {
         name: "resume",
         type_name: "Resume",
         request: NOTHING,
         response: NOTHING,
         read: |_| Some(Request::Resume),
     },
-    Definition {
+    ServiceDefinition {
         name: "toggle_paused",
         type_name: "TogglePaused",
         request: NOTHING,
         response: NOTHING,
         read: |_| Some(Request::TogglePaused),
     },
-    Definition {
+    ServiceDefinition {
         name: "is_paused",
         type_name: "IsPaused",
         request: NOTHING,
@@ -100,7 +108,7 @@ static PAUSE: [Definition; 4] = [
     },
 ];
 
-static SNAPSHOT: Definition = Definition {
+static SNAPSHOT_SERVICE: ServiceDefinition = ServiceDefinition {
     name: "snapshot",
     type_name: "Snapshot",
     request: NOTHING,
@@ -108,43 +116,44 @@ static SNAPSHOT: Definition = Definition {
     read: |_| Some(Request::Snapshot),
 };
 
-static PLAYBACK: [Definition; 6] = [
-    Definition {
+/// Only the player offers these.
+static PLAYBACK_SERVICES: [ServiceDefinition; 6] = [
+    ServiceDefinition {
         name: "get_rate",
         type_name: "GetRate",
         request: NOTHING,
         response: "double",
         read: |_| Some(Request::GetRate),
     },
-    Definition {
+    ServiceDefinition {
         name: "set_rate",
         type_name: "SetRate",
         request: "double",
         response: "boolean",
         read: |rate| rate.as_f64().map(Request::SetRate),
     },
-    Definition {
+    ServiceDefinition {
         name: "seek",
         type_name: "Seek",
         request: "Time",
         response: "boolean",
         read: read_seek,
     },
-    Definition {
+    ServiceDefinition {
         name: "play_next",
         type_name: "PlayNext",
         request: NOTHING,
         response: "boolean",
         read: |_| Some(Request::PlayNext),
     },
-    Definition {
+    ServiceDefinition {
         name: "burst",
         type_name: "Burst",
         request: "uint64",
         response: "uint64",
         read: read_burst,
     },
-    Definition {
+    ServiceDefinition {
         name: "stop",
         type_name: "Stop",
         request: NOTHING,
@@ -164,7 +173,7 @@ fn read_burst(count: &Value) -> Option<Request> {
     Some(Request::Burst(*count))
 }
 
-impl Definition {
+impl ServiceDefinition {
     fn offer(&self, participant: &Participant, node: &str) -> Result<Server, ServiceError> {
         let Self { name, type_name, request, response, .. } = self;
         let idl = format!(
@@ -178,28 +187,29 @@ impl Definition {
     }
 }
 
-/// The services of one of rosbag2's nodes. One that cannot be offered, as when DDS Security denies it, is left out with a warning.
+/// The services of one of rosbag2's nodes. One that cannot be offered, as when DDS Security denies
+/// it, is left out with a warning.
 pub struct Services {
     node: &'static str,
-    servers: Vec<(&'static Definition, Server)>,
+    servers: Vec<(&'static ServiceDefinition, Server)>,
 }
 
 impl Services {
-    /// Those of `/rosbag2_recorder`, which has `snapshot` only in snapshot mode.
+    /// Offers the services of `/rosbag2_recorder`, which has `snapshot` only in snapshot mode.
     pub fn of_recorder(participant: &Participant, takes_snapshots: bool) -> Self {
-        let snapshot = takes_snapshots.then_some(&SNAPSHOT);
-        Self::offer(participant, "rosbag2_recorder", PAUSE.iter().chain(snapshot))
+        let snapshot = takes_snapshots.then_some(&SNAPSHOT_SERVICE);
+        Self::offer(participant, "rosbag2_recorder", PAUSE_SERVICES.iter().chain(snapshot))
     }
 
-    /// Those of `/rosbag2_player`.
+    /// Offers the services of `/rosbag2_player`.
     pub fn of_player(participant: &Participant) -> Self {
-        Self::offer(participant, "rosbag2_player", PAUSE.iter().chain(&PLAYBACK))
+        Self::offer(participant, "rosbag2_player", PAUSE_SERVICES.iter().chain(&PLAYBACK_SERVICES))
     }
 
     fn offer(
         participant: &Participant,
         node: &'static str,
-        definitions: impl Iterator<Item = &'static Definition>,
+        definitions: impl Iterator<Item = &'static ServiceDefinition>,
     ) -> Self {
         let mut servers = Vec::new();
         let mut missing = Vec::new();
@@ -213,13 +223,14 @@ impl Services {
                 }
             }
         }
+
         if let Some(error) = first_error {
             tracing::warn!("/{node} does not offer {}: {error}", missing.join(", "));
         }
         Self { node, servers }
     }
 
-    /// Their node, for [`Node::start_all`](crate::Node::start_all).
+    /// The node that has these services, for [`Node::start_all`](crate::Node::start_all).
     pub fn node(&self) -> NodeEntry {
         NodeEntry {
             name: self.node.to_owned(),
@@ -228,15 +239,18 @@ impl Services {
         }
     }
 
-    /// The new calls of all services, in the order of their arrival. Poll it also to send the replies that had to wait.
+    /// The new calls of all services, in the order of their arrival. Poll it also to send the
+    /// replies that had to wait.
     pub fn take(&mut self) -> Vec<Call> {
         let mut calls = Vec::new();
         for (index, (definition, server)) in self.servers.iter_mut().enumerate() {
             while let Some((caller, request)) = server.take() {
-                let request = request.get("value").and_then(definition.read);
-                calls.extend(request.map(|request| Call { request, server: index, caller }));
+                if let Some(request) = request.get("value").and_then(definition.read) {
+                    calls.push(Call { request, server: index, caller });
+                }
             }
         }
+
         // A `pause` must not overtake the `resume` before it.
         calls.sort_by_key(|call| call.caller.reception_time());
         calls

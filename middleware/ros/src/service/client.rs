@@ -1,4 +1,7 @@
-//! Calls a service that only answers a question.
+//! Calls a service of ROS 2 that only answers a question.
+//!
+//! The client does not match replies to requests. It repeats its request, and lets the caller
+//! recognise the answer by its content. A *dialect* is how the server's middleware frames both.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::{Duration, Instant};
@@ -28,27 +31,29 @@ impl Client {
         Ok(Self { service, replies, requests })
     }
 
-    /// Repeats a request until `read` finds the answer in a response, or until `gives_up`. So the call must have no effect.
-    /// `read` also gets the responses to other clients.
+    /// Repeats a request until `find_answer` finds the answer in a response, or until `gives_up`.
+    /// So the call must have no effect. `find_answer` also gets the responses to other clients.
     pub fn ask<T>(
         &self,
         request: &serde_json::Value,
-        read: impl Fn(&Value) -> Option<T>,
+        find_answer: impl Fn(&Value) -> Option<T>,
         gives_up: impl Fn() -> bool,
     ) -> Result<Option<T>, ServiceError> {
         let request = Value::from_json(&self.service.request, request)?;
         let request = tidewire_idl::encode(&self.service.request, &request, Encoding::XCDR1)?;
-        let mut due = Instant::now();
+
+        let mut next_send = Instant::now();
         let mut samples = Vec::new();
         while !gives_up() {
-            if Instant::now() >= due
+            if Instant::now() >= next_send
                 && let Some(dialect) = self.dialect_of_server()
             {
                 self.send(&request, dialect)?;
-                due = Instant::now() + RETRY_INTERVAL;
+                next_send = Instant::now() + RETRY_INTERVAL;
             }
+
             self.replies.take_into(&mut samples, usize::MAX);
-            let answer = samples.drain(..).find_map(|sample| read(&self.decode(&sample)?));
+            let answer = samples.drain(..).find_map(|sample| find_answer(&self.decode(&sample)?));
             if answer.is_some() {
                 return Ok(answer);
             }
@@ -57,7 +62,8 @@ impl Client {
         Ok(None)
     }
 
-    /// `None` until a server is matched. A reader of requests that writes no replies, such as a recorder, is no server.
+    /// The dialect of a matched server; `None` until there is one. A server is a participant that
+    /// reads requests and writes replies, which a recorder does not.
     fn dialect_of_server(&self) -> Option<Dialect> {
         let readers = self.requests.matched_subscriptions();
         let writers = self.replies.matched_publications();
@@ -70,11 +76,12 @@ impl Client {
     fn send(&self, request: &[u8], dialect: Dialect) -> Result<(), ServiceError> {
         let payload = match dialect {
             Dialect::Inline => request.to_vec(),
-            Dialect::Header => self.next_header().before(request),
+            Dialect::Header => self.next_header().insert_into(request),
         };
         Ok(self.requests.write(&payload, now_ns(), None)?)
     }
 
+    /// The header needs a number that no other client has, for which it takes a hash of the GUID.
     fn next_header(&self) -> Header {
         let mut client = DefaultHasher::new();
         self.requests.guid().hash(&mut client);

@@ -16,9 +16,9 @@ const ENCAPSULATION_BYTES: usize = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Dialect {
-    /// That of DDS-RPC and `rmw_fastrtps`.
+    /// DDS-RPC and `rmw_fastrtps` send the request's identity beside the payload.
     Inline,
-    /// That of `rmw_cyclonedds`, whose server repeats the request's [`Header`] in its reply.
+    /// `rmw_cyclonedds` puts a [`Header`] into the request, which the server repeats in its reply.
     Header,
 }
 
@@ -28,21 +28,26 @@ impl Dialect {
         if endpoint.0.starts_with(&CYCLONE_DDS) { Self::Header } else { Self::Inline }
     }
 
-    /// Splits a payload into its header, if the dialect has one, and a payload of the members alone. `None` if it is too short.
+    /// Splits a payload into its header, if the dialect has one, and a payload of the members
+    /// alone. `None` if it is too short.
     pub fn split(self, payload: &[u8]) -> Option<(Option<Header>, Vec<u8>)> {
         if self == Self::Inline {
             return Some((None, payload.to_vec()));
         }
+
         let (encapsulation, rest) = payload.split_first_chunk::<ENCAPSULATION_BYTES>()?;
         let (client, rest) = rest.split_first_chunk()?;
         let (sequence, members) = rest.split_first_chunk()?;
+
+        // The lowest bit of the encapsulation's identifier tells the byte order.
         let is_little_endian = encapsulation[1] & 1 == 1;
-        let number = if is_little_endian { u64::from_le_bytes } else { u64::from_be_bytes };
-        let header = Header { client: number(*client), sequence: number(*sequence) };
+        let read_u64 = if is_little_endian { u64::from_le_bytes } else { u64::from_be_bytes };
+        let header = Header { client: read_u64(*client), sequence: read_u64(*sequence) };
         Some((Some(header), [&encapsulation[..], members].concat()))
     }
 }
 
+/// What identifies a request in [`Dialect::Header`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Header {
     /// Any number that no other client of the service has.
@@ -51,8 +56,8 @@ pub(super) struct Header {
 }
 
 impl Header {
-    /// Inserts it into a little-endian payload.
-    pub fn before(self, payload: &[u8]) -> Vec<u8> {
+    /// Inserts the header into a little-endian payload.
+    pub fn insert_into(self, payload: &[u8]) -> Vec<u8> {
         let (encapsulation, members) = payload.split_at(ENCAPSULATION_BYTES);
         [encapsulation, &self.client.to_le_bytes(), &self.sequence.to_le_bytes(), members].concat()
     }
@@ -66,7 +71,7 @@ mod tests {
 
     #[test]
     fn a_header_stands_between_encapsulation_and_members() {
-        let framed = HEADER.before(b"\0\x01\0\0body");
+        let framed = HEADER.insert_into(b"\0\x01\0\0body");
         assert_eq!(framed, b"\0\x01\0\0\x02\x01\0\0\0\0\0\0\x07\0\0\0\0\0\0\0body");
         assert_eq!(
             Dialect::Header.split(&framed),

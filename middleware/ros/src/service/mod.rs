@@ -1,6 +1,7 @@
 //! Services of ROS 2: requests on `rq/NAMERequest`, and replies on `rr/NAMEReply`.
 //!
-//! [`Client`] calls one and [`Server`] offers one. Both speak the [`dialect`] of their peer's middleware.
+//! [`Client`] calls one and [`Server`] offers one. Both speak the [`dialect`] of their peer's
+//! middleware.
 
 mod client;
 mod dialect;
@@ -27,7 +28,7 @@ pub(crate) enum ServiceError {
 
 /// The name and the types of a service.
 pub(crate) struct Service {
-    /// With its node: `/arm/driver/get_type_description`.
+    /// The service's name with its node, such as `/arm/driver/get_type_description`.
     name: String,
     request_topic: RawTopic,
     reply_topic: RawTopic,
@@ -36,7 +37,8 @@ pub(crate) struct Service {
 }
 
 impl Service {
-    /// The service `name` of the type `package/srv/type_name`, whose `Request` and `Response` `idl` defines.
+    /// Describes the service `name` of the type `package/srv/type_name`. `idl` must define the
+    /// structs `Request` and `Response`.
     pub fn new(
         name: String,
         package: &str,
@@ -46,6 +48,7 @@ impl Service {
         let invalid = || ServiceError::Definition(format!("{package}/srv/{type_name}"));
         let mut types = TypeRegistry::new();
         types.add_str("service.idl", idl).map_err(|_| invalid())?;
+
         let on_bus = format!("{package}::srv::dds_::{type_name}");
         Ok(Self {
             request_topic: RawTopic::new(

@@ -1,4 +1,7 @@
-//! Offers a service. It has no thread: its owner polls it.
+//! Offers a service of ROS 2. The server has no thread: its owner polls [`Server::take`].
+//!
+//! A request can arrive before discovery has matched its client's reader, which would miss the
+//! reply. So a reply is held until that reader is matched, for a few seconds at most.
 
 use std::time::{Duration, Instant};
 
@@ -11,7 +14,8 @@ use tidewire_qos::Qos;
 use super::dialect::{Dialect, Header};
 use super::{Service, ServiceError};
 
-/// How long a reply waits for its client's reader to be discovered. Fast DDS repeats a lost announcement within three seconds.
+/// How long a reply waits for its client's reader to be discovered. Fast DDS repeats a lost
+/// announcement within three seconds.
 const MATCH_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// How long after its last reply a server that ends waits for the acknowledgment.
@@ -22,6 +26,7 @@ const MATCH_POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Who has sent a request, and which one.
 pub(crate) struct Caller {
     request: SampleInfo,
+    /// The header that the reply has to repeat, if the client's middleware uses one.
     header: Option<Header>,
 }
 
@@ -35,6 +40,7 @@ impl Caller {
 struct UnsentReply {
     caller: Caller,
     response: Value,
+    /// When the reply is sent even without a matched reader.
     deadline: Instant,
 }
 
@@ -44,6 +50,7 @@ pub(crate) struct Server {
     requests: RawReader,
     unsent: Vec<UnsentReply>,
     last_sent: Option<Instant>,
+    /// Whether a request of another type has been reported.
     has_warned: bool,
 }
 
@@ -69,18 +76,19 @@ impl Server {
         self.requests.guid()
     }
 
-    /// The next request. One that does not have exactly the service's type is not answered, since it may ask for something else.
+    /// The next request. One that does not have exactly the service's type is not answered, since
+    /// it may ask for something else.
     pub fn take(&mut self) -> Option<(Caller, Value)> {
         self.send_ready();
         while let Ok(Some(sample)) = self.requests.take() {
             if sample.info.state != InstanceState::Alive {
                 continue;
             }
-            let call = self.decode(&sample);
-            if call.is_some() {
-                return call;
+            if let Some(call) = self.decode(&sample) {
+                return Some(call);
             }
-            if !std::mem::replace(&mut self.has_warned, true) {
+            if !self.has_warned {
+                self.has_warned = true;
                 tracing::warn!(
                     "a request to {} is ignored: {} has another definition of {}",
                     self.service.name,
@@ -92,7 +100,8 @@ impl Server {
         None
     }
 
-    /// Sends the response at once, or in a later [`take`](Self::take) if the client cannot receive it yet.
+    /// Sends the response at once, or in a later [`take`](Self::take) if the client cannot receive
+    /// it yet.
     pub fn reply(&mut self, caller: Caller, response: Value) {
         self.unsent.push(UnsentReply {
             caller,
@@ -108,6 +117,7 @@ impl Server {
         Some((Caller { request: sample.info.clone(), header }, request))
     }
 
+    /// Sends the replies whose client can receive them now, or whose deadline has passed.
     fn send_ready(&mut self) {
         for reply in std::mem::take(&mut self.unsent) {
             if !self.reaches(&reply.caller) && Instant::now() < reply.deadline {
@@ -121,21 +131,24 @@ impl Server {
         }
     }
 
-    /// Whether the caller's reader is matched, since it gets nothing from before that. Discovery does not tell which reader of a
-    /// participant is the caller's, so each of its clients must have one.
+    /// Whether the caller's reader is matched, since it gets nothing from before that. Discovery
+    /// does not tell which reader of a participant is the caller's, so each of its clients must
+    /// have one.
     fn reaches(&self, caller: &Caller) -> bool {
         let participant = caller.request.writer.prefix();
-        let count =
-            |endpoints: Vec<Guid>| endpoints.iter().filter(|it| it.prefix() == participant).count();
-        count(self.replies.matched_subscriptions())
-            >= count(self.requests.matched_publications()).max(1)
+        let count = |endpoints: Vec<Guid>| {
+            endpoints.iter().filter(|guid| guid.prefix() == participant).count()
+        };
+        let reply_readers = count(self.replies.matched_subscriptions());
+        let request_writers = count(self.requests.matched_publications());
+        reply_readers >= request_writers.max(1)
     }
 
     fn send(&self, reply: &UnsentReply) -> Result<(), ServiceError> {
         let payload =
             tidewire_idl::encode(&self.service.response, &reply.response, Encoding::XCDR1)?;
         match reply.caller.header {
-            Some(header) => self.replies.write(&header.before(&payload), now_ns(), None)?,
+            Some(header) => self.replies.write(&header.insert_into(&payload), now_ns(), None)?,
             None => self.replies.write_reply(&payload, &reply.caller.request)?,
         }
         Ok(())
@@ -149,9 +162,11 @@ impl Drop for Server {
             std::thread::sleep(MATCH_POLL_INTERVAL);
             self.send_ready();
         }
-        if let Some(left) = self.last_sent.and_then(|sent| ACK_TIMEOUT.checked_sub(sent.elapsed()))
+
+        if let Some(last_sent) = self.last_sent
+            && let Some(timeout) = ACK_TIMEOUT.checked_sub(last_sent.elapsed())
         {
-            self.replies.wait_for_acknowledgments(left);
+            self.replies.wait_for_acknowledgments(timeout);
         }
     }
 }

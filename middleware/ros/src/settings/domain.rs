@@ -5,7 +5,8 @@ use super::SettingsError;
 /// The ports of higher domains do not fit into 16 bits.
 const MAX_DOMAIN: u16 = 232;
 
-/// `rcl` reads it as a literal of C, so `010` is domain 8.
+/// Parses a domain id as `rcl`, the client library of ROS 2, does. That reads a literal of C, so
+/// `010` is domain 8.
 pub(super) fn parse(text: &str) -> Result<u16, SettingsError> {
     let literal = text.trim().to_ascii_lowercase();
     let number = match literal.strip_prefix("0x") {

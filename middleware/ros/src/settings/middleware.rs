@@ -1,4 +1,9 @@
-//! Settings of the middleware below ROS 2. Tidewire cannot apply most of them, but must not send where they keep a node from sending.
+//! Settings of the middleware below ROS 2. Tidewire cannot apply most of them, but must not send
+//! where they keep a node from sending.
+//!
+//! Each `check_` function fails if it finds such a setting. Fast DDS, the default middleware, also
+//! reads an environment file in JSON and profiles in XML. The profiles are only searched for
+//! telling elements, and not parsed.
 
 use tidewire_bus::Backend;
 
@@ -44,23 +49,29 @@ pub(super) fn check_is_reachable(settings: &Settings) -> Result<(), SettingsErro
     if !is_fast_dds(settings) {
         return Ok(());
     }
-    let setting =
-        [DISCOVERY_SERVER, EASY_MODE].into_iter().find_map(|name| of_fast_dds(settings, name));
-    setting.map_or(Ok(()), |setting| Err(SettingsError::DiscoveryServer { setting }))
+
+    for name in [DISCOVERY_SERVER, EASY_MODE] {
+        if let Some(setting) = fast_dds_assignment(settings, name) {
+            return Err(SettingsError::DiscoveryServer { setting });
+        }
+    }
+    Ok(())
 }
 
-/// The assignment of a variable of Fast DDS, if it has a value. Its environment file goes before the environment.
-fn of_fast_dds(settings: &Settings, name: &str) -> Option<String> {
+/// The assignment of a variable of Fast DDS, if it has a value. Its environment file goes before
+/// the environment.
+fn fast_dds_assignment(settings: &Settings, name: &str) -> Option<String> {
     match in_environment_file(settings, name) {
         Some(value) if value.is_empty() => None,
         Some(value) => {
             Some(format!("{name}={value} in {}", settings.assignment(FASTDDS_ENVIRONMENT)))
         }
-        None => settings.get(name).map(|_| settings.assignment(name)),
+        None => settings.get(name).is_some().then(|| settings.assignment(name)),
     }
 }
 
-/// Like Fast DDS, it goes on without a file that cannot be read.
+/// The value of a variable in the environment file. Like Fast DDS, this goes on without a file that
+/// cannot be read.
 fn in_environment_file(settings: &Settings, name: &str) -> Option<String> {
     let bytes = std::fs::read(settings.get(FASTDDS_ENVIRONMENT)?).ok()?;
     let variables: serde_json::Value = serde_json::from_slice(&bytes).ok()?;
@@ -76,12 +87,14 @@ pub(super) fn check_is_unrestricted(
     if follows_uri && settings.get(CYCLONEDDS_URI).is_some() && backend != Backend::Cyclone {
         return Err(SettingsError::NeedsCyclone { setting: settings.assignment(CYCLONEDDS_URI) });
     }
+
     if is_fast_dds(settings)
         && !has_udp_transport(settings)
-        && let Some(setting) = of_fast_dds(settings, FASTDDS_TRANSPORTS)
+        && let Some(setting) = fast_dds_assignment(settings, FASTDDS_TRANSPORTS)
     {
         return Err(SettingsError::Transport { setting });
     }
+
     for profile in fast_dds_profiles(settings) {
         if let Some(element) = profile.network_element() {
             return Err(SettingsError::ProfileNetwork { origin: profile.origin, element });
@@ -92,7 +105,8 @@ pub(super) fn check_is_unrestricted(
 
 /// Fails if the nodes have credentials that are not in a keystore.
 pub(super) fn check_is_plain(settings: &Settings) -> Result<(), SettingsError> {
-    match fast_dds_profiles(settings).into_iter().find(|it| it.text.contains("dds.sec.")) {
+    match fast_dds_profiles(settings).into_iter().find(|profile| profile.text.contains("dds.sec."))
+    {
         Some(profile) => Err(SettingsError::ProfileSecurity { origin: profile.origin }),
         None => Ok(()),
     }
@@ -131,11 +145,13 @@ fn fast_dds_profiles(settings: &Settings) -> Vec<FastDdsProfile> {
 }
 
 impl FastDdsProfile {
+    /// Reads a file; `None` if that fails, or if it has no default profile.
     fn read(path: &str, origin: String) -> Option<Self> {
         let bytes = std::fs::read(path).ok()?;
         let text = without_comments(&String::from_utf8_lossy(&bytes));
         let text: String = text.split_whitespace().collect();
-        // ROS 2 creates its participants from the default profile, and so its endpoints unless a profile names their topic.
+        // ROS 2 creates its participants from the default profile, and so its endpoints unless a
+        // profile names their topic.
         text.contains("is_default_profile").then_some(Self { origin, text })
     }
 
@@ -152,6 +168,7 @@ impl FastDdsProfile {
         if has("<builtinTransports") && !has(">DEFAULT</builtin") && !has(">UDPv4</builtin") {
             return Some("builtinTransports");
         }
+
         let element = NETWORK_ELEMENTS.into_iter().find(|element| has(element))?;
         Some(element.trim_start_matches('<'))
     }

@@ -1,7 +1,9 @@
-//! The environment variables that decide whom a ROS 2 node reaches. This is the only place that reads them.
+//! The environment variables that decide whom a ROS 2 node reaches. This is the only place that
+//! reads them.
 //!
-//! They mean what they mean to `rcl` and the `rmw` implementations. Where Tidewire cannot do what a node does, the result is an error
-//! or a narrower scope, and never a wider one.
+//! The result is a *scope*: the hosts that discovery reaches, and the credentials to use. The
+//! variables mean what they mean to `rcl` and the `rmw` implementations. Where Tidewire cannot do
+//! what a node does, the result is an error or a narrower scope, and never a wider one.
 //!
 //! ```
 //! use tidewire_bus::scope::DiscoveryRange;
@@ -148,10 +150,12 @@ impl Settings {
             Err(error) if choices.network == NamedNetwork::None => return Err(error),
             Err(error) => {
                 warnings.push(format!("{error}; the named interfaces and peers apply"));
-                // Another participant of the process may name none.
+                // Another participant of the process may name none, so it gets the narrowest range.
                 Scope { range: DiscoveryRange::Loopback, ..Scope::default() }
             }
         };
+
+        // The credentials of a QoS profile replace those that the variables fail to give.
         scope.security = match security::credentials(self, &mut warnings) {
             Err(_) if choices.has_security => None,
             credentials => credentials?,

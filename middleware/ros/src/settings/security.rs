@@ -1,4 +1,7 @@
-//! The credentials of an enclave in a keystore.
+//! Finds the DDS Security credentials that a ROS 2 node would use.
+//!
+//! They are files in an *enclave*, which is a folder in the *keystore*. If they are missing, a node
+//! goes on without security, unless its strategy is `Enforce`.
 
 use std::path::{Path, PathBuf};
 
@@ -9,21 +12,20 @@ use super::{
     SettingsError, middleware,
 };
 
-/// A node would use these files. Without them we would trust revoked certificates, or fall back to plain DDS.
+/// A node would use these files. Without them we would trust revoked certificates, or fall back to
+/// plain DDS.
 const UNSUPPORTED_FILES: [&str; 5] =
     ["crl.pem", "key.p11", "cert.p11", "identity_ca.cert.p11", "permissions_ca.cert.p11"];
 
-/// `None` stands for plain DDS.
+/// The credentials that the variables name, or `None` for plain DDS.
 pub(super) fn credentials(
     settings: &Settings,
     warnings: &mut Vec<String>,
 ) -> Result<Option<Security>, SettingsError> {
     match settings.get(SECURITY_ENABLE) {
-        Some("true") => match of_enclave(settings) {
+        Some("true") => match enclave_credentials(settings) {
             Ok(security) => return Ok(Some(security)),
-            Err(error @ (SettingsError::NoKeystore | SettingsError::MissingCredential(_)))
-                if settings.get(SECURITY_STRATEGY) != Some("Enforce") =>
-            {
+            Err(error) if allows_plain_dds(settings, &error) => {
                 warnings.push(format!(
                     "{error}; security is off, because {SECURITY_STRATEGY} is not Enforce"
                 ));
@@ -35,17 +37,26 @@ pub(super) fn credentials(
             warnings.push(format!("{SECURITY_ENABLE}={other} has no effect: only `true` has"));
         }
     }
+
+    // A profile of Fast DDS may turn security on without a keystore.
     middleware::check_is_plain(settings)?;
     Ok(None)
 }
 
-fn of_enclave(settings: &Settings) -> Result<Security, SettingsError> {
+fn allows_plain_dds(settings: &Settings, error: &SettingsError) -> bool {
+    let is_missing =
+        matches!(error, SettingsError::NoKeystore | SettingsError::MissingCredential(_));
+    is_missing && settings.get(SECURITY_STRATEGY) != Some("Enforce")
+}
+
+fn enclave_credentials(settings: &Settings) -> Result<Security, SettingsError> {
     let folder = enclave_folder(settings)?;
     for file in UNSUPPORTED_FILES.map(|name| folder.join(name)) {
         if file.exists() {
             return Err(SettingsError::UnsupportedCredential(file));
         }
     }
+
     let security = Security::in_folder(&folder);
     for (_, uri) in security.properties() {
         let file = Path::new(uri.trim_start_matches("file:"));

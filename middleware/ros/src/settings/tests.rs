@@ -1,3 +1,6 @@
+//! Tests of how the variables of ROS 2 resolve to a scope. They do not touch the process's
+//! environment.
+
 use std::net::IpAddr;
 
 use tidewire_qos::Security;
@@ -11,7 +14,7 @@ const ON_CYCLONE: Choices = Choices {
     only_listens: true,
 };
 
-/// Assignments, separated by spaces.
+/// Reads assignments that are separated by spaces.
 fn settings(line: &str) -> Settings {
     Settings::default().with(line.split(' ').filter_map(|word| word.split_once('=')))
 }
