@@ -1,4 +1,8 @@
-//! Chooses the proxy of an HTTP client from the environment, as curl does. ureq would use any of the variables for any scheme.
+//! Chooses the proxy of an HTTP client from the environment, as curl does. ureq would use any of
+//! the variables for any scheme.
+//!
+//! A URL uses the variable of its scheme, such as `https_proxy`, or else `all_proxy`. This host and
+//! those that `no_proxy` lists are reached directly.
 //!
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
@@ -22,27 +26,34 @@ pub fn is_loopback(host: &str) -> bool {
     host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
 }
 
+/// Does the work of [`for_url`], with an environment that tests can replace.
 fn choose(url: &str, environment: impl Fn(&str) -> Option<String>) -> Option<Proxy> {
-    let variable = |name: &str| {
-        let values = [environment(name), environment(&name.to_uppercase())];
-        values.into_iter().flatten().find(|value| !value.trim().is_empty())
-    };
     let url: Uri = url.parse().ok()?;
     let host = url.host()?.trim_matches(['[', ']']).to_lowercase();
-    let exceptions = variable("no_proxy").unwrap_or_default().to_lowercase();
+    let exceptions = variable(&environment, "no_proxy").unwrap_or_default().to_lowercase();
     if is_loopback(&host) || exceptions.split([',', ' ']).any(|entry| covers(entry, &host)) {
         return None;
     }
+
+    let scheme_variable = format!("{}_proxy", url.scheme_str()?);
     let address =
-        variable(&format!("{}_proxy", url.scheme_str()?)).or_else(|| variable("all_proxy"))?;
+        variable(&environment, &scheme_variable).or_else(|| variable(&environment, "all_proxy"))?;
     Proxy::new(address.trim()).ok()
 }
 
-/// Whether an entry of `NO_PROXY` covers a host: as its name, its domain, its network or a prefix such as `10.*`.
+/// The value of a variable, by its name in lower case or else in upper case. A blank one is not
+/// set.
+fn variable(environment: &impl Fn(&str) -> Option<String>, name: &str) -> Option<String> {
+    let values = [environment(name), environment(&name.to_uppercase())];
+    values.into_iter().flatten().find(|value| !value.trim().is_empty())
+}
+
+/// Whether an entry of `NO_PROXY` covers a host: as its name, its domain, its network or a prefix
+/// such as `10.*`.
 fn covers(entry: &str, host: &str) -> bool {
     if let Some((network, bits)) = entry.split_once('/') {
-        let common = common_bits(network, host);
-        return common.zip(bits.parse().ok()).is_some_and(|(common, bits)| common >= bits);
+        let Ok(prefix_bits) = bits.parse::<u32>() else { return false };
+        return common_bits(network, host).is_some_and(|common| common >= prefix_bits);
     }
     if entry.ends_with(['*', '.']) {
         return host.starts_with(entry.trim_end_matches('*'));
@@ -50,11 +61,12 @@ fn covers(entry: &str, host: &str) -> bool {
     if let Some(suffix) = entry.strip_prefix('*') {
         return host.ends_with(suffix);
     }
+
     let domain = entry.trim_matches(['.', '[', ']']);
     !domain.is_empty() && (host == domain || host.ends_with(&format!(".{domain}")))
 }
 
-/// How many leading bits two IP addresses share.
+/// How many leading bits two IP addresses share; `None` unless both are addresses of one family.
 fn common_bits(one: &str, other: &str) -> Option<u32> {
     match (one.parse().ok()?, other.parse().ok()?) {
         (IpAddr::V4(one), IpAddr::V4(other)) => {
@@ -72,7 +84,10 @@ mod tests {
     use super::*;
 
     fn proxy(url: &str, variables: &[(&str, &str)]) -> Option<String> {
-        let environment = |name: &str| Some(variables.iter().find(|it| it.0 == name)?.1.to_owned());
+        let environment = |name: &str| {
+            let &(_, value) = variables.iter().find(|(known, _)| *known == name)?;
+            Some(value.to_owned())
+        };
         choose(url, environment).map(|proxy| proxy.host().to_owned())
     }
 

@@ -1,4 +1,5 @@
-//! The TLS set-up of all clients and servers: one crypto provider, and certificates and keys from PEM files.
+//! The TLS set-up of all clients and servers: one crypto provider, and certificates and keys from
+//! PEM files.
 //!
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
@@ -30,11 +31,14 @@ pub struct PemError {
     pub what: String,
 }
 
-fn error(file: &Path, what: impl Display) -> PemError {
-    PemError { file: file.to_owned(), what: what.to_string() }
+impl PemError {
+    fn new(file: &Path, what: impl Display) -> Self {
+        Self { file: file.to_owned(), what: what.to_string() }
+    }
 }
 
-/// The crypto provider. It is passed explicitly, since a program that embeds Tidewire may install another default.
+/// The crypto provider. It is passed explicitly, since a program that embeds Tidewire may install
+/// another default.
 pub fn provider() -> Arc<CryptoProvider> {
     rustls::crypto::ring::default_provider().into()
 }
@@ -55,21 +59,21 @@ pub fn server(
 
 /// Reads the certificates of a file. There is at least one.
 pub fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, PemError> {
-    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&read(file)?).collect();
-    let all = all.map_err(|cause| error(file, cause))?;
-    if all.is_empty() {
+    let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&read(file)?).collect();
+    let certificates = certificates.map_err(|cause| PemError::new(file, cause))?;
+    if certificates.is_empty() {
         let what =
             "it has no certificate: a PEM file has lines such as -----BEGIN CERTIFICATE-----";
-        return Err(error(file, what));
+        return Err(PemError::new(file, what));
     }
-    Ok(all)
+    Ok(certificates)
 }
 
 /// Reads the certificates of trusted authorities.
 pub fn roots(file: &Path) -> Result<RootCertStore, PemError> {
     let mut roots = RootCertStore::empty();
     for root in certificates(file)? {
-        roots.add(root).map_err(|cause| error(file, cause))?;
+        roots.add(root).map_err(|cause| PemError::new(file, cause))?;
     }
     Ok(roots)
 }
@@ -77,20 +81,26 @@ pub fn roots(file: &Path) -> Result<RootCertStore, PemError> {
 /// Reads a certificate chain and its private key, and checks that they belong together.
 pub fn identity(chain: &Path, key: &Path) -> Result<CertifiedKey, PemError> {
     let certificates = certificates(chain)?;
-    let private = PrivateKeyDer::from_pem_slice(&read(key)?).map_err(|cause| {
-        error(key, format!("it has no private key in PEM, without a password: {cause}"))
+    let private_key = PrivateKeyDer::from_pem_slice(&read(key)?).map_err(|cause| {
+        PemError::new(key, format!("it has no private key in PEM, without a password: {cause}"))
     })?;
-    CertifiedKey::from_der(certificates, private, &provider())
-        .map_err(|cause| match cause {
-        rustls::Error::InvalidCertificate(_) => error(chain, format!(
-            "{cause}: it must be X.509 version 3, which `openssl x509` issues when it is given an extension"
-        )),
-        _ => error(key, format!("not the key of {}: {cause}", chain.display())),
-    })
+
+    match CertifiedKey::from_der(certificates, private_key, &provider()) {
+        Ok(identity) => Ok(identity),
+        Err(cause @ rustls::Error::InvalidCertificate(_)) => {
+            let what = format!(
+                "{cause}: it must be X.509 version 3, which `openssl x509` issues when it is given an extension"
+            );
+            Err(PemError::new(chain, what))
+        }
+        Err(cause) => {
+            Err(PemError::new(key, format!("not the key of {}: {cause}", chain.display())))
+        }
+    }
 }
 
-/// Editors on Windows begin a file with a byte-order mark.
+/// Reads a file without the byte-order mark that editors on Windows begin it with.
 fn read(file: &Path) -> Result<Vec<u8>, PemError> {
-    let bytes = std::fs::read(file).map_err(|cause| error(file, cause))?;
+    let bytes = std::fs::read(file).map_err(|cause| PemError::new(file, cause))?;
     Ok(bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&bytes).to_vec())
 }
