@@ -50,42 +50,59 @@ pub struct Endpoint {
 }
 
 /// Linux takes 107 bytes and a NUL (unix(7)).
-const MAX_PATH: usize = 107;
+const MAX_PATH_BYTES: usize = 107;
 
 impl FromStr for Endpoint {
     type Err = IngressError;
 
     fn from_str(text: &str) -> Result<Self, IngressError> {
-        let wrong =
-            |what: String| IngressError::Endpoint { text: crate::mqtt::redacted(text), what };
-        let (format, rest) = match text.strip_prefix("line+") {
-            Some(rest) => (Format::Lines, rest),
+        let (format, url) = match text.strip_prefix("line+") {
+            Some(url) => (Format::Lines, url),
             None => (Format::Frames, text),
         };
-        let (scheme, address) =
-            rest.split_once("://").ok_or_else(|| wrong("`://` is missing".into()))?;
-        let path = || {
-            if address.is_empty() {
-                return Err(wrong("the path is missing".into()));
-            }
-            if address.len() > MAX_PATH || address.contains('\0') {
-                return Err(wrong(format!("a socket's path has at most {MAX_PATH} bytes")));
-            }
-            Ok(PathBuf::from(address))
-        };
-        let transport = match scheme {
-            "unix" => Transport::Unix(path()?),
-            "unixpacket" => Transport::UnixPacket(path()?),
-            "udp" => {
-                let address: SocketAddrV4 = address
-                    .parse()
-                    .map_err(|_| wrong(format!("`{address}` is not an IPv4 address and port")))?;
-                Transport::Udp(address)
-            }
-            other => return Err(wrong(format!("{other} is not a supported transport"))),
-        };
+        let transport = parse_transport(url).map_err(|error| IngressError::Endpoint {
+            // The text may be a mistyped URL of a broker, with a password.
+            text: crate::mqtt::redacted(text),
+            what: error.to_string(),
+        })?;
         Ok(Self { format, transport })
     }
+}
+
+#[derive(Debug, thiserror::Error)]
+enum TransportError<'a> {
+    #[error("`://` is missing")]
+    NoScheme,
+    #[error("{0} is not a supported transport")]
+    UnknownScheme(&'a str),
+    #[error("the path is missing")]
+    NoPath,
+    #[error("a socket's path has at most {MAX_PATH_BYTES} bytes")]
+    InvalidPath,
+    #[error("`{0}` is not an IPv4 address and port")]
+    InvalidAddress(&'a str),
+}
+
+fn parse_transport(url: &str) -> Result<Transport, TransportError<'_>> {
+    let (scheme, address) = url.split_once("://").ok_or(TransportError::NoScheme)?;
+    match scheme {
+        "unix" => parse_socket_path(address).map(Transport::Unix),
+        "unixpacket" => parse_socket_path(address).map(Transport::UnixPacket),
+        "udp" => {
+            address.parse().map(Transport::Udp).map_err(|_| TransportError::InvalidAddress(address))
+        }
+        _ => Err(TransportError::UnknownScheme(scheme)),
+    }
+}
+
+fn parse_socket_path(path: &str) -> Result<PathBuf, TransportError<'_>> {
+    if path.is_empty() {
+        return Err(TransportError::NoPath);
+    }
+    if path.len() > MAX_PATH_BYTES || path.contains('\0') {
+        return Err(TransportError::InvalidPath);
+    }
+    Ok(PathBuf::from(path))
 }
 
 impl fmt::Display for Endpoint {

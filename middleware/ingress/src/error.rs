@@ -15,7 +15,7 @@ pub enum IngressError {
         "`{text}` is not an endpoint: {what}; write unix:///PATH, unixpacket:///PATH or udp://ADDRESS:PORT, with line+ in front for line protocol, or mqtt://HOST/FILTER"
     )]
     Endpoint {
-        /// As given.
+        /// The endpoint as the user gave it, without any credentials.
         text: String,
         /// What is wrong with it.
         what: String,
@@ -23,9 +23,9 @@ pub enum IngressError {
     /// An option has an invalid value.
     #[error("option `{option}` is {value}: {remedy}")]
     Option {
-        /// Name as launch files write it.
+        /// The name of the option, as launch files write it.
         option: &'static str,
-        /// As given.
+        /// The value as the user gave it.
         value: String,
         /// The valid values.
         remedy: String,
@@ -54,7 +54,7 @@ pub enum IngressError {
     Type {
         /// The measurement.
         measurement: String,
-        /// IDL type.
+        /// The name of the IDL type.
         type_name: String,
         /// What is wrong and what to do.
         what: String,
@@ -62,16 +62,27 @@ pub enum IngressError {
 }
 
 impl IngressError {
-    pub(crate) fn system(
+    /// Returns a function for `map_err` that adds the endpoint and what was tried to an I/O error.
+    pub(crate) fn system<E: Into<std::io::Error>>(
         endpoint: impl ToString,
         what: impl Into<String>,
-    ) -> impl FnOnce(std::io::Error) -> Self {
-        let (endpoint, what) = (endpoint.to_string(), what.into());
-        move |source| Self::System { endpoint, what, source }
+    ) -> impl FnOnce(E) -> Self {
+        let endpoint = endpoint.to_string();
+        let what = what.into();
+        move |source| Self::System { endpoint, what, source: source.into() }
+    }
+
+    pub(crate) fn invalid_option(
+        option: &'static str,
+        value: impl ToString,
+        remedy: impl ToString,
+    ) -> Self {
+        Self::Option { option, value: value.to_string(), remedy: remedy.to_string() }
     }
 }
 
-/// Why a frame or a line was refused. The numbers are those of reply frames (docs/reference/ingress.md).
+/// Why a frame or a line was refused. The numbers are those of reply frames
+/// (docs/reference/ingress.md).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u16)]
 pub enum Reason {
@@ -98,7 +109,7 @@ pub enum Reason {
 }
 
 impl Reason {
-    /// All of them.
+    /// Every reason, in the order of their numbers.
     pub const ALL: [Self; 10] = [
         Self::Malformed,
         Self::Version,
@@ -112,7 +123,7 @@ impl Reason {
         Self::Peer,
     ];
 
-    /// Its name in replies and counters.
+    /// Returns the name that replies and counters use.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Malformed => "malformed",
@@ -140,8 +151,13 @@ pub struct Reject {
 }
 
 impl Reject {
-    /// Truncates `text` to 1,000 bytes and escapes its control characters, so that it is safe to print.
+    /// Truncates `text` to 1,000 bytes and escapes its control characters, so that it is safe to
+    /// print.
     pub fn new(reason: Reason, text: impl Into<String>) -> Self {
         Self { reason, text: tidewire_line::shown(text) }
+    }
+
+    pub(crate) fn malformed(text: impl Into<String>) -> Self {
+        Self::new(Reason::Malformed, text)
     }
 }

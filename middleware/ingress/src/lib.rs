@@ -1,11 +1,14 @@
-//! Ingests samples over Unix domain sockets and UDP, from programs that do not link Tidewire.
+//! Ingests samples over Unix domain sockets, UDP and MQTT, from programs that do not link Tidewire.
 //!
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
 //! A client sends frames (CDR with its topic, [`frame`]) or InfluxDB line protocol ([`line`]). The
-//! ingress validates them and writes them to the bus. Start at [`run()`]; [`split`] cuts streams
-//! into frames or lines, `publish` writes them, and `unix` and `udp` (with AF_XDP) are the
-//! transports. [`mqtt`] subscribes to brokers. docs/reference/ingress.md is the guide for client authors.
+//! ingress validates them and writes them to the bus. Start at [`run()`].
+//!
+//! Bytes arrive through a transport, `unix` or [`udp`]. [`split`] cuts them into frames or lines,
+//! `intake` decodes and counts those, and `publish` writes the samples. [`mqtt`] subscribes to
+//! brokers, and has a path of its own up to `publish`. docs/reference/ingress.md is the guide for
+//! client authors.
 //!
 //! ```
 //! use tidewire_ingress::{IngressOptions, Rung};
@@ -31,10 +34,12 @@ mod options;
 mod publish;
 mod rate;
 mod run;
+mod running;
 mod sockopt;
 pub mod split;
 mod stats;
 pub mod testing;
+mod threads;
 pub mod udp;
 mod unix;
 
@@ -42,5 +47,6 @@ pub use endpoint::{Endpoint, Format, Transport};
 pub use error::{IngressError, Reason, Reject};
 pub use intake::LineSink;
 pub use options::{IngressOptions, Precision, Rung};
-pub use run::{Outputs, Running, run, run_with_mqtt};
+pub use run::{Outputs, run, run_with_mqtt};
+pub use running::Running;
 pub use stats::{EndpointReport, EndpointStats, IngressStats, TopicCount};

@@ -1,3 +1,6 @@
+//! The settings of an ingress, as the command line and launch files give them, and their
+//! validation. The settings that only concern brokers are in `mqtt::MqttOptions`.
+
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
@@ -31,7 +34,7 @@ impl Precision {
         }
     }
 
-    /// As the option is written.
+    /// Returns the unit as the option `precision` spells it.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Ns => "ns",
@@ -41,12 +44,11 @@ impl Precision {
         }
     }
 
-    /// The unit in which `count` is a plausible time, if any.
-    pub(crate) fn of(count: i64) -> Option<Self> {
-        let of_these_days = |unit: &Self| {
-            count.checked_mul(unit.nanos()).is_some_and(|time| PLAUSIBLE_TIMES.contains(&time))
-        };
-        [Self::Ns, Self::Us, Self::Ms, Self::S].into_iter().find(of_these_days)
+    /// Returns the unit in which `timestamp` lies among the [`PLAUSIBLE_TIMES`], if there is one.
+    pub(crate) fn guess(timestamp: i64) -> Option<Self> {
+        [Self::Ns, Self::Us, Self::Ms, Self::S].into_iter().find(|unit| {
+            timestamp.checked_mul(unit.nanos()).is_some_and(|time| PLAUSIBLE_TIMES.contains(&time))
+        })
     }
 }
 
@@ -54,7 +56,7 @@ impl Precision {
 pub(crate) const PLAUSIBLE_TIMES: std::ops::Range<i64> =
     631_152_000_000_000_000..4_102_444_800_000_000_000;
 
-/// The UDP receive paths, the fastest first.
+/// The methods of receiving UDP, the fastest first. The options call them *rungs*.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Rung {
@@ -81,11 +83,11 @@ pub struct IngressOptions {
     pub point: String,
     /// Topics that may be written: shell patterns over the names on the bus.
     pub allow: Vec<String>,
-    /// Put before every topic name.
+    /// The text that is put before every topic name.
     pub prefix: String,
     /// The maximum number of topics.
     pub max_topics: usize,
-    /// Longest frame or line, bytes.
+    /// The size limit of a frame or line, in bytes.
     pub max_frame: usize,
     /// Frames or lines a second for each connection, datagrams a second for UDP; 0: no limit.
     pub max_rate: f64,
@@ -105,7 +107,7 @@ pub struct IngressOptions {
     pub precision: Precision,
     /// Participants that must read a new topic before its first sample is written, by name.
     pub wait_for: Vec<String>,
-    /// UDP: the receive path.
+    /// UDP: the receive method.
     pub rung: Rung,
     /// UDP: network interface, for groups and AF_XDP. Empty: the one that has the address.
     pub udp_interface: String,
@@ -138,43 +140,55 @@ impl Default for IngressOptions {
     }
 }
 
+/// A range of senders in the option `sources`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Network {
+pub(crate) struct Ipv4Network {
     address: u32,
     mask: u32,
 }
 
-impl Network {
-    pub fn holds(self, address: Ipv4Addr) -> bool {
+impl Ipv4Network {
+    pub fn contains(self, address: Ipv4Addr) -> bool {
         address.to_bits() & self.mask == self.address
     }
 
+    /// Parses a network such as `10.1.0.0/16`, whose host bits must be zero, or a single address.
     fn parse(text: &str) -> Option<Self> {
-        let (address, bits) = text.split_once('/').unwrap_or((text, "32"));
-        let address: Ipv4Addr = address.parse().ok()?;
-        let bits: u32 = bits.parse().ok().filter(|bits| *bits <= 32)?;
-        let mask = u32::MAX.checked_shl(32 - bits).unwrap_or(0);
-        (address.to_bits() & !mask == 0).then_some(Self { address: address.to_bits(), mask })
+        let (address, prefix_bits) = text.split_once('/').unwrap_or((text, "32"));
+        let address = address.parse::<Ipv4Addr>().ok()?.to_bits();
+        let host_bits = Ipv4Addr::BITS.checked_sub(prefix_bits.parse().ok()?)?;
+
+        // The shift overflows for `/0`, which matches every address.
+        let mask = u32::MAX.checked_shl(host_bits).unwrap_or(0);
+        if address & !mask != 0 {
+            return None;
+        }
+        Some(Self { address, mask })
     }
 }
 
+/// The valid values of `max_frame`.
 const MAX_FRAME_RANGE: std::ops::RangeInclusive<usize> = 256..=64 << 20;
+
+/// The valid values of `max_topics` and `max_connections`.
+const COUNT_LIMIT_RANGE: std::ops::RangeInclusive<usize> = 1..=65536;
+
 /// The lowest `max_rate`: one in eleven days. A lower rate could overflow the waiting time.
 const MIN_RATE: f64 = 1e-6;
 
 impl IngressOptions {
-    /// The endpoints.
+    /// Parses the endpoints in `listen`.
     ///
     /// # Errors
-    /// There is not an endpoint, or one is invalid.
+    /// There is no endpoint, or one is invalid.
     pub fn endpoints(&self) -> Result<Vec<Endpoint>, IngressError> {
         if self.listen.is_empty() {
             return Err(IngressError::NoEndpoint);
         }
-        self.sockets()
+        self.parse_endpoints()
     }
 
-    pub(crate) fn sockets(&self) -> Result<Vec<Endpoint>, IngressError> {
+    pub(crate) fn parse_endpoints(&self) -> Result<Vec<Endpoint>, IngressError> {
         self.listen.iter().map(|text| text.parse()).collect()
     }
 
@@ -184,59 +198,57 @@ impl IngressOptions {
     /// The first invalid option.
     pub fn check(&self) -> Result<(), IngressError> {
         self.endpoints()?;
-        self.check_values()
+        self.check_without_requiring_endpoint()
     }
 
-    /// The same, but `listen` may be empty.
-    pub(crate) fn check_values(&self) -> Result<(), IngressError> {
-        let wrong = |option, value: &dyn ToString, remedy: &str| {
-            Err(IngressError::Option {
-                option,
-                value: value.to_string(),
-                remedy: remedy.to_owned(),
-            })
-        };
-        self.sockets()?;
+    /// Checks all options, but lets `listen` be empty, as it may be for an ingress with brokers.
+    pub(crate) fn check_without_requiring_endpoint(&self) -> Result<(), IngressError> {
+        self.parse_endpoints()?;
+
         if !MAX_FRAME_RANGE.contains(&self.max_frame) {
-            return wrong("max_frame", &self.max_frame, "give 256 bytes to 64 MiB");
+            let remedy = "give 256 bytes to 64 MiB";
+            return Err(IngressError::invalid_option("max_frame", self.max_frame, remedy));
         }
         if self.max_rate != 0.0 && !(MIN_RATE..=f64::MAX).contains(&self.max_rate) {
+            // `Debug` writes a tiny rate with an exponent.
             let value = format!("{:?}", self.max_rate);
             let remedy = "give frames per second, at least 0.000001, or 0 for no limit";
-            return wrong("max_rate", &value, remedy);
+            return Err(IngressError::invalid_option("max_rate", value, remedy));
         }
-        for (option, value) in
-            [("max_topics", self.max_topics), ("max_connections", self.max_connections)]
-        {
-            if !(1..=65536).contains(&value) {
-                return wrong(option, &value, "give 1 to 65536");
-            }
-        }
+        check_count_limit("max_topics", self.max_topics)?;
+        check_count_limit("max_connections", self.max_connections)?;
+
         self.mode_bits()?;
-        self.networks()?;
+        self.source_networks()?;
         Ok(())
     }
 
+    /// Parses `mode` as the permission bits of a file.
     pub(crate) fn mode_bits(&self) -> Result<u32, IngressError> {
-        let bits = u32::from_str_radix(self.mode.trim_start_matches("0o"), 8).ok();
-        bits.filter(|bits| *bits <= 0o777).ok_or_else(|| IngressError::Option {
-            option: "mode",
-            value: self.mode.clone(),
-            remedy: "give three octal digits, such as 660".into(),
-        })
+        match u32::from_str_radix(self.mode.trim_start_matches("0o"), 8) {
+            Ok(bits @ ..=0o777) => Ok(bits),
+            _ => {
+                let remedy = "give three octal digits, such as 660";
+                Err(IngressError::invalid_option("mode", &self.mode, remedy))
+            }
+        }
     }
 
-    pub(crate) fn networks(&self) -> Result<Vec<Network>, IngressError> {
-        let network = |text: &String| {
-            Network::parse(text).ok_or_else(|| IngressError::Option {
-                option: "sources",
-                value: text.clone(),
-                remedy: "give IPv4 addresses or networks without host bits, such as 10.1.0.0/16"
-                    .into(),
-            })
-        };
-        self.sources.iter().map(network).collect()
+    pub(crate) fn source_networks(&self) -> Result<Vec<Ipv4Network>, IngressError> {
+        self.sources.iter().map(|text| parse_source(text)).collect()
     }
+}
+
+fn check_count_limit(option: &'static str, value: usize) -> Result<(), IngressError> {
+    if !COUNT_LIMIT_RANGE.contains(&value) {
+        return Err(IngressError::invalid_option(option, value, "give 1 to 65536"));
+    }
+    Ok(())
+}
+
+fn parse_source(text: &str) -> Result<Ipv4Network, IngressError> {
+    let remedy = "give IPv4 addresses or networks without host bits, such as 10.1.0.0/16";
+    Ipv4Network::parse(text).ok_or_else(|| IngressError::invalid_option("sources", text, remedy))
 }
 
 #[cfg(test)]
@@ -246,13 +258,13 @@ mod tests {
     #[test]
     fn networks_hold_their_addresses() {
         let holds = |network: &str, address: [u8; 4]| {
-            Network::parse(network).unwrap().holds(Ipv4Addr::from(address))
+            Ipv4Network::parse(network).unwrap().contains(Ipv4Addr::from(address))
         };
         assert!(holds("10.1.0.0/16", [10, 1, 255, 3]) && !holds("10.1.0.0/16", [10, 2, 0, 0]));
         assert!(holds("10.1.2.3", [10, 1, 2, 3]) && !holds("10.1.2.3", [10, 1, 2, 4]));
         assert!(holds("0.0.0.0/0", [200, 1, 2, 3]));
         for wrong in ["10.1.0.1/16", "10.1.0.0/33", "x", "10.0.0.0/-1", "10.0.0/8"] {
-            assert_eq!(Network::parse(wrong), None, "{wrong}");
+            assert_eq!(Ipv4Network::parse(wrong), None, "{wrong}");
         }
     }
 

@@ -1,6 +1,12 @@
+//! The entry point of an ingress: opens its sockets and brokers, and serves each on a thread.
+//!
+//! All are opened before any is served. If one fails later, the others stop too. One further thread
+//! watches new topics, whose first samples wait until their readers are matched.
+
 use std::io::ErrorKind;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::ScopedJoinHandle;
 use std::time::Duration;
 
 use tidewire_bus::Participant;
@@ -12,12 +18,19 @@ use crate::intake::{Intake, LineSink};
 use crate::line::LineMap;
 use crate::mqtt::{Broker, MqttOptions};
 use crate::publish::Publisher;
-use crate::udp::{self, UdpOptions};
-use crate::unix::{self, Listener};
-use crate::{Endpoint, IngressError, IngressOptions, IngressStats, Reason, Reject, Transport};
+use crate::threads::{SetOnDrop, join};
+use crate::udp::{self, DatagramServer, Receiver, UdpOptions};
+use crate::unix::{self, Listener, SocketKind};
+use crate::{
+    Endpoint, EndpointStats, Format, IngressError, IngressOptions, IngressStats, Reason, Reject,
+    Transport,
+};
 
 /// How long to wait at shutdown for remote readers to acknowledge.
 pub(crate) const ACK_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How often a starting ingress checks whether it has tried to subscribe at every broker.
+pub(crate) const READY_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The destinations of an ingress.
 #[derive(Clone, Copy)]
@@ -52,10 +65,10 @@ pub fn run(
     run_with_mqtt(to, options, &MqttOptions::default(), types, profile, stop, stats)
 }
 
-/// As [`run`], and also subscribes to MQTT brokers. Their rows always go to the bus.
+/// Works like [`run`], and also subscribes to MQTT brokers. Their rows always go to the bus.
 ///
 /// # Errors
-/// As [`run`], or a broker refuses the settings, or its buffer fails.
+/// Beside the errors of [`run`], a broker may refuse the settings, or its buffer may fail.
 pub fn run_with_mqtt(
     to: Outputs<'_>,
     options: &IngressOptions,
@@ -66,202 +79,172 @@ pub fn run_with_mqtt(
     stats: &IngressStats,
 ) -> Result<(), IngressError> {
     mqtt.check(options)?;
-    let (failed, over) = (AtomicBool::new(false), AtomicBool::new(false));
-    let stopped = || stop.load(Ordering::Relaxed) || failed.load(Ordering::Relaxed);
+    let shutdown = &Shutdown { requested: stop, has_failed: AtomicBool::new(false) };
+    let stopped = &|| shutdown.has_begun();
     let publisher = to.bus.map(|bus| Publisher::new(bus, types, profile, options, stats));
-    let on_bus = || {
-        let text = "this ingress is not on a bus and accepts only line protocol";
-        publisher.as_ref().ok_or_else(|| Reject::new(Reason::Bus, text))
+    let publisher = publisher.as_ref();
+
+    // A Unix client can be made to wait, since its socket just fills up. A UDP sender cannot.
+    let lines = Arc::new(LineMap::new(options, types)?);
+    let unix_intake = &Intake {
+        write: &|frame: &Frame<'_>, time, encoded_by| {
+            require_bus(publisher)?.write(frame, time, encoded_by)
+        },
+        lines: lines.clone(),
+        sink: to.lines,
+        gives_up_on_full_sink: stopped,
     };
-    let (lines, sink) = (Arc::new(LineMap::new(options, types)?), to.lines);
-    let write = |frame: &Frame<'_>, time, origin| on_bus()?.write(frame, time, origin);
-    let from_unix = Intake { write: &write, lines: lines.clone(), sink, is_stopping: &stopped };
-    let write_later = |frame: &Frame<'_>, time, origin| on_bus()?.write_later(frame, time, origin);
-    let from_udp = Intake { write: &write_later, lines, sink, is_stopping: &|| true };
-    let mut unix = Vec::new();
-    let mut udp = Vec::new();
-    for endpoint in options.sockets()? {
-        let format = endpoint.format;
-        let (path, packets) = match &endpoint.transport {
-            Transport::Unix(path) => (path, false),
-            Transport::UnixPacket(path) => (path, true),
-            Transport::Udp(address) => {
-                let receiver = udp::open(&UdpOptions::new(*address, options))?;
-                // Port 0 has become a real one.
-                let endpoint = Endpoint { format, transport: Transport::Udp(receiver.address()) };
-                let counts = stats.endpoint(endpoint.to_string());
-                counts.set_rung(receiver.description());
-                tracing::info!(%endpoint, "receives by {}", receiver.description());
-                udp.push((receiver, format, counts));
-                continue;
-            }
-        };
-        let listener = Listener::open(path, packets, options)?;
-        unix.push((listener, format, stats.endpoint(endpoint.to_string())));
-    }
+    let udp_intake = &Intake {
+        write: &|frame: &Frame<'_>, time, encoded_by| {
+            require_bus(publisher)?.write_or_queue(frame, time, encoded_by)
+        },
+        lines,
+        sink: to.lines,
+        gives_up_on_full_sink: &|| true,
+    };
+
+    let sockets = OpenSockets::open(options, stats)?;
     let brokers = Broker::open_all(mqtt, options, stats)?;
-    let sources = options.networks()?;
+    let sources = &options.source_networks()?;
+
+    let endpoints_ended = &AtomicBool::new(false);
+    let have_endpoints_ended = &|| endpoints_ended.load(Ordering::Acquire);
     let result = std::thread::scope(|scope| {
-        let (publisher, over) = (&publisher, &over);
-        let (from_unix, from_udp) = (&from_unix, &from_udp);
-        let (stopped, failed, sources) = (&stopped, &failed, &sources);
         if let Some(publisher) = publisher {
-            scope.spawn(move || {
-                publisher.open_topics(scope, stopped, &|| over.load(Ordering::Acquire));
-            });
+            scope.spawn(move || publisher.run_opener(scope, stopped, have_endpoints_ended));
         }
-        // Also when a thread has panicked.
-        let _over = DoneGuard(over);
+        let _ends_opener = SetOnDrop(endpoints_ended);
+
         let mut threads = Vec::new();
-        for (listener, format, counts) in unix {
+        for OpenSocket { socket, format, stats } in sockets.unix {
             threads.push(scope.spawn(move || {
-                let result = unix::serve(&listener, format, options, from_unix, &counts, stopped);
-                failed.fetch_or(result.is_err(), Ordering::Relaxed);
-                result
+                let result = unix::serve(&socket, format, options, unix_intake, &stats, stopped);
+                shutdown.begin_on_error(result)
             }));
         }
-        for (mut receiver, format, counts) in udp {
+        for OpenSocket { mut socket, format, stats } in sockets.udp {
             threads.push(scope.spawn(move || {
-                let job = udp::Job { format, options, sources, intake: from_udp, stats: &counts };
-                let result = job.run(&mut receiver, stopped);
-                failed.fetch_or(result.is_err(), Ordering::Relaxed);
-                result
+                let server =
+                    DatagramServer { format, options, sources, intake: udp_intake, stats: &stats };
+                shutdown.begin_on_error(server.run(&mut socket, stopped))
             }));
         }
         for broker in brokers {
             threads.push(scope.spawn(move || {
-                let no_bus =
-                    || IngressError::system("mqtt", "no bus")(ErrorKind::NotConnected.into());
-                let bus = to.bus.ok_or_else(no_bus);
-                let result = bus.and_then(|bus| broker.run(bus, types, profile, stats, stopped));
-                failed.fetch_or(result.is_err(), Ordering::Relaxed);
-                result
+                let result = match to.bus {
+                    Some(bus) => broker.run(bus, types, profile, stats, stopped),
+                    None => Err(IngressError::system("mqtt", "no bus")(ErrorKind::NotConnected)),
+                };
+                shutdown.begin_on_error(result)
             }));
         }
-        // Publishers that start after this one then find its subscriptions.
-        while !stats.have_brokers_tried() && !stopped() {
-            if threads.iter().any(|thread| thread.is_finished()) {
-                break;
-            }
-            std::thread::sleep(Duration::from_millis(5));
-        }
-        if !failed.load(Ordering::Relaxed) {
-            stats.set_ready();
-        }
-        let mut result = Ok(());
-        for thread in threads {
-            match thread.join() {
-                Ok(ended) => result = result.and(ended),
-                Err(panic) => std::panic::resume_unwind(panic),
-            }
-        }
-        result
+
+        announce_ready(&threads, shutdown, stats);
+        join_all(threads)
     });
-    if let Some(publisher) = &publisher {
+
+    if let Some(publisher) = publisher {
         publisher.finish(ACK_TIMEOUT);
     }
     result
 }
 
-/// Signals on drop that all endpoints have stopped.
-pub(crate) struct DoneGuard<'a>(pub &'a AtomicBool);
+fn require_bus<'p, 'a>(publisher: Option<&'p Publisher<'a>>) -> Result<&'p Publisher<'a>, Reject> {
+    let text = "this ingress is not on a bus and accepts only line protocol";
+    publisher.ok_or_else(|| Reject::new(Reason::Bus, text))
+}
 
-impl Drop for DoneGuard<'_> {
-    fn drop(&mut self) {
-        self.0.store(true, Ordering::Release);
+type EndpointThread<'scope> = ScopedJoinHandle<'scope, Result<(), IngressError>>;
+
+/// Marks the ingress as ready, unless an endpoint has failed. It waits for the first attempt to
+/// subscribe at each broker, so that publishers that start after the ingress find it subscribed.
+fn announce_ready(threads: &[EndpointThread<'_>], shutdown: &Shutdown<'_>, stats: &IngressStats) {
+    while !stats.have_brokers_tried() && !shutdown.has_begun() {
+        if threads.iter().any(|thread| thread.is_finished()) {
+            break;
+        }
+        std::thread::sleep(READY_POLL_INTERVAL);
+    }
+    if !shutdown.has_failed.load(Ordering::Relaxed) {
+        stats.set_ready();
     }
 }
 
-/// For tests and examples: an ingress on a thread, stopped when dropped.
-///
-/// ```
-/// use std::io::Write;
-/// use tidewire_bus::{Participant, testing::free_domain};
-/// use tidewire_ingress::{IngressOptions, Running};
-/// use tidewire_qos::Qos;
-///
-/// let dir = tempfile::tempdir()?;
-/// let socket = dir.path().join("lines.sock");
-/// let bus = Participant::builder().domain(free_domain()).build()?;
-/// let options = IngressOptions {
-///     listen: vec![format!("line+unix://{}", socket.display())],
-///     ..IngressOptions::default()
-/// };
-/// let ingress = Running::start(&bus, options)?;
-/// let reader = bus.reader::<tidewire_types::line::Row>("cpu", &Qos::reliable())?;
-/// let mut client = std::os::unix::net::UnixStream::connect(&socket)?;
-/// client.write_all(b"cpu,host=a idle=97.5\n")?;
-/// let sample = reader.recv_timeout(std::time::Duration::from_secs(10))?.expect("the first one");
-/// assert_eq!((sample.data.tags.as_str(), sample.data.fields[0].name.as_str()), ("host=a", "idle"));
-/// drop(ingress);
-/// assert!(!socket.exists());
-/// # Ok::<(), Box<dyn std::error::Error>>(())
-/// ```
-pub struct Running {
-    stop: Arc<AtomicBool>,
-    stats: Arc<IngressStats>,
-    thread: Option<std::thread::JoinHandle<Result<(), IngressError>>>,
+/// Waits for every thread, and returns the first error among them.
+fn join_all(threads: Vec<EndpointThread<'_>>) -> Result<(), IngressError> {
+    let mut result = Ok(());
+    for thread in threads {
+        let thread_result = join(thread);
+        result = result.and(thread_result);
+    }
+    result
 }
 
-impl Running {
-    /// Starts with the shipped types and returns once every endpoint listens.
-    ///
-    /// # Errors
-    /// As [`run`].
-    pub fn start(participant: &Participant, options: IngressOptions) -> Result<Self, IngressError> {
-        Self::with(participant, options, tidewire_types::registry(), None)
+/// Tells the endpoints when to stop: on request, or when one of them has failed.
+struct Shutdown<'a> {
+    requested: &'a AtomicBool,
+    has_failed: AtomicBool,
+}
+
+impl Shutdown<'_> {
+    fn has_begun(&self) -> bool {
+        self.requested.load(Ordering::Relaxed) || self.has_failed.load(Ordering::Relaxed)
     }
 
-    /// The same with types and QoS.
-    ///
-    /// # Errors
-    /// As [`run`].
-    pub fn with(
-        participant: &Participant,
-        options: IngressOptions,
-        types: TypeRegistry,
-        profile: Option<Profile>,
-    ) -> Result<Self, IngressError> {
-        let (stop, stats) = (Arc::new(AtomicBool::new(false)), Arc::new(IngressStats::default()));
-        let thread = std::thread::spawn({
-            let (participant, stop, stats) = (participant.clone(), stop.clone(), stats.clone());
-            move || run((&participant).into(), &options, &types, profile.as_ref(), &stop, &stats)
-        });
-        let mut running = Self { stop, stats, thread: Some(thread) };
-        while !running.stats.is_ready() {
-            if running.thread.as_ref().is_some_and(|thread| thread.is_finished()) {
-                running.stop()?;
+    /// Passes on the result of an endpoint, and stops the others if it is an error.
+    fn begin_on_error(&self, result: Result<(), IngressError>) -> Result<(), IngressError> {
+        self.has_failed.fetch_or(result.is_err(), Ordering::Relaxed);
+        result
+    }
+}
+
+/// An endpoint that is bound to its address, but not served yet.
+struct OpenSocket<S> {
+    socket: S,
+    format: Format,
+    stats: Arc<EndpointStats>,
+}
+
+#[derive(Default)]
+struct OpenSockets {
+    udp: Vec<OpenSocket<Receiver>>,
+    unix: Vec<OpenSocket<Listener>>,
+}
+
+impl OpenSockets {
+    /// Opens the endpoints of `options.listen`, and registers their counters in that order.
+    fn open(options: &IngressOptions, stats: &IngressStats) -> Result<Self, IngressError> {
+        let mut sockets = Self::default();
+        for endpoint in options.parse_endpoints()? {
+            match &endpoint.transport {
+                Transport::Unix(path) => {
+                    let listener = Listener::open(path, SocketKind::Stream, options)?;
+                    sockets.add_unix(listener, &endpoint, stats);
+                }
+                Transport::UnixPacket(path) => {
+                    let listener = Listener::open(path, SocketKind::Packets, options)?;
+                    sockets.add_unix(listener, &endpoint, stats);
+                }
+                Transport::Udp(address) => {
+                    let receiver = udp::open(&UdpOptions::new(*address, options))?;
+                    sockets.add_udp(receiver, endpoint.format, stats);
+                }
             }
-            std::thread::sleep(Duration::from_millis(1));
         }
-        Ok(running)
+        Ok(sockets)
     }
 
-    /// Its counts.
-    pub fn stats(&self) -> &IngressStats {
-        &self.stats
+    fn add_unix(&mut self, listener: Listener, endpoint: &Endpoint, stats: &IngressStats) {
+        let stats = stats.add_endpoint(endpoint.to_string());
+        self.unix.push(OpenSocket { socket: listener, format: endpoint.format, stats });
     }
 
-    /// Stops the ingress and returns its result.
-    ///
-    /// # Errors
-    /// As [`run`].
-    pub fn stop(&mut self) -> Result<(), IngressError> {
-        self.stop.store(true, Ordering::Relaxed);
-        match self.thread.take().map(std::thread::JoinHandle::join) {
-            Some(Err(panic)) => std::panic::resume_unwind(panic),
-            Some(Ok(result)) => result,
-            None => Ok(()),
-        }
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        self.stop.store(true, Ordering::Relaxed);
-        if let Some(thread) = self.thread.take() {
-            // Callers that want the result use `stop`.
-            let _ = thread.join();
-        }
+    fn add_udp(&mut self, receiver: Receiver, format: Format, stats: &IngressStats) {
+        // The endpoint is named after the bound address, where port 0 has become a real one.
+        let endpoint = Endpoint { format, transport: Transport::Udp(receiver.address()) };
+        let stats = stats.add_endpoint(endpoint.to_string());
+        stats.set_receive_method(receiver.description());
+        tracing::info!(%endpoint, "receives by {}", receiver.description());
+        self.udp.push(OpenSocket { socket: receiver, format, stats });
     }
 }

@@ -1,4 +1,7 @@
-//! What an ingress counts; read from any thread while it runs.
+//! The counters of an ingress, by topic, endpoint and broker.
+//!
+//! The `…Stats` types and [`TopicCount`] are live, and any thread may read them while the ingress
+//! runs. A `…Report` is a copy at one moment, as `--json` prints it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,6 +12,12 @@ use serde::Serialize;
 
 use crate::mqtt::{BrokerReport, BrokerStats};
 use crate::{Reason, Reject};
+
+/// This many of the first rejections for each reason become the endpoint's `last_problem`.
+const FIRST_PROBLEMS_SHOWN: u64 = 16;
+
+/// After those only one in this many does, so that a flood costs no copy for every packet.
+const PROBLEM_SAMPLING_INTERVAL: u64 = 1024;
 
 /// Counts of a whole ingress.
 #[derive(Debug, Default)]
@@ -26,7 +35,7 @@ pub struct TopicCount {
     pub written: AtomicU64,
     /// Samples the bus refused.
     pub refused: AtomicU64,
-    /// Samples written without a reader, per writer.
+    /// Samples written without a reader. A topic has up to two writers, for XCDR1 and XCDR2.
     unread: [AtomicU64; 2],
     /// Samples that were not passed to a writer, because it had no reader.
     pub(crate) withheld: AtomicU64,
@@ -35,11 +44,11 @@ pub struct TopicCount {
 impl TopicCount {
     /// Samples written while no reader was matched.
     pub fn unread(&self) -> u64 {
-        self.unread.iter().chain([&self.withheld]).map(|count| count.load(Ordering::Relaxed)).sum()
+        self.unread.iter().map(read).sum::<u64>() + read(&self.withheld)
     }
 
-    pub(crate) fn set_unread(&self, writer: usize, count: u64) {
-        self.unread[writer].store(count, Ordering::Relaxed);
+    pub(crate) fn set_unread(&self, writer_index: usize, count: u64) {
+        self.unread[writer_index].store(count, Ordering::Relaxed);
     }
 }
 
@@ -47,12 +56,13 @@ impl TopicCount {
 #[derive(Debug, Default)]
 pub struct EndpointStats {
     name: String,
+    /// UDP: the description of the receive method.
     rung: Mutex<String>,
     /// Clients connected so far.
     pub connections: AtomicU64,
     /// Frames, lines or (where they held none) datagrams that came.
     pub received: AtomicU64,
-    /// Bytes of them.
+    /// The total size of what `received` counts.
     pub bytes: AtomicU64,
     /// Datagrams that came (UDP).
     pub datagrams: AtomicU64,
@@ -64,6 +74,7 @@ pub struct EndpointStats {
     pub foreign: AtomicU64,
     /// Replies a client was too slow to read (Unix).
     pub replies_dropped: AtomicU64,
+    /// The rejections for each reason, in the order of [`Reason::ALL`].
     rejected: [AtomicU64; Reason::ALL.len()],
     last_problem: Mutex<String>,
 }
@@ -73,14 +84,14 @@ pub struct EndpointStats {
 pub struct EndpointReport {
     /// The endpoint as given.
     pub endpoint: String,
-    /// UDP: the receive path, and why no faster one is used.
+    /// UDP: the receive method, and why no faster one is used.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub rung: String,
     /// Unix: clients so far.
     pub connections: u64,
     /// Frames or lines.
     pub received: u64,
-    /// Bytes of them.
+    /// The total size of what `received` counts.
     pub bytes: u64,
     /// UDP datagrams.
     pub datagrams: u64,
@@ -109,20 +120,21 @@ impl IngressStats {
         self.ready.store(true, Ordering::Release);
     }
 
-    /// Publishes a topic's counter. Only accepted topics get one, because clients can send
-    /// unlimited names.
-    pub(crate) fn show(&self, topic: &str, count: Arc<TopicCount>) {
+    /// Includes a topic's counter in the reports. Only accepted topics are added, because clients
+    /// can send unlimited names.
+    pub(crate) fn add_topic(&self, topic: &str, count: Arc<TopicCount>) {
         self.topics.lock().insert(topic.to_owned(), count);
     }
 
-    pub(crate) fn endpoint(&self, name: String) -> Arc<EndpointStats> {
+    pub(crate) fn add_endpoint(&self, name: String) -> Arc<EndpointStats> {
         let stats = Arc::new(EndpointStats { name, ..EndpointStats::default() });
         self.endpoints.lock().push(stats.clone());
         stats
     }
 
-    pub(crate) fn broker(&self, name: String) -> Arc<BrokerStats> {
-        let stats = Arc::new(BrokerStats::new(name.clone(), self.endpoint(name)));
+    /// Creates the counters of a broker, which is also listed as an endpoint.
+    pub(crate) fn add_broker(&self, name: String) -> Arc<BrokerStats> {
+        let stats = Arc::new(BrokerStats::new(name.clone(), self.add_endpoint(name)));
         self.brokers.lock().push(stats.clone());
         stats
     }
@@ -137,16 +149,19 @@ impl IngressStats {
         self.brokers.lock().iter().map(|broker| broker.report()).collect()
     }
 
-    /// The counter of a topic that another writer here has, or a new one.
+    /// Returns the counter of a topic, which sockets and brokers share. For an unknown topic it is
+    /// a new one, which is not reported before [`Self::add_topic`].
     pub(crate) fn count_of(&self, topic: &str) -> Arc<TopicCount> {
         self.topics.lock().get(topic).cloned().unwrap_or_default()
     }
 
-    /// Topic, samples written, samples refused by the bus.
+    /// Returns for each topic its name, the samples written and the samples refused by the bus.
     pub fn topics(&self) -> Vec<(String, u64, u64)> {
-        let read = |count: &AtomicU64| count.load(Ordering::Relaxed);
         let topics = self.topics.lock();
-        topics.iter().map(|(t, c)| (t.clone(), read(&c.written), read(&c.refused))).collect()
+        topics
+            .iter()
+            .map(|(name, count)| (name.clone(), read(&count.written), read(&count.refused)))
+            .collect()
     }
 
     /// The counter of every topic, by name.
@@ -161,35 +176,38 @@ impl IngressStats {
 }
 
 impl EndpointStats {
-    pub(crate) fn add(counter: &AtomicU64, n: u64) {
-        counter.fetch_add(n, Ordering::Relaxed);
+    pub(crate) fn add(counter: &AtomicU64, amount: u64) {
+        counter.fetch_add(amount, Ordering::Relaxed);
     }
 
-    pub(crate) fn set_rung(&self, rung: String) {
-        *self.rung.lock() = rung;
+    pub(crate) fn set_receive_method(&self, description: String) {
+        *self.rung.lock() = description;
+    }
+
+    fn rejected_for(&self, reason: Reason) -> &AtomicU64 {
+        // The numbers of the reasons begin at 1.
+        &self.rejected[reason as usize - 1]
     }
 
     /// Counts a refusal; the first of each reason is logged, the rest are only counted.
     pub(crate) fn reject(&self, reject: &Reject, from: &dyn std::fmt::Display) {
-        let before = self.rejected[reject.reason as usize - 1].fetch_add(1, Ordering::Relaxed);
-        if before == 0 {
+        let earlier = self.rejected_for(reject.reason).fetch_add(1, Ordering::Relaxed);
+        if earlier == 0 {
             tracing::warn!(
                 endpoint = self.name, reason = reject.reason.name(), %from,
                 "refused: {}; further ones of this kind are only counted", reject.text
             );
         }
-        // Worth a clone now and then, not for every packet of a flood.
-        if before < 16 || before.is_multiple_of(1024) {
+        if earlier < FIRST_PROBLEMS_SHOWN || earlier.is_multiple_of(PROBLEM_SAMPLING_INTERVAL) {
             *self.last_problem.lock() = reject.to_string();
         }
     }
 
     /// The counts now.
     pub fn report(&self) -> EndpointReport {
-        let read = |count: &AtomicU64| count.load(Ordering::Relaxed);
         let rejected = Reason::ALL
             .into_iter()
-            .map(|reason| (reason.name(), read(&self.rejected[reason as usize - 1])))
+            .map(|reason| (reason.name(), read(self.rejected_for(reason))))
             .filter(|(_, count)| *count > 0);
         EndpointReport {
             endpoint: self.name.clone(),
@@ -206,4 +224,8 @@ impl EndpointStats {
             last_problem: self.last_problem.lock().clone(),
         }
     }
+}
+
+fn read(counter: &AtomicU64) -> u64 {
+    counter.load(Ordering::Relaxed)
 }

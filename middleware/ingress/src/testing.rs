@@ -1,5 +1,6 @@
-//! For tests and benchmarks: two hosts in one process, threads with a network namespace of their own
-//! that a veth pair joins.
+//! Simulates two networked hosts in one process, for the tests and benchmarks of UDP.
+//!
+//! Each host is a thread with a network namespace of its own, and a veth pair joins the two.
 //!
 //! ```no_run
 //! use std::net::UdpSocket;
@@ -18,32 +19,28 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::mpsc::{Sender, channel};
 
-type Job = Box<dyn FnOnce() + Send>;
+type HostJob = Box<dyn FnOnce() + Send>;
 
 /// A thread in a network namespace of its own.
 pub struct Host {
-    jobs: Sender<Job>,
+    jobs: Sender<HostJob>,
     namespace: PathBuf,
 }
 
 impl Host {
-    fn new() -> Result<Self, String> {
-        let (jobs, work) = channel::<Job>();
-        let (up, made) = channel();
+    fn new() -> Result<Self, HostError> {
+        let (jobs, job_receiver) = channel::<HostJob>();
+        let (namespace_sender, namespace_receiver) = channel();
         std::thread::spawn(move || {
-            // SAFETY: it concerns this thread only, which was made for it, and its network alone.
-            let result = unsafe { libc::unshare(libc::CLONE_NEWNET) };
-            let error = std::io::Error::last_os_error();
-            let thread = rustix::thread::gettid().as_raw_nonzero();
-            let namespace = format!("/proc/{}/task/{thread}/ns/net", std::process::id());
-            // The creating thread waits for this.
-            let _ = up.send(if result == 0 { Ok(PathBuf::from(namespace)) } else { Err(error) });
-            work.iter().for_each(|job| job());
+            // This cannot fail, since the creating thread waits for it.
+            let _ = namespace_sender.send(enter_new_namespace());
+            for job in job_receiver {
+                job();
+            }
         });
-        let namespace = made.recv().map_err(|_| "a thread ended early".to_owned())?;
-        let namespace =
-            namespace.map_err(|e| format!("no network namespace ({e}); it takes root"))?;
-        Ok(Self { jobs, namespace })
+
+        let entered = namespace_receiver.recv().map_err(|_| HostError::ThreadEnded)?;
+        Ok(Self { jobs, namespace: entered.map_err(HostError::NoNamespace)? })
     }
 
     /// Runs `job` in the namespace; sockets and threads it makes stay there.
@@ -58,21 +55,54 @@ impl Host {
         result.recv().expect("the job did not panic")
     }
 
-    /// Runs `program` with `args`, split at spaces; what it says on standard error if it fails.
+    /// Runs `program` in the namespace, with `args` split at spaces.
+    ///
+    /// # Errors
+    /// The program cannot start, or fails. The error includes what it wrote to standard error.
     pub fn command(&self, program: &str, args: &str) -> Result<(), String> {
         let line = format!("{program} {args}");
         let mut command = Command::new(program);
         command.args(args.split(' '));
+
         let output =
             self.run(move || command.output()).map_err(|error| format!("{line}: {error}"))?;
-        match output.status.success() {
-            true => Ok(()),
-            false => Err(format!("{line}: {}", String::from_utf8_lossy(&output.stderr).trim())),
+        if !output.status.success() {
+            return Err(format!("{line}: {}", String::from_utf8_lossy(&output.stderr).trim()));
         }
+        Ok(())
+    }
+
+    fn ip(&self, args: &str) -> Result<(), String> {
+        self.command("ip", args)
+    }
+
+    /// Gives a link its address, brings it up and routes multicast over it.
+    fn configure_link(&self, link: &str, address: &str) -> Result<(), String> {
+        self.ip(&format!("addr add {address} dev {link}"))?;
+        self.ip(&format!("link set {link} up multicast on"))?;
+        self.ip(&format!("route add 224.0.0.0/4 dev {link}"))
     }
 }
 
-/// Two hosts on a link: `here` is 10.9.0.1, `va`, `there` 10.9.0.2, `vb`.
+#[derive(Debug, thiserror::Error)]
+enum HostError {
+    #[error("a thread ended early")]
+    ThreadEnded,
+    #[error("no network namespace ({0}); it takes root")]
+    NoNamespace(std::io::Error),
+}
+
+/// Moves the calling thread into a new network namespace, and returns the path that names it.
+fn enter_new_namespace() -> std::io::Result<PathBuf> {
+    // SAFETY: the call changes only the network of this thread, which was made for it.
+    if unsafe { libc::unshare(libc::CLONE_NEWNET) } != 0 {
+        return Err(std::io::Error::last_os_error());
+    }
+    let thread = rustix::thread::gettid().as_raw_nonzero();
+    Ok(PathBuf::from(format!("/proc/{}/task/{thread}/ns/net", std::process::id())))
+}
+
+/// Two linked hosts. `here` is 10.9.0.1 on the interface `va`, and `there` is 10.9.0.2 on `vb`.
 pub struct Pair {
     /// The receiving end.
     pub here: Host,
@@ -86,26 +116,23 @@ impl Pair {
     /// MAC address of `there`.
     pub const MAC_THERE: [u8; 6] = [2, 0, 0, 0, 0, 2];
 
-    /// Makes both; they are gone with the process, or when dropped and their sockets are closed.
+    /// Creates both hosts. They vanish with the process, or once they are dropped and their sockets
+    /// are closed.
     ///
     /// # Errors
-    /// Namespaces are not permitted, or `ip` (package iproute2) is missing: which, in words.
+    /// Namespaces are not permitted, or `ip` (package iproute2) is missing.
     pub fn new() -> Result<Self, String> {
-        let pair = Self { here: Host::new()?, there: Host::new()? };
-        let (here, there) = (&pair.here, &pair.there);
-        let ip = |host: &Host, args: &str| host.command("ip", args);
-        ip(here, "link set lo up")?;
-        ip(there, "link set lo up")?;
-        ip(
-            here,
-            "link add name va address 02:00:00:00:00:01 type veth peer name vb address 02:00:00:00:00:02",
-        )?;
-        ip(here, &format!("link set vb netns {}", there.namespace.display()))?;
-        for (host, link, address) in [(here, "va", "10.9.0.1/24"), (there, "vb", "10.9.0.2/24")] {
-            ip(host, &format!("addr add {address} dev {link}"))?;
-            ip(host, &format!("link set {link} up multicast on"))?;
-            ip(host, &format!("route add 224.0.0.0/4 dev {link}"))?;
-        }
-        Ok(pair)
+        let here = Host::new().map_err(|error| error.to_string())?;
+        let there = Host::new().map_err(|error| error.to_string())?;
+        here.ip("link set lo up")?;
+        there.ip("link set lo up")?;
+
+        // Both ends of a veth pair are created in one namespace, and then one is moved.
+        here.ip("link add name va address 02:00:00:00:00:01 type veth peer name vb address 02:00:00:00:00:02")?;
+        here.ip(&format!("link set vb netns {}", there.namespace.display()))?;
+
+        here.configure_link("va", "10.9.0.1/24")?;
+        there.configure_link("vb", "10.9.0.2/24")?;
+        Ok(Self { here, there })
     }
 }

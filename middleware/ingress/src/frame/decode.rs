@@ -1,37 +1,47 @@
+//! Decodes and validates the frames that clients send, without copying names or payload.
+//!
+//! [`length`] needs only the *preamble* (length, magic and version), and tells where to cut a
+//! stream. [`Frame::decode`] then reads the whole frame.
+
 use tidewire_idl::{InstanceState, KeyHash};
 
-use super::{Frame, HEADER, MAGIC, VERSION, flags};
+use super::{
+    Frame, HEADER, ID_END, KEY_HASH_BYTES, LENGTH_BYTES, MAGIC, PREAMBLE_BYTES, VERSION, field_at,
+    flags, offset,
+};
 use crate::{Reason, Reject};
 
-/// The length of the frame at the start of `bytes`, once its first 8 bytes have arrived. It may be
-/// at most `max`.
+/// Returns the length of the frame at the start of `bytes`, or `None` until its first 8 bytes have
+/// arrived.
 ///
 /// # Errors
 /// The bytes are not a frame, so the start of the next one is unknown. A frame longer than `max` is
-/// [`Reason::TooLarge`], and its [`claimed`] bytes can be skipped.
+/// [`Reason::TooLarge`], and can be skipped by the length that it claims.
 pub fn length(bytes: &[u8], max: usize) -> Result<Option<usize>, Reject> {
-    let Some(start) = bytes.first_chunk::<8>() else { return Ok(None) };
-    if start[4..7] != MAGIC {
-        return Err(Reject::new(
-            Reason::Malformed,
-            format!("not a frame: bytes 4 to 6 are {:02x?}, not \"TWI\"", &start[4..7]),
-        ));
+    let Some(preamble) = bytes.first_chunk() else { return Ok(None) };
+    let magic = magic_of(preamble);
+    if magic != MAGIC {
+        let text = format!("not a frame: bytes 4 to 6 are {magic:02x?}, not \"TWI\"");
+        return Err(Reject::malformed(text));
     }
-    let length = claimed(*start);
+
+    let length = claimed_length(preamble);
     if length > max {
-        return Err(Reject::new(
-            Reason::TooLarge,
-            format!("a frame of {length} bytes; at most {max} are accepted (max_frame)"),
-        ));
+        let text = format!("a frame of {length} bytes; at most {max} are accepted (max_frame)");
+        return Err(Reject::new(Reason::TooLarge, text));
     }
     Ok(Some(length))
 }
 
-/// The length that a frame claims, including the length field.
-pub(crate) fn claimed(start: [u8; 8]) -> usize {
-    let length = u32::from_le_bytes([start[0], start[1], start[2], start[3]]);
-    // A frame includes at least its magic.
-    (length as usize).saturating_add(4).max(8)
+/// Returns the length that a frame claims, including the length field. Whatever it claims, a frame
+/// includes its preamble.
+pub(crate) fn claimed_length(preamble: &[u8; PREAMBLE_BYTES]) -> usize {
+    let length = u32::from_le_bytes(field_at(preamble, offset::LENGTH));
+    (length as usize).saturating_add(LENGTH_BYTES).max(PREAMBLE_BYTES)
+}
+
+fn magic_of(preamble: &[u8; PREAMBLE_BYTES]) -> [u8; MAGIC.len()] {
+    field_at(preamble, offset::MAGIC)
 }
 
 impl<'a> Frame<'a> {
@@ -40,68 +50,23 @@ impl<'a> Frame<'a> {
     /// # Errors
     /// The frame is invalid. Its end is still known from [`length`].
     pub fn decode(bytes: &'a [u8]) -> Result<Self, Reject> {
-        let wrong = |what: String| Err(Reject::new(Reason::Malformed, what));
-        let Some(start) = bytes.first_chunk::<8>() else {
-            return wrong(format!("{} bytes; a frame has {HEADER} and its names", bytes.len()));
-        };
-        if start[4..7] != MAGIC {
-            return wrong("not a frame: bytes 4 to 6 are not \"TWI\"".into());
-        }
-        if start[7] != VERSION {
-            let text = format!("version {} of the frame; this is version {VERSION}", start[7]);
-            return Err(Reject::new(Reason::Version, text));
-        }
-        if claimed(*start) != bytes.len() {
-            let (claimed, there) = (claimed(*start), bytes.len());
-            return wrong(format!("the length says {claimed} bytes, {there} are there"));
-        }
-        let Some((header, mut rest)) = bytes.split_first_chunk::<HEADER>() else {
-            return wrong(format!("{} bytes; a frame has {HEADER} and its names", bytes.len()));
-        };
-        let bits = header[8];
-        if bits & !flags::ALL != 0 || header[9] != 0 {
-            return wrong(format!("flags {bits:#04x} {:#04x}: unknown bits are set", header[9]));
-        }
-        let change = match bits & flags::CHANGE {
-            0 => InstanceState::Alive,
-            1 => InstanceState::Disposed,
-            2 => InstanceState::Unregistered,
-            _ => return wrong("change 3: it is 0 write, 1 dispose or 2 unregister".into()),
-        };
-        let mut name = |length: u8, what: &str| {
-            let Some((name, after)) = rest.split_at_checked(usize::from(length)) else {
-                return Err(format!("the {what} name of {length} bytes does not fit the frame"));
-            };
-            rest = after;
-            let name =
-                std::str::from_utf8(name).map_err(|_| format!("the {what} name is not UTF-8"))?;
-            match name.is_empty() || name.contains('\0') {
-                true => Err(format!("the {what} name is empty or holds a NUL")),
-                false => Ok(name),
-            }
-        };
-        let names =
-            name(header[10], "topic").and_then(|topic| Ok((topic, name(header[11], "type")?)));
-        let (topic, type_name) = match names {
-            Ok(names) => names,
-            Err(what) => return wrong(what),
-        };
-        let mut key = None;
-        if bits & flags::KEY_HASH != 0 {
-            let Some((hash, after)) = rest.split_first_chunk::<16>() else {
-                return wrong("the key hash of 16 bytes does not fit the frame".into());
-            };
-            (key, rest) = (Some(KeyHash(*hash)), after);
-        }
-        let number =
-            |at: usize| -> [u8; 4] { [header[at], header[at + 1], header[at + 2], header[at + 3]] };
-        let (low, high) = (u32::from_le_bytes(number(16)), u32::from_le_bytes(number(20)));
+        check_preamble(bytes)?;
+        let (header, mut rest) =
+            bytes.split_first_chunk::<HEADER>().ok_or_else(|| too_short(bytes))?;
+        let flag_bits = read_flags(header)?;
+        let change = read_change(flag_bits)?;
+
+        let topic = take_name(&mut rest, header[offset::TOPIC_LENGTH], "topic")?;
+        let type_name = take_name(&mut rest, header[offset::TYPE_LENGTH], "type")?;
+        let has_key_hash = flag_bits & flags::KEY_HASH != 0;
+        let key = if has_key_hash { Some(take_key_hash(&mut rest)?) } else { None };
+
         Ok(Self {
-            id: u32::from_le_bytes(number(12)),
+            id: u32::from_le_bytes(field_at(header, offset::ID)),
             change,
-            keyed: bits & flags::KEYED != 0,
-            answer: bits & flags::ANSWER != 0,
-            source_time: (u64::from(high) << 32 | u64::from(low)) as i64,
+            keyed: flag_bits & flags::KEYED != 0,
+            answer: flag_bits & flags::ANSWER != 0,
+            source_time: i64::from_le_bytes(field_at(header, offset::SOURCE_TIME)),
             topic,
             type_name,
             key,
@@ -109,10 +74,79 @@ impl<'a> Frame<'a> {
         })
     }
 
-    /// The client's id of a possibly invalid frame; 0 if it is missing.
+    /// Returns the client's id of a possibly invalid frame, or 0 if the frame ends before it.
     pub(crate) fn id_of(bytes: &[u8]) -> u32 {
-        bytes.get(12..16).map_or(0, |b| u32::from_le_bytes([b[0], b[1], b[2], b[3]]))
+        if bytes.len() < ID_END {
+            return 0;
+        }
+        u32::from_le_bytes(field_at(bytes, offset::ID))
     }
+}
+
+fn check_preamble(frame: &[u8]) -> Result<(), Reject> {
+    let preamble = frame.first_chunk().ok_or_else(|| too_short(frame))?;
+    if magic_of(preamble) != MAGIC {
+        return Err(Reject::malformed("not a frame: bytes 4 to 6 are not \"TWI\""));
+    }
+
+    let version = preamble[offset::VERSION];
+    if version != VERSION {
+        let text = format!("version {version} of the frame; this is version {VERSION}");
+        return Err(Reject::new(Reason::Version, text));
+    }
+
+    let claimed = claimed_length(preamble);
+    if claimed != frame.len() {
+        let text = format!("the length says {claimed} bytes, {} are there", frame.len());
+        return Err(Reject::malformed(text));
+    }
+    Ok(())
+}
+
+fn too_short(frame: &[u8]) -> Reject {
+    Reject::malformed(format!("{} bytes; a frame has {HEADER} and its names", frame.len()))
+}
+
+fn read_flags(header: &[u8; HEADER]) -> Result<u8, Reject> {
+    let flag_bits = header[offset::FLAGS];
+    let reserved = header[offset::RESERVED];
+    if flag_bits & !flags::ALL != 0 || reserved != 0 {
+        let text = format!("flags {flag_bits:#04x} {reserved:#04x}: unknown bits are set");
+        return Err(Reject::malformed(text));
+    }
+    Ok(flag_bits)
+}
+
+fn read_change(flag_bits: u8) -> Result<InstanceState, Reject> {
+    match flag_bits & flags::CHANGE {
+        0 => Ok(InstanceState::Alive),
+        1 => Ok(InstanceState::Disposed),
+        2 => Ok(InstanceState::Unregistered),
+        _ => Err(Reject::malformed("change 3: it is 0 write, 1 dispose or 2 unregister")),
+    }
+}
+
+/// Takes a name off the front of `rest`. `what` tells in an error which name it is.
+fn take_name<'a>(rest: &mut &'a [u8], length: u8, what: &str) -> Result<&'a str, Reject> {
+    let Some(name) = rest.split_off(..usize::from(length)) else {
+        let text = format!("the {what} name of {length} bytes does not fit the frame");
+        return Err(Reject::malformed(text));
+    };
+    let Ok(name) = std::str::from_utf8(name) else {
+        return Err(Reject::malformed(format!("the {what} name is not UTF-8")));
+    };
+    if name.is_empty() || name.contains('\0') {
+        return Err(Reject::malformed(format!("the {what} name is empty or holds a NUL")));
+    }
+    Ok(name)
+}
+
+fn take_key_hash(rest: &mut &[u8]) -> Result<KeyHash, Reject> {
+    let Some((hash, after_hash)) = rest.split_first_chunk::<KEY_HASH_BYTES>() else {
+        return Err(Reject::malformed("the key hash of 16 bytes does not fit the frame"));
+    };
+    *rest = after_hash;
+    Ok(KeyHash(*hash))
 }
 
 #[cfg(test)]
@@ -140,13 +174,13 @@ mod tests {
     #[test]
     fn every_field_is_checked() {
         let good = example();
-        let with = |at: usize, byte: u8| {
+        let with = |index: usize, byte: u8| {
             let mut bytes = good.clone();
-            bytes[at] = byte;
+            bytes[index] = byte;
             Frame::decode(&bytes).map(drop).unwrap_err()
         };
         assert_eq!(with(7, 2).reason, Reason::Version);
-        for (at, byte, word) in [
+        for (index, byte, word) in [
             (0, 200, "length says"),
             (4, b'X', "not a frame"),
             (8, 0x20, "unknown bits"),
@@ -158,9 +192,9 @@ mod tests {
             (24, 0xff, "not UTF-8"),
             (24, 0, "NUL"),
         ] {
-            let reject = with(at, byte);
+            let reject = with(index, byte);
             assert_eq!(reject.reason, Reason::Malformed);
-            assert!(reject.text.contains(word), "{at}: {reject}");
+            assert!(reject.text.contains(word), "{index}: {reject}");
         }
     }
 

@@ -1,7 +1,8 @@
-//! The frame: one sample with its topic, in a form any language writes in twenty lines.
+//! The frame: one sample with its topic, in a form that any language writes in twenty lines.
 //!
-//! Little endian throughout; docs/reference/ingress.md draws it byte by byte and has a client in C and one in
-//! Python.
+//! A frame is a header of fixed size, the topic name, the type name, an optional key hash and the
+//! payload. Integers are little-endian. docs/reference/ingress.md draws it byte by byte, and has a
+//! client in C and one in Python.
 //!
 //! ```
 //! use tidewire_ingress::frame::{self, Frame};
@@ -27,16 +28,49 @@ mod reply;
 
 use tidewire_idl::{InstanceState, KeyHash};
 
-pub(crate) use decode::claimed;
+pub(crate) use decode::claimed_length;
 pub use decode::length;
 pub use reply::{REPLY_HEADER, Reply};
 
-/// Bytes before the topic name.
+/// The size of the fixed header, which precedes the topic name.
 pub const HEADER: usize = 24;
-/// At offset 4 of every frame.
+/// The bytes that mark a frame, at offset 4.
 pub const MAGIC: [u8; 3] = *b"TWI";
-/// At offset 7.
+/// The version of the format, at offset 7.
 pub const VERSION: u8 = 1;
+
+/// The size of the length field that begins a frame or a reply. The length does not count it.
+const LENGTH_BYTES: usize = 4;
+
+/// The *preamble* is the length, the magic and the version: enough to find the end of a frame.
+const PREAMBLE_BYTES: usize = 8;
+
+/// This much of a frame must have arrived before its id can be read.
+pub(crate) const ID_END: usize = offset::ID + size_of::<u32>();
+
+const KEY_HASH_BYTES: usize = 16;
+
+/// Where the fields of the header begin.
+mod offset {
+    pub const LENGTH: usize = 0;
+    pub const MAGIC: usize = 4;
+    pub const VERSION: usize = 7;
+    pub const FLAGS: usize = 8;
+    /// This byte must be zero.
+    pub const RESERVED: usize = 9;
+    pub const TOPIC_LENGTH: usize = 10;
+    pub const TYPE_LENGTH: usize = 11;
+    pub const ID: usize = 12;
+    pub const SOURCE_TIME: usize = 16;
+}
+
+/// Copies a field of `N` bytes out of a header, which must be long enough.
+#[inline]
+fn field_at<const N: usize>(header: &[u8], offset: usize) -> [u8; N] {
+    let mut field = [0; N];
+    field.copy_from_slice(&header[offset..offset + N]);
+    field
+}
 
 /// Bits of the flags byte.
 pub mod flags {
@@ -69,7 +103,7 @@ pub struct Frame<'a> {
     pub topic: &'a str,
     /// DDS type name.
     pub type_name: &'a str,
-    /// The instance, for types that are not known here.
+    /// The key hash of the instance. It is needed for keyed types that the ingress does not know.
     pub key: Option<KeyHash>,
     /// Encapsulation header and CDR: the sample, or the serialised key of a dispose.
     pub payload: &'a [u8],

@@ -1,5 +1,7 @@
-//! InfluxDB line protocol: parses a line (`parse`), and converts it to a `row` or to a user type
-//! (`map`).
+//! InfluxDB line protocol: parses a line, and converts it to a sample.
+//!
+//! `map` chooses by the measurement whether a line becomes a generic `row`, or a sample of an IDL
+//! type of the user's (`typed`).
 //!
 //! ```
 //! use tidewire_ingress::line::{self, FieldValue};
@@ -15,17 +17,18 @@
 //! # Ok::<(), tidewire_ingress::Reject>(())
 //! ```
 //!
-//! The text is read by [`tidewire_line`], which says more of the syntax. Strings may hold line feeds;
-//! [`crate::split`] finds the end of such a line.
+//! The text is read by [`tidewire_line`], which says more of the syntax. Strings may hold line
+//! feeds; [`crate::split`] finds the end of such a line.
 
 mod map;
 mod row;
+mod typed;
 
-pub(crate) use map::LineMap;
-pub(crate) use row::scalar;
+pub(crate) use map::{LineMap, TimedLine};
+pub(crate) use row::to_scalar;
 pub use tidewire_line::{FieldValue, Line, MAX_COLUMNS};
 
-use crate::{Reason, Reject};
+use crate::Reject;
 
 /// The type for readers that subscribe to single fields instead of rows.
 pub const FIELD_TYPE: &str = "tidewire::line::Field";
@@ -33,7 +36,8 @@ pub const FIELD_TYPE: &str = "tidewire::line::Field";
 /// Reads one line without its end; `None` for a comment or an empty line.
 ///
 /// # Errors
-/// Where the line is not line protocol, by column (in characters, from 1), and what is expected there.
+/// The text is not line protocol. The error names the column (in characters, from 1) and what is
+/// expected there.
 pub fn parse(line: &str) -> Result<Option<Line<'_>>, Reject> {
-    tidewire_line::parse(line).map_err(|error| Reject::new(Reason::Malformed, error.to_string()))
+    tidewire_line::parse(line).map_err(|error| Reject::malformed(error.to_string()))
 }

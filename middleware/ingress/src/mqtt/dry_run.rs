@@ -1,4 +1,7 @@
-//! Shows the rows that live messages would give. It stores nothing, publishes nothing and leaves no session.
+//! `tidewire ingress --dry-run`: shows the rows that live messages would give.
+//!
+//! It stores nothing, publishes nothing and leaves no session, so it does not disturb an ingress
+//! that records from the same broker.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -10,12 +13,13 @@ use serde_json::{Map, Value as Json};
 use tidewire_bus::now_ns;
 use tidewire_types::line::{RowRef, read_tags};
 
-use super::buffer::Row;
+use super::broker::run_each;
+use super::buffer::BufferedRow;
 use super::client::{ClientError, Connector, Message};
-use super::intake::Intake;
-use super::pattern::unshared;
+use super::filter::unshared;
+use super::intake::MessageIntake;
 use super::payload::to_json;
-use super::{BrokerStats, MqttOptions, run_each};
+use super::{BrokerStats, MqttOptions};
 use crate::{IngressError, IngressOptions, IngressStats};
 
 /// A row as it would be stored.
@@ -25,30 +29,35 @@ pub struct PreviewRow {
     /// The topic of its message.
     pub topic: String,
     pub table: String,
-    /// In RFC 3339.
+    /// The time of the row, in RFC 3339.
     pub time: String,
     pub tags: Map<String, Json>,
     pub fields: Map<String, Json>,
 }
 
 impl PreviewRow {
-    pub(super) fn new(topic: &str, row: &Row<'_>, options: &IngressOptions) -> Option<Self> {
-        let (time, payload) = row.for_table(false);
+    /// Shows a row as an ordinary table would get it. Returns `None` if it cannot be decoded.
+    pub(super) fn new(
+        topic: &str,
+        row: &BufferedRow<'_>,
+        options: &IngressOptions,
+    ) -> Option<Self> {
+        let (time, payload) = row.for_ordinary_table();
         let decoded = RowRef::decode(&payload).ok()?;
         let mut tags = read_tags(&decoded.tags).ok()?;
+
+        // The collection point is shown only if the message has set another than the default.
         if decoded.point != options.point {
             tags.push(("point".into(), decoded.point.clone()));
         }
+
+        let fields = decoded.fields.iter().map(|(name, value)| (name.to_string(), to_json(value)));
         Some(Self {
             topic: topic.to_owned(),
             table: format!("{}{}", options.prefix, row.table),
             time: Timestamp::from_nanosecond(time.into()).ok()?.to_string(),
             tags: tags.into_iter().map(|(name, value)| (name.into(), value.into())).collect(),
-            fields: decoded
-                .fields
-                .iter()
-                .map(|(name, value)| (name.to_string(), to_json(value)))
-                .collect(),
+            fields: fields.collect(),
         })
     }
 }
@@ -59,7 +68,10 @@ impl fmt::Display for PreviewRow {
         for (name, value) in &self.tags {
             write!(f, ",{name}={}", value.as_str().unwrap_or_default())?;
         }
-        self.fields.iter().try_for_each(|(name, value)| write!(f, " {name}={value}"))
+        for (name, value) in &self.fields {
+            write!(f, " {name}={value}")?;
+        }
+        Ok(())
     }
 }
 
@@ -75,44 +87,50 @@ pub fn dry_run(
     show: &(dyn Fn(PreviewRow) + Sync),
 ) -> Result<(), IngressError> {
     mqtt.check(options)?;
+
+    // A request for a Sparkplug rebirth would interrupt the data for all other subscribers.
     let mqtt = MqttOptions { no_rebirth: true, ..mqtt.clone() };
     let mut previews = Vec::new();
     for url in mqtt.brokers()? {
-        // As a member of a shared subscription, it would take messages from those who record them.
+        // In a shared subscription, the dry run would take messages away from its other members.
         let filters: Vec<_> =
             url.filters.iter().map(|filter| unshared(filter).to_owned()).collect();
-        let stats = stats.broker(url.to_string());
+        let stats = stats.add_broker(url.to_string());
         let connector = Connector::new(&url, &mqtt, options.max_frame)?;
         stats.state.lock().client_id = connector.client_id().to_owned();
-        let intake = Intake::new(&mqtt, &filters, options, stats.clone())?;
-        previews.push(Preview { connector, filters, intake, options, stats, show });
+        let intake = MessageIntake::new(&mqtt, &filters, options, stats.clone())?;
+        previews.push(BrokerPreview { connector, filters, intake, options, stats, show });
     }
+
     run_each(previews, stop, stats, |mut preview, stopped| match preview.run(stopped) {
-        Err(error) if !stopped() => Err(IngressError::system(
-            &preview.stats.name,
-            "cannot read messages",
-        )(io::Error::other(error))),
+        Err(error) if !stopped() => {
+            let failure = IngressError::system(&preview.stats.name, "cannot read messages");
+            Err(failure(io::Error::other(error)))
+        }
         _ => Ok(()),
     })
 }
 
-struct Preview<'a> {
+/// The dry run at one broker.
+struct BrokerPreview<'a> {
     connector: Connector,
     filters: Vec<String>,
-    intake: Intake<'a>,
+    intake: MessageIntake<'a>,
     options: &'a IngressOptions,
     stats: Arc<BrokerStats>,
     show: &'a (dyn Fn(PreviewRow) + Sync),
 }
 
-impl Preview<'_> {
+impl BrokerPreview<'_> {
+    /// Connects once, and shows rows until `stopped`. A lost connection is not retried.
     fn run(&mut self, stopped: &dyn Fn() -> bool) -> Result<(), ClientError> {
         let mut client = self.connector.connect(stopped)?;
         self.stats.state.lock().version = Some(client.version.name());
         client.subscribe(&self.filters, &[])?;
+
         while !stopped() {
             client.receive(|message| {
-                self.take(message);
+                self.show_rows(message);
                 true
             })?;
             client.acknowledge()?;
@@ -124,13 +142,14 @@ impl Preview<'_> {
         Ok(())
     }
 
-    fn take(&mut self, message: &Message<'_>) {
-        self.intake.take(message, now_ns());
+    fn show_rows(&mut self, message: &Message<'_>) {
+        self.intake.ingest(message, now_ns());
         let batch = std::mem::take(&mut self.intake.batch);
         let topic = String::from_utf8_lossy(message.topic);
-        batch
-            .rows()
-            .filter_map(|row| PreviewRow::new(&topic, &row, self.options))
-            .for_each(self.show);
+        for row in batch.rows() {
+            if let Some(preview) = PreviewRow::new(&topic, &row, self.options) {
+                (self.show)(preview);
+            }
+        }
     }
 }

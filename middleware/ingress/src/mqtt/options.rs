@@ -1,16 +1,18 @@
-//! The settings of MQTT endpoints.
+//! The settings of MQTT endpoints, their validation, and the brokers and filters that they imply.
 
 use std::path::PathBuf;
 
 use serde::Deserialize;
 
-use super::mapping::Mapping;
-use super::pattern::covers;
-use super::url::Url;
+use super::filter::covers;
+use super::mapping::TopicMapping;
+use super::url::BrokerUrl;
 use crate::{IngressError, IngressOptions};
 
 /// The smallest buffer: it must hold several segments.
 const MIN_BUFFER_BYTES: u64 = 1 << 20;
+
+const DEFAULT_BUFFER_BYTES: u64 = 1 << 30;
 
 /// A version of the protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
@@ -22,7 +24,7 @@ pub enum Version {
 }
 
 impl Version {
-    /// As the option is written.
+    /// Returns the version as the option `mqtt_version` spells it.
     pub const fn name(self) -> &'static str {
         match self {
             Self::V3 => "3.1.1",
@@ -48,16 +50,18 @@ pub enum PayloadFormat {
 #[derive(Clone, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct MqttOptions {
-    /// `mqtt://USER:PASSWORD@HOST:PORT/FILTER`. Those of one broker share a session.
+    /// The endpoints, as `mqtt://USER:PASSWORD@HOST:PORT/FILTER`. Those of one broker share a
+    /// session.
     #[serde(skip)]
     pub urls: Vec<String>,
     /// How the levels of a topic become table, tags and field. The first that matches applies.
     pub patterns: Vec<String>,
-    /// A file that says how the messages of each topic pattern become rows. Its entries come before `patterns`.
+    /// A file that says how the messages of each topic pattern become rows. Its entries come before
+    /// `patterns`.
     pub mapping: Option<PathBuf>,
     /// JSON: the zone of times that state none, in place of UTC.
     pub zone: Option<String>,
-    /// `None`: detected for each message.
+    /// The format of all payloads. Without one, it is detected for each message.
     pub payload: Option<PayloadFormat>,
     /// JSON: the members that become tags.
     pub tag_members: Vec<String>,
@@ -65,28 +69,28 @@ pub struct MqttOptions {
     pub time_member: Option<String>,
     /// Sparkplug: never ask an edge node to repeat its births.
     pub no_rebirth: bool,
-    /// `None`: 5, or 3.1.1 if the broker lacks it.
+    /// The version to insist on. Without one, 5 is used, or 3.1.1 if the broker lacks it.
     pub mqtt_version: Option<Version>,
-    /// `None`: generated once, and kept in the buffer.
+    /// The id of the session. Without one, it is generated once and kept in the buffer.
     pub client_id: Option<String>,
-    /// For URLs without one.
+    /// The user for URLs that name none.
     pub username: Option<String>,
-    /// For URLs without a password.
+    /// A file whose first line is the password for URLs that have none.
     pub password_file: Option<PathBuf>,
-    /// For URLs without one, if there is no `password_file`.
+    /// The password for URLs that have none, if there is no `password_file`.
     #[serde(skip)]
     pub password: Option<String>,
-    /// Trusted authorities in PEM; `None`: those of the system.
+    /// The trusted authorities in PEM. Without the file, those of the system are trusted.
     #[serde(skip)]
     pub ca_file: Option<PathBuf>,
     /// The client's certificate in PEM.
     pub cert_file: Option<PathBuf>,
-    /// Its key; `None`: in `cert_file`.
+    /// The key of that certificate. Without this file, it is read from `cert_file`.
     pub key_file: Option<PathBuf>,
     /// The folder that holds each broker's buffer.
     #[serde(skip)]
     pub buffer: PathBuf,
-    /// The size limit of each.
+    /// The size limit of each broker's buffer.
     #[serde(skip)]
     pub buffer_bytes: u64,
     /// Whether a full buffer also drops rows that a recorder is expected for.
@@ -114,7 +118,7 @@ impl Default for MqttOptions {
             cert_file: None,
             key_file: None,
             buffer: PathBuf::new(),
-            buffer_bytes: 1 << 30,
+            buffer_bytes: DEFAULT_BUFFER_BYTES,
             drop_oldest: false,
         }
     }
@@ -129,67 +133,95 @@ impl MqttOptions {
         if self.urls.is_empty() {
             return options.check();
         }
-        options.check_values()?;
-        let wrong = |option, value: String, remedy: &str| {
-            Err(IngressError::Option { option, value, remedy: remedy.to_owned() })
-        };
-        let is_tls = self.brokers()?.iter().any(|url| url.is_tls);
-        for (option, file) in [("ca_file", &self.ca_file), ("cert_file", &self.cert_file)] {
-            if let Some(file) = file.as_ref().filter(|_| !is_tls) {
-                return wrong(option, file.display().to_string(), "write mqtts:// to use TLS");
-            }
-        }
-        if let Some(file) = self.key_file.as_ref().filter(|_| self.cert_file.is_none()) {
-            return wrong("key_file", file.display().to_string(), "give `cert_file` too");
-        }
+        options.check_without_requiring_endpoint()?;
+        self.check_tls_files(&self.brokers()?)?;
+
         if self.client_id.as_ref().is_some_and(String::is_empty) {
-            return wrong("client_id", "empty".into(), "a persistent session needs one");
+            let remedy = "a persistent session needs one";
+            return Err(IngressError::invalid_option("client_id", "empty", remedy));
         }
         if self.buffer_bytes < MIN_BUFFER_BYTES {
-            return wrong("buffer_size", self.buffer_bytes.to_string(), "give at least 1MiB");
+            let remedy = "give at least 1MiB";
+            return Err(IngressError::invalid_option("buffer_size", self.buffer_bytes, remedy));
         }
         Ok(())
     }
 
-    /// Each broker once, with all its filters. A URL without one subscribes to the patterns, or else to everything.
-    pub(super) fn brokers(&self) -> Result<Vec<Url>, IngressError> {
-        let mut implied = Mapping::load(self)?.filters();
-        if implied.is_empty() {
-            let is_sparkplug = self.payload == Some(PayloadFormat::Sparkplug);
-            implied.push(if is_sparkplug { "spBv1.0/#" } else { "#" }.into());
+    /// Refuses certificates and keys that would have no effect.
+    fn check_tls_files(&self, brokers: &[BrokerUrl]) -> Result<(), IngressError> {
+        let uses_tls = brokers.iter().any(|url| url.is_tls);
+        for (option, file) in [("ca_file", &self.ca_file), ("cert_file", &self.cert_file)] {
+            if !uses_tls && let Some(file) = file {
+                let remedy = "write mqtts:// to use TLS";
+                return Err(IngressError::invalid_option(option, file.display(), remedy));
+            }
         }
-        let mut brokers: Vec<Url> = Vec::new();
+        if self.cert_file.is_none()
+            && let Some(file) = &self.key_file
+        {
+            let remedy = "give `cert_file` too";
+            return Err(IngressError::invalid_option("key_file", file.display(), remedy));
+        }
+        Ok(())
+    }
+
+    /// Returns each broker once, with the filters of all its URLs.
+    pub(super) fn brokers(&self) -> Result<Vec<BrokerUrl>, IngressError> {
+        let default_filters = self.default_filters()?;
+        let mut brokers = Vec::new();
         for text in &self.urls {
-            let mut url = Url::parse(text)?;
+            let mut url = BrokerUrl::parse(text)?;
             let mut filters = std::mem::take(&mut url.filters);
             if filters.is_empty() {
-                filters.clone_from(&implied);
+                filters.clone_from(&default_filters);
             }
-            let is_same = |known: &Url| (&known.host, known.port) == (&url.host, url.port);
-            let at = brokers.iter().position(is_same).unwrap_or(brokers.len());
-            match brokers.get_mut(at) {
-                None => brokers.push(url),
-                Some(known)
-                    if known.is_tls == url.is_tls
-                        && (url.username.is_none() || url.username == known.username) => {}
-                Some(_) => {
-                    let remedy =
-                        "a broker has one session: name it with one scheme and user".into();
-                    let value = url.to_string();
-                    return Err(IngressError::Option { option: "listen", value, remedy });
-                }
-            }
-            // A broker may deliver a message once for each filter that matches.
-            let known = &mut brokers[at].filters;
+
+            let index = find_or_add_broker(&mut brokers, url)?;
             for filter in filters {
-                if !known.iter().any(|known| covers(known, &filter)) {
-                    known.retain(|known| !covers(&filter, known));
-                    known.push(filter);
-                }
+                add_filter(&mut brokers[index].filters, filter);
             }
         }
         Ok(brokers)
     }
+
+    /// A URL without a filter subscribes to the topics of the mapping and the patterns, or else to
+    /// everything.
+    fn default_filters(&self) -> Result<Vec<String>, IngressError> {
+        let mut filters = TopicMapping::load(self)?.filters();
+        if filters.is_empty() {
+            let is_sparkplug = self.payload == Some(PayloadFormat::Sparkplug);
+            let everything = if is_sparkplug { "spBv1.0/#" } else { "#" };
+            filters.push(everything.into());
+        }
+        Ok(filters)
+    }
+}
+
+/// Returns the index of the broker with the host and port of `url`.
+fn find_or_add_broker(brokers: &mut Vec<BrokerUrl>, url: BrokerUrl) -> Result<usize, IngressError> {
+    let index = brokers.iter().position(|known| known.host == url.host && known.port == url.port);
+    let Some(index) = index else {
+        brokers.push(url);
+        return Ok(brokers.len() - 1);
+    };
+
+    let known = &brokers[index];
+    let names_other_user = url.username.is_some() && url.username != known.username;
+    if url.is_tls != known.is_tls || names_other_user {
+        let remedy = "a broker has one session: name it with one scheme and user";
+        return Err(IngressError::invalid_option("listen", url, remedy));
+    }
+    Ok(index)
+}
+
+/// Adds a filter, and keeps none that another covers. A broker may deliver a message once for each
+/// filter that matches.
+fn add_filter(filters: &mut Vec<String>, new: String) {
+    if filters.iter().any(|known| covers(known, &new)) {
+        return;
+    }
+    filters.retain(|known| !covers(&new, known));
+    filters.push(new);
 }
 
 #[cfg(test)]

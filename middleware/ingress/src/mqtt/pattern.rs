@@ -1,39 +1,190 @@
-//! Patterns that turn the levels of a topic into table, tags and field: `plant/{site}/{table}/{field}`.
+//! Patterns that turn the levels of an MQTT topic into table, tags and field.
+//!
+//! A pattern is a topic filter whose wildcards may have names. `plant/{site}/{table}/{field}` gives
+//! the topic `plant/oslo/pump/flow` a *route*: the table `pump`, the tag `site=oslo` and the field
+//! `flow`.
 
 use std::borrow::Cow;
 
+// A level with one of these names is no tag.
 const TABLE: &str = "table";
 const FIELD: &str = "field";
 
-/// The tag with the whole topic, where no pattern matches.
+/// The tag that holds the whole topic, where no pattern tells topics apart.
 const TOPIC_TAG: &str = "topic";
 
 /// The table of a topic that has only empty levels.
 const FALLBACK_TABLE: &str = "mqtt";
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum Level {
-    Literal(String),
-    /// `+`, or `{name}`.
-    One(Option<String>),
-    /// `#`, or `{name#}`: all remaining levels, which may be none.
-    Rest(Option<String>),
+/// Neither a literal level nor a name may contain these.
+const SYNTAX_CHARACTERS: [char; 4] = ['{', '}', '+', '#'];
+
+/// Why a pattern is invalid. Each message is worded as a remedy.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum PatternError {
+    #[error("write [TABLE=]LEVEL/LEVEL/…, such as plant/{{site}}/{{table}}/{{field}}")]
+    EmptyOrUnprintable,
+    #[error("`#` and `{{NAME#}}` must be the last level")]
+    LevelAfterRest,
+    #[error("`{0}` is not a level: write text, `+`, `#`, `{{NAME}}` or `{{NAME#}}`")]
+    InvalidLevel(String),
+    #[error("no tag may be called `time`")]
+    TimeTag,
+    #[error("give either `TABLE=` or `{{table}}`")]
+    TwoTables,
+    #[error("give the two levels `{0}` different names")]
+    DuplicateTag(String),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Pattern {
-    /// From `TABLE=` in front.
+enum PatternLevel {
+    Literal(String),
+    /// `+` or `{name}` matches one level.
+    One(Option<String>),
+    /// `#` or `{name#}` matches all remaining levels, which may be none.
+    Rest(Option<String>),
+}
+
+impl PatternLevel {
+    fn parse(text: &str) -> Option<Self> {
+        if let Some(braced) = text.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')) {
+            let name = braced.strip_suffix('#').unwrap_or(braced);
+            if name.is_empty() || name.contains(SYNTAX_CHARACTERS) {
+                return None;
+            }
+            let name = Some(name.to_owned());
+            return Some(if braced.ends_with('#') { Self::Rest(name) } else { Self::One(name) });
+        }
+
+        match text {
+            "+" => Some(Self::One(None)),
+            "#" => Some(Self::Rest(None)),
+            literal if !literal.contains(SYNTAX_CHARACTERS) => Some(Self::Literal(literal.into())),
+            _ => None,
+        }
+    }
+
+    fn name(&self) -> Option<&str> {
+        match self {
+            Self::Literal(_) => None,
+            Self::One(name) | Self::Rest(name) => name.as_deref(),
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct TopicPattern {
+    /// The table of all matching topics, if it is fixed.
     table: Option<String>,
-    levels: Vec<Level>,
+    levels: Vec<PatternLevel>,
+}
+
+impl TopicPattern {
+    /// Parses `[TABLE=]LEVEL/LEVEL/…`.
+    pub fn parse(text: &str) -> Result<Self, PatternError> {
+        match text.split_once('=') {
+            // An `=` after the first level, or in a name, belongs to that level.
+            Some((table, levels)) if !table.contains(['/', '{']) => {
+                Self::with_table(Some(table), levels)
+            }
+            _ => Self::with_table(None, text),
+        }
+    }
+
+    /// Parses `LEVEL/LEVEL/…`, for a caller that has the table separately.
+    pub fn with_table(table: Option<&str>, levels: &str) -> Result<Self, PatternError> {
+        if table.is_some_and(is_empty_or_unprintable) || is_empty_or_unprintable(levels) {
+            return Err(PatternError::EmptyOrUnprintable);
+        }
+
+        let mut pattern = Self { table: table.map(str::to_owned), levels: Vec::new() };
+        for text in levels.split('/') {
+            if matches!(pattern.levels.last(), Some(PatternLevel::Rest(_))) {
+                return Err(PatternError::LevelAfterRest);
+            }
+            let level = PatternLevel::parse(text)
+                .ok_or_else(|| PatternError::InvalidLevel(text.to_owned()))?;
+            if let Some(name) = level.name() {
+                pattern.check_new_name(name)?;
+            }
+            pattern.levels.push(level);
+        }
+        Ok(pattern)
+    }
+
+    fn check_new_name(&self, name: &str) -> Result<(), PatternError> {
+        match name {
+            "time" => Err(PatternError::TimeTag),
+            TABLE if self.table.is_some() => Err(PatternError::TwoTables),
+            // These may repeat, and their values are then joined.
+            TABLE | FIELD => Ok(()),
+            tag if self.levels.iter().any(|level| level.name() == Some(tag)) => {
+                Err(PatternError::DuplicateTag(tag.to_owned()))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Whether the pattern has a `+` or `#`, so that different topics can have the same route.
+    pub fn has_unnamed_level(&self) -> bool {
+        self.levels
+            .iter()
+            .any(|level| matches!(level, PatternLevel::One(None) | PatternLevel::Rest(None)))
+    }
+
+    /// Returns the topic filter that selects the same topics.
+    pub fn filter(&self) -> String {
+        let levels = self.levels.iter().map(|level| match level {
+            PatternLevel::Literal(text) => text.as_str(),
+            PatternLevel::One(_) => "+",
+            PatternLevel::Rest(_) => "#",
+        });
+        levels.collect::<Vec<_>>().join("/")
+    }
+
+    /// Returns `None` if the topic does not match.
+    pub fn route<'a>(&'a self, topic: &'a str) -> Option<Route<'a>> {
+        let table = self.table.as_deref().unwrap_or_default();
+        let mut route = Route { table: table.into(), ..Route::default() };
+
+        let mut remaining = Some(topic);
+        for level in &self.levels {
+            let value = match level {
+                PatternLevel::Rest(_) => remaining.take().unwrap_or_default(),
+                PatternLevel::One(_) | PatternLevel::Literal(_) => take_level(&mut remaining)?,
+            };
+            if matches!(level, PatternLevel::Literal(text) if text != value) {
+                return None;
+            }
+            if let Some(name) = level.name() {
+                route.add_level(name, value);
+            }
+        }
+        remaining.is_none().then_some(route)
+    }
+}
+
+fn is_empty_or_unprintable(text: &str) -> bool {
+    text.is_empty() || text.contains(char::is_control)
+}
+
+/// Takes the next level off a topic. `None` has no levels left, while `Some("")` has an empty one.
+fn take_level<'a>(remaining: &mut Option<&'a str>) -> Option<&'a str> {
+    let levels = remaining.take()?;
+    let Some((first, rest)) = levels.split_once('/') else { return Some(levels) };
+    *remaining = Some(rest);
+    Some(first)
 }
 
 /// Where the rows of a topic go.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Route<'a> {
-    /// Empty if the pattern names none.
+    /// This is empty if the pattern names no table.
     pub table: Cow<'a, str>,
+    /// The name and the value of each tag.
     pub tags: Vec<(&'a str, &'a str)>,
-    /// The name of a bare value, and the prefix of other fields. Empty if the pattern names none.
+    /// The name of a bare value, and the prefix of other fields. It is empty if the pattern names
+    /// no field.
     pub field: Cow<'a, str>,
 }
 
@@ -43,7 +194,7 @@ impl<'a> Route<'a> {
         self.tags.push((TOPIC_TAG, topic));
     }
 
-    /// Names the table after the topic's first level, unless it has a name.
+    /// Names the table after the topic's first level that is not empty, unless it has a name.
     pub fn or_first_level(mut self, topic: &'a str) -> Self {
         if self.table.is_empty() {
             let first = topic.split('/').find(|level| !level.is_empty());
@@ -52,149 +203,24 @@ impl<'a> Route<'a> {
         self
     }
 
-    fn put(&mut self, name: &'a str, value: &'a str) {
-        let join = |joined: &mut Cow<'a, str>, separator: &str| match joined.is_empty() {
-            true => *joined = value.into(),
-            false => joined.to_mut().extend([separator, value]),
-        };
+    fn add_level(&mut self, name: &'a str, value: &'a str) {
+        if value.is_empty() {
+            return;
+        }
         match name {
-            _ if value.is_empty() => {}
-            TABLE => join(&mut self.table, "_"),
-            FIELD => join(&mut self.field, "."),
-            _ => self.tags.push((name, value)),
+            TABLE => append_part(&mut self.table, "_", value),
+            FIELD => append_part(&mut self.field, ".", value),
+            tag => self.tags.push((tag, value)),
         }
     }
 }
 
-impl Pattern {
-    /// The error is a remedy.
-    pub fn parse(text: &str) -> Result<Self, String> {
-        match text.split_once('=') {
-            Some((table, rest)) if !table.contains(['/', '{']) => {
-                Self::with_table(Some(table), rest)
-            }
-            _ => Self::with_table(None, text),
-        }
+fn append_part<'a>(name: &mut Cow<'a, str>, separator: &str, part: &'a str) {
+    if name.is_empty() {
+        *name = part.into();
+    } else {
+        name.to_mut().extend([separator, part]);
     }
-
-    /// As [`Self::parse`], with the table apart from the rest.
-    pub fn with_table(table: Option<&str>, rest: &str) -> Result<Self, String> {
-        let mut parts = table.into_iter().chain([rest]);
-        if parts.any(|part| part.is_empty() || part.contains(char::is_control)) {
-            return Err("write [TABLE=]LEVEL/LEVEL/…, such as plant/{site}/{table}/{field}".into());
-        }
-        let (mut levels, mut tags) = (Vec::new(), Vec::new());
-        for level in rest.split('/') {
-            if matches!(levels.last(), Some(Level::Rest(_))) {
-                return Err("`#` and `{NAME#}` must be the last level".into());
-            }
-            let braced = level.strip_prefix('{').and_then(|level| level.strip_suffix('}'));
-            let name = braced.map(|name| name.strip_suffix('#').unwrap_or(name));
-            let is_wildcard = matches!(level, "+" | "#");
-            if name == Some("")
-                || !is_wildcard && name.unwrap_or(level).contains(['{', '}', '+', '#'])
-            {
-                return Err(format!(
-                    "`{level}` is not a level: write text, `+`, `#`, `{{NAME}}` or `{{NAME#}}`"
-                ));
-            }
-            match name {
-                Some("time") => return Err("no tag may be called `time`".into()),
-                Some(TABLE) if table.is_some() => {
-                    return Err("give either `TABLE=` or `{table}`".into());
-                }
-                Some(tag) if tags.contains(&tag) => {
-                    return Err(format!("give the two levels `{tag}` different names"));
-                }
-                None | Some(TABLE | FIELD) => {}
-                Some(tag) => tags.push(tag),
-            }
-            let name = name.map(str::to_owned);
-            levels.push(match level {
-                _ if level == "#" || level.ends_with("#}") => Level::Rest(name),
-                _ if level == "+" || name.is_some() => Level::One(name),
-                _ => Level::Literal(level.to_owned()),
-            });
-        }
-        Ok(Self { table: table.map(str::to_owned), levels })
-    }
-
-    /// Whether different topics can have the same route.
-    pub fn has_unnamed_level(&self) -> bool {
-        self.levels.iter().any(|level| matches!(level, Level::One(None) | Level::Rest(None)))
-    }
-
-    /// The topic filter that selects the same topics.
-    pub fn filter(&self) -> String {
-        let levels = self.levels.iter().map(|level| match level {
-            Level::Literal(text) => text.as_str(),
-            Level::One(_) => "+",
-            Level::Rest(_) => "#",
-        });
-        levels.collect::<Vec<_>>().join("/")
-    }
-
-    /// `None` if the topic does not match.
-    pub fn route<'a>(&'a self, topic: &'a str) -> Option<Route<'a>> {
-        let table = self.table.as_deref().unwrap_or_default().into();
-        let (mut route, mut rest) = (Route { table, ..Route::default() }, Some(topic));
-        for level in &self.levels {
-            if let Level::Rest(name) = level {
-                let value = rest.take().unwrap_or_default();
-                name.iter().for_each(|name| route.put(name, value));
-                break;
-            }
-            let remaining = rest?;
-            let value = remaining.split_once('/').map_or(remaining, |(value, _)| value);
-            rest = remaining.get(value.len() + 1..);
-            match level {
-                Level::Literal(text) if text != value => return None,
-                Level::One(Some(name)) => route.put(name, value),
-                _ => {}
-            }
-        }
-        rest.is_none().then_some(route)
-    }
-}
-
-/// Whether the filter `wide` selects every topic that `narrow` does.
-pub(super) fn covers(wide: &str, narrow: &str) -> bool {
-    // No wildcard matches the first level of `$SYS/…`.
-    if narrow.starts_with('$') && !wide.starts_with('$') {
-        return false;
-    }
-    let mut narrow = narrow.split('/');
-    for level in wide.split('/') {
-        match (level, narrow.next()) {
-            ("#", _) => return true,
-            ("+", Some(other)) if other != "#" => {}
-            (level, Some(other)) if level == other => {}
-            _ => return false,
-        }
-    }
-    narrow.next().is_none()
-}
-
-/// Whether some topic is selected by both filters.
-pub(super) fn overlap(one: &str, other: &str) -> bool {
-    if one.starts_with('$') != other.starts_with('$') {
-        return false;
-    }
-    let mut one = one.split('/');
-    let mut other = other.split('/');
-    loop {
-        match (one.next(), other.next()) {
-            (Some("#"), _) | (_, Some("#")) | (None, None) => return true,
-            (Some(left), Some(right)) if left == right || left == "+" || right == "+" => {}
-            _ => return false,
-        }
-    }
-}
-
-/// The filter of a shared subscription, `$share/GROUP/FILTER`. Any other is returned as it is.
-pub(super) fn unshared(filter: &str) -> &str {
-    let shared = filter.strip_prefix("$share/").and_then(|rest| rest.split_once('/'));
-    shared.map_or(filter, |(_, filter)| filter)
 }
 
 #[cfg(test)]
@@ -213,9 +239,10 @@ mod tests {
             ("p/{id}", "p", ""),
             ("p/{id}", "q/7", ""),
         ] {
-            let pattern = Pattern::parse(pattern).unwrap();
+            let pattern = TopicPattern::parse(pattern).unwrap();
             let route = pattern.route(topic).map(|route| route.or_first_level(topic));
-            let found = route.map(|it| format!("{} {:?} {}", it.table, it.tags, it.field));
+            let found =
+                route.map(|route| format!("{} {:?} {}", route.table, route.tags, route.field));
             assert_eq!(found.unwrap_or_default(), expected, "{topic}");
         }
     }
@@ -230,7 +257,7 @@ mod tests {
             ("t={table}", "either"),
             ("a/{time}", "`time`"),
         ] {
-            let error = Pattern::parse(pattern).unwrap_err();
+            let error = TopicPattern::parse(pattern).unwrap_err().to_string();
             assert!(error.contains(word), "{error}");
         }
     }

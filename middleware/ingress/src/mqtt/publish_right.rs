@@ -1,4 +1,9 @@
-//! Finds out whether the account may publish. Some brokers answer a forbidden message only by closing the connection.
+//! Finds out whether the account may publish, which the ingress does only to request Sparkplug
+//! rebirths.
+//!
+//! Some brokers answer a forbidden message only by closing the connection, so each request would
+//! interrupt the subscription. Requests therefore pause after a suspicious end of a connection, and
+//! stop for good if the broker names the reason.
 
 use std::time::{Duration, Instant};
 
@@ -9,15 +14,17 @@ use super::client::ClientError;
 /// A connection that ends this soon after a message may have ended because of it.
 const SUSPICIOUS_DELAY: Duration = Duration::from_secs(5);
 
-/// Without a reason from the broker, the end may also have been chance.
+/// Without a reason from the broker, the end may have been chance, so requests resume after this.
 const PAUSE: Backoff =
-    Backoff { initial: Duration::from_secs(3600), max: Duration::from_secs(30 * 86_400) };
+    Backoff { initial: Duration::from_hours(1), max: Duration::from_hours(30 * 24) };
 
 #[derive(Default)]
 pub(super) struct PublishRight {
-    published: Option<Instant>,
+    /// When the present connection has last published.
+    published_at: Option<Instant>,
+    /// Whether the broker has said that the user is not authorized.
     is_denied: bool,
-    suspicions: u32,
+    suspicious_ends: u32,
     paused_until: Option<Instant>,
 }
 
@@ -27,24 +34,27 @@ impl PublishRight {
         if self.is_denied || self.is_paused(now) {
             return false;
         }
-        self.published = Some(now);
+        self.published_at = Some(now);
         true
     }
 
+    /// Blames the end of a connection on its last message, if that was sent just before.
     pub fn connection_ended(&mut self, error: &ClientError, now: Instant) {
-        let Some(published) = self.published.take() else { return };
-        if now - published < SUSPICIOUS_DELAY {
+        let Some(published_at) = self.published_at.take() else { return };
+        if now - published_at < SUSPICIOUS_DELAY {
             self.is_denied = matches!(error, ClientError::NotAuthorized);
-            self.paused_until = Some(now + PAUSE.delay(self.suspicions));
-            self.suspicions += 1;
+            self.paused_until = Some(now + PAUSE.delay(self.suspicious_ends));
+            self.suspicious_ends += 1;
         }
     }
 
+    /// Returns a message for the user while publishing is paused or stopped.
     pub fn warning(&self, now: Instant) -> Option<String> {
         let how_long = if self.is_denied {
             "any more".to_owned()
         } else if self.is_paused(now) {
-            format!("for {} h", PAUSE.delay(self.suspicions - 1).as_secs() / 3600)
+            let hours = PAUSE.delay(self.suspicious_ends - 1).as_secs() / 3600;
+            format!("for {hours} h")
         } else {
             return None;
         };

@@ -1,4 +1,9 @@
-//! What identifies the session at a broker, kept in the buffer's folder.
+//! The identity of the persistent session at a broker, kept as `session.json` in the buffer's
+//! folder.
+//!
+//! The broker queues messages under the client id while the ingress is away, so a restart must use
+//! the same id. It also keeps the subscriptions, so those that are no longer wanted must be known
+//! in order to end them.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -6,7 +11,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use tidewire_log::files::{OsFiles, if_exists, replace};
 
-use super::history::hash;
+use super::history::stable_hash;
 
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Session {
@@ -18,18 +23,24 @@ pub(super) struct Session {
 }
 
 impl Session {
-    /// Resumes the folder's session, unless `client_id` names another.
+    /// Resumes the folder's session, unless `client_id` names another or the file is invalid.
     pub fn open(dir: &Path, client_id: Option<&str>) -> io::Result<Self> {
         let path = dir.join("session.json");
-        let saved = if_exists(std::fs::read(&path))?;
-        let saved = saved.and_then(|bytes| serde_json::from_slice::<Self>(&bytes).ok());
-        if let Some(saved) = saved.filter(|it| client_id.is_none_or(|id| id == it.client_id)) {
+        if let Some(bytes) = if_exists(std::fs::read(&path))?
+            && let Ok(saved) = serde_json::from_slice::<Self>(&bytes)
+            && client_id.is_none_or(|id| id == saved.client_id)
+        {
             return Ok(Self { path, ..saved });
         }
-        let client_id = client_id.map_or_else(|| generated_id(dir), |id| Ok(id.to_owned()))?;
+
+        let client_id = match client_id {
+            Some(id) => id.to_owned(),
+            None => generate_client_id(dir)?,
+        };
         Ok(Self { client_id, filters: Vec::new(), path })
     }
 
+    /// Sets the filters, and saves the session if they have changed.
     pub fn set_filters(&mut self, filters: Vec<String>) -> io::Result<()> {
         if self.filters == filters {
             return Ok(());
@@ -39,10 +50,13 @@ impl Session {
     }
 }
 
-/// The same for the same host and folder, even if that was deleted. Every broker accepts 23 letters and digits.
-fn generated_id(dir: &Path) -> io::Result<String> {
-    let read = |path| std::fs::read_to_string(path).unwrap_or_default();
-    let (machine, host) = (read("/etc/machine-id"), read("/proc/sys/kernel/hostname"));
-    let place = format!("{machine}{host}{}", dir.canonicalize()?.display());
-    Ok(format!("tidewire{:015x}", hash(place.as_bytes()) >> 4))
+/// Derives an id from the host and the folder, so that it stays the same even if the folder is
+/// deleted.
+fn generate_client_id(dir: &Path) -> io::Result<String> {
+    let machine_id = std::fs::read_to_string("/etc/machine-id").unwrap_or_default();
+    let hostname = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    let identity = format!("{machine_id}{hostname}{}", dir.canonicalize()?.display());
+
+    // Every broker accepts 23 letters and digits, which leaves 15 for the hash: 60 of its bits.
+    Ok(format!("tidewire{:015x}", stable_hash(identity.as_bytes()) >> 4))
 }

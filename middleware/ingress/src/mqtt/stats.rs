@@ -1,4 +1,7 @@
-//! What is counted for each broker, beside the counts of its endpoint.
+//! The counters and the state of one broker, beside the counters that every endpoint has.
+//!
+//! Publishers repeat their mistakes with every message, so this also keeps the log short: a problem
+//! is logged when it is new, and after that only counted.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -12,17 +15,18 @@ use crate::stats::EndpointStats;
 /// Publishers choose the names, so advice on further members is only counted.
 const MAX_ADVISED_MEMBERS: usize = 100;
 
-macro_rules! counts {
+/// Declares each counter together with its name in reports, so that the two lists stay in step.
+macro_rules! counters {
     ($($variant:ident $name:literal,)*) => {
         /// The counters; `docs/reference/mqtt.md` explains them.
         #[derive(Clone, Copy, Debug)]
-        pub(super) enum Count { $($variant,)* }
+        pub(super) enum BrokerCounter { $($variant,)* }
 
-        const NAMES: &[&str] = &[$($name,)*];
+        const COUNTER_NAMES: &[&str] = &[$($name,)*];
     };
 }
 
-counts! {
+counters! {
     Rows "rows",
     Ignored "ignored",
     Redelivered "redelivered",
@@ -50,7 +54,7 @@ counts! {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct BrokerReport {
-    /// Its URL, without credentials and filter.
+    /// The URL of the broker, without credentials and filter.
     pub broker: String,
     pub client_id: String,
     /// The folder of its buffer.
@@ -69,16 +73,19 @@ pub struct BrokerReport {
     pub waiting_bytes: u64,
     /// Whether some of those rows have no recorder now.
     pub awaits_recorder: bool,
-    /// By name; zeros are left out.
+    /// The counters by name. Those that are zero are left out.
     pub counts: BTreeMap<&'static str, u64>,
 }
 
+/// The live counterpart of a [`BrokerReport`], which the threads of the broker share.
 #[derive(Debug, Default)]
 pub(crate) struct BrokerStats {
+    /// The URL of the broker, without credentials and filter.
     pub(super) name: String,
     pub(super) endpoint: Arc<EndpointStats>,
+    /// The next report, except for its `broker` and `counts`.
     pub(super) state: Mutex<BrokerReport>,
-    counts: [AtomicU64; NAMES.len()],
+    counts: [AtomicU64; COUNTER_NAMES.len()],
     has_tried: AtomicBool,
     /// The tables and paths that advice has been logged for.
     advised: Mutex<HashSet<(String, String)>>,
@@ -94,32 +101,46 @@ impl BrokerStats {
         self.has_tried.load(Ordering::Acquire)
     }
 
-    /// Sets why no messages are taken, and logs each change.
+    /// Sets why no messages are taken, and logs each change. Every attempt to subscribe that is not
+    /// fatal ends here, so this also sets [`Self::has_tried`].
     pub(super) fn set_problem(&self, problem: Option<String>) {
-        let before = std::mem::replace(&mut self.state.lock().problem, problem.clone());
-        match problem {
-            _ if problem == before => {}
-            Some(problem) => tracing::warn!("{}: {problem}", self.name),
-            None => tracing::warn!("{}: taking messages again", self.name),
+        let previous = std::mem::replace(&mut self.state.lock().problem, problem.clone());
+        if problem != previous {
+            match problem {
+                Some(problem) => tracing::warn!("{}: {problem}", self.name),
+                None => tracing::warn!("{}: taking messages again", self.name),
+            }
         }
         self.has_tried.store(true, Ordering::Release);
     }
 
-    pub(super) fn add(&self, count: Count, n: u64) {
-        self.counts[count as usize].fetch_add(n, Ordering::Relaxed);
+    pub(super) fn add(&self, counter: BrokerCounter, amount: u64) {
+        self.counts[counter as usize].fetch_add(amount, Ordering::Relaxed);
     }
 
-    /// Counts, and logs the first of its kind.
-    pub(super) fn warn(&self, count: Count, n: u64, text: impl FnOnce() -> String) {
-        if n > 0 && self.counts[count as usize].fetch_add(n, Ordering::Relaxed) == 0 {
-            let (text, name) = (tidewire_line::shown(text()), NAMES[count as usize]);
+    /// Adds to a counter, and logs `text` when the counter first leaves zero.
+    pub(super) fn add_and_warn(
+        &self,
+        counter: BrokerCounter,
+        amount: u64,
+        text: impl FnOnce() -> String,
+    ) {
+        if amount == 0 {
+            return;
+        }
+        let previous = self.counts[counter as usize].fetch_add(amount, Ordering::Relaxed);
+        if previous == 0 {
+            // The text may quote a publisher, so it is cut and escaped.
+            let text = tidewire_line::shown(text());
+            let name = COUNTER_NAMES[counter as usize];
             tracing::warn!("{}: {text}; counted as `{name}`", self.name);
         }
     }
 
-    /// Counts a member whose meaning is unclear, and logs the advice once for each table and path.
+    /// Counts a member of a payload whose meaning is unclear, and logs the advice once for each
+    /// table and path.
     pub(super) fn advise(&self, table: &str, path: &str, text: impl FnOnce() -> String) {
-        self.add(Count::UnclearLayouts, 1);
+        self.add(BrokerCounter::UnclearLayouts, 1);
         let mut advised = self.advised.lock();
         if advised.len() < MAX_ADVISED_MEMBERS && advised.insert((table.into(), path.into())) {
             tracing::warn!("{}: {}", self.name, tidewire_line::shown(text()));
@@ -134,6 +155,8 @@ impl BrokerStats {
         }
         state.subscribed = filters;
         state.warnings = warnings;
+
+        // `set_problem` takes the same lock.
         drop(state);
         self.set_problem(None);
     }
@@ -142,7 +165,12 @@ impl BrokerStats {
         let counts = self.counts.iter().map(|count| count.load(Ordering::Relaxed));
         BrokerReport {
             broker: self.name.clone(),
-            counts: NAMES.iter().copied().zip(counts).filter(|(_, n)| *n > 0).collect(),
+            counts: COUNTER_NAMES
+                .iter()
+                .copied()
+                .zip(counts)
+                .filter(|(_, amount)| *amount > 0)
+                .collect(),
             ..self.state.lock().clone()
         }
     }

@@ -1,4 +1,8 @@
 //! Keeps a session with a broker, and acknowledges each message once its rows are in the buffer.
+//!
+//! The subscriber works in rounds: it converts all messages that have arrived into a *batch* of
+//! records, appends that to the buffer on disk, and acknowledges them together. While the buffer is
+//! full it stops reading, and messages wait at the broker.
 
 use std::io;
 use std::sync::Arc;
@@ -7,18 +11,18 @@ use std::time::{Duration, Instant};
 use tidewire_bus::now_ns;
 use tidewire_text::duration::Backoff;
 
-use super::buffer::{Batch, Buffer};
-use super::client::{Client, ClientError, Connector, Granted, POLL_INTERVAL};
-use super::intake::Intake;
+use super::buffer::{RecordBatch, RowBuffer};
+use super::client::{Client, ClientError, Connector, GrantedFilters, POLL_INTERVAL};
+use super::intake::MessageIntake;
 use super::publish_right::PublishRight;
 use super::session::Session;
-use super::stats::{BrokerStats, Count};
-use super::url::Url;
+use super::stats::{BrokerCounter, BrokerStats};
+use super::url::BrokerUrl;
 use super::{MqttOptions, Version};
 use crate::stats::EndpointStats;
 use crate::{IngressError, IngressOptions};
 
-const RECONNECT: Backoff =
+const RECONNECT_BACKOFF: Backoff =
     Backoff { initial: Duration::from_millis(100), max: Duration::from_secs(5) };
 
 /// A connection that has lasted this long resets the backoff.
@@ -27,31 +31,43 @@ const STABLE_AFTER: Duration = Duration::from_secs(10);
 /// A batch is appended early at this size, since small messages can have large rows.
 const MAX_BATCH_BYTES: usize = 8 << 20;
 
-/// How often a full buffer is checked, and after how long it is reported.
+/// How often a full buffer is checked.
 const FULL_POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// How long the buffer must refuse a batch before that is reported.
 const FULL_REPORT_DELAY: Duration = Duration::from_secs(1);
 
+/// Tells whether the subscriber is to stop.
 type Stopped<'a> = &'a dyn Fn() -> bool;
 
 /// Why a connection has ended.
-enum Ended {
+enum ConnectionError {
     Client(ClientError),
     Disk(io::Error),
 }
 
-impl From<ClientError> for Ended {
+impl From<ClientError> for ConnectionError {
     fn from(error: ClientError) -> Self {
         Self::Client(error)
     }
 }
 
+/// Why the buffer does not take a batch now.
+#[derive(Debug, thiserror::Error)]
+enum AppendError {
+    #[error("it is full: start the recorder, or see --buffer-size and --drop-oldest")]
+    Full,
+    #[error("{0}")]
+    Disk(io::Error),
+}
+
 pub(super) struct Subscriber<'a> {
-    url: Url,
+    url: BrokerUrl,
     connector: Connector,
     publish_right: PublishRight,
     session: Session,
-    intake: Intake<'a>,
-    buffer: Arc<Buffer>,
+    intake: MessageIntake<'a>,
+    buffer: Arc<RowBuffer>,
     /// Whether the broker has accepted a subscription since the start.
     has_subscribed: bool,
     stats: Arc<BrokerStats>,
@@ -60,7 +76,7 @@ pub(super) struct Subscriber<'a> {
 impl<'a> Subscriber<'a> {
     /// Opens the buffer, and restores the state of the last run.
     pub fn open(
-        url: Url,
+        url: BrokerUrl,
         mqtt: &'a MqttOptions,
         options: &'a IngressOptions,
         stats: Arc<BrokerStats>,
@@ -68,13 +84,17 @@ impl<'a> Subscriber<'a> {
         let mut connector = Connector::new(&url, mqtt, options.max_frame)?;
         let dir = mqtt.buffer.join(format!("{}-{}", url.host, url.port));
         let failure = || IngressError::system(&url, format!("cannot open {}", dir.display()));
-        let mut intake = Intake::new(mqtt, &url.filters, options, stats.clone())?;
-        let buffer = Buffer::open(&dir, mqtt.buffer_bytes, |record| intake.restore(record));
+
+        let mut intake = MessageIntake::new(mqtt, &url.filters, options, stats.clone())?;
+        let buffer = RowBuffer::open(&dir, mqtt.buffer_bytes, |record| intake.restore(record));
         let buffer = Arc::new(buffer.map_err(failure())?);
         let session = Session::open(&dir, mqtt.client_id.as_deref()).map_err(failure())?;
+
         let mut state = stats.state.lock();
-        (state.client_id, state.buffer) = (session.client_id.clone(), dir.display().to_string());
+        state.client_id = session.client_id.clone();
+        state.buffer = dir.display().to_string();
         drop(state);
+
         connector.resume_session(&session.client_id);
         Ok(Self {
             url,
@@ -88,7 +108,7 @@ impl<'a> Subscriber<'a> {
         })
     }
 
-    pub fn buffer(&self) -> Arc<Buffer> {
+    pub fn buffer(&self) -> Arc<RowBuffer> {
         self.buffer.clone()
     }
 
@@ -99,136 +119,185 @@ impl<'a> Subscriber<'a> {
     pub fn run(&mut self, stopped: Stopped<'_>) -> Result<(), IngressError> {
         let mut retries = 0;
         while !stopped() {
-            let begun = Instant::now();
-            let error = match self.connection(stopped) {
+            let attempted_at = Instant::now();
+            let error = match self.run_connection(stopped) {
                 Ok(()) => break,
-                Err(Ended::Client(ClientError::Refused(why))) if !self.has_subscribed => {
+                Err(ConnectionError::Client(ClientError::Refused(why))) if !self.has_subscribed => {
                     let failure = IngressError::system(&self.url, "cannot subscribe");
                     return Err(failure(io::Error::other(why)));
                 }
-                Err(Ended::Client(_)) if stopped() => break,
-                Err(Ended::Client(error)) => error,
-                Err(Ended::Disk(error)) => {
+                Err(ConnectionError::Client(_)) if stopped() => break,
+                Err(ConnectionError::Client(error)) => error,
+                Err(ConnectionError::Disk(error)) => {
                     let what = format!("cannot write to {}", self.buffer.dir().display());
                     return Err(IngressError::system(&self.url, what)(error));
                 }
             };
+
             self.publish_right.connection_ended(&error, Instant::now());
             self.stats.set_problem(Some(format!("not connected, and retrying: {error}")));
-            retries = if begun.elapsed() >= STABLE_AFTER { 0 } else { retries + 1 };
-            let until = Instant::now() + RECONNECT.delay(retries);
-            while Instant::now() < until && !stopped() {
-                std::thread::sleep(POLL_INTERVAL);
-            }
+            retries = if attempted_at.elapsed() >= STABLE_AFTER { 0 } else { retries + 1 };
+            sleep_unless_stopped(RECONNECT_BACKOFF.delay(retries), stopped);
         }
         Ok(())
     }
 
-    fn connection(&mut self, stopped: Stopped<'_>) -> Result<(), Ended> {
+    /// Connects, subscribes, and takes messages until `stopped` or an error.
+    fn run_connection(&mut self, stopped: Stopped<'_>) -> Result<(), ConnectionError> {
         let mut client = self.connector.connect(stopped)?;
         EndpointStats::add(&self.stats.endpoint.connections, 1);
         self.stats.state.lock().version = Some(client.version.name());
         if !client.has_session {
-            self.stats.warn(Count::LostSessions, (!self.session.filters.is_empty()).into(), || {
-                "the broker has lost the session, with the messages that it kept for it: turn on its persistence, or raise its limit on session expiry".into()
-            });
-            self.intake.begin_session();
+            self.begin_session();
         }
-        let wanted = &self.url.filters;
-        let mut former = self.session.filters.clone();
-        former.retain(|filter| !wanted.contains(filter));
-        self.session.set_filters([&wanted[..], &former].concat()).map_err(Ended::Disk)?;
-        client.subscribe(wanted, &former)?;
+        self.subscribe(&mut client)?;
+
         while !stopped() {
-            self.exchange(&mut client, stopped)?;
+            self.run_round(&mut client, stopped)?;
         }
         client.disconnect();
         Ok(())
     }
 
-    /// Reads what has arrived, appends it to the buffer and acknowledges it.
-    fn exchange(&mut self, client: &mut Client, stopped: Stopped<'_>) -> Result<(), Ended> {
-        let received = client.receive(|message| {
-            self.intake.take(message, now_ns());
-            self.intake.batch.len() < MAX_BATCH_BYTES
-        });
-        // IMPORTANT: the rows reach the buffer before the broker is told that it may forget their messages.
-        if !self.append(client, stopped) {
-            return Ok(());
+    fn begin_session(&mut self) {
+        let had_session = !self.session.filters.is_empty();
+        if had_session {
+            self.stats.add_and_warn(BrokerCounter::LostSessions, 1, || {
+                "the broker has lost the session, with the messages that it kept for it: turn on its persistence, or raise its limit on session expiry".into()
+            });
         }
-        // A sync for each of the few messages that 3.1.1 has in flight would make the broker's queue overflow.
-        if client.version == Version::V5 && client.owes_acknowledgements() {
-            self.buffer.sync().map_err(Ended::Disk)?;
-        }
-        self.buffer.check().map_err(Ended::Disk)?;
-        received?;
-        client.acknowledge()?;
-        if let Some(granted) = client.take_granted()? {
-            self.session.set_filters(self.url.filters.clone()).map_err(Ended::Disk)?;
-            self.subscribed(granted, client.session_expiry);
-        }
-        Ok(self.request_rebirths(client)?)
+        self.intake.begin_session();
     }
 
-    fn request_rebirths(&mut self, client: &mut Client) -> Result<(), ClientError> {
-        for (topic, payload) in self.intake.decoder.sparkplug.take_requests(now_ns()) {
-            if self.publish_right.begin_publish(Instant::now()) {
-                tracing::info!("{}: requesting a rebirth on {topic:?}", self.url);
-                self.stats.add(Count::RebirthRequests, 1);
-                client.publish(&topic, payload)?;
-            }
-        }
+    /// Asks for the wanted filters, and for the end of the others that an earlier run has left.
+    fn subscribe(&mut self, client: &mut Client) -> Result<(), ConnectionError> {
+        let wanted = &self.url.filters;
+        let mut obsolete = self.session.filters.clone();
+        obsolete.retain(|filter| !wanted.contains(filter));
+
+        // Until the broker has answered, the session may have any of them, so all are saved first.
+        let possible = [wanted.as_slice(), &obsolete].concat();
+        self.session.set_filters(possible).map_err(ConnectionError::Disk)?;
+        client.subscribe(wanted, &obsolete)?;
         Ok(())
     }
 
-    /// Appends the batch, and waits for space meanwhile. Returns false if it is stopped first.
-    fn append(&mut self, client: &mut Client, stopped: Stopped<'_>) -> bool {
-        let (begun, mut is_reported) = (Instant::now(), false);
-        while !self.intake.batch.is_empty() {
-            let why = match self.buffer.is_full() {
-                true => {
-                    "it is full: start the recorder, or see --buffer-size and --drop-oldest".into()
-                }
-                false => match self.buffer.append(&mut self.intake.batch) {
-                    Ok(()) => break,
-                    Err(error) => error.to_string(),
-                },
-            };
-            if begun.elapsed() >= FULL_REPORT_DELAY {
+    /// Reads what has arrived, appends it to the buffer and acknowledges it.
+    fn run_round(
+        &mut self,
+        client: &mut Client,
+        stopped: Stopped<'_>,
+    ) -> Result<(), ConnectionError> {
+        // An error here is returned only after the append. The messages before it are already in
+        // the history, so their redelivery would be skipped.
+        let receive_result = client.receive(|message| {
+            self.intake.ingest(message, now_ns());
+            self.intake.batch.len() < MAX_BATCH_BYTES
+        });
+
+        // IMPORTANT: the rows reach the buffer before the broker is told that it may forget their
+        // messages.
+        let is_appended = self.append_batch(client, stopped);
+        if !is_appended {
+            return Ok(());
+        }
+        self.begin_segment_if_due();
+
+        // Version 3.1.1 has only a few messages in flight, and a sync for each few would make the
+        // broker's queue overflow. It relies on the periodic sync instead.
+        if client.version == Version::V5 && client.owes_acknowledgements() {
+            self.buffer.sync().map_err(ConnectionError::Disk)?;
+        }
+        self.buffer.check_sync_failure().map_err(ConnectionError::Disk)?;
+        receive_result?;
+        client.acknowledge()?;
+
+        if let Some(granted) = client.take_granted()? {
+            self.session.set_filters(self.url.filters.clone()).map_err(ConnectionError::Disk)?;
+            self.report_subscribed(granted, client.session_expiry);
+        }
+        self.request_rebirths(client)?;
+        Ok(())
+    }
+
+    /// Appends the batch, and retries until the buffer takes it. Returns false if `stopped` first.
+    fn append_batch(&mut self, client: &mut Client, stopped: Stopped<'_>) -> bool {
+        let waiting_since = Instant::now();
+        let mut is_reported = false;
+        while let Err(error) = self.try_append_batch() {
+            if waiting_since.elapsed() >= FULL_REPORT_DELAY {
                 let dir = self.buffer.dir().display();
-                let problem = format!("messages wait at the broker, since {dir} takes none: {why}");
+                let problem =
+                    format!("messages wait at the broker, since {dir} takes none: {error}");
                 self.stats.set_problem(Some(problem));
                 is_reported = true;
             }
             if stopped() {
                 return false;
             }
-            // A lost connection is noticed after the batch, which cannot be taken back, is appended.
-            drop(client.keep_alive());
+            // The batch cannot be taken back, so a lost connection is noticed only after it is
+            // appended.
+            let _ = client.keep_alive();
             std::thread::sleep(FULL_POLL_INTERVAL);
         }
+
         if is_reported {
             self.stats.set_problem(None);
-        }
-        if self.buffer.wants_segment() {
-            let mut snapshot = Batch::default();
-            self.intake.snapshot(&mut snapshot);
-            if let Err(error) = self.buffer.begin_segment(&snapshot) {
-                tracing::debug!(%error, "the last segment grows further");
-            }
         }
         true
     }
 
-    fn subscribed(&mut self, granted: Granted, session_expiry: Option<u32>) {
-        let Granted { filters, mut warnings } = granted;
-        warnings.extend(session_expiry.map(|seconds| {
-            format!(
+    fn try_append_batch(&mut self) -> Result<(), AppendError> {
+        if self.intake.batch.is_empty() {
+            return Ok(());
+        }
+        if self.buffer.is_full() {
+            return Err(AppendError::Full);
+        }
+        self.buffer.append(&mut self.intake.batch).map_err(AppendError::Disk)
+    }
+
+    /// The batch must be empty, so that the snapshot covers only what is in the buffer.
+    fn begin_segment_if_due(&self) {
+        if !self.buffer.wants_segment() {
+            return;
+        }
+        let mut snapshot = RecordBatch::default();
+        self.intake.snapshot(&mut snapshot);
+        if let Err(error) = self.buffer.begin_segment(&snapshot) {
+            tracing::debug!(%error, "the last segment grows further");
+        }
+    }
+
+    fn report_subscribed(&mut self, granted: GrantedFilters, session_expiry: Option<u32>) {
+        let GrantedFilters { filters, mut warnings } = granted;
+        if let Some(seconds) = session_expiry {
+            warnings.push(format!(
                 "the broker lets the session expire after {seconds} s, so a longer outage loses messages: raise its limit"
-            )
-        }));
+            ));
+        }
         warnings.extend(self.publish_right.warning(Instant::now()));
+
         self.has_subscribed = true;
         self.stats.set_subscribed(filters, warnings);
+    }
+
+    /// Asks Sparkplug edge nodes to declare their metrics again, where the decoder needs that.
+    fn request_rebirths(&mut self, client: &mut Client) -> Result<(), ClientError> {
+        for (topic, payload) in self.intake.decoder.sparkplug.take_rebirth_requests(now_ns()) {
+            if self.publish_right.begin_publish(Instant::now()) {
+                tracing::info!("{}: requesting a rebirth on {topic:?}", self.url);
+                self.stats.add(BrokerCounter::RebirthRequests, 1);
+                client.publish(&topic, payload)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn sleep_unless_stopped(duration: Duration, stopped: Stopped<'_>) {
+    let deadline = Instant::now() + duration;
+    while Instant::now() < deadline && !stopped() {
+        std::thread::sleep(POLL_INTERVAL);
     }
 }

@@ -13,89 +13,98 @@ use tidewire_qos::policy::{DataRepresentation, Durability};
 use tidewire_qos::{Qos, check};
 use tidewire_types::line::{Field, Row, RowRef};
 
-/// How long readers of fields that are known may take to match.
+/// How long the discovered readers of fields may take to match a new writer.
 const MATCH_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// The companion of one writer of rows, which the methods get as `row_writer`. Their `topics` are
+/// all topics of the domain.
 #[derive(Default)]
-pub(super) struct Fields(RwLock<Option<Arc<Served>>>);
-
-struct Served {
-    writer: RawWriter,
-    since: Instant,
+pub(super) struct FieldPublisher {
+    active: RwLock<Option<Arc<FieldWriter>>>,
 }
 
-impl Fields {
-    /// For a topic of rows.
-    pub fn of(type_name: &str) -> Option<Self> {
+struct FieldWriter {
+    writer: RawWriter,
+    created_at: Instant,
+}
+
+impl FieldPublisher {
+    /// Returns `None` unless the type is that of rows.
+    pub fn for_type(type_name: &str) -> Option<Self> {
         (type_name == Row::TYPE_NAME).then(Self::default)
     }
 
-    /// Creates the writer if a reader of fields exists on the topic of `rows`, and drops it if none
-    /// does. `topics` are those of the domain.
-    pub fn serve(
+    /// Creates the writer of fields if it has become needed, and drops it if it no longer is.
+    pub fn update_writer(
         &self,
         participant: &Participant,
         topics: &[TopicInfo],
-        rows: &RawWriter,
+        row_writer: &RawWriter,
     ) -> Result<(), BusError> {
-        let wanted = rows.qos().durability > Durability::Volatile || readers(topics, rows) > 0;
-        if wanted != self.0.read().is_some() {
-            let open = || {
-                let topic = RawTopic::new(rows.topic(), Field::TYPE_NAME, true);
-                let writer = participant.raw_writer(&topic, &offer(rows))?;
-                Ok::<_, BusError>(Arc::new(Served { writer, since: Instant::now() }))
-            };
-            let served = wanted.then(open).transpose()?;
-            *self.0.write() = served;
+        let is_durable = row_writer.qos().durability > Durability::Volatile;
+        let is_needed = is_durable || count_field_readers(topics, row_writer) > 0;
+        let exists = self.active.read().is_some();
+
+        if is_needed && !exists {
+            let is_keyed = true;
+            let topic = RawTopic::new(row_writer.topic(), Field::TYPE_NAME, is_keyed);
+            let writer = participant.raw_writer(&topic, &field_qos(row_writer))?;
+            let created = Arc::new(FieldWriter { writer, created_at: Instant::now() });
+            *self.active.write() = Some(created);
+        } else if !is_needed && exists {
+            *self.active.write() = None;
         }
         Ok(())
     }
 
-    fn served(&self) -> Option<Arc<Served>> {
-        self.0.read().clone()
+    /// Returns a handle of the writer, so that the lock is not held while a write blocks.
+    fn active(&self) -> Option<Arc<FieldWriter>> {
+        self.active.read().clone()
     }
 
     /// Whether all readers of fields are matched, or have timed out.
-    pub fn are_matched(&self, topics: &[TopicInfo], rows: &RawWriter) -> bool {
-        self.served().is_none_or(|served| {
-            served.since.elapsed() >= MATCH_TIMEOUT
-                || served.writer.matched_readers() >= readers(topics, rows)
-        })
+    pub fn are_readers_matched(&self, topics: &[TopicInfo], row_writer: &RawWriter) -> bool {
+        let Some(active) = self.active() else { return true };
+        active.created_at.elapsed() >= MATCH_TIMEOUT
+            || active.writer.matched_readers() >= count_field_readers(topics, row_writer)
     }
 
     pub fn matched_readers(&self) -> usize {
-        self.served().map_or(0, |served| served.writer.matched_readers())
+        self.active().map_or(0, |active| active.writer.matched_readers())
     }
 
-    /// Writes the fields of a row, if they have a reader.
+    /// Writes each field of an encoded row as a sample, if the writer of fields exists.
     pub fn write(&self, row: &[u8], time: i64) -> Result<(), WriteError> {
-        let Some(served) = self.served() else { return Ok(()) };
+        let Some(active) = self.active() else { return Ok(()) };
         // A payload that is not a row has no fields.
         let Ok(row) = RowRef::decode(row) else { return Ok(()) };
+
         let mut payload = Vec::new();
         for field in row.split() {
             payload.clear();
             field.encode(Encoding::XCDR1, &mut payload);
-            served.writer.write(&payload, time, Some(field.key_hash()))?;
+            active.writer.write(&payload, time, Some(field.key_hash()))?;
         }
         Ok(())
     }
 
+    /// Waits until remote RELIABLE readers have acknowledged everything. Returns false on timeout.
     pub fn wait_for_acknowledgments(&self, timeout: Duration) -> bool {
-        self.served().is_none_or(|served| served.writer.wait_for_acknowledgments(timeout))
+        self.active().is_none_or(|active| active.writer.wait_for_acknowledgments(timeout))
     }
 }
 
-/// The QoS of the rows, with the encoding that all readers accept.
-fn offer(rows: &RawWriter) -> Qos {
-    Qos { data_representation: vec![DataRepresentation::Xcdr1], ..rows.qos().clone() }
+/// Fields have the QoS of their rows, with the encoding that all readers accept.
+fn field_qos(row_writer: &RawWriter) -> Qos {
+    Qos { data_representation: vec![DataRepresentation::Xcdr1], ..row_writer.qos().clone() }
 }
 
-/// The number of readers of fields on the topic of `rows`.
-fn readers(topics: &[TopicInfo], rows: &RawWriter) -> usize {
-    let offered = offer(rows);
-    let topic = topics.iter().find(|topic| topic.name == rows.topic());
-    let readers = topic.into_iter().flat_map(|topic| &topic.readers);
-    let of_fields = readers.filter(|reader| reader.type_name == Field::TYPE_NAME);
-    of_fields.filter(|reader| check(&offered, &reader.qos).is_empty()).count()
+/// Counts the readers of fields on the rows' topic whose QoS is compatible.
+fn count_field_readers(topics: &[TopicInfo], row_writer: &RawWriter) -> usize {
+    let Some(topic) = topics.iter().find(|topic| topic.name == row_writer.topic()) else {
+        return 0;
+    };
+    let offered = field_qos(row_writer);
+    let field_readers = topic.readers.iter().filter(|reader| reader.type_name == Field::TYPE_NAME);
+    field_readers.filter(|reader| check(&offered, &reader.qos).is_empty()).count()
 }

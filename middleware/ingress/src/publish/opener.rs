@@ -1,6 +1,9 @@
-//! Opens each new topic once all expected readers are matched.
+//! The thread that lets the samples of a new topic through once its expected readers are matched.
 //!
-//! A recorder creates its reader only after it has discovered a topic, and gets nothing that was written earlier.
+//! A recorder creates its reader only after it has discovered a topic, and gets nothing that was
+//! written earlier. So each *port* (a writer with a queue) starts closed. It waits for participants
+//! that follow new topics, as recorders do, for readers of single fields, and for the participants
+//! in the option `wait_for`.
 
 use std::sync::Arc;
 use std::thread::Scope;
@@ -9,119 +12,153 @@ use std::time::{Duration, Instant};
 use tidewire_bus::TopicInfo;
 use tidewire_qos::check;
 
-use super::fields::Fields;
-use super::{Port, Publisher};
+use super::{Publisher, WriterPort};
 
 /// How long a topic's first sample waits for the participants in `wait_for`.
 const READER_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long to wait for further readers after those have matched. Some discovered readers may be dead.
+/// How long to wait for further readers after those have matched. Some discovered readers may be
+/// dead.
 const MATCH_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long after the stop topics still wait for readers.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(1);
 /// The poll period while topics are waiting.
 const POLL_PERIOD: Duration = Duration::from_millis(5);
-/// The longest sleep while none is.
+/// The longest sleep while no topic is waiting.
 const IDLE_PERIOD: Duration = Duration::from_millis(100);
 
-struct Opening {
-    port: Arc<Port>,
-    begun: Instant,
-    /// Since when all participants in `wait_for` have been reading it.
-    complete: Option<Instant>,
+/// A port that still waits for its readers.
+struct ClosedPort {
+    port: Arc<WriterPort>,
+    waiting_since: Instant,
+    /// Since when all participants in `wait_for` have had a reader of its topic.
+    all_discovered_since: Option<Instant>,
 }
 
-/// All ports that write rows, and the last snapshot of the domain's topics.
+impl ClosedPort {
+    fn new(port: Arc<WriterPort>) -> Self {
+        Self { port, waiting_since: Instant::now(), all_discovered_since: None }
+    }
+
+    /// Whether the participants that follow new topics and the readers of fields are matched.
+    fn are_followers_matched(&self, topics: &[TopicInfo]) -> bool {
+        let WriterPort { writer, fields, .. } = &*self.port;
+        writer.is_followed()
+            && fields.as_ref().is_none_or(|fields| fields.are_readers_matched(topics, writer))
+    }
+}
+
+/// All ports that write rows, open or not. A reader of their single fields may come at any time.
 #[derive(Default)]
-struct Rows {
-    ports: Vec<Arc<Port>>,
+struct RowPorts {
+    ports: Vec<Arc<WriterPort>>,
+    /// The last snapshot of the domain's topics.
     topics: Vec<TopicInfo>,
-    changes: Option<u64>,
+    /// The participant's count of changes in discovery at that snapshot.
+    discovery_changes: Option<u64>,
 }
 
 impl Publisher<'_> {
-    /// Opens new topics until `over`, with a shorter wait once `stopped`. Each topic's buffered
-    /// samples are written on their own thread, so that a full reader blocks no other topic.
-    pub fn open_topics<'scope>(
+    /// Opens new ports until `has_input_ended` and all are open. Once `stopped`, they wait at most
+    /// [`SHUTDOWN_GRACE`] longer.
+    pub fn run_opener<'scope>(
         &'scope self,
         scope: &'scope Scope<'scope, '_>,
         stopped: &'scope (dyn Fn() -> bool + Sync),
-        over: &dyn Fn() -> bool,
+        has_input_ended: &dyn Fn() -> bool,
     ) {
-        let (mut opening, mut shutdown_deadline) = (Vec::new(), None);
-        let mut rows = Rows::default();
+        let mut closed_ports = Vec::new();
+        let mut row_ports = RowPorts::default();
+        let mut stopped_at = None;
         loop {
-            // Check first, so that every port added until then is handled below.
-            let ends = over();
+            // This is read first, so that every port added until then is handled below.
+            let is_ending = has_input_ended();
             if stopped() {
-                shutdown_deadline.get_or_insert_with(Instant::now);
+                stopped_at.get_or_insert_with(Instant::now);
             }
-            let is_stopping =
-                shutdown_deadline.is_some_and(|since| since.elapsed() >= SHUTDOWN_GRACE);
-            let mut fresh = self.fresh.lock();
-            if fresh.is_empty() && opening.is_empty() && !ends {
-                self.added.wait_for(&mut fresh, IDLE_PERIOD);
-            }
-            let new = std::mem::take(&mut *fresh);
-            drop(fresh);
-            self.serve_fields(&mut rows, &new);
-            let begin = |port| Opening { port, begun: Instant::now(), complete: None };
-            opening.extend(new.into_iter().map(begin));
-            opening.retain_mut(|opening| {
-                let Port { writer, fields, .. } = &*opening.port;
-                let matched = |fields: &Fields| fields.are_matched(&rows.topics, writer);
-                let is_followed = writer.is_followed() && fields.as_ref().is_none_or(matched);
-                // In this order, because `is_read` logs a warning each time it times out.
-                let waits = !(is_stopping || is_followed && self.is_read(opening));
-                if !waits {
-                    let port = opening.port.clone();
-                    scope.spawn(move || port.open(&self.budget, stopped));
-                }
-                waits
+            let is_grace_over = stopped_at.is_some_and(|since| since.elapsed() >= SHUTDOWN_GRACE);
+
+            let is_idle = closed_ports.is_empty() && !is_ending;
+            let new_ports = self.take_new_ports(is_idle);
+            self.update_field_writers(&mut row_ports, &new_ports);
+            closed_ports.extend(new_ports.into_iter().map(ClosedPort::new));
+
+            let ready_ports = closed_ports.extract_if(.., |closed| {
+                let is_followed = closed.are_followers_matched(&row_ports.topics);
+                // The last check logs a warning each time that it times out, so it must stay last.
+                is_grace_over || (is_followed && self.are_named_readers_matched(closed))
             });
-            if !opening.is_empty() {
+            for ClosedPort { port, .. } in ready_ports {
+                // Each queue is written on its own thread, so that a full reader blocks no other
+                // topic.
+                scope.spawn(move || port.open(&self.queue_budget, stopped));
+            }
+
+            if !closed_ports.is_empty() {
                 std::thread::sleep(POLL_PERIOD);
-            } else if ends {
+            } else if is_ending {
                 return;
             }
         }
     }
 
-    /// Creates writers for the readers of single fields, including on the `new` ports.
-    fn serve_fields(&self, rows: &mut Rows, new: &[Arc<Port>]) {
-        rows.ports.extend(new.iter().filter(|port| port.fields.is_some()).cloned());
-        // Read the count first, so that a concurrent change is found in the next round.
+    /// Returns the ports created since the last call. If `is_idle`, it waits a while for one.
+    fn take_new_ports(&self, is_idle: bool) -> Vec<Arc<WriterPort>> {
+        let mut new_ports = self.new_ports.lock();
+        if new_ports.is_empty() && is_idle {
+            self.port_added.wait_for(&mut new_ports, IDLE_PERIOD);
+        }
+        std::mem::take(&mut *new_ports)
+    }
+
+    /// Creates and drops the writers of single fields, as their readers come and go.
+    fn update_field_writers(&self, row_ports: &mut RowPorts, new_ports: &[Arc<WriterPort>]) {
+        row_ports.ports.extend(new_ports.iter().filter(|port| port.fields.is_some()).cloned());
+
+        // The count is read before the topics, so that a concurrent change is found next time.
         let changes = Some(self.participant.changes());
-        if rows.ports.is_empty() || rows.changes == changes && new.is_empty() {
+        let is_unchanged = row_ports.discovery_changes == changes && new_ports.is_empty();
+        if row_ports.ports.is_empty() || is_unchanged {
             return;
         }
-        (rows.changes, rows.topics) = (changes, self.participant.topics());
-        for port in &rows.ports {
-            let served = port
-                .fields
-                .as_ref()
-                .map(|fields| fields.serve(self.participant, &rows.topics, &port.writer));
-            if let Some(Err(error)) = served {
+        row_ports.discovery_changes = changes;
+        row_ports.topics = self.participant.topics();
+
+        for port in &row_ports.ports {
+            let Some(fields) = &port.fields else { continue };
+            if let Err(error) =
+                fields.update_writer(self.participant, &row_ports.topics, &port.writer)
+            {
                 let topic = port.writer.topic();
                 tracing::warn!(topic, %error, "cannot create the writer of single fields");
             }
         }
     }
 
-    /// Whether all participants in `wait_for` read the topic and all compatible readers are matched, or have timed out.
-    fn is_read(&self, opening: &mut Opening) -> bool {
+    /// Whether all participants in `wait_for` read the topic and all compatible readers are
+    /// matched. Each of the two conditions also counts as met after its timeout.
+    fn are_named_readers_matched(&self, closed: &mut ClosedPort) -> bool {
         if self.wait_for.is_empty() {
             return true;
         }
-        let (writer, topics) = (&opening.port.writer, self.participant.topics());
-        let readers = topics.iter().filter(|t| t.name == writer.topic()).flat_map(|t| &t.readers);
-        let fitting: Vec<_> = readers.filter(|r| check(writer.qos(), &r.qos).is_empty()).collect();
-        let is_missing = |who: &&String| !fitting.iter().any(|r| *r.participant_name == ***who);
-        match self.wait_for.iter().find(is_missing) {
+
+        let writer = &closed.port.writer;
+        let topics = self.participant.topics();
+        let compatible_readers: Vec<_> = topics
+            .iter()
+            .filter(|topic| topic.name == writer.topic())
+            .flat_map(|topic| &topic.readers)
+            .filter(|reader| check(writer.qos(), &reader.qos).is_empty())
+            .collect();
+        let has_reader =
+            |name: &str| compatible_readers.iter().any(|reader| *reader.participant_name == *name);
+
+        match self.wait_for.iter().find(|name| !has_reader(name)) {
             None => {
-                let since = opening.complete.get_or_insert_with(Instant::now);
-                since.elapsed() >= MATCH_TIMEOUT || opening.port.matched_readers() >= fitting.len()
+                let since = closed.all_discovered_since.get_or_insert_with(Instant::now);
+                since.elapsed() >= MATCH_TIMEOUT
+                    || closed.port.matched_readers() >= compatible_readers.len()
             }
-            Some(missing) if opening.begun.elapsed() >= READER_TIMEOUT => {
+            Some(missing) if closed.waiting_since.elapsed() >= READER_TIMEOUT => {
                 tracing::warn!(
                     topic = writer.topic(),
                     "`{missing}` does not read it after {READER_TIMEOUT:?}: written without it"
@@ -129,7 +166,7 @@ impl Publisher<'_> {
                 true
             }
             Some(_) => {
-                opening.complete = None;
+                closed.all_discovered_since = None;
                 false
             }
         }

@@ -1,4 +1,7 @@
-//! A writer, and the samples buffered until its expected readers are matched.
+//! A *port*: a writer whose samples are held back until its expected readers are matched.
+//!
+//! A port starts closed, and the opener thread opens it once and for all. Until then a Unix client
+//! blocks, samples from UDP are queued here, and rows from MQTT stay in their buffer on disk.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -9,178 +12,215 @@ use parking_lot::{Condvar, Mutex};
 use tidewire_bus::{RawWriter, WriteError};
 use tidewire_idl::{InstanceState, KeyHash};
 
-use super::fields::Fields;
+use super::fields::FieldPublisher;
 use crate::stats::TopicCount;
 use crate::{Reason, Reject};
 
-/// The limit for buffered samples across all topics. Each also counts [`OVERHEAD`].
-const MAX_BUFFERED_BYTES: usize = 64 << 20;
-/// What a sample that waits takes beside its payload.
-const OVERHEAD: usize = 64;
+/// The limit for the queued samples of all topics together.
+const MAX_QUEUED_BYTES: usize = 64 << 20;
 
-/// A writer of one topic in one representation.
-pub(crate) struct Port {
+/// What a queued sample counts towards that limit beside its payload.
+const SAMPLE_OVERHEAD_BYTES: usize = 64;
+
+/// The writer of one topic in one representation.
+pub(crate) struct WriterPort {
     pub writer: RawWriter,
-    /// For readers of single fields, if it writes rows.
-    pub(super) fields: Option<Fields>,
-    /// Its index among the topic's ports.
+    /// On a topic of rows, this repeats each row for the readers of single fields.
+    pub(super) fields: Option<FieldPublisher>,
+    /// The index of this port among those of its topic, which share `count`.
     index: usize,
     count: Arc<TopicCount>,
-    /// Set once its samples go straight to the bus.
-    open: AtomicBool,
-    waiting: Mutex<VecDeque<(Change, Box<[u8]>)>>,
+    /// This is set only while `queue` is locked and empty, so no sample overtakes a queued one.
+    is_open: AtomicBool,
+    queue: Mutex<VecDeque<QueuedSample>>,
     opened: Condvar,
 }
 
+/// What the bus needs to know of a sample beside its payload.
 #[derive(Clone, Copy)]
-pub(super) struct Change {
+pub(super) struct SampleHeader {
     pub state: InstanceState,
+    /// The source time, in ns since the Unix epoch.
     pub time: i64,
     pub key: Option<KeyHash>,
 }
 
-/// The bytes left for buffered samples.
-pub(super) struct Budget(AtomicUsize);
+struct QueuedSample {
+    header: SampleHeader,
+    payload: Box<[u8]>,
+}
 
-impl Default for Budget {
+/// The memory that the queues of all ports share.
+pub(super) struct QueueBudget {
+    free_bytes: AtomicUsize,
+}
+
+impl Default for QueueBudget {
     fn default() -> Self {
-        Self(AtomicUsize::new(MAX_BUFFERED_BYTES))
+        Self { free_bytes: AtomicUsize::new(MAX_QUEUED_BYTES) }
     }
 }
 
-impl Budget {
-    fn take(&self, bytes: usize) -> bool {
-        let less = |left: usize| left.checked_sub(bytes);
-        self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less).is_ok()
+impl QueueBudget {
+    fn try_reserve(&self, payload: &[u8]) -> bool {
+        let bytes = payload.len() + SAMPLE_OVERHEAD_BYTES;
+        self.free_bytes
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |free| free.checked_sub(bytes))
+            .is_ok()
     }
 
-    fn release(&self, bytes: usize) {
-        self.0.fetch_add(bytes, Ordering::Relaxed);
+    fn release(&self, payload: &[u8]) {
+        self.free_bytes.fetch_add(payload.len() + SAMPLE_OVERHEAD_BYTES, Ordering::Relaxed);
     }
 }
 
-impl Port {
+impl WriterPort {
     pub(super) fn new(
         writer: RawWriter,
-        fields: Option<Fields>,
+        fields: Option<FieldPublisher>,
         index: usize,
         count: Arc<TopicCount>,
     ) -> Self {
-        let (open, waiting, opened) = Default::default();
-        Self { writer, fields, index, count, open, waiting, opened }
+        Self {
+            writer,
+            fields,
+            index,
+            count,
+            is_open: AtomicBool::new(false),
+            queue: Mutex::default(),
+            opened: Condvar::new(),
+        }
+    }
+
+    pub fn is_open(&self) -> bool {
+        self.is_open.load(Ordering::Acquire)
     }
 
     pub fn matched_readers(&self) -> usize {
-        let of_fields = self.fields.as_ref().map_or(0, Fields::matched_readers);
-        self.writer.matched_readers() + of_fields
+        let field_readers = self.fields.as_ref().map_or(0, FieldPublisher::matched_readers);
+        self.writer.matched_readers() + field_readers
     }
 
     /// Waits until remote RELIABLE readers have acknowledged everything. Returns false on timeout.
     pub fn wait_for_acknowledgments(&self, timeout: Duration) -> bool {
         let deadline = Instant::now() + timeout;
-        let fields = |fields: &Fields| {
-            fields.wait_for_acknowledgments(deadline.saturating_duration_since(Instant::now()))
-        };
-        self.writer.wait_for_acknowledgments(timeout) && self.fields.as_ref().is_none_or(fields)
+        if !self.writer.wait_for_acknowledgments(timeout) {
+            return false;
+        }
+        let Some(fields) = &self.fields else { return true };
+        fields.wait_for_acknowledgments(deadline.saturating_duration_since(Instant::now()))
     }
 
-    /// Writes a sample. Until the port is open, the sample is buffered if `held` gives a budget
-    /// with enough left. Otherwise the caller blocks.
-    pub(super) fn put(
+    /// Writes a sample. While the port is closed, the sample is queued if there is a budget with
+    /// enough left. Otherwise the caller blocks until the port opens.
+    pub(super) fn write_when_open(
         &self,
-        change: Change,
+        header: SampleHeader,
         payload: &[u8],
-        held: Option<&Budget>,
+        queue_budget: Option<&QueueBudget>,
     ) -> Result<(), Reject> {
-        if !self.open.load(Ordering::Acquire) {
-            let mut waiting = self.waiting.lock();
-            let is_open = || self.open.load(Ordering::Acquire);
-            if let Some(budget) = held
-                && !is_open()
-                && budget.take(payload.len() + OVERHEAD)
+        if !self.is_open() {
+            let mut queue = self.queue.lock();
+            // The port may have opened before we got the lock, and then the queue is never read
+            // again.
+            if let Some(budget) = queue_budget
+                && !self.is_open()
+                && budget.try_reserve(payload)
             {
-                waiting.push_back((change, payload.into()));
+                queue.push_back(QueuedSample { header, payload: payload.into() });
                 return Ok(());
             }
-            while !is_open() {
-                self.opened.wait(&mut waiting);
+            while !self.is_open() {
+                self.opened.wait(&mut queue);
             }
         }
-        self.write(change, payload)
+        self.write_now(header, payload)
     }
 
-    fn write(&self, Change { state, time, key }: Change, payload: &[u8]) -> Result<(), Reject> {
-        let written = match state {
-            InstanceState::Alive => {
-                let fields = |fields: &Fields| fields.write(payload, time);
-                // Write the fields even if the row failed.
-                let row = self.writer.write(payload, time, key);
-                row.and(self.fields.as_ref().map_or(Ok(()), fields))
-            }
-            InstanceState::Disposed => self.writer.dispose(payload, key, time),
-            InstanceState::Unregistered => self.writer.unregister(payload, key, time),
-        };
-        self.counted(written).map_err(|error| {
-            let reason = match error {
-                WriteError::Timeout { .. } => Reason::Backpressure,
-                WriteError::NoKey(_) => Reason::Key,
-                _ => Reason::Bus,
-            };
-            Reject::new(reason, error.to_string())
-        })
-    }
-
-    pub fn is_open(&self) -> bool {
-        self.open.load(Ordering::Acquire)
-    }
-
-    /// Writes a sample to an open port. `None` if no reader had space for it, so that it can be offered again.
+    /// Writes a row to an open port. Returns `None` if no reader had space for it. The write is
+    /// then undone and not counted, so that the row can be offered again.
     pub fn offer(&self, payload: &[u8], time: i64, key: KeyHash) -> Option<Result<(), WriteError>> {
-        let row = self.writer.write(payload, time, Some(key));
-        if matches!(row, Err(WriteError::Timeout { .. })) && self.writer.take_back() {
+        let row_result = self.writer.write(payload, time, Some(key));
+        if matches!(row_result, Err(WriteError::Timeout { .. })) && self.writer.take_back() {
             return None;
         }
-        let fields = self.fields.as_ref().map_or(Ok(()), |fields| fields.write(payload, time));
-        Some(self.counted(row.and(fields)))
+
+        let fields_result = self.write_fields(payload, time);
+        let result = row_result.and(fields_result);
+        self.count_write(&result);
+        Some(result)
     }
 
     /// Counts a row as written and unread. Only the readers of single fields get it.
     pub fn withhold(&self, payload: &[u8], time: i64) -> Result<(), WriteError> {
         self.count.withheld.fetch_add(1, Ordering::Relaxed);
-        self.counted(self.fields.as_ref().map_or(Ok(()), |fields| fields.write(payload, time)))
+        let result = self.write_fields(payload, time);
+        self.count_write(&result);
+        result
     }
 
-    fn counted(&self, written: Result<(), WriteError>) -> Result<(), WriteError> {
-        if written.is_ok() {
+    /// Writes the queued samples in order, then lets new ones through. If `is_stopping`, the first
+    /// failure discards the rest, so that a full reader is waited for only once.
+    pub(super) fn open(&self, budget: &QueueBudget, is_stopping: &dyn Fn() -> bool) {
+        let mut has_given_up = false;
+        loop {
+            let mut queue = self.queue.lock();
+            let Some(QueuedSample { header, payload }) = queue.pop_front() else {
+                self.is_open.store(true, Ordering::Release);
+                self.opened.notify_all();
+                return;
+            };
+            // The write may block, and further samples must be able to queue meanwhile.
+            drop(queue);
+
+            budget.release(&payload);
+            if has_given_up {
+                self.count.refused.fetch_add(1, Ordering::Relaxed);
+            } else if let Err(reject) = self.write_now(header, &payload) {
+                tracing::warn!(topic = self.writer.topic(), "a sample was refused: {reject}");
+                has_given_up = is_stopping();
+            }
+        }
+    }
+
+    fn write_now(&self, header: SampleHeader, payload: &[u8]) -> Result<(), Reject> {
+        let SampleHeader { state, time, key } = header;
+        let result = match state {
+            InstanceState::Alive => {
+                let sample_result = self.writer.write(payload, time, key);
+                // The fields are written even if their row has failed.
+                let fields_result = self.write_fields(payload, time);
+                sample_result.and(fields_result)
+            }
+            InstanceState::Disposed => self.writer.dispose(payload, key, time),
+            InstanceState::Unregistered => self.writer.unregister(payload, key, time),
+        };
+        self.count_write(&result);
+        result.map_err(to_reject)
+    }
+
+    fn write_fields(&self, payload: &[u8], time: i64) -> Result<(), WriteError> {
+        match &self.fields {
+            Some(fields) => fields.write(payload, time),
+            None => Ok(()),
+        }
+    }
+
+    fn count_write(&self, result: &Result<(), WriteError>) {
+        if result.is_ok() {
             self.count.written.fetch_add(1, Ordering::Relaxed);
             self.count.set_unread(self.index, self.writer.unread());
         } else {
             self.count.refused.fetch_add(1, Ordering::Relaxed);
         }
-        written
     }
+}
 
-    /// Writes the buffered samples in order, then lets new ones through. If `is_stopping`, a full
-    /// reader is waited for only once.
-    pub(super) fn open(&self, budget: &Budget, is_stopping: &dyn Fn() -> bool) {
-        let mut gives_up = false;
-        loop {
-            let mut waiting = self.waiting.lock();
-            let Some((change, payload)) = waiting.pop_front() else {
-                self.open.store(true, Ordering::Release);
-                self.opened.notify_all();
-                return;
-            };
-            drop(waiting);
-            budget.release(payload.len() + OVERHEAD);
-            if gives_up {
-                self.count.refused.fetch_add(1, Ordering::Relaxed);
-                continue;
-            }
-            if let Err(reject) = self.write(change, &payload) {
-                tracing::warn!(topic = self.writer.topic(), "a sample was refused: {reject}");
-                gives_up = is_stopping();
-            }
-        }
-    }
+fn to_reject(error: WriteError) -> Reject {
+    let reason = match error {
+        WriteError::Timeout { .. } => Reason::Backpressure,
+        WriteError::NoKey(_) => Reason::Key,
+        _ => Reason::Bus,
+    };
+    Reject::new(reason, error.to_string())
 }

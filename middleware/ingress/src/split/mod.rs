@@ -1,4 +1,7 @@
-//! Cuts what comes over a connection, or in a datagram, into frames or lines.
+//! Cuts what comes over a connection ([`Splitter`]), or in a [`datagram`], into frames or lines.
+//!
+//! A frame begins with its length. A line ends at a line feed outside of a quoted string, so a
+//! string that is still *open* holds up all that follows it.
 //!
 //! ```
 //! use tidewire_ingress::{Format, split::{Piece, Splitter}};
@@ -12,7 +15,8 @@
 //! assert!(matches!(splitter.rest(), Some(Piece::Whole(line)) if line == b"cpu usage=2"));
 //! ```
 //!
-//! Memory: the longest frame plus one read; nothing is reserved for bytes that were only announced.
+//! A splitter holds at most the longest frame plus one read. Nothing is reserved for bytes that
+//! were only announced.
 
 #[cfg(test)]
 mod tests;
@@ -35,45 +39,63 @@ pub enum Piece<'a> {
     Lost(Reject),
 }
 
+/// [`Splitter::room`] offers at least this much space for the next read.
 const MIN_READ_BYTES: usize = 64 << 10;
 
-/// Bytes in, pieces out.
+/// Collects the bytes of a stream, and hands out each [`Piece`] once it is complete.
 #[derive(Debug)]
 pub struct Splitter {
     format: Format,
-    max: usize,
+    max_bytes: usize,
     buffer: Vec<u8>,
-    /// The unprocessed range of the buffer.
+    /// The bytes in `start..end` of the buffer have arrived, and are not handed out yet.
     start: usize,
     end: usize,
-    /// Lines: the progress of the search for the next line's end.
+    /// The progress of the search for the end of the next line.
     search: Search,
-    /// Lines: an open string ends at its first line feed.
+    /// Whether an open string ends its line at the first line feed. See [`Self::hurry`].
     ends_open_string: bool,
-    /// Bytes still to skip; for a line, up to its end.
-    skip: Skip,
+    skip: PendingSkip,
 }
 
+/// What is left to discard of an oversized piece, which has been reported already.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Skip {
+enum PendingSkip {
     Nothing,
+    /// This many bytes of a frame.
     Bytes(usize),
+    /// Everything up to and including the next line feed.
     Line,
 }
 
+/// A line that has been taken from the stream. Unlike a [`Piece`], it does not borrow the buffer.
+enum TakenLine {
+    InBuffer(Range<usize>),
+    TooLong,
+}
+
 impl Splitter {
-    /// For pieces of at most `max` bytes.
-    pub fn new(format: Format, max: usize) -> Self {
-        let (buffer, skip) = (Vec::new(), Skip::Nothing);
-        let (search, ends_open_string) = (Search::default(), false);
-        Self { format, max, buffer, start: 0, end: 0, search, ends_open_string, skip }
+    /// Creates a splitter that skips frames or lines of more than `max_bytes`.
+    pub fn new(format: Format, max_bytes: usize) -> Self {
+        Self {
+            format,
+            max_bytes,
+            buffer: Vec::new(),
+            start: 0,
+            end: 0,
+            search: Search::default(),
+            ends_open_string: false,
+            skip: PendingSkip::Nothing,
+        }
     }
 
     /// Buffer space to read into. Report the bytes read with [`filled`](Self::filled).
     pub fn room(&mut self) -> &mut [u8] {
         if self.start == self.end {
-            (self.start, self.end) = (0, 0);
+            self.start = 0;
+            self.end = 0;
         } else if self.buffer.len() - self.end < MIN_READ_BYTES && self.start > 0 {
+            // The space of the pieces that are done is reused before the buffer grows.
             self.buffer.copy_within(self.start..self.end, 0);
             self.end -= self.start;
             self.start = 0;
@@ -101,7 +123,7 @@ impl Splitter {
         self.ends_open_string = true;
     }
 
-    /// Adds bytes.
+    /// Appends a copy of `bytes` to the stream.
     pub fn feed(&mut self, bytes: &[u8]) {
         let mut rest = bytes;
         while !rest.is_empty() {
@@ -113,7 +135,7 @@ impl Splitter {
         }
     }
 
-    /// The next piece, if it is there.
+    /// Returns the next piece, or `None` if more bytes are needed.
     #[expect(clippy::should_implement_trait, reason = "pieces borrow the buffer")]
     pub fn next(&mut self) -> Option<Piece<'_>> {
         match self.format {
@@ -122,146 +144,178 @@ impl Splitter {
         }
     }
 
-    fn next_frame(&mut self) -> Option<Piece<'_>> {
-        if let Skip::Bytes(left) = self.skip {
-            let now = left.min(self.end - self.start);
-            self.start += now;
-            self.skip = if now == left { Skip::Nothing } else { Skip::Bytes(left - now) };
-            if self.skip != Skip::Nothing {
-                return None;
+    /// Returns the remainder at the end of the stream: an unterminated line, or a partial frame.
+    /// Call it until it returns `None`.
+    pub fn rest(&mut self) -> Option<Piece<'_>> {
+        if self.format == Format::Lines {
+            // Behind a string without a closing quote there may be whole lines.
+            self.hurry();
+            if let Some(line) = self.take_line() {
+                return Some(self.line_piece(line));
             }
         }
+
         let bytes = &self.buffer[self.start..self.end];
-        match frame::length(bytes, self.max) {
+        let was_skipping = self.skip != PendingSkip::Nothing;
+        self.skip = PendingSkip::Nothing;
+        self.start = self.end;
+        self.search = Search::default();
+        if bytes.is_empty() || was_skipping {
+            return None;
+        }
+
+        match self.format {
+            Format::Lines => Some(Piece::Whole(bytes)),
+            Format::Frames => {
+                let text =
+                    format!("the connection ended inside a frame, after {} bytes", bytes.len());
+                Some(Piece::Lost(Reject::malformed(text)))
+            }
+        }
+    }
+
+    fn next_frame(&mut self) -> Option<Piece<'_>> {
+        if let PendingSkip::Bytes(to_skip) = self.skip {
+            let available = self.end - self.start;
+            if available < to_skip {
+                self.start = self.end;
+                self.skip = PendingSkip::Bytes(to_skip - available);
+                return None;
+            }
+            self.start += to_skip;
+            self.skip = PendingSkip::Nothing;
+        }
+
+        let bytes = &self.buffer[self.start..self.end];
+        match frame::length(bytes, self.max_bytes) {
             Ok(Some(length)) if length <= bytes.len() => {
-                let at = self.start;
                 self.start += length;
-                Some(Piece::Whole(&self.buffer[at..at + length]))
+                Some(Piece::Whole(&bytes[..length]))
             }
             Ok(_) => None,
-            // Its number follows the length; wait for that much.
             Err(reject) if reject.reason == Reason::TooLarge => {
-                if bytes.len() < 16 {
+                // The reply names the frame by its id, so that must have arrived too.
+                if bytes.len() < frame::ID_END {
                     return None;
                 }
-                let start = *bytes.first_chunk::<8>()?;
-                let id = Frame::id_of(bytes);
-                self.skip = Skip::Bytes(frame::claimed(start));
-                Some(Piece::Skipped(reject, id))
+                self.skip = PendingSkip::Bytes(frame::claimed_length(bytes.first_chunk()?));
+                Some(Piece::Skipped(reject, Frame::id_of(bytes)))
             }
             Err(reject) => Some(Piece::Lost(reject)),
         }
     }
 
     fn next_line(&mut self) -> Option<Piece<'_>> {
-        let line = self.find_line()?;
-        Some(line.map_or_else(|| too_long(self.max), |line| Piece::Whole(&self.buffer[line])))
+        let line = self.take_line()?;
+        Some(self.line_piece(line))
     }
 
-    /// Where the next line is; `Some(None)` for one that is too long.
-    fn find_line(&mut self) -> Option<Option<Range<usize>>> {
-        let bytes = &self.buffer[self.start..self.end];
-        let skipped = match self.skip {
-            Skip::Line => bytes.iter().position(|byte| *byte == b'\n').map(|end| end + 1),
-            _ => Some(0),
-        };
-        self.start = skipped.map_or(self.end, |skipped| self.start + skipped);
-        skipped?;
-        self.skip = Skip::Nothing;
-        let (at, bytes) = (self.start, &self.buffer[self.start..self.end]);
-        let line = self.search.line(bytes, self.max, self.ends_open_string);
+    fn line_piece(&self, line: TakenLine) -> Piece<'_> {
         match line {
-            Found::Open => return None,
-            Found::Whole(end) => self.start += end + 1,
-            Found::Long => {
-                self.start += self.max + 1;
-                self.skip = Skip::Line;
-            }
+            TakenLine::InBuffer(range) => Piece::Whole(&self.buffer[range]),
+            TakenLine::TooLong => line_too_long(self.max_bytes),
         }
-        self.search = Search::default();
-        Some(if let Found::Whole(end) = line { Some(at..at + end) } else { None })
     }
 
-    /// The remainder at the end of the stream: an unterminated line, or a partial frame. Call it
-    /// until it returns `None`.
-    pub fn rest(&mut self) -> Option<Piece<'_>> {
-        if self.format == Format::Lines {
-            // Behind a string without a closing quote there may be whole lines.
-            self.ends_open_string = true;
-            if let Some(line) = self.find_line() {
-                let whole = |line| Piece::Whole(&self.buffer[line]);
-                return Some(line.map_or_else(|| too_long(self.max), whole));
-            }
+    /// Moves past the next line. Returns `None` if more bytes are needed.
+    fn take_line(&mut self) -> Option<TakenLine> {
+        if self.skip == PendingSkip::Line {
+            let Some(rest) = after_line_feed(&self.buffer[self.start..self.end]) else {
+                self.start = self.end;
+                return None;
+            };
+            self.start = self.end - rest.len();
+            self.skip = PendingSkip::Nothing;
         }
+
         let bytes = &self.buffer[self.start..self.end];
-        let skipping = std::mem::replace(&mut self.skip, Skip::Nothing) != Skip::Nothing;
-        (self.start, self.search) = (self.end, Search::default());
-        if bytes.is_empty() || skipping {
-            return None;
-        }
-        Some(match self.format {
-            Format::Lines => Piece::Whole(bytes),
-            Format::Frames => {
-                let text =
-                    format!("the connection ended inside a frame, after {} bytes", bytes.len());
-                Piece::Lost(Reject::new(Reason::Malformed, text))
+        let line = match self.search.line(bytes, self.max_bytes, self.ends_open_string) {
+            Found::Open => return None,
+            Found::Whole(length) => {
+                let range = self.start..self.start + length;
+                self.start = range.end + 1;
+                TakenLine::InBuffer(range)
             }
-        })
+            Found::Long => {
+                self.start += self.max_bytes + 1;
+                self.skip = PendingSkip::Line;
+                TakenLine::TooLong
+            }
+        };
+        self.search = Search::default();
+        Some(line)
     }
 }
 
-fn too_long(max: usize) -> Piece<'static> {
-    let text = format!("a line of more than {max} bytes (max_frame)");
+fn after_line_feed(bytes: &[u8]) -> Option<&[u8]> {
+    let line_feed = bytes.iter().position(|byte| *byte == b'\n')?;
+    Some(&bytes[line_feed + 1..])
+}
+
+fn line_too_long(max_bytes: usize) -> Piece<'static> {
+    let text = format!("a line of more than {max_bytes} bytes (max_frame)");
     Piece::Skipped(Reject::new(Reason::TooLarge, text), 0)
 }
 
 /// Calls `take` for each frame or line of a datagram. What follows a lost piece is not looked at.
-pub fn datagram(format: Format, max: usize, bytes: &[u8], mut take: impl FnMut(Piece<'_>)) {
-    if format == Format::Lines {
-        let mut rest = bytes;
-        while !rest.is_empty() {
-            let end = match Search::default().line(rest, max, true) {
-                Found::Whole(end) => end,
-                Found::Open => rest.len(),
-                Found::Long => {
-                    take(too_long(max));
-                    rest = &rest[max + 1..];
-                    let end = rest.iter().position(|byte| *byte == b'\n');
-                    rest = end.map_or(&[], |end| &rest[end + 1..]);
-                    continue;
-                }
-            };
-            if end > 0 {
-                take(Piece::Whole(&rest[..end]));
+pub fn datagram(format: Format, max_bytes: usize, bytes: &[u8], take: impl FnMut(Piece<'_>)) {
+    match format {
+        Format::Lines => datagram_lines(max_bytes, bytes, take),
+        Format::Frames => datagram_frames(max_bytes, bytes, take),
+    }
+}
+
+fn datagram_lines(max_bytes: usize, mut rest: &[u8], mut take: impl FnMut(Piece<'_>)) {
+    // A datagram is complete, so a missing quote or line feed will not come any more.
+    let ends_open_string = true;
+    while !rest.is_empty() {
+        let length = match Search::default().line(rest, max_bytes, ends_open_string) {
+            Found::Whole(length) => length,
+            Found::Open => rest.len(),
+            Found::Long => {
+                take(line_too_long(max_bytes));
+                rest = after_line_feed(&rest[max_bytes + 1..]).unwrap_or_default();
+                continue;
             }
-            rest = rest.get(end + 1..).unwrap_or_default();
+        };
+        if length > 0 {
+            take(Piece::Whole(&rest[..length]));
         }
+        rest = rest.get(length + 1..).unwrap_or_default();
+    }
+}
+
+fn datagram_frames(max_bytes: usize, mut rest: &[u8], mut take: impl FnMut(Piece<'_>)) {
+    if rest.is_empty() {
+        take(Piece::Lost(Reject::malformed("an empty datagram")));
         return;
     }
-    let mut rest = bytes;
+
     while !rest.is_empty() {
-        match frame::length(rest, max) {
+        match frame::length(rest, max_bytes) {
             Ok(Some(length)) if length <= rest.len() => {
-                let (frame, after) = rest.split_at(length);
-                take(Piece::Whole(frame));
-                rest = after;
+                take(Piece::Whole(&rest[..length]));
+                rest = &rest[length..];
             }
             Ok(_) => {
                 let text =
                     format!("a datagram ends inside a frame, after {} of its bytes", rest.len());
-                return take(Piece::Lost(Reject::new(Reason::Malformed, text)));
+                take(Piece::Lost(Reject::malformed(text)));
+                return;
             }
-            // As on a stream: where it is all there, the next one begins behind it.
-            Err(reject) if reject.reason == Reason::TooLarge => {
-                let after = rest.first_chunk::<8>().and_then(|s| rest.get(frame::claimed(*s)..));
-                let Some(after) = after else { return take(Piece::Lost(reject)) };
-                take(Piece::Skipped(reject, Frame::id_of(rest)));
-                rest = after;
+            Err(reject) => {
+                // An oversized frame costs only itself, provided that all of it is there.
+                if reject.reason == Reason::TooLarge
+                    && let Some(preamble) = rest.first_chunk()
+                    && let Some(after_frame) = rest.get(frame::claimed_length(preamble)..)
+                {
+                    take(Piece::Skipped(reject, Frame::id_of(rest)));
+                    rest = after_frame;
+                } else {
+                    take(Piece::Lost(reject));
+                    return;
+                }
             }
-            Err(reject) => return take(Piece::Lost(reject)),
         }
-    }
-    if bytes.is_empty() {
-        take(Piece::Lost(Reject::new(Reason::Malformed, "an empty datagram")));
     }
 }

@@ -32,7 +32,8 @@ fn frames_come_out_however_they_are_cut() {
 fn a_frame_that_is_too_large_costs_only_itself_and_no_memory() {
     let mut splitter = Splitter::new(Format::Frames, 1000);
     let big = frame("big", 1 << 20);
-    let (mut skipped, mut whole) = (0, 0);
+    let mut skipped = 0;
+    let mut whole = 0;
     for part in [big, frame("small", 10)].concat().chunks(1 << 16) {
         splitter.feed(part);
         while let Some(piece) = splitter.next() {
@@ -89,7 +90,8 @@ fn datagrams_hold_several() {
     });
     datagram(Format::Lines, 1000, b"m f=1\n\nm f=2", |_| count += 1);
     assert_eq!(count, 4);
-    let (mut skipped, mut whole) = (0, 0);
+    let mut skipped = 0;
+    let mut whole = 0;
     datagram(
         Format::Frames,
         1000,

@@ -1,4 +1,7 @@
-//! Ordinary sockets: one datagram a call, or many.
+//! The two receive methods that go through the kernel's network stack and need no privileges.
+//!
+//! [`BlockingReceiver`] takes one datagram with each system call. [`BatchReceiver`] takes many, and
+//! busy-polls before it sleeps. AF_XDP waits in the same way, with [`spin`] and [`wait_readable`].
 
 use std::io;
 use std::mem::MaybeUninit;
@@ -7,88 +10,21 @@ use std::os::fd::{AsFd, AsRawFd};
 use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::net::sockopt;
-use rustix::net::{AddressFamily, SocketFlags, SocketType, ipproto};
 
-use super::interface::Interface;
-use super::{Datagram, ReceivePath, UdpOptions};
-use crate::IngressError;
+use super::socket::dropped_datagrams;
+use super::{Datagram, ReceiveMethod};
 
-/// The receive buffer requested for bursts. The kernel may grant less.
-const RECEIVE_BUFFER: usize = 8 << 20;
+/// The largest payload of UDP over IPv4: 65,535 bytes less both headers.
 const MAX_DATAGRAM_BYTES: usize = 65_507;
 
-/// Creates the socket, and returns its interface: the named one, or else the one that has the
-/// address.
-pub(super) fn bind(options: &UdpOptions) -> Result<(UdpSocket, Option<Interface>), IngressError> {
-    let address = options.address;
-    let failed = |what: &str| IngressError::system(format!("udp://{address}"), what.to_owned());
-    let interfaces = Interface::all().map_err(failed("list interfaces"))?;
-    let interface = if options.interface.is_empty() {
-        interfaces.iter().find(|i| i.addresses.contains(address.ip()))
-    } else {
-        let named = interfaces.iter().find(|i| i.name == options.interface);
-        if named.is_none() {
-            let names: Vec<_> = interfaces.iter().map(|i| i.name.as_str()).collect();
-            return Err(IngressError::Option {
-                option: "udp_interface",
-                value: options.interface.clone(),
-                remedy: format!("the interfaces here are {}", names.join(", ")),
-            });
-        }
-        named
-    };
-    let socket = rustix::net::socket_with(
-        AddressFamily::INET,
-        SocketType::DGRAM,
-        SocketFlags::CLOEXEC,
-        Some(ipproto::UDP),
-    )
-    .map_err(|e| failed("socket")(e.into()))?;
-    let group = address.ip().is_multicast();
-    if group {
-        // Several programs on a host may join the same group.
-        sockopt::set_socket_reuseaddr(&socket, true)
-            .map_err(|e| failed("SO_REUSEADDR")(e.into()))?;
-    }
-    let larger = sockopt::set_socket_recv_buffer_size_force(&socket, RECEIVE_BUFFER);
-    if larger.is_err() {
-        // Without privileges net.core.rmem_max is the limit, and no error.
-        let _ = sockopt::set_socket_recv_buffer_size(&socket, RECEIVE_BUFFER);
-    }
-    // Bound to the group, so that other groups of this host stay out.
-    rustix::net::bind(&socket, &address)
-        .map_err(|e| failed("bind; is the address ours and the port free?")(e.into()))?;
-    if group {
-        let index = interface.map_or(0, |i| i.index);
-        sockopt::set_ip_add_membership_with_ifindex(
-            &socket,
-            address.ip(),
-            &Ipv4Addr::UNSPECIFIED,
-            index,
-        )
-        .map_err(|e| failed("join the group; name the interface with udp_interface")(e.into()))?;
-    }
-    Ok((UdpSocket::from(socket), interface.cloned()))
-}
+/// The most datagrams that one call of `recvmmsg` returns.
+const BATCH_SIZE: usize = 32;
 
-pub(super) fn address(socket: &UdpSocket) -> io::Result<SocketAddrV4> {
-    match socket.local_addr()? {
-        SocketAddr::V4(address) => Ok(address),
-        SocketAddr::V6(_) => Err(io::Error::other("an IPv4 socket has an IPv6 address")),
-    }
-}
+/// How long a receiver busy-polls before it sleeps.
+pub(super) const SPIN_TIME: Duration = Duration::from_micros(50);
 
-/// The datagrams that the socket dropped on overflow. It is the counter of SO_RXQ_OVFL, but
-/// readable without receiving a datagram. It wraps at 2^32.
-pub(super) fn dropped(socket: &UdpSocket) -> u64 {
-    const DROPS: usize = libc::SK_MEMINFO_DROPS as usize;
-    let info = crate::sockopt::get::<[u32; 16]>(socket, libc::SOL_SOCKET, libc::SO_MEMINFO);
-    info.map_or(0, |info| u64::from(info[DROPS]))
-}
-
-/// Waits until there is something to read; false after `timeout`.
-pub(super) fn readable(fds: &mut [PollFd<'_>], timeout: Duration) -> io::Result<bool> {
+/// Waits until there is something to read. Returns false after `timeout` or a signal.
+pub(super) fn wait_readable(fds: &mut [PollFd<'_>], timeout: Duration) -> io::Result<bool> {
     let timeout = Timespec {
         tv_sec: timeout.as_secs().try_into().unwrap_or(i64::MAX),
         tv_nsec: timeout.subsec_nanos().into(),
@@ -100,13 +36,15 @@ pub(super) fn readable(fds: &mut [PollFd<'_>], timeout: Duration) -> io::Result<
     }
 }
 
-pub(super) struct Blocking {
+/// Sleeps in `recv` for each datagram.
+pub(super) struct BlockingReceiver {
     socket: UdpSocket,
+    /// The read timeout that the socket has, so that it is set again only when it changes.
     timeout: Duration,
     buffer: Vec<u8>,
 }
 
-impl Blocking {
+impl BlockingReceiver {
     pub fn new(socket: UdpSocket) -> io::Result<Self> {
         let timeout = Duration::from_millis(100);
         socket.set_read_timeout(Some(timeout))?;
@@ -114,18 +52,19 @@ impl Blocking {
     }
 }
 
-impl ReceivePath for Blocking {
+impl ReceiveMethod for BlockingReceiver {
     fn receive(
         &mut self,
         timeout: Duration,
         take: &mut dyn FnMut(Datagram<'_>),
     ) -> io::Result<usize> {
-        // Zero would mean for ever.
+        // To the kernel, a timeout of zero would mean none.
         let timeout = timeout.max(Duration::from_micros(1));
         if timeout != self.timeout {
             self.socket.set_read_timeout(Some(timeout))?;
             self.timeout = timeout;
         }
+
         match self.socket.recv_from(&mut self.buffer) {
             Ok((count, SocketAddr::V4(source))) => {
                 take(Datagram { source, bytes: &self.buffer[..count] });
@@ -137,10 +76,11 @@ impl ReceivePath for Blocking {
     }
 
     fn dropped(&self) -> u64 {
-        dropped(&self.socket)
+        dropped_datagrams(&self.socket)
     }
 }
 
+/// Turns an error after which the socket still works into a count of 0 datagrams.
 fn ignore_transient(error: io::Error) -> io::Result<usize> {
     match error.kind() {
         // A stray ICMP error also ends a receive.
@@ -152,11 +92,7 @@ fn ignore_transient(error: io::Error) -> io::Result<usize> {
     }
 }
 
-/// Datagrams a call of `recvmmsg`.
-const BATCH: usize = 32;
-pub(super) const SPIN: Duration = Duration::from_micros(50);
-
-/// Busy-polls for [`SPIN`], or `timeout` if shorter. Returns the number of datagrams.
+/// Busy-polls for [`SPIN_TIME`], or `timeout` if shorter. Returns the number of datagrams.
 pub(super) fn spin(
     timeout: Duration,
     mut receive_once: impl FnMut() -> io::Result<usize>,
@@ -164,50 +100,55 @@ pub(super) fn spin(
     let start = Instant::now();
     loop {
         let count = receive_once()?;
-        if count > 0 || start.elapsed() >= SPIN.min(timeout) {
+        if count > 0 || start.elapsed() >= SPIN_TIME.min(timeout) {
             return Ok(count);
         }
         std::hint::spin_loop();
     }
 }
 
-/// `recvmmsg`, busy-polled for a while before sleeping.
-pub(super) struct Batch {
+/// Receives with `recvmmsg`, which it busy-polls for a while before it sleeps.
+pub(super) struct BatchReceiver {
     socket: UdpSocket,
     buffers: Box<[[u8; MAX_DATAGRAM_BYTES]]>,
 }
 
-impl Batch {
+impl BatchReceiver {
     pub fn new(socket: UdpSocket) -> Self {
-        let spin = SPIN.as_micros() as libc::c_int;
-        // The kernel then polls the driver itself; a refusal (no driver, no privileges) changes nothing.
-        let _ = crate::sockopt::set(&socket, libc::SOL_SOCKET, libc::SO_BUSY_POLL, &spin);
-        Self { socket, buffers: vec![[0; MAX_DATAGRAM_BYTES]; BATCH].into_boxed_slice() }
+        let spin_micros = SPIN_TIME.as_micros() as libc::c_int;
+        // The kernel then polls the driver itself; a refusal (no driver, no privileges) changes
+        // nothing.
+        let _ = crate::sockopt::set(&socket, libc::SOL_SOCKET, libc::SO_BUSY_POLL, &spin_micros);
+        Self { socket, buffers: vec![[0; MAX_DATAGRAM_BYTES]; BATCH_SIZE].into_boxed_slice() }
     }
 
-    pub fn take(&mut self, take: &mut dyn FnMut(Datagram<'_>)) -> io::Result<usize> {
-        let mut names = [const { MaybeUninit::<libc::sockaddr_in>::zeroed() }; BATCH];
-        let mut parts =
-            [libc::iovec { iov_base: std::ptr::null_mut(), iov_len: MAX_DATAGRAM_BYTES }; BATCH];
-        for (part, buffer) in parts.iter_mut().zip(&mut self.buffers) {
-            part.iov_base = buffer.as_mut_ptr().cast();
+    /// Calls `take` for up to [`BATCH_SIZE`] datagrams, without waiting. Returns their number.
+    pub fn receive_batch(&mut self, take: &mut dyn FnMut(Datagram<'_>)) -> io::Result<usize> {
+        // Each message header points to a place for the sender and, through an iovec, to a buffer.
+        let mut senders = [const { MaybeUninit::<libc::sockaddr_in>::zeroed() }; BATCH_SIZE];
+        let unset = libc::iovec { iov_base: std::ptr::null_mut(), iov_len: MAX_DATAGRAM_BYTES };
+        let mut iovecs = [unset; BATCH_SIZE];
+        for (iovec, buffer) in iovecs.iter_mut().zip(&mut self.buffers) {
+            iovec.iov_base = buffer.as_mut_ptr().cast();
         }
-        let mut messages: [libc::mmsghdr; BATCH] = std::array::from_fn(|i| {
+        let mut messages: [libc::mmsghdr; BATCH_SIZE] = std::array::from_fn(|index| {
             // SAFETY: all of its fields are numbers and pointers, for which zero is a value.
             let mut message: libc::mmsghdr = unsafe { MaybeUninit::zeroed().assume_init() };
-            message.msg_hdr.msg_name = names[i].as_mut_ptr().cast();
+            message.msg_hdr.msg_name = senders[index].as_mut_ptr().cast();
             message.msg_hdr.msg_namelen = size_of::<libc::sockaddr_in>() as libc::socklen_t;
-            message.msg_hdr.msg_iov = &raw mut parts[i];
+            message.msg_hdr.msg_iov = &raw mut iovecs[index];
             message.msg_hdr.msg_iovlen = 1;
             message
         });
-        // SAFETY: each of the `BATCH` messages points to a name and a buffer of the lengths given,
-        // which live until the call returns; the kernel writes to them and to `messages` only.
+
+        // SAFETY: each of the `BATCH_SIZE` messages points to an address and a buffer of the
+        // lengths given, which live until the call returns; the kernel writes to them and to
+        // `messages` only.
         let count = unsafe {
             libc::recvmmsg(
                 self.socket.as_raw_fd(),
                 messages.as_mut_ptr(),
-                BATCH as libc::c_uint,
+                BATCH_SIZE as libc::c_uint,
                 libc::MSG_DONTWAIT,
                 std::ptr::null_mut(),
             )
@@ -215,16 +156,14 @@ impl Batch {
         let Ok(count) = usize::try_from(count) else {
             return ignore_transient(io::Error::last_os_error());
         };
-        for ((message, name), buffer) in messages.iter().zip(&names).zip(&self.buffers).take(count)
+
+        for ((message, sender), buffer) in
+            messages.iter().zip(&senders).zip(&self.buffers).take(count)
         {
             // SAFETY: it was zeroed, so it is a value whatever the kernel wrote.
-            let name = unsafe { name.assume_init_ref() };
-            let ip = Ipv4Addr::from_bits(u32::from_be(name.sin_addr.s_addr));
-            let source = SocketAddrV4::new(ip, u16::from_be(name.sin_port));
-            take(Datagram {
-                source,
-                bytes: &buffer[..(message.msg_len as usize).min(MAX_DATAGRAM_BYTES)],
-            });
+            let sender = unsafe { sender.assume_init_ref() };
+            let length = (message.msg_len as usize).min(MAX_DATAGRAM_BYTES);
+            take(Datagram { source: to_socket_address(sender), bytes: &buffer[..length] });
         }
         Ok(count)
     }
@@ -234,21 +173,31 @@ impl Batch {
     }
 }
 
-impl ReceivePath for Batch {
+impl ReceiveMethod for BatchReceiver {
     fn receive(
         &mut self,
         timeout: Duration,
         take: &mut dyn FnMut(Datagram<'_>),
     ) -> io::Result<usize> {
-        let count = spin(timeout, || self.take(take))?;
+        let count = spin(timeout, || self.receive_batch(take))?;
         if count > 0 {
             return Ok(count);
         }
+
         let mut fds = [PollFd::from_borrowed_fd(self.socket.as_fd(), PollFlags::IN)];
-        if readable(&mut fds, timeout.saturating_sub(SPIN))? { self.take(take) } else { Ok(0) }
+        if wait_readable(&mut fds, timeout.saturating_sub(SPIN_TIME))? {
+            self.receive_batch(take)
+        } else {
+            Ok(0)
+        }
     }
 
     fn dropped(&self) -> u64 {
-        dropped(&self.socket)
+        dropped_datagrams(&self.socket)
     }
+}
+
+fn to_socket_address(address: &libc::sockaddr_in) -> SocketAddrV4 {
+    let ip = Ipv4Addr::from_bits(u32::from_be(address.sin_addr.s_addr));
+    SocketAddrV4::new(ip, u16::from_be(address.sin_port))
 }

@@ -1,4 +1,8 @@
-//! UDP, over the fastest receive path that works on this host.
+//! Receives UDP, with the fastest method that works on this host.
+//!
+//! The options call a receive method a *rung*. [`open`] tries AF_XDP in the driver, then AF_XDP
+//! behind the driver (both in `xdp`), and falls back on an ordinary socket (`kernel`). `serve`
+//! passes the datagrams on to the rest of the ingress.
 //!
 //! ```
 //! use std::net::UdpSocket;
@@ -20,39 +24,46 @@
 mod interface;
 mod kernel;
 mod serve;
+mod socket;
 mod xdp;
 
 use std::io;
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::{Ipv4Addr, SocketAddrV4, UdpSocket};
 use std::time::Duration;
 
 use crate::{IngressError, IngressOptions, Rung};
 
 use interface::Interface;
-pub(crate) use serve::Job;
-use xdp::Xdp;
+use kernel::{BatchReceiver, BlockingReceiver};
+pub(crate) use serve::DatagramServer;
 #[doc(hidden)]
 pub use xdp::packet::datagram as ethernet;
+use xdp::{XdpAttachment, XdpMode, XdpReceiver};
 
 /// Where and how to receive.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UdpOptions {
     /// Address and port; a multicast address is a group to join.
     pub address: SocketAddrV4,
-    /// Interface by name; empty: the one that has the address.
+    /// The name of the network interface. If it is empty, the one that has the address is used.
     pub interface: String,
-    /// The receive path.
+    /// The receive method.
     pub rung: Rung,
 }
 
 impl UdpOptions {
-    /// Options for `address`, with the fastest receive path.
+    /// Options for `address`, with the fastest receive method.
     pub fn at(address: SocketAddrV4) -> Self {
         Self { address, interface: String::new(), rung: Rung::Auto }
     }
 
     pub(crate) fn new(address: SocketAddrV4, options: &IngressOptions) -> Self {
         Self { address, interface: options.udp_interface.clone(), rung: options.rung }
+    }
+
+    /// Names the endpoint in errors.
+    fn url(&self) -> String {
+        format!("udp://{}", self.address)
     }
 }
 
@@ -65,7 +76,8 @@ pub struct Datagram<'a> {
     pub bytes: &'a [u8],
 }
 
-trait ReceivePath: Send {
+/// One way to get datagrams from the kernel.
+trait ReceiveMethod: Send {
     /// Calls `take` for each received datagram, waiting at most `timeout` for the first. Returns
     /// their number.
     fn receive(
@@ -83,19 +95,19 @@ trait ReceivePath: Send {
 
 /// An open UDP port.
 pub struct Receiver {
-    path: Box<dyn ReceivePath>,
+    method: Box<dyn ReceiveMethod>,
     rung: Rung,
     description: String,
     address: SocketAddrV4,
 }
 
 impl Receiver {
-    /// The receive path in use.
+    /// The receive method in use.
     pub fn rung(&self) -> Rung {
         self.rung
     }
 
-    /// A description of the receive path, with the reasons why no faster one works.
+    /// A description of the receive method, with the reasons why no faster one works.
     pub fn description(&self) -> String {
         self.description.clone()
     }
@@ -114,84 +126,79 @@ impl Receiver {
         timeout: Duration,
         mut take: impl FnMut(Datagram<'_>),
     ) -> io::Result<usize> {
-        self.path.receive(timeout, &mut take)
+        self.method.receive(timeout, &mut take)
     }
 
     /// Datagrams the kernel has dropped because we were too slow.
     pub fn dropped(&self) -> u64 {
-        self.path.dropped()
+        self.method.dropped()
     }
 
     /// Datagrams with wrong checksums, where we and not the kernel check them.
     pub fn damaged(&self) -> u64 {
-        self.path.damaged()
+        self.method.damaged()
     }
 }
 
-/// Opens a port with the requested receive path, or the fastest that works.
+/// Opens a port with the requested receive method, or the fastest that works.
 ///
 /// # Errors
-/// The address is not local or in use, a group cannot be joined, or the requested path does not
+/// The address is not local or in use, a group cannot be joined, or the requested method does not
 /// work.
 pub fn open(options: &UdpOptions) -> Result<Receiver, IngressError> {
-    let (socket, interface) = kernel::bind(options)?;
-    let address =
-        kernel::address(&socket).map_err(IngressError::system(options.address, "getsockname"))?;
-    let made = |path: Box<dyn ReceivePath>, rung, description: String| {
-        Ok(Receiver { path, rung, description, address })
-    };
-    let failed = |what: &str| IngressError::system(options.address, what.to_owned());
-    let mut socket = socket;
-    let mut reasons = Vec::new();
-    for (rung, native) in [(Rung::XdpNative, true), (Rung::XdpGeneric, false)] {
-        if options.rung != rung && options.rung != Rung::Auto {
+    let failed = |what: &'static str| IngressError::system(options.address, what);
+    let interface = Interface::select(options)?;
+    let socket = socket::bind(options, interface.as_ref())?;
+    let address = socket::local_address(&socket).map_err(failed("getsockname"))?;
+
+    // Each entry names a faster method and why it does not work.
+    let mut skipped = Vec::new();
+    for mode in [XdpMode::Native, XdpMode::Generic] {
+        let is_demanded = options.rung == mode.rung();
+        if !is_demanded && options.rung != Rung::Auto {
             continue;
         }
-        let name = if native { "AF_XDP native" } else { "AF_XDP generic" };
-        let reason = match usable(options, interface.as_ref()) {
-            Ok((interface, addresses)) => match Xdp::open(socket, interface, &addresses, native) {
-                Ok(path) => {
-                    let copy = if path.is_zero_copy() { "zero-copy" } else { "copy mode" };
-                    let text = format!("{name} ({copy}) on {}", interface.name);
-                    return made(Box::new(path), rung, with_reasons(text, &reasons));
-                }
-                Err((back, error)) => {
-                    socket = back;
-                    error
-                }
-            },
-            Err(reason) => io::Error::other(reason),
-        };
-        if options.rung == rung {
-            return Err(failed(name)(reason));
+        match attach_xdp(&socket, options, interface.as_ref(), mode) {
+            Ok(attachment) => {
+                let description = describe(attachment.description(), &skipped);
+                let method = Box::new(XdpReceiver::new(attachment, socket));
+                return Ok(Receiver { method, rung: mode.rung(), description, address });
+            }
+            Err(error) if is_demanded => return Err(failed(mode.name())(error)),
+            Err(error) => skipped.push(format!("{}: {error}", mode.name())),
         }
-        reasons.push(format!("{name}: {reason}"));
     }
+
     if options.rung == Rung::Blocking {
-        let path = kernel::Blocking::new(socket).map_err(failed("SO_RCVTIMEO"))?;
-        return made(Box::new(path), Rung::Blocking, "blocking recv".into());
+        let method = Box::new(BlockingReceiver::new(socket).map_err(failed("SO_RCVTIMEO"))?);
+        let description = "blocking recv".into();
+        return Ok(Receiver { method, rung: Rung::Blocking, description, address });
     }
-    let text = with_reasons("busy-poll recvmmsg".into(), &reasons);
-    made(Box::new(kernel::Batch::new(socket)), Rung::BusyPoll, text)
+
+    let method = Box::new(BatchReceiver::new(socket));
+    let description = describe("busy-poll recvmmsg".into(), &skipped);
+    Ok(Receiver { method, rung: Rung::BusyPoll, description, address })
 }
 
-fn with_reasons(text: String, reasons: &[String]) -> String {
-    if reasons.is_empty() { text } else { format!("{text}; not {}", reasons.join(", not ")) }
+fn describe(method: String, skipped: &[String]) -> String {
+    if skipped.is_empty() { method } else { format!("{method}; not {}", skipped.join(", not ")) }
 }
 
-/// The interface AF_XDP can work on and the addresses it would take datagrams of, or why not.
-fn usable<'a>(
+/// Redirects the datagrams of `socket` to AF_XDP, if that is possible and worthwhile.
+fn attach_xdp(
+    socket: &UdpSocket,
     options: &UdpOptions,
-    interface: Option<&'a Interface>,
-) -> Result<(&'a Interface, Vec<Ipv4Addr>), &'static str> {
+    interface: Option<&Interface>,
+    mode: XdpMode,
+) -> io::Result<XdpAttachment> {
     let Some(interface) = interface else {
-        return Err("name the interface (udp_interface)");
+        return Err(io::Error::other("name the interface (udp_interface)"));
     };
     if options.rung == Rung::Auto && interface.addresses.iter().any(Ipv4Addr::is_loopback) {
-        return Err("not worth it on loopback");
+        return Err(io::Error::other("not worth it on loopback"));
     }
-    let address = *options.address.ip();
-    let addresses =
-        if address.is_unspecified() { interface.addresses.clone() } else { vec![address] };
-    Ok((interface, addresses))
+
+    let ip = *options.address.ip();
+    let addresses = if ip.is_unspecified() { interface.addresses.clone() } else { vec![ip] };
+    XdpAttachment::attach(socket, interface, &addresses, mode)
 }

@@ -1,3 +1,8 @@
+//! Serves one client of a Unix socket: reads its frames or lines, passes them on, and replies.
+//!
+//! The socket does not block, so the thread notices a stop, and a client that does not read its
+//! replies cannot stall it. A client is slowed down by not reading from it.
+
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::time::{Duration, Instant};
 
@@ -6,11 +11,11 @@ use rustix::io::Errno;
 use rustix::net::{RecvFlags, Shutdown, recv, shutdown};
 
 use super::peer;
-use super::replies::Replies;
-use super::{POLL_TIMEOUT, PeerName, wait};
+use super::replies::ReplyQueue;
+use super::{POLL_TIMEOUT, SocketKind, wait};
 use crate::frame::Reply;
 use crate::intake::Intake;
-use crate::rate::Rate;
+use crate::rate::RateLimiter;
 use crate::split::{self, Piece, Splitter};
 use crate::stats::EndpointStats;
 use crate::{Format, IngressOptions, Reason, Reject};
@@ -24,36 +29,50 @@ const OPEN_STRING_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long to keep reading from active clients after the stop.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(1);
 
+/// The id in a reply that belongs to no particular frame.
+const NO_FRAME_ID: u32 = 0;
+
 pub(crate) struct Connection {
     fd: OwnedFd,
-    packets: bool,
+    kind: SocketKind,
     format: Format,
-    max: usize,
-    rate: Rate,
-    replies: Replies,
-    lines: u64,
-    name: String,
+    max_frame: usize,
+    rate: RateLimiter,
+    replies: ReplyQueue,
+    /// The frames or lines so far. An error reply names a line by this number.
+    piece_count: u64,
+    /// The client's process and user, for the log.
+    peer_name: String,
+    /// When reading ends. It is set once the ingress is seen to stop.
     shutdown_deadline: Option<Instant>,
 }
 
+/// What becomes of the connection after a step.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Next {
-    Go,
+enum NextStep {
+    Continue,
     Close,
 }
 
+/// What all connections of an endpoint share.
+struct EndpointContext<'a> {
+    intake: &'a Intake<'a>,
+    stats: &'a EndpointStats,
+    stopped: &'a dyn Fn() -> bool,
+}
+
 impl Connection {
-    pub fn new(fd: OwnedFd, packets: bool, format: Format, options: &IngressOptions) -> Self {
-        let name = peer::name(fd.as_fd());
+    pub fn new(fd: OwnedFd, kind: SocketKind, format: Format, options: &IngressOptions) -> Self {
+        let peer_name = peer::name(fd.as_fd());
         Self {
             fd,
-            packets,
+            kind,
             format,
-            max: options.max_frame,
-            rate: Rate::new(options.max_rate),
-            replies: Replies::new(packets),
-            lines: 0,
-            name,
+            max_frame: options.max_frame,
+            rate: RateLimiter::new(options.max_rate),
+            replies: ReplyQueue::new(kind),
+            piece_count: 0,
+            peer_name,
             shutdown_deadline: None,
         }
     }
@@ -64,13 +83,13 @@ impl Connection {
 
     /// Sends the reason and closes, without waiting.
     pub fn reject_client(mut self, reject: &Reject, stats: &EndpointStats) {
-        self.refuse(0, reject, true, stats);
+        self.refuse(NO_FRAME_ID, reject, NextStep::Close, stats);
         self.replies.send(self.fd.as_fd());
         self.close();
     }
 
-    /// Closes the connection. Unread input would cause ECONNRESET at the client, perhaps before it
-    /// has read the reason.
+    /// Discards the remaining input and closes. Unread input would cause ECONNRESET at the client,
+    /// perhaps before it has read the reason.
     fn close(self) {
         let mut buffer = [0; 4096];
         if shutdown(&self.fd, Shutdown::Both).is_ok() {
@@ -78,13 +97,18 @@ impl Connection {
         }
     }
 
-    /// Takes what the client sends until it hangs up or `stopped`; then what has arrived.
+    /// Serves the client until it hangs up or `stopped`. What has arrived by then is still taken.
     pub fn serve(mut self, intake: &Intake<'_>, stats: &EndpointStats, stopped: &dyn Fn() -> bool) {
-        if self.packets {
-            self.serve_packets(intake, stats, stopped);
-        } else {
-            self.serve_stream(intake, stats, stopped);
+        let endpoint = EndpointContext { intake, stats, stopped };
+        match self.kind {
+            SocketKind::Packets => self.serve_packets(&endpoint),
+            SocketKind::Stream => self.serve_stream(&endpoint),
         }
+        self.send_last_replies();
+        self.close();
+    }
+
+    fn send_last_replies(&mut self) {
         let deadline = Instant::now() + CLOSE_TIMEOUT;
         while !self.replies.is_empty() && Instant::now() < deadline {
             self.replies.send(self.fd.as_fd());
@@ -92,63 +116,69 @@ impl Connection {
                 wait(self.fd.as_fd(), PollFlags::OUT);
             }
         }
-        self.close();
     }
 
-    fn serve_stream(
-        &mut self,
-        intake: &Intake<'_>,
-        stats: &EndpointStats,
-        stopped: &dyn Fn() -> bool,
-    ) {
-        let mut splitter = Splitter::new(self.format, self.max);
-        let (mut open, mut ended) = (None, false);
-        while !ended && self.should_continue(stopped) {
-            if open.is_some_and(|since: Instant| since.elapsed() >= OPEN_STRING_TIMEOUT) {
+    fn serve_stream(&mut self, endpoint: &EndpointContext<'_>) {
+        let mut splitter = Splitter::new(self.format, self.max_frame);
+        let mut string_open_since: Option<Instant> = None;
+        let mut has_client_finished = false;
+        while !has_client_finished && self.should_continue(endpoint.stopped) {
+            // A string whose closing quote does not come must not hold up the lines behind it.
+            if string_open_since.is_some_and(|since| since.elapsed() >= OPEN_STRING_TIMEOUT) {
                 splitter.hurry();
             }
             while let Some(piece) = splitter.next() {
-                open = None;
-                if self.take(piece, intake, stats, stopped) == Next::Close {
+                string_open_since = None;
+                if self.handle_piece(piece, endpoint) == NextStep::Close {
                     return;
                 }
             }
             if splitter.is_string_open() {
-                open.get_or_insert_with(Instant::now);
+                string_open_since.get_or_insert_with(Instant::now);
             }
+
             match recv(&self.fd, splitter.room(), RecvFlags::DONTWAIT) {
-                // ECONNRESET follows all the client's data, and only means that it left replies unread.
-                Ok((0, _)) | Err(Errno::CONNRESET) => ended = true,
+                // ECONNRESET follows all the client's data, and only means that it left replies
+                // unread.
+                Ok((0, _)) | Err(Errno::CONNRESET) => has_client_finished = true,
                 Ok((count, _)) => splitter.filled(count),
                 Err(error) => {
-                    if self.idle(error, stopped) == Next::Close {
+                    if self.handle_read_error(error, endpoint.stopped) == NextStep::Close {
                         break;
                     }
                 }
             }
         }
+        self.finish_stream(splitter, has_client_finished, endpoint);
+    }
+
+    /// Takes what the splitter still holds after the last read.
+    fn finish_stream(
+        &mut self,
+        mut splitter: Splitter,
+        has_client_finished: bool,
+        endpoint: &EndpointContext<'_>,
+    ) {
         // Behind a string without its closing quote there may be whole lines.
         splitter.hurry();
         while let Some(piece) = splitter.next() {
-            if self.take(piece, intake, stats, stopped) == Next::Close {
+            if self.handle_piece(piece, endpoint) == NextStep::Close {
                 return;
             }
         }
+
         // If the client has not finished, the remainder is a partial line: `f=12` of `f=123`.
-        while ended && let Some(piece) = splitter.rest() {
-            self.take(piece, intake, stats, stopped);
+        if has_client_finished {
+            while let Some(piece) = splitter.rest() {
+                self.handle_piece(piece, endpoint);
+            }
         }
     }
 
-    fn serve_packets(
-        &mut self,
-        intake: &Intake<'_>,
-        stats: &EndpointStats,
-        stopped: &dyn Fn() -> bool,
-    ) {
+    fn serve_packets(&mut self, endpoint: &EndpointContext<'_>) {
         let mut buffer = vec![0; MAX_PACKET_BYTES];
-        while self.should_continue(stopped) {
-            // With TRUNC the kernel returns the packet's true length.
+        while self.should_continue(endpoint.stopped) {
+            // With TRUNC, the second number is the packet's true length, even if it did not fit.
             match recv(&self.fd, &mut buffer[..], RecvFlags::DONTWAIT | RecvFlags::TRUNC) {
                 // An empty packet cannot be distinguished from the end of the stream.
                 Ok((_, 0)) => return,
@@ -156,19 +186,19 @@ impl Connection {
                     let text = format!(
                         "a packet of {length} bytes; at most {MAX_PACKET_BYTES} are accepted"
                     );
-                    self.refuse(0, &Reject::new(Reason::TooLarge, text), false, stats);
+                    let reject = Reject::new(Reason::TooLarge, text);
+                    self.refuse(NO_FRAME_ID, &reject, NextStep::Continue, endpoint.stats);
                 }
                 Ok((count, _)) => {
-                    let (format, max) = (self.format, self.max);
-                    split::datagram(format, max, &buffer[..count], |piece| {
-                        // Packets are independent, so an invalid one does not close the connection.
-                        self.take(piece, intake, stats, stopped);
+                    split::datagram(self.format, self.max_frame, &buffer[..count], |piece| {
+                        self.handle_piece(piece, endpoint);
                     });
                 }
-                // The client left with replies unread. This is reported once, before its queued packets.
+                // The client left with replies unread. This is reported once, before its queued
+                // packets.
                 Err(Errno::CONNRESET) => {}
                 Err(error) => {
-                    if self.idle(error, stopped) == Next::Close {
+                    if self.handle_read_error(error, endpoint.stopped) == NextStep::Close {
                         return;
                     }
                 }
@@ -176,78 +206,91 @@ impl Connection {
         }
     }
 
+    /// Returns false once the ingress has been stopping for [`SHUTDOWN_GRACE`].
     fn should_continue(&mut self, stopped: &dyn Fn() -> bool) -> bool {
         if !stopped() {
             return true;
         }
         let now = Instant::now();
-        now < *self.shutdown_deadline.get_or_insert(now + SHUTDOWN_GRACE)
+        let deadline = *self.shutdown_deadline.get_or_insert(now + SHUTDOWN_GRACE);
+        now < deadline
     }
 
-    /// Nothing to read: send what waits, sleep a little.
-    fn idle(&mut self, error: Errno, stopped: &dyn Fn() -> bool) -> Next {
+    fn handle_read_error(&mut self, error: Errno, stopped: &dyn Fn() -> bool) -> NextStep {
         match error {
-            Errno::AGAIN if stopped() => return Next::Close,
-            Errno::AGAIN => {}
-            Errno::INTR => return Next::Go,
-            _ => return Next::Close,
+            Errno::AGAIN if stopped() => NextStep::Close,
+            Errno::AGAIN => {
+                self.send_replies_and_wait();
+                NextStep::Continue
+            }
+            Errno::INTR => NextStep::Continue,
+            _ => NextStep::Close,
+        }
+    }
+
+    /// Sends the queued replies, and waits a while for input or for space to send the rest.
+    fn send_replies_and_wait(&mut self) {
+        self.replies.send(self.fd.as_fd());
+        let mut events = PollFlags::IN;
+        if !self.replies.is_empty() {
+            events |= PollFlags::OUT;
+        }
+        wait(self.fd.as_fd(), events);
+    }
+
+    /// Passes on or refuses one frame or line. Only a stream that is out of sync must close.
+    fn handle_piece(&mut self, piece: Piece<'_>, endpoint: &EndpointContext<'_>) -> NextStep {
+        self.piece_count += 1;
+        self.throttle(endpoint.stopped);
+
+        let stats = endpoint.stats;
+        match piece {
+            Piece::Whole(bytes) => {
+                let outcome = endpoint.intake.ingest(self.format, bytes, stats);
+                if let Err(reject) = outcome.result {
+                    self.refuse(outcome.id, &reject, NextStep::Continue, stats);
+                } else if outcome.wants_reply {
+                    self.replies.add(stats, |out| Reply::success(outcome.id).encode(out));
+                }
+            }
+            Piece::Skipped(reject, id) => self.refuse(id, &reject, NextStep::Continue, stats),
+            // Packets are independent, so an invalid one does not close the connection.
+            Piece::Lost(reject) if self.kind == SocketKind::Packets => {
+                self.refuse(NO_FRAME_ID, &reject, NextStep::Continue, stats);
+            }
+            Piece::Lost(reject) => {
+                self.refuse(NO_FRAME_ID, &reject, NextStep::Close, stats);
+                return NextStep::Close;
+            }
         }
         self.replies.send(self.fd.as_fd());
-        let waiting = if self.replies.is_empty() { PollFlags::empty() } else { PollFlags::OUT };
-        wait(self.fd.as_fd(), PollFlags::IN | waiting);
-        Next::Go
+        NextStep::Continue
     }
 
-    fn take(
-        &mut self,
-        piece: Piece<'_>,
-        intake: &Intake<'_>,
-        stats: &EndpointStats,
-        stopped: &dyn Fn() -> bool,
-    ) -> Next {
-        self.lines += 1;
-        // Not reading is the back-pressure: the client's socket fills up.
-        while let Err(left) = self.rate.take() {
+    /// Sleeps until `max_rate` allows another piece. Meanwhile the client's socket fills up.
+    fn throttle(&mut self, stopped: &dyn Fn() -> bool) {
+        while let Err(delay) = self.rate.take() {
             if stopped() {
                 break;
             }
-            std::thread::sleep(left.min(POLL_TIMEOUT));
+            std::thread::sleep(delay.min(POLL_TIMEOUT));
         }
-        match piece {
-            Piece::Whole(bytes) => {
-                let outcome = intake.take(self.format, bytes, stats);
-                match outcome.result {
-                    Ok(()) if outcome.answer => {
-                        let reply = Reply { id: outcome.id, code: 0, closes: false, text: "" };
-                        self.replies.add(stats, |out| reply.encode(out));
-                    }
-                    Ok(()) => {}
-                    Err(reject) => self.refuse(outcome.id, &reject, false, stats),
-                }
-            }
-            Piece::Skipped(reject, id) => self.refuse(id, &reject, false, stats),
-            Piece::Lost(reject) => {
-                self.refuse(0, &reject, !self.packets, stats);
-                if !self.packets {
-                    return Next::Close;
-                }
-            }
-        }
-        self.replies.send(self.fd.as_fd());
-        Next::Go
     }
 
-    fn refuse(&mut self, id: u32, reject: &Reject, closes: bool, stats: &EndpointStats) {
-        stats.reject(reject, &PeerName(&self.name));
+    /// Counts a rejection and queues its reply. A reply to a frame also announces `next_step`.
+    fn refuse(&mut self, id: u32, reject: &Reject, next_step: NextStep, stats: &EndpointStats) {
+        stats.reject(reject, &self.peer_name);
         match self.format {
             Format::Frames => {
-                self.replies.add(stats, |out| Reply::refusal(id, reject, closes).encode(out));
+                let reply = Reply::refusal(id, reject, next_step == NextStep::Close);
+                self.replies.add(stats, |out| reply.encode(out));
             }
             Format::Lines => {
-                let at =
-                    if self.lines > 0 { format!("line {}: ", self.lines) } else { String::new() };
-                // A refusal holds no line feed.
-                let text = format!("error: {at}{reject}\n");
+                // The reply is one line, since the text of a rejection holds no line feed.
+                let text = match self.piece_count {
+                    0 => format!("error: {reject}\n"),
+                    number => format!("error: line {number}: {reject}\n"),
+                };
                 self.replies.add(stats, |out| out.extend_from_slice(text.as_bytes()));
             }
         }

@@ -1,18 +1,20 @@
-//! Unix domain sockets: one thread for each client, so that a client whose topic is full waits alone.
+//! Accepts the clients of a Unix domain socket.
+//!
+//! The `listener` owns the socket and its file, and `peer` decides who may connect. Each
+//! `connection` gets a thread, so that a client whose topic is full waits alone.
 
 mod connection;
 mod listener;
 mod peer;
 mod replies;
 
-use std::fmt;
-use std::os::fd::{AsFd, BorrowedFd};
-use std::sync::Arc;
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
+use rustix::net::SocketType;
 
 pub(crate) use connection::Connection;
 pub(crate) use listener::Listener;
@@ -20,22 +22,29 @@ pub(crate) use listener::Listener;
 use crate::intake::Intake;
 use crate::stats::EndpointStats;
 use crate::{Format, IngressError, IngressOptions, Reason, Reject};
-use peer::Allowed;
+use peer::AllowedPeers;
 
 /// The longest sleep between checks of the stop flag.
 const POLL_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// Waits for `events` on a socket, at most [`POLL_TIMEOUT`].
-fn wait(fd: BorrowedFd<'_>, events: PollFlags) -> PollFlags {
-    let mut fds = [PollFd::from_borrowed_fd(fd, events)];
-    let nap = Timespec { tv_sec: 0, tv_nsec: POLL_TIMEOUT.as_nanos() as i64 };
-    match poll(&mut fds, Some(&nap)) {
-        Ok(_) => fds[0].revents(),
-        // Interrupted by a signal: no events.
-        Err(_) => PollFlags::empty(),
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SocketKind {
+    /// A stream of bytes, in which a frame or line may span several reads.
+    Stream,
+    /// A sequence of packets, each with whole frames or lines.
+    Packets,
+}
+
+impl SocketKind {
+    pub fn socket_type(self) -> SocketType {
+        match self {
+            Self::Stream => SocketType::STREAM,
+            Self::Packets => SocketType::SEQPACKET,
+        }
     }
 }
 
+/// Accepts clients until `stopped`, and returns when all their connections have ended.
 pub(crate) fn serve(
     listener: &Listener,
     format: Format,
@@ -44,15 +53,17 @@ pub(crate) fn serve(
     stats: &EndpointStats,
     stopped: &(impl Fn() -> bool + Sync),
 ) -> Result<(), IngressError> {
-    let allowed = Allowed::new(options);
-    let clients = Arc::new(AtomicUsize::new(0));
+    let admission = Admission {
+        allowed_peers: AllowedPeers::new(options),
+        max_connections: options.max_connections,
+        connected: AtomicUsize::new(0),
+    };
     std::thread::scope(|scope| {
-        let mut number = 0_u64;
-        // Clients that connected before the stop are still served.
+        let mut client_number = 0_u64;
         while let Some(accepted) = next_client(listener, stopped) {
             let fd = match accepted {
                 Ok(fd) => fd,
-                // Out of descriptors or memory. Queued clients may be accepted later.
+                // Descriptors or memory have run out. Queued clients may be accepted later.
                 Err(error) => {
                     let text = format!("cannot accept a client: {error}");
                     stats.reject(&Reject::new(Reason::Peer, text), &"accept");
@@ -61,26 +72,23 @@ pub(crate) fn serve(
                 }
             };
             EndpointStats::add(&stats.connections, 1);
-            number += 1;
-            let connection = Connection::new(fd, listener.packets(), format, options);
-            if let Err(reject) = allowed.check(connection.fd()) {
-                connection.reject_client(&reject, stats);
-                continue;
-            }
-            if clients.load(Ordering::Acquire) >= options.max_connections {
-                let text =
-                    format!("{} clients are connected (max_connections)", options.max_connections);
-                connection.reject_client(&Reject::new(Reason::Peer, text), stats);
-                continue;
-            }
-            clients.fetch_add(1, Ordering::AcqRel);
-            let leave = SlotGuard(clients.clone());
-            let thread = std::thread::Builder::new().name(format!("ingress-{number}"));
-            let serve = move || {
-                let _leave = leave;
-                connection.serve(intake, stats, stopped);
+            client_number += 1;
+
+            let connection = Connection::new(fd, listener.kind(), format, options);
+            let permit = match admission.admit(connection.fd()) {
+                Ok(permit) => permit,
+                Err(reject) => {
+                    connection.reject_client(&reject, stats);
+                    continue;
+                }
             };
-            if let Err(error) = thread.spawn_scoped(scope, serve) {
+
+            let thread = std::thread::Builder::new().name(format!("ingress-{client_number}"));
+            let spawned = thread.spawn_scoped(scope, move || {
+                let _permit = permit;
+                connection.serve(intake, stats, stopped);
+            });
+            if let Err(error) = spawned {
                 let text = format!("cannot start a thread for a client: {error}");
                 stats.reject(&Reject::new(Reason::Peer, text), &"accept");
             }
@@ -89,35 +97,55 @@ pub(crate) fn serve(
     Ok(())
 }
 
-/// Frees a connection slot, however its thread ends.
-struct SlotGuard(Arc<AtomicUsize>);
+/// Decides whether a new client is served.
+struct Admission {
+    allowed_peers: AllowedPeers,
+    max_connections: usize,
+    connected: AtomicUsize,
+}
 
-impl Drop for SlotGuard {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::AcqRel);
+impl Admission {
+    fn admit(&self, client: BorrowedFd<'_>) -> Result<ConnectionPermit<'_>, Reject> {
+        self.allowed_peers.check(client)?;
+
+        // Only the accepting thread adds to the count, so it cannot rise between these two steps.
+        if self.connected.load(Ordering::Acquire) >= self.max_connections {
+            let text = format!("{} clients are connected (max_connections)", self.max_connections);
+            return Err(Reject::new(Reason::Peer, text));
+        }
+        self.connected.fetch_add(1, Ordering::AcqRel);
+        Ok(ConnectionPermit { connected: &self.connected })
     }
 }
 
-fn next_client(
-    listener: &Listener,
-    stopped: &impl Fn() -> bool,
-) -> Option<Result<std::os::fd::OwnedFd, Errno>> {
+/// Counts towards `max_connections` until it is dropped, however the client's thread ends.
+struct ConnectionPermit<'a> {
+    connected: &'a AtomicUsize,
+}
+
+impl Drop for ConnectionPermit<'_> {
+    fn drop(&mut self) {
+        self.connected.fetch_sub(1, Ordering::AcqRel);
+    }
+}
+
+/// Waits for a client. Returns `None` once `stopped`, but only after the clients that have
+/// connected before the stop.
+fn next_client(listener: &Listener, stopped: &impl Fn() -> bool) -> Option<Result<OwnedFd, Errno>> {
     loop {
         match listener.accept() {
             Ok(fd) => return Some(Ok(fd)),
-            Err(Errno::AGAIN) if stopped() => return None,
-            Err(Errno::AGAIN) => drop(wait(listener.as_fd(), PollFlags::IN)),
             Err(Errno::INTR | Errno::CONNABORTED) => {}
             Err(_) if stopped() => return None,
+            Err(Errno::AGAIN) => wait(listener.as_fd(), PollFlags::IN),
             Err(error) => return Some(Err(error)),
         }
     }
 }
 
-struct PeerName<'a>(&'a str);
-
-impl fmt::Display for PeerName<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.0)
-    }
+/// Waits for `events` on a socket, at most [`POLL_TIMEOUT`].
+fn wait(fd: BorrowedFd<'_>, events: PollFlags) {
+    let timeout = Timespec { tv_sec: 0, tv_nsec: POLL_TIMEOUT.as_nanos() as i64 };
+    // A signal only ends the wait early, and the caller tries its operation again in any case.
+    let _ = poll(&mut [PollFd::from_borrowed_fd(fd, events)], Some(&timeout));
 }

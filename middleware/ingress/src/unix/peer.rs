@@ -1,3 +1,7 @@
+//! Identifies the process at the other end of a Unix socket, and decides whether it may connect.
+//!
+//! The kernel supplies the credentials, so a client cannot claim those of another user.
+
 use std::io;
 use std::os::fd::{AsRawFd, BorrowedFd};
 
@@ -5,7 +9,8 @@ use rustix::process::geteuid;
 
 use crate::{IngressOptions, Reason, Reject};
 
-pub(super) struct Allowed {
+/// The users and the groups that may connect. A match in either list suffices.
+pub(super) struct AllowedPeers {
     uids: Vec<u32>,
     gids: Vec<u32>,
 }
@@ -13,9 +18,14 @@ pub(super) struct Allowed {
 /// The most groups a process can have (NGROUPS_MAX of Linux).
 const MAX_GROUPS: usize = 65536;
 
-impl Allowed {
+/// The first request for a peer's groups has space for this many.
+const INITIAL_GROUP_CAPACITY: usize = 64;
+
+impl AllowedPeers {
+    /// Takes the lists from the options. If both are empty, only our own user may connect.
     pub fn new(options: &IngressOptions) -> Self {
-        let (mut uids, gids) = (options.uids.clone(), options.gids.clone());
+        let mut uids = options.uids.clone();
+        let gids = options.gids.clone();
         if uids.is_empty() && gids.is_empty() {
             uids.push(geteuid().as_raw());
         }
@@ -24,24 +34,27 @@ impl Allowed {
 
     /// Authorises the peer by its kernel credentials (SO_PEERCRED, SO_PEERGROUPS).
     pub fn check(&self, fd: BorrowedFd<'_>) -> Result<(), Reject> {
-        let refuse = |text| Err(Reject::new(Reason::Peer, text));
-        let libc::ucred { uid, gid, .. } = match credentials(fd) {
-            Ok(peer) => peer,
-            Err(error) => return refuse(format!("cannot read the peer's credentials: {error}")),
-        };
+        let libc::ucred { uid, gid, .. } = credentials(fd).map_err(|error| {
+            Reject::new(Reason::Peer, format!("cannot read the peer's credentials: {error}"))
+        })?;
         if self.uids.contains(&uid) || self.gids.contains(&gid) {
             return Ok(());
         }
-        if !self.gids.is_empty() && groups(fd).iter().any(|group| self.gids.contains(group)) {
+        if !self.gids.is_empty()
+            && supplementary_groups(fd).iter().any(|group| self.gids.contains(group))
+        {
             return Ok(());
         }
-        refuse(format!(
+
+        let text = format!(
             "user {uid}, group {gid} may not connect; allowed are users {:?}, groups {:?} (uids, gids)",
             self.uids, self.gids
-        ))
+        );
+        Err(Reject::new(Reason::Peer, text))
     }
 }
 
+/// Describes the peer for the log.
 pub(super) fn name(fd: BorrowedFd<'_>) -> String {
     match credentials(fd) {
         Ok(libc::ucred { pid: 0, uid, .. }) => format!("a process of user {uid}"),
@@ -57,10 +70,10 @@ fn credentials(fd: BorrowedFd<'_>) -> io::Result<libc::ucred> {
 }
 
 /// The peer's supplementary groups; empty before Linux 4.13.
-fn groups(fd: BorrowedFd<'_>) -> Vec<u32> {
-    let mut groups = vec![0_u32; 64];
+fn supplementary_groups(fd: BorrowedFd<'_>) -> Vec<u32> {
+    let mut groups = vec![0_u32; INITIAL_GROUP_CAPACITY];
     loop {
-        let mut bytes = (groups.len() * 4) as libc::socklen_t;
+        let mut bytes = (groups.len() * size_of::<u32>()) as libc::socklen_t;
         // SAFETY: `groups` holds `bytes` bytes, and the kernel writes at most as many; it sets
         // `bytes` to what it wrote, or to what it would take.
         let result = unsafe {
@@ -72,11 +85,13 @@ fn groups(fd: BorrowedFd<'_>) -> Vec<u32> {
                 &mut bytes,
             )
         };
-        let count = bytes as usize / 4;
+        let count = bytes as usize / size_of::<u32>();
         if result == 0 {
             groups.truncate(count);
             return groups;
         }
+
+        // Another attempt helps only if the kernel has asked for more space.
         if count <= groups.len() || count > MAX_GROUPS {
             return Vec::new();
         }
@@ -95,15 +110,15 @@ mod tests {
     #[test]
     fn our_user_may_connect_and_others_get_a_reason() {
         let (ours, _theirs) = UnixStream::pair().unwrap();
-        Allowed::new(&IngressOptions::default()).check(ours.as_fd()).unwrap();
-        let stranger = Allowed { uids: vec![54_321], gids: vec![54_321] };
+        AllowedPeers::new(&IngressOptions::default()).check(ours.as_fd()).unwrap();
+        let stranger = AllowedPeers { uids: vec![54_321], gids: vec![54_321] };
         let reject = stranger.check(ours.as_fd()).unwrap_err();
         assert!(
             reject.text.contains("may not connect") && reject.text.contains("54321"),
             "{reject}"
         );
         let group = rustix::process::getegid().as_raw();
-        Allowed { uids: vec![], gids: vec![group] }.check(ours.as_fd()).unwrap();
+        AllowedPeers { uids: vec![], gids: vec![group] }.check(ours.as_fd()).unwrap();
         let me = format!("process {} of user {}", std::process::id(), geteuid().as_raw());
         assert_eq!(name(ours.as_fd()), me);
     }
@@ -117,7 +132,7 @@ mod tests {
         if std::env::var_os(INSIDE).is_some() {
             let stdin = std::io::stdin();
             assert_eq!(name(stdin.as_fd()), format!("a process of user {}", geteuid().as_raw()));
-            return Allowed::new(&IngressOptions::default()).check(stdin.as_fd()).unwrap();
+            return AllowedPeers::new(&IngressOptions::default()).check(stdin.as_fd()).unwrap();
         }
         let inside = |program: &str| {
             let mut command = Command::new("unshare");

@@ -1,4 +1,6 @@
-//! The queue of replies to a client.
+//! The queue of replies to a Unix socket client.
+//!
+//! A client need not read its replies, so sending never blocks and the queue is bounded.
 
 use std::collections::VecDeque;
 use std::os::fd::BorrowedFd;
@@ -6,68 +8,70 @@ use std::os::fd::BorrowedFd;
 use rustix::io::Errno;
 use rustix::net::{SendFlags, send};
 
+use super::SocketKind;
 use crate::stats::EndpointStats;
 
-/// Replies kept for a client that does not read them; further ones are dropped.
-const MAX_REPLY_BYTES: usize = 64 << 10;
+/// Once the queue has this size, further replies are dropped.
+const MAX_QUEUE_BYTES: usize = 64 << 10;
 
-#[derive(Default)]
-pub(super) struct Replies {
+pub(super) struct ReplyQueue {
+    kind: SocketKind,
+    /// The encoded replies, one after the other.
     bytes: Vec<u8>,
-    /// Ends of the replies, for SOCK_SEQPACKET, where each is a packet.
-    ends: VecDeque<usize>,
-    packets: bool,
+    /// How much of `bytes` has been sent.
     sent: usize,
+    /// Where each unsent reply ends in `bytes`, if each is a packet. It stays empty for a stream.
+    packet_ends: VecDeque<usize>,
 }
 
-impl Replies {
-    /// None yet. With `packets` each will be a packet of its own.
-    pub fn new(packets: bool) -> Self {
-        Self { packets, ..Self::default() }
+impl ReplyQueue {
+    pub fn new(kind: SocketKind) -> Self {
+        Self { kind, bytes: Vec::new(), sent: 0, packet_ends: VecDeque::new() }
     }
 
     pub fn is_empty(&self) -> bool {
         self.bytes.is_empty()
     }
 
-    /// Adds what `write` appends, or counts it as dropped.
-    pub fn add(&mut self, stats: &EndpointStats, write: impl FnOnce(&mut Vec<u8>)) {
-        if self.bytes.len() >= MAX_REPLY_BYTES {
+    /// Queues the reply that `encode` appends, or counts it as dropped if the queue is full.
+    pub fn add(&mut self, stats: &EndpointStats, encode: impl FnOnce(&mut Vec<u8>)) {
+        if self.bytes.len() >= MAX_QUEUE_BYTES {
             EndpointStats::add(&stats.replies_dropped, 1);
             return;
         }
-        write(&mut self.bytes);
-        if self.packets {
-            self.ends.push_back(self.bytes.len());
+        encode(&mut self.bytes);
+        if self.kind == SocketKind::Packets {
+            self.packet_ends.push_back(self.bytes.len());
         }
     }
 
-    /// Sends what the client takes now.
+    /// Sends as much as the socket takes without blocking.
     pub fn send(&mut self, fd: BorrowedFd<'_>) {
         while self.sent < self.bytes.len() {
-            let end = if self.packets { self.ends.front().copied() } else { None };
-            let part = &self.bytes[self.sent..end.unwrap_or(self.bytes.len())];
-            match send(fd, part, SendFlags::DONTWAIT | SendFlags::NOSIGNAL) {
+            let end = self.packet_ends.front().copied().unwrap_or(self.bytes.len());
+            match send(fd, &self.bytes[self.sent..end], SendFlags::DONTWAIT | SendFlags::NOSIGNAL) {
                 Ok(count) => {
                     self.sent += count;
-                    if self.packets {
-                        self.ends.pop_front();
-                    }
+                    // A packet is sent whole or not at all.
+                    self.packet_ends.pop_front();
                 }
                 Err(Errno::AGAIN) => break,
                 Err(Errno::INTR) => {}
-                // It may have closed its reading side only: what it sends still counts.
-                Err(_) => {
-                    self.sent = self.bytes.len();
-                    break;
-                }
+                // The client may have closed only its reading side. Its replies are discarded, but
+                // what it sends still counts.
+                Err(_) => self.sent = self.bytes.len(),
             }
         }
+        self.reclaim_space();
+    }
+
+    fn reclaim_space(&mut self) {
         if self.sent == self.bytes.len() {
             self.bytes.clear();
-            self.ends.clear();
+            self.packet_ends.clear();
             self.sent = 0;
-        } else if !self.packets && self.sent > MAX_REPLY_BYTES / 2 {
+        } else if self.kind == SocketKind::Stream && self.sent > MAX_QUEUE_BYTES / 2 {
+            // With packets, moving the bytes would invalidate `packet_ends`.
             self.bytes.drain(..self.sent);
             self.sent = 0;
         }

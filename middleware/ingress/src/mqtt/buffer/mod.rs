@@ -1,7 +1,8 @@
 //! The rows of one broker on disk, from before their acknowledgement until a recorder has them.
 //!
-//! It is a segmented log. A *position* counts its bytes since it was created, and a segment is named after that of its first
-//! byte. Each segment begins with a snapshot of the subscriber's state, so a restart reads only the last one.
+//! It is a segmented log. A *position* counts its bytes since it was created, and a segment is
+//! named after that of its first byte. Each segment begins with a snapshot of the subscriber's
+//! state, so a restart reads only the last one.
 
 mod record;
 
@@ -18,127 +19,141 @@ use parking_lot::{Condvar, Mutex};
 use tidewire_log::files::{OsFiles, make_root, open_or_create};
 use tidewire_log::{FolderLock, LockError, Scanner, Segments};
 
-pub(super) use record::{Batch, Record, Row, Stamp};
-use record::{LAYOUT, Records};
+pub(super) use record::{BufferRecord, BufferedRow, RecordBatch, RowStamp};
+use record::{LAYOUT, SegmentBytes};
 
-/// It includes the version of the format.
+/// The extension of segment files. Its digit is the version of the format.
 const EXTENSION: &str = "rows1";
 
+/// A segment ends at about this size, or earlier in a small buffer.
 const MAX_SEGMENT_BYTES: u64 = 16 << 20;
 
-/// A full buffer has about this many segments, or more.
+/// Space is released a segment at a time, so a full buffer has about this many, or more.
 const MIN_SEGMENTS: u64 = 16;
 
+/// A segment is at least this many times as long as its snapshot, so that it is mostly rows.
+const MIN_SEGMENT_TO_SNAPSHOT_RATIO: u64 = 4;
+
+/// One read takes this much from the disk, unless its first record is longer.
 const READ_BYTES: u64 = 256 << 10;
 
-/// One thread appends, and others read, sync and release.
-pub(super) struct Buffer {
+/// The log of one broker. One thread appends and begins segments, while others read, sync and
+/// release. The lock of `state` is never held during I/O.
+pub(super) struct RowBuffer {
     files: Segments,
-    limit: u64,
-    state: Mutex<State>,
+    limit_bytes: u64,
+    state: Mutex<SegmentState>,
     appended: Condvar,
-    /// The position up to which it is synced.
+    /// The position up to which the log is synced. It stays locked during a sync, and is locked
+    /// before `state`.
     synced: Mutex<u64>,
-    /// Why a sync has failed. A second one may succeed without having written.
-    failure: OnceLock<String>,
+    /// Why a sync has failed. That is final, since a second sync may succeed without having
+    /// written.
+    sync_failure: OnceLock<String>,
     _lock: FolderLock,
 }
 
-struct State {
-    /// Where each segment begins; never empty.
+struct SegmentState {
+    /// The position at which each segment begins. There is always at least one.
     starts: VecDeque<u64>,
-    /// The last segment.
-    file: Arc<File>,
+    last_file: Arc<File>,
+    /// The position after the last record.
     end: u64,
-    /// The bytes of its snapshot.
-    snapshot: u64,
+    /// The size of the last segment's snapshot. It is 0 for a segment of an earlier run.
+    snapshot_bytes: u64,
 }
 
-impl State {
-    fn last_start(&self) -> u64 {
-        self.starts.back().copied().unwrap_or_default()
+impl SegmentState {
+    fn last_segment_bytes(&self) -> u64 {
+        self.end - self.starts.back().copied().unwrap_or_default()
     }
 
     fn range(&self) -> Range<u64> {
         self.starts.front().copied().unwrap_or_default()..self.end
     }
+
+    /// Returns the positions of the oldest segment, unless it is the one that is being written.
+    fn oldest_finished_segment(&self) -> Option<Range<u64>> {
+        let end = *self.starts.get(1)?;
+        Some(self.starts[0]..end)
+    }
 }
 
-impl Buffer {
-    /// Opens or creates it, and passes the complete records of its last segment to `restore`.
-    pub fn open(dir: &Path, limit: u64, mut restore: impl FnMut(Record<'_>)) -> io::Result<Self> {
+/// How far one call of [`RowBuffer::read`] has got.
+pub(super) struct ReadOutcome {
+    pub next_position: u64,
+    /// How many bytes were skipped because they hold no valid record.
+    pub damaged_bytes: u64,
+}
+
+impl RowBuffer {
+    /// Opens or creates a buffer, and passes the complete records of its last segment to `restore`.
+    pub fn open(
+        dir: &Path,
+        limit_bytes: u64,
+        restore: impl FnMut(BufferRecord<'_>),
+    ) -> io::Result<Self> {
         make_root(&OsFiles, dir)?;
-        let lock = FolderLock::exclusive(dir).and_then(FolderLock::with_pid);
-        let lock = lock.map_err(|error| match error {
-            LockError::Held(pid) => io::Error::other(format!(
-                "process {pid} uses it: give this ingress another --name or --buffer"
-            )),
-            LockError::Io(_, error) => error,
-        })?;
+        let lock = lock_folder(dir)?;
         let files = Segments::new(dir, EXTENSION);
-        let mut starts: VecDeque<u64> = files.list()?.into_iter().map(|(start, _)| start).collect();
-        let (start, length) = loop {
-            let Some(&start) = starts.back() else {
-                starts.push_back(0);
-                break (0, 0);
-            };
-            let bytes = std::fs::read(files.path(start))?;
-            let (mut scanner, mut length) = (Scanner::new(Records(&bytes), 0), 0);
-            while let Some(frame) = scanner.next() {
-                length = if frame.record.is_commit() { scanner.end() } else { length };
-            }
-            if length > 0 || starts.len() == 1 {
-                Scanner::new(Records(&bytes[..length]), 0).for_each(|frame| restore(frame.record));
-                break (start, length as u64);
-            }
-            // Its snapshot was being written.
-            files.remove(start)?;
-            starts.pop_back();
-        };
-        let file = open_or_create(&files.path(start))?;
+        let mut starts = files.list()?.into_iter().map(|(start, _)| start).collect();
+        let Range { start, end } = recover_last_segment(&files, &mut starts, restore)?;
+
+        let last_file = open_or_create(&files.path(start))?.into();
         // What is cut off was never acknowledged.
-        tidewire_log::truncate(&files.path(start), length)?;
+        tidewire_log::truncate(&files.path(start), end - start)?;
         files.sync()?;
-        let end = start + length;
-        let state = Mutex::new(State { starts, file: file.into(), end, snapshot: 0 });
-        let (appended, synced, failure) = (Condvar::new(), Mutex::new(end), OnceLock::new());
-        Ok(Self { files, limit, state, appended, synced, failure, _lock: lock })
+
+        Ok(Self {
+            files,
+            limit_bytes,
+            state: Mutex::new(SegmentState { starts, last_file, end, snapshot_bytes: 0 }),
+            appended: Condvar::new(),
+            synced: Mutex::new(end),
+            sync_failure: OnceLock::new(),
+            _lock: lock,
+        })
     }
 
     pub fn dir(&self) -> &Path {
         self.files.dir()
     }
 
-    /// The positions that it holds.
+    /// Returns the positions that the buffer holds.
     pub fn range(&self) -> Range<u64> {
         self.state.lock().range()
     }
 
-    /// The positions of the oldest segment, if that may be released and the buffer has less than `free` eighths of its space left.
-    fn oldest_if_short_of(&self, free: u64) -> Option<Range<u64>> {
-        let state = self.state.lock();
-        let oldest = state.range().start..*state.starts.get(1)?;
-        (state.end - oldest.start >= self.limit - self.limit / 8 * free).then_some(oldest)
-    }
-
+    /// A buffer with a single segment is never full, since nothing could be released to make space.
     pub fn is_full(&self) -> bool {
-        self.oldest_if_short_of(0).is_some()
+        self.oldest_segment_if_size_reaches(self.limit_bytes).is_some()
     }
 
-    /// The oldest segment, if the buffer is nearly full.
-    pub fn overdue(&self) -> Option<Range<u64>> {
-        self.oldest_if_short_of(1)
+    /// Returns the positions of the oldest segment, if at most an eighth of the space is left.
+    pub fn oldest_segment_if_nearly_full(&self) -> Option<Range<u64>> {
+        self.oldest_segment_if_size_reaches(self.limit_bytes - self.limit_bytes / 8)
     }
 
-    /// Appends and empties a batch, which then survives the end of this process. On an error nothing is appended.
-    pub fn append(&self, batch: &mut Batch) -> io::Result<()> {
+    fn oldest_segment_if_size_reaches(&self, threshold: u64) -> Option<Range<u64>> {
         let state = self.state.lock();
-        let (file, length) = (state.file.clone(), state.end - state.last_start());
+        let oldest = state.oldest_finished_segment()?;
+        let size = state.end - oldest.start;
+        (size >= threshold).then_some(oldest)
+    }
+
+    /// Appends and empties a batch, which then survives the end of this process. On an error
+    /// nothing is appended.
+    pub fn append(&self, batch: &mut RecordBatch) -> io::Result<()> {
+        let state = self.state.lock();
+        let file = state.last_file.clone();
+        let file_length = state.last_segment_bytes();
         drop(state);
-        tidewire_log::append(&file, length, &batch.0)?;
+
+        tidewire_log::append(&file, file_length, &batch.bytes)?;
+        // Readers stop at `end`, so it moves only after the write.
         self.state.lock().end += batch.len() as u64;
         self.appended.notify_all();
-        batch.0.clear();
+        batch.bytes.clear();
         Ok(())
     }
 
@@ -146,45 +161,66 @@ impl Buffer {
     pub fn sync(&self) -> io::Result<()> {
         let mut synced = self.synced.lock();
         let state = self.state.lock();
-        let (file, end) = (state.file.clone(), state.end);
+        let file = state.last_file.clone();
+        let end = state.end;
         drop(state);
-        if *synced < end && self.failure.get().is_none() {
+
+        if *synced < end && self.sync_failure.get().is_none() {
             match file.sync_data() {
                 Ok(()) => *synced = end,
-                Err(error) => drop(self.failure.set(error.to_string())),
+                Err(error) => {
+                    self.sync_failure.get_or_init(|| error.to_string());
+                }
             }
         }
-        self.check()
+        self.check_sync_failure()
     }
 
-    /// Fails if a sync has.
-    pub fn check(&self) -> io::Result<()> {
-        self.failure.get().map_or(Ok(()), |why| Err(io::Error::other(why.clone())))
+    /// Fails if a sync on any thread has ever failed.
+    pub fn check_sync_failure(&self) -> io::Result<()> {
+        match self.sync_failure.get() {
+            Some(failure) => Err(io::Error::other(failure.clone())),
+            None => Ok(()),
+        }
     }
 
     /// Whether the last segment is long enough to begin another.
     pub fn wants_segment(&self) -> bool {
         let state = self.state.lock();
-        let usual = MAX_SEGMENT_BYTES.min(self.limit / MIN_SEGMENTS);
-        state.end - state.last_start() >= usual.max(4 * state.snapshot)
+        let usual_bytes = MAX_SEGMENT_BYTES.min(self.limit_bytes / MIN_SEGMENTS);
+        let min_bytes = MIN_SEGMENT_TO_SNAPSHOT_RATIO * state.snapshot_bytes;
+        state.last_segment_bytes() >= usual_bytes.max(min_bytes)
     }
 
-    /// Begins a segment. The earlier ones may be released only after its snapshot is on disk.
-    pub fn begin_segment(&self, snapshot: &Batch) -> io::Result<()> {
+    /// Begins a segment with a snapshot. After an error the previous segment stays the last.
+    pub fn begin_segment(&self, snapshot: &RecordBatch) -> io::Result<()> {
+        // Later syncs cover only the new segment.
         self.sync()?;
         let start = self.range().end;
-        let synced = self.files.create(start, &snapshot.0)?.sync_data();
-        let synced = synced.and_then(|()| self.files.sync());
-        let file = synced.and_then(|()| open_or_create(&self.files.path(start)));
-        let file = file.inspect_err(|_| drop(self.files.remove(start)))?;
+        let file = self.create_segment(start, snapshot)?;
+
+        // From here on the earlier segments may be released, so the snapshot must be on disk.
         let mut state = self.state.lock();
         state.starts.push_back(start);
-        (state.file, state.snapshot) = (file.into(), snapshot.len() as u64);
-        state.end += state.snapshot;
+        state.last_file = file.into();
+        state.snapshot_bytes = snapshot.len() as u64;
+        state.end += state.snapshot_bytes;
         Ok(())
     }
 
-    /// Waits until it ends after `position`.
+    /// Writes and syncs a new segment and its folder, and opens it for use.
+    fn create_segment(&self, start: u64, snapshot: &RecordBatch) -> io::Result<File> {
+        let file_synced = self.files.create(start, &snapshot.bytes)?.sync_data();
+        let folder_synced = file_synced.and_then(|()| self.files.sync());
+        let opened = folder_synced.and_then(|()| open_or_create(&self.files.path(start)));
+        if opened.is_err() {
+            // The previous segment goes on growing, and would overlap this one.
+            let _ = self.files.remove(start);
+        }
+        opened
+    }
+
+    /// Waits up to `timeout` until the buffer ends after `position`.
     pub fn wait(&self, position: u64, timeout: Duration) {
         let mut state = self.state.lock();
         if state.end <= position {
@@ -192,60 +228,150 @@ impl Buffer {
         }
     }
 
-    /// Passes some rows from `position` on to `take`, each with its position, until that returns false. Returns the position to
-    /// continue at, and how many bytes were skipped as damaged.
+    /// Passes some rows from `position` on to `take`, each with its position. If `take` returns
+    /// false, the read ends before that row. It never goes beyond one segment.
     pub fn read(
         &self,
         position: u64,
-        mut take: impl FnMut(u64, Row<'_>) -> bool,
-    ) -> io::Result<(u64, u64)> {
+        mut take: impl FnMut(u64, BufferedRow<'_>) -> bool,
+    ) -> io::Result<ReadOutcome> {
+        let tail = self.segment_tail(position)?;
+        let bytes = tail.read_some_records()?;
+
+        let mut scanner = Scanner::new(SegmentBytes(&bytes), 0);
+        let mut next_position = tail.position;
+        while let Some(record) = scanner.next_adjacent() {
+            if let BufferRecord::Row(row) = record
+                && !take(next_position, row)
+            {
+                return Ok(ReadOutcome { next_position, damaged_bytes: 0 });
+            }
+            next_position = tail.position + scanner.end() as u64;
+        }
+
+        // A later record may merely be cut off by this read, but the first one is whole.
+        let is_first_record_damaged = next_position == tail.position && tail.length > 0;
+        let damaged_bytes = if is_first_record_damaged { tail.measure_damage()? } else { 0 };
+        Ok(ReadOutcome { next_position: next_position + damaged_bytes, damaged_bytes })
+    }
+
+    /// Finds the segment of a position. One that has been released stands for the buffer's start.
+    fn segment_tail(&self, position: u64) -> io::Result<SegmentTail> {
         let state = self.state.lock();
         let position = position.max(state.range().start);
-        let next = state.starts.partition_point(|start| *start <= position);
-        let (start, end) = (state.starts[next - 1], state.starts.get(next).copied());
-        let (left, last) = (end.unwrap_or(state.end) - position, state.file.clone());
+        let next_index = state.starts.partition_point(|start| *start <= position);
+        let start = state.starts[next_index - 1];
+        let next_start = state.starts.get(next_index).copied();
+        let length = next_start.unwrap_or(state.end) - position;
+        let last_file = state.last_file.clone();
         drop(state);
-        let file = if end.is_none() { last } else { File::open(self.files.path(start))?.into() };
-        // A damaged segment may be shorter than it should be.
-        let read = |length: u64| {
-            let mut bytes = vec![0; length as usize];
-            match file.read_exact_at(&mut bytes, position - start) {
-                Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => Err(error),
-                _ => Ok(bytes),
-            }
-        };
-        let mut bytes = read(left.min(READ_BYTES))?;
-        if let Some(length) = LAYOUT.frame_len(&bytes).filter(|length| *length > bytes.len()) {
-            bytes = read(left.min(length as u64))?;
-        }
-        let mut scanner = Scanner::new(Records(&bytes), 0);
-        let mut at = position;
-        while let Some(record) = scanner.next_adjacent() {
-            if let Record::Row(row) = record
-                && !take(at, row)
-            {
-                return Ok((at, 0));
-            }
-            at = position + scanner.end() as u64;
-        }
-        if at > position || left == 0 {
-            return Ok((at, 0));
-        }
-        let valid = Scanner::new(Records(&read(left)?), 0).next().map(|frame| frame.offset as u64);
-        let damaged = valid.unwrap_or(left);
-        Ok((position + damaged, damaged))
+
+        let is_last = next_start.is_none();
+        let file = if is_last { last_file } else { File::open(self.files.path(start))?.into() };
+        Ok(SegmentTail { file, position, file_offset: position - start, length })
     }
 
     /// Removes the segments that end at or before `position`, except the last.
     pub fn release(&self, position: u64) -> io::Result<()> {
-        loop {
-            let mut state = self.state.lock();
-            let is_done = state.starts.get(1).is_some_and(|end| *end <= position);
-            let Some(start) = state.starts.pop_front_if(|_| is_done) else { return Ok(()) };
-            drop(state);
+        while let Some(start) = self.pop_segment_before(position) {
             self.files.remove(start)?;
         }
+        Ok(())
     }
+
+    fn pop_segment_before(&self, position: u64) -> Option<u64> {
+        let mut state = self.state.lock();
+        if state.oldest_finished_segment()?.end > position {
+            return None;
+        }
+        state.starts.pop_front()
+    }
+}
+
+/// The part of a segment from some position to its end.
+struct SegmentTail {
+    file: Arc<File>,
+    position: u64,
+    file_offset: u64,
+    length: u64,
+}
+
+impl SegmentTail {
+    /// Reads at least all of the first record.
+    fn read_some_records(&self) -> io::Result<Vec<u8>> {
+        let bytes = self.read_up_to(READ_BYTES)?;
+        match LAYOUT.frame_len(&bytes) {
+            Some(first_length) if first_length > bytes.len() => {
+                self.read_up_to(first_length as u64)
+            }
+            _ => Ok(bytes),
+        }
+    }
+
+    /// Returns the distance to the first valid record, or else to the end of the segment.
+    fn measure_damage(&self) -> io::Result<u64> {
+        let bytes = self.read_up_to(self.length)?;
+        let first_valid = Scanner::new(SegmentBytes(&bytes), 0).next();
+        Ok(first_valid.map_or(self.length, |frame| frame.offset as u64))
+    }
+
+    fn read_up_to(&self, max_bytes: u64) -> io::Result<Vec<u8>> {
+        let mut bytes = vec![0; self.length.min(max_bytes) as usize];
+        match self.file.read_exact_at(&mut bytes, self.file_offset) {
+            Ok(()) => Ok(bytes),
+            // A damaged segment may be shorter than it should be. The missing bytes stay zero.
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(bytes),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+fn lock_folder(dir: &Path) -> io::Result<FolderLock> {
+    let lock = FolderLock::exclusive(dir).and_then(FolderLock::with_pid);
+    lock.map_err(|error| match error {
+        LockError::Held(pid) => io::Error::other(format!(
+            "process {pid} uses it: give this ingress another --name or --buffer"
+        )),
+        LockError::Io(_, error) => error,
+    })
+}
+
+/// Passes the complete records of the last usable segment to `restore`, and returns their
+/// positions. Afterwards `starts` ends with that segment, or with an empty one in a new buffer.
+fn recover_last_segment(
+    files: &Segments,
+    starts: &mut VecDeque<u64>,
+    mut restore: impl FnMut(BufferRecord<'_>),
+) -> io::Result<Range<u64>> {
+    while let Some(&start) = starts.back() {
+        let bytes = std::fs::read(files.path(start))?;
+        let length = committed_length(&bytes);
+        if length > 0 || starts.len() == 1 {
+            for frame in Scanner::new(SegmentBytes(&bytes[..length]), 0) {
+                restore(frame.record);
+            }
+            return Ok(start..start + length as u64);
+        }
+
+        // The last run has ended while it wrote this segment's snapshot.
+        files.remove(start)?;
+        starts.pop_back();
+    }
+
+    starts.push_back(0);
+    Ok(0..0)
+}
+
+/// Returns where the last complete message or snapshot of a segment ends.
+fn committed_length(segment: &[u8]) -> usize {
+    let mut scanner = Scanner::new(SegmentBytes(segment), 0);
+    let mut length = 0;
+    while let Some(frame) = scanner.next() {
+        if frame.record.is_commit() {
+            length = scanner.end();
+        }
+    }
+    length
 }
 
 #[cfg(test)]
@@ -253,25 +379,37 @@ mod tests {
     use tidewire_types::line::RowRef;
 
     use super::*;
-    use crate::mqtt::history::{Digest, History};
+    use crate::mqtt::history::{MessageDigest, MessageHistory};
 
-    fn append(buffer: &Buffer, time: i64) {
-        let mut batch = Batch::default();
-        batch.row("t", Stamp { time, shift: 0, repeated: 0, arrival: time }, &RowRef::default());
-        batch.message(&Digest { packet_id: 1, is_retained: false, topic: 2, payload: 3 });
+    fn append(buffer: &RowBuffer, time: i64) {
+        let mut batch = RecordBatch::default();
+        batch.push_row(
+            "t",
+            RowStamp { time, shift: 0, repeated: 0, arrival: time },
+            &RowRef::default(),
+        );
+        batch.push_message(&MessageDigest {
+            packet_id: 1,
+            is_retained: false,
+            topic_hash: 2,
+            payload_hash: 3,
+        });
         buffer.append(&mut batch).unwrap();
     }
 
     /// The times of its rows, and the damaged bytes.
-    fn contents(buffer: &Buffer) -> (Vec<i64>, u64) {
-        let (mut times, mut damaged, mut at) = (Vec::new(), 0, 0);
-        while at < buffer.range().end {
-            let take = |_, row: Row<'_>| {
+    fn contents(buffer: &RowBuffer) -> (Vec<i64>, u64) {
+        let mut times = Vec::new();
+        let mut damaged = 0;
+        let mut position = 0;
+        while position < buffer.range().end {
+            let take = |_, row: BufferedRow<'_>| {
                 times.push(row.stamp.time);
                 true
             };
-            let (next, skipped) = buffer.read(at, take).unwrap();
-            (at, damaged) = (next, damaged + skipped);
+            let outcome = buffer.read(position, take).unwrap();
+            position = outcome.next_position;
+            damaged += outcome.damaged_bytes;
         }
         (times, damaged)
     }
@@ -279,11 +417,12 @@ mod tests {
     #[test]
     fn a_message_is_whole_or_absent_wherever_the_log_is_cut() {
         let dir = tempfile::tempdir().unwrap();
-        let open = || Buffer::open(dir.path(), 1 << 20, |_| {}).unwrap();
+        let open = || RowBuffer::open(dir.path(), 1 << 20, |_| {}).unwrap();
         let buffer = open();
         append(&buffer, 1);
-        let (mut snapshot, start) = (Batch::default(), buffer.range().end);
-        snapshot.history(&History::default());
+        let start = buffer.range().end;
+        let mut snapshot = RecordBatch::default();
+        snapshot.push_history(&MessageHistory::default());
         buffer.begin_segment(&snapshot).unwrap();
         append(&buffer, 2);
         assert_eq!(contents(&buffer), (vec![1, 2], 0));
@@ -303,9 +442,9 @@ mod tests {
     #[test]
     fn damage_costs_only_its_record() {
         let dir = tempfile::tempdir().unwrap();
-        let buffer = Buffer::open(dir.path(), 1 << 20, |_| {}).unwrap();
+        let buffer = RowBuffer::open(dir.path(), 1 << 20, |_| {}).unwrap();
         (1..=3).for_each(|time| append(&buffer, time));
-        let file = buffer.state.lock().file.clone();
+        let file = buffer.state.lock().last_file.clone();
         file.write_all_at(&[0xff], buffer.range().end / 3 + 1).unwrap();
         let (times, damaged) = contents(&buffer);
         assert!(times == [1, 3] && damaged > 0, "{times:?} {damaged}");

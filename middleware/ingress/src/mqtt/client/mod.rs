@@ -1,25 +1,27 @@
-//! A blocking MQTT client for a subscriber.
+//! A blocking MQTT client for a subscriber. A [`Connector`] creates one for each connection.
+//! Messages are acknowledged only when the caller says so, which lets it store them first.
 //!
-//! It uses the packets of rumqttc, but not its event loop: that cannot skip an oversized message, which the broker would then
-//! send again after each reconnect.
+//! It uses the packets of rumqttc, but not its event loop: that cannot skip an oversized message,
+//! which the broker would then send again after each reconnect.
 
 mod connector;
 mod incoming;
 mod outgoing;
 mod stream;
 mod subscriptions;
+mod tls;
 
 use std::io;
 use std::time::{Duration, Instant};
 
 pub(super) use connector::Connector;
-pub(super) use incoming::{Message, Packet, parse};
-pub(super) use subscriptions::Granted;
+pub(super) use incoming::{Message, NO_PACKET_ID, Packet, parse};
+pub(super) use subscriptions::GrantedFilters;
 
 use super::Version;
 use outgoing::Login;
-use stream::Stream;
-use subscriptions::Subscriptions;
+use stream::BrokerStream;
+use subscriptions::PendingSubscriptions;
 
 /// How long a broker may take to answer CONNECT.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -30,7 +32,7 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Why there is no connection.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ClientError {
-    /// It may succeed later.
+    /// The failure may pass, so another attempt may succeed.
     #[error("{0}")]
     Unavailable(String),
     /// A setting must change, here or in the broker.
@@ -39,43 +41,54 @@ pub(super) enum ClientError {
     /// The broker lacks the protocol version.
     #[error("{0}")]
     Version(String),
-    /// An old broker may treat MQTT 5 so, but so does one that is starting.
+    /// CONNECT has got no valid answer. An old broker may react so to MQTT 5, but so does any
+    /// broker that is starting.
     #[error(
         "no answer to CONNECT ({0}): check the port, and whether it needs mqtts://, a client certificate or --mqtt-version"
     )]
     Unanswered(String),
+    /// The broker has ended an established connection for lack of rights.
     #[error("the broker has closed the connection: check this user's access rights")]
     NotAuthorized,
 }
 
 impl From<io::Error> for ClientError {
     fn from(error: io::Error) -> Self {
-        stream::explain(&error)
+        if let Some(tls_error) = tls::as_tls_error(&error) {
+            Self::Refused(format!("TLS failed ({error}): {}", tls::remedy(tls_error)))
+        } else if error.kind() == io::ErrorKind::UnexpectedEof {
+            Self::Unavailable("the broker has closed the connection".into())
+        } else {
+            Self::Unavailable(error.to_string())
+        }
     }
 }
 
+/// One connection to a broker.
 pub(super) struct Client {
-    stream: Stream,
+    stream: BrokerStream,
     pub version: Version,
     /// Whether the broker has resumed the session.
     pub has_session: bool,
     /// The seconds for which the broker keeps the session, if it limits them.
     pub session_expiry: Option<u32>,
-    subscriptions: Option<Subscriptions>,
+    /// The last request to subscribe, until its outcome has been taken.
+    subscriptions: Option<PendingSubscriptions>,
     /// The answers to the packets that were received since the last [`Self::acknowledge`].
     acknowledgements: Vec<u8>,
     max_payload: usize,
+    /// The bytes that have been read and not yet passed on.
     input: Vec<u8>,
     /// Bytes of an oversized message that are still to arrive.
-    discard: usize,
+    bytes_to_discard: usize,
     keep_alive: Duration,
-    pinged: Instant,
+    last_ping: Instant,
     /// Since when a ping has been unanswered while reading.
     silent_since: Option<Instant>,
 }
 
 impl Client {
-    fn new(stream: Stream, version: Version, max_payload: usize) -> Self {
+    fn new(stream: BrokerStream, version: Version, max_payload: usize) -> Self {
         Self {
             stream,
             version,
@@ -85,31 +98,36 @@ impl Client {
             acknowledgements: Vec::new(),
             max_payload,
             input: Vec::new(),
-            discard: 0,
+            bytes_to_discard: 0,
             keep_alive: Duration::from_secs(outgoing::KEEP_ALIVE_SECONDS.into()),
-            pinged: Instant::now(),
+            last_ping: Instant::now(),
             silent_since: None,
         }
     }
 
+    /// Sends CONNECT, and waits until the broker accepts it.
     fn log_in(mut self, login: &Login, stopped: &dyn Fn() -> bool) -> Result<Self, ClientError> {
         self.stream.write(&outgoing::connect(self.version, login)?)?;
+
         let deadline = Instant::now() + CONNECT_TIMEOUT;
         while Instant::now() < deadline && !stopped() {
-            match self.stream.read(&mut self.input, POLL_INTERVAL).map_err(ClientError::from) {
-                Err(ClientError::Unavailable(why)) => return Err(ClientError::Unanswered(why)),
-                read => read?,
-            };
-            match parse(&self.input, self.version, 0) {
+            if let Err(error) = self.stream.read(&mut self.input, POLL_INTERVAL) {
+                return Err(match ClientError::from(error) {
+                    ClientError::Unavailable(reason) => ClientError::Unanswered(reason),
+                    other => other,
+                });
+            }
+
+            // The first packet must be the CONNACK, which has no payload.
+            let max_payload = 0;
+            match parse(&self.input, self.version, max_payload) {
                 Ok(None) => {}
-                Ok(Some((
-                    Packet::Connected { has_session, keep_alive, session_expiry },
-                    length,
-                ))) => {
+                Ok(Some((Packet::Connected(terms), length))) => {
+                    // The queued messages of the session may follow at once, and stay in `input`.
                     self.input.drain(..length);
-                    self.has_session = has_session;
-                    self.session_expiry = session_expiry;
-                    self.keep_alive = keep_alive.unwrap_or(self.keep_alive);
+                    self.has_session = terms.has_session;
+                    self.session_expiry = terms.session_expiry;
+                    self.keep_alive = terms.keep_alive.unwrap_or(self.keep_alive);
                     return Ok(self);
                 }
                 Ok(Some((Packet::Closed(error), _))) => return Err(error),
@@ -121,22 +139,28 @@ impl Client {
         Err(ClientError::Unavailable(format!("no answer to CONNECT within {CONNECT_TIMEOUT:?}")))
     }
 
-    /// Subscribes to `filters` with QoS 1, and ends the subscriptions to `former`.
-    pub fn subscribe(&mut self, filters: &[String], former: &[String]) -> Result<(), ClientError> {
-        let (subscriptions, packets) = Subscriptions::request(self.version, filters, former)?;
+    /// Subscribes to `filters` with QoS 1, and ends the subscriptions to `obsolete`.
+    pub fn subscribe(
+        &mut self,
+        filters: &[String],
+        obsolete: &[String],
+    ) -> Result<(), ClientError> {
+        let (subscriptions, packets) =
+            PendingSubscriptions::request(self.version, filters, obsolete)?;
         self.subscriptions = Some(subscriptions);
         Ok(self.stream.write(&packets)?)
     }
 
     /// Returns the outcome of [`Self::subscribe`] once, when the broker has answered all of it.
-    pub fn take_granted(&mut self) -> Result<Option<Granted>, ClientError> {
+    pub fn take_granted(&mut self) -> Result<Option<GrantedFilters>, ClientError> {
         let answered = self.subscriptions.take_if(|subscriptions| subscriptions.are_answered());
-        answered.map(Subscriptions::granted).transpose()
+        answered.map(PendingSubscriptions::granted).transpose()
     }
 
     /// Publishes with QoS 0.
     pub fn publish(&mut self, topic: &str, payload: Vec<u8>) -> Result<(), ClientError> {
-        Ok(self.stream.write(&outgoing::publish(self.version, topic, payload)?)?)
+        let packet = outgoing::publish(self.version, topic, payload)?;
+        Ok(self.stream.write(&packet)?)
     }
 
     pub fn owes_acknowledgements(&self) -> bool {
@@ -145,60 +169,78 @@ impl Client {
 
     /// Lets the broker forget all messages that have been received.
     pub fn acknowledge(&mut self) -> Result<(), ClientError> {
-        Ok(self.stream.write(&std::mem::take(&mut self.acknowledgements))?)
+        let packets = std::mem::take(&mut self.acknowledgements);
+        Ok(self.stream.write(&packets)?)
     }
 
-    /// Keeps the connection open, also while the caller does not read.
+    /// Sends a ping after half the keep-alive interval. A caller that pauses reading must call this
+    /// itself, or the broker closes the connection.
     pub fn keep_alive(&mut self) -> Result<(), ClientError> {
-        if self.pinged.elapsed() >= self.keep_alive / 2 {
-            self.pinged = Instant::now();
-            self.silent_since.get_or_insert(self.pinged);
+        if self.last_ping.elapsed() >= self.keep_alive / 2 {
+            self.last_ping = Instant::now();
+            self.silent_since.get_or_insert(self.last_ping);
             self.stream.write(&outgoing::PINGREQ)?;
         }
         Ok(())
     }
 
-    /// Waits up to [`POLL_INTERVAL`], and passes on the messages that have arrived until `take` returns false. It may fail
-    /// after some.
-    pub fn receive(
-        &mut self,
-        mut take: impl FnMut(&Message<'_>) -> bool,
-    ) -> Result<(), ClientError> {
+    /// Waits up to [`POLL_INTERVAL`], and passes the messages that have arrived to `take`, which
+    /// returns whether it wants more. An error may follow some messages.
+    pub fn receive(&mut self, take: impl FnMut(&Message<'_>) -> bool) -> Result<(), ClientError> {
+        // Nothing more is read while the last call has left whole packets.
         let has_packet = matches!(parse(&self.input, self.version, self.max_payload), Ok(Some(_)));
         if has_packet || self.stream.read(&mut self.input, POLL_INTERVAL)? > 0 {
             self.silent_since = None;
         }
-        let mut at = std::mem::take(&mut self.discard);
-        let mut result = Ok(());
-        while result.is_ok() && at < self.input.len() {
-            match parse(&self.input[at..], self.version, self.max_payload) {
-                Ok(None) => break,
-                Ok(Some((Packet::Closed(error), _))) | Err(error) => result = Err(error),
-                Ok(Some((packet, length))) => {
-                    at += length;
-                    self.acknowledgements
-                        .extend(outgoing::acknowledgement(&packet).into_iter().flatten());
-                    if let Some(subscriptions) = &mut self.subscriptions {
-                        subscriptions.note(&packet);
-                    }
-                    if let Packet::Message(message) = packet
-                        && !take(&message)
-                    {
-                        break;
-                    }
-                }
-            }
-        }
-        self.discard = at.saturating_sub(self.input.len());
-        self.input.drain(..at - self.discard);
+
+        let result = self.handle_input(take);
         if self.silent_since.is_some_and(|since| since.elapsed() >= self.keep_alive) {
-            let why = format!("the broker has not answered for {:?}", self.keep_alive);
-            return Err(ClientError::Unavailable(why));
+            let reason = format!("the broker has not answered for {:?}", self.keep_alive);
+            return Err(ClientError::Unavailable(reason));
         }
-        result.and_then(|()| self.keep_alive())
+        result?;
+        self.keep_alive()
     }
 
-    /// Leaves the session at the broker.
+    /// Handles and removes the whole packets in `input`, until `take` returns false.
+    fn handle_input(
+        &mut self,
+        mut take: impl FnMut(&Message<'_>) -> bool,
+    ) -> Result<(), ClientError> {
+        let mut consumed = self.bytes_to_discard;
+        let mut result = Ok(());
+        while consumed < self.input.len() {
+            let (packet, length) =
+                match parse(&self.input[consumed..], self.version, self.max_payload) {
+                    Ok(None) => break,
+                    Ok(Some((Packet::Closed(error), _))) | Err(error) => {
+                        result = Err(error);
+                        break;
+                    }
+                    Ok(Some(parsed)) => parsed,
+                };
+            consumed += length;
+
+            if let Some(acknowledgement) = outgoing::acknowledgement(&packet) {
+                self.acknowledgements.extend(acknowledgement);
+            }
+            if let Some(subscriptions) = &mut self.subscriptions {
+                subscriptions.note_answer(&packet);
+            }
+            if let Packet::Message(message) = packet
+                && !take(&message)
+            {
+                break;
+            }
+        }
+
+        // An oversized message may end beyond what has arrived.
+        self.bytes_to_discard = consumed.saturating_sub(self.input.len());
+        self.input.drain(..consumed - self.bytes_to_discard);
+        result
+    }
+
+    /// Ends the connection cleanly. A persistent session stays at the broker.
     pub fn disconnect(mut self) {
         if self.stream.write(&outgoing::DISCONNECT).is_ok() {
             self.stream.close();

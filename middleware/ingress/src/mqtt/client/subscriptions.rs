@@ -1,54 +1,68 @@
 //! Asks for subscriptions, and collects the broker's answers.
 //!
-//! Each filter has a packet of its own. Hosted brokers limit the filters of one packet, do not announce that limit, and close the
-//! connection beyond it.
+//! Each filter has a packet of its own. Hosted brokers limit the filters of one packet, do not
+//! announce that limit, and close the connection beyond it.
 
 use std::collections::BTreeMap;
 
+use super::incoming::SubscribeOutcome;
 use super::{ClientError, Packet, outgoing};
 use crate::mqtt::Version;
-use crate::mqtt::pattern::overlap;
+use crate::mqtt::filter::overlap;
 
-pub(super) struct Subscriptions {
+pub(super) struct PendingSubscriptions {
     /// The filters without an answer, by packet id.
-    waiting: BTreeMap<u16, String>,
-    /// The number of former filters whose end is not confirmed.
-    ending: usize,
-    granted: Granted,
+    unanswered_filters: BTreeMap<u16, String>,
+    /// The number of obsolete filters whose end is not confirmed.
+    unanswered_unsubscribes: usize,
+    granted: GrantedFilters,
 }
 
+/// The filters that the broker has accepted, and messages about what it has refused or limited.
 #[derive(Default)]
-pub(in crate::mqtt) struct Granted {
+pub(in crate::mqtt) struct GrantedFilters {
     pub filters: Vec<String>,
     pub warnings: Vec<String>,
 }
 
-impl Subscriptions {
-    /// Also returns the packets to send. They subscribe first, so that a topic of both the old and the new filters has no gap.
+impl PendingSubscriptions {
+    /// Begins to subscribe to `filters` and to unsubscribe from `obsolete`, and returns the packets
+    /// to send. They subscribe first, so that a topic that both lists select has no gap.
     pub fn request(
         version: Version,
         filters: &[String],
-        former: &[String],
+        obsolete: &[String],
     ) -> Result<(Self, Vec<u8>), ClientError> {
         let mut packet_ids = 1..=u16::MAX;
         let mut packets = Vec::new();
-        let mut waiting = BTreeMap::new();
+        let mut unanswered_filters = BTreeMap::new();
         for (filter, packet_id) in filters.iter().zip(&mut packet_ids) {
             packets.extend(outgoing::subscribe(version, packet_id, filter)?);
-            waiting.insert(packet_id, filter.clone());
+            unanswered_filters.insert(packet_id, filter.clone());
         }
-        for (filter, packet_id) in former.iter().zip(packet_ids) {
+        for (filter, packet_id) in obsolete.iter().zip(packet_ids) {
             packets.extend(outgoing::unsubscribe(version, packet_id, filter)?);
         }
-        Ok((Self { waiting, ending: former.len(), granted: Granted::default() }, packets))
+
+        let pending = Self {
+            unanswered_filters,
+            unanswered_unsubscribes: obsolete.len(),
+            granted: GrantedFilters::default(),
+        };
+        Ok((pending, packets))
     }
 
-    pub fn note(&mut self, packet: &Packet<'_>) {
+    /// Takes any packet from the broker, and ignores those that answer none of the requests.
+    pub fn note_answer(&mut self, packet: &Packet<'_>) {
         match packet {
-            Packet::Unsubscribed => self.ending = self.ending.saturating_sub(1),
-            Packet::Subscribed(packet_id, codes) => {
-                if let Some((filter, code)) = self.waiting.remove(packet_id).zip(codes.first()) {
-                    self.granted.add(filter, code);
+            Packet::Unsubscribed => {
+                self.unanswered_unsubscribes = self.unanswered_unsubscribes.saturating_sub(1)
+            }
+            Packet::Subscribed { packet_id, outcomes } => {
+                if let Some(filter) = self.unanswered_filters.remove(packet_id)
+                    && let Some(outcome) = outcomes.first()
+                {
+                    self.granted.add(filter, outcome);
                 }
             }
             _ => {}
@@ -56,12 +70,14 @@ impl Subscriptions {
     }
 
     pub fn are_answered(&self) -> bool {
-        self.waiting.is_empty() && self.ending == 0
+        self.unanswered_filters.is_empty() && self.unanswered_unsubscribes == 0
     }
 
+    /// Returns the outcome, once all requests are answered.
+    ///
     /// # Errors
     /// The broker has refused every filter.
-    pub fn granted(self) -> Result<Granted, ClientError> {
+    pub fn granted(self) -> Result<GrantedFilters, ClientError> {
         if self.granted.filters.is_empty() {
             return Err(ClientError::Refused(self.granted.warnings.join("; ")));
         }
@@ -69,14 +85,16 @@ impl Subscriptions {
     }
 }
 
-impl Granted {
-    fn add(&mut self, filter: String, code: &Result<u8, String>) {
-        if let Err(why) = code {
-            return self.warnings.push(format!(
-                "the broker has refused the subscription to `{filter}` ({why}): check this user's access rights"
+impl GrantedFilters {
+    fn add(&mut self, filter: String, outcome: &SubscribeOutcome) {
+        if let SubscribeOutcome::Refused { reason } = outcome {
+            self.warnings.push(format!(
+                "the broker has refused the subscription to `{filter}` ({reason}): check this user's access rights"
             ));
+            return;
         }
-        if *code == Ok(0) {
+
+        if let SubscribeOutcome::Granted { qos: 0 } = outcome {
             self.warnings.push(format!(
                 "the broker grants only QoS 0 for `{filter}`, so messages are lost during any outage: allow QoS 1 there"
             ));

@@ -1,4 +1,7 @@
-//! Reads a mapping file, and reports all its mistakes at once.
+//! Reads the YAML file of `--mapping`, and reports all its mistakes at once.
+//!
+//! The file has a list `topics`. Each entry is a topic pattern with the layout of its payloads, and
+//! `docs/reference/mqtt.md` explains the keys.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -8,11 +11,12 @@ use jiff::tz::TimeZone;
 use tidewire_yaml::{Content, Fields, Node, Problem, Problems, Source, Unreadable, Value};
 
 use super::{
-    Layout, ListShape, QualityCodes, QualityRule, SignalMembers, TagMember, USUAL_SIGNALS,
+    ListShape, MappingEntry, PayloadLayout, QualityCodes, QualityRule, SignalMembers, TagMember,
+    USUAL_SIGNALS,
 };
 use crate::IngressError;
 use crate::mqtt::PayloadFormat;
-use crate::mqtt::pattern::Pattern;
+use crate::mqtt::pattern::TopicPattern;
 
 pub(super) const ZONE_REMEDY: &str =
     "give a name such as Europe/Berlin, or an offset such as +01:00";
@@ -40,52 +44,62 @@ const FORMATS: &[(&str, PayloadFormat)] = &[
     ("sparkplug", PayloadFormat::Sparkplug),
 ];
 
-/// `usual` has the values of the keys that an entry leaves out.
-pub(super) fn file(path: &Path, usual: &Layout) -> Result<Vec<(Pattern, Layout)>, IngressError> {
+/// Reads the entries of a file. `default_layout` has the values of the keys that one leaves out.
+pub(super) fn read_entries(
+    path: &Path,
+    default_layout: &PayloadLayout,
+) -> Result<Vec<MappingEntry>, IngressError> {
     let source = Source::read(path).map_err(|error| match error {
         Unreadable::System(error) => {
             IngressError::system(path.display(), "cannot read the mapping")(error)
         }
-        Unreadable::Text(problem) => invalid(&[*problem]),
+        Unreadable::Text(problem) => invalid_mapping(&[*problem]),
     })?;
     let root = tidewire_yaml::read(&source, Content::Settings(EMPTY_REMEDY))
-        .map_err(|problems| invalid(&problems))?;
+        .map_err(|problems| invalid_mapping(&problems))?;
+
     let mut reader = MappingReader::default();
-    let entries = reader.entries(&root, usual);
+    let entries = reader.entries(&root, default_layout);
     let problems = reader.problems.into_vec();
-    if problems.is_empty() { Ok(entries) } else { Err(invalid(&problems)) }
+    if problems.is_empty() { Ok(entries) } else { Err(invalid_mapping(&problems)) }
 }
 
-fn invalid(problems: &[Problem]) -> IngressError {
+fn invalid_mapping(problems: &[Problem]) -> IngressError {
     let shown: Vec<_> = problems.iter().map(Problem::to_string).collect();
     let remedy = format!("correct it here\n{}", shown.join("\n"));
-    IngressError::Option { option: "mapping", value: "invalid".to_owned(), remedy }
+    IngressError::invalid_option("mapping", "invalid", remedy)
 }
 
+/// Each method reads one kind of node. On a mistake it notes the problem and returns nothing or a
+/// stand-in, so that reading goes on.
 #[derive(Default)]
 struct MappingReader {
     problems: Problems,
 }
 
 impl MappingReader {
-    fn entries(&mut self, root: &Node, usual: &Layout) -> Vec<(Pattern, Layout)> {
+    fn entries(&mut self, root: &Node, default_layout: &PayloadLayout) -> Vec<MappingEntry> {
         let file = self.problems.fields(root, "a mapping", &["topics"]);
         let nodes = file.and_then(|file| file.get("topics").map(Node::list)).unwrap_or_default();
         if nodes.is_empty() {
             self.problems.add(&root.span, "the mapping has no topics", EMPTY_REMEDY);
         }
+
         let mut entries = Vec::new();
         for node in nodes {
             let Some(entry) = self.problems.fields(&node, "an entry", ENTRY_KEYS) else { continue };
-            let mut layout = self.layout(&entry, usual);
+
+            // The layout is read first, so that its mistakes are reported even if the pattern has
+            // one.
+            let mut layout = self.layout(&entry, default_layout);
             let Some(pattern) = self.pattern(&entry) else { continue };
             layout.keeps_topic = pattern.has_unnamed_level();
-            entries.push((pattern, layout));
+            entries.push(MappingEntry { pattern, layout });
         }
         entries
     }
 
-    fn pattern(&mut self, entry: &Fields) -> Option<Pattern> {
+    fn pattern(&mut self, entry: &Fields) -> Option<TopicPattern> {
         let Some(topic) = entry.get("topic") else {
             self.problems.add(&entry.span, "the entry has no `topic`", "add `topic: plant/{site}`");
             return None;
@@ -95,14 +109,19 @@ impl MappingReader {
             self.problems.add(&topic.span, "`topic` is not a pattern", remedy);
             return None;
         };
+
         let table = entry.get("table").and_then(|node| self.text(node));
-        Pattern::with_table(table.as_deref(), &levels.text)
-            .map_err(|remedy| self.problems.add(&topic.span, "`topic` is not a pattern", remedy))
-            .ok()
+        match TopicPattern::with_table(table.as_deref(), &levels.text) {
+            Ok(pattern) => Some(pattern),
+            Err(error) => {
+                self.problems.add(&topic.span, "`topic` is not a pattern", error.to_string());
+                None
+            }
+        }
     }
 
-    fn layout(&mut self, entry: &Fields, usual: &Layout) -> Layout {
-        let mut layout = usual.clone();
+    fn layout(&mut self, entry: &Fields, default_layout: &PayloadLayout) -> PayloadLayout {
+        let mut layout = default_layout.clone();
         for (key, node) in &entry.entries {
             match key.text.as_str() {
                 "payload" => layout.payload = self.choice(node, "format", FORMATS),
@@ -117,33 +136,43 @@ impl MappingReader {
                     let words = [("keep", false), ("replace", true)];
                     layout.replaces_same_time = self.choice(node, "choice", &words) == Some(true);
                 }
+                // `topic` and `table` belong to the pattern, and unknown keys have been reported.
                 _ => {}
             }
         }
         layout
     }
 
+    /// Reads a map from tags to paths, or a list of paths that are also the names of their tags.
     fn tags(&mut self, node: &Rc<Node>) -> Vec<TagMember> {
-        let pairs = match node.value {
-            Value::Map(_) => self.pairs(node, "`tags`"),
-            _ => self.texts(node).into_iter().map(|path| (path.clone(), path)).collect(),
-        };
-        pairs.into_iter().map(|(tag, path)| TagMember { tag, path }).collect()
+        if let Value::Map(_) = node.value {
+            let pairs = self.pairs(node, "`tags`");
+            return pairs.into_iter().map(|(tag, path)| TagMember { tag, path }).collect();
+        }
+        self.texts(node).into_iter().map(TagMember::named_after).collect()
     }
 
     fn zone(&mut self, node: &Node) -> Option<TimeZone> {
         let name = self.text(node)?;
-        tidewire_csv::zone(&name).unwrap_or_else(|_| {
+        let Ok(zone) = tidewire_csv::zone(&name) else {
             self.problems.add(&node.span, format!("there is no zone `{name}`"), ZONE_REMEDY);
-            None
-        })
+            return None;
+        };
+        zone
     }
 
     fn lists(&mut self, node: &Node) -> HashMap<String, ListShape> {
-        let entries = self.problems.map(node, "`lists`").into_iter().flat_map(|map| map.entries);
-        entries.filter_map(|(path, node)| Some((path.text, self.shape(&node)?))).collect()
+        let mut shapes = HashMap::new();
+        let Some(map) = self.problems.map(node, "`lists`") else { return shapes };
+        for (path, value) in map.entries {
+            if let Some(shape) = self.shape(&value) {
+                shapes.insert(path.text, shape);
+            }
+        }
+        shapes
     }
 
+    /// Reads what a list becomes: a word, or `{name: PATH, value: PATH}` for signals.
     fn shape(&mut self, node: &Node) -> Option<ListShape> {
         if let Value::Map(_) = node.value {
             let members = self.problems.fields(node, "a list of signals", &["name", "value"])?;
@@ -152,6 +181,7 @@ impl MappingReader {
                 value: members.get("value").and_then(|node| self.text(node)),
             }));
         }
+
         let shapes = [
             ("signals", &USUAL_SIGNALS),
             ("rows", &ListShape::Rows),
@@ -161,6 +191,7 @@ impl MappingReader {
         self.choice(node, "kind of list", &shapes).cloned()
     }
 
+    /// Reads `none`, the members with the quality, or `{member: …, good: …, uncertain: …}`.
     fn quality(&mut self, node: &Rc<Node>) -> Option<QualityRule> {
         if !matches!(node.value, Value::Map(_)) {
             let members = self.texts(node);
@@ -169,6 +200,7 @@ impl MappingReader {
             }
             return Some(QualityRule::Given(QualityCodes { members, ..QualityCodes::default() }));
         }
+
         let keys = ["member", "good", "uncertain"];
         let given = self.problems.fields(node, "`quality`", &keys)?;
         let [members, good, uncertain] =
@@ -180,16 +212,25 @@ impl MappingReader {
         Some(QualityRule::Given(QualityCodes { members, good, uncertain }))
     }
 
+    /// Reads one of `words`, and returns what it stands for.
     fn choice<T: Copy>(&mut self, node: &Node, what: &str, words: &[(&str, T)]) -> Option<T> {
         let text = self.text(node)?;
         self.problems.choice(&text, &node.span, what, words)
     }
 
+    /// Reads a map of scalars. `what` names it in a problem.
     fn pairs(&mut self, node: &Node, what: &str) -> Vec<(String, String)> {
-        let entries = self.problems.map(node, what).into_iter().flat_map(|map| map.entries);
-        entries.filter_map(|(key, node)| Some((key.text, self.text(&node)?))).collect()
+        let mut pairs = Vec::new();
+        let Some(map) = self.problems.map(node, what) else { return pairs };
+        for (key, value) in map.entries {
+            if let Some(text) = self.text(&value) {
+                pairs.push((key.text, text));
+            }
+        }
+        pairs
     }
 
+    /// Reads a list of scalars, or a single one.
     fn texts(&mut self, node: &Rc<Node>) -> Vec<String> {
         node.list().iter().filter_map(|item| self.text(item)).collect()
     }

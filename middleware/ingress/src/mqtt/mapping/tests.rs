@@ -1,5 +1,11 @@
+//! Tests mapping files by the rows that messages give with them.
+//!
+//! A brief row such as `0 a=1` is its seconds after noon and its fields. 1777636800 is that noon,
+//! and messages arrive at second 9.
+
 use crate::mqtt::testing::TestSubscriber;
 
+/// Returns the contents of the Markdown code blocks that begin with `fence`.
 fn blocks<'a>(text: &'a str, fence: &'a str) -> impl Iterator<Item = &'a str> {
     text.split(fence).skip(1).map(|rest| rest.split_once("```").unwrap().0)
 }
@@ -13,6 +19,8 @@ fn the_mappings_of_the_guide_give_the_rows_that_it_shows() {
     let examples: Vec<_> =
         blocks(section, "```text\n").flat_map(|block| block.split("\n\n")).collect();
     assert_eq!((entries.len(), examples.len()), (5, 7));
+
+    // An example is a topic and a payload, followed by a line `=> ROW` for each row.
     for example in examples {
         let mut subscriber =
             TestSubscriber::with_mapping(&format!("topics:\n{}", entries.concat())).unwrap();

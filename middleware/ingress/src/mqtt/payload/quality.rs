@@ -1,4 +1,15 @@
-//! The quality of a value, and the fields that the value becomes with it.
+//! The *quality* of a value, which tells whether its source trusts it, and the fields that the
+//! value becomes with it.
+//!
+//! Industrial sources send a *status* beside a value: a word, or a code of OPC Classic or OPC UA. A
+//! bad value goes to another column, so that queries leave it out without knowing of quality.
+//!
+//! | a value of `x` that is | `x`       | `x_bad`   | `x_quality` |
+//! |------------------------|-----------|-----------|-------------|
+//! | good                   | the value |           |             |
+//! | uncertain              | the value |           | the status  |
+//! | bad                    |           | the value | the status  |
+//! | good, but null         |           |           | `null`      |
 
 use std::borrow::Cow;
 
@@ -8,7 +19,7 @@ use tidewire_types::line::ScalarRef;
 
 use super::Fields;
 use crate::mqtt::mapping::QualityCodes;
-use crate::mqtt::stats::{BrokerStats, Count};
+use crate::mqtt::stats::{BrokerCounter, BrokerStats};
 
 /// A status is repeated for each value that it covers, so a long one is cut.
 const MAX_STATUS_CHARS: usize = 128;
@@ -26,60 +37,73 @@ pub(super) enum Quality {
 }
 
 impl Quality {
-    /// Reads the status in a member by the usual codes. Returns `None` for one that they lack.
-    pub fn of_member(member: &str, status: &Json) -> Option<Self> {
+    /// Reads a status by the conventions that go with the name of its member. Returns `None` for
+    /// one that they do not cover.
+    pub fn from_usual_codes(member: &str, status: &Json) -> Option<Self> {
         let text = status_text(status);
         let member = member.to_ascii_lowercase();
         // A `status` may also be the state of a machine, so only the forms of OPC UA count there.
         let is_opc_ua = member.starts_with("status");
-        if let Some(code) = code(&text) {
-            return match code {
-                0 if is_opc_ua => Some(Self::Good),
-                _ if is_opc_ua => Self::of_severity(code),
-                // Siemens sends only the two highest bits of OPC Classic's quality byte.
-                1 if member == "qc" => Some(Self::Uncertain(text)),
-                2 | 3 if member == "qc" => Some(Self::Good),
-                _ => Self::of_code(code),
-            };
+
+        let Some(code) = parse_code(&text) else { return Self::from_word(text, is_opc_ua) };
+        if is_opc_ua {
+            return if code == 0 { Some(Self::Good) } else { Self::from_severity(code) };
         }
-        match text.to_ascii_lowercase().as_str() {
-            word if word.starts_with("good") => Some(Self::Good),
-            word if word.starts_with("uncertain") => Some(Self::Uncertain(text)),
-            word if word.starts_with("bad") => Some(Self::Bad(text)),
-            _ if is_opc_ua => None,
-            "true" | "ok" | "valid" => Some(Self::Good),
-            word if BAD_WORDS.iter().any(|bad| word.starts_with(bad)) => Some(Self::Bad(text)),
-            _ => None,
+        match (member.as_str(), code) {
+            // Siemens sends only the two highest bits of OPC Classic's quality byte.
+            ("qc", 1) => Some(Self::Uncertain(text)),
+            ("qc", 2 | 3) => Some(Self::Good),
+            _ => Self::from_opc_classic(code),
         }
     }
 
-    /// Reads the status in a member that a mapping names.
-    pub fn of_given(codes: &QualityCodes, member: &str, status: &Json) -> Option<Self> {
+    /// Reads a status by the codes of a mapping, or by the usual ones if that lists no good code.
+    pub fn from_mapping(codes: &QualityCodes, member: &str, status: &Json) -> Option<Self> {
         if codes.good.is_empty() {
-            return Self::of_member(member, status);
+            return Self::from_usual_codes(member, status);
         }
+
         let text = status_text(status);
-        Some(if codes.good.iter().any(|code| code.eq_ignore_ascii_case(&text)) {
-            Self::Good
+        if codes.good.iter().any(|code| code.eq_ignore_ascii_case(&text)) {
+            Some(Self::Good)
         } else if codes.uncertain.iter().any(|code| code.eq_ignore_ascii_case(&text)) {
-            Self::Uncertain(text)
+            Some(Self::Uncertain(text))
         } else {
-            Self::Bad(text)
-        })
+            Some(Self::Bad(text))
+        }
+    }
+
+    fn from_word(text: String, is_opc_ua: bool) -> Option<Self> {
+        let word = text.to_ascii_lowercase();
+        if word.starts_with("good") {
+            Some(Self::Good)
+        } else if word.starts_with("uncertain") {
+            Some(Self::Uncertain(text))
+        } else if word.starts_with("bad") {
+            Some(Self::Bad(text))
+        } else if is_opc_ua {
+            None
+        } else if matches!(word.as_str(), "true" | "ok" | "valid") {
+            Some(Self::Good)
+        } else if BAD_WORDS.iter().any(|bad| word.starts_with(bad)) {
+            Some(Self::Bad(text))
+        } else {
+            None
+        }
     }
 
     /// Reads a code of OPC Classic, which Sparkplug B extends by 500 for a stale value.
-    pub fn of_code(code: i64) -> Option<Self> {
+    fn from_opc_classic(code: i64) -> Option<Self> {
         match code {
             192..=219 => Some(Self::Good),
             64..=91 => Some(Self::Uncertain(code.to_string())),
             0 | 4 | 8 | 12 | 16 | 20 | 24 | 28 | 32 | 500 => Some(Self::Bad(code.to_string())),
-            _ => Self::of_severity(code),
+            _ => Self::from_severity(code),
         }
     }
 
     /// OPC UA and Ignition have the severity in the two highest of 32 bits.
-    fn of_severity(code: i64) -> Option<Self> {
+    fn from_severity(code: i64) -> Option<Self> {
         match code as u32 >> 30 {
             0 => None,
             1 => Some(Self::Uncertain(code.to_string())),
@@ -87,7 +111,8 @@ impl Quality {
         }
     }
 
-    /// A value is no better than the object that holds it.
+    /// Returns the worse of two qualities, since a value is no better than the object that holds
+    /// it.
     pub fn within(self, outer: &Self) -> Self {
         match (&self, outer) {
             (Self::Good, _) | (Self::Uncertain(_), Self::Bad(_)) => outer.clone(),
@@ -104,22 +129,29 @@ impl Quality {
         stats: &BrokerStats,
     ) {
         let status = match self {
-            Self::Good if value.is_some() => {
-                return fields.extend(value.map(|value| (name, value)));
+            Self::Good => {
+                if let Some(value) = value {
+                    fields.push((name, value));
+                    return;
+                }
+                "null".to_owned()
             }
-            Self::Good => "null".to_owned(),
             Self::Uncertain(status) => {
-                fields.extend(value.map(|value| (name.clone(), value)));
+                if let Some(value) = value {
+                    fields.push((name.clone(), value));
+                }
                 status.clone()
             }
             Self::Bad(status) => {
-                stats.warn(Count::BadValues, 1, || {
+                stats.add_and_warn(BrokerCounter::BadValues, 1, || {
                     format!(
                         "`{name}` has the bad quality {status}, so its value goes to `{name}{BAD_SUFFIX}`: if \
                          that code means something else, set `quality` in --mapping"
                     )
                 });
-                fields.extend(value.map(|value| (format!("{name}{BAD_SUFFIX}").into(), value)));
+                if let Some(value) = value {
+                    fields.push((format!("{name}{BAD_SUFFIX}").into(), value));
+                }
                 status.clone()
             }
         };
@@ -127,7 +159,8 @@ impl Quality {
     }
 }
 
-/// OPC UA may send a status as `{"Code": …, "Symbol": …}`, and leaves both out if it is good.
+/// Returns a status as text. OPC UA may send it as `{"Code": …, "Symbol": …}`, and leaves both out
+/// if it is good.
 pub(super) fn status_text(status: &Json) -> String {
     let status = status.get("Symbol").or(status.get("Code")).unwrap_or(status);
     match status {
@@ -138,7 +171,7 @@ pub(super) fn status_text(status: &Json) -> String {
     }
 }
 
-fn code(text: &str) -> Option<i64> {
+fn parse_code(text: &str) -> Option<i64> {
     match text.strip_prefix("0x") {
         Some(digits) => i64::from_str_radix(digits, 16).ok(),
         None => text.parse().ok(),

@@ -1,12 +1,16 @@
+//! Tests the detection of formats, times and limits by the rows that single messages give.
+
 use tidewire_types::line::Scalar;
 
 use crate::IngressOptions;
 use crate::mqtt::fuzzing::Messages;
 use crate::mqtt::{MqttOptions, PayloadFormat};
 
+/// The arrival time of every message, in ns. Further rows without a time follow 1 ns apart.
 const NOW: i64 = 1000;
 
-/// Each row as a line, and then the rejection.
+/// Decodes a message. Returns each row in a form like line protocol, and last the reason of any
+/// rejection.
 fn lines(mqtt: &MqttOptions, topic: &str, payload: &str) -> Vec<String> {
     let options = IngressOptions::default();
     let (rows, reject) =

@@ -1,4 +1,7 @@
-//! The time member of a JSON object.
+//! Reads a JSON value as a time: ISO 8601, or a Unix time in s, ms, µs or ns.
+//!
+//! Only times from 1990 to 2100 count. That tells the unit of a number, and rules out a device's
+//! uptime and a clock that was never set.
 
 use jiff::Timestamp;
 use jiff::civil::DateTime;
@@ -9,59 +12,73 @@ use crate::Precision;
 use crate::options::PLAUSIBLE_TIMES;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Time {
-    /// Since the Unix epoch.
+pub(super) struct ParsedTime {
+    /// The time in ns since the Unix epoch.
     pub nanos: i64,
-    /// It has no zone, and was read as UTC.
+    /// Whether neither the text nor the settings gave a zone, so that UTC was assumed.
     pub lacks_zone: bool,
 }
 
-/// `None` unless it is a time from 1990 to 2100. A device's uptime is not, nor is the time of a clock that was never set.
-/// `zone` applies to a time that states none, and `now` is when it has arrived.
-pub(super) fn parse(value: &Json, zone: Option<&TimeZone>, now: i64) -> Option<Time> {
-    let (nanos, lacks_zone) = match value {
+impl ParsedTime {
+    fn from_timestamp(timestamp: Timestamp) -> Option<Self> {
+        let nanos = timestamp.as_nanosecond().try_into().ok()?;
+        Some(Self { nanos, lacks_zone: false })
+    }
+}
+
+/// Returns `None` unless the value is a plausible time. `zone` applies to a time that states none,
+/// and `now` is when it has arrived.
+pub(super) fn parse(value: &Json, zone: Option<&TimeZone>, now: i64) -> Option<ParsedTime> {
+    let time = match value {
         Json::Number(number) => match number.as_i64() {
-            Some(whole) => (scaled(whole, "")?, false),
-            None => (count(&number.as_f64()?.to_string())?, false),
+            Some(whole) => scale_unix_time(whole, "")?,
+            // A float goes through its decimal digits, since multiplying it would round.
+            None => parse_unix_time(&number.as_f64()?.to_string())?,
         },
-        Json::String(text) => {
-            count(text).map(|nanos| (nanos, false)).or_else(|| date(text, zone, now))?
-        }
+        Json::String(text) => parse_unix_time(text).or_else(|| parse_iso_8601(text, zone, now))?,
         _ => return None,
     };
-    PLAUSIBLE_TIMES.contains(&nanos).then_some(Time { nanos, lacks_zone })
+    PLAUSIBLE_TIMES.contains(&time.nanos).then_some(time)
 }
 
-fn count(text: &str) -> Option<i64> {
+fn parse_unix_time(text: &str) -> Option<ParsedTime> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
-    scaled(whole.parse().ok()?, fraction)
+    scale_unix_time(whole.parse().ok()?, fraction)
 }
 
-/// A count in the unit in which it is plausible, with the digits after its decimal point.
-fn scaled(whole: i64, fraction: &str) -> Option<i64> {
-    let mut unit = Precision::of(whole)?.nanos();
-    fraction.chars().try_fold(whole * unit, |nanos, digit| {
-        unit /= 10;
-        Some(nanos + i64::from(digit.to_digit(10)?) * unit)
-    })
+/// Reads a number in the unit in which it is plausible. `fraction` has the digits after its decimal
+/// point.
+fn scale_unix_time(whole: i64, fraction: &str) -> Option<ParsedTime> {
+    let mut digit_nanos = Precision::guess(whole)?.nanos();
+    let mut nanos = whole * digit_nanos;
+    for digit in fraction.chars() {
+        digit_nanos /= 10;
+        nanos += i64::from(digit.to_digit(10)?) * digit_nanos;
+    }
+    Some(ParsedTime { nanos, lacks_zone: false })
 }
 
-/// ISO 8601, and whether it lacks a zone.
-fn date(text: &str, zone: Option<&TimeZone>, now: i64) -> Option<(i64, bool)> {
-    let (time, lacks_zone) = match text.parse::<Timestamp>() {
-        Ok(time) => (time, false),
-        // A date alone would give all rows of a day one time.
-        Err(_) if !text.contains(['T', 't', ' ']) => return None,
-        Err(_) => {
-            let stated = text.strip_suffix(" UTC");
-            let civil: DateTime = stated.unwrap_or(text).parse().ok()?;
-            match zone {
-                Some(zone) if stated.is_none() => (in_zone(civil, zone, now)?, false),
-                _ => (TimeZone::UTC.to_timestamp(civil).ok()?, stated.is_none()),
-            }
-        }
-    };
-    Some((time.as_nanosecond().try_into().ok()?, lacks_zone))
+fn parse_iso_8601(text: &str, zone: Option<&TimeZone>, now: i64) -> Option<ParsedTime> {
+    if let Ok(with_offset) = text.parse::<Timestamp>() {
+        return ParsedTime::from_timestamp(with_offset);
+    }
+    // A date alone would give all rows of a day one time.
+    if !text.contains(['T', 't', ' ']) {
+        return None;
+    }
+    if let Some(civil) = text.strip_suffix(" UTC") {
+        return in_utc(civil.parse().ok()?);
+    }
+
+    let civil: DateTime = text.parse().ok()?;
+    match zone {
+        Some(zone) => ParsedTime::from_timestamp(in_zone(civil, zone, now)?),
+        None => Some(ParsedTime { lacks_zone: true, ..in_utc(civil)? }),
+    }
+}
+
+fn in_utc(civil: DateTime) -> Option<ParsedTime> {
+    ParsedTime::from_timestamp(TimeZone::UTC.to_timestamp(civil).ok()?)
 }
 
 /// When summer time ends, an hour comes twice. The reading that is nearer to the arrival is meant.

@@ -1,11 +1,14 @@
-//! The three calls of bpf(2) that AF_XDP takes: a map, a program, a link.
+//! The calls of bpf(2) that AF_XDP needs.
+//!
+//! A *map* holds the AF_XDP socket of each receive queue, a *program* redirects packets to the
+//! sockets in that map, and a *link* keeps the program attached to a network interface.
 
 use std::io;
 use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 
 use super::program::Instruction;
 
-// linux/bpf.h, enum bpf_cmd, bpf_map_type, bpf_prog_type, bpf_attach_type.
+// These are from the enums bpf_cmd, bpf_map_type, bpf_prog_type and bpf_attach_type of linux/bpf.h.
 const MAP_CREATE: libc::c_long = 0;
 const MAP_UPDATE_ELEM: libc::c_long = 2;
 const PROG_LOAD: libc::c_long = 5;
@@ -14,7 +17,11 @@ const MAP_TYPE_XSKMAP: u32 = 17;
 const PROG_TYPE_XDP: u32 = 6;
 const ATTACH_XDP: u32 = 37;
 
-// Leading parts of union bpf_attr; the kernel takes the rest as zero.
+/// The name under which the kernel lists the program.
+const PROGRAM_NAME: &[u8] = b"tidewire_";
+
+// Each struct is the leading part of `union bpf_attr` for one command, and the kernel takes the
+// rest as zero. Descriptors are passed as `u32`, and pointers as `u64`.
 
 #[repr(C)]
 struct MapCreate {
@@ -36,8 +43,8 @@ struct MapUpdate {
 #[repr(C)]
 struct ProgLoad {
     prog_type: u32,
-    instructions: u32,
-    first: u64,
+    instruction_count: u32,
+    instructions_address: u64,
     license: u64,
     log_level: u32,
     log_size: u32,
@@ -57,6 +64,8 @@ struct LinkCreate {
     flags: u32,
 }
 
+/// Makes the system call, and returns its result unless that is an error.
+///
 /// # Safety
 /// `A` is the part of `bpf_attr` that `command` reads, without padding, and whatever its pointers
 /// point to is as long as it says.
@@ -67,33 +76,37 @@ unsafe fn bpf<A>(command: libc::c_long, attribute: &A) -> io::Result<libc::c_lon
     if result < 0 { Err(io::Error::last_os_error()) } else { Ok(result) }
 }
 
-fn owned(fd: libc::c_long) -> io::Result<OwnedFd> {
+/// Takes ownership of the descriptor that a successful call of [`bpf`] has just returned.
+fn into_owned_fd(fd: libc::c_long) -> io::Result<OwnedFd> {
     let fd = i32::try_from(fd).map_err(|_| io::Error::other("bpf gave no descriptor"))?;
     // SAFETY: the successful call created this descriptor, and we are its only owner.
     Ok(unsafe { OwnedFd::from_raw_fd(fd) })
 }
 
-fn number(fd: BorrowedFd<'_>) -> u32 {
+fn fd_number(fd: BorrowedFd<'_>) -> u32 {
     fd.as_raw_fd().cast_unsigned()
 }
 
-pub fn socket_map(queues: u32) -> io::Result<OwnedFd> {
+/// Creates an empty map from the number of a queue to the descriptor of a socket, both `u32`.
+pub fn create_socket_map(queues: u32) -> io::Result<OwnedFd> {
     let attribute =
         MapCreate { map_type: MAP_TYPE_XSKMAP, key_size: 4, value_size: 4, max_entries: queues };
-    // SAFETY: four numbers, no pointers.
-    owned(unsafe { bpf(MAP_CREATE, &attribute)? })
+    // SAFETY: the attribute has four numbers and no pointers.
+    into_owned_fd(unsafe { bpf(MAP_CREATE, &attribute)? })
 }
 
+/// Makes `socket` the destination of the packets that the program redirects from `queue`.
 pub fn set_socket(map: BorrowedFd<'_>, queue: u32, socket: BorrowedFd<'_>) -> io::Result<()> {
-    let value = number(socket);
+    let value = fd_number(socket);
     let attribute = MapUpdate {
-        map: number(map),
+        map: fd_number(map),
         padding: 0,
         key: (&raw const queue).addr() as u64,
         value: (&raw const value).addr() as u64,
         flags: 0,
     };
-    // SAFETY: key and value are the four bytes each that the map was made for, and outlive the call.
+    // SAFETY: key and value are the four bytes each that the map was made for, and outlive the
+    // call.
     unsafe { bpf(MAP_UPDATE_ELEM, &attribute)? };
     Ok(())
 }
@@ -101,11 +114,12 @@ pub fn set_socket(map: BorrowedFd<'_>, queue: u32, socket: BorrowedFd<'_>) -> io
 /// Has the kernel check and compile a program.
 pub fn load(program: &[Instruction]) -> io::Result<OwnedFd> {
     let mut name = [0; 16];
-    name[..9].copy_from_slice(b"tidewire_");
+    name[..PROGRAM_NAME.len()].copy_from_slice(PROGRAM_NAME);
+
     let attribute = ProgLoad {
         prog_type: PROG_TYPE_XDP,
-        instructions: program.len() as u32,
-        first: program.as_ptr().addr() as u64,
+        instruction_count: program.len() as u32,
+        instructions_address: program.as_ptr().addr() as u64,
         license: c"Dual MIT/GPL".as_ptr().addr() as u64,
         log_level: 0,
         log_size: 0,
@@ -116,15 +130,16 @@ pub fn load(program: &[Instruction]) -> io::Result<OwnedFd> {
         interface: 0,
         expected_attach_type: ATTACH_XDP,
     };
-    // SAFETY: the program has as many instructions as it says, the licence ends with a NUL, and both
-    // outlive the call.
-    owned(unsafe { bpf(PROG_LOAD, &attribute)? })
+    // SAFETY: the program has as many instructions as it says, the licence ends with a NUL, and
+    // both outlive the call.
+    into_owned_fd(unsafe { bpf(PROG_LOAD, &attribute)? })
 }
 
-/// Puts a program on an interface until the link is dropped, however the process ends.
+/// Attaches a program to the interface with this index, and returns the link. The program is
+/// detached when the link is closed, however the process ends.
 pub fn attach(program: BorrowedFd<'_>, interface: u32, flags: u32) -> io::Result<OwnedFd> {
     let attribute =
-        LinkCreate { program: number(program), interface, attach_type: ATTACH_XDP, flags };
-    // SAFETY: four numbers, no pointers.
-    owned(unsafe { bpf(LINK_CREATE, &attribute)? })
+        LinkCreate { program: fd_number(program), interface, attach_type: ATTACH_XDP, flags };
+    // SAFETY: the attribute has four numbers and no pointers.
+    into_owned_fd(unsafe { bpf(LINK_CREATE, &attribute)? })
 }

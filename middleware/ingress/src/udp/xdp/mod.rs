@@ -1,7 +1,9 @@
 //! AF_XDP: datagrams go from the driver into our memory, past the kernel's IP and socket layers.
 //!
-//! A small program on the interface picks our datagrams out; all other traffic goes its usual way,
-//! and so do fragments, IP options and VLAN tags, which an ordinary socket on the same port receives.
+//! A small `program` on the interface picks out our datagrams, and redirects them to the AF_XDP
+//! `socket` of their receive queue. All other traffic goes its usual way. So do our datagrams with
+//! fragments, IP options or VLAN tags, which the *fallback* receives: an ordinary socket on the
+//! same port.
 
 mod bpf;
 mod device;
@@ -12,164 +14,226 @@ mod socket;
 
 use std::io;
 use std::net::{Ipv4Addr, UdpSocket};
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags};
 use rustix::net::sockopt::socket_error;
 
 use super::interface::Interface;
-use super::kernel::{self, Batch, SPIN};
-use super::{Datagram, ReceivePath};
-use socket::Socket;
+use super::kernel::{self, BatchReceiver, SPIN_TIME};
+use super::socket::local_address;
+use super::{Datagram, ReceiveMethod};
+use crate::Rung;
+use socket::XdpSocket;
 
-/// linux/if_link.h: where the program runs.
-const IN_STACK: u32 = 1 << 1;
-const IN_DRIVER: u32 = 1 << 2;
-/// How often the ordinary socket is polled while the others are busy.
+// These flags of linux/if_link.h tell where the program runs.
+const XDP_FLAGS_SKB_MODE: u32 = 1 << 1;
+const XDP_FLAGS_DRV_MODE: u32 = 1 << 2;
+
+/// How often the fallback is polled while the AF_XDP sockets are busy.
 const FALLBACK_POLL_PERIOD: Duration = Duration::from_millis(5);
+
 /// How long to wait for a queue that another socket has just released.
 const QUEUE_RELEASE_TIMEOUT: Duration = Duration::from_millis(500);
-/// What a frame of memory must hold besides a packet: the kernel's headroom, Ethernet, VLAN.
-const OVERHEAD: u32 = 256 + 22;
-/// More queues than this have no socket; their datagrams come through the kernel.
+const QUEUE_RETRY_DELAY: Duration = Duration::from_millis(5);
+
+/// Each packet is received into one *chunk* of memory, which has one of these sizes.
+const CHUNK_SIZES: [u32; 2] = [2048, 4096];
+
+/// Beside an IP packet, a chunk holds the kernel's headroom, and the Ethernet and VLAN headers.
+const CHUNK_OVERHEAD_BYTES: u32 = 256 + 22;
+
+/// Queues beyond this number get no socket, and their datagrams go to the fallback.
 const MAX_QUEUES: u32 = 64;
 
-pub(super) struct Xdp {
-    // Drop order: the program, then the sockets that it points to.
+/// Where the program runs.
+#[derive(Clone, Copy)]
+pub(super) enum XdpMode {
+    /// The driver runs it, and must support XDP.
+    Native,
+    /// The kernel runs it behind the driver, which works with any network card.
+    Generic,
+}
+
+impl XdpMode {
+    pub fn rung(self) -> Rung {
+        match self {
+            Self::Native => Rung::XdpNative,
+            Self::Generic => Rung::XdpGeneric,
+        }
+    }
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Native => "AF_XDP native",
+            Self::Generic => "AF_XDP generic",
+        }
+    }
+
+    fn attach_flags(self) -> u32 {
+        match self {
+            Self::Native => XDP_FLAGS_DRV_MODE,
+            Self::Generic => XDP_FLAGS_SKB_MODE,
+        }
+    }
+
+    fn bind_flags(self) -> u16 {
+        match self {
+            // Without flags the kernel uses zero-copy where the driver has it.
+            Self::Native => 0,
+            Self::Generic => libc::XDP_COPY,
+        }
+    }
+}
+
+/// The program on an interface, and the sockets that it feeds.
+pub(super) struct XdpAttachment {
+    // The link is dropped first, which detaches the program before its sockets close.
     _link: OwnedFd,
-    sockets: Vec<Socket>,
-    ordinary: Batch,
+    sockets: Vec<XdpSocket>,
+    mode: XdpMode,
+    interface_name: String,
+}
+
+impl XdpAttachment {
+    /// Takes over the datagrams that are sent to one of `addresses` at the port of `fallback`.
+    pub fn attach(
+        fallback: &UdpSocket,
+        interface: &Interface,
+        addresses: &[Ipv4Addr],
+        mode: XdpMode,
+    ) -> io::Result<Self> {
+        if addresses.is_empty() || addresses.len() > program::MAX_ADDRESSES {
+            let text =
+                format!("the interface has no address, or more than {}", program::MAX_ADDRESSES);
+            return Err(io::Error::other(text));
+        }
+        let chunk_size = chunk_size_for(device::mtu(fallback, interface)?)?;
+        let queue_count = device::receive_queue_count(fallback, interface)?.min(MAX_QUEUES);
+
+        let map = bpf::create_socket_map(queue_count)?;
+        let port = local_address(fallback)?.port();
+        let program = bpf::load(&program::filter(addresses, port, map.as_raw_fd()))?;
+
+        // The program is attached before the sockets are bound, since drivers make their queues
+        // ready in this order. Until a queue has its socket, its datagrams go to the fallback.
+        let mut attachment = Self {
+            _link: bpf::attach(program.as_fd(), interface.index, mode.attach_flags())?,
+            sockets: Vec::new(),
+            mode,
+            interface_name: interface.name.clone(),
+        };
+        for queue in 0..queue_count {
+            let socket = bind_when_free(interface.index, queue, chunk_size, mode.bind_flags())?;
+            bpf::set_socket(map.as_fd(), queue, socket.as_fd())?;
+            attachment.sockets.push(socket);
+        }
+        Ok(attachment)
+    }
+
+    /// Describes the receive method for the log and the counters.
+    pub fn description(&self) -> String {
+        let is_zero_copy = self.sockets.iter().all(XdpSocket::is_zero_copy);
+        let copying = if is_zero_copy { "zero-copy" } else { "copy mode" };
+        format!("{} ({copying}) on {}", self.mode.name(), self.interface_name)
+    }
+
+    /// Takes a batch from each queue, without waiting. Returns the number of packets.
+    fn receive_batches(&mut self, take: &mut dyn FnMut(Datagram<'_>)) -> usize {
+        let mut count = 0;
+        for socket in &mut self.sockets {
+            count += socket.receive(take);
+        }
+        count
+    }
+}
+
+fn chunk_size_for(mtu: u32) -> io::Result<u32> {
+    let needed = mtu + CHUNK_OVERHEAD_BYTES;
+    let size = CHUNK_SIZES.into_iter().find(|size| needed <= *size);
+    size.ok_or_else(|| io::Error::other("its packets are longer than 3,800 bytes (MTU)"))
+}
+
+/// Binds a socket to a queue. The queue stays busy for a moment after an earlier socket is closed,
+/// since the kernel takes it back in the background.
+fn bind_when_free(
+    interface: u32,
+    queue: u32,
+    chunk_size: u32,
+    flags: u16,
+) -> io::Result<XdpSocket> {
+    let start = Instant::now();
+    loop {
+        let result = XdpSocket::bind(interface, queue, chunk_size, flags);
+        let is_busy = matches!(&result, Err(error) if error.kind() == io::ErrorKind::ResourceBusy);
+        if !is_busy || start.elapsed() >= QUEUE_RELEASE_TIMEOUT {
+            return result;
+        }
+        std::thread::sleep(QUEUE_RETRY_DELAY);
+    }
+}
+
+/// Receives from the AF_XDP sockets and the fallback together.
+pub(super) struct XdpReceiver {
+    xdp: XdpAttachment,
+    fallback: BatchReceiver,
     last_fallback_poll: Instant,
 }
 
-impl Xdp {
-    /// Takes over `ordinary`'s datagrams to `addresses`; in the driver (`native`) or behind it.
-    /// Gives `ordinary` back if that does not work, with the reason.
-    pub fn open(
-        ordinary: UdpSocket,
-        interface: &Interface,
-        addresses: &[Ipv4Addr],
-        native: bool,
-    ) -> Result<Self, (UdpSocket, io::Error)> {
-        match Self::attach(&ordinary, interface, addresses, native) {
-            Ok((_link, sockets)) => Ok(Self {
-                _link,
-                sockets,
-                ordinary: Batch::new(ordinary),
-                last_fallback_poll: Instant::now(),
-            }),
-            Err(error) => Err((ordinary, error)),
-        }
+impl XdpReceiver {
+    pub fn new(xdp: XdpAttachment, fallback: UdpSocket) -> Self {
+        Self { xdp, fallback: BatchReceiver::new(fallback), last_fallback_poll: Instant::now() }
     }
 
-    fn attach(
-        ordinary: &UdpSocket,
-        interface: &Interface,
-        addresses: &[Ipv4Addr],
-        native: bool,
-    ) -> io::Result<(OwnedFd, Vec<Socket>)> {
-        if addresses.is_empty() || addresses.len() > program::MAX_ADDRESSES {
-            let max = program::MAX_ADDRESSES;
-            return Err(io::Error::other(format!(
-                "the interface has no address, or more than {max}"
-            )));
-        }
-        let needed = device::mtu(ordinary, interface)? + OVERHEAD;
-        let Some(frame_size) = [2048, 4096].into_iter().find(|size| needed <= *size) else {
-            return Err(io::Error::other("its packets are longer than 3,800 bytes (MTU)"));
-        };
-        let queues = device::queues(ordinary, interface)?.min(MAX_QUEUES);
-        let map = bpf::socket_map(queues)?;
-        let port = kernel::address(ordinary)?.port();
-        let raw_map = std::os::fd::AsRawFd::as_raw_fd(&map);
-        let program = bpf::load(&program::filter(addresses, port, raw_map))?;
-        let mut sockets = Vec::new();
-        // First the program, then the sockets: drivers make their queues ready for both in this
-        // order. Until a queue has its socket, its datagrams go the ordinary way.
-        let mode = if native { IN_DRIVER } else { IN_STACK };
-        let link = bpf::attach(program.as_fd(), interface.index, mode)?;
-        for queue in 0..queues {
-            // Without flags the kernel takes the driver's zero-copy way where there is one.
-            let flags = if native { 0 } else { libc::XDP_COPY };
-            let socket = bind(interface.index, queue, frame_size, flags)?;
-            bpf::set_socket(map.as_fd(), queue, socket.as_fd())?;
-            sockets.push(socket);
-        }
-        Ok((link, sockets))
-    }
-
-    /// Whether the driver writes into our memory itself.
-    pub fn is_zero_copy(&self) -> bool {
-        self.sockets.iter().all(Socket::is_zero_copy)
-    }
-
-    fn sweep(&mut self, take: &mut dyn FnMut(Datagram<'_>)) -> usize {
-        self.sockets.iter_mut().map(|socket| socket.receive(take)).sum()
+    /// Sleeps until any socket has input. Returns false if none has after `timeout`.
+    fn wait_readable(&self, timeout: Duration) -> io::Result<bool> {
+        let mut fds: Vec<_> =
+            self.xdp.sockets.iter().map(|socket| PollFd::new(socket, PollFlags::IN)).collect();
+        fds.push(PollFd::new(self.fallback.socket(), PollFlags::IN));
+        kernel::wait_readable(&mut fds, timeout)
     }
 }
 
-/// A queue stays busy for a moment after the socket that had it is closed: the kernel takes it back
-/// in the background.
-fn bind(interface: u32, queue: u32, frame_size: u32, flags: u16) -> io::Result<Socket> {
-    let start = Instant::now();
-    loop {
-        match Socket::bind(interface, queue, frame_size, flags) {
-            Err(error)
-                if error.kind() == io::ErrorKind::ResourceBusy
-                    && start.elapsed() < QUEUE_RELEASE_TIMEOUT =>
-            {
-                std::thread::sleep(Duration::from_millis(5));
-            }
-            result => return result,
-        }
-    }
-}
-
-impl ReceivePath for Xdp {
+impl ReceiveMethod for XdpReceiver {
     fn receive(
         &mut self,
         timeout: Duration,
         take: &mut dyn FnMut(Datagram<'_>),
     ) -> io::Result<usize> {
-        let start = Instant::now();
-        if start.duration_since(self.last_fallback_poll) >= FALLBACK_POLL_PERIOD
-            || timeout.is_zero()
-        {
-            self.last_fallback_poll = start;
-            let count = self.ordinary.take(take)?;
+        // Unlike the AF_XDP sockets, the fallback costs a system call, so it is polled less often.
+        let now = Instant::now();
+        let is_fallback_due = now.duration_since(self.last_fallback_poll) >= FALLBACK_POLL_PERIOD;
+        if is_fallback_due || timeout.is_zero() {
+            self.last_fallback_poll = now;
+            let count = self.fallback.receive_batch(take)?;
             if count > 0 {
-                return Ok(count + self.sweep(take));
+                return Ok(count + self.xdp.receive_batches(take));
             }
         }
-        let count = kernel::spin(timeout, || Ok(self.sweep(take)))?;
+
+        let count = kernel::spin(timeout, || Ok(self.xdp.receive_batches(take)))?;
         if count > 0 {
             return Ok(count);
         }
-        let mut fds: Vec<_> = self
-            .sockets
-            .iter()
-            .map(|s| PollFd::from_borrowed_fd(s.as_fd(), PollFlags::IN))
-            .collect();
-        fds.push(PollFd::from_borrowed_fd(self.ordinary.socket().as_fd(), PollFlags::IN));
-        if !kernel::readable(&mut fds, timeout.saturating_sub(SPIN))? {
-            // An interface that is gone sends no wake-up, only this.
-            for socket in &self.sockets {
+
+        if !self.wait_readable(timeout.saturating_sub(SPIN_TIME))? {
+            // An interface that is gone sends no wake-up, and only leaves an error on its sockets.
+            for socket in &self.xdp.sockets {
                 socket_error(socket)??;
             }
             return Ok(0);
         }
-        drop(fds);
         self.last_fallback_poll = Instant::now();
-        Ok(self.sweep(take) + self.ordinary.take(take)?)
+        Ok(self.xdp.receive_batches(take) + self.fallback.receive_batch(take)?)
     }
 
     fn dropped(&self) -> u64 {
-        let lost: u64 = self.sockets.iter().map(Socket::dropped).sum();
-        lost + self.ordinary.dropped()
+        let dropped_by_xdp: u64 = self.xdp.sockets.iter().map(XdpSocket::dropped).sum();
+        dropped_by_xdp + self.fallback.dropped()
     }
 
     fn damaged(&self) -> u64 {
-        self.sockets.iter().map(Socket::damaged).sum()
+        self.xdp.sockets.iter().map(XdpSocket::damaged).sum()
     }
 }

@@ -1,17 +1,24 @@
-//! The names that gateways usually give their members. Case does not matter, and the preferred name comes first.
+//! The names that gateways usually give the members of their JSON, and the look-up of members.
+//!
+//! Without a mapping, these names are how the meaning of a member is guessed. Case does not matter,
+//! and the preferred name of each list comes first. A *path* has dots between nested members.
 
 use serde_json::Value as Json;
 
 use super::Object;
 
+/// These hold the time of their object.
 pub(super) const TIME: &[&str] =
     &["time", "timestamp", "ts", "@timestamp", "_time", "datetime", "date_time"];
 
-/// These are times only beside a value, and only if they read as one: `t` may also be a temperature.
+/// These are times only beside a value, and only if they read as one: `t` may also be a
+/// temperature.
 pub(super) const TIME_OF_VALUE: &[&str] = &["sourceTimestamp", "source_timestamp", "t"];
 
+/// These hold the value of a signal, as in `{"id": "flow", "value": 1.5}`.
 pub(super) const VALUE: &[&str] = &["value", "val", "v"];
 
+/// These tell whether the value beside them can be trusted.
 pub(super) const QUALITY: &[&str] =
     &["quality", "qualityCode", "qc", "q", "statusCode", "status_code", "status"];
 
@@ -104,12 +111,17 @@ pub(super) const PLAIN_LIST: &[&str] = &[
     "d",
 ];
 
-/// Radio networks list here who has heard a message. The times in such a list are not those of its values.
+/// Radio networks list here who has heard a message. The times in such a list are not those of its
+/// values.
 pub(super) const RECEIVER_LIST: &[&str] =
     &["rx_metadata", "rxInfo", "gateways", "gws", "hotspots", "receivers", "baseStations"];
 
 pub(super) fn is_among(name: &str, usual: &[&str]) -> bool {
     usual.iter().any(|usual| name.eq_ignore_ascii_case(usual))
+}
+
+pub(super) fn is_among_any(name: &str, lists: &[&[&str]]) -> bool {
+    lists.iter().any(|usual| is_among(name, usual))
 }
 
 /// Whether a member tells what or whom its object is about.
@@ -119,10 +131,11 @@ pub(super) fn is_identity(name: &str) -> bool {
 
 /// Whether a text at this path tells how a device is, and not which one it is.
 pub(super) fn is_state(path: &str) -> bool {
-    [STATE, VALUE, QUALITY].iter().any(|usual| is_among(last_of(path), usual))
+    is_among_any(last_name(path), &[STATE, VALUE, QUALITY])
 }
 
-/// The members that have one of the usual names.
+/// Returns the name and the value of each member with one of the `usual` names, the preferred
+/// first.
 pub(super) fn members<'j>(
     object: &'j Object,
     usual: &'static [&'static str],
@@ -133,20 +146,31 @@ pub(super) fn members<'j>(
     })
 }
 
-/// The member at a path. A name may itself have dots.
-pub(super) fn at<'j>(object: &'j Object, path: &'j str) -> Option<(&'j str, &'j Json)> {
+/// Returns the preferred member with a name of [`VALUE`].
+pub(super) fn value_member(object: &Object) -> Option<(&str, &Json)> {
+    members(object, VALUE).next()
+}
+
+/// Returns the member at a path, together with that path. A number in it is an index into an array.
+pub(super) fn member_at<'j>(object: &'j Object, path: &'j str) -> Option<(&'j str, &'j Json)> {
+    // A name may itself have dots, so the whole path is tried first.
     if let Some(value) = object.get(path) {
         return Some((path, value));
     }
+
     let (first, rest) = path.split_once('.')?;
-    let value = rest.split('.').try_fold(object.get(first)?, |value, name| match value {
-        Json::Array(elements) => elements.get(name.parse::<usize>().ok()?),
-        _ => value.get(name),
-    })?;
+    let mut value = object.get(first)?;
+    for name in rest.split('.') {
+        value = match value {
+            Json::Array(elements) => elements.get(name.parse::<usize>().ok()?)?,
+            _ => value.get(name)?,
+        };
+    }
     Some((path, value))
 }
 
-pub(super) fn last_of(path: &str) -> &str {
+/// Returns `rpm` for the path `motor.rpm`.
+pub(super) fn last_name(path: &str) -> &str {
     path.rsplit_once('.').map_or(path, |(_, last)| last)
 }
 

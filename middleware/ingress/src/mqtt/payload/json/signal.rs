@@ -1,14 +1,20 @@
-//! Reads the elements of a list that each hold a value of the signal that they name.
+//! Reads a JSON list of *signals*: elements that each hold a value and the name of its column.
+//!
+//! `{"id": "flow", "v": 1.5, "unit": "l"}` becomes the fields `flow` and `flow.unit`. The mapping
+//! may also declare an object to be such a list, whose keys are then the names. Throughout, `given`
+//! has the members for name and value if the mapping sets them.
 
 use std::collections::HashSet;
 
 use serde_json::Value as Json;
 
-use super::flatten::{Members, Place, text};
-use super::{JsonReader, List, Object, Scope, names};
+use super::flatten::{RowContext, SortedMembers, as_text};
+use super::stamp::ObjectRole;
+use super::{InheritedScope, JsonList, JsonReader, Object, names};
 use crate::Reject;
 use crate::mqtt::mapping::SignalMembers;
-use crate::mqtt::payload::collisions::hash;
+use crate::mqtt::payload::Fields;
+use crate::mqtt::payload::hashing::hash;
 use crate::mqtt::payload::quality::Quality;
 use crate::mqtt::payload::signals::Signal;
 use crate::mqtt::payload::turns::Turn;
@@ -19,13 +25,17 @@ const MAX_ID_BYTES: usize = 200;
 /// Addresses of Modbus have six digits. A larger number counts events.
 const MAX_NUMERIC_ID: u64 = 999_999;
 
-/// A value as the name of a column.
-pub(super) fn name_of(id: &Json) -> Option<String> {
-    text(id).filter(|id| (1..=MAX_ID_BYTES).contains(&id.len())).map(Into::into)
+/// A UUID has 32 digits and four hyphens.
+const UUID_LENGTH: usize = 36;
+
+/// Returns an id as the name of a column, unless it is empty, too long or no scalar.
+pub(super) fn id_as_name(id: &Json) -> Option<String> {
+    as_text(id).filter(|id| (1..=MAX_ID_BYTES).contains(&id.len())).map(Into::into)
 }
 
-/// The path and the text of the member that names an object. Text is preferred to a number.
-pub(super) fn id_of<'j>(
+/// Returns the path and the text of the member that names an object, among the `usual` ones. Text
+/// is preferred to a number. UUIDs and large numbers do not count.
+pub(super) fn find_id<'j>(
     object: &'j Object,
     usual: &'static [&'static str],
 ) -> Option<(&'j str, String)> {
@@ -33,121 +43,148 @@ pub(super) fn id_of<'j>(
         names::members(object, usual).filter(|(_, id)| id.as_str().is_some_and(|id| !is_uuid(id)));
     let numeric = names::members(object, usual)
         .filter(|(_, id)| id.as_u64().is_some_and(|id| id <= MAX_NUMERIC_ID));
-    textual.chain(numeric).find_map(|(path, id)| Some((path, name_of(id)?)))
+    textual.chain(numeric).find_map(|(path, id)| Some((path, id_as_name(id)?)))
 }
 
 fn is_uuid(id: &str) -> bool {
-    id.len() == 36 && id.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-')
+    id.len() == UUID_LENGTH && id.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-')
 }
 
 /// An element with the name of its signal.
-struct Named<'j> {
+struct NamedElement<'j> {
     name: String,
-    /// The paths that the name comes from.
-    used: Vec<&'j str>,
+    /// The members that have been read as name, time, quality or value, and become no further
+    /// fields.
+    used_paths: Vec<&'j str>,
     element: &'j Json,
 }
 
 impl<'j> JsonReader<'j, '_, '_> {
-    /// Returns the signals of the scope's series, and emits all else. `taken` are the fields beside the list.
-    pub(super) fn signals(
+    /// Returns the signals of the scope's series, and collects the other elements as rows.
+    /// `taken_names` are the fields beside the list: a signal of such a name gets the list's path
+    /// in front.
+    pub(super) fn read_signals(
         &mut self,
-        list: &List<'j>,
+        list: &JsonList<'j>,
         given: &'j SignalMembers,
         prefix: &str,
-        taken: &HashSet<&str>,
-        scope: &Scope<'j>,
+        taken_names: &HashSet<&str>,
+        scope: &InheritedScope<'j>,
     ) -> Result<Vec<Signal<'j>>, Reject> {
         let mut signals = Vec::new();
         for mut named in self.name_elements(list, given, prefix, scope)? {
             named.name = names::join(prefix, &named.name);
-            if taken.contains(&*named.name) {
+            if taken_names.contains(&*named.name) {
                 named.name = names::join(&list.path, &named.name);
             }
-            signals.extend(self.signal(named, given, &list.quality, scope)?);
+            if let Some(signal) = self.read_signal(named, given, &list.quality, scope)? {
+                signals.push(signal);
+            }
         }
         Ok(signals)
     }
 
-    /// An element without a name is emitted as a row.
+    /// Finds the name of each element. One without a name is collected as a row instead.
     fn name_elements(
         &mut self,
-        list: &List<'j>,
+        list: &JsonList<'j>,
         given: &'j SignalMembers,
         prefix: &str,
-        scope: &Scope<'j>,
-    ) -> Result<Vec<Named<'j>>, Reject> {
+        scope: &InheritedScope<'j>,
+    ) -> Result<Vec<NamedElement<'j>>, Reject> {
         // The keys of an object are the names of its signals, unless it is itself a signal.
         if let Json::Object(object) = list.content
             && given.name.is_none()
         {
-            // The time and the tags of the message itself are in the scope.
-            let time_path =
-                if list.path.is_empty() { self.time(object).map(|(path, _)| path) } else { None };
-            let members = object.iter().filter(|(id, _)| {
-                Some(id.as_str()) != time_path
-                    && self.layout.tag_at(&names::join(&list.path, id)).is_none()
-            });
-            let named = members.map(|(id, element)| Named {
-                name: self.column_of(id.clone()),
-                used: Vec::new(),
-                element,
-            });
-            return Ok(named.collect());
+            return Ok(self.name_by_keys(&list.path, object));
         }
-        let mut all = Vec::new();
+
+        let mut named_elements = Vec::new();
         for element in list.elements() {
             if let Some(named) = self.name_element(element, given) {
-                all.push(named);
+                named_elements.push(named);
                 continue;
             }
+
             let path = &list.path;
             self.advise(
                 path,
                 format_args!(
                     "has an element that names no signal, which is kept as a row: see \
-                 `lists: {{{path}: {{name: MEMBER, value: MEMBER}}}}` in --mapping"
+                     `lists: {{{path}: {{name: MEMBER, value: MEMBER}}}}` in --mapping"
                 ),
             );
-            self.row(element, prefix, &list.quality, scope)?;
+            self.read_row(element, prefix, &list.quality, scope)?;
         }
-        Ok(all)
+        Ok(named_elements)
     }
 
-    fn name_element(&self, element: &'j Json, given: &'j SignalMembers) -> Option<Named<'j>> {
+    fn name_by_keys(&self, path: &str, object: &'j Object) -> Vec<NamedElement<'j>> {
+        let is_whole_message = path.is_empty();
+        let time_path =
+            if is_whole_message { self.read_time(object).map(|(path, _)| path) } else { None };
+
+        let mut named_elements = Vec::new();
+        for (key, element) in object {
+            // The time of the message and the tags are no signals, and are in the scope already.
+            if Some(key.as_str()) == time_path
+                || self.layout.tag_at(&names::join(path, key)).is_some()
+            {
+                continue;
+            }
+            let name = self.column_of(key.clone());
+            named_elements.push(NamedElement { name, used_paths: Vec::new(), element });
+        }
+        named_elements
+    }
+
+    fn name_element(
+        &self,
+        element: &'j Json,
+        given: &'j SignalMembers,
+    ) -> Option<NamedElement<'j>> {
         let object = element.as_object()?;
         let (path, id) = match &given.name {
-            Some(path) => (path.as_str(), name_of(names::at(object, path)?.1)?),
-            None => id_of(object, names::SIGNAL)?,
+            Some(path) => {
+                let (path, id) = names::member_at(object, path)?;
+                (path, id_as_name(id)?)
+            }
+            None => find_id(object, names::SIGNAL)?,
         };
-        let mut named = Named { name: self.column_of(id), used: vec![path], element };
+        let mut named = NamedElement { name: self.column_of(id), used_paths: vec![path], element };
+
         // Several devices may have a signal of this name.
-        if let Some((device_path, device)) = id_of(object, names::DEVICE)
+        if let Some((device_path, device)) = find_id(object, names::DEVICE)
             && device_path != path
             && self.layout.tag_at(device_path).is_none()
         {
             named.name = names::join(&device, &named.name);
-            named.used.push(device_path);
+            named.used_paths.push(device_path);
         }
         Some(named)
     }
 
+    /// Returns the column that the mapping's `names` give an id, or else the id.
     fn column_of(&self, id: String) -> String {
         self.layout.names.get(&id).cloned().unwrap_or(id)
     }
 
-    /// Returns `None` if the element has tags or lists of its own, and so is emitted here.
-    fn signal(
+    /// Returns `None` if the element gives no fields, or is collected as a row of its own.
+    fn read_signal(
         &mut self,
-        mut named: Named<'j>,
+        mut named: NamedElement<'j>,
         given: &'j SignalMembers,
         quality: &Quality,
-        outer: &Scope<'j>,
+        outer: &InheritedScope<'j>,
     ) -> Result<Option<Signal<'j>>, Reject> {
-        let (time_path, time) =
-            named.element.as_object().and_then(|object| self.time(object)).unzip();
-        let time = time.or(outer.time);
-        named.used.extend(time_path);
+        let mut time = outer.time;
+        if let Json::Object(object) = named.element
+            && let Some((time_path, stated_time)) = self.read_time(object)
+        {
+            time = Some(stated_time);
+            named.used_paths.push(time_path);
+        }
+
         let members = match self.flatten_signal(&mut named, given, quality, time) {
             Ok(members) => members,
             Err(reject) => {
@@ -155,61 +192,58 @@ impl<'j> JsonReader<'j, '_, '_> {
                 return Ok(None);
             }
         };
+
+        // With tags it belongs to another series, and with lists it has further rows, so it cannot
+        // join the other signals.
         if !members.tags.is_empty() || !members.lists.is_empty() {
-            self.emit(members, &named.name, Scope { time, ..outer.clone() })?;
+            self.collect_row(members, &named.name, InheritedScope { time, ..outer.clone() })?;
             return Ok(None);
         }
         if members.fields.is_empty() {
             return Ok(None);
         }
-        let (mut fields, bookkeeping): (Vec<_>, Vec<_>) =
-            members.fields.into_iter().partition(|(name, _)| {
-                *name == named.name || !names::is_among(names::last_of(name), names::BOOKKEEPING)
-            });
-        let essential = fields.len();
-        fields.extend(bookkeeping);
-        Ok(Some(Signal {
-            name_hash: hash(&named.name),
-            essential,
-            time,
-            fields,
-            turn: Turn::default(),
-        }))
+        Ok(Some(to_signal(&named.name, members.fields, time)))
     }
 
     /// The value gets the signal's name, and other members follow it as in `flow.unit`.
     fn flatten_signal(
         &mut self,
-        named: &mut Named<'j>,
+        named: &mut NamedElement<'j>,
         given: &'j SignalMembers,
         outer: &Quality,
         time: Option<i64>,
-    ) -> Result<Members<'j>, Reject> {
-        let mut members = Members::default();
-        let place = Place { prefix: &named.name, used: &[], time };
+    ) -> Result<SortedMembers<'j>, Reject> {
+        let mut members = SortedMembers::default();
+        let context = RowContext { prefix: &named.name, used_paths: &[], time };
         let Json::Object(object) = named.element else {
-            self.add("".into(), named.element, outer, &place, &mut members)?;
+            self.add_member("".into(), named.element, outer, &context, &mut members)?;
             return Ok(members);
         };
-        let (status_path, quality) = self.quality(object, true).unzip();
+
+        let (status_path, quality) = self.read_quality(object, ObjectRole::Signal).unzip();
         let quality = quality.unwrap_or_default().within(outer);
-        named.used.extend(status_path);
+        named.used_paths.extend(status_path);
+
+        // The value is added with an empty path, so that the prefix alone names its field.
         let value = match &given.value {
-            Some(path) => names::at(object, path),
-            None => names::members(object, names::VALUE).next(),
+            Some(path) => names::member_at(object, path),
+            None => names::value_member(object),
         };
         if let Some((path, value)) = value {
-            named.used.push(path);
-            self.add("".into(), variant_body(value), &quality, &place, &mut members)?;
+            named.used_paths.push(path);
+            self.add_member("".into(), variant_body(value), &quality, &context, &mut members)?;
         } else if quality != Quality::Good {
-            self.add("".into(), &Json::Null, &quality, &place, &mut members)?;
+            // A failed read has no value, but its status is recorded.
+            self.add_member("".into(), &Json::Null, &quality, &context, &mut members)?;
         }
+
         // Without a value, the other members are what was measured.
-        let of_others = if value.is_some() { &Quality::Good } else { &quality };
-        let place = Place { used: &named.used, ..place };
-        for (name, member) in object.iter().filter(|(name, _)| !place.used.contains(&name.as_str()))
-        {
-            self.add(name.into(), member, of_others, &place, &mut members)?;
+        let quality_of_others = if value.is_some() { &Quality::Good } else { &quality };
+        let context = RowContext { used_paths: &named.used_paths, ..context };
+        for (name, member) in object {
+            if !context.used_paths.contains(&name.as_str()) {
+                self.add_member(name.into(), member, quality_of_others, &context, &mut members)?;
+            }
         }
         Ok(members)
     }
@@ -223,4 +257,15 @@ fn variant_body(value: &Json) -> &Json {
         }
         _ => value,
     }
+}
+
+/// Fields such as a message id are moved to the end. They differ with each delivery, and must not
+/// make a value that is sent again look new.
+fn to_signal<'j>(name: &str, fields: Fields<'j>, time: Option<i64>) -> Signal<'j> {
+    let (mut fields, bookkeeping): (Vec<_>, Vec<_>) = fields.into_iter().partition(|(field, _)| {
+        field == name || !names::is_among(names::last_name(field), names::BOOKKEEPING)
+    });
+    let essential_fields = fields.len();
+    fields.extend(bookkeeping);
+    Signal { name_hash: hash(name), essential_fields, time, fields, turn: Turn::default() }
 }

@@ -1,18 +1,26 @@
+//! Tests JSON layouts by the rows that they give.
+//!
+//! In a payload, `'` stands for `"`, and `@1` for the Unix time one second after noon. The expected
+//! rows have `|` between them, and each is its seconds after noon and its fields: `0 a=1 | 1 b=2`.
+//! Messages arrive at second 9, which is the time of rows without their own.
+
 use std::collections::BTreeMap;
 
 use serde_json::{Value as Json, json};
 
-use crate::mqtt::payload::collisions::hash;
+use crate::mqtt::payload::hashing::hash;
 use crate::mqtt::testing::TestSubscriber;
 
-/// `@1` stands for one second after noon, and `'` for `"`.
+/// Delivers a payload and returns its rows, both in the notation above.
 fn send(subscriber: &mut TestSubscriber, payload: &str) -> String {
     subscriber.brief("a", payload.replace('@', "177763680").replace('\'', "\""))
 }
 
+/// Sends each payload to a new subscriber, and checks its rows and whether the layout was reported
+/// as unclear.
 fn check(is_unclear: bool, cases: &[(&str, &str)]) {
     for (payload, expected) in cases {
-        let mut subscriber = TestSubscriber::of("#");
+        let mut subscriber = TestSubscriber::with_filter("#");
         assert_eq!(send(&mut subscriber, payload), *expected, "{payload}");
         assert_eq!(subscriber.count("unclear_layouts") > 0, is_unclear, "{payload}");
     }
@@ -101,7 +109,7 @@ fn a_bad_value_stays_out_of_its_column() {
 
 #[test]
 fn a_signal_that_is_sent_again_merges_with_itself() {
-    let mut subscriber = TestSubscriber::of("#");
+    let mut subscriber = TestSubscriber::with_filter("#");
     send(&mut subscriber, "[{'id':'a','v':1,'t':@0}, {'id':'b','v':2,'t':@0}]");
     for _ in 0..2 {
         let rows = send(&mut subscriber, "[{'id':'b','v':3,'t':@0}, {'id':'a','v':1,'t':@0}]");
@@ -109,7 +117,8 @@ fn a_signal_that_is_sent_again_merges_with_itself() {
     }
 }
 
-/// Sends the messages in turn, and returns the number of unclear members. `+1` stands for 1 ns after noon.
+/// Sends the messages in turn, and returns the number of unclear members. `+1` stands for 1 ns
+/// after noon.
 fn follow(settings: &str, steps: &[(&str, &str)]) -> u64 {
     let mapping = format!("topics: [{{topic: '{{site}}', table: a, {settings}}}]");
     let mut subscriber = TestSubscriber::with_mapping(&mapping).unwrap();
@@ -150,7 +159,7 @@ fn a_revised_row_adds_only_what_has_changed() {
 
 #[test]
 fn a_revised_event_stays_whole() {
-    let mut subscriber = TestSubscriber::of("#");
+    let mut subscriber = TestSubscriber::with_filter("#");
     send(&mut subscriber, "{'ts':@0,'kwh':5,'db':1}");
     let batch = subscriber.batch("a", r#"{"ts":1777636800,"kwh":5,"db":2}"#);
     let row = batch.rows().next().unwrap();
@@ -193,7 +202,7 @@ fn more_signals_than_fit_a_row_are_all_kept() {
     let signals: Json = (0..3000).map(|id| json!({"id": id, "v": 1, "t": 1_777_636_800})).collect();
     let members: Json = (0..3000).map(|id| (format!("m{id}"), 1)).collect();
     for message in [signals, members] {
-        let rows = TestSubscriber::of("#").rows("a", message.to_string());
+        let rows = TestSubscriber::with_filter("#").rows("a", message.to_string());
         assert_eq!(rows.iter().map(|row| row.fields.len()).collect::<Vec<_>>(), [1024, 1024, 952]);
         assert_eq!(rows[0].time, rows[2].time);
     }
@@ -240,7 +249,7 @@ fn a_table_has_each_value_of_any_layout_once() {
     for seed in 0..500 {
         let mut random = RandomMessages { state: seed, values: 0 };
         let messages = [2, 1, 1, 0].map(|depth| random.object(depth).to_string());
-        let mut subscriber = TestSubscriber::of("#");
+        let mut subscriber = TestSubscriber::with_filter("#");
         let mut table = BTreeMap::new();
         for row in messages.iter().flat_map(|message| subscriber.rows("a", message)) {
             table.extend(

@@ -1,31 +1,44 @@
-//! The parts of `sparkplug_b.proto` that become rows (Sparkplug 3.0, 6.4).
+//! The parts of `sparkplug_b.proto` that become rows (Sparkplug 3.0, 6.4). The decoder skips the
+//! fields that are not declared here.
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Payload {
-    /// In ms since the Unix epoch.
+    /// The time of the metrics that have none of their own, in ms since the Unix epoch.
     #[prost(uint64, optional, tag = "1")]
     pub timestamp: Option<u64>,
     #[prost(message, repeated, tag = "2")]
     pub metrics: Vec<Metric>,
+    /// The number of the message among those of its edge node, which wraps at 256.
     #[prost(uint64, optional, tag = "3")]
     pub seq: Option<u64>,
-    /// It tells what the body holds.
+    /// This tells what `body` holds, such as a compressed payload.
     #[prost(bytes = "vec", tag = "4")]
     pub uuid: Vec<u8>,
     #[prost(bytes = "vec", tag = "5")]
     pub body: Vec<u8>,
 }
 
+impl Payload {
+    /// Returns the value of the first metric with this name.
+    pub fn value_of(&self, name: &str) -> Option<&Value> {
+        let metric = self.metrics.iter().find(|metric| metric.name.as_deref() == Some(name))?;
+        metric.value.as_ref()
+    }
+}
+
+/// A named value.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Metric {
     #[prost(string, optional, tag = "1")]
     pub name: Option<String>,
+    /// A number that a birth assigns, and that later messages may send in place of the name.
     #[prost(uint64, optional, tag = "2")]
     pub alias: Option<u64>,
     #[prost(uint64, optional, tag = "3")]
     pub timestamp: Option<u64>,
     #[prost(uint32, tag = "4")]
     pub datatype: u32,
+    /// Whether the value is not meant to be stored.
     #[prost(bool, tag = "6")]
     pub is_transient: bool,
     #[prost(bool, tag = "7")]
@@ -36,6 +49,7 @@ pub(super) struct Metric {
     pub value: Option<Value>,
 }
 
+/// The properties of a metric. A key and its value have the same index.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct PropertySet {
     #[prost(bytes = "vec", repeated, tag = "1")]
@@ -71,9 +85,10 @@ pub(super) enum Value {
     Boolean(bool),
     #[prost(string, tag = "15")]
     String(String),
-    /// Also a file or an array.
+    /// Files and arrays are sent as bytes, too.
     #[prost(bytes = "vec", tag = "16")]
     Bytes(Vec<u8>),
+    /// The contents are not read, here and for an extension.
     #[prost(message, tag = "17")]
     DataSet(()),
     #[prost(message, tag = "18")]
@@ -82,6 +97,7 @@ pub(super) enum Value {
     Extension(()),
 }
 
+/// A group of metrics: either the definition of a type, or an instance with values.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Template {
     #[prost(message, repeated, tag = "2")]

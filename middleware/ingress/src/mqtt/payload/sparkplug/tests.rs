@@ -1,3 +1,7 @@
+//! Tests quality, compression and rebirth requests by the rows that Sparkplug messages give.
+//!
+//! A brief row such as `0 flow=1.5` is its seconds after the payload's timestamp, and its fields.
+
 use std::io::Read;
 
 use flate2::Compression;
@@ -25,6 +29,7 @@ fn payload(seq: u64, metric: Metric) -> Vec<u8> {
         .encode_to_vec()
 }
 
+/// Wraps what `encoder` yields in a payload that declares it as compressed with `algorithm`.
 fn compressed(algorithm: &str, mut encoder: impl Read) -> Vec<u8> {
     let metric = Metric {
         name: Some("algorithm".into()),
@@ -50,7 +55,7 @@ fn quality_and_nulls_have_their_own_columns() {
         let values = vec![PropertyValue { int: Some(code), ..PropertyValue::default() }];
         let properties = Some(Box::new(PropertySet { keys: vec![b"Quality".into()], values }));
         let message = payload(0, Metric { properties, is_null, ..flow() });
-        assert_eq!(TestSubscriber::of("#").brief(DATA, message), expected);
+        assert_eq!(TestSubscriber::with_filter("#").brief(DATA, message), expected);
     }
 }
 
@@ -62,8 +67,8 @@ fn a_compressed_payload_is_read_also_after_a_restart() {
         compressed("DEFLATE", ZlibEncoder::new(&plain[..], Compression::fast())),
         compressed("DEFLATE", DeflateEncoder::new(&plain[..], Compression::fast())),
     ] {
-        assert_eq!(TestSubscriber::of("#").brief(DATA, &message), "0 flow=1.5");
-        let mut restarted = TestSubscriber::of("#");
+        assert_eq!(TestSubscriber::with_filter("#").brief(DATA, &message), "0 flow=1.5");
+        let mut restarted = TestSubscriber::with_filter("#");
         restarted.intake.decoder.sparkplug.restore(BIRTH, &message);
         assert_eq!(
             restarted.brief(DATA, payload(1, Metric { name: None, ..flow() })),
@@ -80,7 +85,7 @@ fn an_unreadable_compressed_payload_is_refused() {
         (compressed("GZIP", &b"cut"[..]), "damaged"),
         (compressed("LZ4", &b""[..]), "DEFLATE or GZIP"),
     ] {
-        let mut subscriber = TestSubscriber::of("#");
+        let mut subscriber = TestSubscriber::with_filter("#");
         assert_eq!(subscriber.brief(DATA, message), "");
         let problem = subscriber.stats.endpoint.report().last_problem;
         assert!(problem.contains(words), "{problem}");
@@ -96,12 +101,12 @@ fn a_rebirth_is_requested_only_where_it_helps() {
         ("spBv1.0/g/DDATA/#", DATA, 0),
         ("$share/hosts/spBv1.0/#", BIRTH, 0),
     ] {
-        let mut subscriber = TestSubscriber::of(filter);
+        let mut subscriber = TestSubscriber::with_filter(filter);
         for (topic, seq) in [(first, 1), (DATA, 4), (DATA, 7)] {
             subscriber.rows(topic, payload(seq, flow()));
         }
         assert_eq!(
-            subscriber.intake.decoder.sparkplug.take_requests(0).count(),
+            subscriber.intake.decoder.sparkplug.take_rebirth_requests(0).count(),
             requests,
             "{filter}"
         );
