@@ -1,4 +1,7 @@
-//! Detects what a file is from its content.
+//! Detects what a file is from its first bytes, its *head*.
+//!
+//! A *packed* file is compressed as a whole with gzip or Zstandard. Detection looks through one
+//! such layer. The tabular formats are told apart by [`Kind::from_head`].
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -11,13 +14,16 @@ use crate::foreign;
 use crate::messages::SQLITE_MAGIC;
 use crate::rows::{Kind, RowsError};
 
-const DETECTION_BYTES: u64 = 64 << 10;
+const HEAD_BYTES: u64 = 64 << 10;
+
+/// An archive begins with its first member or, if it is empty, with its end record.
+const ZIP_SIGNATURES: [&[u8]; 2] = [b"PK\x03\x04", b"PK\x05\x06"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Content {
+pub enum FileContent {
     Rows(Kind),
     Mcap,
-    /// Perhaps a file of a ROS 2 bag.
+    /// An SQLite database, which may be a file of a ROS 2 bag.
     Sqlite,
     /// A ZIP archive, or data that is compressed twice.
     Archive,
@@ -27,18 +33,16 @@ pub enum Content {
 
 /// What a file is, after decompression.
 #[derive(Debug)]
-pub struct Detected {
-    pub content: Content,
-    /// The file is compressed with gzip or Zstandard.
+pub struct DetectedFile {
+    pub content: FileContent,
     pub is_packed: bool,
-    /// The beginning of the content.
+    /// The beginning of the decompressed content.
     pub head: Vec<u8>,
 }
 
-impl Detected {
-    /// Whether `head` is all of it.
-    pub fn is_whole(&self) -> bool {
-        (self.head.len() as u64) < DETECTION_BYTES
+impl DetectedFile {
+    pub fn head_is_whole_file(&self) -> bool {
+        (self.head.len() as u64) < HEAD_BYTES
     }
 }
 
@@ -46,82 +50,74 @@ impl Detected {
 ///
 /// # Errors
 /// It cannot be read, or has a format that must be converted.
-pub fn detect(path: &Path, name: &Path) -> Result<Detected, RowsError> {
+pub fn detect(path: &Path, name: &Path) -> Result<DetectedFile, RowsError> {
     let mut file = File::open(path).map_err(RowsError::io("open", name))?;
     if !file.metadata().map_err(RowsError::io("read", name))?.is_file() {
-        let what = "this can be read only once, as a pipe can: write it to a file first, or pass it as `-` on standard input";
+        let what = "this can be read only once, as a pipe can: write it to a file first, or pass \
+            it as `-` on standard input";
         return Err(RowsError::file(name, what));
     }
+
     let mut head = read_head(&mut file).map_err(RowsError::io("read", name))?;
     let packed = is_packed(&head);
     if packed {
         let unpacked = unpack(head.as_slice().chain(&file)).and_then(read_head);
-        head = unpacked.map_err(|error| RowsError::file(name, error.to_string()))?;
+        head = unpacked.map_err(|error| RowsError::file(name, error))?;
     }
-    if let Some(remedy) = foreign::remedy(&head, name, packed || path != name) {
+
+    let was_extracted = packed || path != name;
+    if let Some(remedy) = foreign::remedy(&head, name, was_extracted) {
         return Err(RowsError::file(name, remedy));
     }
-    let content = match &head[..] {
-        [b'P', b'K', 3, 4, ..] | [b'P', b'K', 5, 6, ..] if packed => Content::Archive,
-        [b'P', b'K', 3, 4, ..] | [b'P', b'K', 5, 6, ..] => of_zip(path, name)?,
-        head if is_packed(head) => Content::Archive,
-        head if head.starts_with(mcap::MAGIC) => Content::Mcap,
-        head if head.starts_with(SQLITE_MAGIC) => Content::Sqlite,
-        head => Kind::of_bytes(head, name).map_or(Content::Unknown, Content::Rows),
+
+    let is_zip = ZIP_SIGNATURES.iter().any(|signature| head.starts_with(signature));
+    let content = if is_zip && !packed {
+        classify_zip(path, name)?
+    } else if is_zip || is_packed(&head) {
+        // What is inside shows only after the outer layer has been extracted.
+        FileContent::Archive
+    } else if head.starts_with(mcap::MAGIC) {
+        FileContent::Mcap
+    } else if head.starts_with(SQLITE_MAGIC) {
+        FileContent::Sqlite
+    } else {
+        Kind::from_head(&head, name).map_or(FileContent::Unknown, FileContent::Rows)
     };
-    Ok(Detected { content, is_packed: packed, head })
+    Ok(DetectedFile { content, is_packed: packed, head })
 }
 
-/// Damage after the first bytes is reported when the whole file is read.
 fn read_head(file: impl Read) -> io::Result<Vec<u8>> {
     let mut head = Vec::new();
-    match file.take(DETECTION_BYTES).read_to_end(&mut head) {
-        Err(error) if !head.starts_with(mcap::MAGIC) => Err(error),
-        _ => Ok(head),
+    let result = file.take(HEAD_BYTES).read_to_end(&mut head);
+    // An MCAP file is imported up to any damage, which is reported when the whole file is read.
+    if !head.starts_with(mcap::MAGIC) {
+        result?;
     }
+    Ok(head)
 }
 
-/// Office documents are ZIP archives, too.
-fn of_zip(path: &Path, name: &Path) -> Result<Content, RowsError> {
+/// Tells plain archives from office documents, which are ZIP archives, too.
+fn classify_zip(path: &Path, name: &Path) -> Result<FileContent, RowsError> {
     let archive = zip::open(path, name)?;
-    let has = |own: &str| {
-        let is_it = |member: &[u8]| {
-            let base = member.rsplit(|byte| matches!(byte, b'/' | b'\\')).next();
-            base.is_some_and(|base| base.eq_ignore_ascii_case(own.as_bytes()))
-        };
-        archive.file_names_raw().any(is_it)
-    };
+    let has = |wanted| archive.file_names_raw().any(|member| has_base_name(member, wanted));
+
     let is_office = has("[Content_Types].xml");
     if is_office && has("workbook.bin") {
-        return Err(RowsError::file(name, foreign::workbook("a binary workbook (.xlsb)", name)));
+        let remedy = foreign::workbook_remedy("a binary workbook (.xlsb)", name);
+        return Err(RowsError::file(name, remedy));
     }
     if has("mimetype") && has("content.xml") {
-        return Err(RowsError::file(name, foreign::workbook("an OpenDocument file", name)));
+        return Err(RowsError::file(name, foreign::workbook_remedy("an OpenDocument file", name)));
     }
-    Ok(match is_office {
-        true if has("workbook.xml") || has("styles.xml") && has("sheet1.xml") => {
-            Content::Rows(Kind::Xlsx)
-        }
-        true => Content::Unknown,
-        false => Content::Archive,
-    })
-}
-
-/// A file's name without the extension of its compression.
-pub fn unpacked_name(path: &Path) -> &Path {
-    let ending = path.extension().unwrap_or_default().to_string_lossy().to_lowercase();
-    match (&*ending, path.file_stem()) {
-        ("gz" | "zst" | "zstd" | "zip", Some(stem)) => unpacked_name(Path::new(stem)),
-        _ => path,
+    if !is_office {
+        return Ok(FileContent::Archive);
     }
+
+    let is_workbook = has("workbook.xml") || (has("styles.xml") && has("sheet1.xml"));
+    Ok(if is_workbook { FileContent::Rows(Kind::Xlsx) } else { FileContent::Unknown })
 }
 
-/// A file's name without its extensions: `tank` of `logs/tank.csv.gz`.
-pub fn stem(path: &Path) -> String {
-    unpacked_name(path).file_stem().unwrap_or_default().to_string_lossy().into_owned()
-}
-
-/// A file's extension in lower case: `csv` of `tank.CSV.gz`.
-pub fn extension(path: &Path) -> String {
-    unpacked_name(path).extension().unwrap_or_default().to_string_lossy().to_lowercase()
+fn has_base_name(member: &[u8], wanted: &str) -> bool {
+    let base_name = member.rsplit(|byte| matches!(byte, b'/' | b'\\')).next();
+    base_name.is_some_and(|name| name.eq_ignore_ascii_case(wanted.as_bytes()))
 }

@@ -1,4 +1,4 @@
-//! Former public items.
+//! Public items of earlier releases, which are kept so that their callers still compile.
 
 use std::path::Path;
 
@@ -16,16 +16,16 @@ pub use crate::catch_panic as unharmed;
 pub fn import_file<E: From<RowsError> + From<FilesError>>(
     file: &Path,
     store: &Store,
-    (options, how): (&rows::Options, &Import),
+    (row_options, message_options): (&rows::Options, &Import),
     access: &Access,
     rejects: Option<&mut Rejects>,
     progress: &mut dyn FnMut(&str, u64),
 ) -> Result<FileImport, E> {
     Ok(if Kind::of(file)?.is_some() {
         let progress = &mut |read| progress("rows", read);
-        FileImport::Rows(rows::import_as(file, store, options, access, rejects, progress)?)
+        FileImport::Rows(rows::import_as(file, store, row_options, access, rejects, progress)?)
     } else {
         let progress = &mut |read| progress("messages", read);
-        FileImport::Messages(crate::import_as(file, store, how, access, progress)?)
+        FileImport::Messages(crate::import_as(file, store, message_options, access, progress)?)
     })
 }

@@ -1,12 +1,21 @@
-use std::fs::{self, File, OpenOptions};
+//! Writes a file so that readers see either all of it or nothing. Exports use this.
+
+use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{self, Seek};
 use std::os::fd::AsRawFd;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{AtFlags, CWD, Mode, OFlags, linkat, open};
 use tempfile::{Builder, TempPath};
 
-/// A file that gets its name atomically when it is complete. Until then it is anonymous, so a crash leaves nothing.
+const HIDDEN_PREFIX: &str = ".export-";
+
+/// This is the mode of any new file, which the umask then narrows.
+const DEFAULT_MODE: u32 = 0o666;
+
+/// A file that gets its name atomically when it is complete. Until then it is anonymous, so a crash
+/// leaves nothing.
 ///
 /// ```
 /// use std::io::Write;
@@ -25,21 +34,21 @@ use tempfile::{Builder, TempPath};
 pub struct Draft {
     path: PathBuf,
     file: File,
-    backing: Backing,
+    backing: DraftBacking,
 }
 
+/// Where the bytes of a draft are until it is finished.
 #[derive(Debug)]
-enum Backing {
-    /// A pipe or a device, which is written directly.
+enum DraftBacking {
+    /// The destination is a pipe or a device, which is written directly.
     Direct,
-    /// A pipe or a device, which gets a copy of the complete file.
+    /// The destination is this pipe or device, which gets a copy of the complete file.
     Copied(File),
+    /// The file was opened with `O_TMPFILE` in the destination's folder.
     Anonymous,
-    /// The fallback where the file system has no anonymous files.
+    /// The file has a hidden name, because the system has no anonymous files.
     Hidden(TempPath),
 }
-
-const HIDDEN_PREFIX: &str = ".export-";
 
 impl Draft {
     /// Begins a file, with default permissions or those of the file that it replaces.
@@ -47,27 +56,16 @@ impl Draft {
     /// # Errors
     /// The file cannot be created.
     pub fn new(path: &Path) -> io::Result<Self> {
-        let draft = |file, backing| Self { path: path.to_owned(), file, backing };
-        let there = fs::metadata(path).ok();
-        if there.as_ref().is_some_and(|there| !there.is_file()) {
-            return Ok(draft(OpenOptions::new().write(true).open(path)?, Backing::Direct));
+        let existing = fs::metadata(path).ok();
+        if existing.as_ref().is_some_and(|existing| !existing.is_file()) {
+            let file = OpenOptions::new().write(true).open(path)?;
+            return Ok(Self { path: path.to_owned(), file, backing: DraftBacking::Direct });
         }
-        let dir = folder(path);
-        let flags = OFlags::TMPFILE | OFlags::RDWR | OFlags::CLOEXEC;
-        let draft = match open(dir, flags, Mode::from_raw_mode(0o666)) {
-            Ok(file) if Path::new("/proc/self/fd").exists() => {
-                draft(File::from(file), Backing::Anonymous)
-            }
-            _ => {
-                let rights = std::os::unix::fs::PermissionsExt::from_mode(0o666);
-                let file =
-                    Builder::new().prefix(HIDDEN_PREFIX).permissions(rights).tempfile_in(dir)?;
-                let (file, hidden) = file.into_parts();
-                draft(file, Backing::Hidden(hidden))
-            }
-        };
-        if let Some(there) = there {
-            draft.file.set_permissions(there.permissions())?;
+
+        let (file, backing) = create_invisible(parent_folder(path))?;
+        let draft = Self { path: path.to_owned(), file, backing };
+        if let Some(existing) = existing {
+            draft.file.set_permissions(existing.permissions())?;
         }
         Ok(draft)
     }
@@ -77,7 +75,7 @@ impl Draft {
         let mut draft = Self::new(path)?;
         if draft.file.stream_position().is_err() {
             let pipe = std::mem::replace(&mut draft.file, tempfile::tempfile()?);
-            draft.backing = Backing::Copied(pipe);
+            draft.backing = DraftBacking::Copied(pipe);
         }
         Ok(draft)
     }
@@ -93,30 +91,57 @@ impl Draft {
     pub fn finish(self) -> io::Result<()> {
         let Self { path, mut file, backing } = self;
         match backing {
-            Backing::Direct => return Ok(()),
-            Backing::Copied(mut pipe) => {
+            DraftBacking::Direct => {}
+            DraftBacking::Copied(mut pipe) => {
                 file.rewind()?;
-                return io::copy(&mut file, &mut pipe).map(drop);
+                io::copy(&mut file, &mut pipe)?;
             }
-            Backing::Hidden(hidden) => {
+            DraftBacking::Hidden(hidden) => {
                 file.sync_all()?;
-                return Ok(hidden.persist(path)?);
+                hidden.persist(path)?;
             }
-            Backing::Anonymous => file.sync_all()?,
+            DraftBacking::Anonymous => {
+                file.sync_all()?;
+                link_anonymous(&file, &path)?;
+            }
         }
-        let own = format!("/proc/self/fd/{}", file.as_raw_fd());
-        let link = |to: &Path| linkat(CWD, &*own, CWD, to, AtFlags::SYMLINK_FOLLOW);
-        match link(&path) {
-            Err(rustix::io::Errno::EXIST) => {}
-            linked => return Ok(linked?),
-        }
-        // The name exists, and only a named file can replace it atomically.
-        let hidden =
-            Builder::new().prefix(HIDDEN_PREFIX).make_in(folder(&path), |to| Ok(link(to)?))?;
-        Ok(hidden.into_temp_path().persist(path)?)
+        Ok(())
     }
 }
 
-fn folder(path: &Path) -> &Path {
+/// Creates an anonymous file in `dir` if possible, and otherwise a hidden one.
+fn create_invisible(dir: &Path) -> io::Result<(File, DraftBacking)> {
+    let flags = OFlags::TMPFILE | OFlags::RDWR | OFlags::CLOEXEC;
+    match open(dir, flags, Mode::from_raw_mode(DEFAULT_MODE)) {
+        // Without `/proc`, `link_anonymous` could not name the file.
+        Ok(file) if Path::new("/proc/self/fd").exists() => {
+            Ok((File::from(file), DraftBacking::Anonymous))
+        }
+        _ => {
+            let permissions = Permissions::from_mode(DEFAULT_MODE);
+            let named =
+                Builder::new().prefix(HIDDEN_PREFIX).permissions(permissions).tempfile_in(dir)?;
+            let (file, hidden) = named.into_parts();
+            Ok((file, DraftBacking::Hidden(hidden)))
+        }
+    }
+}
+
+/// Gives an anonymous file the name `path`, replacing any file of that name.
+fn link_anonymous(file: &File, path: &Path) -> io::Result<()> {
+    let descriptor_path = format!("/proc/self/fd/{}", file.as_raw_fd());
+    let link = |to: &Path| linkat(CWD, &*descriptor_path, CWD, to, AtFlags::SYMLINK_FOLLOW);
+    match link(path) {
+        Err(rustix::io::Errno::EXIST) => {}
+        linked => return Ok(linked?),
+    }
+
+    // The name exists, and only a named file can replace it atomically.
+    let hidden =
+        Builder::new().prefix(HIDDEN_PREFIX).make_in(parent_folder(path), |to| Ok(link(to)?))?;
+    Ok(hidden.into_temp_path().persist(path)?)
+}
+
+fn parent_folder(path: &Path) -> &Path {
     path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }

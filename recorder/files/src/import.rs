@@ -1,4 +1,5 @@
-//! Imports files of messages into a recording.
+//! The public functions that import files of messages, with their options and results. The work is
+//! done in `messages`.
 
 use std::path::Path;
 
@@ -8,19 +9,22 @@ use tidewire_store::Store;
 
 use crate::{Access, FilesError, messages};
 
+/// The options for importing messages.
 #[derive(Clone, Debug, Default)]
 pub struct Import {
-    /// Collection point of messages that name none; `None`: the name of the file or folder.
+    /// The collection point (the machine, robot or gateway) of messages that name none. It defaults
+    /// to the name of the file or folder.
     pub point: Option<String>,
-    /// Types of messages whose file does not define them; `None`: those we ship.
+    /// The types for messages whose file does not define them. They default to the built-in types.
     pub types: Option<TypeRegistry>,
 }
 
+/// The result of importing messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Imported {
     /// Messages that are new in the recording.
     pub messages: u64,
-    /// Those that an earlier import of this file had added.
+    /// Messages that an earlier import of this file had added.
     pub known: u64,
     /// The topics, as the recording calls them.
     pub topics: Vec<TopicCount>,
@@ -33,7 +37,7 @@ pub struct Imported {
 pub struct TopicCount {
     pub name: String,
     pub type_name: String,
-    /// How many.
+    /// This counts both the new messages and the known ones.
     pub messages: u64,
     /// Why its fields are not known, if so.
     pub opaque: Option<String>,
@@ -44,15 +48,21 @@ pub struct TopicCount {
 pub struct LeftOut {
     /// The topic; empty if it concerns no particular one.
     pub topic: String,
-    /// How many.
     pub messages: u64,
     pub why: String,
 }
 
-/// As [`import_with`]. `point` is the collection point of messages that name none; otherwise it is the name of the file or folder.
+impl LeftOut {
+    /// Makes a remark that counts no messages of a particular topic.
+    pub(crate) fn remark(why: String) -> Self {
+        Self { topic: String::new(), messages: 0, why }
+    }
+}
+
+/// Imports like [`import_with`], with the built-in types and the given [`Import::point`].
 ///
 /// # Errors
-/// As [`import_with`].
+/// It fails like [`import_with`].
 pub fn import(
     path: &Path,
     store: &Store,
@@ -62,31 +72,31 @@ pub fn import(
     import_with(path, store, &Import { point: point.map(Into::into), types: None }, progress)
 }
 
-/// Imports all messages of an MCAP file, of a file of a ROS 2 bag, or of all files in a bag's folder. Messages that
-/// were imported before are skipped, so an interrupted import resumes. `progress` periodically receives the number of
-/// messages read.
+/// Imports all messages of an MCAP file, of a file of a ROS 2 bag, or of all files in a bag's
+/// folder. Messages that were imported before are skipped, so an interrupted import resumes.
+/// `progress` periodically receives the number of messages read.
 ///
 /// # Errors
 /// A file cannot be read or has an unsupported format, or the store fails.
 pub fn import_with(
     path: &Path,
     store: &Store,
-    how: &Import,
+    options: &Import,
     progress: &mut dyn FnMut(u64),
 ) -> Result<Imported, FilesError> {
-    import_as(path, store, how, &Access::default(), progress)
+    import_as(path, store, options, &Access::default(), progress)
 }
 
-/// As [`import_with`], for a user with limited access.
+/// Imports like [`import_with`], for a user with limited access.
 ///
 /// # Errors
-/// As [`import_with`], or the file has a topic that the user may not write.
+/// It fails like [`import_with`], and also if the file has a topic that the user may not write.
 pub fn import_as(
     path: &Path,
     store: &Store,
-    how: &Import,
+    options: &Import,
     access: &Access,
     progress: &mut dyn FnMut(u64),
 ) -> Result<Imported, FilesError> {
-    messages::import(path, store, how, access, progress)
+    messages::import(path, store, options, access, progress)
 }

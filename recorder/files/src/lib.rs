@@ -1,9 +1,10 @@
-//! Import and export: MCAP, ROS 2 bags, CSV, Parquet, Arrow, JSON, line protocol, Excel, MDF 4 and Rerun.
+//! Import and export: MCAP, ROS 2 bags, CSV, Parquet, Arrow, JSON, line protocol, Excel, MDF 4 and
+//! Rerun.
 //!
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
-//! [`import`] adds a file of messages to a recording, [`export`] writes topics to one. [`rows`] imports tabular files.
-//! [`import_all`] takes a file of any format, also an archive or a workbook.
+//! [`import`] adds a file of messages to a recording, [`export`] writes topics to one. [`rows`]
+//! imports tabular files. [`import_all`] takes a file of any format, also an archive or a workbook.
 //!
 //! ```
 //! use tidewire_files::{Export, export, import};
@@ -43,59 +44,27 @@ mod content;
 mod deprecated;
 mod draft;
 mod error;
+mod file_name;
 mod foreign;
 mod import;
 mod messages;
+mod only_table;
 mod panic;
+mod report;
 pub mod rows;
 
 pub use access::Access;
-pub use any::{Counted, FileImport, Job, import_all, import_in_turn, only_table};
+pub use any::{FileImport, Job, import_all, import_in_turn};
 pub use archive::{Part, Report, TempSpace};
 #[allow(deprecated)]
 pub use deprecated::*;
 pub use draft::Draft;
-pub use error::ImportError;
+pub use error::{FilesError, ImportError};
 pub use import::{Import, Imported, LeftOut, TopicCount, import, import_as, import_with};
 pub use messages::{EarlierDefinition, Export, Exported, export, export_bag, is_bag};
+pub use only_table::only_table;
 pub use panic::catch_panic;
-
-use std::path::{Path, PathBuf};
-
-use tidewire_store::StoreError;
+pub use report::Counted;
 
 /// Messages or rows between two progress reports.
 const PROGRESS_INTERVAL: u64 = 10_000;
-
-/// Why a file cannot be imported or exported.
-#[derive(Debug, thiserror::Error)]
-pub enum FilesError {
-    /// An I/O error.
-    #[error("cannot {doing} {path}")]
-    Io { doing: &'static str, path: PathBuf, source: std::io::Error },
-    /// The file's format is not supported.
-    #[error("{path}: {what}")]
-    Unknown {
-        path: PathBuf,
-        /// What it is, and a remedy.
-        what: String,
-    },
-    /// MCAP cannot be written.
-    #[error("cannot write {path}")]
-    Write { path: PathBuf, source: mcap::McapError },
-    /// It is not a ROS 2 bag, or it is damaged.
-    #[error("cannot read {path} as a ROS 2 bag")]
-    Sqlite { path: PathBuf, source: rusqlite::Error },
-    #[error(transparent)]
-    Store(#[from] StoreError),
-}
-
-impl FilesError {
-    pub(crate) fn io(doing: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> Self {
-        move |source| Self::Io { doing, path: path.to_owned(), source }
-    }
-
-    pub(crate) fn write(path: &Path) -> impl FnOnce(mcap::McapError) -> Self {
-        move |source| Self::Write { path: path.to_owned(), source }
-    }
-}

@@ -17,17 +17,20 @@ thread_local! {
 /// assert_eq!(tidewire_files::catch_panic(|| bytes[2]), None);
 /// ```
 pub fn catch_panic<T>(read: impl FnOnce() -> T) -> Option<T> {
+    // The hook is global, so it is installed once and passes on all other panics.
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
-        let others = take_hook();
+        let previous_hook = take_hook();
         set_hook(Box::new(move |panic| {
             if !IS_EXPECTED.get() {
-                others(panic);
+                previous_hook(panic);
             }
         }));
     });
-    let before = IS_EXPECTED.replace(true);
-    let done = catch_unwind(AssertUnwindSafe(read));
-    IS_EXPECTED.set(before);
-    done.ok()
+
+    // The flag is restored rather than cleared, since calls may nest.
+    let was_expected = IS_EXPECTED.replace(true);
+    let result = catch_unwind(AssertUnwindSafe(read));
+    IS_EXPECTED.set(was_expected);
+    result.ok()
 }

@@ -13,90 +13,95 @@ use crate::rows::RowsError;
 /// The list of members is held in memory. This is enough for 100,000 of them.
 const MAX_DIRECTORY_BYTES: u64 = 16 << 20;
 
-pub type Archive = ZipArchive<Limited>;
+pub type ZipReader = ZipArchive<LimitedFile>;
 
 /// A file in an archive.
 #[derive(Debug)]
-pub struct Member {
+pub struct ZipMember {
     pub index: usize,
-    /// With `/` between folders, and without control characters.
+    /// The name has `/` between folders, and no control characters.
     pub name: String,
-    /// As the archive declares it.
-    pub bytes: u64,
+    /// The size after extraction, which a damaged or hostile archive may misstate.
+    pub declared_bytes: u64,
 }
 
 /// Opens the archive at `path`, which the user knows as `name`.
-pub fn open(path: &Path, name: &Path) -> Result<Archive, RowsError> {
+pub fn open(path: &Path, name: &Path) -> Result<ZipReader, RowsError> {
     let file = BufReader::new(File::open(path).map_err(RowsError::io("open", name))?);
-    let left = Arc::new(AtomicU64::new(MAX_DIRECTORY_BYTES));
-    let archive = ZipArchive::new(Limited { file, left: left.clone() });
-    let is_too_long = left.swap(u64::MAX, Ordering::Relaxed) == 0;
+
+    // The limit holds only while the list of members is read. It is shared because the archive owns
+    // the file by the time that the limit is lifted.
+    let bytes_left = Arc::new(AtomicU64::new(MAX_DIRECTORY_BYTES));
+    let archive = ZipArchive::new(LimitedFile { file, bytes_left: bytes_left.clone() });
+    let unused_bytes = bytes_left.swap(u64::MAX, Ordering::Relaxed);
+
     archive.map_err(|error| {
-        let what = match is_too_long {
-            true => "its list of members exceeds 16 MiB: unzip it first".to_owned(),
-            false => format!("this ZIP archive or workbook is damaged or cut off: {error}"),
+        let what = if unused_bytes == 0 {
+            "its list of members exceeds 16 MiB: unzip it first".to_owned()
+        } else {
+            format!("this ZIP archive or workbook is damaged or cut off: {error}")
         };
         RowsError::file(name, what)
     })
 }
 
-/// The files of an archive, by name.
-pub fn members(archive: &Archive) -> Vec<Member> {
-    let member = |index| {
-        let entry = archive.by_index_data(index).ok()?;
-        let name = match entry.name() {
-            Ok(name) => name.into_owned(),
-            Err(_) => String::from_utf8_lossy(entry.name_raw()).into_owned(),
-        };
+/// Lists the regular files of an archive, sorted by name.
+pub fn members(archive: &ZipReader) -> Vec<ZipMember> {
+    let mut members = Vec::new();
+    for index in 0..archive.len() {
+        let Ok(entry) = archive.by_index_data(index) else { continue };
+        if entry.is_dir() || entry.is_symlink() {
+            continue;
+        }
+        let name = entry.name().unwrap_or_else(|_| String::from_utf8_lossy(entry.name_raw()));
         let name = name.replace('\\', "/").replace(char::is_control, "?");
-        let is_file = !entry.is_dir() && !entry.is_symlink();
-        is_file.then(|| Member { index, name, bytes: entry.size() })
-    };
-    let mut all: Vec<Member> = (0..archive.len()).filter_map(member).collect();
-    all.sort_by(|one, other| one.name.cmp(&other.name));
-    all
+        members.push(ZipMember { index, name, declared_bytes: entry.size() });
+    }
+    members.sort_by(|one, other| one.name.cmp(&other.name));
+    members
 }
 
-/// The content of a member. Its checksum is verified at the end.
-pub fn read(archive: &mut Archive, index: usize) -> io::Result<impl Read + '_> {
-    let about = archive.by_index_data(index).map(|entry| (entry.compression(), entry.encrypted()));
-    let (method, is_encrypted) = about?;
-    if is_encrypted {
+/// Opens the content of a member. Its checksum is verified at the end.
+pub fn read(archive: &mut ZipReader, index: usize) -> io::Result<impl Read + '_> {
+    let entry = archive.by_index_data(index)?;
+    let method = entry.compression();
+    if entry.encrypted() {
         return Err(io::Error::other("it is encrypted: unzip it with its password first"));
     }
     if method != CompressionMethod::STORE && method != CompressionMethod::DEFLATE {
         return Err(io::Error::other(format!(
-            "it is compressed with {method}, and only Deflate is supported: unzip it first, with `7z x`"
+            "it is compressed with {method}, and only Deflate is supported: unzip it first, with \
+             `7z x`"
         )));
     }
-    Ok(Checked(archive.by_index(index)?))
+    Ok(MemberReader(archive.by_index(index)?))
 }
 
-/// Words the errors of a member.
-struct Checked<R>(R);
+/// Reads a member, and words its errors for the user.
+struct MemberReader<R>(R);
 
-impl<R: Read> Read for Checked<R> {
+impl<R: Read> Read for MemberReader<R> {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         self.0.read(bytes).map_err(|error| io::Error::other(format!("it is damaged: {error}")))
     }
 }
 
-/// A file of which only so many bytes may be read.
-pub struct Limited {
+/// A file of which only so many bytes may be read. After them it appears to end.
+pub struct LimitedFile {
     file: BufReader<File>,
-    left: Arc<AtomicU64>,
+    bytes_left: Arc<AtomicU64>,
 }
 
-impl Read for Limited {
+impl Read for LimitedFile {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
-        let left = self.left.load(Ordering::Relaxed);
-        let read = self.file.by_ref().take(left).read(bytes)?;
-        self.left.store(left - read as u64, Ordering::Relaxed);
+        let bytes_left = self.bytes_left.load(Ordering::Relaxed);
+        let read = self.file.by_ref().take(bytes_left).read(bytes)?;
+        self.bytes_left.store(bytes_left - read as u64, Ordering::Relaxed);
         Ok(read)
     }
 }
 
-impl Seek for Limited {
+impl Seek for LimitedFile {
     fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
         self.file.seek(to)
     }

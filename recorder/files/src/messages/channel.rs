@@ -1,4 +1,7 @@
-//! Describes a topic as a channel of an MCAP file.
+//! Describes a topic as a channel of an exported MCAP file, and names the keys of a channel's
+//! metadata, from which an import restores the topic.
+//!
+//! An *offer* is one of the distinct QoS settings among the publishers of a topic.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,38 +14,42 @@ use tidewire_types::ros::type_hash;
 use super::earlier::EarlierDefinition;
 
 /// Keys of channel metadata: the recording's topic, type and collection point.
-pub const TOPIC: &str = "dds_topic";
-pub const TYPE: &str = "dds_type";
-pub const POINT: &str = "point";
+pub const TOPIC_KEY: &str = "dds_topic";
+pub const TYPE_KEY: &str = "dds_type";
+pub const POINT_KEY: &str = "point";
 
 /// The metadata key, and the column of a ROS 2 bag, for the QoS of a topic's publishers.
-pub const QOS: &str = "offered_qos_profiles";
+pub const QOS_KEY: &str = "offered_qos_profiles";
 
-/// The metadata key for the QoS of a channel's own publishers, if its topic has others. Readers of bags pair a channel with
-/// its topic by [`QOS`], so that is the same in all of them.
-pub const CHANNEL_QOS: &str = "channel_qos_profile";
+/// The metadata key for the QoS of a channel's own publishers, if its topic has others. Readers of
+/// bags pair a channel with its topic by [`QOS_KEY`], so that is the same in all of them.
+pub const CHANNEL_QOS_KEY: &str = "channel_qos_profile";
 
-/// The metadata key of a topic that was recorded from another site. A replay keeps such a topic from bridges.
-pub const BRIDGED: &str = "bridged";
+/// The metadata key of a topic that was recorded from another site. A replay keeps such a topic
+/// from bridges.
+pub const BRIDGED_KEY: &str = "bridged";
 
 /// The hash of a ROS 2 type.
-pub const HASH: &str = "topic_type_hash";
+pub const TYPE_HASH_KEY: &str = "topic_type_hash";
 
 /// The keys that an export derives from the recording.
-pub const GENERATED_KEYS: [&str; 7] = [TOPIC, TYPE, POINT, QOS, CHANNEL_QOS, BRIDGED, HASH];
+pub const GENERATED_KEYS: [&str; 7] =
+    [TOPIC_KEY, TYPE_KEY, POINT_KEY, QOS_KEY, CHANNEL_QOS_KEY, BRIDGED_KEY, TYPE_HASH_KEY];
 
-/// The samples that share a channel: those of a topic from one point, with one of its offers of QoS and one definition.
+/// The samples that share a channel: those of a topic from one collection point, with one of its
+/// offers of QoS and one definition.
 pub struct ChannelSamples<'a> {
     pub meta: &'a TopicMeta,
     pub point: &'a str,
     pub offers: &'a [Qos],
-    pub offer: usize,
-    /// Set if they have this definition instead of the topic's.
+    pub offer_index: usize,
+    /// This is set if the samples have the definition of an earlier ROS 2 release instead of the
+    /// topic's.
     pub earlier: Option<&'a EarlierDefinition>,
 }
 
 impl ChannelSamples<'_> {
-    /// The channel for their payloads as they are. It has no ID yet.
+    /// Builds the channel for the unchanged payloads. It has no ID yet.
     pub fn cdr_channel(&self) -> Channel<'static> {
         let schema = match self.earlier {
             Some(earlier) => {
@@ -54,7 +61,8 @@ impl ChannelSamples<'_> {
         Channel {
             id: 0,
             topic: schema.topic,
-            // A type without a definition still has a name, and `ros2 bag` reads no topic without one.
+            // A type without a definition still has a name, and `ros2 bag` reads no topic without
+            // one.
             schema: Some(Arc::new(Schema {
                 id: 0,
                 name: schema.name,
@@ -68,26 +76,29 @@ impl ChannelSamples<'_> {
 
     fn metadata(&self) -> BTreeMap<String, String> {
         let mut metadata = BTreeMap::from([
-            (TOPIC.to_owned(), self.meta.name.clone()),
-            (TYPE.to_owned(), self.meta.type_name.clone()),
-            (POINT.to_owned(), self.point.to_owned()),
+            (TOPIC_KEY.to_owned(), self.meta.name.clone()),
+            (TYPE_KEY.to_owned(), self.meta.type_name.clone()),
+            (POINT_KEY.to_owned(), self.point.to_owned()),
         ]);
         if !self.offers.is_empty() {
             let profiles: Vec<String> = self.offers.iter().map(ros::profiles).collect();
-            metadata.insert(QOS.to_owned(), profiles.join("\n"));
+            metadata.insert(QOS_KEY.to_owned(), profiles.join("\n"));
         }
         if self.offers.len() > 1 {
-            metadata.insert(CHANNEL_QOS.to_owned(), ros::profiles(&self.offers[self.offer]));
+            metadata
+                .insert(CHANNEL_QOS_KEY.to_owned(), ros::profiles(&self.offers[self.offer_index]));
         }
         if self.meta.is_bridged() {
-            metadata.insert(BRIDGED.to_owned(), "true".to_owned());
+            metadata.insert(BRIDGED_KEY.to_owned(), "true".to_owned());
         }
-        metadata.extend(self.hash().map(|hash| (HASH.to_owned(), hash)));
+        if let Some(hash) = self.ros_type_hash() {
+            metadata.insert(TYPE_HASH_KEY.to_owned(), hash);
+        }
         metadata
     }
 
-    /// The hash of a ROS 2 type: as its writers announced it, or else of its definition.
-    fn hash(&self) -> Option<String> {
+    /// Returns the hash that the writers announced, or else computes it from the definition.
+    fn ros_type_hash(&self) -> Option<String> {
         // The releases that have an earlier definition announce no hash.
         if let Some(earlier) = self.earlier {
             return type_hash(earlier.descriptor());

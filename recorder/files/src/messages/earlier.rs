@@ -1,33 +1,36 @@
 //! The definitions that built-in ROS 2 messages had in earlier releases.
 //!
-//! A publisher of Humble announces only the name of its type, and its bags have no definitions. Its messages are therefore recorded
-//! with today's definition, and only their bytes show that they have another.
+//! A publisher of Humble announces only the name of its type, and its bags have no definitions. Its
+//! messages are therefore recorded with today's definition, and only their bytes show that they
+//! have another.
 
 use std::collections::BTreeMap;
 
 use tidewire_idl::{Codec, Definition, Encoding, Extensibility, Member, TypeDescriptor, TypeRef};
 
 /// How a message differed from today's.
-enum Difference {
+enum MemberDifference {
+    /// The message did not have these members.
     Lacks(&'static [&'static str]),
-    /// Its arrays had this length.
+    /// The message's arrays had this length.
     ArrayLength(u32),
 }
 
-/// All changes to the members of built-in messages since Foxy. No message contains more than one of these.
-const DIFFERENCES: [(&str, Difference); 4] = [
-    // Until Humble.
-    ("sensor_msgs::msg::dds_::Range_", Difference::Lacks(&["variance"])),
-    ("rmw_dds_common::msg::dds_::Gid_", Difference::ArrayLength(24)),
-    // Until Galactic.
-    ("shape_msgs::msg::dds_::SolidPrimitive_", Difference::Lacks(&["polygon"])),
+/// All changes to the members of built-in messages since Foxy. No message contains more than one of
+/// these.
+const DIFFERENCES: [(&str, MemberDifference); 4] = [
+    // These forms lasted until Humble.
+    ("sensor_msgs::msg::dds_::Range_", MemberDifference::Lacks(&["variance"])),
+    ("rmw_dds_common::msg::dds_::Gid_", MemberDifference::ArrayLength(24)),
+    // These forms lasted until Galactic.
+    ("shape_msgs::msg::dds_::SolidPrimitive_", MemberDifference::Lacks(&["polygon"])),
     (
         "visualization_msgs::msg::dds_::Marker_",
-        Difference::Lacks(&["texture_resource", "texture", "uv_coordinates", "mesh_file"]),
+        MemberDifference::Lacks(&["texture_resource", "texture", "uv_coordinates", "mesh_file"]),
     ),
 ];
 
-impl Difference {
+impl MemberDifference {
     fn apply(&self, members: &mut Vec<Member>) {
         match self {
             Self::Lacks(names) => members.retain(|member| !names.contains(&&*member.name)),
@@ -51,15 +54,18 @@ pub struct EarlierDefinition {
 }
 
 impl EarlierDefinition {
-    /// `None` if neither the type nor any part of it has changed.
+    /// Returns `None` if neither the type nor any part of it has changed.
     pub fn of(current: &TypeDescriptor) -> Option<Self> {
         let (name, difference) =
             DIFFERENCES.iter().find(|(name, _)| current.get(name).is_some())?;
+
         let mut current = current.clone();
-        // Readers of ROS 2 need every member, whereas an appendable type would be decoded without its last ones.
+        // Readers of ROS 2 need every member, whereas an appendable type would be decoded without
+        // its last ones.
         if let Definition::Struct { extensibility, .. } = current.types.get_mut(*name)? {
             *extensibility = Extensibility::Final;
         }
+
         let mut descriptor = current.clone();
         if let Definition::Struct { members, .. } = descriptor.types.get_mut(*name)? {
             difference.apply(members);
@@ -68,6 +74,7 @@ impl EarlierDefinition {
             return None;
         }
         remove_unused_types(&mut descriptor);
+
         let earlier = Codec::new(&descriptor).ok()?;
         Some(Self { descriptor, earlier, current: Codec::new(&current).ok()? })
     }
@@ -81,7 +88,8 @@ impl EarlierDefinition {
         self.current.decode(payload).is_err() && self.earlier.decode(payload).is_ok()
     }
 
-    /// Rewrites a message of this definition for the current one, with defaults in the new members. `None` for any other message.
+    /// Rewrites a message of this definition for the current one, with defaults in the new members.
+    /// Returns `None` for any other message.
     pub fn upgrade(&self, payload: &[u8]) -> Option<Vec<u8>> {
         if self.current.decode(payload).is_ok() {
             return None;
@@ -91,7 +99,8 @@ impl EarlierDefinition {
     }
 }
 
-/// The hash of a ROS 2 type covers all types of its descriptor, so those of removed members have to go too.
+/// The hash of a ROS 2 type covers all types of its descriptor, so those of removed members have to
+/// go too.
 fn remove_unused_types(descriptor: &mut TypeDescriptor) {
     let mut used = BTreeMap::new();
     let mut pending = vec![descriptor.name.clone()];

@@ -1,20 +1,22 @@
-//! The samples that a recording had before an import, for deduplication.
+//! Finds the samples that a recording had before an import, so that none is stored twice.
+//!
+//! An imported message always gets the same writer and sequence number, so these two identify it.
 
 use std::collections::HashMap;
 
-use sha2::{Digest, Sha256};
 use tidewire_idl::Guid;
 use tidewire_store::{Scan, Store, StoreError, StoreReader};
 
 use crate::FilesError;
 
-/// The part of a writer's GUID that identifies the channel of a file: the last byte only marks a keyed type.
-type Writer = [u8; 15];
+/// The part of a writer's GUID that identifies the channel of a file: the last byte only marks a
+/// keyed type.
+type WriterKey = [u8; 15];
 
 /// The samples of each writer, by topic.
 pub struct ExistingSamples {
     reader: StoreReader,
-    topics: HashMap<String, HashMap<Writer, SequenceRuns>>,
+    topics: HashMap<String, HashMap<WriterKey, SequenceRuns>>,
 }
 
 impl ExistingSamples {
@@ -22,28 +24,31 @@ impl ExistingSamples {
         Ok(Self { reader: StoreReader::open(store.dir())?, topics: HashMap::new() })
     }
 
-    /// The sequence numbers of a writer. A topic is read on first use.
-    pub fn of(&mut self, topic: &str, writer: Guid) -> Result<SequenceRuns, FilesError> {
+    /// Removes and returns the sequence numbers of a writer. A topic is scanned on first use.
+    pub fn take(&mut self, topic: &str, writer: Guid) -> Result<SequenceRuns, FilesError> {
         if !self.topics.contains_key(topic) {
-            let read = self.read(topic)?;
-            self.topics.insert(topic.to_owned(), read);
+            let writers = self.scan_topic(topic)?;
+            self.topics.insert(topic.to_owned(), writers);
         }
         let writers = self.topics.get_mut(topic);
-        Ok(writers.and_then(|writers| writers.remove(&channel(writer))).unwrap_or_default())
+        Ok(writers.and_then(|writers| writers.remove(&writer_key(writer))).unwrap_or_default())
     }
 
     /// Marks a writer's samples up to `last` as present: a bag may contain a file twice.
-    pub fn add(&mut self, topic: &str, writer: Guid, last: u64) {
+    pub fn mark_imported(&mut self, topic: &str, writer: Guid, last: u64) {
         if let Some(writers) = self.topics.get_mut(topic) {
-            writers.insert(channel(writer), SequenceRuns { runs: vec![(1, last)], next: 0 });
+            writers.insert(writer_key(writer), SequenceRuns { runs: vec![(1, last)], cursor: 0 });
         }
     }
 
-    fn read(&self, topic: &str) -> Result<HashMap<Writer, SequenceRuns>, FilesError> {
-        let mut writers: HashMap<Writer, SequenceRuns> = HashMap::new();
-        if !self.reader.topics().iter().any(|it| it.meta.name == topic && it.samples > 0) {
+    fn scan_topic(&self, topic: &str) -> Result<HashMap<WriterKey, SequenceRuns>, FilesError> {
+        let mut writers: HashMap<WriterKey, SequenceRuns> = HashMap::new();
+        let has_samples =
+            self.reader.topics().iter().any(|info| info.meta.name == topic && info.samples > 0);
+        if !has_samples {
             return Ok(writers);
         }
+
         for chunk in self.reader.scan(&Scan::topic(topic))? {
             let samples = match chunk.and_then(|chunk| chunk.writers()) {
                 // Damaged samples are imported again.
@@ -51,20 +56,21 @@ impl ExistingSamples {
                 samples => samples?,
             };
             for (writer, number) in samples {
-                writers.entry(channel(writer)).or_default().add(number);
+                writers.entry(writer_key(writer)).or_default().add(number);
             }
         }
-        writers.values_mut().for_each(SequenceRuns::settle);
+        writers.values_mut().for_each(SequenceRuns::sort_and_merge);
         Ok(writers)
     }
 }
 
-/// Sequence numbers as inclusive runs without gaps.
+/// A set of sequence numbers, held as runs of consecutive ones.
 #[derive(Debug, Default)]
 pub struct SequenceRuns {
+    /// The first and the last number of each run.
     runs: Vec<(u64, u64)>,
     /// The first run that does not end before the last number looked up.
-    next: usize,
+    cursor: usize,
 }
 
 impl SequenceRuns {
@@ -79,7 +85,8 @@ impl SequenceRuns {
         self.runs.is_empty()
     }
 
-    fn settle(&mut self) {
+    /// Prepares for lookups, since the numbers may have been added in any order.
+    fn sort_and_merge(&mut self) {
         self.runs.sort_unstable();
         let mut joined: Vec<(u64, u64)> = Vec::new();
         for (first, end) in self.runs.drain(..) {
@@ -92,24 +99,17 @@ impl SequenceRuns {
     }
 
     /// Whether it contains a number. Numbers must be looked up in ascending order.
-    pub fn has(&mut self, number: u64) -> bool {
-        while self.runs.get(self.next).is_some_and(|(_, last)| *last < number) {
-            self.next += 1;
+    pub fn contains(&mut self, number: u64) -> bool {
+        while self.runs.get(self.cursor).is_some_and(|(_, last)| *last < number) {
+            self.cursor += 1;
         }
-        self.runs.get(self.next).is_some_and(|(first, _)| *first <= number)
+        self.runs.get(self.cursor).is_some_and(|(first, _)| *first <= number)
     }
 }
 
-fn channel(writer: Guid) -> Writer {
-    let [own @ .., _] = writer.0;
-    own
-}
-
-/// Truncates a file's hash for the GUIDs of its writers.
-pub fn short(sum: Sha256) -> [u8; 12] {
-    let mut own = [0; 12];
-    own.copy_from_slice(&sum.finalize()[..12]);
-    own
+fn writer_key(writer: Guid) -> WriterKey {
+    let [key @ .., _] = writer.0;
+    key
 }
 
 #[cfg(test)]
@@ -120,8 +120,8 @@ mod tests {
     fn what_is_missing_in_between_is_not_known() {
         let mut numbers = SequenceRuns::default();
         [5, 6, 1, 2, 3, 9, 8, 6].into_iter().for_each(|number| numbers.add(number));
-        numbers.settle();
-        let known: Vec<u64> = (1..12).filter(|number| numbers.has(*number)).collect();
+        numbers.sort_and_merge();
+        let known: Vec<u64> = (1..12).filter(|number| numbers.contains(*number)).collect();
         assert_eq!(known, [1, 2, 3, 5, 6, 8, 9]);
     }
 }

@@ -1,4 +1,7 @@
-//! Exports topics of a recording to an MCAP file.
+//! Exports topics of a recording to an MCAP file or a ROS 2 bag.
+//!
+//! This selects the samples and reports those that MCAP cannot hold. `exporter` writes the others.
+//! A *latched* topic, such as `/tf_static`, is one whose last samples stay valid.
 
 use std::collections::BTreeMap;
 use std::io::BufWriter;
@@ -10,19 +13,21 @@ use tidewire_idl::{InstanceState, Sample, SampleInfo};
 use tidewire_qos::names::{self, ROS_GRAPH};
 use tidewire_store::{Offers, StoreReader, TopicMeta};
 
-use super::conversion::has_only_bytes;
-use super::exporter::Exporter;
+use super::channel_type::has_only_bytes;
+use super::exporter::McapExporter;
 use super::extras;
-use super::metadata::Metadata;
+use super::metadata::BagMetadata;
 use crate::{Draft, FilesError, LeftOut, PROGRESS_INTERVAL};
+
+const WRITE_BUFFER_BYTES: usize = 1 << 20;
 
 /// What to write.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Export {
-    /// Topics; none: all but the discovery data of ROS 2.
+    /// If this is empty, all topics but the discovery data of ROS 2 are written.
     pub topics: Vec<String>,
-    /// The first time in the reader's [order](StoreReader::set_order), in ns since the Unix epoch. Latched topics of ROS 2 begin with their
-    /// last samples before it.
+    /// The first time in the reader's [order](StoreReader::set_order), in ns since the Unix epoch.
+    /// Latched topics of ROS 2 begin with their last samples before it.
     pub start: Option<i64>,
     /// The exclusive end.
     pub end: Option<i64>,
@@ -37,119 +42,146 @@ pub struct Exported {
     pub left_out: Vec<LeftOut>,
 }
 
-/// Writes topics of a recording in time order, with the attachments and metadata of the files that their messages were imported
-/// from. The file gets its name when it is complete. `progress` periodically receives the number of messages written.
+/// Writes topics of a recording in time order, with the attachments and metadata of the files that
+/// their messages were imported from. The file gets its name when it is complete. `progress`
+/// periodically receives the number of messages written.
 ///
 /// # Errors
 /// A topic does not exist, the recording cannot be read, or writing fails.
 pub fn export(
     reader: &StoreReader,
     path: &Path,
-    what: &Export,
+    selection: &Export,
     progress: &mut dyn FnMut(u64),
 ) -> Result<Exported, FilesError> {
-    write(reader, path, &chosen(reader, what), what, progress).map(|(written, _)| written)
+    let topics = selected_topics(reader, selection);
+    let (exported, _) = write_mcap(reader, path, &topics, selection, progress)?;
+    Ok(exported)
 }
 
-/// The same as a bag of ROS 2: a folder with one MCAP file and `metadata.yaml`. Topics that are not of ROS 2 are left out.
+/// Exports like [`export`], but as a bag of ROS 2: a folder with one MCAP file and `metadata.yaml`.
+/// Topics that are not of ROS 2 are left out.
 ///
 /// # Errors
-/// As [`export`], or the folder has files already.
+/// It fails like [`export`], and also if the folder has files already.
 pub fn export_bag(
     reader: &StoreReader,
     dir: &Path,
-    what: &Export,
+    selection: &Export,
     progress: &mut dyn FnMut(u64),
 ) -> Result<Exported, FilesError> {
-    let (mut topics, mut others) = (chosen(reader, what), reader.topics());
-    others.retain(|it| !it.meta.is_ros() && topics.contains(&it.meta.name));
-    topics.retain(|name| others.iter().all(|it| it.meta.name != *name));
-    let refuse =
-        |what: &str| Err(FilesError::Unknown { path: dir.to_owned(), what: what.to_owned() });
+    let mut topics = selected_topics(reader, selection);
+    let mut non_ros = reader.topics();
+    non_ros.retain(|topic| !topic.meta.is_ros() && topics.contains(&topic.meta.name));
+    topics.retain(|name| non_ros.iter().all(|topic| topic.meta.name != *name));
     if topics.is_empty() {
-        return refuse("a bag holds ROS 2 topics, and there are none: write an .mcap file");
+        let what = "a bag holds ROS 2 topics, and there are none: write an .mcap file";
+        return Err(FilesError::unknown(dir, what));
     }
+
     if std::fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_some()) {
-        return refuse("the folder is not empty: name a new one");
+        return Err(FilesError::unknown(dir, "the folder is not empty: name a new one"));
     }
     std::fs::create_dir_all(dir).map_err(FilesError::io("create", dir))?;
-    let name =
-        format!("{}_0.mcap", dir.file_name().map_or("bag".into(), |name| name.to_string_lossy()));
-    let (mut written, metadata) = write(reader, &dir.join(&name), &topics, what, progress)?;
-    let path = dir.join("metadata.yaml");
-    std::fs::write(&path, metadata.to_yaml(&name)).map_err(FilesError::io("write", &path))?;
-    let why = "a bag holds only ROS 2 topics";
-    written.left_out.extend(others.iter().map(|it| LeftOut {
-        topic: it.meta.name.clone(),
-        messages: it.alive,
-        why: why.into(),
+
+    let bag_name = dir.file_name().map_or("bag".into(), |name| name.to_string_lossy());
+    let file_name = format!("{bag_name}_0.mcap");
+    let (mut exported, metadata) =
+        write_mcap(reader, &dir.join(&file_name), &topics, selection, progress)?;
+    let yaml_path = dir.join("metadata.yaml");
+    std::fs::write(&yaml_path, metadata.to_yaml(&file_name))
+        .map_err(FilesError::io("write", &yaml_path))?;
+
+    exported.left_out.extend(non_ros.iter().map(|topic| LeftOut {
+        topic: topic.meta.name.clone(),
+        messages: topic.alive,
+        why: "a bag holds only ROS 2 topics".into(),
     }));
-    Ok(written)
+    Ok(exported)
 }
 
-fn chosen(reader: &StoreReader, what: &Export) -> Vec<String> {
-    let all = reader.topics();
-    let all = all.iter().map(|topic| &*topic.meta.name);
-    match what.topics.is_empty() {
-        true => all.filter(|name| *name != ROS_GRAPH).map(str::to_owned).collect(),
-        false => what
-            .topics
-            .iter()
-            .map(|name| names::find(all.clone(), name).unwrap_or(name).to_owned())
-            .collect(),
+/// Returns the recording's names for the selected topics. An unknown name stays as it is, so that
+/// the scan reports it.
+fn selected_topics(reader: &StoreReader, selection: &Export) -> Vec<String> {
+    let recorded = reader.topics();
+    let recorded_names = recorded.iter().map(|topic| &*topic.meta.name);
+    if selection.topics.is_empty() {
+        return recorded_names.filter(|name| *name != ROS_GRAPH).map(str::to_owned).collect();
     }
+    let requested = selection.topics.iter();
+    requested
+        .map(|name| names::find(recorded_names.clone(), name).unwrap_or(name).to_owned())
+        .collect()
 }
 
-fn write(
+fn write_mcap(
     reader: &StoreReader,
     path: &Path,
     topics: &[String],
-    what: &Export,
+    selection: &Export,
     progress: &mut dyn FnMut(u64),
-) -> Result<(Exported, Metadata), FilesError> {
-    let all = reader.topics();
-    let metas = topics.iter().map(|name| all.iter().find(|topic| topic.meta.name == *name));
-    let metas: Vec<Option<Arc<TopicMeta>>> =
-        metas.map(|topic| topic.map(|topic| topic.meta.clone())).collect();
-    let offers: Vec<Offers> =
-        metas.iter().map(|meta| meta.as_ref().map(|it| it.offers()).unwrap_or_default()).collect();
+) -> Result<(Exported, BagMetadata), FilesError> {
+    // Both lists have the order of `topics`.
+    let metas = newest_metas(reader, topics);
+    let offers: Vec<Offers> = metas
+        .iter()
+        .map(|meta| meta.as_deref().map(TopicMeta::offers).unwrap_or_default())
+        .collect();
+
     let draft = Draft::seekable(path).map_err(FilesError::io("write", path))?;
-    let out = draft.file().try_clone().map_err(FilesError::io("write", path))?;
-    let options = WriteOptions::new().profile(profile(&metas, reader.dir()));
-    let writer = options.create(BufWriter::with_capacity(1 << 20, out));
-    let mut exporter = Exporter::new(writer.map_err(FilesError::write(path))?, reader.dir());
-    let mut written = Exported::default();
-    let mut left: BTreeMap<(String, &str), u64> = BTreeMap::new();
-    let mut merged = reader.merged_at(topics, None, what.start, what.end)?;
-    let mut latched = latched(reader, &metas, what.start)?.into_iter();
+    let file = draft.file().try_clone().map_err(FilesError::io("write", path))?;
+    let writer = WriteOptions::new()
+        .profile(profile(&metas, reader.dir()))
+        .create(BufWriter::with_capacity(WRITE_BUFFER_BYTES, file))
+        .map_err(FilesError::write(path))?;
+    let mut exporter = McapExporter::new(writer, reader.dir());
+
+    let mut exported = Exported::default();
+    let mut left_out_counts: BTreeMap<(String, &str), u64> = BTreeMap::new();
+    let mut merged = reader.merged_at(topics, None, selection.start, selection.end)?;
+    let mut latched = latched_samples(reader, &metas, selection.start)?.into_iter();
+    // The two are not chained, because the loop has to ask `merged` for the type of each sample.
     while let Some(item) = latched.next().map(Ok).or_else(|| merged.next()) {
-        let (at, sample) = item?;
+        let (topic_index, sample) = item?;
         if let Some(why) = why_left_out(&sample.info) {
-            *left.entry((topics[at].clone(), why)).or_default() += 1;
+            *left_out_counts.entry((topics[topic_index].clone(), why)).or_default() += 1;
             continue;
         }
-        let Some(newest) = &metas[at] else { continue };
-        let recorded = merged.last_type().unwrap_or(newest);
-        // A channel has one schema. What was recorded before the definition was known takes the newest.
-        let is_newest = recorded.type_name == newest.type_name
-            && (recorded.descriptor.is_none() || Arc::ptr_eq(recorded, newest));
-        let meta = if is_newest { newest } else { recorded };
-        exporter.write(meta, &offers[at], &sample).map_err(FilesError::write(path))?;
-        written.messages += 1;
-        if written.messages % PROGRESS_INTERVAL == 0 {
-            progress(written.messages);
+        let Some(newest) = &metas[topic_index] else { continue };
+        let meta = meta_for_export(merged.last_type().unwrap_or(newest), newest);
+        exporter.write(meta, &offers[topic_index], &sample).map_err(FilesError::write(path))?;
+
+        exported.messages += 1;
+        if exported.messages % PROGRESS_INTERVAL == 0 {
+            progress(exported.messages);
         }
     }
     let (metadata, notes) = exporter.finish().map_err(FilesError::write(path))?;
     draft.finish().map_err(FilesError::io("write", path))?;
-    for ((topic, why), messages) in left {
-        written.left_out.push(LeftOut { topic, messages, why: why.into() });
+
+    for ((topic, why), messages) in left_out_counts {
+        exported.left_out.push(LeftOut { topic, messages, why: why.into() });
     }
-    for why in notes {
-        written.left_out.push(LeftOut { topic: String::new(), messages: 0, why });
-    }
-    progress(written.messages);
-    Ok((written, metadata))
+    exported.left_out.extend(notes.into_iter().map(LeftOut::remark));
+    progress(exported.messages);
+    Ok((exported, metadata))
+}
+
+/// Returns the current description of each topic, or `None` if the recording lacks the topic.
+fn newest_metas(reader: &StoreReader, topics: &[String]) -> Vec<Option<Arc<TopicMeta>>> {
+    let recorded = reader.topics();
+    let metas = recorded.iter().map(|topic| &topic.meta);
+    topics.iter().map(|name| metas.clone().find(|meta| meta.name == *name).cloned()).collect()
+}
+
+/// A channel has one schema, so a sample goes by the type that it was `recorded` with. One that was
+/// recorded before the definition was known takes the `newest`.
+fn meta_for_export<'m>(
+    recorded: &'m Arc<TopicMeta>,
+    newest: &'m Arc<TopicMeta>,
+) -> &'m Arc<TopicMeta> {
+    let was_undefined = recorded.descriptor.is_none() && recorded.type_name == newest.type_name;
+    if was_undefined { newest } else { recorded }
 }
 
 /// The profile `ros2` promises that all channels are ROS 2 messages in CDR.
@@ -169,21 +201,23 @@ fn why_left_out(info: &SampleInfo) -> Option<&'static str> {
     is_too_early.then_some("MCAP has no times before 1970")
 }
 
-/// The state of the latched ROS 2 topics at the start, as if it was received then.
-fn latched(
+/// Returns the state of the latched ROS 2 topics at the start, as if it was received then. Each
+/// sample comes with the index of its topic.
+fn latched_samples(
     reader: &StoreReader,
     metas: &[Option<Arc<TopicMeta>>],
     start: Option<i64>,
 ) -> Result<Vec<(usize, Sample)>, FilesError> {
-    let mut all = Vec::new();
-    for (at, meta) in metas.iter().enumerate() {
-        let Some((meta, start)) = meta.as_ref().zip(start) else { continue };
+    let Some(start) = start else { return Ok(Vec::new()) };
+    let mut samples = Vec::new();
+    for (topic_index, meta) in metas.iter().enumerate() {
+        let Some(meta) = meta else { continue };
         if meta.is_ros() && meta.is_latched() {
             for mut sample in reader.latest(meta, None, Some(start))? {
                 sample.info.reception_time = sample.info.reception_time.max(start);
-                all.push((at, sample));
+                samples.push((topic_index, sample));
             }
         }
     }
-    Ok(all)
+    Ok(samples)
 }

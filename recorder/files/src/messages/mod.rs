@@ -1,11 +1,20 @@
-//! Messages: MCAP, the container of ROS 2, Foxglove and Rerun, and ROS 2's bags in SQLite files.
+//! Imports and exports messages: MCAP, the container of ROS 2, Foxglove and Rerun, and ROS 2's bags
+//! in SQLite files.
 //!
-//! [`import`] adds them to a recording. `bag` finds the files, `mcap` and `sqlite` read them (`chunks` is the fast path
-//! for MCAP), and `importer` writes their messages: `schema` finds the type, and `conversion` makes the payloads. `extras`
-//! keeps the rest of an MCAP file. [`export`] selects samples, `exporter` writes them as MCAP, and `metadata` makes a bag of that.
+//! A *channel* is a file's stream of messages of one topic and type. A *payload* is a message in
+//! CDR, as a recording stores it. An [`import`] has these steps:
+//!
+//! 1. `bag` finds the files, and `mcap` or `sqlite` reads each one.
+//! 2. `register` makes a topic of each channel, with the type that `channel_type` finds.
+//! 3. `importer` skips the messages that are `existing`, and stores the others after their
+//!    `conversion` to payloads.
+//! 4. `extras` keeps the rest of an MCAP file.
+//!
+//! [`export`] selects samples, `exporter` writes them as MCAP, and `metadata` makes a bag of that.
 
 mod bag;
 mod channel;
+mod channel_type;
 mod chunks;
 mod conversion;
 mod earlier;
@@ -20,11 +29,12 @@ mod mcap;
 mod metadata;
 mod protobuf;
 mod records;
+mod register;
 mod schema;
 mod sqlite;
 
 use std::fs::File;
-use std::io::Read;
+use std::io::{self, Read};
 use std::path::Path;
 
 use tidewire_store::Store;
@@ -33,53 +43,70 @@ use tidewire_text::{is_packed, unpack};
 pub use bag::is_bag;
 pub use earlier::EarlierDefinition;
 pub use export::{Export, Exported, export, export_bag};
-pub use sqlite::MAGIC as SQLITE_MAGIC;
+pub use sqlite::{SQLITE_MAGIC, SQLITE_SIDECAR_SUFFIXES, sqlite_sidecar_path};
 
 use crate::{Access, FilesError, Import, Imported};
-use importer::Importer;
+use importer::MessageImporter;
 
-/// First bytes of a zstd frame.
-const ZSTD: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
+/// Every zstd frame begins with these bytes.
+const ZSTD_MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
 
 /// Imports the messages of a file, or of the files of a bag.
 pub fn import(
     path: &Path,
     store: &Store,
-    how: &Import,
+    options: &Import,
     access: &Access,
     progress: &mut dyn FnMut(u64),
 ) -> Result<Imported, FilesError> {
+    // The importer looks on disk for the messages that the recording already has.
     store.sync()?;
-    let bag = bag::find(path)?;
-    let mut importer = Importer::new(path, store, how, access, progress)?;
+    let bag = bag::find_files(path)?;
+    let mut importer = MessageImporter::new(path, store, options, access, progress)?;
+
     for file in &bag.files {
-        match read(file, &mut importer) {
+        match import_file(file, &mut importer) {
             // An error in one file of a bag does not affect the others.
             Err(error) if bag.files.len() > 1 && !matches!(error, FilesError::Store(_)) => {
-                importer.lacks(&error);
+                importer.note_unreadable_file(&error);
             }
-            read => read?,
+            result => result?,
         }
     }
-    let mut all = importer.end()?;
-    all.left_out.extend(bag.missing);
-    Ok(all)
+
+    let mut imported = importer.finish()?;
+    imported.left_out.extend(bag.missing);
+    Ok(imported)
 }
 
-fn read(file: &Path, importer: &mut Importer<'_>) -> Result<(), FilesError> {
-    let start = File::open(file).map_err(FilesError::io("open", file))?;
-    let (mut first, mut head) = (Vec::new(), Vec::new());
-    let read = (&start)
-        .take(4)
-        .read_to_end(&mut first)
-        .and_then(|_| unpack(first.as_slice().chain(&start))?.take(16).read_to_end(&mut head));
-    read.map_err(FilesError::io("read", file))?;
-    if head.starts_with(SQLITE_MAGIC) {
-        return sqlite::read(file, is_packed(&first), importer);
+fn import_file(path: &Path, importer: &mut MessageImporter<'_>) -> Result<(), FilesError> {
+    let file = File::open(path).map_err(FilesError::io("open", path))?;
+    let signature = FileSignature::read(&file).map_err(FilesError::io("read", path))?;
+    if signature.magic.starts_with(SQLITE_MAGIC) {
+        sqlite::read(path, signature.is_packed, importer)
+    } else if signature.magic.starts_with(::mcap::MAGIC) {
+        mcap::read(path, signature.is_packed, importer)
+    } else {
+        let what = "this is neither an MCAP file nor a .db3 file of a ROS 2 bag";
+        Err(FilesError::unknown(path, what))
     }
-    if !head.starts_with(::mcap::MAGIC) {
-        let what = "this is neither an MCAP file nor a .db3 file of a ROS 2 bag".to_owned();
-        return Err(FilesError::Unknown { path: file.to_owned(), what });
+}
+
+struct FileSignature {
+    /// The file is compressed as a whole.
+    is_packed: bool,
+    /// The first bytes after decompression.
+    magic: Vec<u8>,
+}
+
+impl FileSignature {
+    fn read(file: &File) -> io::Result<Self> {
+        let mut raw_start = Vec::new();
+        file.take(ZSTD_MAGIC.len() as u64).read_to_end(&mut raw_start)?;
+
+        let mut magic = Vec::new();
+        let content = unpack(raw_start.as_slice().chain(file))?;
+        content.take(SQLITE_MAGIC.len() as u64).read_to_end(&mut magic)?;
+        Ok(Self { is_packed: is_packed(&raw_start), magic })
     }
-    mcap::read(file, is_packed(&first), importer)
 }

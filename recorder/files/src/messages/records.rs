@@ -1,20 +1,54 @@
-//! Reads the records of any MCAP stream one by one. Unlike the `mcap` crate's reader of messages, it also yields attachments and metadata.
+//! Reads the records of any MCAP stream one by one. Unlike the `mcap` crate's reader of messages,
+//! it also yields attachments and metadata.
 
-use std::io::{ErrorKind, Read};
+use std::fs::File;
+use std::io::{self, ErrorKind, Read};
+use std::os::unix::fs::FileExt;
+use std::sync::Arc;
 
+use bytes::Bytes;
 use mcap::read::{ChannelAccumulator, parse_record};
 use mcap::records::{Record, op};
 use mcap::sans_io::{LinearReadEvent, LinearReader, LinearReaderOptions};
-use mcap::{McapError, McapResult};
+use mcap::{Channel, McapError, McapResult};
 
-use super::chunks::Message;
+/// Every record begins with an opcode and the length of its body.
+pub const RECORD_HEADER_BYTES: usize = 9;
 
-/// A record may be longer than its file when decompressed. One that exceeds both this and the file has a damaged
-/// length.
+/// A record may be longer than its file when decompressed. One that exceeds both this and the file
+/// has a damaged length.
 const MAX_RECORD_BYTES: u64 = 512 << 20;
 
-pub enum Content {
-    Message(Message),
+/// The beginning of a record, for code that steps through a file by offsets.
+pub struct RecordHeader {
+    pub opcode: u8,
+    pub body_bytes: u64,
+}
+
+impl RecordHeader {
+    #[inline]
+    pub fn parse(bytes: [u8; RECORD_HEADER_BYTES]) -> Self {
+        let [opcode, length @ ..] = bytes;
+        Self { opcode, body_bytes: u64::from_le_bytes(length) }
+    }
+
+    pub fn read_at(file: &File, offset: u64) -> io::Result<Self> {
+        let mut bytes = [0; RECORD_HEADER_BYTES];
+        file.read_exact_at(&mut bytes, offset)?;
+        Ok(Self::parse(bytes))
+    }
+}
+
+/// A message, whose times are in ns since the Unix epoch.
+pub struct McapMessage {
+    pub channel: Arc<Channel<'static>>,
+    pub log_time: u64,
+    pub publish_time: u64,
+    pub data: Bytes,
+}
+
+pub enum McapItem {
+    Message(McapMessage),
     /// An attachment or metadata, not yet parsed.
     Extra {
         opcode: u8,
@@ -26,7 +60,7 @@ pub struct RecordReader<R> {
     source: R,
     reader: LinearReader,
     channels: ChannelAccumulator<'static>,
-    /// The summary only repeats the schemas and channels.
+    /// The summary, which follows the data, only repeats the schemas and channels.
     is_in_summary: bool,
 }
 
@@ -44,8 +78,8 @@ impl<R: Read> RecordReader<R> {
         }
     }
 
-    /// `None` at the end of the file. Nothing can be read after an error.
-    pub fn read(&mut self) -> McapResult<Option<Content>> {
+    /// Returns the next item, or `None` at the end of the file. Nothing can be read after an error.
+    pub fn read(&mut self) -> McapResult<Option<McapItem>> {
         while let Some(event) = self.reader.next_event() {
             let (opcode, body) = match event? {
                 LinearReadEvent::Record { opcode, data } => (opcode, data),
@@ -54,16 +88,20 @@ impl<R: Read> RecordReader<R> {
                     continue;
                 }
             };
+
+            // Only messages, schemas and channels are parsed here.
             match opcode {
                 op::MESSAGE | op::SCHEMA | op::CHANNEL => {}
                 op::ATTACHMENT | op::METADATA => {
-                    return Ok(Some(Content::Extra { opcode, body: body.to_vec() }));
+                    return Ok(Some(McapItem::Extra { opcode, body: body.to_vec() }));
                 }
-                _ => {
-                    self.is_in_summary |= opcode == op::DATA_END;
+                op::DATA_END => {
+                    self.is_in_summary = true;
                     continue;
                 }
+                _ => continue,
             }
+
             match parse_record(opcode, body)? {
                 Record::Schema { header, data } if !self.is_in_summary => {
                     self.channels.add_schema_from_slice(header, &data)?;
@@ -75,7 +113,7 @@ impl<R: Read> RecordReader<R> {
                     let Some(channel) = self.channels.get(header.channel_id) else {
                         return Err(McapError::UnknownChannel(header.sequence, header.channel_id));
                     };
-                    return Ok(Some(Content::Message(Message {
+                    return Ok(Some(McapItem::Message(McapMessage {
                         channel,
                         log_time: header.log_time,
                         publish_time: header.publish_time,
@@ -93,6 +131,7 @@ impl<R: Read> RecordReader<R> {
         self.channels
     }
 
+    /// Gives up to so many bytes to the parser, which does no I/O itself.
     fn fill(&mut self, bytes: usize) -> McapResult<()> {
         loop {
             match self.source.read(self.reader.insert(bytes)) {

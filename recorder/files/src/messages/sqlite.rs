@@ -1,194 +1,246 @@
-//! The messages of a ROS 2 bag in an SQLite file.
+//! Imports the messages of a ROS 2 bag in an SQLite file.
 //!
-//! Nothing is written beside the file, not even by SQLite: it is opened as immutable. For recovery it is copied first.
+//! Nothing is written beside the file, not even by SQLite: it is opened as immutable. A file that
+//! is compressed, or that needs recovery from its *sidecar* files, is copied to a temporary folder.
 
 use std::collections::HashMap;
 use std::fs::File;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use rusqlite::{Connection, OpenFlags, OptionalExtension, Row};
 use sha2::{Digest, Sha256};
 use tempfile::TempDir;
 
-use super::channel::QOS;
-use super::existing::short;
-use super::importer::{ChannelInfo, Importer};
-use super::schema::Schema;
+use super::channel::QOS_KEY;
+use super::identity::{self, FileIdentity};
+use super::importer::{MessageImporter, MessageTimes};
+use super::register::{ChannelInfo, FileIdentities};
+use super::schema::EmbeddedSchema;
 use crate::FilesError;
 
-/// First bytes of a file.
-pub const MAGIC: &[u8] = b"SQLite format 3\0";
+pub const SQLITE_MAGIC: &[u8] = b"SQLite format 3\0";
 
-/// Files in which SQLite keeps changes that are still to be applied or rolled back.
-const SIDECAR_SUFFIXES: [&str; 2] = ["-wal", "-journal"];
+/// In these sidecars SQLite keeps changes that are still to be applied or rolled back.
+pub const SQLITE_SIDECAR_SUFFIXES: [&str; 2] = ["-wal", "-journal"];
 
 const COPY_NAME: &str = "bag.db3";
 
-struct Topic {
-    number: u16,
+struct TopicRow {
+    /// The topic's position in its table stands in for the channel ID of MCAP.
+    channel_id: u16,
     name: String,
     type_name: String,
     encoding: String,
-    /// Of its publishers; empty in early bags.
+    /// The QoS of its publishers, which is empty in early bags.
     qos: String,
 }
 
-/// A type that the file defines.
-struct Definition {
+struct DefinitionRow {
     type_name: String,
     encoding: String,
     text: String,
 }
 
-/// Reads a file, which may be compressed as a whole.
-pub fn read(path: &Path, compressed: bool, importer: &mut Importer<'_>) -> Result<(), FilesError> {
+struct MessageRow {
+    topic_id: i64,
+    time: i64,
+    data: Vec<u8>,
+}
+
+/// Reads a file, which `is_packed` if it is compressed as a whole.
+pub fn read(
+    path: &Path,
+    is_packed: bool,
+    importer: &mut MessageImporter<'_>,
+) -> Result<(), FilesError> {
     let failed = |source| FilesError::Sqlite { path: path.to_owned(), source };
-    let copy = copy(path, compressed)?;
-    let db = match &copy {
-        Some(dir) => Connection::open(dir.path().join(COPY_NAME)),
-        None => open(path),
+    let copy_folder = copy_if_needed(path, is_packed)?;
+    let db = match &copy_folder {
+        Some(folder) => Connection::open(folder.path().join(COPY_NAME)).map_err(failed)?,
+        None => open_immutable(path).map_err(failed)?,
     };
-    let db = db.map_err(failed)?;
-    let (topics, definitions) = (topics(&db).map_err(failed)?, definitions(&db).map_err(failed)?);
-    let mut messages = importer.file(identity(&db, &topics).map_err(failed)?, path);
-    let query = "SELECT topic_id, timestamp, data FROM messages ORDER BY id";
-    let mut query = db.prepare(query).map_err(failed)?;
-    let mut rows = query.query([]).map_err(failed)?;
-    loop {
-        let message = rows.next().and_then(|row| row.map(message).transpose());
-        let (id, time, data) = match message {
-            Ok(Some(message)) => message,
-            Ok(None) => break,
+
+    let topics = read_topics(&db).map_err(failed)?;
+    let definitions = read_definitions(&db).map_err(failed)?;
+    let identity = identify(&db, &topics).map_err(failed)?;
+    let mut messages =
+        importer.begin_file(path, FileIdentities { current: identity, legacy: None });
+
+    let sql = "SELECT topic_id, timestamp, data FROM messages ORDER BY id";
+    let mut statement = db.prepare(sql).map_err(failed)?;
+    for row in statement.query_map([], MessageRow::parse).map_err(failed)? {
+        let MessageRow { topic_id, time, data } = match row {
+            Ok(message) => message,
             Err(error) => {
-                messages.ends_early(&error);
+                messages.note_unreadable_rest(error);
                 break;
             }
         };
-        let Some(topic) = topics.get(&id) else {
-            messages.ends_early(&format_args!("a message names topic {id}, which does not exist"));
+        let Some(topic) = topics.get(&topic_id) else {
+            let why = format!("a message names topic {topic_id}, which does not exist");
+            messages.note_unreadable_rest(why);
             break;
         };
-        let about = || {
-            // Events of a service are defined with it.
-            let service = topic.type_name.trim_end_matches("_Event");
-            let own = |it: &&Definition| [&*topic.type_name, service].contains(&&*it.type_name);
-            let schema = definitions.iter().find(own).map(|it| Schema {
-                name: &topic.type_name,
-                encoding: &it.encoding,
-                data: it.text.as_bytes(),
-            });
-            ChannelInfo {
-                topic: &topic.name,
-                type_name: &topic.type_name,
-                encoding: &topic.encoding,
-                schema,
-                metadata: None,
-                qos: Some(&topic.qos),
-            }
-        };
-        messages.take(topic.number, Some((time, time)), data.into(), about)?;
+        let times = MessageTimes { published: time, logged: time };
+        messages
+            .add(topic.channel_id, Some(times), data.into(), || topic.describe(&definitions))?;
     }
-    messages.end();
+    messages.finish();
     Ok(())
 }
 
-fn message(row: &Row<'_>) -> rusqlite::Result<(i64, i64, Vec<u8>)> {
-    Ok((row.get(0)?, row.get(1)?, row.get(2)?))
+impl MessageRow {
+    fn parse(row: &Row<'_>) -> rusqlite::Result<Self> {
+        Ok(Self { topic_id: row.get(0)?, time: row.get(1)?, data: row.get(2)? })
+    }
 }
 
-fn topics(db: &Connection) -> rusqlite::Result<HashMap<i64, Topic>> {
-    let qos = if db.column_exists(None, "topics", QOS)? { QOS } else { "''" };
-    let query =
-        format!("SELECT id, name, type, serialization_format, {qos} FROM topics ORDER BY id");
-    let mut query = db.prepare(&query)?;
-    let topics = query.query_map([], |row| {
-        let (name, type_name, encoding) = (row.get(1)?, row.get(2)?, row.get(3)?);
-        Ok((row.get(0)?, Topic { number: 0, name, type_name, encoding, qos: row.get(4)? }))
-    })?;
-    let numbered = (0..).zip(topics).map(|(number, topic)| {
-        let (id, topic) = topic?;
-        Ok((id, Topic { number, ..topic }))
-    });
-    numbered.collect()
+impl TopicRow {
+    fn describe<'a>(&'a self, definitions: &'a [DefinitionRow]) -> ChannelInfo<'a> {
+        // Events of a service are defined with it.
+        let service = self.type_name.trim_end_matches("_Event");
+        let definition = definitions
+            .iter()
+            .find(|row| row.type_name == self.type_name || row.type_name == service);
+        ChannelInfo {
+            topic: &self.name,
+            type_name: &self.type_name,
+            encoding: &self.encoding,
+            schema: definition.map(|definition| EmbeddedSchema {
+                name: &self.type_name,
+                encoding: &definition.encoding,
+                data: definition.text.as_bytes(),
+            }),
+            metadata: None,
+            qos: Some(&self.qos),
+        }
+    }
 }
 
-/// None in a file of ROS 2 Humble or before.
-fn definitions(db: &Connection) -> rusqlite::Result<Vec<Definition>> {
+/// Returns the topics by the IDs with which messages refer to them.
+fn read_topics(db: &Connection) -> rusqlite::Result<HashMap<i64, TopicRow>> {
+    let qos = if db.column_exists(None, "topics", QOS_KEY)? { QOS_KEY } else { "''" };
+    let sql = format!("SELECT id, name, type, serialization_format, {qos} FROM topics ORDER BY id");
+    let mut statement = db.prepare(&sql)?;
+    let mut rows = statement.query([])?;
+
+    let mut topics = HashMap::new();
+    for channel_id in 0.. {
+        let Some(row) = rows.next()? else { break };
+        let name = row.get(1)?;
+        let type_name = row.get(2)?;
+        let encoding = row.get(3)?;
+        let id = row.get(0)?;
+        let qos = row.get(4)?;
+        topics.insert(id, TopicRow { channel_id, name, type_name, encoding, qos });
+    }
+    Ok(topics)
+}
+
+fn read_definitions(db: &Connection) -> rusqlite::Result<Vec<DefinitionRow>> {
+    // A file of ROS 2 Humble or before has none.
     if !db.table_exists(None, "message_definitions")? {
         return Ok(Vec::new());
     }
-    let query = "SELECT topic_type, encoding, encoded_message_definition FROM message_definitions";
-    let mut query = db.prepare(query)?;
-    let all = query.query_map([], |row| {
-        Ok(Definition { type_name: row.get(0)?, encoding: row.get(1)?, text: row.get(2)? })
+    let sql = "SELECT topic_type, encoding, encoded_message_definition FROM message_definitions";
+    let mut statement = db.prepare(sql)?;
+    let definitions = statement.query_map([], |row| {
+        Ok(DefinitionRow { type_name: row.get(0)?, encoding: row.get(1)?, text: row.get(2)? })
     })?;
-    all.collect()
+    definitions.collect()
 }
 
-/// Identifies a file by its logical content: SQLite may store the same content as different bytes.
-fn identity(db: &Connection, topics: &HashMap<i64, Topic>) -> rusqlite::Result<[u8; 12]> {
-    let mut sum = Sha256::new();
-    let mut topics: Vec<_> = topics.iter().map(|(id, it)| (id, &it.name, &it.type_name)).collect();
+/// Identifies a file by its topics and its first and last message, since SQLite may store the same
+/// content as different bytes.
+///
+/// IMPORTANT: recordings store identities, so the hashed texts must not change. That includes the
+/// `Debug` form of the tuples.
+fn identify(db: &Connection, topics: &HashMap<i64, TopicRow>) -> rusqlite::Result<FileIdentity> {
+    let mut hasher = Sha256::new();
+    let mut topics: Vec<_> =
+        topics.iter().map(|(id, topic)| (id, &topic.name, &topic.type_name)).collect();
     topics.sort();
-    sum.update(format!("{topics:?}"));
+    hasher.update(format!("{topics:?}"));
+
     for order in ["ASC", "DESC"] {
-        let query =
+        let sql =
             format!("SELECT topic_id, timestamp, data FROM messages ORDER BY id {order} LIMIT 1");
-        if let Some((topic, time, data)) = db.query_row(&query, [], message).optional()? {
-            sum.update(format!("{topic} {time} {}", data.len()));
-            sum.update(data);
+        let message = db.query_row(&sql, [], MessageRow::parse).optional()?;
+        if let Some(MessageRow { topic_id, time, data }) = message {
+            hasher.update(format!("{topic_id} {time} {}", data.len()));
+            hasher.update(data);
         }
     }
-    Ok(short(sum))
+    Ok(identity::from_hash(hasher))
 }
 
-/// Copies a file that needs recovery or is compressed. The copy is deleted with its folder.
-fn copy(path: &Path, compressed: bool) -> Result<Option<TempDir>, FilesError> {
-    let beside = |path: &Path, end: &str| {
-        let mut name = path.as_os_str().to_owned();
-        name.push(end);
-        PathBuf::from(name)
-    };
-    let has = |end: &&str| beside(path, end).metadata().is_ok_and(|about| about.len() > 0);
-    let unfinished: Vec<&str> = SIDECAR_SUFFIXES.into_iter().filter(has).collect();
-    if unfinished.is_empty() && !compressed {
+pub fn sqlite_sidecar_path(database: &Path, suffix: &str) -> PathBuf {
+    let mut name = database.as_os_str().to_owned();
+    name.push(suffix);
+    name.into()
+}
+
+/// Copies a file that needs recovery or is compressed. The copy is deleted with the returned
+/// folder.
+fn copy_if_needed(path: &Path, is_packed: bool) -> Result<Option<TempDir>, FilesError> {
+    let mut sidecars = SQLITE_SIDECAR_SUFFIXES.to_vec();
+    sidecars.retain(|suffix| {
+        sqlite_sidecar_path(path, suffix).metadata().is_ok_and(|metadata| metadata.len() > 0)
+    });
+    if sidecars.is_empty() && !is_packed {
         return Ok(None);
     }
-    let dir = tempfile::tempdir().map_err(FilesError::io("make a folder for a copy of", path))?;
-    let copy = dir.path().join(COPY_NAME);
-    if compressed {
+
+    let folder =
+        tempfile::tempdir().map_err(FilesError::io("make a folder for a copy of", path))?;
+    let copy = folder.path().join(COPY_NAME);
+    if is_packed {
         let from = File::open(path).map_err(FilesError::io("open", path))?;
-        let copied = File::create(&copy)
-            .and_then(|mut to| std::io::copy(&mut tidewire_text::unpack(from)?, &mut to));
-        copied.map_err(FilesError::io("decompress", path))?;
-        return Ok(Some(dir));
+        File::create(&copy)
+            .and_then(|mut to| std::io::copy(&mut tidewire_text::unpack(from)?, &mut to))
+            .map_err(FilesError::io("decompress", path))?;
+    } else {
+        copy_with_sidecars(path, &copy, &sidecars)?;
     }
-    let files =
-        || ["", unfinished[0], unfinished[unfinished.len() - 1]].map(|end| beside(path, end));
-    let state =
-        || files().map(|file| file.metadata().and_then(|it| Ok((it.len(), it.modified()?))).ok());
-    let before = state();
-    for end in [""].iter().chain(&unfinished) {
-        let copied = std::fs::copy(beside(path, end), beside(&copy, end));
-        copied.map_err(FilesError::io("copy to a temporary folder", &beside(path, end)))?;
-    }
-    if state() != before {
-        let what = "it is being written: import it when its recorder has ended".to_owned();
-        return Err(FilesError::Unknown { path: path.to_owned(), what });
-    }
-    Ok(Some(dir))
+    Ok(Some(folder))
 }
 
-/// Opens a file as immutable.
-fn open(file: &Path) -> rusqlite::Result<Connection> {
-    // Escaped as SQLite requires for URIs (sqlite.org/uri.html).
-    let spell = |byte: &u8| match byte {
-        b'/' | b'-' | b'_' | b'.' | b'0'..=b'9' | b'A'..=b'Z' | b'a'..=b'z' => {
-            char::from(*byte).into()
+/// Fails if any of the files changes meanwhile, since the copies might then not fit each other.
+fn copy_with_sidecars(path: &Path, copy: &Path, sidecars: &[&str]) -> Result<(), FilesError> {
+    // The empty suffix stands for the database itself.
+    let suffixes = [&[""], sidecars].concat();
+    let sources: Vec<PathBuf> =
+        suffixes.iter().map(|suffix| sqlite_sidecar_path(path, suffix)).collect();
+    let versions = || sources.iter().map(|source| size_and_mtime(source)).collect::<Vec<_>>();
+
+    let versions_before = versions();
+    for (source, suffix) in sources.iter().zip(suffixes) {
+        std::fs::copy(source, sqlite_sidecar_path(copy, suffix))
+            .map_err(FilesError::io("copy to a temporary folder", source))?;
+    }
+    if versions() != versions_before {
+        let what = "it is being written: import it when its recorder has ended";
+        return Err(FilesError::unknown(path, what));
+    }
+    Ok(())
+}
+
+fn size_and_mtime(file: &Path) -> Option<(u64, SystemTime)> {
+    let metadata = file.metadata().ok()?;
+    Some((metadata.len(), metadata.modified().ok()?))
+}
+
+fn open_immutable(file: &Path) -> rusqlite::Result<Connection> {
+    // Only a URI takes that option, and its path has to be escaped (sqlite.org/uri.html).
+    let mut name = String::new();
+    for &byte in file.as_os_str().as_encoded_bytes() {
+        if byte.is_ascii_alphanumeric() || b"/-_.".contains(&byte) {
+            name.push(char::from(byte));
+        } else {
+            name += &format!("%{byte:02X}");
         }
-        byte => format!("%{byte:02X}"),
-    };
-    let name: String = file.as_os_str().as_encoded_bytes().iter().map(spell).collect();
+    }
     let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_URI;
     Connection::open_with_flags(format!("file:{name}?immutable=1"), flags)
 }

@@ -1,164 +1,261 @@
-//! CSV files, read as `tidewire-csv` detects them.
+//! Imports a CSV file. `tidewire-csv` detects its layout and parses its cells, and this module
+//! decides what each column becomes in the table.
+//!
+//! A *source* is a column as that crate describes it; the time columns are not among them. A
+//! *historian* is a plant's process database. Its exports may have *states*, words such as
+//! `Shutdown` among the numbers of a column, and *qualities*, which mark the values of another
+//! column as bad.
 
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
 use std::path::Path;
 
-use tidewire_csv::{Cell, Column as Source, Kind, Line, Reading, Whole, is_iso_time};
-use tidewire_store::{Decimal, Value};
+use tidewire_csv::{Cell, Column as SourceColumn, Kind, Line, Reading, Row, Whole, is_iso_time};
+use tidewire_store::Value;
 
-use super::error::Abort;
-use super::quality::{self, Candidate, QualityFilter};
-use super::sink::{Column, Sink};
-use super::typed::Declared;
-use super::{RowsError, Settings, common};
+use super::common::{self, NotDecimal};
+use super::error::ReadAbort;
+use super::quality::{self, QualityCandidate, QualityFilter};
+use super::sink::{FileColumn, RowSink};
+use super::typed::{DeclaredType, WIDEST_DECIMAL};
+use super::{RowsError, Settings};
 
-pub fn read(path: &Path, settings: &Settings, sink: &mut Sink<'_>) -> Result<(), Abort> {
+const NO_LINE_END: &str = "the last line has no line end: if the file was still being written, \
+    its last value may lack digits";
+
+pub fn read(path: &Path, settings: &Settings, sink: &mut RowSink<'_>) -> Result<(), ReadAbort> {
     let mut reading = Reading::open(path, &settings.reading)?;
-    let mut columns = columns(path, &mut reading, settings, sink)?;
-    sink.check_tags(&columns)?;
-    sink.about.facts.extend(reading.facts().iter().cloned());
-    sink.about.facts.push(common::tags(&columns));
-    sink.about.notes.extend(reading.guesses().iter().cloned());
-    let decimals = decimals(path, &reading, &columns, settings, sink)?;
-    let timestamps = timestamps(&reading, &columns, sink);
-    let candidates = quality_candidates(&reading, &columns, settings)?;
-    let mut qualities = QualityFilter::new(&candidates, &columns, sink);
-    let sources = reading.columns().to_vec();
-    // Each column with states has a second one for them.
-    let states: Vec<usize> = (0..sources.len()).filter(|at| sources[*at].has_states()).collect();
-    for at in &states {
-        let mut name = format!("{}_text", columns[*at].name);
-        while columns.iter().any(|column| column.name == name) {
-            name.push_str("_text");
-        }
-        columns.push(Column { name, is_tag: false });
-    }
-    let mut has_states = vec![false; states.len()];
-
-    let separator = char::from(reading.separator()).to_string();
-    let below = reading.each(&mut |line| match line {
-        Line::Wrong { line, what, text } => Ok(sink.refuse.put(line, what, &text)?),
-        Line::Row(row, cells) => {
-            let mut exact = Vec::new();
-            for &at in &decimals {
-                if !matches!(row.cells[at], Cell::Number(number) if !number.is_nan()) {
-                    continue;
-                }
-                let text = cells.get(sources[at].place()).map_or("", |cell| cell.trim());
-                let Some(number) = sources[at].exact(text) else {
-                    let what = common::no_decimal(text, &sources[at].name);
-                    return Ok(sink.refuse.put(row.line, what, &cells.join(&separator))?);
-                };
-                exact.push((at, number.to_string()));
-            }
-            let mut values = Vec::with_capacity(columns.len());
-            values.extend(sources.iter().zip(&row.cells).map(|(column, cell)| match cell {
-                Cell::Number(number) if number.is_nan() => None,
-                Cell::Number(number) => Some(self::number(*number, column, cells)),
-                Cell::Flag(flag) => Some(Value::Boolean(*flag)),
-                Cell::Text(text) => (!text.is_empty()).then(|| Value::Text(no_formula(text))),
-            }));
-            for (at, is_seen) in states.iter().zip(&mut has_states) {
-                let state = values[*at].take_if(|value| matches!(value, Value::Text(_)));
-                *is_seen |= state.is_some();
-                values.push(state);
-            }
-            // The other texts of such a column mark missing values.
-            for at in &timestamps {
-                values[*at].take_if(|it| matches!(it, Value::Text(text) if !is_iso_time(text)));
-            }
-            exact.iter().for_each(|(at, text)| values[*at] = Some(Value::Text(text)));
-            qualities.row(sink, row.time_ns, &columns, &values)
-        }
+    let mut import = CsvImport::new(path, &mut reading, settings, sink)?;
+    let footer_note = reading.each(&mut |line| match line {
+        Line::Row(row, texts) => import.add_row(&row, texts, sink),
+        Line::Wrong { line, what, text } => Ok(sink.rejects.add(line, what, &text)?),
     })?;
-    for (index, at) in states.iter().enumerate().filter(|(index, _)| has_states[*index]) {
-        let (name, second) = (&columns[*at].name, &columns[sources.len() + index].name);
-        sink.about.notes.push(format!("the words among the numbers of `{name}` are in `{second}`"));
-    }
-    sink.about.notes.extend(qualities.notes(&columns));
-    sink.about.notes.extend(reading.notes().into_iter().chain(below));
-    if is_open(path).map_err(RowsError::io("read", path))? {
-        sink.about.notes.push("the last line has no line end: if the file was still being written, its last value may lack digits".to_owned());
+
+    sink.notes.extend(import.notes());
+    sink.notes.extend(reading.notes());
+    sink.notes.extend(footer_note);
+    if ends_within_line(path).map_err(RowsError::io("read", path))? {
+        sink.notes.push(NO_LINE_END.to_owned());
     }
     Ok(())
 }
 
-/// The indices of the columns that an option names.
-fn named(
+struct CsvImport {
+    sources: Vec<SourceColumn>,
+    /// There is one for each source, followed by one for each of the `state_columns`.
+    columns: Vec<FileColumn>,
+    decimal_columns: Vec<usize>,
+    timestamp_columns: Vec<usize>,
+    state_columns: Vec<StateColumn>,
+    qualities: QualityFilter,
+    separator: String,
+}
+
+/// An added column of strings, which takes the states of a numeric source.
+struct StateColumn {
+    source: usize,
+    is_used: bool,
+}
+
+impl CsvImport {
+    /// Chooses the role and the type of each column, and declares them to the sink.
+    fn new(
+        path: &Path,
+        reading: &mut Reading,
+        settings: &Settings,
+        sink: &mut RowSink<'_>,
+    ) -> Result<Self, RowsError> {
+        let mut columns = choose_tags(path, reading, settings, sink)?;
+        sink.check_tags(&columns)?;
+        sink.facts.extend_from_slice(reading.facts());
+        sink.facts.push(common::tags_fact(&columns));
+        sink.notes.extend_from_slice(reading.guesses());
+
+        let decimal_columns = declare_decimals(path, reading, &columns, settings, sink)?;
+        let timestamp_columns = declare_timestamps(reading, &columns, sink);
+        let candidates = quality_candidates(reading, &columns, settings)?;
+        let qualities = QualityFilter::new(&candidates, &columns, sink);
+        let state_columns = add_state_columns(reading.columns(), &mut columns);
+        Ok(Self {
+            sources: reading.columns().to_vec(),
+            columns,
+            decimal_columns,
+            timestamp_columns,
+            state_columns,
+            qualities,
+            separator: char::from(reading.separator()).to_string(),
+        })
+    }
+
+    /// `texts` are all cells of the row's line, as they are written.
+    fn add_row(
+        &mut self,
+        row: &Row,
+        texts: &[&str],
+        sink: &mut RowSink<'_>,
+    ) -> Result<(), ReadAbort> {
+        let decimals = match self.exact_decimals(row, texts) {
+            Ok(decimals) => decimals,
+            Err(reason) => {
+                sink.rejects.add(row.line, reason.to_string(), &texts.join(&self.separator))?;
+                return Ok(());
+            }
+        };
+
+        let mut values = Vec::with_capacity(self.columns.len());
+        let cells = self.sources.iter().zip(&row.cells);
+        values.extend(cells.map(|(source, cell)| cell_value(cell, source, texts)));
+
+        for column in &mut self.state_columns {
+            let state = values[column.source].take_if(|value| matches!(value, Value::Text(_)));
+            column.is_used |= state.is_some();
+            values.push(state);
+        }
+        for &index in &self.timestamp_columns {
+            // The other texts of such a column mark missing values.
+            if matches!(values[index], Some(Value::Text(text)) if !is_iso_time(text)) {
+                values[index] = None;
+            }
+        }
+        for (index, digits) in &decimals {
+            values[*index] = Some(Value::Text(digits));
+        }
+        self.qualities.add_row(sink, row.time_ns, &self.columns, &values)
+    }
+
+    /// Parses the cells of decimal columns again, since the row has them only as doubles. Returns
+    /// the index and the digits of each.
+    fn exact_decimals(
+        &self,
+        row: &Row,
+        texts: &[&str],
+    ) -> Result<Vec<(usize, String)>, NotDecimal> {
+        let mut decimals = Vec::new();
+        for &index in &self.decimal_columns {
+            if !matches!(row.cells[index], Cell::Number(number) if !number.is_nan()) {
+                continue;
+            }
+            let source = &self.sources[index];
+            let text = cell_text(source, texts);
+            let Some(number) = source.exact(text) else {
+                return Err(NotDecimal { cell: text.to_owned(), column: source.name.clone() });
+            };
+            decimals.push((index, number.to_string()));
+        }
+        Ok(decimals)
+    }
+
+    fn notes(&self) -> Vec<String> {
+        let mut notes = Vec::new();
+        for (states, added) in self.state_columns.iter().zip(&self.columns[self.sources.len()..]) {
+            if states.is_used {
+                let name = &self.columns[states.source].name;
+                notes.push(format!(
+                    "the words among the numbers of `{name}` are in `{}`",
+                    added.name
+                ));
+            }
+        }
+        notes.extend(self.qualities.notes(&self.columns));
+        notes
+    }
+}
+
+/// Returns the indices of the columns that an option names.
+fn find_columns(
     path: &Path,
     reading: &Reading,
     option: &str,
     names: &[String],
 ) -> Result<Vec<usize>, RowsError> {
-    let there = || reading.columns().iter().map(|column| column.name.as_str());
-    let at = |name: &String| {
-        reading.column(name).ok_or_else(|| common::no_column(path, option, name, there()))
-    };
-    names.iter().map(at).collect()
+    let mut indices = Vec::new();
+    for name in names {
+        let Some(index) = reading.column(name) else {
+            let present = reading.columns().iter().map(|column| column.name.as_str());
+            return Err(common::missing_column(path, option, name, present));
+        };
+        indices.push(index);
+    }
+    Ok(indices)
 }
 
-/// The columns of the table, and which of them are tags.
-fn columns(
+fn is_named_by_text_option(index: usize, reading: &Reading, settings: &Settings) -> bool {
+    settings.reading.text.iter().any(|name| reading.column(name) == Some(index))
+}
+
+/// Returns the columns of the table, and tells `reading` which of them are tags.
+fn choose_tags(
     path: &Path,
     reading: &mut Reading,
     settings: &Settings,
-    sink: &Sink<'_>,
-) -> Result<Vec<Column>, RowsError> {
-    let mut tags = named(path, reading, "tag", &settings.tags)?;
-    let is_point = |name: &str| name.trim().eq_ignore_ascii_case("point");
-    tags.extend(reading.columns().iter().position(|column| is_point(&column.name)));
-    // A historian's tag names stay a field if the table or the user says so.
-    let is_field = |at: &usize| {
-        let mut texts = settings.reading.text.iter();
-        sink.is_field(reading.names()[*at]) || texts.any(|name| reading.column(name) == Some(*at))
-    };
-    tags.extend(reading.series_column().filter(|at| !is_field(at)));
-    tags.iter().for_each(|column| reading.take_as_tag(*column));
-    let names = reading.names().into_iter().enumerate();
-    let column = |(at, name)| Column { name: common::name(name, at), is_tag: tags.contains(&at) };
-    Ok(names.map(column).collect())
+    sink: &RowSink<'_>,
+) -> Result<Vec<FileColumn>, RowsError> {
+    let mut tags = find_columns(path, reading, "tag", &settings.tags)?;
+    let point = reading
+        .columns()
+        .iter()
+        .position(|column| column.name.trim().eq_ignore_ascii_case("point"));
+    tags.extend(point);
+    // A historian's column of series names stays a field if the table or the user says so.
+    if let Some(index) = reading.series_column()
+        && !sink.is_stored_field(reading.names()[index])
+        && !is_named_by_text_option(index, reading, settings)
+    {
+        tags.push(index);
+    }
+
+    for &index in &tags {
+        reading.take_as_tag(index);
+    }
+    let columns = reading.names().into_iter().enumerate().map(|(index, name)| FileColumn {
+        name: common::column_name(name, index),
+        is_tag: tags.contains(&index),
+    });
+    Ok(columns.collect())
 }
 
-/// The columns that may hold qualities, with the cells of the whole file. `--text` keeps a column ordinary.
+/// Finds the columns that may hold qualities, and shows them their cells in an extra pass over the
+/// whole file. `--text` keeps a column ordinary.
 fn quality_candidates(
     reading: &Reading,
-    columns: &[Column],
+    columns: &[FileColumn],
     settings: &Settings,
-) -> Result<Vec<Candidate>, RowsError> {
-    let texts: Vec<usize> =
-        settings.reading.text.iter().filter_map(|name| reading.column(name)).collect();
+) -> Result<Vec<QualityCandidate>, RowsError> {
     let mut candidates = quality::candidates(columns);
-    candidates.retain(|it| !texts.contains(&it.status));
+    candidates
+        .retain(|candidate| !is_named_by_text_option(candidate.status_column, reading, settings));
     if candidates.is_empty() {
         return Ok(candidates);
     }
+
     let mut lines = reading.lines()?;
-    while let Some((_, cells)) = lines.read()? {
+    while let Some((_, texts)) = lines.read()? {
         for candidate in &mut candidates {
-            let source = &reading.columns()[candidate.status];
+            let source = &reading.columns()[candidate.status_column];
             // Concatenated files repeat their header.
-            if let Some(cell) = cells.get(source.place()).filter(|cell| cell.trim() != source.name)
+            if let Some(text) = texts.get(source.place())
+                && text.trim() != source.name
             {
-                candidate.look_at(cell);
+                candidate.observe(text);
             }
         }
     }
     Ok(candidates)
 }
 
-/// The indices of the columns that are exact decimals. Others are reported if a double rounds their numbers.
-fn decimals(
+/// Declares the columns of `--exact`, and returns the indices of all exact decimals. Other columns
+/// get a note if a double rounds their numbers.
+fn declare_decimals(
     path: &Path,
     reading: &Reading,
-    columns: &[Column],
+    columns: &[FileColumn],
     settings: &Settings,
-    sink: &mut Sink<'_>,
+    sink: &mut RowSink<'_>,
 ) -> Result<Vec<usize>, RowsError> {
-    let declared = named(path, reading, "exact", &settings.exact)?;
+    let requested = find_columns(path, reading, "exact", &settings.exact)?;
     let mut decimals = Vec::new();
-    for (at, (source, column)) in reading.columns().iter().zip(columns).enumerate() {
-        if declared.contains(&at) {
+    for (index, (source, column)) in reading.columns().iter().zip(columns).enumerate() {
+        if requested.contains(&index) {
             if source.kind != Kind::Number {
                 let what = format!(
                     "column `{}` is not a field of numbers, which `--exact` needs",
@@ -166,44 +263,80 @@ fn decimals(
                 );
                 return Err(RowsError::file(path, what));
             }
-            sink.decimal(column, Decimal::MAX_DIGITS, 0);
+            sink.declare_decimal(column, WIDEST_DECIMAL);
         }
         if source.kind == Kind::Number && sink.is_decimal(&column.name) {
-            decimals.push(at);
+            decimals.push(index);
         } else if let Some(number) = source.rounded() {
-            sink.about.notes.push(common::rounded(number, &source.name));
+            sink.notes.push(common::rounding_note(number, &source.name));
         }
     }
     Ok(decimals)
 }
 
-/// The indices of the columns that are timestamp fields.
-fn timestamps(reading: &Reading, columns: &[Column], sink: &mut Sink<'_>) -> Vec<usize> {
+/// Declares the fields that hold times, and returns the indices of those that the table accepts.
+fn declare_timestamps(
+    reading: &Reading,
+    columns: &[FileColumn],
+    sink: &mut RowSink<'_>,
+) -> Vec<usize> {
     let mut timestamps = Vec::new();
-    for (at, (source, column)) in reading.columns().iter().zip(columns).enumerate() {
-        if source.holds_times() && !column.is_tag && sink.declare(column, Declared::TimeTexts) {
+    for (index, (source, column)) in reading.columns().iter().zip(columns).enumerate() {
+        if !source.holds_times() || column.is_tag {
+            continue;
+        }
+        let is_accepted = sink.declare_type(column, DeclaredType::TimeTexts);
+        if is_accepted {
             sink.typed.stated_zones.insert(column.name.clone(), reading.zone_of(source));
-            timestamps.push(at);
+            timestamps.push(index);
         }
     }
     timestamps
 }
 
-/// A number in the type of its column.
-fn number(number: f64, column: &Source, cells: &[&str]) -> Value<'static> {
-    let text = || cells.get(column.place()).map_or("", |cell| cell.trim());
-    let whole = match column.whole {
-        None => None,
-        Some(Whole::Signed) => text().parse().ok().map(Value::Integer),
-        Some(Whole::Unsigned) => text().parse().ok().map(Value::Unsigned),
-    };
-    whole.unwrap_or(Value::Float(number))
+/// Appends a column `x_text` for each source `x` that may have states.
+fn add_state_columns(sources: &[SourceColumn], columns: &mut Vec<FileColumn>) -> Vec<StateColumn> {
+    let mut state_columns = Vec::new();
+    for source in (0..sources.len()).filter(|index| sources[*index].has_states()) {
+        let mut name = format!("{}_text", columns[source].name);
+        while columns.iter().any(|column| column.name == name) {
+            name.push_str("_text");
+        }
+        columns.push(FileColumn::field(name));
+        state_columns.push(StateColumn { source, is_used: false });
+    }
+    state_columns
 }
 
-/// Whether a text ends in the middle of a line.
-fn is_open(path: &Path) -> std::io::Result<bool> {
-    let (mut file, mut first, mut last) = (File::open(path)?, Vec::new(), [0; 2]);
+#[inline]
+fn cell_value<'c>(cell: &'c Cell, source: &SourceColumn, texts: &[&str]) -> Option<Value<'c>> {
+    match cell {
+        Cell::Number(number) if number.is_nan() => None,
+        Cell::Number(number) => Some(exact_integer(source, texts).unwrap_or(Value::Float(*number))),
+        Cell::Flag(flag) => Some(Value::Boolean(*flag)),
+        Cell::Text(text) if text.is_empty() => None,
+        Cell::Text(text) => Some(Value::Text(strip_formula_guard(text))),
+    }
+}
+
+/// Parses the cell again if its column has integers that a double would round.
+fn exact_integer(source: &SourceColumn, texts: &[&str]) -> Option<Value<'static>> {
+    match source.whole? {
+        Whole::Signed => cell_text(source, texts).parse().ok().map(Value::Integer),
+        Whole::Unsigned => cell_text(source, texts).parse().ok().map(Value::Unsigned),
+    }
+}
+
+fn cell_text<'t>(source: &SourceColumn, texts: &[&'t str]) -> &'t str {
+    texts.get(source.place()).map_or("", |text| text.trim())
+}
+
+fn ends_within_line(path: &Path) -> std::io::Result<bool> {
+    let mut file = File::open(path)?;
+    let mut first = Vec::new();
     file.by_ref().take(4).read_to_end(&mut first)?;
+
+    let mut last = [0; 2];
     file.seek(SeekFrom::End(-2))?;
     file.read_exact(&mut last)?;
     // The last bytes of a compressed file mean nothing. In UTF-16 a line end has two.
@@ -211,6 +344,6 @@ fn is_open(path: &Path) -> std::io::Result<bool> {
 }
 
 /// Removes the apostrophe that protects a string from being read as a formula by a spreadsheet.
-fn no_formula(text: &str) -> &str {
+fn strip_formula_guard(text: &str) -> &str {
     text.strip_prefix('\'').filter(|text| text.starts_with(['=', '+', '-', '@'])).unwrap_or(text)
 }

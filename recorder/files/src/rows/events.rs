@@ -1,62 +1,78 @@
-//! Gives the rows of a file their arrival numbers in an event table, and recognises those that the table already has.
+//! Gives the rows of a file their arrival numbers in an event table, and recognises those that the
+//! table already has.
 //!
-//! Equal rows may be distinct events: two trades of the same price and size in one millisecond. So rows count as known only if the
-//! file was imported before, or if a whole stretch of it is in the table.
+//! An event is identified by its *place* (series and time) and its *arrival number*. The events of
+//! one place are *ties*. A row that is given the number of a stored event overwrites it, and a row
+//! with any other number is added.
+//!
+//! Equal rows may be distinct events: two trades of the same price and size in one millisecond. So
+//! rows count as known only if the file was imported before, if it replaces rows, or if a whole
+//! *stretch* of it, from its first equal row to its last, is mostly in the table.
 
 use std::collections::{HashMap, HashSet};
-use std::hash::{BuildHasher, RandomState};
 use std::ops::{ControlFlow, RangeInclusive};
 
-use tidewire_store::{Decimal, Piece, Rows, TableView, Value, Want};
-use tidewire_table::{Column, arrival, timestamp_text};
+use tidewire_store::{Piece, Rows, TableView, Want};
+use tidewire_table::{Column, arrival};
 
-use super::conflicts::{FLOAT_DIGITS, series_of, shown_time};
+use super::conflicts::{format_time, shared_series};
+use super::fingerprint::RowHasher;
 
-/// A series and a time.
-type Place = (u32, i64);
-
-/// The state of one file's import into one event table.
-#[derive(Debug, Default)]
-pub struct EventMatcher {
-    hasher: RandomState,
-    /// The file repeats a stretch of the table.
-    overlaps: bool,
-    /// The matched rows at the last time of each series. The next batch may have more rows of that time.
-    carried: HashSet<(Place, i64)>,
-    /// Rows that equal one of the table, but were kept as new.
-    pub repeated: u64,
-    /// How many of the table's rows at a place the file has neither repeated nor replaced.
-    surplus: HashMap<Place, usize>,
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct EventPlace {
+    series: u32,
+    time: i64,
 }
 
-/// How the file relates to the table.
+struct StoredEvent {
+    arrival: i64,
+    /// A hash of its values.
+    fingerprint: u64,
+    /// A row of the file has taken its number, so no other may.
+    is_matched: bool,
+}
+
+/// The table's events at the places of a batch, each list in order of arrival.
+type StoredTies = HashMap<EventPlace, Vec<StoredEvent>>;
+
+/// How a batch's file relates to the table.
 #[derive(Clone, Copy, Debug)]
-pub struct Source {
-    /// The arrival number of the batch's first row, if that is new.
-    pub first: i64,
-    /// It was imported before, with the same numbers.
-    pub is_known: bool,
-    /// Its rows replace others of their series and time.
+pub struct BatchOrigin {
+    /// New rows are numbered by their position in the batch, from this number on.
+    pub first_arrival: i64,
+    /// The file was imported before, with the same numbers.
+    pub is_reimport: bool,
+    /// The file's rows replace others of their place (`--replace`).
     pub replaces: bool,
 }
 
 #[derive(Debug, Default)]
-pub struct Matched {
-    pub numbers: Vec<i64>,
+pub struct MatchedBatch {
+    /// The arrival number for each row.
+    pub arrivals: Vec<i64>,
     /// Rows that the table has with the same values.
     pub equal: u64,
     /// Rows that replace one with other values, and a description of the first.
     pub changed: u64,
     pub first_change: Option<String>,
     /// A time at which a changed row could replace any of several.
-    pub ambiguous: Option<i64>,
+    pub ambiguous_time: Option<i64>,
+    changed_places: HashSet<EventPlace>,
 }
 
-/// A row of the table.
-struct Stored {
-    number: i64,
-    values: u64,
-    is_matched: bool,
+/// The state of one file's import into one event table.
+#[derive(Debug, Default)]
+pub struct EventMatcher {
+    hasher: RowHasher,
+    /// The file repeats a part of the table. Once a batch has shown that, it holds for the rest.
+    overlaps: bool,
+    /// The matched events at the last time of each series, with their arrival numbers. The next
+    /// batch may have more rows of that time, which must not match them again.
+    carried_matches: HashSet<(EventPlace, i64)>,
+    /// Rows that equal one of the table, but were kept as new.
+    pub repeated: u64,
+    /// How many of the table's rows at a place the file has neither repeated nor replaced.
+    surplus: HashMap<EventPlace, usize>,
 }
 
 impl EventMatcher {
@@ -65,189 +81,260 @@ impl EventMatcher {
         self.surplus.values().sum::<usize>() as u64
     }
 
-    /// `before` is the table without the file, and `reserve` returns an unused number.
-    pub fn number(
+    /// Numbers the rows of a batch. `before` is the table without the file, and `reserve_arrival`
+    /// returns an unused number.
+    pub fn match_batch(
         &mut self,
         rows: &Rows,
         before: Option<&TableView>,
         times: &RangeInclusive<i64>,
-        source: Source,
-        reserve: &dyn Fn() -> i64,
-    ) -> Matched {
-        let places: Vec<Place> = rows.places().collect();
-        let mut all = Matched {
-            numbers: (source.first..).take(places.len()).collect(),
-            ..Matched::default()
-        };
-        let mut stored = before.map(|it| self.stored(rows, it, times)).unwrap_or_default();
+        origin: BatchOrigin,
+        reserve_arrival: &dyn Fn() -> i64,
+    ) -> MatchedBatch {
+        let places: Vec<EventPlace> =
+            rows.places().map(|(series, time)| EventPlace { series, time }).collect();
+        let arrivals = (origin.first_arrival..).take(places.len()).collect();
+        let mut matched = MatchedBatch { arrivals, ..MatchedBatch::default() };
+
+        let Some(before) = before else { return matched };
+        let mut stored =
+            self.read_ties(before, &shared_series(rows, before, times), times, &places);
         if stored.is_empty() {
-            return all;
+            return matched;
         }
-        let equal = self.equal_rows(rows, &places, &stored);
-        let matched_times =
-            || places.iter().zip(&equal).filter(|(_, it)| it.is_some()).map(|(place, _)| place.1);
-        let (count, first, last) =
-            (matched_times().count(), matched_times().min(), matched_times().max());
-        let stretch =
-            first.zip(last).map(|(first, last)| first..=last).filter(|it| it.start() < it.end());
-        let is_dense = |stretch: &RangeInclusive<i64>| {
-            2 * count > places.iter().filter(|it| stretch.contains(&it.1)).count()
-        };
-        self.overlaps |= source.is_known
-            || source.replaces
-            || count == places.len()
-            || stretch.as_ref().is_some_and(is_dense);
+
+        let equal = self.find_equal_rows(rows, &places, &stored);
+        self.overlaps |= origin.is_reimport || origin.replaces || equal.proves_overlap(&places);
         if !self.overlaps {
-            self.repeated += count as u64;
-            return all;
+            self.repeated += equal.count as u64;
+            return matched;
         }
-        for (place, at) in places.iter().zip(&equal) {
-            if let Some((ties, at)) = stored.get_mut(place).zip(*at) {
-                ties[at].is_matched = true;
-            }
+
+        // Equal rows go first, so that no changed row takes their event.
+        matched.number_equal_rows(&places, &equal, &mut stored);
+        matched.number_other_rows(&places, &equal, &mut stored, origin, reserve_arrival);
+        if origin.replaces {
+            self.count_surplus(&stored, &mut matched);
         }
-        // At the ends of the stretch, the table may have other rows of the same time.
-        let is_inside =
-            |time: i64| stretch.as_ref().is_some_and(|it| *it.start() < time && time < *it.end());
-        let mut next_unmatched: HashMap<Place, usize> = HashMap::new();
-        let mut changed = HashSet::new();
-        for ((place, equal), number) in places.iter().zip(equal).zip(&mut all.numbers) {
-            let Some(ties) = stored.get_mut(place) else { continue };
-            if let Some(at) = equal {
-                (*number, all.equal) = (ties[at].number, all.equal + 1);
-                continue;
-            }
-            let own = ties.binary_search_by_key(number, |it| it.number).ok();
-            let unmatched = next_unmatched.entry(*place).or_default();
-            *unmatched += ties[*unmatched..].iter().take_while(|it| it.is_matched).count();
-            let other = ties.get(*unmatched).filter(|it| match source.is_known {
-                _ if source.replaces => true,
-                // It was imported before the table became an event table.
-                true => it.number == 0,
-                false => is_inside(place.1),
-            });
-            match own.filter(|at| !ties[*at].is_matched).or(other.map(|_| *unmatched)) {
-                Some(at) => {
-                    (*number, ties[at].is_matched) = (ties[at].number, true);
-                    all.changed += 1;
-                    changed.insert(*place);
-                    all.first_change
-                        .get_or_insert_with(|| format!("a row at {} differs", shown_time(place.1)));
-                }
-                None if own.is_some() => *number = reserve(),
-                None => {}
-            }
-        }
-        for (place, ties) in stored.iter().filter(|_| source.replaces) {
-            match ties.iter().filter(|it| !it.is_matched).count() {
-                0 => drop(self.surplus.remove(place)),
-                count => {
-                    self.surplus.insert(*place, count);
-                    all.ambiguous = all.ambiguous.or(changed.contains(place).then_some(place.1));
-                }
-            }
-        }
-        let last: HashMap<u32, i64> = places.iter().copied().collect();
-        self.carried.retain(|((series, _), _)| !last.contains_key(series));
-        for place in last {
-            let matched = stored.get(&place).into_iter().flatten().filter(|it| it.is_matched);
-            self.carried.extend(matched.map(|it| (place, it.number)));
-        }
-        all
+        self.carry_last_matches(&places, &stored);
+        matched
     }
 
-    /// For each row, the index of an equal one among the stored rows of its place. None is used twice.
-    fn equal_rows(
+    fn read_ties(
         &self,
-        rows: &Rows,
-        places: &[Place],
-        stored: &HashMap<Place, Vec<Stored>>,
-    ) -> Vec<Option<usize>> {
-        let mut unmatched: HashMap<(Place, u64), Vec<usize>> = HashMap::new();
-        for (place, ties) in stored {
-            for (at, row) in ties.iter().enumerate().rev().filter(|(_, it)| !it.is_matched) {
-                unmatched.entry((*place, row.values)).or_default().push(at);
-            }
-        }
-        let columns: Vec<&Column> = rows.columns().collect();
-        let equal = |(row, place): (usize, &Place)| {
-            stored.get(place)?;
-            let values = self.fingerprint(&columns, |column| rows.get(column, row));
-            unmatched.get_mut(&(*place, values))?.pop()
-        };
-        places.iter().enumerate().map(equal).collect()
-    }
-
-    /// The table's rows at the places of some rows, in order of arrival.
-    fn stored(
-        &self,
-        rows: &Rows,
         before: &TableView,
+        series: &[u32],
         times: &RangeInclusive<i64>,
-    ) -> HashMap<Place, Vec<Stored>> {
-        let (series, mut all) = (series_of(rows, before, times), HashMap::<_, Vec<_>>::new());
+        places: &[EventPlace],
+    ) -> StoredTies {
+        let mut stored = StoredTies::new();
         if series.is_empty() {
-            return all;
+            return stored;
         }
-        let wanted: HashSet<Place> = rows.places().collect();
+        let wanted: HashSet<EventPlace> = places.iter().copied().collect();
+
+        // This view shows the columns unconverted, as a batch has them, and the arrival numbers,
+        // too.
         let view = TableView::columns(before.table().clone(), before.layers().to_vec());
         let columns: Vec<Column> = view
             .fields()
             .iter()
-            .map(|it| Column { name: it.name.clone(), kind: it.kind })
+            .map(|field| Column { name: field.name.clone(), kind: field.kind })
             .collect();
         let columns: Vec<&Column> = columns.iter().collect();
-        let (fields, numbers) =
-            (Vec::from_iter(0..columns.len()), columns.iter().position(|it| it.is_arrival()));
-        let mut take = |series: u32, piece: &Piece<'_>| {
-            for (time, row) in piece.times.iter().zip(piece.rows.clone()) {
-                let place = (series, *time);
-                if wanted.contains(&place) {
-                    let number = arrival(numbers.and_then(|at| piece.cells[at]), row);
-                    let values = self.fingerprint(&columns, |column| piece.cells[column]?.get(row));
-                    let is_matched = self.carried.contains(&(place, number));
-                    all.entry(place).or_default().push(Stored { number, values, is_matched });
+        let arrival_column = columns.iter().position(|column| column.is_arrival());
+        let every_field = Vec::from_iter(0..columns.len());
+        let request = Want { times: times.clone(), ..Want::new(series, &every_field) };
+
+        let mut collect_piece = |series: u32, piece: &Piece<'_>| {
+            for (&time, row) in piece.times.iter().zip(piece.rows.clone()) {
+                let place = EventPlace { series, time };
+                if !wanted.contains(&place) {
+                    continue;
                 }
+                let arrival = arrival(arrival_column.and_then(|column| piece.cells[column]), row);
+                let fingerprint =
+                    self.hasher.fingerprint(&columns, |column| piece.cells[column]?.get(row));
+                let is_matched = self.carried_matches.contains(&(place, arrival));
+                stored.entry(place).or_default().push(StoredEvent {
+                    arrival,
+                    fingerprint,
+                    is_matched,
+                });
             }
             ControlFlow::Continue(())
         };
-        view.read_past_damage(
-            &Want { times: times.clone(), ..Want::new(&series, &fields) },
-            &mut take,
-            &mut |_| {},
-        );
-        all
+        view.read_past_damage(&request, &mut collect_piece, &mut |_| {});
+        stored
     }
 
-    /// A hash of a row's values that depends neither on the order of the columns nor on the type of a number.
-    fn fingerprint<'v>(
+    fn find_equal_rows(
         &self,
-        columns: &[&Column],
-        value: impl Fn(usize) -> Option<Value<'v>>,
-    ) -> u64 {
-        let hash = |(at, column): (usize, &&Column)| {
-            let (field, value) = (column.field(), value(at).filter(|_| !column.is_arrival())?);
-            let number = match (column.decimal(), value) {
-                (Some(ty), _) => ty.read(value)?,
-                // A replay or an export writes it again as a string.
-                (_, Value::Integer(time)) if column.is_timestamp() => {
-                    return Some(self.hasher.hash_one((field, timestamp_text(time))));
+        rows: &Rows,
+        places: &[EventPlace],
+        stored: &StoredTies,
+    ) -> EqualRows {
+        // The lists are reversed, so that `pop` gives the earliest event.
+        let mut unmatched: HashMap<(EventPlace, u64), Vec<usize>> = HashMap::new();
+        for (place, ties) in stored {
+            for (tie, event) in ties.iter().enumerate().rev() {
+                if !event.is_matched {
+                    unmatched.entry((*place, event.fingerprint)).or_default().push(tie);
                 }
-                (_, Value::Text(text)) => return Some(self.hasher.hash_one((field, text))),
-                (_, Value::Boolean(flag)) => return Some(self.hasher.hash_one((field, flag))),
-                (_, Value::Float(number)) => {
-                    return Some(self.hasher.hash_one((field, number.to_bits())));
-                }
-                _ => value.to_decimal()?,
-            };
-            let (number, float) = (number.trimmed(), number.to_f64());
-            Some(
-                match number.digits() <= FLOAT_DIGITS || Decimal::from_f64(float) == Some(number) {
-                    true => self.hasher.hash_one((field, float.to_bits())),
-                    false => self.hasher.hash_one((field, number)),
-                },
-            )
+            }
+        }
+
+        let columns: Vec<&Column> = rows.columns().collect();
+        let mut tie_indices = vec![None; places.len()];
+        for (row, place) in places.iter().enumerate() {
+            if stored.contains_key(place) {
+                let fingerprint = self.hasher.fingerprint(&columns, |column| rows.get(column, row));
+                tie_indices[row] = unmatched.get_mut(&(*place, fingerprint)).and_then(Vec::pop);
+            }
+        }
+        EqualRows::new(tie_indices, places)
+    }
+
+    /// Counts the events that no row has matched. Beside a changed row they make it unclear which
+    /// event that row was meant to replace.
+    fn count_surplus(&mut self, stored: &StoredTies, matched: &mut MatchedBatch) {
+        for (place, ties) in stored {
+            let unmatched = ties.iter().filter(|event| !event.is_matched).count();
+            if unmatched == 0 {
+                // The previous batch may have left some that this one has matched.
+                self.surplus.remove(place);
+                continue;
+            }
+            self.surplus.insert(*place, unmatched);
+            if matched.changed_places.contains(place) {
+                matched.ambiguous_time.get_or_insert(place.time);
+            }
+        }
+    }
+
+    fn carry_last_matches(&mut self, places: &[EventPlace], stored: &StoredTies) {
+        let last_times: HashMap<u32, i64> =
+            places.iter().map(|place| (place.series, place.time)).collect();
+        self.carried_matches.retain(|(place, _)| !last_times.contains_key(&place.series));
+        for (series, time) in last_times {
+            let place = EventPlace { series, time };
+            let Some(ties) = stored.get(&place) else { continue };
+            let matched = ties.iter().filter(|event| event.is_matched);
+            self.carried_matches.extend(matched.map(|event| (place, event.arrival)));
+        }
+    }
+}
+
+/// The rows of a batch that have the place and the values of a stored event.
+struct EqualRows {
+    /// For each row of the batch, the index of such an event among its ties. None is used twice.
+    tie_indices: Vec<Option<usize>>,
+    count: usize,
+    /// The times from the earliest equal row to the latest, if these differ.
+    stretch: Option<RangeInclusive<i64>>,
+}
+
+impl EqualRows {
+    fn new(tie_indices: Vec<Option<usize>>, places: &[EventPlace]) -> Self {
+        let times = places
+            .iter()
+            .zip(&tie_indices)
+            .filter(|(_, tie)| tie.is_some())
+            .map(|(place, _)| place.time);
+        let stretch = match (times.clone().min(), times.clone().max()) {
+            (Some(first), Some(last)) if first < last => Some(first..=last),
+            _ => None,
         };
-        columns.iter().enumerate().filter_map(hash).fold(0, u64::wrapping_add)
+        Self { count: times.count(), stretch, tie_indices }
+    }
+
+    /// Whether they are all rows of the batch, or most of those in their stretch.
+    fn proves_overlap(&self, places: &[EventPlace]) -> bool {
+        if self.count == places.len() {
+            return true;
+        }
+        let Some(stretch) = &self.stretch else { return false };
+        let rows_in_stretch = places.iter().filter(|place| stretch.contains(&place.time)).count();
+        2 * self.count > rows_in_stretch
+    }
+
+    /// The ends of the stretch do not count: there the table may have other rows of the same time.
+    fn surround(&self, time: i64) -> bool {
+        self.stretch
+            .as_ref()
+            .is_some_and(|stretch| *stretch.start() < time && time < *stretch.end())
+    }
+}
+
+impl MatchedBatch {
+    fn number_equal_rows(
+        &mut self,
+        places: &[EventPlace],
+        equal: &EqualRows,
+        stored: &mut StoredTies,
+    ) {
+        for (row, place) in places.iter().enumerate() {
+            if let Some(tie) = equal.tie_indices[row]
+                && let Some(ties) = stored.get_mut(place)
+            {
+                self.take_number(row, &mut ties[tie]);
+                self.equal += 1;
+            }
+        }
+    }
+
+    /// Decides for each remaining row whether it changes a stored event, or is a new one.
+    fn number_other_rows(
+        &mut self,
+        places: &[EventPlace],
+        equal: &EqualRows,
+        stored: &mut StoredTies,
+        origin: BatchOrigin,
+        reserve_arrival: &dyn Fn() -> i64,
+    ) {
+        // The search for an unmatched tie resumes here, so that many ties do not make it quadratic.
+        let mut cursors: HashMap<EventPlace, usize> = HashMap::new();
+        for (row, place) in places.iter().enumerate() {
+            if equal.tie_indices[row].is_some() {
+                continue;
+            }
+            let Some(ties) = stored.get_mut(place) else { continue };
+
+            let first_unmatched = cursors.entry(*place).or_default();
+            *first_unmatched +=
+                ties[*first_unmatched..].iter().take_while(|event| event.is_matched).count();
+            let may_change_first = match ties.get(*first_unmatched) {
+                None => false,
+                Some(_) if origin.replaces => true,
+                // An event without a number was imported before the table became an event table.
+                Some(event) if origin.is_reimport => event.arrival == 0,
+                Some(_) => equal.surround(place.time),
+            };
+
+            let same_number = ties.binary_search_by_key(&self.arrivals[row], |event| event.arrival);
+            match same_number {
+                Ok(tie) if !ties[tie].is_matched => self.change_event(row, *place, &mut ties[tie]),
+                _ if may_change_first => {
+                    self.change_event(row, *place, &mut ties[*first_unmatched])
+                }
+                // The row is new, but another one has taken the number of its position.
+                Ok(_) => self.arrivals[row] = reserve_arrival(),
+                Err(_) => {}
+            }
+        }
+    }
+
+    fn change_event(&mut self, row: usize, place: EventPlace, event: &mut StoredEvent) {
+        self.take_number(row, event);
+        self.changed += 1;
+        self.changed_places.insert(place);
+        if self.first_change.is_none() {
+            self.first_change = Some(format!("a row at {} differs", format_time(place.time)));
+        }
+    }
+
+    fn take_number(&mut self, row: usize, event: &mut StoredEvent) {
+        self.arrivals[row] = event.arrival;
+        event.is_matched = true;
     }
 }

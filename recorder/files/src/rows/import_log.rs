@@ -1,4 +1,8 @@
-//! The log of imported files and how their times were read: read differently, a file would give other rows.
+//! The recording's log of imported tabular files, with one line of JSON for each file and table.
+//!
+//! It lets a second import of a file give the same rows as the first, or else be refused: with its
+//! times read differently, a file would give other rows. Lines are only appended, and the last one
+//! for a file and table counts.
 
 use std::collections::HashMap;
 use std::fs::{self, File, OpenOptions};
@@ -11,9 +15,8 @@ use tidewire_store::TableName;
 use tidewire_text::{hex, unpack};
 
 use super::RowsError;
-use super::placement::Placement;
+use super::placement::BatchPlacement;
 
-/// Inside a recording.
 const LOG_FILE: &str = "imports.jsonl";
 
 /// A file is identified by the beginning of its uncompressed content, since it may grow.
@@ -21,91 +24,119 @@ const HASHED_BYTES: u64 = 64 << 10;
 
 /// One line of the log: a file with rows of a table.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Entry {
-    /// How many of its first bytes are hashed, and their SHA-256.
-    bytes: u64,
-    sum: String,
+pub struct ImportEntry {
+    #[serde(rename = "bytes")]
+    hashed_bytes: u64,
+    #[serde(rename = "sum")]
+    sha256: String,
     table: String,
-    /// How its times were read, as reported to the user.
-    pub how: String,
+    /// How the file's times were read, as reported to the user.
+    #[serde(rename = "how")]
+    pub time_reading: String,
     /// The resulting time of its first row, in ns since the Unix epoch.
-    pub first: i64,
-    /// The arrival number of that row. Releases without one moved rows of equal series and time 1 ns apart.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub arrival: Option<i64>,
-    /// One for each batch. Earlier releases logged none.
+    #[serde(rename = "first")]
+    pub first_time: i64,
+    /// The arrival number of that row, which orders rows of equal series and time. Releases without
+    /// one moved such rows 1 ns apart.
+    #[serde(rename = "arrival", default, skip_serializing_if = "Option::is_none")]
+    pub first_arrival: Option<i64>,
+    /// Where each batch of rows went. Earlier releases did not log this.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub placements: Vec<Placement>,
+    pub placements: Vec<BatchPlacement>,
 }
 
 /// The log's entries for the file that is being imported.
 #[derive(Debug)]
 pub struct ImportLog {
-    list: PathBuf,
-    bytes: u64,
-    sum: String,
-    known: HashMap<String, Entry>,
+    path: PathBuf,
+    hashed_bytes: u64,
+    sha256: String,
+    entries_by_table: HashMap<String, ImportEntry>,
 }
 
 impl ImportLog {
     pub fn open(recording: &Path, file: &Path) -> Result<Self, RowsError> {
         let open = || File::open(file).map_err(RowsError::io("open", file));
-        let (mut packed, mut head) = (Vec::new(), Vec::new());
-        open()?.take(HASHED_BYTES).read_to_end(&mut packed).map_err(RowsError::io("read", file))?;
-        let read = unpack(open()?).and_then(|it| it.take(HASHED_BYTES).read_to_end(&mut head));
-        read.map_err(RowsError::io("read", file))?;
-        let list = recording.join(LOG_FILE);
-        let text = match fs::read_to_string(&list) {
+        // Earlier releases hashed a compressed file as it is.
+        let raw_head = read_head(open()?).map_err(RowsError::io("read", file))?;
+        let head = unpack(open()?).and_then(read_head).map_err(RowsError::io("read", file))?;
+
+        let path = recording.join(LOG_FILE);
+        let text = match fs::read_to_string(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
-            text => text.map_err(RowsError::io("read", &list))?,
+            text => text.map_err(RowsError::io("read", &path))?,
         };
-        let (mut sums, mut known) = (HashMap::new(), HashMap::new());
-        // A torn line is ignored.
-        for entry in text.lines().filter_map(|line| serde_json::from_str::<Entry>(line).ok()) {
-            let Some(bytes) = usize::try_from(entry.bytes).ok().filter(|it| *it > 0) else {
-                continue;
-            };
-            // Earlier releases hashed a compressed file as it is.
-            let own = sums
-                .entry(bytes)
-                .or_insert_with(|| [&head, &packed].map(|it| it.get(..bytes).map(sum)));
-            if own.iter().flatten().any(|own| *own == entry.sum) {
-                known.insert(entry.table.clone(), entry);
-            }
-        }
-        Ok(Self { list, bytes: head.len() as u64, sum: sum(&head), known })
+        Ok(Self {
+            path,
+            hashed_bytes: head.len() as u64,
+            sha256: sha256_hex(&head),
+            entries_by_table: matching_entries(&text, [&head, &raw_head]),
+        })
     }
 
-    /// How the file was read when it was imported into a table.
-    pub fn find(&self, table: &TableName) -> Option<Entry> {
-        self.known.get(&table.to_string()).cloned()
+    /// Returns how the file was read when it was last imported into a table.
+    pub fn find(&self, table: &TableName) -> Option<ImportEntry> {
+        self.entries_by_table.get(&table.to_string()).cloned()
     }
 
-    /// Records how it was read now.
+    /// Records how the file is read now, unless the log says just that already.
     pub fn add(
         &mut self,
         table: &TableName,
-        how: &str,
-        first: i64,
-        arrival: Option<i64>,
-        placements: Vec<Placement>,
+        time_reading: String,
+        first_time: i64,
+        first_arrival: Option<i64>,
+        placements: &[BatchPlacement],
     ) -> Result<(), RowsError> {
-        let (bytes, sum, table) = (self.bytes, self.sum.clone(), table.to_string());
-        let entry = Entry { bytes, sum, table, how: how.to_owned(), first, arrival, placements };
-        if self.known.get(&entry.table) == Some(&entry) {
-            return Ok(());
+        let entry = ImportEntry {
+            hashed_bytes: self.hashed_bytes,
+            sha256: self.sha256.clone(),
+            table: table.to_string(),
+            time_reading,
+            first_time,
+            first_arrival,
+            placements: placements.to_vec(),
+        };
+        if self.entries_by_table.get(&entry.table) != Some(&entry) {
+            self.append(&entry).map_err(RowsError::io("write", &self.path))?;
+            self.entries_by_table.insert(entry.table.clone(), entry);
         }
-        let line = serde_json::to_string(&entry)
-            .map_err(|error| RowsError::io("write", &self.list)(error.into()))?;
-        let list = OpenOptions::new().create(true).append(true).open(&self.list);
-        // A new line first, in case the previous one was torn.
-        let written = list.and_then(|mut list| list.write_all(format!("\n{line}\n").as_bytes()));
-        written.map_err(RowsError::io("write", &self.list))?;
-        self.known.insert(entry.table.clone(), entry);
         Ok(())
+    }
+
+    fn append(&self, entry: &ImportEntry) -> std::io::Result<()> {
+        let line = serde_json::to_string(entry)?;
+        let mut log = OpenOptions::new().create(true).append(true).open(&self.path)?;
+        // A line feed comes first, in case the previous line was torn.
+        log.write_all(format!("\n{line}\n").as_bytes())
     }
 }
 
-fn sum(bytes: &[u8]) -> String {
+/// Returns, by table, the last entries for a file that begins like one of the `heads`.
+fn matching_entries(log: &str, heads: [&[u8]; 2]) -> HashMap<String, ImportEntry> {
+    let mut hashes_by_length = HashMap::new();
+    let mut entries = HashMap::new();
+    for line in log.lines() {
+        // A torn line is ignored.
+        let Ok(entry) = serde_json::from_str::<ImportEntry>(line) else { continue };
+        // The file may have been shorter then, so each entry says how much to hash.
+        let Ok(length @ 1..) = usize::try_from(entry.hashed_bytes) else { continue };
+        let hashes = hashes_by_length
+            .entry(length)
+            .or_insert_with(|| heads.map(|head| head.get(..length).map(sha256_hex)));
+        if hashes.iter().flatten().any(|hash| *hash == entry.sha256) {
+            entries.insert(entry.table.clone(), entry);
+        }
+    }
+    entries
+}
+
+fn read_head(file: impl Read) -> std::io::Result<Vec<u8>> {
+    let mut head = Vec::new();
+    file.take(HASHED_BYTES).read_to_end(&mut head)?;
+    Ok(head)
+}
+
+fn sha256_hex(bytes: &[u8]) -> String {
     hex(&Sha256::digest(bytes))
 }

@@ -1,8 +1,10 @@
-//! Imports tabular files into the tables of a recording: CSV, Parquet, Arrow, JSON, line protocol, MDF 4 and Rerun's.
+//! Imports tabular files into the tables of a recording: CSV, Parquet, Arrow, JSON, line protocol,
+//! MDF 4 and Rerun's.
 //!
-//! `kind` detects the format. `csv`, `json`, `arrow`, `points`, `influx`, `xlsx`, `mdf` and `rerun` read one format each, `sink` writes
-//! the rows to the store, and `events` gives those of equal times reproducible arrival numbers. So importing a file again changes
-//! nothing. `conflicts` and `import_log` detect imports that would change something: files of another device, and files that
+//! `kind` detects the format. `csv`, `json`, `arrow`, `points`, `influx`, `xlsx`, `mdf` and `rerun`
+//! read one format each, `sink` writes the rows to the store, and `events` gives those of equal
+//! times reproducible arrival numbers. So importing a file again changes nothing. `conflicts` and
+//! `import_log` detect imports that would change something: files of another device, and files that
 //! are read differently than before.
 //!
 //! ```
@@ -25,10 +27,12 @@
 mod arrow;
 mod common;
 mod conflicts;
+mod count_unit;
 mod csv;
 mod destination;
 mod error;
 mod events;
+mod fingerprint;
 mod import_log;
 pub mod influx;
 mod json;
@@ -58,12 +62,13 @@ pub use rejects::{Rejected, Rejects};
 #[doc(hidden)]
 pub use survey::Survey;
 
-use crate::archive::Input;
-use crate::{Access, content};
-use error::Abort;
+use crate::archive::InputFile;
+use crate::{Access, file_name};
+use error::ReadAbort;
 use rejects::RejectLog;
-use sink::Sink;
+use sink::RowSink;
 
+/// The result of importing a tabular file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Imported {
     /// Rows that are new in the recording.
@@ -72,6 +77,7 @@ pub struct Imported {
     pub known: u64,
     /// The tables, as the recording calls them.
     pub tables: Vec<TableCount>,
+    /// Rows that are invalid, and were not imported.
     pub rejected: u64,
     /// The first 10 of them.
     pub rejections: Vec<Rejected>,
@@ -86,13 +92,13 @@ pub struct Imported {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableCount {
     pub name: String,
-    /// How many.
+    /// This counts both the new rows and the known ones.
     pub rows: u64,
 }
 
-/// Imports all rows of a file into a recording. `rejects` receives the invalid ones. `progress` periodically receives the
-/// number of rows read. Running it again completes an interrupted import. [`import_all`](crate::import_all) also takes
-/// archives, workbooks and compressed binary files.
+/// Imports all rows of a file into a recording. `rejects` receives the invalid ones. `progress`
+/// periodically receives the number of rows read. Running it again completes an interrupted import.
+/// [`import_all`](crate::import_all) also takes archives, workbooks and compressed binary files.
 ///
 /// # Errors
 /// The file is not a table or is ambiguous, or the store fails.
@@ -106,10 +112,10 @@ pub fn import(
     import_as(path, store, options, &Access::default(), rejects, progress)
 }
 
-/// As [`import`], for a user with limited access.
+/// Imports like [`import`], for a user with limited access.
 ///
 /// # Errors
-/// As [`import`], or the file has rows of a table that the user may not write.
+/// It fails like [`import`], and also if the file has rows of a table that the user may not write.
 pub fn import_as(
     path: &Path,
     store: &Store,
@@ -118,57 +124,64 @@ pub fn import_as(
     rejects: Option<&mut Rejects>,
     progress: &mut dyn FnMut(u64),
 ) -> Result<Imported, RowsError> {
-    let kind = Kind::of(path)?.ok_or_else(|| {
-        RowsError::file(
-            path,
-            "this is not a table in CSV, Parquet, Arrow, JSON lines, line protocol, MDF 4 or Rerun's format",
-        )
-    })?;
-    let (name, stem) = (path.to_owned(), content::stem(path));
-    let input = Input { path, name, stem, kind: Some(kind), sheet: None };
+    let Some(kind) = Kind::of(path)? else {
+        let what = "this is not a table in CSV, Parquet, Arrow, JSON lines, line protocol, MDF 4 \
+            or Rerun's format";
+        return Err(RowsError::file(path, what));
+    };
+    let stem = file_name::stem(path);
+    let input = InputFile { path, name: path.to_owned(), stem, kind: Some(kind), sheet: None };
     import_input(&input, kind, store, &options.clone().into(), access, rejects, progress)
 }
 
 /// Imports a file, a member of an archive or a sheet.
 pub(crate) fn import_input(
-    input: &Input<'_>,
+    input: &InputFile<'_>,
     kind: Kind,
     store: &Store,
-    options: &Settings,
+    settings: &Settings,
     access: &Access,
     rejects: Option<&mut Rejects>,
     progress: &mut dyn FnMut(u64),
 ) -> Result<Imported, RowsError> {
     let path = input.path;
-    options.check(kind).map_err(|what| RowsError::file(path, what))?;
-    let table = TableName::new(options.table.as_ref().unwrap_or(&input.stem).clone());
-    let refuse = RejectLog::new(&input.name, rejects);
-    let mut sink = Sink::new(path, store, access, table, refuse, progress);
-    (sink.replace, sink.events) = (options.replace, options.events);
-    // The readers that use a zone report an invalid one.
-    sink.typed.zone = tidewire_csv::zone(&options.reading.zone).ok().flatten();
-    let read = |sink: &mut Sink<'_>| match kind {
-        Kind::Csv => csv::read(path, options, sink),
-        Kind::Json => json::read(path, options, sink),
-        Kind::Parquet | Kind::Arrow | Kind::ArrowStream => arrow::read(path, kind, options, sink),
-        Kind::Lines | Kind::Points => points::read(path, kind, options, sink),
-        Kind::Mdf => mdf::read(path, options, sink),
-        Kind::Rerun => rerun::read(path, options, sink),
-        Kind::AnnotatedCsv => influx::read_annotated(path, options, sink),
+    settings.check(kind).map_err(|error| RowsError::file(path, error))?;
+    let table = TableName::new(settings.table.as_ref().unwrap_or(&input.stem).clone());
+    let rejects = RejectLog::new(&input.name, rejects);
+    let mut sink = RowSink::new(path, store, access, table, settings, rejects, progress);
+
+    // The first attempt assumes that times ascend, so that it need not remember them all.
+    let mut outcome = read_file(path, kind, settings, &mut sink);
+    if let Err(ReadAbort::TimeWentBack) = outcome {
+        sink.restart();
+        outcome = read_file(path, kind, settings, &mut sink);
+    }
+    match outcome {
+        Ok(()) => {}
+        Err(ReadAbort::Failed(error)) => return Err(error),
+        Err(ReadAbort::TimeWentBack) => unreachable!("its times are remembered"),
+    }
+
+    sink.facts.insert(0, ("format", kind.name().to_owned()));
+    sink.finish()
+}
+
+fn read_file(
+    path: &Path,
+    kind: Kind,
+    settings: &Settings,
+    sink: &mut RowSink<'_>,
+) -> Result<(), ReadAbort> {
+    match kind {
+        Kind::Csv => csv::read(path, settings, sink),
+        Kind::Json => json::read(path, settings, sink),
+        Kind::Parquet | Kind::Arrow | Kind::ArrowStream => arrow::read(path, kind, settings, sink),
+        Kind::Lines | Kind::Points => points::read(path, kind, settings, sink),
+        Kind::Mdf => mdf::read(path, settings, sink),
+        Kind::Rerun => rerun::read(path, settings, sink),
+        Kind::AnnotatedCsv => influx::read_annotated(path, settings, sink),
         Kind::Xlsx => {
             Err(RowsError::file(path, "a workbook has several tables: use `import_all`").into())
         }
-    };
-    let mut done = read(&mut sink);
-    if let Err(Abort::Back) = done {
-        sink.restart();
-        done = read(&mut sink);
     }
-    match done {
-        Ok(()) => {}
-        Err(Abort::Failed(error)) => return Err(error),
-        Err(Abort::Back) => unreachable!("its times are remembered"),
-    }
-    sink.about.facts.insert(0, ("format", kind.name().to_owned()));
-    sink.end()
 }

@@ -1,4 +1,7 @@
-//! What the user says about how a file is read.
+//! What the user says about how a tabular file is read.
+//!
+//! Callers build [`Options`] as a literal, so a new field would break them. Further options go into
+//! [`Settings`], which wraps it.
 
 use std::ops::Deref;
 
@@ -6,11 +9,12 @@ use super::Kind;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Options {
-    /// The table that its rows go to. Without it, the table has the file's name.
+    /// The table that the file's rows go to. Without it, the table has the file's name.
     pub table: Option<String>,
     /// Tag columns, beside one that is called `point`.
     pub tags: Vec<String>,
-    /// Overwrite different values that the recording has for the same rows. Otherwise such a file is rejected.
+    /// Overwrite different values that the recording has for the same rows. Otherwise such a file
+    /// is rejected.
     pub replace: bool,
     /// The time column and its format; for text files also the other CSV options.
     pub reading: tidewire_csv::Options,
@@ -31,18 +35,29 @@ pub struct Settings {
     pub database: Option<String>,
 }
 
+/// An option that the file's format would ignore.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum InapplicableOption {
+    #[error("`--missing` and `--text` are for CSV files")]
+    MissingOrText,
+    #[error("`--exact` is for CSV, Excel, JSON lines, Parquet and Arrow")]
+    Exact,
+    #[error("`--db` is for line protocol and other files of InfluxDB")]
+    Database,
+}
+
 impl Settings {
-    /// Refuses options that a format would ignore.
-    pub(super) fn check(&self, kind: Kind) -> Result<(), &'static str> {
-        let has_points = matches!(kind, Kind::Lines | Kind::Points | Kind::AnnotatedCsv);
-        if kind != Kind::Csv && !(self.reading.missing.is_empty() && self.reading.text.is_empty()) {
-            return Err("`--missing` and `--text` are for CSV files");
+    pub(super) fn check(&self, kind: Kind) -> Result<(), InapplicableOption> {
+        let has_csv_options = !self.reading.missing.is_empty() || !self.reading.text.is_empty();
+        if has_csv_options && kind != Kind::Csv {
+            return Err(InapplicableOption::MissingOrText);
         }
+        let has_points = matches!(kind, Kind::Lines | Kind::Points | Kind::AnnotatedCsv);
         if !self.exact.is_empty() && (has_points || matches!(kind, Kind::Mdf | Kind::Rerun)) {
-            return Err("`--exact` is for CSV, Excel, JSON lines, Parquet and Arrow");
+            return Err(InapplicableOption::Exact);
         }
         if self.database.is_some() && !has_points {
-            return Err("`--db` is for line protocol and other files of InfluxDB");
+            return Err(InapplicableOption::Database);
         }
         Ok(())
     }

@@ -1,5 +1,7 @@
-//! Rejected rows, with their lines and the reasons.
+//! Collects the rows that an import rejects: the first few for its report, and all of them in a CSV
+//! file if the user asks for one.
 
+use std::fmt::Display;
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -13,7 +15,7 @@ const MAX_LISTED_REJECTS: usize = 10;
 /// A row that was not imported.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rejected {
-    /// Its line or row number, from 1.
+    /// The number of the line or row, counted from 1.
     pub line: u64,
     pub reason: String,
 }
@@ -31,11 +33,10 @@ impl Rejects {
     /// # Errors
     /// An I/O error.
     pub fn create(path: &Path) -> Result<Self, RowsError> {
-        let mut out =
-            csv::Writer::from_writer(File::create(path).map_err(RowsError::io("write", path))?);
-        let head = out.write_record(["file", "line", "reason", "text"]);
-        head.map_err(|error| RowsError::io("write", path)(error.into()))?;
-        Ok(Self { path: path.to_owned(), out })
+        let file = File::create(path).map_err(RowsError::io("write", path))?;
+        let mut rejects = Self { path: path.to_owned(), out: csv::Writer::from_writer(file) };
+        rejects.write(["file", "line", "reason", "text"])?;
+        Ok(rejects)
     }
 
     /// Adds the rows of another such file.
@@ -43,15 +44,17 @@ impl Rejects {
     pub fn append(&mut self, other: impl Read) -> Result<(), RowsError> {
         for record in csv::Reader::from_reader(other).byte_records() {
             let written = record.and_then(|record| self.out.write_byte_record(&record));
-            written.map_err(|error| RowsError::io("write", &self.path)(error.into()))?;
+            written.map_err(|error| self.write_error(error))?;
         }
         self.flush()
     }
 
-    fn put(&mut self, file: &Path, rejected: &Rejected, text: &str) -> Result<(), RowsError> {
-        let (file, line) = (file.to_string_lossy(), rejected.line.to_string());
-        let written = self.out.write_record([&file, &*line, &rejected.reason, text]);
-        written.map_err(|error| RowsError::io("write", &self.path)(error.into()))
+    fn write(&mut self, cells: [&str; 4]) -> Result<(), RowsError> {
+        self.out.write_record(cells).map_err(|error| self.write_error(error))
+    }
+
+    fn write_error(&self, error: csv::Error) -> RowsError {
+        RowsError::io("write", &self.path)(error.into())
     }
 
     pub(super) fn flush(&mut self) -> Result<(), RowsError> {
@@ -62,40 +65,50 @@ impl Rejects {
 /// The rejected rows of one file.
 #[derive(Debug)]
 pub(super) struct RejectLog<'a> {
-    path: &'a Path,
-    all: Option<&'a mut Rejects>,
+    file_name: &'a Path,
+    output: Option<&'a mut Rejects>,
     pub count: u64,
-    /// How many were already written before the import restarted.
-    written: u64,
-    /// The first ones.
-    pub first: Vec<Rejected>,
+    /// So many are in the output already, and must not be written twice.
+    written_before_restart: u64,
+    /// The first ones, which the report lists.
+    pub listed: Vec<Rejected>,
 }
 
 impl<'a> RejectLog<'a> {
-    pub fn new(path: &'a Path, all: Option<&'a mut Rejects>) -> Self {
-        Self { path, all, count: 0, written: 0, first: Vec::new() }
+    pub fn new(file_name: &'a Path, output: Option<&'a mut Rejects>) -> Self {
+        Self { file_name, output, count: 0, written_before_restart: 0, listed: Vec::new() }
     }
 
-    /// Restarts with the same rows.
+    /// Prepares for reading the file again, which will reject the same rows in the same order.
     pub fn restart(&mut self) {
-        (self.written, self.count) = (self.written.max(self.count), 0);
-        self.first.clear();
+        self.written_before_restart = self.written_before_restart.max(self.count);
+        self.count = 0;
+        self.listed.clear();
     }
 
-    pub fn put(&mut self, line: u64, reason: String, text: &str) -> Result<(), RowsError> {
+    /// `text` is the row as the file has it, and is empty for binary formats.
+    pub fn add(&mut self, line: u64, reason: String, text: &str) -> Result<(), RowsError> {
         self.count += 1;
-        let rejected = Rejected { line, reason };
-        if let Some(all) = self.all.as_mut().filter(|_| self.count > self.written) {
-            all.put(self.path, &rejected, text)?;
+        if let Some(output) = &mut self.output
+            && self.count > self.written_before_restart
+        {
+            output.write([&self.file_name.to_string_lossy(), &line.to_string(), &reason, text])?;
         }
-        if self.first.len() < MAX_LISTED_REJECTS {
-            self.first.push(rejected);
+        if self.listed.len() < MAX_LISTED_REJECTS {
+            self.listed.push(Rejected { line, reason });
         }
         Ok(())
     }
 
-    /// Flushes the rejects file.
-    pub fn end(&mut self) -> Result<(), RowsError> {
-        self.all.as_mut().map_or(Ok(()), |all| all.flush())
+    /// Counts all that follows some damage as one rejected row.
+    pub fn add_unreadable_rest(&mut self, line: u64, cause: impl Display) -> Result<(), RowsError> {
+        self.add(line, format!("the file cannot be read past this position: {cause}"), "")
+    }
+
+    pub fn flush(&mut self) -> Result<(), RowsError> {
+        match &mut self.output {
+            Some(output) => output.flush(),
+            None => Ok(()),
+        }
     }
 }

@@ -1,4 +1,9 @@
-//! Finds the columns that name machines from the rows of a table.
+//! Guesses from the rows of a table which of its columns name machines, and so should be tags.
+//!
+//! The rows of several machines look disorderly as one series: they share their times, or their
+//! values jump between the machines' levels. A column names machines if its title says so, or if
+//! *dividing* the rows by its values removes that disorder. Throughout this file, `series` is a
+//! slice with the number of each row's series.
 
 use std::collections::HashMap;
 
@@ -10,16 +15,16 @@ const MAX_NAMES: usize = 10_000;
 const MIN_ROWS: usize = 5;
 /// Rows share their times by design if one in so many does.
 const SHARED_TIMES_ONE_IN: usize = 4;
+/// The names of machines leave at most one in so many of the shared times.
+const REMAINING_ONE_IN: usize = 10;
 /// The levels of so many numeric columns are compared.
-const MAX_COMPARED: usize = 8;
+const MAX_MEASUREMENTS: usize = 8;
 /// Rows are of different machines if their values move this many times less once they are apart.
 const MIN_CALMING: f64 = 5.0;
 
 /// A logger that writes whole seconds may number the rows within each in such a column.
-const FRACTIONS: [&str; 9] =
+const SUBSECOND_TITLES: [&str; 9] =
     ["ms", "msec", "millis", "millisecond", "milliseconds", "us", "ns", "sample", "index"];
-/// The names of machines leave at most one in so many of the shared times.
-const LEFT_ONE_IN: usize = 10;
 
 /// A column with such a title names machines, also with `id` or `name` after it.
 const MACHINE_TITLES: [&str; 10] = [
@@ -37,190 +42,256 @@ const MACHINE_TITLES: [&str; 10] = [
 /// The rows of a machine cover at least this share of the time from its first to its last.
 const MIN_COVERED_SHARE: f64 = 0.8;
 
-/// A column of texts or of integers.
-struct Candidate {
-    place: usize,
+/// A column of texts or of integers, which may name machines.
+struct NameCandidate {
+    column: usize,
     name: String,
     is_text: bool,
-    known: HashMap<String, usize>,
+    /// The distinct values are numbered from 0.
+    codes_by_value: HashMap<String, usize>,
     /// For each row, the number of its value.
     codes: Vec<usize>,
 }
 
-impl Candidate {
-    /// Returns whether it may still name machines.
+impl NameCandidate {
+    /// Adds the cell of the next row. Returns whether the column may still name machines.
     fn push(&mut self, cell: &Cell) -> bool {
         let text = match cell {
             Cell::Text(text) => text.clone(),
             Cell::Number(number) if number.fract() == 0.0 => number.to_string(),
             _ => return false,
         };
-        let next = self.known.len();
-        self.codes.push(*self.known.entry(text).or_insert(next));
-        self.known.len() <= MAX_NAMES
+        let next_code = self.codes_by_value.len();
+        self.codes.push(*self.codes_by_value.entry(text).or_insert(next_code));
+        self.codes_by_value.len() <= MAX_NAMES
     }
 
-    /// Whether its title says that it names machines. A number in a column `sensor` is rather a measurement.
     fn has_machine_title(&self) -> bool {
         let title = self.name.to_lowercase().replace(['_', '-', ' '], "");
-        let noun = title.strip_suffix("id").or_else(|| title.strip_suffix("name"));
-        (self.is_text || noun.is_some()) && MACHINE_TITLES.contains(&noun.unwrap_or(&title))
+        match title.strip_suffix("id").or_else(|| title.strip_suffix("name")) {
+            Some(noun) => MACHINE_TITLES.contains(&noun),
+            // A number in a column `sensor` is rather a measurement.
+            None => self.is_text && MACHINE_TITLES.contains(&title.as_str()),
+        }
     }
 
-    /// The series of each row, once the present series are divided by this column.
+    /// Returns the series of each row, once the present series are divided by this column.
     fn divide(&self, series: &[usize]) -> Vec<usize> {
-        let mut known = HashMap::new();
-        let divided = series.iter().zip(&self.codes).map(|pair| {
-            let next = known.len();
-            *known.entry(pair).or_insert(next)
-        });
-        divided.collect()
+        let mut numbers = HashMap::new();
+        let mut divided = Vec::with_capacity(series.len());
+        for series_and_code in series.iter().zip(&self.codes) {
+            let next_number = numbers.len();
+            divided.push(*numbers.entry(series_and_code).or_insert(next_number));
+        }
+        divided
     }
+}
+
+/// A numeric column with its value in each row, which is NaN if it is missing.
+struct MeasuredColumn {
+    column: usize,
+    values: Vec<f64>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct TimedRow {
+    time: i64,
+    index: usize,
+}
+
+/// How mixed up some series are.
+struct SeriesDisorder {
+    series_count: usize,
+    /// The rows that have the time of the row before them in their series.
+    shared_times: usize,
+    /// For each measured column, the sum of its steps from row to row.
+    step_sums: Vec<f64>,
+}
+
+impl SeriesDisorder {
+    fn is_much_calmer_than(&self, before: &Self) -> bool {
+        // A text that only spells out a number, such as a state, leaves no steps at all.
+        let mut sums = before.step_sums.iter().zip(&self.step_sums);
+        sums.any(|(before, after)| *after > 0.0 && *before > MIN_CALMING * after)
+    }
+}
+
+/// A candidate that reduces the disorder. The least one is the best, by the order of the fields.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct UsefulDivision {
+    is_numeric: bool,
+    shared_times: usize,
+    candidate: usize,
+    /// The resulting series have levels of their own in some measured column.
+    separates_levels: bool,
 }
 
 /// Takes the rows of a table, and then says which columns tell its machines apart.
 pub struct Survey {
-    /// The time and the index of each row, in order of time.
-    order: Vec<(i64, usize)>,
-    point: Option<usize>,
-    candidates: Vec<Candidate>,
-    /// Some numeric columns, with their places.
-    compared: Vec<(usize, Vec<f64>)>,
-}
-
-/// How mixed up some series are.
-struct Disorder {
-    series: usize,
-    /// The rows that have the time of the row before them.
-    shared_times: usize,
-    /// For each compared column, the sum of its steps from row to row.
-    steps: Vec<f64>,
+    /// These are sorted by time once all have been pushed.
+    rows: Vec<TimedRow>,
+    point_column: Option<usize>,
+    candidates: Vec<NameCandidate>,
+    measurements: Vec<MeasuredColumn>,
 }
 
 impl Survey {
-    /// `point` is the place of the column that names machines for certain. Only a column whose name `is_eligible` may be another.
+    /// The `point_column` names machines for certain. Only a column whose name `is_eligible` may be
+    /// another.
     pub fn new<'a>(
         columns: impl Iterator<Item = (&'a str, Kind)>,
-        point: Option<usize>,
+        point_column: Option<usize>,
         is_eligible: fn(&str) -> bool,
     ) -> Self {
-        let mut survey =
-            Self { order: Vec::new(), point, candidates: Vec::new(), compared: Vec::new() };
-        for (place, (name, kind)) in columns.enumerate() {
-            if is_eligible(name) && !FRACTIONS.contains(&&*name.to_lowercase()) {
-                survey.candidates.push(Candidate {
-                    place,
+        let mut candidates = Vec::new();
+        let mut measurements = Vec::new();
+        for (column, (name, kind)) in columns.enumerate() {
+            if is_eligible(name) && !SUBSECOND_TITLES.contains(&name.to_lowercase().as_str()) {
+                candidates.push(NameCandidate {
+                    column,
                     name: name.to_owned(),
                     is_text: kind == Kind::Text,
-                    known: HashMap::new(),
+                    codes_by_value: HashMap::new(),
                     codes: Vec::new(),
                 });
             }
-            if kind == Kind::Number && survey.compared.len() < MAX_COMPARED {
-                survey.compared.push((place, Vec::new()));
+            if kind == Kind::Number && measurements.len() < MAX_MEASUREMENTS {
+                measurements.push(MeasuredColumn { column, values: Vec::new() });
             }
         }
-        survey
+        Self { rows: Vec::new(), point_column, candidates, measurements }
     }
 
     pub fn push(&mut self, time: i64, cells: &[Cell]) {
-        self.order.push((time, self.order.len()));
-        self.candidates.retain_mut(|column| column.push(&cells[column.place]));
-        for (place, values) in &mut self.compared {
-            values.push(if let Cell::Number(value) = cells[*place] { value } else { f64::NAN });
+        self.rows.push(TimedRow { time, index: self.rows.len() });
+        self.candidates.retain_mut(|candidate| candidate.push(&cells[candidate.column]));
+        for MeasuredColumn { column, values } in &mut self.measurements {
+            values.push(if let Cell::Number(value) = cells[*column] { value } else { f64::NAN });
         }
     }
 
-    /// The columns that appear to tell machines apart, other than `point`. Those that are `known` to do so count even with one value.
+    /// Returns the columns that appear to tell machines apart, other than the point column. Those
+    /// that are `known` to do so count even with one value.
     pub fn name_columns(mut self, known: &[String]) -> Vec<String> {
-        self.order.sort_unstable();
-        let point = self.candidates.iter().find(|column| Some(column.place) == self.point);
-        let mut series =
-            point.map_or_else(|| vec![0; self.order.len()], |point| point.codes.clone());
-        let mut names = Vec::new();
-        let is_named =
-            |column: &mut Candidate| known.contains(&column.name) || column.has_machine_title();
-        for column in self.candidates.extract_if(.., is_named) {
-            let divided = column.divide(&series);
-            if known.contains(&column.name) || series_count(&divided) > series_count(&series) {
-                series = divided;
-                names.push(column.name);
-            }
-        }
-        let mut certain = names.len();
-        let shared_times = self.disorder(&series).shared_times;
-        while let Some((best, parts_levels)) = self.best_candidate(&series) {
-            let column = self.candidates.remove(best);
-            series = column.divide(&series);
-            names.push(column.name);
-            // Any column parts some rows by chance, such as the side of a trade.
-            if parts_levels || LEFT_ONE_IN * self.disorder(&series).shared_times <= shared_times {
-                certain = names.len();
-            }
-        }
-        names.truncate(certain);
+        self.rows.sort_unstable();
+        let point =
+            self.candidates.iter().find(|candidate| Some(candidate.column) == self.point_column);
+        let mut series = match point {
+            Some(point) => point.codes.clone(),
+            None => vec![0; self.rows.len()],
+        };
+        let mut names = self.divide_by_titles(&mut series, known);
+        names.extend(self.divide_by_values(series));
         names
     }
 
-    /// The column that brings the most order into these series, and whether its values have levels of their own.
-    fn best_candidate(&self, series: &[usize]) -> Option<(usize, bool)> {
-        let before = self.disorder(series);
-        let at_once = self.order.chunk_by(|one, other| one.0 == other.0).map(<[_]>::len).max()?;
-        let shares_times = SHARED_TIMES_ONE_IN * before.shared_times >= series.len();
-        let mut fitting = Vec::new();
-        for (at, column) in
-            self.candidates.iter().enumerate().filter(|(_, it)| it.is_text || shares_times)
-        {
-            let after = self.disorder(&column.divide(series));
-            // A measurement may differ among the rows of a time too, so an integer has to tell all of them apart.
-            let left = if column.is_text { before.shared_times * 3 / 4 } else { 0 };
-            let parts_times =
-                shares_times && after.shared_times <= left && after.series <= 2 * at_once;
-            // A text that only spells out a number, such as a state, leaves no steps at all.
-            let mut steps = before.steps.iter().zip(&after.steps);
-            let parts_levels = column.is_text
-                && steps.any(|(before, after)| *after > 0.0 && *before > MIN_CALMING * after)
-                && (self.alternates(column) || self.runs_side_by_side(column));
-            if (parts_times || parts_levels) && MIN_ROWS * after.series <= series.len() {
-                fitting.push((!column.is_text, after.shared_times, at, parts_levels));
+    /// Divides by the columns whose titles speak for them, and returns their names.
+    fn divide_by_titles(&mut self, series: &mut Vec<usize>, known: &[String]) -> Vec<String> {
+        let titled = self.candidates.extract_if(.., |candidate| {
+            known.contains(&candidate.name) || candidate.has_machine_title()
+        });
+        let mut names = Vec::new();
+        for candidate in titled {
+            let divided = candidate.divide(series);
+            if known.contains(&candidate.name) || series_count(&divided) > series_count(series) {
+                *series = divided;
+                names.push(candidate.name);
             }
         }
-        fitting.into_iter().min().map(|(.., at, parts_levels)| (at, parts_levels))
+        names
+    }
+
+    /// Divides by the best column for as long as one helps. Returns their names, up to the last one
+    /// after which the result was convincing.
+    fn divide_by_values(&mut self, mut series: Vec<usize>) -> Vec<String> {
+        let shared_at_first = self.disorder(&series).shared_times;
+        let mut names = Vec::new();
+        let mut convincing = 0;
+        while let Some(best) = self.best_division(&series) {
+            let candidate = self.candidates.remove(best.candidate);
+            series = candidate.divide(&series);
+            names.push(candidate.name);
+            // Any column parts some rows by chance, such as the side of a trade.
+            if best.separates_levels || REMAINING_ONE_IN * best.shared_times <= shared_at_first {
+                convincing = names.len();
+            }
+        }
+        names.truncate(convincing);
+        names
+    }
+
+    /// Finds the candidate that brings the most order into these series.
+    fn best_division(&self, series: &[usize]) -> Option<UsefulDivision> {
+        let before = self.disorder(series);
+        let most_rows_at_once =
+            self.rows.chunk_by(|one, other| one.time == other.time).map(<[_]>::len).max()?;
+        let shares_times = SHARED_TIMES_ONE_IN * before.shared_times >= self.rows.len();
+
+        let mut useful = Vec::new();
+        for (index, candidate) in self.candidates.iter().enumerate() {
+            if !candidate.is_text && !shares_times {
+                continue;
+            }
+            let after = self.disorder(&candidate.divide(series));
+
+            // A measurement may differ among the rows of a time too, so an integer has to tell all
+            // of them apart. For a text, a quarter is enough.
+            let max_shared_times = if candidate.is_text { before.shared_times * 3 / 4 } else { 0 };
+            let separates_times = shares_times
+                && after.shared_times <= max_shared_times
+                && after.series_count <= 2 * most_rows_at_once;
+            let separates_levels = candidate.is_text
+                && after.is_much_calmer_than(&before)
+                && (self.alternates(candidate) || self.runs_side_by_side(candidate));
+            let has_enough_rows = MIN_ROWS * after.series_count <= self.rows.len();
+
+            if (separates_times || separates_levels) && has_enough_rows {
+                useful.push(UsefulDivision {
+                    is_numeric: !candidate.is_text,
+                    shared_times: after.shared_times,
+                    candidate: index,
+                    separates_levels,
+                });
+            }
+        }
+        useful.into_iter().min()
     }
 
     /// Whether a column changes from row to row, unlike the name of an operating mode.
-    fn alternates(&self, column: &Candidate) -> bool {
+    fn alternates(&self, candidate: &NameCandidate) -> bool {
+        let codes = &candidate.codes;
         let changes =
-            self.order.windows(2).filter(|pair| column.codes[pair[0].1] != column.codes[pair[1].1]);
-        MIN_ROWS * changes.count() >= self.order.len()
+            self.rows.windows(2).filter(|pair| codes[pair[0].index] != codes[pair[1].index]);
+        MIN_ROWS * changes.count() >= self.rows.len()
     }
 
-    /// Whether the values of a column have steady rates over the same time, as machines do whose rates differ. Modes take turns.
-    fn runs_side_by_side(&self, column: &Candidate) -> bool {
-        let mut times = vec![Vec::new(); column.known.len()];
-        for &(time, row) in &self.order {
-            times[column.codes[row]].push(time);
+    /// Whether the values of a column have steady rates over the same time, as machines do whose
+    /// rates differ. Modes take turns.
+    fn runs_side_by_side(&self, candidate: &NameCandidate) -> bool {
+        let mut times_by_code = vec![Vec::new(); candidate.codes_by_value.len()];
+        for row in &self.rows {
+            times_by_code[candidate.codes[row.index]].push(row.time);
         }
-        let last_to_begin = times.iter().filter_map(|own| own.first()).max();
-        let first_to_end = times.iter().filter_map(|own| own.last()).min();
-        last_to_begin < first_to_end && times.iter().all(|own| has_steady_rate(own))
+        let last_to_begin = times_by_code.iter().filter_map(|times| times.first()).max();
+        let first_to_end = times_by_code.iter().filter_map(|times| times.last()).min();
+        last_to_begin < first_to_end && times_by_code.iter().all(|times| has_steady_rate(times))
     }
 
-    fn disorder(&self, series: &[usize]) -> Disorder {
-        let mut last = vec![None; series_count(series)];
-        let mut disorder =
-            Disorder { series: last.len(), shared_times: 0, steps: vec![0.0; self.compared.len()] };
-        for &(time, row) in &self.order {
-            let Some((time_before, before)) = last[series[row]].replace((time, row)) else {
-                continue;
-            };
-            disorder.shared_times += usize::from(time == time_before);
-            for (sum, (_, values)) in disorder.steps.iter_mut().zip(&self.compared) {
+    fn disorder(&self, series: &[usize]) -> SeriesDisorder {
+        let series_count = series_count(series);
+        let mut last_rows = vec![None; series_count];
+        let mut shared_times = 0;
+        let mut step_sums = vec![0.0; self.measurements.len()];
+        for &row in &self.rows {
+            let Some(previous) = last_rows[series[row.index]].replace(row) else { continue };
+            shared_times += usize::from(row.time == previous.time);
+            for (sum, MeasuredColumn { values, .. }) in step_sums.iter_mut().zip(&self.measurements)
+            {
                 // The step to a missing value is NaN, which `max` ignores.
-                *sum += (values[row] - values[before]).abs().max(0.0);
+                *sum += (values[row.index] - values[previous.index]).abs().max(0.0);
             }
         }
-        disorder
+        SeriesDisorder { series_count, shared_times, step_sums }
     }
 }
 
@@ -229,6 +300,7 @@ fn series_count(series: &[usize]) -> usize {
     series.iter().max().map_or(0, |highest| highest + 1)
 }
 
+/// Whether rows at the median interval would cover most of the time span, so that it has few gaps.
 fn has_steady_rate(times: &[i64]) -> bool {
     let mut intervals: Vec<f64> =
         times.windows(2).map(|pair| pair[1].abs_diff(pair[0]) as f64).collect();

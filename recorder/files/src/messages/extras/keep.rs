@@ -1,4 +1,6 @@
-//! Keeps the extras of a file that is imported.
+//! Keeps the *extras* of an MCAP file that is imported: its attachments, its metadata, and the
+//! descriptions of its channels. They go to an MCAP file without messages inside the recording,
+//! from which an export restores them.
 
 use std::fs;
 use std::io::{self, BufWriter};
@@ -6,8 +8,10 @@ use std::path::{Path, PathBuf};
 
 use mcap::{Channel, McapResult, WriteOptions};
 
-use super::{Extra, McapWriter, add_schema};
+use super::{ExtraRecord, McapWriter, add_schema};
 use crate::messages::channel::GENERATED_KEYS;
+use crate::messages::conversion::is_cdr;
+use crate::messages::identity::FileIdentity;
 use crate::{Draft, FilesError};
 
 /// The metadata in which rosbag2 lists a file's topics and counts. It would be wrong for an export.
@@ -20,16 +24,16 @@ pub struct ExtrasWriter {
 }
 
 impl ExtrasWriter {
-    pub fn new(recording: &Path, identity: [u8; 12]) -> Self {
-        Self { path: super::path(recording, &identity), output: None }
+    pub fn new(recording: &Path, identity: FileIdentity) -> Self {
+        Self { path: super::extras_path(recording, &identity), output: None }
     }
 
     pub fn is_empty(&self) -> bool {
         self.output.is_none()
     }
 
-    pub fn add(&mut self, extra: &Extra<'_>) -> Result<(), FilesError> {
-        if matches!(extra, Extra::Metadata(metadata) if metadata.name == ROSBAG2_METADATA) {
+    pub fn add(&mut self, extra: &ExtraRecord<'_>) -> Result<(), FilesError> {
+        if matches!(extra, ExtraRecord::Metadata(metadata) if metadata.name == ROSBAG2_METADATA) {
             return Ok(());
         }
         self.write(|writer| extra.write(writer))
@@ -37,14 +41,17 @@ impl ExtrasWriter {
 
     /// Keeps a channel, unless an export can describe it from its topic alone.
     pub fn add_channel(&mut self, channel: &Channel<'_>) -> Result<(), FilesError> {
-        let is_cdr = channel.message_encoding.eq_ignore_ascii_case("cdr");
-        if is_cdr && channel.metadata.keys().all(|key| GENERATED_KEYS.contains(&key.as_str())) {
+        let has_only_generated_keys =
+            channel.metadata.keys().all(|key| GENERATED_KEYS.contains(&key.as_str()));
+        if is_cdr(&channel.message_encoding) && has_only_generated_keys {
             return Ok(());
         }
         self.write(|writer| {
             let schema = add_schema(writer, channel)?;
             let Channel { id, topic, message_encoding, metadata, .. } = channel;
-            writer.add_channel_with_id(*id, schema, topic, message_encoding, metadata).map(drop)
+            // The ID must stay, since an export looks the channel up by it.
+            writer.add_channel_with_id(*id, schema, topic, message_encoding, metadata)?;
+            Ok(())
         })
     }
 
@@ -56,13 +63,14 @@ impl ExtrasWriter {
         publish(draft, &self.path).map_err(FilesError::io("write", &self.path))
     }
 
+    /// Runs `write` on the output file, which is created on first use.
     fn write(
         &mut self,
         write: impl FnOnce(&mut McapWriter) -> McapResult<()>,
     ) -> Result<(), FilesError> {
         let (writer, _) = match &mut self.output {
             Some(output) => output,
-            none => none.insert(begin(&self.path).map_err(FilesError::write(&self.path))?),
+            vacant => vacant.insert(begin(&self.path).map_err(FilesError::write(&self.path))?),
         };
         write(writer).map_err(FilesError::write(&self.path))
     }
@@ -77,6 +85,7 @@ fn begin(path: &Path) -> McapResult<(McapWriter, Draft)> {
     Ok((writer, draft))
 }
 
+/// Gives the draft its name, unless an earlier import has kept more.
 fn publish(draft: Draft, path: &Path) -> io::Result<()> {
     // An unfinished copy of a file has the identity of the whole file, but only some of its extras.
     let kept_bytes = fs::metadata(path).map_or(0, |kept| kept.len());

@@ -1,7 +1,9 @@
-//! What an MCAP file has beside its messages: attachments, metadata, and the encodings and metadata of its channels.
+//! *Extras* are what an MCAP file has beside its messages: attachments, metadata, and the encodings
+//! and metadata of its channels.
 //!
-//! An import keeps them in the recording as an MCAP file without messages, named after the identity of the imported file. The GUID of
-//! an imported sample's writer is that identity and the number of its channel, so an export finds the extras of each sample.
+//! An import keeps them in the recording as an MCAP file without messages, named after the identity
+//! (a hash) of the imported file. The GUID of an imported sample's writer is that identity and the
+//! number of its channel, so an export finds the extras of each sample.
 
 mod keep;
 mod restore;
@@ -17,7 +19,7 @@ use tidewire_text::hex;
 pub use keep::ExtrasWriter;
 pub use restore::ExtrasReader;
 
-/// Inside a recording.
+/// This folder of a recording has the extras of all its imports.
 const FOLDER: &str = "extras";
 
 /// An attachment is held in memory, so it has the limit of a message.
@@ -25,7 +27,7 @@ pub const MAX_EXTRA_BYTES: u64 = 256 << 20;
 
 pub type McapWriter = mcap::Writer<BufWriter<File>>;
 
-pub enum Extra<'a> {
+pub enum ExtraRecord<'a> {
     Attachment(Attachment<'a>),
     Metadata(Metadata),
 }
@@ -41,7 +43,7 @@ pub enum ExtraError {
     Damaged(#[from] McapError),
 }
 
-impl<'a> Extra<'a> {
+impl<'a> ExtraRecord<'a> {
     pub fn parse(opcode: u8, body: &'a [u8]) -> Result<Self, ExtraError> {
         if body.len() as u64 > MAX_EXTRA_BYTES {
             return Err(ExtraError::TooLarge);
@@ -79,6 +81,6 @@ pub fn add_schema(writer: &mut McapWriter, channel: &Channel<'_>) -> McapResult<
     writer.add_schema(&schema.name, &schema.encoding, &schema.data)
 }
 
-fn path(recording: &Path, identity: &[u8]) -> PathBuf {
+fn extras_path(recording: &Path, identity: &[u8]) -> PathBuf {
     recording.join(FOLDER).join(format!("{}.mcap", hex(identity)))
 }

@@ -1,4 +1,7 @@
-//! Copies the extras of imported files into an export.
+//! Copies the *extras* of imported files into an export: the attachments, metadata and channel
+//! descriptions that each import has kept in an MCAP file inside the recording.
+//!
+//! Damage to such a file never fails the export. It becomes a note.
 
 use std::collections::{HashMap, HashSet};
 use std::fs::File;
@@ -11,14 +14,17 @@ use mcap::{Channel, McapResult};
 use sha2::{Digest, Sha256};
 use tidewire_idl::Guid;
 
-use super::{Extra, McapWriter};
-use crate::messages::records::{Content, RecordReader};
+use super::{ExtraRecord, McapWriter};
+use crate::messages::identity::FileIdentity;
+use crate::messages::records::{McapItem, RecordReader};
+use crate::messages::register::writer_origin;
 
 pub struct ExtrasReader {
     recording: PathBuf,
     /// The channels of each imported file whose extras were copied, by its identity.
-    files: HashMap<[u8; 12], ChannelAccumulator<'static>>,
-    /// The hashes of the copied records. Every file of a split recording may have the same attachment.
+    files: HashMap<FileIdentity, ChannelAccumulator<'static>>,
+    /// The hashes of the copied records. Every file of a split recording may have the same
+    /// attachment.
     copied: HashSet<[u8; 32]>,
     /// What could not be read, as notes for the user.
     pub damage: Vec<String>,
@@ -34,22 +40,23 @@ impl ExtrasReader {
         }
     }
 
-    /// Copies the attachments and metadata of the file that a writer was imported from, unless that is done already. Returns the
-    /// writer's channel, if the import has kept it.
+    /// Copies the attachments and metadata of the file that a writer was imported from, unless that
+    /// is done already. Returns the writer's channel, if the import has kept it.
     pub fn restore(
         &mut self,
         writer: Guid,
         output: &mut McapWriter,
     ) -> McapResult<Option<Arc<Channel<'static>>>> {
-        let [identity @ .., _, high, low, _] = writer.0;
+        let (identity, channel_id) = writer_origin(writer);
         if !self.files.contains_key(&identity) {
-            let channels = self.copy(&super::path(&self.recording, &identity), output)?;
+            let channels = self.copy(&super::extras_path(&self.recording, &identity), output)?;
             self.files.insert(identity, channels);
         }
-        Ok(self.files[&identity].get(u16::from_be_bytes([high, low])))
+        Ok(self.files[&identity].get(channel_id))
     }
 
-    /// Fails only if the output does.
+    /// Copies the attachments and metadata at `path`, and returns the channels there. It fails only
+    /// if the output does.
     fn copy(
         &mut self,
         path: &Path,
@@ -58,28 +65,31 @@ impl ExtrasReader {
         let file = match File::open(path) {
             Ok(file) => file,
             Err(error) => {
+                // An import without extras leaves no file.
                 if error.kind() != ErrorKind::NotFound {
-                    self.report(path, &error);
+                    self.note_damage(path, &error);
                 }
                 return Ok(ChannelAccumulator::default());
             }
         };
+
         let mut records = RecordReader::new(BufReader::new(file), 0);
         loop {
             match records.read() {
-                Ok(Some(Content::Extra { opcode, body })) => {
-                    if !self.copied.insert(Sha256::digest(&body).into()) {
+                Ok(Some(McapItem::Extra { opcode, body })) => {
+                    let is_new = self.copied.insert(Sha256::digest(&body).into());
+                    if !is_new {
                         continue;
                     }
-                    match Extra::parse(opcode, &body) {
+                    match ExtraRecord::parse(opcode, &body) {
                         Ok(extra) => extra.write(output)?,
-                        Err(error) => self.report(path, &error),
+                        Err(error) => self.note_damage(path, &error),
                     }
                 }
-                Ok(Some(Content::Message(_))) => {}
+                Ok(Some(McapItem::Message(_))) => {}
                 Ok(None) => break,
                 Err(error) => {
-                    self.report(path, &error);
+                    self.note_damage(path, &error);
                     break;
                 }
             }
@@ -87,9 +97,10 @@ impl ExtrasReader {
         Ok(records.into_channels())
     }
 
-    fn report(&mut self, path: &Path, error: &dyn std::error::Error) {
+    fn note_damage(&mut self, path: &Path, error: &dyn std::error::Error) {
         self.damage.push(format!(
-            "{}: {error}; attachments, metadata or encodings of an imported file are missing: import that file again",
+            "{}: {error}; attachments, metadata or encodings of an imported file are missing: \
+             import that file again",
             path.display()
         ));
     }

@@ -5,55 +5,65 @@ use arrow::datatypes::DataType;
 use arrow::error::ArrowError;
 use jiff::tz::TimeZone;
 
-use super::plain::{Plain, shown};
+use super::plain::{PlainArray, to_strings};
 use super::{decimal, list, time};
-use crate::rows::sink::{Column, Sink};
-use crate::rows::typed::Declared;
+use crate::rows::sink::{FileColumn, RowSink};
+use crate::rows::typed::DeclaredType;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Conversion {
-    /// To numbers, booleans or strings.
+pub enum FieldConversion {
+    /// The values become numbers, booleans or strings.
     Plain,
-    /// To strings, because the field already has another type.
+    /// Timestamps or lists become strings, because the field already has another type. The sink has
+    /// told the user.
     Refused,
     Timestamps,
     Lists,
 }
 
-impl Conversion {
-    /// Declares the field to the sink if it is a timestamp or a list. `first` has the column's first rows.
-    pub fn choose(column: &Column, first: &ArrayRef, sink: &mut Sink<'_>) -> Self {
-        let (conversion, declared) = match first.data_type() {
-            _ if column.is_tag => return Self::Plain,
+impl FieldConversion {
+    /// Declares the field to the sink if it is a timestamp or a list.
+    pub fn choose(column: &FileColumn, first_rows: &ArrayRef, sink: &mut RowSink<'_>) -> Self {
+        if column.is_tag {
+            return Self::Plain;
+        }
+        let (conversion, declared) = match first_rows.data_type() {
             // A column that has the year 9999 for "never" stays text, so that it loses nothing.
-            DataType::Timestamp(..) if matches!(time::nanoseconds(first), Ok(Some(_))) => {
-                (Self::Timestamps, Declared::TimeCounts)
+            DataType::Timestamp(..) if matches!(time::nanoseconds(first_rows), Ok(Some(_))) => {
+                (Self::Timestamps, DeclaredType::TimeCounts)
             }
             ty => match list::stored_type(ty) {
-                Some(ty) => (Self::Lists, Declared::List(ty)),
+                Some(ty) => (Self::Lists, DeclaredType::List(ty)),
                 None => return Self::Plain,
             },
         };
-        if sink.declare(column, declared) { conversion } else { Self::Refused }
+        let is_accepted = sink.declare_type(column, declared);
+        if is_accepted { conversion } else { Self::Refused }
     }
 
-    /// `zone` is that of times without one, unless it is UTC.
-    pub fn apply(self, array: &ArrayRef, zone: Option<&TimeZone>) -> Result<Plain, ArrowError> {
+    /// Converts the column's values in one batch. `zone` is that of times without one, unless it is
+    /// UTC.
+    pub fn apply(
+        self,
+        array: &ArrayRef,
+        zone: Option<&TimeZone>,
+    ) -> Result<PlainArray, ArrowError> {
         match self {
             Self::Plain | Self::Refused => match decimal::texts(array)? {
-                Some(texts) => Ok(Plain::Text(texts)),
-                None => Plain::new(array),
+                Some(texts) => Ok(PlainArray::Text(texts)),
+                None => PlainArray::new(array),
             },
             Self::Timestamps => {
                 let has_no_zone = matches!(array.data_type(), DataType::Timestamp(_, None));
                 let is_local = has_no_zone && zone.is_some();
                 match time::nanoseconds(array)? {
-                    Some(times) if !is_local => Ok(Plain::Integer(times)),
-                    // The sink places local times, and reports those that are out of range.
-                    _ => shown(array).map(Plain::Text),
+                    Some(times) if !is_local => Ok(PlainArray::Integer(times)),
+                    // The sink converts local times to UTC, and reports those that are out of
+                    // range.
+                    _ => to_strings(array).map(PlainArray::Text),
                 }
             }
-            Self::Lists => list::texts(array, zone).map(Plain::Text),
+            Self::Lists => list::texts(array, zone).map(PlainArray::Text),
         }
     }
 }

@@ -1,218 +1,251 @@
-//! Parquet and Arrow files, whose columns are typed.
+//! Imports Parquet and Arrow files, whose columns are typed.
+//!
+//! The first record batch decides which columns give the `time`, which are tags, and what type each
+//! `field` gets. Every batch is then converted column by column to `plain` values, and handed to
+//! the sink row by row.
 
 mod decimal;
 mod field;
 pub mod lengths;
 mod list;
+mod open;
 pub mod plain;
 mod time;
+mod time_search;
 
-use std::fs::File;
-use std::io::BufReader;
 use std::path::Path;
-use std::sync::Arc;
 
-use arrow::array::{ArrayRef, RecordBatch};
-use arrow::datatypes::{Fields, Schema, SchemaRef};
+use arrow::array::RecordBatch;
+use arrow::datatypes::Schema;
 use arrow::error::ArrowError;
-use arrow_ipc::reader::{FileReader, StreamReader};
-use parquet::arrow::arrow_reader::{
-    ArrowReaderMetadata, ArrowReaderOptions, ParquetRecordBatchReaderBuilder,
-};
+use jiff::tz::TimeZone;
 use tidewire_store::{Decimal, Value};
 
-use super::common;
-use super::error::Abort;
-use super::quality::{self, QualityFilter};
-use super::sink::{Column, Sink};
-use super::{Kind, RowsError, Settings};
-use crate::catch_panic;
-use field::Conversion;
-use plain::{Plain, columns};
-use time::Times;
+use super::error::ReadAbort;
+use super::quality::{self, QualityCandidate, QualityFilter};
+use super::sink::{FileColumn, RowSink};
+use super::typed::WIDEST_DECIMAL;
+use super::{Kind, RowsError, Settings, common};
+use field::FieldConversion;
+use open::BatchReader;
+use plain::{NamedArray, PlainArray};
+use time::RowTimes;
 
-const BATCH_ROWS: usize = 8192;
+/// InfluxDB 3 marks a tag column with this metadata.
+const INFLUX_ROLE_KEY: &str = "iox::column::type";
+const INFLUX_TAG_ROLE: &str = "iox::column_type::tag";
 
-/// The key and value with which InfluxDB 3 marks a tag column.
-const INFLUX_TAG_METADATA: (&str, &str) = ("iox::column::type", "iox::column_type::tag");
-
-type Batches = Box<dyn Iterator<Item = Result<RecordBatch, ArrowError>>>;
-
-pub fn read(path: &Path, kind: Kind, options: &Settings, sink: &mut Sink<'_>) -> Result<(), Abort> {
-    let invalid = |error: &dyn std::fmt::Display| {
-        RowsError::file(path, format!("it cannot be read: {error}"))
-    };
-    let (schema, mut batches) = open(path, kind)?;
-    let mut batches = std::iter::from_fn(|| guarded(|| batches.next().transpose()).transpose());
+pub fn read(
+    path: &Path,
+    kind: Kind,
+    settings: &Settings,
+    sink: &mut RowSink<'_>,
+) -> Result<(), ReadAbort> {
+    let mut batches = BatchReader::open(path, kind)?;
     let Some(first) = batches.next() else {
         return Err(RowsError::file(path, "it has no rows").into());
     };
-    let first = first.map_err(|error| invalid(&error))?;
-    let all = columns(&first).map_err(|error| invalid(&error))?;
-    let names: Vec<&str> = all.iter().map(|(name, _)| &**name).collect();
-    for (option, given) in [("tag", &options.tags), ("exact", &options.exact)] {
-        if let Some(missing) = given.iter().find(|name| !names.contains(&&***name)) {
-            return Err(common::no_column(path, option, missing, names.into_iter()).into());
-        }
-    }
-    let mut times = Times::find(path, &all, &options.reading)?;
-    sink.about.facts.extend(times.facts());
-    let is_noted = |name: &str| {
-        let field = schema.field_with_name(name).ok();
-        field.is_some_and(|field| {
-            field
-                .metadata()
-                .get(INFLUX_TAG_METADATA.0)
-                .is_some_and(|role| role == INFLUX_TAG_METADATA.1)
-        })
-    };
-    let is_tag = |name: &str, array: &ArrayRef| match options.tags.is_empty() {
-        true => Plain::mapping(array.data_type()).is_dictionary || is_noted(name),
-        false => options.tags.iter().any(|tag| tag == name),
-    };
-    let own: Vec<Column> = all
-        .iter()
-        .enumerate()
-        .map(|(at, (name, array))| Column {
-            name: common::name(name, at),
-            is_tag: name.eq_ignore_ascii_case("point") || is_tag(name, array),
-        })
-        .collect();
-    sink.check_tags(&own)?;
-    times.set_tags(&own);
-    // Decimal fields with more digits than a table keeps.
-    let mut wide = Vec::new();
-    for (at, (name, array)) in all.iter().enumerate() {
-        let asked = options.exact.contains(name).then_some((Decimal::MAX_DIGITS, 0));
-        let is_field = !own[at].is_tag && !times.columns().contains(&at);
-        if let Some((precision, scale)) = decimal::stored(array.data_type()).or(asked)
-            && is_field
-        {
-            sink.decimal(&own[at], precision, scale);
-            wide.extend(decimal::is_wide(array.data_type()).then_some(at));
-        }
-    }
-    sink.about.facts.push(common::tags(
-        &own.iter()
-            .enumerate()
-            .filter(|(at, _)| !times.columns().contains(at))
-            .map(|(_, column)| column.clone())
-            .collect::<Vec<_>>(),
-    ));
-    let zone = sink.typed.zone.clone();
-    let mut conversions = Vec::new();
-    let mut texts: Vec<&str> = Vec::new();
-    for (at, (name, array)) in all.iter().enumerate() {
-        if times.columns().contains(&at) {
-            conversions.push(None);
-            continue;
-        }
-        let conversion = Conversion::choose(&own[at], array, sink);
-        if conversion == Conversion::Plain && Plain::mapping(array.data_type()).is_shown {
-            texts.push(name);
-        }
-        conversions.push(Some(conversion));
-    }
-    if !texts.is_empty() {
-        sink.about.notes.push(format!(
-            "columns of a type that a table does not have are imported as text: `{}`",
-            texts.join("`, `")
-        ));
-    }
-    let mut candidates = quality::candidates(&own);
-    for candidate in &mut candidates {
-        let cells = plain::shown(&all[candidate.status].1).map_err(|error| invalid(&error))?;
-        cells.iter().flatten().for_each(|cell| candidate.look_at(cell));
-    }
-    let mut qualities = QualityFilter::new(&candidates, &own, sink);
-    let mut row = 0;
+    let first = first.map_err(|error| RowsError::unreadable(path, error))?;
+    let mut import = ArrowImport::new(path, &batches.schema, &first, settings, sink)?;
+
     for batch in std::iter::once(Ok(first)).chain(batches) {
-        let batch = match batch {
-            Ok(batch) => batch,
+        match batch {
+            Ok(batch) => import.add_batch(&batch, sink)?,
             Err(error) => {
-                sink.refuse.put(
-                    row + 1,
-                    format!("the file cannot be read past this position: {error}"),
-                    "",
-                )?;
+                sink.rejects.add_unreadable_rest(import.rows + 1, error)?;
                 break;
             }
-        };
-        let all = columns(&batch).map_err(|error| invalid(&error))?;
-        let instants = times.read(&all).map_err(|error| invalid(&error))?;
-        let plain = all.iter().zip(&conversions).map(|((_, array), conversion)| {
-            conversion.map(|it| it.apply(array, zone.as_ref())).transpose()
-        });
-        let plain =
-            plain.collect::<Result<Vec<Option<Plain>>, _>>().map_err(|error| invalid(&error))?;
-        let mut cells = Vec::new();
-        for (at, time) in instants.into_iter().enumerate() {
-            row += 1;
-            let too_long = wide.iter().find_map(|column| match plain[*column].as_ref()?.get(at)? {
-                Value::Text(text) if Decimal::parse(text).is_none() => Some(format!(
-                    "`{text}` in column `{}` has more than 38 digits: round it, or cast it to a string",
-                    own[*column].name
-                )),
-                _ => None,
-            });
-            match too_long.map_or(time, Err) {
-                Ok(time) => {
-                    cells.clear();
-                    cells.extend(plain.iter().map(|column| column.as_ref()?.get(at)));
-                    qualities.row(sink, time, &own, &cells)?;
-                }
-                Err(reason) => sink.refuse.put(row, reason, "")?,
-            }
         }
     }
-    sink.about.notes.extend(qualities.notes(&own));
-    sink.about.notes.extend(times.notes());
+    sink.notes.extend(import.qualities.notes(&import.columns));
+    sink.notes.extend(import.times.notes());
     Ok(())
 }
 
-fn open(path: &Path, kind: Kind) -> Result<(SchemaRef, Batches), RowsError> {
-    let mut file = File::open(path).map_err(RowsError::io("open", path))?;
-    let opened = guarded(|| {
-        match kind {
-            Kind::Arrow => lengths::check_file(&mut file)?,
-            Kind::ArrowStream => lengths::check(&mut file, 0)?,
-            _ => {}
-        }
-        Ok(match kind {
-            Kind::Parquet => {
-                let about = parquet_metadata(&file)?;
-                let builder = ParquetRecordBatchReaderBuilder::new_with_metadata(file, about);
-                let schema = builder.schema().clone();
-                (schema, Box::new(builder.with_batch_size(BATCH_ROWS).build()?) as Batches)
-            }
-            Kind::ArrowStream => {
-                let batches = StreamReader::try_new(BufReader::new(file), None)?;
-                (batches.schema(), Box::new(batches) as Batches)
-            }
-            _ => {
-                let batches = FileReader::try_new(BufReader::new(file), None)?;
-                (batches.schema(), Box::new(batches) as Batches)
-            }
-        })
-    });
-    opened.map_err(|error| {
-        RowsError::file(path, format!("this is not a complete {} file: {error}", kind.name()))
-    })
+struct ArrowImport<'a> {
+    path: &'a Path,
+    /// These include the time columns, which never get a value.
+    columns: Vec<FileColumn>,
+    /// There is one for each column, and it is `None` for a time column.
+    conversions: Vec<Option<FieldConversion>>,
+    /// The decimal fields whose type has more digits than a table keeps.
+    wide_decimals: Vec<usize>,
+    times: RowTimes,
+    /// The zone of timestamp fields that name none, unless it is UTC.
+    zone: Option<TimeZone>,
+    qualities: QualityFilter,
+    rows: u64,
 }
 
-/// The Parquet reader cannot make the dictionaries of decimals that a file's Arrow schema may ask for.
-fn parquet_metadata(file: &File) -> Result<ArrowReaderMetadata, ArrowError> {
-    let about = ArrowReaderMetadata::load(file, ArrowReaderOptions::new())?;
-    let fields: Fields = about.schema().fields().iter().map(decimal::without_dictionary).collect();
-    if fields == *about.schema().fields() {
-        return Ok(about);
+impl<'a> ArrowImport<'a> {
+    /// Chooses the role and the type of each column, and declares them to the sink.
+    fn new(
+        path: &'a Path,
+        schema: &Schema,
+        first: &RecordBatch,
+        settings: &Settings,
+        sink: &mut RowSink<'_>,
+    ) -> Result<Self, RowsError> {
+        let unreadable = |error| RowsError::unreadable(path, error);
+        let arrays = plain::flatten_structs(first).map_err(unreadable)?;
+        common::check_named_columns(path, settings, &plain::names(&arrays))?;
+        let mut times = time_search::find(path, &arrays, &settings.reading)?;
+        sink.facts.extend_from_slice(&times.facts);
+
+        let columns = choose_tags(&arrays, schema, &settings.tags);
+        sink.check_tags(&columns)?;
+        times.set_tags(&columns);
+        let stored = (0..columns.len()).filter(|index| !times.columns().contains(index));
+        sink.facts.push(common::tags_fact(stored.map(|index| &columns[index])));
+
+        let wide_decimals = declare_decimals(&arrays, &columns, times.columns(), settings, sink);
+        let conversions = choose_conversions(&arrays, &columns, times.columns(), sink);
+        let candidates = quality_candidates(&arrays, &columns).map_err(unreadable)?;
+        let qualities = QualityFilter::new(&candidates, &columns, sink);
+        let zone = sink.typed.zone.clone();
+        Ok(Self { path, columns, conversions, wide_decimals, times, zone, qualities, rows: 0 })
     }
-    let options = ArrowReaderOptions::new().with_schema(Arc::new(Schema::new(fields)));
-    Ok(ArrowReaderMetadata::try_new(about.metadata().clone(), options)?)
+
+    fn add_batch(&mut self, batch: &RecordBatch, sink: &mut RowSink<'_>) -> Result<(), ReadAbort> {
+        let unreadable = |error| RowsError::unreadable(self.path, error);
+        let arrays = plain::flatten_structs(batch).map_err(unreadable)?;
+        let times = self.times.read(&arrays).map_err(unreadable)?;
+        let values = self.convert(&arrays).map_err(unreadable)?;
+
+        let mut cells = Vec::new();
+        for (row, time) in times.into_iter().enumerate() {
+            self.rows += 1;
+            if let Some(reason) = self.overlong_decimal(&values, row) {
+                sink.rejects.add(self.rows, reason, "")?;
+                continue;
+            }
+            match time {
+                Ok(time) => {
+                    cells.clear();
+                    cells.extend(values.iter().map(|column| column.as_ref()?.get(row)));
+                    self.qualities.add_row(sink, time, &self.columns, &cells)?;
+                }
+                Err(reason) => sink.rejects.add(self.rows, reason.to_string(), "")?,
+            }
+        }
+        Ok(())
+    }
+
+    fn convert(&self, arrays: &[NamedArray]) -> Result<Vec<Option<PlainArray>>, ArrowError> {
+        let mut values = Vec::new();
+        for (source, conversion) in arrays.iter().zip(&self.conversions) {
+            values.push(match conversion {
+                Some(conversion) => Some(conversion.apply(&source.array, self.zone.as_ref())?),
+                None => None,
+            });
+        }
+        Ok(values)
+    }
+
+    /// Returns the reason to reject a row with a decimal that would have to be rounded.
+    #[inline]
+    fn overlong_decimal(&self, values: &[Option<PlainArray>], row: usize) -> Option<String> {
+        for &index in &self.wide_decimals {
+            if let Some(column) = &values[index]
+                && let Some(Value::Text(text)) = column.get(row)
+                && Decimal::parse(text).is_none()
+            {
+                return Some(format!(
+                    "`{text}` in column `{}` has more than 38 digits: round it, or cast it to a \
+                     string",
+                    self.columns[index].name
+                ));
+            }
+        }
+        None
+    }
 }
 
-/// Arrow's readers panic where a file is damaged.
-fn guarded<T>(read: impl FnOnce() -> Result<T, ArrowError>) -> Result<T, ArrowError> {
-    catch_panic(read)
-        .unwrap_or_else(|| Err(ArrowError::ParseError("its data is malformed".to_owned())))
+/// Returns the columns of the table. What the file suggests as tags counts only without `--tag`.
+fn choose_tags(arrays: &[NamedArray], schema: &Schema, requested: &[String]) -> Vec<FileColumn> {
+    let mut columns = Vec::new();
+    for (index, NamedArray { name, array }) in arrays.iter().enumerate() {
+        let is_chosen = if requested.is_empty() {
+            plain::is_string_dictionary(array.data_type()) || is_influx_tag(schema, name)
+        } else {
+            requested.contains(name)
+        };
+        let is_tag = is_chosen || name.eq_ignore_ascii_case("point");
+        columns.push(FileColumn { name: common::column_name(name, index), is_tag });
+    }
+    columns
+}
+
+fn is_influx_tag(schema: &Schema, name: &str) -> bool {
+    let Ok(field) = schema.field_with_name(name) else { return false };
+    field.metadata().get(INFLUX_ROLE_KEY).is_some_and(|role| role == INFLUX_TAG_ROLE)
+}
+
+/// Declares the file's decimal fields and those of `--exact`. Returns the indices of the wide ones.
+fn declare_decimals(
+    arrays: &[NamedArray],
+    columns: &[FileColumn],
+    time_columns: &[usize],
+    settings: &Settings,
+    sink: &mut RowSink<'_>,
+) -> Vec<usize> {
+    let mut wide = Vec::new();
+    for (index, NamedArray { name, array }) in arrays.iter().enumerate() {
+        let column = &columns[index];
+        if column.is_tag || time_columns.contains(&index) {
+            continue;
+        }
+        if let Some(ty) = decimal::table_type(array.data_type()) {
+            sink.declare_decimal(column, ty);
+        } else if decimal::is_wide(array.data_type()) {
+            sink.declare_decimal(column, WIDEST_DECIMAL);
+            wide.push(index);
+        } else if settings.exact.contains(name) {
+            sink.declare_decimal(column, WIDEST_DECIMAL);
+        }
+    }
+    wide
+}
+
+fn choose_conversions(
+    arrays: &[NamedArray],
+    columns: &[FileColumn],
+    time_columns: &[usize],
+    sink: &mut RowSink<'_>,
+) -> Vec<Option<FieldConversion>> {
+    let mut conversions = vec![None; arrays.len()];
+    let mut imported_as_text: Vec<&str> = Vec::new();
+    for (index, NamedArray { name, array }) in arrays.iter().enumerate() {
+        if time_columns.contains(&index) {
+            continue;
+        }
+        let conversion = FieldConversion::choose(&columns[index], array, sink);
+        if conversion == FieldConversion::Plain && plain::table_type(array.data_type()).is_none() {
+            imported_as_text.push(name);
+        }
+        conversions[index] = Some(conversion);
+    }
+
+    if !imported_as_text.is_empty() {
+        sink.notes.push(format!(
+            "columns of a type that a table does not have are imported as text: `{}`",
+            imported_as_text.join("`, `")
+        ));
+    }
+    conversions
+}
+
+/// Finds the columns that may mark another one's values as bad, and shows them their first cells.
+fn quality_candidates(
+    arrays: &[NamedArray],
+    columns: &[FileColumn],
+) -> Result<Vec<QualityCandidate>, ArrowError> {
+    let mut candidates = quality::candidates(columns);
+    for candidate in &mut candidates {
+        let cells = plain::to_strings(&arrays[candidate.status_column].array)?;
+        for cell in cells.iter().flatten() {
+            candidate.observe(cell);
+        }
+    }
+    Ok(candidates)
 }

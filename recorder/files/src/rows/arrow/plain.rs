@@ -1,4 +1,5 @@
-//! Converts Arrow columns of any type to the types of a table.
+//! Converts Arrow columns of any type to the five *plain* types of a table: floats, signed and
+//! unsigned integers, booleans and strings.
 
 use arrow::array::{
     Array, ArrayRef, AsArray, BooleanArray, Float64Array, Int64Array, RecordBatch, StringArray,
@@ -10,45 +11,54 @@ use arrow::error::ArrowError;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 use tidewire_store::Value;
 
-/// The columns of a batch. The members of a structure are columns by themselves, such as `engine.speed`.
-pub fn columns(batch: &RecordBatch) -> Result<Vec<(String, ArrayRef)>, ArrowError> {
-    let mut all = Vec::new();
-    for (field, array) in batch.schema().fields().iter().zip(batch.columns()) {
-        add(field.name().clone(), array, &mut all)?;
-    }
-    Ok(all)
+#[derive(Clone)]
+pub struct NamedArray {
+    pub name: String,
+    pub array: ArrayRef,
 }
 
-fn add(
+/// Returns the columns of a batch. The members of a struct are columns by themselves, such as
+/// `engine.speed`.
+pub fn flatten_structs(batch: &RecordBatch) -> Result<Vec<NamedArray>, ArrowError> {
+    let mut leaves = Vec::new();
+    for (field, array) in batch.schema().fields().iter().zip(batch.columns()) {
+        collect_leaves(field.name().clone(), array, &mut leaves)?;
+    }
+    Ok(leaves)
+}
+
+fn collect_leaves(
     name: String,
     array: &ArrayRef,
-    all: &mut Vec<(String, ArrayRef)>,
+    leaves: &mut Vec<NamedArray>,
 ) -> Result<(), ArrowError> {
     let Some(structure) = array.as_any().downcast_ref::<StructArray>() else {
-        all.push((name, array.clone()));
+        leaves.push(NamedArray { name, array: array.clone() });
         return Ok(());
     };
     for (field, member) in structure.fields().iter().zip(structure.columns()) {
+        // Where the struct is null, its members may hold arbitrary values.
         let member = match array.null_count() {
             0 => member.clone(),
             _ => nullif(member, &is_null(array)?)?,
         };
-        add(format!("{name}.{}", field.name()), &member, all)?;
+        collect_leaves(format!("{name}.{}", field.name()), &member, leaves)?;
     }
     Ok(())
 }
 
-/// How an Arrow type is imported.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TypeMapping {
-    /// Few distinct strings for many rows, as in tags.
-    pub is_dictionary: bool,
-    /// It is formatted as a string.
-    pub is_shown: bool,
+pub fn names(arrays: &[NamedArray]) -> Vec<String> {
+    arrays.iter().map(|column| column.name.clone()).collect()
+}
+
+/// Whether a type is meant for few distinct strings in many rows, as tags have them.
+pub fn is_string_dictionary(ty: &DataType) -> bool {
+    let DataType::Dictionary(_, values) = ty else { return false };
+    matches!(**values, DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View)
 }
 
 /// A column whose values fit a table.
-pub enum Plain {
+pub enum PlainArray {
     Float(Float64Array),
     Integer(Int64Array),
     Unsigned(UInt64Array),
@@ -56,16 +66,12 @@ pub enum Plain {
     Text(StringArray),
 }
 
-impl Plain {
-    pub fn mapping(ty: &DataType) -> TypeMapping {
-        let is_text =
-            |ty: &DataType| matches!(ty, DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View);
-        let is_dictionary = matches!(ty, DataType::Dictionary(_, values) if is_text(values));
-        TypeMapping { is_dictionary, is_shown: target(ty).is_none() && *ty != DataType::Null }
-    }
-
+impl PlainArray {
+    /// Casts an array to its plain type, or formats it as strings if it has none.
     pub fn new(array: &ArrayRef) -> Result<Self, ArrowError> {
-        let Some(ty) = target(array.data_type()) else { return shown(array).map(Self::Text) };
+        let Some(ty) = table_type(array.data_type()) else {
+            return to_strings(array).map(Self::Text);
+        };
         let array = cast(array, &ty)?;
         Ok(match ty {
             DataType::Float64 => Self::Float(array.as_primitive::<Float64Type>().clone()),
@@ -92,8 +98,8 @@ impl Plain {
     }
 }
 
-/// The table type that holds all values of an Arrow type; `None` if there is none.
-fn target(ty: &DataType) -> Option<DataType> {
+/// Returns the plain type that an Arrow type is cast to, if there is one.
+pub fn table_type(ty: &DataType) -> Option<DataType> {
     Some(match ty {
         DataType::Int8 | DataType::Int16 | DataType::Int32 | DataType::Int64 => DataType::Int64,
         DataType::UInt8 | DataType::UInt16 | DataType::UInt32 | DataType::UInt64 => {
@@ -108,13 +114,13 @@ fn target(ty: &DataType) -> Option<DataType> {
         DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View | DataType::Null => {
             DataType::Utf8
         }
-        DataType::Dictionary(_, values) => return target(values),
+        DataType::Dictionary(_, values) => return table_type(values),
         _ => return None,
     })
 }
 
 /// Formats values as strings. Bytes that are valid UTF-8 are kept as they are.
-pub fn shown(array: &ArrayRef) -> Result<StringArray, ArrowError> {
+pub fn to_strings(array: &ArrayRef) -> Result<StringArray, ArrowError> {
     let bytes = match array.data_type() {
         DataType::Binary
         | DataType::LargeBinary
@@ -124,14 +130,17 @@ pub fn shown(array: &ArrayRef) -> Result<StringArray, ArrowError> {
     };
     let options = FormatOptions::default();
     let format = ArrayFormatter::try_new(array, &options)?;
-    let text = |row: usize| {
+
+    let format_row = |row: usize| {
         if array.is_null(row) {
             return Ok(None);
         }
-        let own = bytes
-            .as_ref()
-            .and_then(|bytes| std::str::from_utf8(bytes.as_binary::<i64>().value(row)).ok());
-        own.map_or_else(|| format.value(row).try_to_string(), |own| Ok(own.to_owned())).map(Some)
+        if let Some(bytes) = &bytes
+            && let Ok(text) = std::str::from_utf8(bytes.as_binary::<i64>().value(row))
+        {
+            return Ok(Some(text.to_owned()));
+        }
+        format.value(row).try_to_string().map(Some)
     };
-    (0..array.len()).map(text).collect()
+    (0..array.len()).map(format_row).collect()
 }

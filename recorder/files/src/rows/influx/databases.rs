@@ -1,8 +1,12 @@
-//! Creates the databases and retention policies of an import, and sees that none expires imported rows in silence.
+//! Creates the databases and retention policies of an import from InfluxDB, and sees that none
+//! expires imported rows in silence.
+//!
+//! What the *source* (an export or a server) *declares* is created if the recording lacks it. What
+//! the recording has stays as it is, with a note on any difference. Durations are in nanoseconds,
+//! and 0 is unlimited.
 
 use std::collections::{BTreeSet, HashMap};
 use std::path::Path;
-use std::time::Duration;
 
 use tidewire_line::export::Context;
 use tidewire_line::shown;
@@ -10,131 +14,218 @@ use tidewire_store::tables::Policy;
 use tidewire_store::{Batch, POLICY, Store, TableName};
 
 use super::ddl::{Ddl, Declared, quote};
+use super::duration::format_retention;
 use crate::Access;
 use crate::rows::RowsError;
 
-pub struct Databases<'a> {
-    /// The file or server, for errors.
+/// Further notes are left out of the report.
+const MAX_NOTES: usize = 100;
+
+#[derive(PartialEq, Eq, Hash)]
+struct PolicyKey {
+    database: String,
+    policy: String,
+}
+
+impl PolicyKey {
+    fn new(database: &str, policy: &str) -> Self {
+        Self { database: database.to_owned(), policy: policy.to_owned() }
+    }
+}
+
+pub struct DatabaseSetup<'a> {
+    /// Errors name this file or server.
     source: &'a Path,
     store: &'a Store,
     access: &'a Access,
-    /// By database and policy: the declared duration.
-    durations: HashMap<(String, String), i64>,
-    /// By database and policy: how long the source keeps rows beyond that duration.
-    pub grace: HashMap<(String, String), i64>,
-    tables: BTreeSet<TableName>,
+    declared_durations: HashMap<PolicyKey, i64>,
+    grace_periods: HashMap<PolicyKey, i64>,
+    written_tables: BTreeSet<TableName>,
     notes: Vec<String>,
 }
 
-impl<'a> Databases<'a> {
+impl<'a> DatabaseSetup<'a> {
     pub fn new(source: &'a Path, store: &'a Store, access: &'a Access) -> Self {
-        let (durations, grace, tables, notes) = Default::default();
-        Self { source, store, access, durations, grace, tables, notes }
+        Self {
+            source,
+            store,
+            access,
+            declared_durations: HashMap::new(),
+            grace_periods: HashMap::new(),
+            written_tables: BTreeSet::new(),
+            notes: Vec::new(),
+        }
     }
 
-    /// The database and policy for the points of a context. They exist afterwards, as does all that was declared so far.
+    /// Says for how long the source keeps rows beyond the duration of a policy.
+    pub fn set_grace_period(&mut self, database: &str, policy: &str, grace: i64) {
+        self.grace_periods.insert(PolicyKey::new(database, policy), grace);
+    }
+
+    /// Returns the recording's database and policy for the points that an export puts into
+    /// `context`. They exist afterwards, as does all that was declared so far.
     pub fn destination(&mut self, ddl: &mut Ddl, context: &Context) -> Result<Context, RowsError> {
-        let found = ddl.destination(context);
-        let mut found = found.map_err(|what| RowsError::file(self.source, what))?;
-        ddl.take_changed().iter().try_for_each(|declared| self.create(declared))?;
-        if found.policy.is_empty() {
+        let mut destination =
+            ddl.destination(context).map_err(|what| RowsError::file(self.source, what))?;
+        self.create_declared(ddl)?;
+        if destination.policy.is_empty() {
             let catalog = self.store.catalog();
-            let database = catalog.databases.get(&found.database);
-            database.map_or(POLICY, |database| &database.default).clone_into(&mut found.policy);
+            let database = catalog.databases.get(&destination.database);
+            destination.policy = database.map_or(POLICY, |database| &database.default).to_owned();
         }
-        Ok(found)
+        Ok(destination)
     }
 
-    /// Creates what the recording lacks of a database. What it has stays as it is.
+    /// Creates what an export has declared since the last call.
+    pub fn create_declared(&mut self, ddl: &mut Ddl) -> Result<(), RowsError> {
+        ddl.take_changed().iter().try_for_each(|declared| self.create(declared))
+    }
+
+    /// Creates what the recording lacks of a database.
     pub fn create(&mut self, declared: &Declared) -> Result<(), RowsError> {
-        let (name, catalog) = (&declared.name, self.store.catalog());
-        let (known, default) = (catalog.databases.get(name), declared.default_policy());
-        let mut policies = declared.policies.clone();
-        if known.is_none() {
-            policies.entry(default.to_owned()).or_default();
-            let allowed = self.access.check_write(&format!("{name}.*"));
-            allowed.map_err(|what| RowsError::file(self.source, what))?;
-        }
-        let mut new = Vec::new();
-        for (policy, duration) in &policies {
-            self.durations.extend(duration.map(|it| ((name.clone(), policy.clone()), it)));
-            match (known.and_then(|known| known.policies.get(policy)), *duration) {
-                (None, duration) => new.push((policy, duration.unwrap_or(0))),
-                (Some(own), Some(duration)) if own.duration != duration => self.note(format!(
-                    "retention policy `{policy}` of `{name}` keeps its duration, {}; that of the source is {}",
-                    shown_duration(own.duration),
-                    shown_duration(duration)
-                )),
-                (Some(_), _) => {}
+        let name = &declared.name;
+        for (policy, duration) in &declared.policies {
+            if let Some(duration) = duration {
+                self.declared_durations.insert(PolicyKey::new(name, policy), *duration);
             }
         }
-        for (policy, duration) in &new {
-            let is_plain = known.is_none() && *policy == POLICY && *duration == 0;
-            self.check(name, policy, is_plain)?;
-        }
-        for (policy, duration) in new {
-            let is_default = known.is_none() && policy == default;
-            self.store.set_policy(name, policy, Policy { duration }, is_default)?;
-            if let Some(known) = known {
+        let catalog = self.store.catalog();
+        let Some(existing) = catalog.databases.get(name) else {
+            return self.create_database(declared);
+        };
+
+        // All policies are checked before the first is added.
+        let mut missing = Vec::new();
+        for (policy, duration) in &declared.policies {
+            let Some(stored) = existing.policies.get(policy) else {
+                self.check_policy(name, policy, true)?;
+                missing.push((policy, duration.unwrap_or(0)));
+                continue;
+            };
+            if let Some(duration) = *duration
+                && duration != stored.duration
+            {
                 self.note(format!(
-                    "`{}` stays the default retention policy of `{name}`, and `{policy}` is added",
-                    known.default
+                    "retention policy `{policy}` of `{name}` keeps its duration, {}; that of the \
+                     source is {}",
+                    format_retention(stored.duration),
+                    format_retention(duration)
                 ));
             }
         }
-        if known.is_none() {
-            if !policies.contains_key(POLICY) {
-                self.store.drop_policy(name, POLICY)?;
-            }
-            self.notes.extend(declared.note_on_default());
+
+        for (policy, duration) in missing {
+            self.store.set_policy(name, policy, Policy { duration }, false)?;
+            self.note(format!(
+                "`{}` stays the default retention policy of `{name}`, and `{policy}` is added",
+                existing.default
+            ));
         }
         Ok(())
     }
 
-    fn check(&self, database: &str, policy: &str, is_plain: bool) -> Result<(), RowsError> {
-        let is_invalid = |name: &&str| name.is_empty() || name.chars().any(char::is_control);
-        let what = if let Some(name) = [database, policy].into_iter().find(is_invalid) {
-            format!("`{}` is not a valid name for a database or retention policy", shown(name))
-        } else if !is_plain && !self.access.is_admin() {
-            format!("creating retention policy `{policy}` of `{database}` requires an admin token")
-        } else if self.store.rollups().iter().any(|rollup| rollup.policy() == policy) {
-            format!(
+    fn create_database(&mut self, declared: &Declared) -> Result<(), RowsError> {
+        let name = &declared.name;
+        let default = declared.default_policy();
+        let mut policies = declared.policies.clone();
+        policies.entry(default.to_owned()).or_default();
+
+        self.access
+            .check_write(&format!("{name}.*"))
+            .map_err(|denied| RowsError::file(self.source, denied))?;
+        for (policy, duration) in &policies {
+            let is_standard = policy == POLICY && duration.unwrap_or(0) == 0;
+            self.check_policy(name, policy, !is_standard)?;
+        }
+
+        for (policy, duration) in &policies {
+            let duration = duration.unwrap_or(0);
+            self.store.set_policy(name, policy, Policy { duration }, policy == default)?;
+        }
+        // The store gives every new database the standard policy.
+        if !policies.contains_key(POLICY) {
+            self.store.drop_policy(name, POLICY)?;
+        }
+        self.notes.extend(declared.note_on_default());
+        Ok(())
+    }
+
+    /// Fails if a policy may not be created.
+    fn check_policy(
+        &self,
+        database: &str,
+        policy: &str,
+        needs_admin: bool,
+    ) -> Result<(), RowsError> {
+        let refuse = |what: String| Err(RowsError::file(self.source, what));
+        for name in [database, policy] {
+            if name.is_empty() || name.chars().any(char::is_control) {
+                return refuse(format!(
+                    "`{}` is not a valid name for a database or retention policy",
+                    shown(name)
+                ));
+            }
+        }
+        if needs_admin && !self.access.is_admin() {
+            return refuse(format!(
+                "creating retention policy `{policy}` of `{database}` requires an admin token"
+            ));
+        }
+        if self.store.rollups().iter().any(|rollup| rollup.policy() == policy) {
+            return refuse(format!(
                 "retention policy `{policy}` holds the recording's rollups: use another recording"
-            )
-        } else {
-            return Ok(());
-        };
-        Err(RowsError::file(self.source, what))
+            ));
+        }
+        Ok(())
     }
 
     /// IMPORTANT: call this before a batch is written, as a server may expire its rows at once.
     pub fn before_write(&mut self, batch: &Batch) -> Result<(), RowsError> {
         for (table, _, times) in batch.extents() {
-            self.tables.insert(table.clone());
-            let (TableName { database, policy, .. }, catalog) = (table, self.store.catalog());
-            let own = catalog.databases.get(database).and_then(|it| it.policies.get(policy));
-            let Some(duration) = own.map(|own| own.duration).filter(|it| *it > 0) else { continue };
-            let cutoff = self.store.now().saturating_sub(duration);
-            if *times.start() >= cutoff {
-                continue;
-            }
-            let key = (database.clone(), policy.clone());
-            let grace = self.grace.get(&key).copied().unwrap_or(0);
-            let is_declared = self.durations.get(&key) == Some(&duration) && self.access.is_admin();
-            let (age, alter) = (
-                shown_duration(duration),
-                format!("ALTER RETENTION POLICY {} ON {} DURATION", quote(policy), quote(database)),
-            );
-            let old = format!(
-                "retention policy `{policy}` of `{database}` gets rows older than its {age}"
-            );
-            if is_declared && *times.start() < cutoff.saturating_sub(grace) {
-                self.store.set_policy(database, policy, Policy::default(), false)?;
-                self.notes.retain(|note| !note.starts_with(&old));
-                self.note(format!("{old}, so it is unlimited here. To expire them: {alter} {age}"));
-            } else {
-                self.note(format!("{old}, which a server will expire. To keep them: {alter} INF"));
-            }
+            self.written_tables.insert(table.clone());
+            self.guard_against_expiry(table, *times.start())?;
+        }
+        Ok(())
+    }
+
+    /// If a table's policy would expire a row of `oldest_time`, this lifts its limit or warns.
+    fn guard_against_expiry(
+        &mut self,
+        table: &TableName,
+        oldest_time: i64,
+    ) -> Result<(), RowsError> {
+        let TableName { database, policy, .. } = table;
+        let catalog = self.store.catalog();
+        let stored = catalog.databases.get(database).and_then(|stored| stored.policies.get(policy));
+        let duration = stored.map_or(0, |stored| stored.duration);
+        if duration <= 0 {
+            return Ok(());
+        }
+        let cutoff = self.store.now().saturating_sub(duration);
+        if oldest_time >= cutoff {
+            return Ok(());
+        }
+
+        // The limit stays if the user has set it, or if the source is about to expire the rows,
+        // too.
+        let key = PolicyKey::new(database, policy);
+        let is_from_source = self.declared_durations.get(&key) == Some(&duration);
+        let grace = self.grace_periods.get(&key).copied().unwrap_or(0);
+        let lifts_limit =
+            is_from_source && self.access.is_admin() && oldest_time < cutoff.saturating_sub(grace);
+
+        let age = format_retention(duration);
+        let alter =
+            format!("ALTER RETENTION POLICY {} ON {} DURATION", quote(policy), quote(database));
+        let problem =
+            format!("retention policy `{policy}` of `{database}` gets rows older than its {age}");
+        if lifts_limit {
+            self.store.set_policy(database, policy, Policy::default(), false)?;
+            // The warning for an earlier batch no longer holds.
+            self.notes.retain(|note| !note.starts_with(&problem));
+            self.note(format!("{problem}, so it is unlimited here. To expire them: {alter} {age}"));
+        } else {
+            self.note(format!("{problem}, which a server will expire. To keep them: {alter} INF"));
         }
         Ok(())
     }
@@ -142,18 +233,26 @@ impl<'a> Databases<'a> {
     /// Adds a note for each field of the written tables that has values of several types.
     pub fn note_type_changes(&mut self) -> Result<(), RowsError> {
         let tables = self.store.tables();
-        for table in std::mem::take(&mut self.tables) {
+        for table in std::mem::take(&mut self.written_tables) {
+            // A view has all fields of its table, whatever its time range.
             let Some(view) = tables.view_past_damage(&table, &(0..=0), &mut |_| {})? else {
                 continue;
             };
-            let (title, schema) = (tables.catalog().title(&table), view.table().schema.read());
+            let title = tables.catalog().title(&table);
+            let schema = view.table().schema.read();
             for field in view.fields() {
+                // A view merges columns of numbers into one field, and renames those of other
+                // types.
                 let column = &schema.columns()[field.columns[0] as usize];
-                let (name, kind) = (column.field(), field.kind.name());
+                let name = column.field();
                 if field.columns.len() > 1 && !column.has_logical_type() {
-                    self.note(format!("`{name}` of `{title}` has numbers of several types: they are read as floats"));
+                    self.note(format!(
+                        "`{name}` of `{title}` has numbers of several types: they are read as \
+                         floats"
+                    ));
                 }
                 if *name != *field.name {
+                    let kind = field.kind.name();
                     self.note(format!(
                         "`{name}` of `{title}` has several types: its {kind} values are in `{}`",
                         field.name
@@ -164,27 +263,16 @@ impl<'a> Databases<'a> {
         Ok(())
     }
 
+    /// Adds a note for the user, unless it is a repetition or there are too many.
     pub fn note(&mut self, note: String) {
-        const MAX_NOTES: usize = 100;
-        match self.notes.len() {
-            MAX_NOTES => self.notes.push("further notes are left out".to_owned()),
-            count if count < MAX_NOTES && !self.notes.contains(&note) => self.notes.push(note),
-            _ => {}
+        if self.notes.len() == MAX_NOTES {
+            self.notes.push("further notes are left out".to_owned());
+        } else if self.notes.len() < MAX_NOTES && !self.notes.contains(&note) {
+            self.notes.push(note);
         }
     }
 
     pub fn into_notes(self) -> Vec<String> {
         self.notes
-    }
-}
-
-/// A duration as InfluxQL takes it.
-fn shown_duration(ns: i64) -> String {
-    let seconds = Duration::from_nanos(ns.unsigned_abs()).as_secs();
-    let units = [(86_400, "d"), (3_600, "h"), (60, "m")];
-    match units.into_iter().find(|(unit, _)| seconds.is_multiple_of(*unit)) {
-        _ if ns == 0 => "INF".to_owned(),
-        Some((unit, name)) => format!("{}{name}", seconds / unit),
-        None => format!("{seconds}s"),
     }
 }

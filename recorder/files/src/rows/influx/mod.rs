@@ -1,17 +1,18 @@
 //! Data of InfluxDB: exports of `influx_inspect`, annotated CSV, and the copy of a running server.
 //!
-//! `points` reads the lines of an export. `ddl` collects the databases and retention policies that it names, and `databases`
-//! creates them in a recording. `unit` finds the unit of timestamps.
+//! `rows::points` reads the lines of an export. `ddl` collects the databases and retention policies
+//! that it names, and `databases` creates them in a recording. `unit` finds the unit of timestamps.
 
 mod annotated;
 pub mod copy;
 mod databases;
 mod ddl;
+mod duration;
 mod quotes;
 pub(super) mod unit;
 
 pub(super) use annotated::{is_annotated, read as read_annotated};
-pub(super) use databases::Databases;
+pub(super) use databases::DatabaseSetup;
 pub use ddl::{Ddl, Declared, quote};
 pub(super) use quotes::has_escaped_quote;
 pub use quotes::unescape_quotes;

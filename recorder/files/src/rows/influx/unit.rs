@@ -1,4 +1,7 @@
-//! The unit of timestamps that are numbers, in nanoseconds. Line protocol does not name it.
+//! Finds the unit of timestamps that are plain numbers, which line protocol does not name.
+//!
+//! A unit is given as its nanoseconds. A number is *plausible* in a unit if it then lies between
+//! 1973 and 20 years from now, which holds for at most one unit.
 
 use std::collections::BTreeSet;
 
@@ -9,79 +12,99 @@ use tidewire_points::json::time::unit as by_size;
 use tidewire_store::Batch;
 
 use super::EXPORT_HEADER;
+use crate::rows::count_unit::CountUnit;
 
-/// The option's value, the display name, and nanoseconds.
-const UNITS: [(&str, &str, i64); 4] = [
-    ("s", "seconds", 1_000_000_000),
-    ("ms", "milliseconds", 1_000_000),
-    ("us", "microseconds", 1_000),
-    ("ns", "nanoseconds", 1),
-];
+const OWN_UNITS_NOTE: &str =
+    "the times have several units, and each is read in its own: `--time-format` overrides this";
 
-/// The unit that `--time-format` names; 0 without one.
-pub fn requested(option: &str) -> Result<i64, CsvError> {
-    let known = UNITS.iter().find(|(value, ..)| *value == option).map(|(.., unit)| *unit);
-    known.or(option.is_empty().then_some(0)).ok_or_else(|| CsvError::Option {
+/// A time is implausible in the guessed unit, and plausible in another.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the time {count} is in {actual}, and those before it are in {guessed}: split the file there, \
+     or read all in one unit with `--time-format`"
+)]
+pub struct UnitChanged {
+    count: i64,
+    actual: &'static str,
+    guessed: &'static str,
+}
+
+/// Returns the unit that `--time-format` names, if the option is given.
+pub fn requested(option: &str) -> Result<Option<i64>, CsvError> {
+    if option.is_empty() {
+        return Ok(None);
+    }
+    let unit = CountUnit::from_symbol(option).ok_or_else(|| CsvError::Option {
         option: "time_format",
         value: option.to_owned(),
         remedy: "these times are numbers: give s, ms, us or ns".to_owned(),
-    })
+    })?;
+    Ok(Some(unit.nanos))
 }
 
 pub fn name(unit: i64) -> Option<&'static str> {
-    UNITS.iter().find(|(.., known)| *known == unit).map(|(_, name, _)| *name)
+    CountUnit::from_nanos(unit).map(|unit| unit.name)
 }
 
-/// The likeliest unit of one timestamp.
-pub fn of(count: i64) -> i64 {
+/// Returns the unit in which a timestamp is plausible, or else the one that its size suggests.
+pub fn likeliest(count: i64) -> i64 {
     unit_of(count).unwrap_or_else(|| by_size(count as f64))
 }
 
 /// Whether a file of line protocol begins with a comment that implies nanoseconds.
-pub fn is_declared(head: &[u8]) -> bool {
+pub fn declares_nanoseconds(head: &[u8]) -> bool {
     [NANOSECONDS, EXPORT_HEADER].iter().any(|mark| head.starts_with(mark.as_bytes()))
 }
 
-/// The unit of the first whole lines of a file, or 0 if each has its own.
-pub fn guess(head: &[u8], notes: &mut Vec<String>) -> i64 {
-    let lines = lines(head).filter_map(|line| std::str::from_utf8(line).ok());
-    let times = lines.filter_map(|line| parse(line).ok()??.timestamp).filter(|time| *time != 0);
-    let units: BTreeSet<(i64, bool)> = times.map(|it| (of(it), unit_of(it).is_some())).collect();
-    // The larger a number, the smaller its unit.
-    let unit = units.first().map_or(1, |(unit, _)| *unit);
-    if units.iter().all(|(other, _)| *other == unit) {
-        return unit;
+/// Guesses the unit from the first whole lines of a file. Returns `None` if each time has its own.
+pub fn guess(head: &[u8], notes: &mut Vec<String>) -> Option<i64> {
+    let mut units = BTreeSet::new();
+    let mut are_plausible = true;
+    // 0 is the same in any unit.
+    for count in lines(head).filter_map(timestamp).filter(|count| *count != 0) {
+        units.insert(likeliest(count));
+        are_plausible &= unit_of(count).is_some();
     }
-    if units.iter().all(|(_, is_plausible)| *is_plausible) {
-        notes.push("the times have several units, and each is read in its own: `--time-format` overrides this".to_owned());
-        return 0;
+
+    // The largest numbers decide, and they have the smallest unit.
+    let unit = units.first().copied().unwrap_or(1);
+    if units.len() <= 1 {
+        return Some(unit);
+    }
+    if are_plausible {
+        notes.push(OWN_UNITS_NOTE.to_owned());
+        return None;
     }
     notes.push(format!(
-        "some times are much smaller than others, and all are read as {}: `--time-format` overrides this",
+        "some times are much smaller than others, and all are read as {}: `--time-format` \
+         overrides this",
         name(unit).unwrap_or_default()
     ));
-    unit
+    Some(unit)
 }
 
-/// Checks the times of a batch that was read in a guessed unit, and returns a note on them.
-///
-/// # Errors
-/// One is implausible in this unit, and plausible in another.
-pub fn check(batch: &Batch, unit: i64, now: i64) -> Result<Option<String>, String> {
+fn timestamp(line: &[u8]) -> Option<i64> {
+    let text = std::str::from_utf8(line).ok()?;
+    let Ok(Some(point)) = parse(text) else { return None };
+    point.timestamp
+}
+
+/// Checks the earliest and the latest times of a batch that was read in a guessed unit. Returns a
+/// note if they are doubtful.
+pub fn check_guess(batch: &Batch, unit: i64, now: i64) -> Result<Option<String>, UnitChanged> {
+    let guessed = name(unit).unwrap_or_default();
+    let extremes = batch.extents().flat_map(|(_, _, times)| [*times.start(), *times.end()]);
     let mut note = None;
-    for (_, _, times) in batch.extents() {
-        for time in [*times.start(), *times.end()].into_iter().filter(|it| !is_plausible(*it)) {
-            let (count, own) = (time / unit, name(unit).unwrap_or_default());
-            if let Some(other) = unit_of(count).and_then(name) {
-                return Err(format!(
-                    "the time {count} is in {other}, and those before it are in {own}: split the file there, or read all in one unit with `--time-format`"
-                ));
-            }
-            if time > now {
-                note = Some(format!(
-                    "read as {own}, some times are decades in the future: `--time-format` overrides the unit"
-                ));
-            }
+    for time in extremes.filter(|time| !is_plausible(*time)) {
+        let count = time / unit;
+        if let Some(actual) = unit_of(count).and_then(name) {
+            return Err(UnitChanged { count, actual, guessed });
+        }
+        if time > now {
+            note = Some(format!(
+                "read as {guessed}, some times are decades in the future: `--time-format` \
+                 overrides the unit"
+            ));
         }
     }
     Ok(note)

@@ -1,29 +1,36 @@
-//! The digits of numbers as they are written, which the parser rounds to doubles.
+//! Finds the numbers of a JSON text as they are written, since the parser rounds them to doubles.
 
 use std::ops::Range;
 
 use serde_json::Value as Json;
 use tidewire_csv::Precision;
 
-/// Where the numbers of a valid JSON text are.
-fn numbers(text: &str) -> impl Iterator<Item = Range<usize>> {
-    let (bytes, mut at) = (text.as_bytes(), 0);
-    std::iter::from_fn(move || {
-        let mut is_quoted = false;
-        loop {
-            match (*bytes.get(at)?, is_quoted) {
-                (b'"', _) => is_quoted = !is_quoted,
-                (b'\\', true) => at += 1,
-                (b'-' | b'0'..=b'9', false) => break,
-                _ => {}
-            }
-            at += 1;
+use crate::rows::conflicts::FLOAT_DIGITS;
+
+/// Yields the byte range of each number in a valid JSON text.
+fn number_ranges(text: &str) -> impl Iterator<Item = Range<usize>> {
+    let bytes = text.as_bytes();
+    std::iter::successors(next_number(bytes, 0), |previous| next_number(bytes, previous.end))
+}
+
+/// Finds the next number from an `offset` that is not inside a string.
+#[inline]
+fn next_number(bytes: &[u8], mut offset: usize) -> Option<Range<usize>> {
+    let mut is_in_string = false;
+    loop {
+        match *bytes.get(offset)? {
+            b'"' => is_in_string = !is_in_string,
+            // The escaped byte is skipped, since it may be a quote.
+            b'\\' if is_in_string => offset += 1,
+            b'-' | b'0'..=b'9' if !is_in_string => break,
+            _ => {}
         }
-        let is_part = |byte: &&u8| matches!(byte, b'-' | b'+' | b'.' | b'e' | b'E' | b'0'..=b'9');
-        let start = at;
-        at += bytes[at..].iter().take_while(is_part).count();
-        Some(start..at)
-    })
+        offset += 1;
+    }
+
+    let is_part = |byte: &&u8| matches!(byte, b'-' | b'+' | b'.' | b'e' | b'E' | b'0'..=b'9');
+    let length = bytes[offset..].iter().take_while(is_part).count();
+    Some(offset..offset + length)
 }
 
 /// Whether a number loses digits in the parser, which keeps integers of 64 bits.
@@ -33,19 +40,21 @@ pub fn is_rounded(number: &str, precision: &mut Precision) -> bool {
         && precision.is_lost(number, '.')
 }
 
-/// Whether some number of a valid JSON text does.
-pub fn has_rounded(text: &str, precision: &mut Precision) -> bool {
-    numbers(text).any(|at| at.len() > 15 && is_rounded(&text[at], precision))
+/// Whether some number of a valid JSON text loses digits in the parser.
+pub fn has_rounded_number(text: &str, precision: &mut Precision) -> bool {
+    number_ranges(text)
+        .any(|range| range.len() > usize::from(FLOAT_DIGITS) && is_rounded(&text[range], precision))
 }
 
 /// Parses a valid JSON text with each number as a string.
 pub fn as_written(text: &str) -> Option<Json> {
-    let (mut quoted, mut done) = (String::with_capacity(text.len() * 2), 0);
-    for at in numbers(text) {
-        quoted.extend([&text[done..at.start], "\"", &text[at.clone()], "\""]);
-        done = at.end;
+    let mut quoted = String::with_capacity(text.len() * 2);
+    let mut copied_until = 0;
+    for range in number_ranges(text) {
+        quoted.extend([&text[copied_until..range.start], "\"", &text[range.clone()], "\""]);
+        copied_until = range.end;
     }
-    quoted.push_str(&text[done..]);
+    quoted.push_str(&text[copied_until..]);
     serde_json::from_str(&quoted).ok()
 }
 

@@ -1,101 +1,117 @@
-//! Gives all numbers of a member one type, whatever its first value is.
+//! Gives all numbers of a JSON member one type, whatever its first value is.
+//!
+//! Numbers are stored as floats, unless the member has integers that a float would round. The first
+//! rows of the file decide that, or else the member's first number. Members are given by their
+//! indices.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use serde_json::Number;
 use tidewire_csv::{Cell, Column, Kind, Whole};
-use tidewire_store::{Decimal, Kind as Stored, Value};
+use tidewire_store::{Decimal, Kind as StoredKind, Value};
 
-/// The types of the numeric members.
-pub struct Numbers {
-    /// Those detected in the first rows.
-    columns: BTreeMap<usize, Column>,
-    /// Also those whose numbers are all in quotes.
-    quoted: HashMap<usize, Column>,
-    /// Those with integers, which stay exact.
-    whole: HashMap<usize, Option<Whole>>,
-    /// The first number of each member that a float cannot represent.
-    changed: BTreeMap<usize, String>,
+pub struct NumberTypes {
+    /// The members that the first rows have shown to be numeric.
+    numeric: BTreeMap<usize, Column>,
+    /// These include the members whose numbers are all in quotes, which otherwise stay strings.
+    looks_numeric: HashMap<usize, Column>,
+    /// For each member whose type is decided, its kind of integers, or `None` for floats.
+    integer_kinds: HashMap<usize, Option<Whole>>,
+    /// The first number of each member that did not fit that type.
+    misfits: BTreeMap<usize, String>,
 }
 
-impl Numbers {
-    /// `columns` are those of the first rows; `has_numbers` had numbers, not only strings such as `00123`.
-    pub fn new(columns: &[Column], has_numbers: &HashSet<usize>) -> Self {
-        let columns = columns.iter().filter(|column| column.kind == Kind::Number);
-        let quoted = columns.clone().map(|column| (column.place(), column.clone())).collect();
-        let columns = columns.filter(|it| has_numbers.contains(&it.place()) || it.is_measured());
-        let columns: BTreeMap<usize, Column> =
-            columns.map(|column| (column.place(), column.clone())).collect();
-        let whole = columns.iter().map(|(at, column)| (*at, column.whole)).collect();
-        Self { columns, quoted, whole, changed: BTreeMap::new() }
+impl NumberTypes {
+    /// `columns` were detected in the first rows. The `members_with_numbers` had real numbers
+    /// there, and not only strings such as `00123`.
+    pub fn new(columns: &[Column], members_with_numbers: &HashSet<usize>) -> Self {
+        let mut numeric = BTreeMap::new();
+        let mut looks_numeric = HashMap::new();
+        let mut integer_kinds = HashMap::new();
+        for column in columns.iter().filter(|column| column.kind == Kind::Number) {
+            let member = column.place();
+            looks_numeric.insert(member, column.clone());
+            // A measured number has a unit, such as `5 bar`, and so can only be a string.
+            if members_with_numbers.contains(&member) || column.is_measured() {
+                numeric.insert(member, column.clone());
+                integer_kinds.insert(member, column.whole);
+            }
+        }
+        Self { numeric, looks_numeric, integer_kinds, misfits: BTreeMap::new() }
     }
 
     /// The stored type of a member, if the first rows had numbers for it.
-    pub fn kind(&self, at: usize) -> Option<Stored> {
-        Some(match self.columns.get(&at)?.whole {
-            Some(Whole::Signed) => Stored::Integer,
-            Some(Whole::Unsigned) => Stored::Unsigned,
-            None => Stored::Float,
+    pub fn kind(&self, member: usize) -> Option<StoredKind> {
+        Some(match self.numeric.get(&member)?.whole {
+            Some(Whole::Signed) => StoredKind::Integer,
+            Some(Whole::Unsigned) => StoredKind::Unsigned,
+            None => StoredKind::Float,
         })
     }
 
-    /// A number in the type of its member.
-    pub fn value(&mut self, at: usize, number: &Number) -> Option<Value<'static>> {
+    pub fn convert_number(&mut self, member: usize, number: &Number) -> Option<Value<'static>> {
         let float = number.as_f64()?;
-        let exact = match (number.as_i64(), number.as_u64()) {
-            (Some(own), _) if own as f64 as i128 != i128::from(own) => Some(Whole::Signed),
-            (None, Some(own)) if own as f64 as i128 != i128::from(own) => Some(Whole::Unsigned),
-            _ => None,
-        };
-        let whole = *self.whole.entry(at).or_insert(exact);
-        let value = match whole {
+        let needed_kind = needed_integer_kind(number);
+        let member_kind = *self.integer_kinds.entry(member).or_insert(needed_kind);
+        let integer = match member_kind {
             Some(Whole::Signed) => number.as_i64().map(Value::Integer),
             Some(Whole::Unsigned) => number.as_u64().map(Value::Unsigned),
             None => None,
         };
         // An integer among floats becomes a float, and so do all integers beside a float.
-        if value.is_none() && (exact.is_some() || whole.is_some()) {
-            self.changed.entry(at).or_insert_with(|| number.to_string());
+        if integer.is_none() && (needed_kind.is_some() || member_kind.is_some()) {
+            self.misfits.entry(member).or_insert_with(|| number.to_string());
         }
-        Some(value.unwrap_or(Value::Float(float)))
+        Some(integer.unwrap_or(Value::Float(float)))
     }
 
-    /// A string, which may stand for a number or for null.
-    pub fn text<'t>(&self, at: usize, text: &'t str) -> Option<Value<'t>> {
-        match self.columns.get(&at).and_then(|column| column.read(text)) {
+    /// In a numeric member, a string may stand for a number or for null.
+    pub fn convert_string<'t>(&self, member: usize, text: &'t str) -> Option<Value<'t>> {
+        match self.numeric.get(&member).and_then(|column| column.read(text)) {
             Some(Cell::Number(number)) if number.is_nan() => None,
             Some(Cell::Number(number)) => Some(Value::Float(number)),
             _ => Some(Value::Text(text)),
         }
     }
 
-    /// A string as an exact decimal, with the decimal sign of its member.
-    pub fn exact(&self, at: usize, text: &str) -> Option<Decimal> {
-        self.quoted.get(&at)?.exact(text)
+    /// Parses a string as an exact decimal, with the decimal sign of its member.
+    pub fn parse_decimal(&self, member: usize, text: &str) -> Option<Decimal> {
+        self.looks_numeric.get(&member)?.exact(text)
     }
 
     /// Whether a string in place of a number stands for null.
-    pub fn is_missing(&self, at: usize, text: &str) -> bool {
-        let cell = self.quoted.get(&at).and_then(|column| column.read(text));
+    pub fn is_missing(&self, member: usize, text: &str) -> bool {
+        let cell = self.looks_numeric.get(&member).and_then(|column| column.read(text));
         text.is_empty() || matches!(cell, Some(Cell::Number(number)) if number.is_nan())
     }
 
-    /// What differs from the file.
+    /// Returns notes on rounded integers and on dropped units. `names` are those of all members.
     pub fn notes(&self, names: &[String]) -> Vec<String> {
-        let note = |(at, number): (&usize, &String)| {
-            let name = &names[*at];
-            format!(
-                "`{name}` has integers of more than 15 digits beside others, such as `{number}`: together they are floating point numbers, which round them. `--exact '{name}'` stores exact decimals"
-            )
-        };
-        let measured = self.columns.iter().filter(|(_, column)| column.is_measured());
-        let unit = |(at, column): (&usize, &Column)| {
-            format!(
-                "`{}` holds numbers in `{}`",
-                names[*at],
-                column.unit.as_deref().unwrap_or_default()
-            )
-        };
-        self.changed.iter().map(note).chain(measured.map(unit)).collect()
+        let mut notes = Vec::new();
+        for (member, number) in &self.misfits {
+            let name = &names[*member];
+            notes.push(format!(
+                "`{name}` has integers of more than 15 digits beside others, such as `{number}`: \
+                 together they are floating point numbers, which round them. `--exact '{name}'` \
+                 stores exact decimals"
+            ));
+        }
+        for (member, column) in self.numeric.iter().filter(|(_, column)| column.is_measured()) {
+            let unit = column.unit.as_deref().unwrap_or_default();
+            notes.push(format!("`{}` holds numbers in `{unit}`", names[*member]));
+        }
+        notes
     }
+}
+
+/// Returns the kind of integer that keeps a number exact, or `None` if a float will do.
+#[inline]
+fn needed_integer_kind(number: &Number) -> Option<Whole> {
+    // The comparison is in `i128`, since a cast back to 64 bits would saturate and hide the
+    // rounding.
+    if let Some(signed) = number.as_i64() {
+        return (signed as f64 as i128 != i128::from(signed)).then_some(Whole::Signed);
+    }
+    let unsigned = number.as_u64()?;
+    (unsigned as f64 as i128 != i128::from(unsigned)).then_some(Whole::Unsigned)
 }

@@ -1,141 +1,174 @@
-//! The blocks that an MDF file consists of: a kind, links to other blocks, and bytes.
+//! Reads the blocks that an MDF file consists of.
+//!
+//! ```text
+//! "##" | kind (2 letters) | reserved (4) | length (8) | link count (8) | links (8 each) | data
+//! ```
+//!
+//! A *link* is the offset of another block in the file, or 0 for none. Numbers are little-endian.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 
-/// Bytes of a block before its links.
-pub const HEAD: u64 = 24;
+use super::error::MdfError;
 
+/// The size of a block before its links.
+pub const HEADER_BYTES: u64 = 24;
+const LINK_BYTES: usize = 8;
+
+/// A metadata block is read into memory as a whole.
 const MAX_METADATA_BYTES: u64 = 64 << 20;
 
-/// Of a name, a unit or a formula.
+/// A name, a unit or a formula is cut off after so many bytes.
 const MAX_TEXT_BYTES: u64 = 4096;
 
-/// What is wrong with a file, as a message.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct FormatError(pub String);
-
-impl From<std::io::Error> for FormatError {
-    fn from(error: std::io::Error) -> Self {
-        Self(error.to_string())
-    }
-}
-
-pub struct Blocks {
+pub struct BlockReader {
     pub file: File,
-    pub len: u64,
-    /// The offsets of blocks that may occur only once in the file's tree.
-    seen: RefCell<BTreeSet<u64>>,
+    pub file_bytes: u64,
+    /// The offsets of the blocks so far that may occur only once in the file's tree.
+    visited: RefCell<BTreeSet<u64>>,
 }
 
 #[derive(Clone, Copy)]
-pub struct Head {
+pub struct BlockHeader {
     pub kind: [u8; 2],
-    pub len: u64,
-    links: u64,
+    /// This includes the header.
+    pub block_bytes: u64,
+    link_count: u64,
 }
 
-/// A metadata block.
-pub struct Block {
-    pub at: u64,
+pub struct MetadataBlock {
+    pub offset: u64,
     pub links: Vec<u64>,
-    bytes: Vec<u8>,
+    data: Vec<u8>,
 }
 
-impl Blocks {
-    pub fn new(file: File) -> Result<Self, FormatError> {
-        Ok(Self { len: file.metadata()?.len(), file, seen: RefCell::default() })
+/// Where an integer is in the data of a block, which follow its links.
+#[derive(Clone, Copy)]
+pub struct BlockField {
+    pub offset: usize,
+    pub bytes: usize,
+}
+
+impl BlockField {
+    /// Returns an element of the array that begins with this field.
+    pub fn element(self, index: u64) -> Self {
+        Self { offset: self.offset + self.bytes * index as usize, ..self }
     }
 
-    pub fn bytes(&self, at: u64, len: u64) -> Result<Vec<u8>, FormatError> {
-        if at.checked_add(len).is_none_or(|end| end > self.len) {
-            return Err(FormatError(format!(
-                "it is truncated: it has {} bytes, and a part of it begins at byte {at}",
-                self.len
-            )));
+    /// The `data` must be long enough.
+    pub fn read(self, data: &[u8]) -> u64 {
+        little_endian(&data[self.offset..][..self.bytes])
+    }
+}
+
+impl BlockReader {
+    pub fn new(file: File) -> Result<Self, MdfError> {
+        Ok(Self { file_bytes: file.metadata()?.len(), file, visited: RefCell::default() })
+    }
+
+    pub fn bytes(&self, offset: u64, length: u64) -> Result<Vec<u8>, MdfError> {
+        if offset.checked_add(length).is_none_or(|end| end > self.file_bytes) {
+            return Err(MdfError::Truncated { file_bytes: self.file_bytes, offset });
         }
-        let mut bytes = vec![0; len as usize];
-        self.file.read_exact_at(&mut bytes, at)?;
+        let mut bytes = vec![0; length as usize];
+        self.file.read_exact_at(&mut bytes, offset)?;
         Ok(bytes)
     }
 
-    pub fn head(&self, at: u64) -> Result<Head, FormatError> {
-        let bytes = self.bytes(at, HEAD)?;
-        let (len, links) = (number(&bytes[8..16]), number(&bytes[16..]));
-        if !bytes.starts_with(b"##") || len < HEAD || links > (len - HEAD) / 8 {
-            return Err(FormatError(format!("no block begins at byte {at}")));
+    pub fn header(&self, offset: u64) -> Result<BlockHeader, MdfError> {
+        let bytes = self.bytes(offset, HEADER_BYTES)?;
+        let block_bytes = little_endian(&bytes[8..16]);
+        let link_count = little_endian(&bytes[16..]);
+        let links_fit = block_bytes >= HEADER_BYTES
+            && link_count <= (block_bytes - HEADER_BYTES) / LINK_BYTES as u64;
+        if !bytes.starts_with(b"##") || !links_fit {
+            return Err(MdfError::NoBlock { offset });
         }
-        Ok(Head { kind: [bytes[2], bytes[3]], len, links })
+        Ok(BlockHeader { kind: [bytes[2], bytes[3]], block_bytes, link_count })
+    }
+
+    pub fn has_kind(&self, offset: u64, kind: &[u8; 2]) -> Result<bool, MdfError> {
+        Ok(self.header(offset)?.kind == *kind)
     }
 
     /// Marks a block that only one link may lead to, which detects cycles.
-    pub fn visit(&self, at: u64) -> Result<(), FormatError> {
-        match self.seen.borrow_mut().insert(at) {
-            true => Ok(()),
-            false => Err(FormatError(format!("two blocks lead to the one at byte {at}"))),
+    pub fn mark_visited(&self, offset: u64) -> Result<(), MdfError> {
+        let is_new = self.visited.borrow_mut().insert(offset);
+        if is_new { Ok(()) } else { Err(MdfError::LinkedTwice { offset }) }
+    }
+
+    /// Returns the offset of the next visited block in the file, or else the end of the file.
+    pub fn next_visited_after(&self, offset: u64) -> u64 {
+        self.visited.borrow().range(offset + 1..).next().copied().unwrap_or(self.file_bytes)
+    }
+
+    pub fn block(&self, offset: u64, kind: &[u8; 2]) -> Result<MetadataBlock, MdfError> {
+        let header = self.header(offset)?;
+        if header.kind != *kind || header.block_bytes > MAX_METADATA_BYTES {
+            return Err(MdfError::WrongKind { offset, expected: *kind });
         }
+        let body = self.bytes(offset + HEADER_BYTES, header.block_bytes - HEADER_BYTES)?;
+        let (links, data) = body.split_at(header.link_count as usize * LINK_BYTES);
+        let links = links.chunks_exact(LINK_BYTES).map(little_endian).collect();
+        Ok(MetadataBlock { offset, links, data: data.to_vec() })
     }
 
-    /// The offset of the next visited block after this one; else the end of the file.
-    pub fn next_after(&self, at: u64) -> u64 {
-        self.seen.borrow().range(at + 1..).next().copied().unwrap_or(self.len)
-    }
-
-    pub fn block(&self, at: u64, kind: &[u8; 2]) -> Result<Block, FormatError> {
-        let head = self.head(at)?;
-        if head.kind != *kind || head.len > MAX_METADATA_BYTES {
-            let kind = String::from_utf8_lossy(kind);
-            return Err(FormatError(format!("the block at byte {at} is not a {kind} block")));
+    /// Reads a list of blocks that are chained by their first links.
+    pub fn list(&self, mut link: u64, kind: &[u8; 2]) -> Result<Vec<MetadataBlock>, MdfError> {
+        let mut blocks = Vec::new();
+        while link != 0 {
+            self.mark_visited(link)?;
+            let block = self.block(link, kind)?;
+            link = block.link(0);
+            blocks.push(block);
         }
-        let mut links = self.bytes(at + HEAD, head.len - HEAD)?;
-        let bytes = links.split_off(head.links as usize * 8);
-        Ok(Block { at, links: links.chunks_exact(8).map(number).collect(), bytes })
+        Ok(blocks)
     }
 
-    /// A linked list of blocks, chained by their first links.
-    pub fn list(&self, mut at: u64, kind: &[u8; 2]) -> Result<Vec<Block>, FormatError> {
-        let mut all = Vec::new();
-        while at != 0 {
-            self.visit(at)?;
-            let block = self.block(at, kind)?;
-            at = block.link(0);
-            all.push(block);
-        }
-        Ok(all)
-    }
-
-    /// The text of a TX block, or the content of `<TX>` in an MD block. Empty if there is no block.
-    pub fn text(&self, at: u64) -> Result<String, FormatError> {
-        if at == 0 {
+    /// Reads the text of a TX block, or the content of `<TX>` in the XML of an MD block. Without a
+    /// block the text is empty.
+    pub fn text(&self, link: u64) -> Result<String, MdfError> {
+        if link == 0 {
             return Ok(String::new());
         }
-        let head = self.head(at)?;
-        let bytes = self.bytes(at + HEAD, (head.len - HEAD).min(MAX_TEXT_BYTES))?;
-        let text = String::from_utf8_lossy(bytes.split(|byte| *byte == 0).next().unwrap_or(&[]));
-        let inner = || Some(text.split_once("<TX>")?.1.split_once("</TX>")?.0);
-        Ok(if head.kind == *b"MD" { inner().unwrap_or_default() } else { &text }.to_owned())
+        let header = self.header(link)?;
+        let length = (header.block_bytes - HEADER_BYTES).min(MAX_TEXT_BYTES);
+        let bytes = self.bytes(link + HEADER_BYTES, length)?;
+        let text = String::from_utf8_lossy(until_zero(&bytes));
+        if header.kind == *b"MD" {
+            return Ok(tx_element(&text).unwrap_or_default().to_owned());
+        }
+        Ok(text.into_owned())
     }
 }
 
-impl Block {
-    /// 0 is no link.
+impl MetadataBlock {
+    /// A link that the block lacks is 0.
     pub fn link(&self, index: usize) -> u64 {
         self.links.get(index).copied().unwrap_or(0)
     }
 
-    /// The integer of `len` bytes after the links.
-    pub fn number(&self, at: usize, len: usize) -> Result<u64, FormatError> {
-        let bytes = self.bytes.get(at..at + len);
-        bytes
-            .map(number)
-            .ok_or_else(|| FormatError(format!("the block at byte {} is too short", self.at)))
+    pub fn number(&self, field: BlockField) -> Result<u64, MdfError> {
+        if field.offset + field.bytes > self.data.len() {
+            return Err(MdfError::ShortBlock { offset: self.offset });
+        }
+        Ok(field.read(&self.data))
     }
 }
 
-/// Up to eight bytes, little-endian.
-pub fn number(bytes: &[u8]) -> u64 {
+fn tx_element(xml: &str) -> Option<&str> {
+    let (_, rest) = xml.split_once("<TX>")?;
+    let (content, _) = rest.split_once("</TX>")?;
+    Some(content)
+}
+
+pub fn until_zero(bytes: &[u8]) -> &[u8] {
+    bytes.split(|byte| *byte == 0).next().unwrap_or_default()
+}
+
+/// Reads an integer of up to eight bytes.
+pub fn little_endian(bytes: &[u8]) -> u64 {
     bytes.iter().rev().fold(0, |number, byte| number << 8 | u64::from(*byte))
 }

@@ -1,17 +1,20 @@
-//! A channel: the position of its value in a record, and its encoding (CN blocks).
+//! An MDF *channel*, one measured signal, and how its raw value is decoded from a record.
+//!
+//! A *record* has one sample of all channels of a group: first their values, packed at any bit
+//! position, and then *invalidation bits*, which mark missing values.
 
 use std::rc::Rc;
 
+use arrow::datatypes::{ArrowPrimitiveType, Float16Type};
 use tidewire_text::hex;
 
-use super::block::{Block, Blocks, FormatError, number};
-use super::conversion::{Cell, Conversion, Conversions};
+use super::block::{little_endian, until_zero};
+use super::conversion::{ChannelValue, ValueConversion};
 
-const MAX_DEPTH: usize = 16;
-const MAX_ARRAY_COLUMNS: u64 = 1024;
+type Float16 = <Float16Type as ArrowPrimitiveType>::Native;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum DataType {
+pub enum RawType {
     Unsigned,
     Integer,
     Float,
@@ -21,220 +24,115 @@ enum DataType {
     Bytes,
 }
 
-/// Where a channel's value is.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Place {
-    Record,
-    /// It is the number of the record.
-    Count,
-    /// In the signal data behind this link, at an offset that the record holds.
-    Apart(u64),
-    /// In the record, with its length in the channel whose block is at this offset.
-    Measured(u64),
+pub enum ValueLocation {
+    InRecord,
+    /// Nothing is stored: the value is the number of the record.
+    RecordIndex,
+    /// The value is in the data behind `link`, at an offset that the record holds.
+    SignalData {
+        link: u64,
+    },
+    /// The value is in the record, and its length in the channel with this `block_offset`.
+    InRecordWithLength {
+        length_channel: u64,
+    },
 }
 
 #[derive(Clone)]
-pub struct Channel {
-    /// The offset of its block.
-    pub at: u64,
+pub struct MdfChannel {
+    pub block_offset: u64,
     pub name: String,
     pub unit: String,
-    pub place: Place,
-    /// The sync type of a master channel: 1 is time.
-    pub master: Option<u64>,
-    pub conversion: Rc<Conversion>,
-    data_type: DataType,
-    is_big_endian: bool,
-    byte: usize,
-    bit: usize,
-    bits: usize,
-    is_never_valid: bool,
-    /// The position of its invalidation bit.
-    invalid: Option<usize>,
+    /// This channel has the times of its group.
+    pub is_time: bool,
+    pub conversion: Rc<ValueConversion>,
+
+    pub location: ValueLocation,
+    pub raw_type: RawType,
+    pub is_big_endian: bool,
+    pub byte_offset: usize,
+    pub bit_offset: usize,
+    /// For a number in the record, this is 1 to 64.
+    pub bit_count: usize,
+
+    pub is_never_valid: bool,
+    pub invalidation_bit: Option<usize>,
 }
 
-pub struct Channels<'a> {
-    pub blocks: &'a Blocks,
-    pub conversions: &'a mut Conversions,
-    /// Bytes of values in a record.
-    pub record: u64,
-    pub all: Vec<Channel>,
-    /// Those that cannot be read, each with the reason.
-    pub left_out: Vec<String>,
-}
+impl MdfChannel {
+    fn end_offset(&self) -> usize {
+        self.byte_offset + (self.bit_offset + self.bit_count).div_ceil(8)
+    }
 
-impl Channels<'_> {
-    /// Adds a list of channels: for a structure its members, for an array its elements.
-    pub fn add(&mut self, link: u64, depth: usize) -> Result<(), FormatError> {
-        if depth > MAX_DEPTH {
-            return Err(FormatError(format!("its structures are recursive at byte {link}")));
+    /// Whether the channel lies within records that have so many bytes of values.
+    pub fn fits(&self, value_bytes: u64) -> bool {
+        self.location == ValueLocation::RecordIndex
+            || (self.bit_offset < 8 && self.end_offset() as u64 <= value_bytes)
+    }
+
+    pub fn is_valid(&self, invalidation_bytes: &[u8]) -> bool {
+        if self.is_never_valid {
+            return false;
         }
-        for block in self.blocks.list(link, b"CN")? {
-            let (name, parts) = (self.blocks.text(block.link(2))?, block.link(1));
-            if parts != 0 && self.blocks.head(parts)?.kind == *b"CN" {
-                let first = self.all.len();
-                self.add(parts, depth + 1)?;
-                // Loggers already prefix the structure's name.
-                let prefix = format!("{name}.");
-                for member in
-                    self.all[first..].iter_mut().filter(|it| !it.name.starts_with(&prefix))
-                {
-                    member.name.insert_str(0, &prefix);
-                }
-                continue;
+        let Some(bit) = self.invalidation_bit else { return true };
+        invalidation_bytes.get(bit / 8).is_none_or(|byte| byte & (1 << (bit % 8)) == 0)
+    }
+
+    /// The channel must [fit](Self::fits) the record.
+    pub fn bytes_in<'r>(&self, record: &'r [u8]) -> &'r [u8] {
+        &record[self.byte_offset..self.end_offset()]
+    }
+
+    /// Returns the value that the channel's bytes hold, before the conversion.
+    pub fn decode(&self, bytes: &[u8]) -> ChannelValue {
+        match self.raw_type {
+            RawType::Unsigned => {
+                ChannelValue::Unsigned(self.left_aligned(bytes) >> (64 - self.bit_count))
             }
-            let channels = match self.channel(&block, &name)? {
-                Ok(channel) if parts != 0 => elements(&channel, &self.blocks.block(parts, b"CA")?)?,
-                one => one.map(|channel| vec![channel]),
-            };
-            match channels {
-                Ok(channels) if channels.iter().all(|it| it.fits(self.record)) => {
-                    self.all.extend(channels);
-                }
-                Ok(_) => self.left_out.push(format!("`{name}` (it lies outside of its records)")),
-                Err(why) => self.left_out.push(format!("`{name}` ({why})")),
+            RawType::Integer => {
+                ChannelValue::Integer(self.left_aligned(bytes) as i64 >> (64 - self.bit_count))
             }
+            RawType::Float => ChannelValue::Float(self.decode_float(bytes)),
+            RawType::Latin1 => {
+                let text: String = until_zero(bytes).iter().copied().map(char::from).collect();
+                ChannelValue::Text(text.into())
+            }
+            RawType::Utf8 => ChannelValue::Text(String::from_utf8_lossy(until_zero(bytes)).into()),
+            RawType::Utf16 => ChannelValue::Text(self.decode_utf16(bytes).into()),
+            RawType::Bytes => ChannelValue::Text(hex(bytes).into()),
         }
-        Ok(())
     }
 
-    fn channel(
-        &mut self,
-        block: &Block,
-        name: &str,
-    ) -> Result<Result<Channel, &'static str>, FormatError> {
-        let (role, written, flags) =
-            (block.number(0, 1)?, block.number(2, 1)?, block.number(12, 4)?);
-        let (bit, bits) = (block.number(3, 1)? as usize, block.number(8, 4)? as usize);
-        let place = match role {
-            1 => Place::Apart(block.link(5)),
-            3 | 6 => Place::Count,
-            5 => Place::Measured(block.link(5)),
-            0 | 2 | 4 => Place::Record,
-            _ => return Ok(Err("its kind is newer than MDF 4.2")),
+    /// Moves a number's bits to the top of 64, so that a shift to the right extends its sign.
+    #[inline]
+    fn left_aligned(&self, bytes: &[u8]) -> u64 {
+        // With a bit offset, 64 bits span nine bytes.
+        let append = |bits: u128, byte: &u8| bits << 8 | u128::from(*byte);
+        let bits = if self.is_big_endian {
+            bytes.iter().fold(0, append)
+        } else {
+            bytes.iter().rev().fold(0, append)
         };
-        let data_type = match written {
-            _ if place == Place::Count => DataType::Unsigned,
-            0 | 1 if (1..=64).contains(&bits) && role != 1 => DataType::Unsigned,
-            2 | 3 if (1..=64).contains(&bits) && role != 1 => DataType::Integer,
-            4 | 5 if matches!(bits, 16 | 32 | 64) && role != 1 => DataType::Float,
-            6 => DataType::Latin1,
-            7 => DataType::Utf8,
-            8 | 9 => DataType::Utf16,
-            0..=3 | 10 | 13 | 14 => DataType::Bytes,
-            11 | 12 => return Ok(Err("pictures or sound")),
-            _ => return Ok(Err("complex numbers, or of an unknown type")),
-        };
-        let conversion = self.conversions.get(self.blocks, block.link(4), 0)?;
-        let unit = self.blocks.text(block.link(6))?;
-        Ok(Ok(Channel {
-            at: block.at,
-            name: name.to_owned(),
-            unit: if unit.is_empty() { conversion.unit.clone() } else { unit },
-            place,
-            master: matches!(role, 2 | 3).then_some(block.number(1, 1)?),
-            conversion,
-            data_type,
-            is_big_endian: matches!(written, 1 | 3 | 5 | 9),
-            byte: block.number(4, 4)? as usize,
-            bit,
-            bits,
-            is_never_valid: flags & 1 != 0,
-            invalid: (flags & 2 != 0).then_some(block.number(16, 4)? as usize),
-        }))
+        ((bits >> self.bit_offset) as u64) << (64 - self.bit_count)
     }
-}
 
-/// A channel for each element of an array, called `map[2][0]`.
-fn elements(
-    first: &Channel,
-    array: &Block,
-) -> Result<Result<Vec<Channel>, &'static str>, FormatError> {
-    let (flags, step) = (array.number(4, 4)?, array.number(8, 4)? as usize);
-    let size = |dimension| array.number(16 + 8 * dimension as usize, 8);
-    let sizes = (0..array.number(2, 2)?).map(size).collect::<Result<Vec<_>, _>>()?;
-    let count = sizes.iter().try_fold(1_u64, |count, size| count.checked_mul(*size));
-    let Some(count) = count.filter(|count| *count <= MAX_ARRAY_COLUMNS && sizes.len() <= MAX_DEPTH)
-    else {
-        return Ok(Err("an array of more than 1,024 values"));
-    };
-    if array.number(1, 1)? != 0 || array.link(0) != 0 || flags & 1 != 0 || step == 0 {
-        return Ok(Err("an array that is nested, changes its size or lies in several groups"));
-    }
-    let (is_by_column, invalid_step) = (flags & 1 << 6 != 0, array.number(12, 4)? as usize);
-    let element = |at: usize| {
-        let (mut rest, mut indices) = (at as u64, vec![0; sizes.len()]);
-        for turn in 0..sizes.len() {
-            let dimension = if is_by_column { turn } else { sizes.len() - 1 - turn };
-            (indices[dimension], rest) = (rest % sizes[dimension], rest / sizes[dimension]);
+    fn decode_float(&self, bytes: &[u8]) -> f64 {
+        let bits = self.left_aligned(bytes);
+        match self.bit_count {
+            16 => Float16::from_bits((bits >> 48) as u16).to_f64(),
+            32 => f32::from_bits((bits >> 32) as u32).into(),
+            _ => f64::from_bits(bits),
         }
-        let indices: String = indices.iter().map(|place| format!("[{place}]")).collect();
-        Channel {
-            name: format!("{}{indices}", first.name),
-            byte: first.byte + at * step,
-            invalid: first.invalid.map(|bit| bit + at * invalid_step),
-            ..first.clone()
-        }
-    };
-    Ok(Ok((0..count as usize).map(element).collect()))
-}
-
-impl Channel {
-    fn len(&self) -> usize {
-        (self.bit + self.bits).div_ceil(8)
     }
 
-    fn fits(&self, record: u64) -> bool {
-        self.place == Place::Count || self.bit < 8 && (self.byte + self.len()) as u64 <= record
+    fn decode_utf16(&self, bytes: &[u8]) -> String {
+        let units: Vec<u16> = bytes
+            .chunks_exact(2)
+            .map(|pair| little_endian(pair) as u16)
+            .map(|unit| if self.is_big_endian { unit.swap_bytes() } else { unit })
+            .take_while(|unit| *unit != 0)
+            .collect();
+        String::from_utf16_lossy(&units)
     }
-
-    /// Whether it has a value in a record with these invalidation bytes.
-    pub fn is_valid(&self, marks: &[u8]) -> bool {
-        let is_set = |bit: usize| marks.get(bit / 8).is_some_and(|byte| byte >> (bit % 8) & 1 != 0);
-        !self.is_never_valid && !self.invalid.is_some_and(is_set)
-    }
-
-    /// Its bytes in a record.
-    pub fn bytes<'r>(&self, record: &'r [u8]) -> &'r [u8] {
-        &record[self.byte..self.byte + self.len()]
-    }
-
-    /// The value that such bytes hold, before the conversion.
-    pub fn stored(&self, bytes: &[u8]) -> Cell {
-        let whole = || {
-            let add = |all: u128, byte: &u8| all << 8 | u128::from(*byte);
-            let all = match self.is_big_endian {
-                true => bytes.iter().fold(0, add),
-                false => bytes.iter().rev().fold(0, add),
-            };
-            // At the top of 64 bits, so that a shift to the right extends its sign.
-            ((all >> self.bit) as u64) << (64 - self.bits)
-        };
-        let until_zero = || bytes.split(|byte| *byte == 0).next().unwrap_or_default();
-        let text: String = match self.data_type {
-            DataType::Unsigned => return Cell::Unsigned(whole() >> (64 - self.bits)),
-            DataType::Integer => return Cell::Integer(whole() as i64 >> (64 - self.bits)),
-            DataType::Float => {
-                return Cell::Float(match self.bits {
-                    16 => half((whole() >> 48) as u16),
-                    32 => f32::from_bits((whole() >> 32) as u32).into(),
-                    _ => f64::from_bits(whole()),
-                });
-            }
-            DataType::Latin1 => until_zero().iter().map(|byte| char::from(*byte)).collect(),
-            DataType::Utf8 => String::from_utf8_lossy(until_zero()).into_owned(),
-            DataType::Utf16 => {
-                let units = bytes.chunks_exact(2).map(|unit| number(unit) as u16);
-                let units = units.map(|it| if self.is_big_endian { it.swap_bytes() } else { it });
-                String::from_utf16_lossy(&units.take_while(|unit| *unit != 0).collect::<Vec<_>>())
-            }
-            DataType::Bytes => hex(bytes),
-        };
-        Cell::Text(text.into())
-    }
-}
-
-fn half(bits: u16) -> f64 {
-    <arrow::datatypes::Float16Type as arrow::datatypes::ArrowPrimitiveType>::Native::from_bits(bits)
-        .to_f64()
 }

@@ -1,262 +1,256 @@
-//! Presents data in many blocks, compressed or not, as one sequence of bytes.
+//! Presents MDF data that lie in many blocks, compressed or not, as one stream of bytes.
+//!
+//! A link to data leads to one block (DT, SD or DV, or DZ if it is compressed), or to a chain of
+//! lists (DL) of such blocks, perhaps behind a header (HL). The stream indexes them as *segments*,
+//! and holds one at a time in memory.
 
-use std::collections::HashMap;
 use std::fs::File;
 use std::io::Read;
 use std::os::unix::fs::FileExt;
 use std::rc::Rc;
 
-use super::block::{Blocks, FormatError, HEAD, number};
+use super::block::{BlockField, BlockReader, HEADER_BYTES, little_endian};
+use super::error::MdfError;
 
-const READ_BYTES: u64 = 1 << 20;
+/// An uncompressed block may have any size, so it is divided into segments.
+const PLAIN_SEGMENT_BYTES: u64 = 1 << 20;
 
-/// After decompression. The standard allows 4 MiB.
+/// This limits a decompressed block, and a single read. The standard allows blocks of 4 MiB.
 const MAX_BLOCK_BYTES: u64 = 256 << 20;
 
-const SORT_BUFFER_BYTES: usize = 16 << 20;
+/// A value of variable length begins with that length.
+pub const LENGTH_PREFIX_BYTES: u64 = 4;
+
+// A DZ block has these fields before its compressed bytes.
+const DZ_FIELD_BYTES: u64 = 24;
+const DZ_METHOD: BlockField = BlockField { offset: 2, bytes: 1 };
+const DZ_RECORD_BYTES: BlockField = BlockField { offset: 4, bytes: 4 };
+const DZ_PLAIN_BYTES: BlockField = BlockField { offset: 8, bytes: 8 };
+const DZ_STORED_BYTES: BlockField = BlockField { offset: 16, bytes: 8 };
 
 #[derive(Clone, Copy)]
-enum Compression {
-    Plain,
-    /// `stride` is the length of the records whose bytes were transposed first, or 0.
-    Deflate {
-        stored: u64,
-        stride: usize,
-    },
-    Zstd {
-        stored: u64,
-        stride: usize,
-    },
+enum BlockCodec {
+    Deflate,
+    Zstd,
 }
 
 #[derive(Clone, Copy)]
-struct Piece {
-    /// Its offset in the sequence.
-    begins: u64,
-    len: u64,
-    /// Its offset in the file.
-    at: u64,
-    compression: Compression,
+struct BlockCompression {
+    codec: BlockCodec,
+    stored_bytes: u64,
+    /// The length of the records whose bytes were transposed before compression, or 0.
+    transposed_record_bytes: usize,
+}
+
+#[derive(Clone, Copy)]
+struct DataSegment {
+    stream_offset: u64,
+    /// The length in the stream, after decompression.
+    length: u64,
+    file_offset: u64,
+    compression: Option<BlockCompression>,
 }
 
 /// The records of a group, or the variable-length values of a channel.
-pub struct Data {
+pub struct DataStream {
     file: Rc<File>,
-    pieces: Vec<Piece>,
-    /// The piece that was read last.
-    cached: (Option<usize>, Vec<u8>),
+    segments: Vec<DataSegment>,
+    /// The index and the content of the segment that was read last.
+    cached_segment: Option<usize>,
+    cached_bytes: Vec<u8>,
     /// Why there are fewer bytes than the file says.
-    pub cut: Option<FormatError>,
+    pub damage: Option<MdfError>,
 }
 
-impl Data {
-    fn new(file: Rc<File>) -> Self {
-        Self { file, pieces: Vec::new(), cached: (None, Vec::new()), cut: None }
+impl DataStream {
+    pub fn empty(file: Rc<File>) -> Self {
+        Self {
+            file,
+            segments: Vec::new(),
+            cached_segment: None,
+            cached_bytes: Vec::new(),
+            damage: None,
+        }
     }
 
-    /// What a link leads to. With `is_open` the last block's length was never written.
-    pub fn find(blocks: &Blocks, file: &Rc<File>, link: u64, is_open: bool) -> Self {
-        let mut data = Self::new(file.clone());
-        data.cut = data.add_all(blocks, link, is_open).err();
-        data
-    }
-
-    fn add_all(
-        &mut self,
-        blocks: &Blocks,
-        mut link: u64,
-        is_open: bool,
-    ) -> Result<(), FormatError> {
-        if link == 0 {
-            return Ok(());
-        }
-        if blocks.head(link)?.kind == *b"HL" {
-            link = blocks.block(link, b"HL")?.link(0);
-        }
-        let all: Vec<u64> = if link == 0 || blocks.head(link)?.kind == *b"DL" {
-            let lists = blocks.list(link, b"DL")?;
-            let links = lists.iter().flat_map(|list| list.links.iter().skip(1));
-            links.copied().filter(|link| *link != 0).collect()
-        } else {
-            vec![link]
-        };
-        let last = all.last().copied();
-        all.into_iter().try_for_each(|at| self.add(blocks, at, is_open && Some(at) == last))
-    }
-
-    fn add(&mut self, blocks: &Blocks, at: u64, is_open: bool) -> Result<(), FormatError> {
-        blocks.visit(at)?;
-        let head = blocks.head(at)?;
-        match &head.kind {
-            b"DT" | b"SD" | b"DV" => {
-                let end = if is_open { blocks.next_after(at) } else { at.saturating_add(head.len) };
-                let there = end.min(blocks.len);
-                for from in (at + HEAD..there).step_by(READ_BYTES as usize) {
-                    self.push(from, READ_BYTES.min(there - from), Compression::Plain);
-                }
-                if there < end {
-                    return Err(FormatError(format!("it ends at byte {there}, within a block")));
-                }
-            }
-            b"DZ" => {
-                let own = blocks.bytes(at + HEAD, 24)?;
-                let (len, stored) = (number(&own[8..16]), number(&own[16..]));
-                let stride = if own[2] % 2 == 1 { number(&own[4..8]) as usize } else { 0 };
-                let compression = match own[2] {
-                    0 | 1 => Compression::Deflate { stored, stride },
-                    2 | 3 => Compression::Zstd { stored, stride },
-                    _ => {
-                        return Err(FormatError(format!(
-                            "it is compressed with LZ4{CONVERT_HINT}"
-                        )));
-                    }
-                };
-                if len > MAX_BLOCK_BYTES || stored > blocks.len - (at + HEAD + 24) {
-                    return Err(FormatError(format!("the block at byte {at} is incomplete")));
-                }
-                self.push(at + HEAD + 24, len, compression);
-            }
-            b"LD" => return Err(FormatError(format!("it is stored by column{CONVERT_HINT}"))),
-            _ => return Err(FormatError(format!("the block at byte {at} has no data"))),
-        }
-        Ok(())
-    }
-
-    fn push(&mut self, at: u64, len: u64, compression: Compression) {
-        if len > 0 {
-            self.pieces.push(Piece { begins: self.len(), len, at, compression });
-        }
+    /// Indexes the data that a link leads to, up to any damage. With `lacks_last_length`, the
+    /// length of the last block was never written.
+    pub fn open(blocks: &BlockReader, file: &Rc<File>, link: u64, lacks_last_length: bool) -> Self {
+        let mut stream = Self::empty(file.clone());
+        stream.damage = stream.add_blocks(blocks, link, lacks_last_length).err();
+        stream
     }
 
     pub fn len(&self) -> u64 {
-        self.pieces.last().map_or(0, |piece| piece.begins + piece.len)
+        self.segments.last().map_or(0, |segment| segment.stream_offset + segment.length)
     }
 
-    /// Replaces the contents of `into` with `len` bytes from `at` on.
-    pub fn read(&mut self, mut at: u64, len: u64, into: &mut Vec<u8>) -> Result<(), FormatError> {
+    /// Replaces the contents of `into` with `length` bytes from `offset` on.
+    pub fn read(
+        &mut self,
+        mut offset: u64,
+        length: u64,
+        into: &mut Vec<u8>,
+    ) -> Result<(), MdfError> {
         into.clear();
-        let end = at.checked_add(len).filter(|end| *end <= self.len() && len <= MAX_BLOCK_BYTES);
-        let end = end.ok_or_else(|| FormatError("its data end within a record".to_owned()))?;
-        while at < end {
-            let index = self.pieces.partition_point(|piece| piece.begins <= at) - 1;
-            let piece = self.pieces[index];
-            if self.cached.0 != Some(index) {
-                self.cached = (Some(index), piece.decompress(&self.file)?);
+        let end = match offset.checked_add(length) {
+            Some(end) if end <= self.len() && length <= MAX_BLOCK_BYTES => end,
+            _ => return Err(MdfError::EndsWithinRecord),
+        };
+        while offset < end {
+            let index =
+                self.segments.partition_point(|segment| segment.stream_offset <= offset) - 1;
+            let segment = self.segments[index];
+            if self.cached_segment != Some(index) {
+                self.cached_bytes = segment.load(&self.file)?;
+                self.cached_segment = Some(index);
             }
-            let until = end.min(piece.begins + piece.len);
-            into.extend(
-                &self.cached.1[(at - piece.begins) as usize..(until - piece.begins) as usize],
-            );
-            at = until;
+
+            let from = offset - segment.stream_offset;
+            let until = (end - segment.stream_offset).min(segment.length);
+            into.extend(&self.cached_bytes[from as usize..until as usize]);
+            offset = segment.stream_offset + until;
         }
         Ok(())
     }
 
-    /// Separates unsorted records, which begin with their group's ID, through a temporary file. `lengths` has the
-    /// record length of each group; `None` where each record has its own. Afterwards `cut` has the reason if not all
-    /// were read.
-    pub fn sort(
+    /// Returns the length of the variable-length value at `offset`. It overwrites `buffer`.
+    pub fn read_length_prefix(
         &mut self,
-        id_len: u64,
-        lengths: &HashMap<u64, Option<u64>>,
-    ) -> Result<HashMap<u64, Self>, FormatError> {
-        let file = Rc::new(tempfile::tempfile()?);
-        let mut parts: HashMap<u64, (Self, Vec<u8>)> =
-            lengths.keys().map(|id| (*id, (Self::new(file.clone()), Vec::new()))).collect();
-        let (mut at, mut waiting, mut written, mut record) = (0, 0, 0, Vec::new());
-        loop {
-            let next = (at < self.len()).then(|| self.record(at, id_len, lengths, &mut record));
-            let id = next.transpose().unwrap_or_else(|format_error| {
-                self.cut.get_or_insert(format_error);
-                None
-            });
-            if let Some((_, bytes)) = id.and_then(|id| parts.get_mut(&id)) {
-                bytes.extend(&record);
-                waiting += record.len();
-                at += id_len + record.len() as u64;
-            }
-            if id.is_none() || waiting >= SORT_BUFFER_BYTES {
-                for (data, bytes) in parts.values_mut() {
-                    let bytes = std::mem::take(bytes);
-                    file.write_all_at(&bytes, written).map_err(|error| {
-                        FormatError(format!("its records cannot be sorted in `TMPDIR`: {error}"))
-                    })?;
-                    data.push(written, bytes.len() as u64, Compression::Plain);
-                    written += bytes.len() as u64;
-                }
-                waiting = 0;
-            }
-            if id.is_none() {
-                return Ok(parts.into_iter().map(|(id, (data, _))| (id, data)).collect());
-            }
+        offset: u64,
+        buffer: &mut Vec<u8>,
+    ) -> Result<u64, MdfError> {
+        self.read(offset, LENGTH_PREFIX_BYTES, buffer)?;
+        Ok(little_endian(buffer))
+    }
+
+    /// Appends some uncompressed bytes of the file to the stream.
+    pub fn push_plain(&mut self, file_offset: u64, length: u64) {
+        self.push(file_offset, length, None);
+    }
+
+    fn push(&mut self, file_offset: u64, length: u64, compression: Option<BlockCompression>) {
+        if length > 0 {
+            let stream_offset = self.len();
+            self.segments.push(DataSegment { stream_offset, length, file_offset, compression });
         }
     }
 
-    /// Reads one record, and returns its group's ID separately.
-    fn record(
+    fn add_blocks(
         &mut self,
-        at: u64,
-        id_len: u64,
-        lengths: &HashMap<u64, Option<u64>>,
-        record: &mut Vec<u8>,
-    ) -> Result<u64, FormatError> {
-        self.read(at, id_len, record)?;
-        let id = number(record);
-        let len = match lengths.get(&id) {
-            None => {
-                return Err(FormatError(format!(
-                    "a record names group {id}, which does not exist"
-                )));
+        blocks: &BlockReader,
+        link: u64,
+        lacks_last_length: bool,
+    ) -> Result<(), MdfError> {
+        let offsets = data_block_offsets(blocks, link)?;
+        for &offset in &offsets {
+            blocks.mark_visited(offset)?;
+            let header = blocks.header(offset)?;
+            match &header.kind {
+                b"DT" | b"SD" | b"DV" => {
+                    let end = if lacks_last_length && offsets.last() == Some(&offset) {
+                        blocks.next_visited_after(offset)
+                    } else {
+                        offset.saturating_add(header.block_bytes)
+                    };
+                    self.add_plain_block(offset + HEADER_BYTES, end, blocks.file_bytes)?;
+                }
+                b"DZ" => self.add_compressed_block(blocks, offset)?,
+                b"LD" => return Err(MdfError::ColumnOriented),
+                _ => return Err(MdfError::NotData { offset }),
             }
-            Some(Some(len)) => *len,
-            Some(None) => {
-                self.read(at + id_len, 4, record)?;
-                4 + number(record)
-            }
+        }
+        Ok(())
+    }
+
+    /// If the file ends within the block, the bytes up to there are added before this fails.
+    fn add_plain_block(&mut self, start: u64, end: u64, file_bytes: u64) -> Result<(), MdfError> {
+        let readable_end = end.min(file_bytes);
+        for offset in (start..readable_end).step_by(PLAIN_SEGMENT_BYTES as usize) {
+            self.push_plain(offset, PLAIN_SEGMENT_BYTES.min(readable_end - offset));
+        }
+        if readable_end < end {
+            return Err(MdfError::EndsWithinBlock { offset: readable_end });
+        }
+        Ok(())
+    }
+
+    fn add_compressed_block(&mut self, blocks: &BlockReader, offset: u64) -> Result<(), MdfError> {
+        let fields = blocks.bytes(offset + HEADER_BYTES, DZ_FIELD_BYTES)?;
+        let record_bytes = DZ_RECORD_BYTES.read(&fields) as usize;
+        let (codec, transposed_record_bytes) = match DZ_METHOD.read(&fields) {
+            0 => (BlockCodec::Deflate, 0),
+            1 => (BlockCodec::Deflate, record_bytes),
+            2 => (BlockCodec::Zstd, 0),
+            3 => (BlockCodec::Zstd, record_bytes),
+            _ => return Err(MdfError::Lz4),
         };
-        self.read(at + id_len, len, record)?;
-        Ok(id)
+
+        let start = offset + HEADER_BYTES + DZ_FIELD_BYTES;
+        let plain_bytes = DZ_PLAIN_BYTES.read(&fields);
+        let stored_bytes = DZ_STORED_BYTES.read(&fields);
+        if plain_bytes > MAX_BLOCK_BYTES || stored_bytes > blocks.file_bytes - start {
+            return Err(MdfError::IncompleteBlock { offset });
+        }
+        let compression = BlockCompression { codec, stored_bytes, transposed_record_bytes };
+        self.push(start, plain_bytes, Some(compression));
+        Ok(())
     }
 }
 
-/// The remedy for unsupported variants of the format.
-pub const CONVERT_HINT: &str = ": save it as MDF 4.10 first, as asammdf's `convert` does";
-
-impl Piece {
-    fn decompress(&self, file: &File) -> Result<Vec<u8>, FormatError> {
-        let read = |len: u64| {
-            let mut bytes = vec![0; len as usize];
-            file.read_exact_at(&mut bytes, self.at).map(|()| bytes)
-        };
-        let mut bytes = Vec::new();
-        let (done, stride) = match self.compression {
-            Compression::Plain => return Ok(read(self.len)?),
-            Compression::Deflate { stored, stride } => {
-                let compressed = read(stored)?;
-                let unpacked = flate2::read::ZlibDecoder::new(&compressed[..]);
-                (unpacked.take(self.len + 1).read_to_end(&mut bytes), stride)
-            }
-            Compression::Zstd { stored, stride } => {
-                let compressed = read(stored)?;
-                let unpacked = zstd::Decoder::with_buffer(&compressed[..])?;
-                (unpacked.take(self.len + 1).read_to_end(&mut bytes), stride)
-            }
-        };
-        if done.is_err() || bytes.len() as u64 != self.len {
-            return Err(FormatError(format!(
-                "the compressed bytes from byte {} on are damaged",
-                self.at
-            )));
-        }
-        let records = bytes.len().checked_div(stride).unwrap_or(0);
-        if records == 0 {
-            return Ok(bytes);
-        }
-        // The bytes after the last whole record were not transposed.
-        let mut plain = bytes.clone();
-        for (byte, column) in bytes.chunks_exact(records).take(stride).enumerate() {
-            column.iter().enumerate().for_each(|(at, value)| plain[at * stride + byte] = *value);
-        }
-        Ok(plain)
+fn data_block_offsets(blocks: &BlockReader, mut link: u64) -> Result<Vec<u64>, MdfError> {
+    if link != 0 && blocks.has_kind(link, b"HL")? {
+        link = blocks.block(link, b"HL")?.link(0);
     }
+    if link != 0 && !blocks.has_kind(link, b"DL")? {
+        return Ok(vec![link]);
+    }
+    let lists = blocks.list(link, b"DL")?;
+    // The first link of a list leads to the next list.
+    let links = lists.iter().flat_map(|list| list.links.iter().skip(1));
+    Ok(links.copied().filter(|link| *link != 0).collect())
+}
+
+impl DataSegment {
+    fn load(&self, file: &File) -> Result<Vec<u8>, MdfError> {
+        let stored_bytes =
+            self.compression.map_or(self.length, |compression| compression.stored_bytes);
+        let mut stored = vec![0; stored_bytes as usize];
+        file.read_exact_at(&mut stored, self.file_offset)?;
+        let Some(compression) = self.compression else { return Ok(stored) };
+
+        // One byte more than declared shows whether the block is too long.
+        let limit = self.length + 1;
+        let mut plain = Vec::new();
+        let result = match compression.codec {
+            BlockCodec::Deflate => {
+                flate2::read::ZlibDecoder::new(&stored[..]).take(limit).read_to_end(&mut plain)
+            }
+            BlockCodec::Zstd => {
+                zstd::Decoder::with_buffer(&stored[..])?.take(limit).read_to_end(&mut plain)
+            }
+        };
+        drop(stored);
+        if result.is_err() || plain.len() as u64 != self.length {
+            return Err(MdfError::DamagedCompression { offset: self.file_offset });
+        }
+        Ok(untranspose(plain, compression.transposed_record_bytes))
+    }
+}
+
+/// Restores records that were stored as all their first bytes, then all their second ones, and so
+/// on.
+fn untranspose(transposed: Vec<u8>, record_bytes: usize) -> Vec<u8> {
+    let records = transposed.len().checked_div(record_bytes).unwrap_or(0);
+    if records == 0 {
+        return transposed;
+    }
+    // The bytes after the last whole record were not transposed.
+    let mut plain = transposed.clone();
+    for (position, column) in transposed.chunks_exact(records).take(record_bytes).enumerate() {
+        for (record, byte) in column.iter().enumerate() {
+            plain[record * record_bytes + position] = *byte;
+        }
+    }
+    plain
 }

@@ -1,37 +1,46 @@
-//! Formulas of algebraic conversions, such as `2 * sin(X / 100)`.
+//! Parses and evaluates the formulas of MDF's algebraic conversions, such as `2 * sin(X / 100)`.
+//!
+//! The parser has a method for each rule of this grammar, and emits steps in postfix order:
+//!
+//! ```text
+//! sum     = product { ("+" | "-") product }
+//! product = power { ("*" | "/") power }
+//! power   = "-" power | ["+"] operand ["^" power]
+//! operand = "(" sum ")" | number | "x" | "x1" | "pi" | function "(" sum ["," sum] ")"
+//! ```
 
-/// Of nested parentheses and signs.
-const MAX_DEPTH: usize = 64;
+/// The parser recurses for each parenthesis and sign, so deeper nesting could overflow the stack.
+const MAX_NESTING: usize = 64;
 
 /// A step of a calculation on a stack of numbers.
 #[derive(Clone, Copy)]
-enum Step {
+enum FormulaStep {
     Number(f64),
-    Value,
-    Of(fn(f64) -> f64),
-    OfTwo(fn(f64, f64) -> f64),
+    Variable,
+    Unary(fn(f64) -> f64),
+    Binary(fn(f64, f64) -> f64),
 }
 
-pub struct Formula(Vec<Step>);
+pub struct Formula(Vec<FormulaStep>);
 
 impl Formula {
-    /// `None` if it is not a formula of one variable.
+    /// Returns `None` if the text is not a formula of one variable.
     pub fn parse(text: &str) -> Option<Self> {
         let text = text.to_ascii_lowercase().replace("**", "^");
-        let mut parser = Parser { rest: &text, steps: Vec::new() };
+        let mut parser = FormulaParser { rest: &text, steps: Vec::new() };
         parser.sum(0)?;
         parser.rest.trim().is_empty().then_some(Self(parser.steps))
     }
 
-    pub fn of(&self, value: f64) -> f64 {
+    pub fn evaluate(&self, value: f64) -> f64 {
         let mut stack = Vec::new();
         for step in &self.0 {
             let mut pop = || stack.pop().unwrap_or(f64::NAN);
             let result = match *step {
-                Step::Number(number) => number,
-                Step::Value => value,
-                Step::Of(function) => function(pop()),
-                Step::OfTwo(function) => {
+                FormulaStep::Number(number) => number,
+                FormulaStep::Variable => value,
+                FormulaStep::Unary(function) => function(pop()),
+                FormulaStep::Binary(function) => {
                     let second = pop();
                     function(pop(), second)
                 }
@@ -42,30 +51,40 @@ impl Formula {
     }
 }
 
-struct Parser<'t> {
+/// The methods return `None` for a syntax error.
+struct FormulaParser<'t> {
     rest: &'t str,
-    steps: Vec<Step>,
+    steps: Vec<FormulaStep>,
 }
 
-impl<'t> Parser<'t> {
-    fn takes(&mut self, sign: char) -> bool {
-        self.rest.trim_start().strip_prefix(sign).map(|rest| self.rest = rest).is_some()
+impl<'t> FormulaParser<'t> {
+    /// Skips a character if it comes next, and returns whether it did.
+    fn accept(&mut self, sign: char) -> bool {
+        let Some(rest) = self.rest.trim_start().strip_prefix(sign) else { return false };
+        self.rest = rest;
+        true
     }
 
-    fn run(&mut self, fits: impl Fn(char) -> bool) -> &'t str {
-        let (run, rest) =
-            self.rest.split_at(self.rest.find(|c| !fits(c)).unwrap_or(self.rest.len()));
+    fn expect(&mut self, sign: char) -> Option<()> {
+        self.accept(sign).then_some(())
+    }
+
+    fn take_while(&mut self, fits: impl Fn(char) -> bool) -> &'t str {
+        let end = self.rest.find(|c| !fits(c)).unwrap_or(self.rest.len());
+        let (taken, rest) = self.rest.split_at(end);
         self.rest = rest;
-        run
+        taken
     }
 
     fn sum(&mut self, depth: usize) -> Option<()> {
         self.product(depth)?;
         loop {
-            let step = match () {
-                () if self.takes('+') => Step::OfTwo(|a, b| a + b),
-                () if self.takes('-') => Step::OfTwo(|a, b| a - b),
-                () => return Some(()),
+            let step = if self.accept('+') {
+                FormulaStep::Binary(|a, b| a + b)
+            } else if self.accept('-') {
+                FormulaStep::Binary(|a, b| a - b)
+            } else {
+                return Some(());
             };
             self.product(depth)?;
             self.steps.push(step);
@@ -75,10 +94,12 @@ impl<'t> Parser<'t> {
     fn product(&mut self, depth: usize) -> Option<()> {
         self.power(depth)?;
         loop {
-            let step = match () {
-                () if self.takes('*') => Step::OfTwo(|a, b| a * b),
-                () if self.takes('/') => Step::OfTwo(|a, b| a / b),
-                () => return Some(()),
+            let step = if self.accept('*') {
+                FormulaStep::Binary(|a, b| a * b)
+            } else if self.accept('/') {
+                FormulaStep::Binary(|a, b| a / b)
+            } else {
+                return Some(());
             };
             self.power(depth)?;
             self.steps.push(step);
@@ -86,64 +107,80 @@ impl<'t> Parser<'t> {
     }
 
     fn power(&mut self, depth: usize) -> Option<()> {
-        if depth > MAX_DEPTH {
+        if depth > MAX_NESTING {
             return None;
         }
-        if self.takes('-') {
+        if self.accept('-') {
             self.power(depth + 1)?;
-            self.steps.push(Step::Of(|a| -a));
+            self.steps.push(FormulaStep::Unary(|a| -a));
             return Some(());
         }
-        self.takes('+');
-        self.single(depth)?;
-        if self.takes('^') {
+        self.accept('+');
+        self.operand(depth)?;
+        if self.accept('^') {
             self.power(depth + 1)?;
-            self.steps.push(Step::OfTwo(f64::powf));
+            self.steps.push(FormulaStep::Binary(f64::powf));
         }
         Some(())
     }
 
-    /// A number, the variable, a function call, or an expression in parentheses.
-    fn single(&mut self, depth: usize) -> Option<()> {
-        if self.takes('(') {
+    fn operand(&mut self, depth: usize) -> Option<()> {
+        if self.accept('(') {
             self.sum(depth + 1)?;
-            return self.takes(')').then_some(());
+            return self.expect(')');
         }
+
         self.rest = self.rest.trim_start();
-        let step = if self.rest.starts_with(|c: char| c.is_ascii_digit() || c == '.') {
-            let all = self.rest;
-            self.run(|c| c.is_ascii_digit() || c == '.');
-            if self.takes('e') {
-                let _ = self.takes('-') || self.takes('+');
-                self.run(|c| c.is_ascii_digit());
-            }
-            Step::Number(all[..all.len() - self.rest.len()].parse().ok()?)
+        let step = if self.rest.starts_with(is_mantissa_char) {
+            FormulaStep::Number(self.number()?)
         } else {
-            match self.run(|c| c.is_ascii_alphanumeric()) {
-                "x" | "x1" => Step::Value,
-                "pi" => Step::Number(std::f64::consts::PI),
-                name => {
-                    let step = function(name)?;
-                    self.takes('(').then_some(())?;
-                    self.sum(depth + 1)?;
-                    if let Step::OfTwo(_) = step {
-                        self.takes(',').then_some(())?;
-                        self.sum(depth + 1)?;
-                    }
-                    self.takes(')').then_some(step)?
-                }
+            match self.take_while(|c| c.is_ascii_alphanumeric()) {
+                "x" | "x1" => FormulaStep::Variable,
+                "pi" => FormulaStep::Number(std::f64::consts::PI),
+                name => self.call(name, depth)?,
             }
         };
         self.steps.push(step);
         Some(())
     }
+
+    fn number(&mut self) -> Option<f64> {
+        let start = self.rest;
+        self.take_while(is_mantissa_char);
+        if self.accept('e') {
+            if !self.accept('-') {
+                self.accept('+');
+            }
+            self.take_while(|c| c.is_ascii_digit());
+        }
+        let length = start.len() - self.rest.len();
+        start[..length].parse().ok()
+    }
+
+    /// Emits the arguments of a function, and returns the step that applies it.
+    #[inline]
+    fn call(&mut self, name: &str, depth: usize) -> Option<FormulaStep> {
+        let step = function(name)?;
+        self.expect('(')?;
+        self.sum(depth + 1)?;
+        if let FormulaStep::Binary(_) = step {
+            self.expect(',')?;
+            self.sum(depth + 1)?;
+        }
+        self.expect(')')?;
+        Some(step)
+    }
 }
 
-fn function(name: &str) -> Option<Step> {
-    Some(Step::Of(match name {
-        "pow" => return Some(Step::OfTwo(f64::powf)),
-        "min" => return Some(Step::OfTwo(f64::min)),
-        "max" => return Some(Step::OfTwo(f64::max)),
+fn is_mantissa_char(c: char) -> bool {
+    c.is_ascii_digit() || c == '.'
+}
+
+fn function(name: &str) -> Option<FormulaStep> {
+    Some(FormulaStep::Unary(match name {
+        "pow" => return Some(FormulaStep::Binary(f64::powf)),
+        "min" => return Some(FormulaStep::Binary(f64::min)),
+        "max" => return Some(FormulaStep::Binary(f64::max)),
         "abs" => f64::abs,
         "sqrt" => f64::sqrt,
         "exp" => f64::exp,
@@ -178,7 +215,11 @@ mod tests {
             ("(1.5e+1 - X) * 2.5E-1", 3.0),
             ("pow(X, 2) + sqrt(X + 1)", 11.0),
         ] {
-            assert_eq!(Formula::parse(text).map(|it| it.of(3.0)), Some(of_three), "{text}");
+            assert_eq!(
+                Formula::parse(text).map(|formula| formula.evaluate(3.0)),
+                Some(of_three),
+                "{text}"
+            );
         }
         for text in ["", "X +", "X X", "X2", "sin X", "pow(X)", "X & 1", "1..2", &"(".repeat(4000)]
         {

@@ -1,4 +1,8 @@
-//! Checks a workbook before calamine reads it: calamine holds all shared strings and styles in memory, and a whole cell.
+//! Checks that the library calamine can read a workbook in bounded memory.
+//!
+//! A workbook is a ZIP archive of XML *parts*. calamine streams the sheets a cell at a time, but
+//! *holds* the other parts in memory, above all the shared strings and the styles. So this scans
+//! each part first, limits the size of cells, and estimates what will be held.
 
 use std::collections::HashSet;
 use std::io::{self, BufReader, ErrorKind, Read};
@@ -9,142 +13,192 @@ use quick_xml::events::{BytesStart, Event};
 
 use super::damaged;
 use crate::archive::Scratch;
-use crate::archive::zip::{self, Archive};
+use crate::archive::zip::{self, ZipReader};
 
-/// For all parts but the sheets.
+/// This limits all held parts together.
 const MAX_HELD_BYTES: u64 = 256 << 20;
 
-/// The XML of a cell or a shared string. Excel allows 32,767 characters.
+/// This limits the XML of a cell or a shared string. Excel allows 32,767 characters.
 const MAX_CELL_BYTES: u64 = 1 << 20;
 
-const MAX_DEPTH: usize = 64;
+const MAX_XML_DEPTH: usize = 64;
 const MAX_SHEETS: usize = 10_000;
 const MAX_PART_NAME_BYTES: usize = 1024;
 
-/// The memory for a shared string beside its text, and for any other element.
-const STRING_BYTES: u64 = 64;
-const ELEMENT_BYTES: u64 = 512;
+// These estimate the memory for an element, beside its text.
+const SHARED_STRING_BYTES: u64 = 64;
+const STYLE_OR_SHEET_BYTES: u64 = 512;
+const OTHER_ELEMENT_BYTES: u64 = 128;
 
-const STRINGS: &str = "sharedstrings.xml";
+const SHARED_STRINGS: &str = "sharedstrings.xml";
+const ALWAYS_HELD: [&str; 4] = [SHARED_STRINGS, "styles.xml", "theme1.xml", "workbook.xml"];
 
-/// Reads each part that calamine will read. Returns whether the workbook asks to be calculated when it is opened.
-pub fn check(archive: &mut Archive, scratch: &mut Scratch<'_>) -> io::Result<bool> {
-    let parts = zip::members(archive);
-    let mut scan = Scan {
+/// Reads each part that calamine will read, and charges its bytes to `scratch`. Returns whether the
+/// workbook asks to be calculated when it is opened.
+pub fn check(archive: &mut ZipReader, scratch: &mut Scratch<'_>) -> io::Result<bool> {
+    let mut scan = WorkbookScan {
         scratch,
-        held: 0,
-        sheets: HashSet::new(),
-        others: HashSet::new(),
+        held_bytes: 0,
+        sheet_parts: HashSet::new(),
+        held_parts: ALWAYS_HELD.map(str::to_owned).into(),
         needs_calculation: false,
     };
-    scan.others.extend([STRINGS, "styles.xml", "theme1.xml", "workbook.xml"].map(str::to_owned));
-    // Relationships name the other parts.
-    let (lists, parts): (Vec<_>, Vec<_>) =
-        parts.iter().partition(|part| base(&part.name).ends_with(".rels"));
-    for part in lists.into_iter().chain(parts) {
-        let name = base(&part.name);
-        let is_held = name.ends_with(".rels") || scan.others.contains(&name);
-        if is_held && part.bytes > MAX_HELD_BYTES {
+
+    // Relationships come first, since they name the other parts.
+    let (relationships, others): (Vec<_>, Vec<_>) = zip::members(archive)
+        .into_iter()
+        .partition(|part| base_name(&part.name).ends_with(".rels"));
+    for part in relationships.into_iter().chain(others) {
+        let name = base_name(&part.name);
+        let is_held = name.ends_with(".rels") || scan.held_parts.contains(&name);
+        if is_held && part.declared_bytes > MAX_HELD_BYTES {
             return Err(too_much_held());
         }
-        if is_held || scan.sheets.contains(&name) {
-            scan.scratch.check(part.bytes)?;
-            scan.part(zip::read(archive, part.index)?, &name, is_held)?;
+        if is_held || scan.sheet_parts.contains(&name) {
+            scan.scratch.check_room(part.declared_bytes)?;
+            scan.scan_part(zip::read(archive, part.index)?, &name, is_held)?;
         }
     }
     Ok(scan.needs_calculation)
 }
 
-struct Scan<'s, 'a> {
+struct WorkbookScan<'s, 'a> {
     scratch: &'s mut Scratch<'a>,
-    held: u64,
+    held_bytes: u64,
     needs_calculation: bool,
-    /// Parts, by [`base`].
-    sheets: HashSet<String>,
-    others: HashSet<String>,
+    /// Both sets have the [`base_name`] of parts.
+    sheet_parts: HashSet<String>,
+    held_parts: HashSet<String>,
 }
 
-impl Scan<'_, '_> {
-    fn part(&mut self, xml: impl Read, name: &str, is_held: bool) -> io::Result<()> {
+impl WorkbookScan<'_, '_> {
+    fn scan_part(&mut self, xml: impl Read, part_name: &str, is_held: bool) -> io::Result<()> {
         let mut xml = Reader::from_reader(BufReader::new(xml).take(MAX_CELL_BYTES));
         xml.config_mut().expand_empty_elements = true;
-        let (mut buffer, mut depth, mut longest) = (Vec::new(), 0, 0);
-        // The depth of the cell that is being read, and its size so far.
-        let mut cell: Option<(usize, u64)> = None;
+        let mut buffer = Vec::new();
+        let mut position = XmlPosition::default();
         loop {
+            // The limit bounds this scan's own memory, and what is left of it measures the event.
             buffer.clear();
             xml.get_mut().set_limit(MAX_CELL_BYTES);
             let event = xml.read_event_into(&mut buffer);
-            let bytes = MAX_CELL_BYTES - xml.get_mut().limit();
-            let cell_bytes = cell.as_mut().map_or(bytes, |(_, size)| {
-                *size += bytes;
-                *size
-            });
-            if cell_bytes >= MAX_CELL_BYTES {
-                return Err(too_large("a cell of it exceeds 1 MiB"));
-            }
-            self.scratch.charge(bytes)?;
-            let mut held = bytes;
+            let event_bytes = MAX_CELL_BYTES - xml.get_mut().limit();
+            // This comes before the event's own error, since reaching the limit looks like damage.
+            position.advance(event_bytes)?;
+            self.scratch.charge(event_bytes)?;
+
+            let mut memory = event_bytes;
             match event.map_err(damaged)? {
                 Event::Start(tag) => {
-                    depth += 1;
-                    let local = tag.local_name();
-                    let local: &str = local.as_ref();
-                    if cell.is_none() && matches!(local, "c" | "si") {
-                        cell = Some((depth, bytes));
+                    let element = tag.local_name();
+                    let element: &str = element.as_ref();
+                    position.enter(element, event_bytes);
+                    match element {
+                        "Relationship" => self.add_relationship(&tag)?,
+                        "calcPr" => self.needs_calculation = asks_for_calculation(&tag)?,
+                        _ => {}
                     }
-                    if local == "Relationship" {
-                        self.relationship(&tag)?;
-                    }
-                    if local == "calcPr" {
-                        let flag = tag.try_get_attribute("fullCalcOnLoad").map_err(damaged)?;
-                        self.needs_calculation =
-                            flag.is_some_and(|it| matches!(&*it.value, "1" | "true"));
-                    }
-                    // A style has a copy of its font's name and its number format.
-                    longest = if depth > 1 { longest.max(bytes) } else { longest };
-                    held += match local {
-                        "si" => STRING_BYTES,
-                        _ if name == STRINGS => 0,
-                        "xf" | "sheet" => ELEMENT_BYTES + 2 * longest,
-                        _ => ELEMENT_BYTES / 4,
-                    };
+                    memory += element_overhead(element, part_name, position.longest_tag_bytes);
                 }
-                Event::End(_) => {
-                    cell = cell.filter(|(own, _)| *own != depth);
-                    depth = depth.saturating_sub(1);
-                }
+                Event::End(_) => position.leave(),
                 Event::Eof => return Ok(()),
                 _ => {}
             }
-            self.held += if is_held { held } else { 0 };
-            if self.held > MAX_HELD_BYTES {
+
+            if is_held {
+                self.held_bytes += memory;
+            }
+            if self.held_bytes > MAX_HELD_BYTES {
                 return Err(too_much_held());
             }
-            if depth > MAX_DEPTH {
+            if position.depth > MAX_XML_DEPTH {
                 return Err(damaged("its XML is nested too deeply"));
             }
         }
     }
 
-    fn relationship(&mut self, tag: &BytesStart<'_>) -> io::Result<()> {
-        let value = |name| tag.try_get_attribute(name).map_err(damaged);
-        let (Some(kind), Some(target)) = (value("Type")?, value("Target")?) else { return Ok(()) };
+    fn add_relationship(&mut self, tag: &BytesStart<'_>) -> io::Result<()> {
+        let kind = tag.try_get_attribute("Type").map_err(damaged)?;
+        let target = tag.try_get_attribute("Target").map_err(damaged)?;
+        let (Some(kind), Some(target)) = (kind, target) else { return Ok(()) };
+
         let parts = match kind.value.rsplit('/').next() {
-            Some("worksheet") => &mut self.sheets,
-            Some("officeDocument") => &mut self.others,
+            Some("worksheet") => &mut self.sheet_parts,
+            Some("officeDocument") => &mut self.held_parts,
             _ => return Ok(()),
         };
         if target.value.len() > MAX_PART_NAME_BYTES || parts.len() >= MAX_SHEETS {
             return Err(too_large("it has more than 10,000 sheets, or one with an overlong name"));
         }
-        parts.insert(base(&unescape(&target.value).map_err(damaged)?));
+        parts.insert(base_name(&unescape(&target.value).map_err(damaged)?));
         Ok(())
     }
 }
 
+/// Where the scan is within one part.
+#[derive(Default)]
+struct XmlPosition {
+    depth: usize,
+    open_cell: Option<OpenCell>,
+    /// The longest start tag so far, other than the root's.
+    longest_tag_bytes: u64,
+}
+
+/// The cell (`c`) or the shared string (`si`) that is being read.
+struct OpenCell {
+    depth: usize,
+    bytes: u64,
+}
+
+impl XmlPosition {
+    /// Fails if an event, or the cell that it belongs to, is too large.
+    fn advance(&mut self, event_bytes: u64) -> io::Result<()> {
+        let mut bytes = event_bytes;
+        if let Some(cell) = &mut self.open_cell {
+            cell.bytes += event_bytes;
+            bytes = cell.bytes;
+        }
+        if bytes >= MAX_CELL_BYTES {
+            return Err(too_large("a cell of it exceeds 1 MiB"));
+        }
+        Ok(())
+    }
+
+    fn enter(&mut self, element: &str, tag_bytes: u64) {
+        self.depth += 1;
+        if self.open_cell.is_none() && matches!(element, "c" | "si") {
+            self.open_cell = Some(OpenCell { depth: self.depth, bytes: tag_bytes });
+        }
+        if self.depth > 1 {
+            self.longest_tag_bytes = self.longest_tag_bytes.max(tag_bytes);
+        }
+    }
+
+    fn leave(&mut self) {
+        if self.open_cell.as_ref().is_some_and(|cell| cell.depth == self.depth) {
+            self.open_cell = None;
+        }
+        self.depth = self.depth.saturating_sub(1);
+    }
+}
+
+fn element_overhead(element: &str, part_name: &str, longest_tag_bytes: u64) -> u64 {
+    match element {
+        "si" => SHARED_STRING_BYTES,
+        _ if part_name == SHARED_STRINGS => 0,
+        // A style (`xf`) has a copy of its font's name and its number format, from earlier tags.
+        "xf" | "sheet" => STYLE_OR_SHEET_BYTES + 2 * longest_tag_bytes,
+        _ => OTHER_ELEMENT_BYTES,
+    }
+}
+
+fn asks_for_calculation(tag: &BytesStart<'_>) -> io::Result<bool> {
+    let flag = tag.try_get_attribute("fullCalcOnLoad").map_err(damaged)?;
+    Ok(flag.is_some_and(|flag| matches!(&*flag.value, "1" | "true")))
+}
+
 /// A part's name without its folders, in lower case.
-fn base(name: &str) -> String {
+fn base_name(name: &str) -> String {
     name.rsplit(['/', '\\']).next().unwrap_or_default().to_ascii_lowercase()
 }
 

@@ -1,11 +1,18 @@
-//! Excel workbooks. A sheet is written as CSV text, so that its header, times and types are detected as in a CSV file.
-//! `limits` first checks that calamine can read the workbook in bounded memory, and `text` formats the cells.
+//! Reads Excel workbooks. A sheet is written as CSV text, so that its header, times and types are
+//! detected as in a CSV file.
+//!
+//! `limits` first checks that the library calamine can read the workbook in bounded memory. Each
+//! sheet is then streamed twice: to `profile` its columns, and to `write` its cells.
 
+mod cell;
 mod limits;
+mod profile;
 mod text;
+mod write;
 
 use std::fs::File;
 use std::io::{self, BufReader, Write};
+use std::ops::ControlFlow;
 use std::path::Path;
 
 use calamine::{DataRef, Reader, SheetType, SheetVisible, Xlsx};
@@ -15,84 +22,94 @@ pub use text::SheetText;
 use super::RowsError;
 use crate::archive::{Scratch, zip};
 use crate::{ImportError, catch_panic};
-use text::{Cell, Layout};
+use cell::{CellPosition, SheetCell};
+use profile::SheetProfile;
+use write::SheetWriter;
 
 pub struct Workbook {
     book: Xlsx<BufReader<File>>,
-    /// Its writer has not calculated the formulas, and may have saved 0 for each.
+    /// The program that wrote it has not calculated the formulas, and may have saved 0 for each.
     needs_calculation: bool,
 }
 
-/// A worksheet that is not empty.
-pub struct Sheet {
+pub struct SheetInfo {
     pub name: String,
     pub is_hidden: bool,
 }
 
-/// Receives a cell that has a value or a formula, and returns whether to continue.
-type Visit<'a> = dyn FnMut(&Cell<'_>) -> io::Result<bool> + 'a;
+type CellVisitor<'a> = dyn FnMut(&SheetCell<'_>) -> io::Result<ControlFlow<()>> + 'a;
 
 impl Workbook {
     /// Opens the workbook at `path`, which the user knows as `name`.
     pub fn open(path: &Path, name: &Path, scratch: &mut Scratch<'_>) -> Result<Self, ImportError> {
         let mut archive = zip::open(path, name)?;
-        let book = limits::check(&mut archive, scratch).and_then(|needs_calculation| {
-            let file = BufReader::new(File::open(path)?);
-            Ok(Self { book: guarded(|| Xlsx::new(file).map_err(damaged))?, needs_calculation })
-        });
-        book.map_err(ImportError::unreadable(name))
+        let needs_calculation =
+            limits::check(&mut archive, scratch).map_err(ImportError::unreadable(name))?;
+        let file = File::open(path).map_err(ImportError::unreadable(name))?;
+        let book = guarded(|| Xlsx::new(BufReader::new(file)).map_err(damaged))
+            .map_err(ImportError::unreadable(name))?;
+        Ok(Self { book, needs_calculation })
     }
 
-    pub fn sheets(&mut self) -> io::Result<Vec<Sheet>> {
-        let mut all = Vec::new();
+    /// Lists the worksheets that are not empty.
+    pub fn sheets_with_cells(&mut self) -> io::Result<Vec<SheetInfo>> {
+        let mut sheets = Vec::new();
         for sheet in self.book.sheets_metadata().to_vec() {
-            let mut is_empty = true;
-            if sheet.typ == SheetType::WorkSheet {
-                self.each(&sheet.name, &mut |_| {
-                    is_empty = false;
-                    Ok(false)
-                })?;
+            if sheet.typ == SheetType::WorkSheet && self.has_cells(&sheet.name)? {
+                let is_hidden = sheet.visible != SheetVisible::Visible;
+                sheets.push(SheetInfo { name: sheet.name, is_hidden });
             }
-            let is_hidden = sheet.visible != SheetVisible::Visible;
-            all.extend((!is_empty).then_some(Sheet { name: sheet.name, is_hidden }));
         }
-        Ok(all)
+        Ok(sheets)
     }
 
-    /// The name of the sheet that the user means. As in Excel, case does not matter.
-    pub fn find(&self, wanted: &str, book: &Path) -> Result<String, RowsError> {
+    /// Returns the exact name of the sheet that the user means. Case does not matter, as in Excel.
+    pub fn find_sheet(&self, wanted: &str, book_name: &Path) -> Result<String, RowsError> {
         let names = self.book.sheet_names();
-        let plain = |name: &str| name.trim().to_lowercase();
-        let found = names.iter().find(|name| *name == wanted);
-        let found = found.or_else(|| names.iter().find(|name| plain(name) == plain(wanted)));
-        found.cloned().ok_or_else(|| {
-            let names = names.join("`, `");
-            let what = format!("there is no sheet `{wanted}` for `--sheet`; there are `{names}`");
-            RowsError::file(book, what)
-        })
+        let normalize = |name: &str| name.trim().to_lowercase();
+        let exact = names.iter().find(|name| *name == wanted);
+        let similar = names.iter().find(|name| normalize(name) == normalize(wanted));
+        if let Some(name) = exact.or(similar) {
+            return Ok(name.clone());
+        }
+
+        let names = names.join("`, `");
+        let what = format!("there is no sheet `{wanted}` for `--sheet`; there are `{names}`");
+        Err(RowsError::file(book_name, what))
     }
 
     /// Writes a sheet as CSV, with a line for each row.
-    pub fn write(
+    pub fn write_csv(
         &mut self,
         sheet: &str,
         options: &tidewire_csv::Options,
-        to: &mut dyn Write,
+        out: &mut dyn Write,
     ) -> io::Result<SheetText> {
-        let mut layout = Layout::new(self.book.has_1904_epoch(), options);
-        self.each(sheet, &mut |cell| {
-            layout.look(cell);
-            Ok(true)
+        let mut profile = SheetProfile::default();
+        self.visit_cells(sheet, &mut |cell| {
+            profile.observe(cell);
+            Ok(ControlFlow::Continue(()))
         })?;
-        layout.find_durations(&options.time);
-        let mut writer = layout.writer(to);
-        self.each(sheet, &mut |cell| writer.put(cell).map(|()| true))?;
-        writer.end()?;
-        Ok(layout.describe(sheet))
+        profile.find_durations(&options.time);
+
+        let mut writer = SheetWriter::new(&profile, self.book.has_1904_epoch(), options, out);
+        self.visit_cells(sheet, &mut |cell| writer.write_cell(cell).map(ControlFlow::Continue))?;
+        writer.end_row()?;
+        Ok(profile.describe(sheet))
     }
 
-    /// Streams the cells: the dimensions that a sheet declares are not used.
-    fn each(&mut self, sheet: &str, visit: &mut Visit<'_>) -> io::Result<()> {
+    fn has_cells(&mut self, sheet: &str) -> io::Result<bool> {
+        let mut has_cells = false;
+        self.visit_cells(sheet, &mut |_| {
+            has_cells = true;
+            Ok(ControlFlow::Break(()))
+        })?;
+        Ok(has_cells)
+    }
+
+    /// Streams the cells that have a value or a formula. The dimensions that a sheet declares are
+    /// not used.
+    fn visit_cells(&mut self, sheet: &str, visit: &mut CellVisitor<'_>) -> io::Result<()> {
         guarded(|| {
             let mut cells = self.book.worksheet_cells_reader(sheet).map_err(damaged)?;
             while let Some(cell) = cells.next_cell_with_formula_metadata().map_err(damaged)? {
@@ -102,9 +119,17 @@ impl Workbook {
                     DataRef::SharedString(text) => text.trim().is_empty(),
                     _ => false,
                 };
-                let is_uncalculated = self.needs_calculation && cell.formula.is_some();
-                if !is_blank && !visit(&Cell { at: cell.pos, value: &cell.value, is_uncalculated })?
-                {
+                if is_blank {
+                    continue;
+                }
+
+                let (row, column) = cell.pos;
+                let flow = visit(&SheetCell {
+                    position: CellPosition { row, column },
+                    value: &cell.value,
+                    is_uncalculated: self.needs_calculation && cell.formula.is_some(),
+                })?;
+                if flow.is_break() {
                     break;
                 }
             }
@@ -117,6 +142,7 @@ fn damaged(error: impl std::fmt::Display) -> io::Error {
     io::Error::other(format!("this workbook is damaged: {error}"))
 }
 
+/// Turns a panic of calamine into an error.
 fn guarded<T>(read: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
     catch_panic(read).unwrap_or_else(|| Err(damaged("its XML is malformed")))
 }

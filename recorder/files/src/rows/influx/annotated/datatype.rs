@@ -1,49 +1,25 @@
-//! The data types of annotated CSV, and how their cells are parsed.
+//! The data types of annotated CSV, and how the cells of fields are parsed.
+//!
+//! An annotation such as `double:,.|0` has the type's name, optionally a *format*, and optionally a
+//! default. Some types, such as `tag`, name a column's role rather than its values.
 
 use std::borrow::Cow;
 
-use jiff::Timestamp;
-use jiff::fmt::strtime;
-use jiff::tz::TimeZone;
 use tidewire_line::FieldValue;
 use tidewire_store::Value;
-use tidewire_text::duration::{parse_duration, saturating_nanos, sum_terms};
+use tidewire_text::duration::{parse_duration, saturating_nanos};
+
+use crate::rows::influx::duration::parse_go_duration;
+
+/// Numbers have a decimal point, and may group their digits with spaces or underscores.
+const DEFAULT_NUMBER_FORMAT: &str = ". _";
 
 /// Larger integers are not exact as floats.
 const MAX_EXACT_INTEGER: u64 = 1 << 53;
 
-/// The parts of Go's reference time, longest first, and what `strptime` calls them.
-const GO_LAYOUT: [(&str, &str); 25] = [
-    ("January", "%B"),
-    ("Monday", "%A"),
-    ("Z07:00", "%:z"),
-    ("-07:00", "%:z"),
-    ("Z0700", "%z"),
-    ("-0700", "%z"),
-    ("2006", "%Y"),
-    ("Jan", "%b"),
-    ("Mon", "%a"),
-    ("002", "%j"),
-    ("01", "%m"),
-    ("02", "%d"),
-    ("_2", "%e"),
-    ("03", "%I"),
-    ("04", "%M"),
-    ("05", "%S%.f"),
-    ("06", "%y"),
-    ("15", "%H"),
-    ("PM", "%p"),
-    ("pm", "%P"),
-    ("1", "%m"),
-    ("2", "%d"),
-    ("3", "%I"),
-    ("4", "%M"),
-    ("5", "%S%.f"),
-];
-
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Datatype {
-    /// Not annotated.
+    /// The column is not annotated.
     #[default]
     Unknown,
     Measurement,
@@ -60,14 +36,29 @@ pub enum Datatype {
     DateTime,
 }
 
-/// A parsed cell.
+/// What a cell should have been.
+#[derive(Debug, thiserror::Error)]
+pub enum ExpectedValue {
+    #[error("a number")]
+    Number,
+    #[error("an integer")]
+    Integer,
+    #[error("an unsigned integer")]
+    Unsigned,
+    #[error("a boolean")]
+    Boolean,
+    #[error("a duration")]
+    Duration,
+}
+
+/// A value that may own its string, which a [`Value`] cannot.
 #[derive(Debug)]
-pub enum Cell<'a> {
+pub enum ParsedCell<'a> {
     Text(Cow<'a, str>),
     Other(Value<'static>),
 }
 
-impl Cell<'_> {
+impl ParsedCell<'_> {
     pub fn value(&self) -> Value<'_> {
         match self {
             Self::Text(text) => Value::Text(text),
@@ -75,7 +66,7 @@ impl Cell<'_> {
         }
     }
 
-    pub fn bytes(&self) -> usize {
+    pub fn string_bytes(&self) -> usize {
         if let Self::Text(text) = self { text.len() } else { 0 }
     }
 }
@@ -83,7 +74,7 @@ impl Cell<'_> {
 /// Whether an annotation such as `double:,.|0` names a data type.
 pub fn is_known(annotation: &str) -> bool {
     let name = annotation.split([':', '|']).next().unwrap_or_default();
-    Datatype::named(name).is_some_and(|it| it != Datatype::Unknown)
+    Datatype::named(name).is_some_and(|datatype| datatype != Datatype::Unknown)
 }
 
 impl Datatype {
@@ -105,130 +96,123 @@ impl Datatype {
         })
     }
 
-    /// Parses the cell of a field. The error says what it is not.
-    pub fn parse<'a>(self, text: Cow<'a, str>, format: &str) -> Result<Cell<'a>, &'static str> {
+    /// Parses the cell of a field.
+    pub fn parse<'a>(
+        self,
+        text: Cow<'a, str>,
+        format: &str,
+    ) -> Result<ParsedCell<'a>, ExpectedValue> {
         let value = match self {
-            Self::Double => plain(&text, format).parse().map(Value::Float).or(Err("a number"))?,
-            Self::Long => whole(&text, format).parse().map(Value::Integer).or(Err("an integer"))?,
-            Self::UnsignedLong => {
-                whole(&text, format).parse().map(Value::Unsigned).or(Err("an unsigned integer"))?
+            Self::Double => {
+                let number = normalize_number(&text, format).parse();
+                Value::Float(number.map_err(|_| ExpectedValue::Number)?)
             }
-            Self::Boolean => Value::Boolean(boolean(&text, format).ok_or("a boolean")?),
-            Self::Duration => Value::Integer(duration(&text).ok_or("a duration")?),
-            Self::Field => return Ok(of_line_protocol(&text).unwrap_or(Cell::Text(text))),
-            Self::Unknown => return Ok(infer(&text).map_or(Cell::Text(text), Cell::Other)),
-            _ => return Ok(Cell::Text(text)),
+            Self::Long => {
+                let number = normalize_integer(&text, format).parse();
+                Value::Integer(number.map_err(|_| ExpectedValue::Integer)?)
+            }
+            Self::UnsignedLong => {
+                let number = normalize_integer(&text, format).parse();
+                Value::Unsigned(number.map_err(|_| ExpectedValue::Unsigned)?)
+            }
+            Self::Boolean => {
+                Value::Boolean(parse_boolean(&text, format).ok_or(ExpectedValue::Boolean)?)
+            }
+            Self::Duration => Value::Integer(parse_nanos(&text).ok_or(ExpectedValue::Duration)?),
+            Self::Field => {
+                return Ok(parse_as_line_protocol(&text).unwrap_or(ParsedCell::Text(text)));
+            }
+            Self::Unknown => {
+                return Ok(infer(&text).map_or(ParsedCell::Text(text), ParsedCell::Other));
+            }
+            _ => return Ok(ParsedCell::Text(text)),
         };
-        Ok(Cell::Other(value))
+        Ok(ParsedCell::Other(value))
     }
 }
 
-/// The number or boolean that a cell without a type stands for.
+/// Returns the number or boolean that a cell without a type stands for.
 pub fn infer(text: &str) -> Option<Value<'static>> {
-    let is_number = text.bytes().all(|byte| byte.is_ascii_digit() || b"+-.eE".contains(&byte));
-    match (text, text.parse::<i64>()) {
-        ("true" | "false", _) => Some(Value::Boolean(text == "true")),
-        (_, Ok(number)) if number.unsigned_abs() > MAX_EXACT_INTEGER => {
-            Some(Value::Integer(number))
-        }
-        _ => text.parse().ok().filter(|_| is_number).map(Value::Float),
+    if let Ok(flag) = text.parse::<bool>() {
+        return Some(Value::Boolean(flag));
     }
+    if let Ok(number) = text.parse::<i64>()
+        && number.unsigned_abs() > MAX_EXACT_INTEGER
+    {
+        return Some(Value::Integer(number));
+    }
+    // Words such as `inf` and `NaN` would parse as floats, too.
+    let is_numeral = text.bytes().all(|byte| byte.is_ascii_digit() || b"+-.eE".contains(&byte));
+    if is_numeral { text.parse().ok().map(Value::Float) } else { None }
 }
 
-fn of_line_protocol(text: &str) -> Option<Cell<'static>> {
+fn parse_as_line_protocol(text: &str) -> Option<ParsedCell<'static>> {
+    // The parser takes only whole lines. A text such as `1,g=2` would add a field to this one.
     let line = format!("m f={text} 0");
-    let mut fields = tidewire_line::parse(&line).ok()??.fields;
-    Some(match fields.pop().filter(|_| fields.is_empty())?.1 {
-        FieldValue::Float(value) => Cell::Other(Value::Float(value)),
-        FieldValue::Integer(value) => Cell::Other(Value::Integer(value)),
-        FieldValue::Unsigned(value) => Cell::Other(Value::Unsigned(value)),
-        FieldValue::Boolean(value) => Cell::Other(Value::Boolean(value)),
-        FieldValue::String(text) => Cell::Text(text.into_owned().into()),
+    let Ok(Some(mut point)) = tidewire_line::parse(&line) else { return None };
+    if point.fields.len() != 1 {
+        return None;
+    }
+    let (_, value) = point.fields.pop()?;
+    Some(match value {
+        FieldValue::Float(value) => ParsedCell::Other(Value::Float(value)),
+        FieldValue::Integer(value) => ParsedCell::Other(Value::Integer(value)),
+        FieldValue::Unsigned(value) => ParsedCell::Other(Value::Unsigned(value)),
+        FieldValue::Boolean(value) => ParsedCell::Other(Value::Boolean(value)),
+        FieldValue::String(text) => ParsedCell::Text(text.into_owned().into()),
     })
 }
 
-/// A number without grouping. A format such as `,.` has the decimal sign, then the characters that group digits.
-fn plain<'a>(text: &'a str, format: &str) -> Cow<'a, str> {
+/// Rewrites a number with a decimal point and without grouping. A format such as `,.` has the
+/// decimal sign, then the characters that group digits.
+fn normalize_number<'a>(text: &'a str, format: &str) -> Cow<'a, str> {
     let format = format.strip_prefix("strict").unwrap_or(format);
     if format.is_empty() && !text.contains([' ', '_']) {
         return text.into();
     }
-    let mut format = if format.is_empty() { ". _" } else { format }.chars();
-    let (sign, grouping) = (format.next(), format.as_str());
-    let digits = text.chars().filter(|c| !grouping.contains(*c));
-    digits.map(|c| if Some(c) == sign { '.' } else { c }).collect()
+    let format = if format.is_empty() { DEFAULT_NUMBER_FORMAT } else { format };
+    let mut signs = format.chars();
+    let decimal_sign = signs.next();
+    let grouping_signs = signs.as_str();
+    let digits = text.chars().filter(|c| !grouping_signs.contains(*c));
+    digits.map(|c| if Some(c) == decimal_sign { '.' } else { c }).collect()
 }
 
-/// As [`plain`], without a fraction of zeros.
-fn whole<'a>(text: &'a str, format: &str) -> Cow<'a, str> {
-    let text = plain(text, format);
+/// Normalises a number, and also removes a fraction of zeros.
+fn normalize_integer<'a>(text: &'a str, format: &str) -> Cow<'a, str> {
+    let text = normalize_number(text, format);
     match text.split_once('.') {
-        Some((whole, zeros)) if zeros.bytes().all(|it| it == b'0') => whole.to_owned().into(),
+        Some((whole, zeros)) if zeros.bytes().all(|digit| digit == b'0') => whole.to_owned().into(),
         _ => text,
     }
 }
 
-/// A format such as `yes,on:no,off` lists the words for true and for false. An empty list stands for all other words.
-fn boolean(text: &str, format: &str) -> Option<bool> {
-    let Some((yes, no)) = format.split_once(':') else {
+/// A format such as `yes,on:no,off` lists the words for true and for false. An empty list stands
+/// for all other words.
+fn parse_boolean(text: &str, format: &str) -> Option<bool> {
+    let Some((true_words, false_words)) = format.split_once(':') else {
         return match text.bytes().next()?.to_ascii_lowercase() {
             b't' | b'y' | b'1' => Some(true),
             b'f' | b'n' | b'0' => Some(false),
             _ => None,
         };
     };
-    let has = |words: &str| words.split(',').any(|word| word == text);
-    match (has(yes), has(no)) {
-        (false, false) if !yes.is_empty() && !no.is_empty() => None,
-        (false, false) => Some(!no.is_empty()),
-        (_, is_no) => Some(!is_no),
+    let is_among = |words: &str| words.split(',').any(|word| word == text);
+    if is_among(false_words) {
+        Some(false)
+    } else if is_among(true_words) {
+        Some(true)
+    } else if false_words.is_empty() {
+        Some(false)
+    } else {
+        true_words.is_empty().then_some(true)
     }
 }
 
-/// In nanoseconds.
-fn duration(text: &str) -> Option<i64> {
-    let nanos = |text: &str| parse_duration(text).map(saturating_nanos);
-    let add = |sum: i64, count: i64, unit: &str| {
-        sum.checked_add(count.checked_mul(nanos(&format!("1{unit}"))?)?)
-    };
-    text.parse().ok().or_else(|| nanos(text)).or_else(|| sum_terms(text, add))
-}
-
-/// Converts a layout of Go, such as `2006-01-02`, to a pattern of `strptime`.
-pub fn pattern(mut layout: &str) -> String {
-    let mut pattern = String::new();
-    while let Some(next) = layout.chars().next() {
-        if let Some((part, directive)) = GO_LAYOUT.iter().find(|(it, _)| layout.starts_with(it)) {
-            pattern.push_str(directive);
-            layout = &layout[part.len()..];
-            // The seconds include their fraction.
-            if directive.ends_with('f')
-                && [".0", ".9", ",0", ",9"].iter().any(|it| layout.starts_with(it))
-            {
-                layout = layout[1..].trim_start_matches(['0', '9']);
-            }
-        } else {
-            pattern.extend((next == '%').then_some('%').into_iter().chain([next]));
-            layout = &layout[next.len_utf8()..];
-        }
+/// Parses a duration, which is a number of nanoseconds or has units.
+fn parse_nanos(text: &str) -> Option<i64> {
+    if let Ok(nanos) = text.parse() {
+        return Some(nanos);
     }
-    pattern
-}
-
-/// Nanoseconds since 1970 of a time in RFC 3339, or with a pattern. `zone` applies if it has no offset.
-pub fn time(text: &str, pattern: Option<&str>, zone: &TimeZone) -> Option<i64> {
-    let time: Timestamp = match pattern {
-        None => text.parse().ok()?,
-        Some(pattern) => {
-            let zulu = text.strip_suffix('Z').filter(|_| pattern.ends_with('z'));
-            let offset = if pattern.ends_with(":z") { "+00:00" } else { "+0000" };
-            let text = zulu.map_or(Cow::Borrowed(text), |time| format!("{time}{offset}").into());
-            let parts = strtime::parse(pattern, &*text).ok()?;
-            match parts.offset() {
-                Some(_) => parts.to_timestamp().ok()?,
-                None => zone.to_timestamp(parts.to_datetime().ok()?).ok()?,
-            }
-        }
-    };
-    i64::try_from(time.as_nanosecond()).ok()
+    parse_duration(text).map(saturating_nanos).or_else(|| parse_go_duration(text))
 }

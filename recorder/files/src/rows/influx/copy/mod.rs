@@ -1,14 +1,18 @@
 //! Copies a running InfluxDB 1 into a recording.
 //!
-//! `schema` lists its retention policies, measurements and fields. `table` walks through a measurement in time windows. It compares
-//! the counts and sums of a window on both sides (`tally`), copies it if they differ, and compares again. So a copy keeps no state:
-//! repeating it resumes, and fetches what was written since. `response` parses the answers.
+//! `schema` lists its retention policies, measurements and fields. `table` walks through a
+//! measurement in time windows. It compares the counts and sums of a window on both sides
+//! (`tally`), copies it if they differ, and compares again. So a copy keeps no state: repeating it
+//! resumes, and fetches what was written since. `select` has the queries, `response` parses their
+//! answers, and `write` stores the rows.
 
 mod names;
 mod response;
 mod schema;
+mod select;
 mod table;
 mod tally;
+mod write;
 
 use std::collections::BTreeMap;
 use std::io::Read;
@@ -16,17 +20,22 @@ use std::path::Path;
 
 use tidewire_store::{Kind, Store, StoreError, TableName};
 
-use super::Databases;
+use super::DatabaseSetup;
 use crate::Access;
 use crate::rows::RowsError;
+use schema::RemoteDatabase;
+use select::MeasurementQueries;
+use table::TableCopy;
 pub use tally::Tally;
 
-const ONLY_COUNTED: &str = "strings, booleans and other values without a sum that were here already are counted, not \
-                            compared, so one that was overwritten in InfluxDB goes unnoticed: `--replace` fetches them again";
+const ONLY_COUNTED: &str = "strings, booleans and other values without a sum that were here \
+    already are counted, not compared, so one that was overwritten in InfluxDB goes unnoticed: \
+    `--replace` fetches them again";
 
 /// An InfluxDB server.
 pub trait Source {
-    /// Runs one statement, with times in nanoseconds, and returns the JSON in chunks of at most `chunk_rows` rows.
+    /// Runs one statement, with times in nanoseconds, and returns the JSON in chunks of at most
+    /// `chunk_rows` rows.
     ///
     /// # Errors
     /// [`CopyError::Unreachable`] or [`CopyError::Refused`].
@@ -37,14 +46,15 @@ pub trait Source {
         chunk_rows: usize,
     ) -> Result<Box<dyn Read + '_>, CopyError>;
 
-    /// Waits before a retry, and returns whether to make it. `failures` have come in a row, the last for this reason.
+    /// Waits before a retry, and returns whether to make it. `failures` have come in a row, the
+    /// last for this reason.
     fn retry(&self, failures: u32, why: &str) -> bool;
 }
 
 /// What to copy.
 #[derive(Clone, Debug, Default)]
 pub struct Selection {
-    /// Without it, all but `_internal`.
+    /// If this is `None`, all databases but `_internal` are copied.
     pub database: Option<String>,
     pub policy: Option<String>,
     /// Another name for `database` in the recording.
@@ -71,6 +81,7 @@ impl From<StoreError> for CopyError {
     }
 }
 
+/// The result of a copy.
 #[derive(Clone, Debug, Default)]
 pub struct Copied {
     pub tables: Vec<CopiedTable>,
@@ -79,7 +90,7 @@ pub struct Copied {
 
 #[derive(Clone, Debug, Default)]
 pub struct CopiedTable {
-    /// As the recording calls it.
+    /// The table's name in the recording.
     pub name: String,
     /// Rows that were fetched.
     pub rows: u64,
@@ -108,7 +119,7 @@ impl Copied {
     pub fn is_verified(&self) -> bool {
         self.is_equal()
             && !self.has_only_counted()
-            && !self.tables.iter().any(|it| it.has_garbled_text)
+            && !self.tables.iter().any(|table| table.has_garbled_text)
     }
 
     fn has_only_counted(&self) -> bool {
@@ -117,7 +128,8 @@ impl Copied {
 
     /// Whether all counts and sums were compared and found equal.
     pub fn is_equal(&self) -> bool {
-        let is_equal = |table: &CopiedTable| table.fields.iter().all(|it| it.differs.is_none());
+        let is_equal =
+            |table: &CopiedTable| table.fields.iter().all(|field| field.differs.is_none());
         self.tables.iter().all(|table| table.error.is_none() && is_equal(table))
     }
 }
@@ -126,7 +138,7 @@ impl Copied {
 #[derive(Clone, Copy, Debug)]
 pub struct Position<'a> {
     pub table: &'a str,
-    /// Its number from 1, and that of all tables.
+    /// The table's number, counted from 1, and the count of all tables.
     pub number: (usize, usize),
     /// The start of the current window.
     pub time: i64,
@@ -137,7 +149,7 @@ pub struct Position<'a> {
 /// The databases and measurements to copy.
 #[derive(Debug)]
 pub struct Plan {
-    databases: Vec<schema::Database>,
+    databases: Vec<RemoteDatabase>,
     replace: bool,
     notes: Vec<String>,
 }
@@ -149,7 +161,7 @@ impl Plan {
     /// It does not answer, or lacks what is selected.
     pub fn of(source: &dyn Source, selection: &Selection) -> Result<Self, CopyError> {
         let databases = schema::databases(source, selection)?;
-        let notes = schema::continuous_queries(source, &databases);
+        let notes = schema::continuous_query_notes(source, &databases);
         Ok(Self { databases, replace: selection.replace, notes })
     }
 
@@ -164,49 +176,77 @@ impl Plan {
         progress: &mut dyn FnMut(Position<'_>),
     ) -> Result<Copied, CopyError> {
         let access = Access::default();
-        let mut databases = Databases::new(Path::new(server), store, &access);
-        for database in &self.databases {
-            databases.create(&database.declared)?;
-            let key = |policy: &String| (database.declared.name.clone(), policy.clone());
-            databases.grace.extend(database.shard_durations.iter().map(|(it, ns)| (key(it), *ns)));
-        }
-        let count = self.databases.iter().map(|database| database.measurements.len()).sum();
-        let (mut tables, mut names, mut before) = (Vec::new(), Vec::new(), 0);
-        for database in &self.databases {
-            for measurement in &database.measurements {
-                let name =
-                    TableName::of(&database.declared.name, &measurement.policy, &measurement.name);
-                let (title, number) = (store.catalog().title(&name), (tables.len() + 1, count));
-                names.push(name.clone());
-                let table = table::Table {
-                    source,
-                    database: &database.name,
-                    measurement,
-                    store,
-                    name,
-                    replace: self.replace,
-                    databases: &mut databases,
-                    progress: &mut |time, rows| {
-                        progress(Position { table: &title, number, time, rows: before + rows });
-                    },
-                };
-                let copied = table.copy()?;
-                before += copied.rows;
-                tables.push(copied);
+        let mut setup = DatabaseSetup::new(Path::new(server), store, &access);
+        for RemoteDatabase { declared, shard_durations, .. } in &self.databases {
+            setup.create(declared)?;
+            for (policy, duration) in shard_durations {
+                setup.set_grace_period(&declared.name, policy, *duration);
             }
         }
-        // Short names may coincide.
-        let titles = store.catalog().named([]).into_iter().map(|it| (it.name, it.title));
-        let mut titles: BTreeMap<_, _> = titles.collect();
-        for (table, name) in tables.iter_mut().zip(&names) {
-            titles.remove(name).into_iter().for_each(|title| table.name = title);
-        }
-        databases.note_type_changes()?;
-        let mut copied =
-            Copied { tables, notes: [databases.into_notes(), self.notes.clone()].concat() };
+
+        let tables = self.copy_tables(source, store, &mut setup, progress)?;
+
+        setup.note_type_changes()?;
+        let mut copied = Copied { tables, notes: setup.into_notes() };
+        copied.notes.extend_from_slice(&self.notes);
         if copied.has_only_counted() {
             copied.notes.push(ONLY_COUNTED.to_owned());
         }
         Ok(copied)
+    }
+
+    fn copy_tables(
+        &self,
+        source: &dyn Source,
+        store: &Store,
+        setup: &mut DatabaseSetup<'_>,
+        progress: &mut dyn FnMut(Position<'_>),
+    ) -> Result<Vec<CopiedTable>, CopyError> {
+        let table_count = self.databases.iter().map(|database| database.measurements.len()).sum();
+        let mut tables = Vec::new();
+        let mut names = Vec::new();
+        let mut rows_before = 0;
+        for database in &self.databases {
+            for measurement in &database.measurements {
+                let name =
+                    TableName::of(&database.declared.name, &measurement.policy, &measurement.name);
+                let title = store.catalog().title(&name);
+                let number = (tables.len() + 1, table_count);
+                let copy = TableCopy {
+                    remote: MeasurementQueries { source, database: &database.name, measurement },
+                    store,
+                    table: &name,
+                    replace: self.replace,
+                    databases: setup,
+                    progress: &mut |time, rows| {
+                        progress(Position {
+                            table: &title,
+                            number,
+                            time,
+                            rows: rows_before + rows,
+                        });
+                    },
+                };
+
+                let copied = copy.run()?;
+                rows_before += copied.rows;
+                tables.push(copied);
+                names.push(name);
+            }
+        }
+        set_final_titles(&mut tables, &names, store);
+        Ok(tables)
+    }
+}
+
+/// Short names may coincide, which shows only once all tables exist.
+fn set_final_titles(tables: &mut [CopiedTable], names: &[TableName], store: &Store) {
+    let named = store.catalog().named([]);
+    let mut titles: BTreeMap<_, _> =
+        named.into_iter().map(|table| (table.name, table.title)).collect();
+    for (table, name) in tables.iter_mut().zip(names) {
+        if let Some(title) = titles.remove(name) {
+            table.name = title;
+        }
     }
 }
