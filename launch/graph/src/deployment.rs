@@ -1,4 +1,7 @@
-//! The hosts and resources of a graph's nodes.
+//! Where the nodes of a launch file run, and with which resources.
+//!
+//! A [`Graph`] says what runs. A [`Deployment`] adds the hosts that the file declares and, for each
+//! node, a [`Placement`]: the hosts that it may run on, its resource class and its limits.
 //!
 //! ```
 //! use tidewire_graph::{Class, Deployment, Options};
@@ -30,7 +33,7 @@ pub const LOCAL: &str = "local";
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Deployment {
-    /// What runs.
+    /// The nodes to run.
     pub graph: Graph,
     /// The hosts besides [`LOCAL`], in the order of the file.
     pub hosts: Vec<Host>,
@@ -46,7 +49,7 @@ pub struct Deployment {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Placement {
-    /// The key `resources`. Its `pin` is [`Node::cpu`](crate::Node::cpu).
+    /// The node's key `resources`, except for `pin`, which is in [`Node::cpu`](crate::Node::cpu).
     pub resources: Resources,
     /// Names of the hosts it may run on; empty if the file does not say.
     pub hosts: Vec<String>,
@@ -66,7 +69,7 @@ pub struct Resources {
     pub cpu: Option<f64>,
     /// Memory limit in bytes.
     pub memory: Option<u64>,
-    /// How soon it has to run when it is due, or take a sample that was written.
+    /// How soon the node has to run when it is due, or to take a sample that was written.
     pub deadline: Option<Duration>,
 }
 
@@ -85,10 +88,10 @@ pub enum Class {
 }
 
 impl Class {
-    /// All of them, the most urgent first.
+    /// All classes, the most urgent first.
     pub const ALL: [Self; 4] = [Self::Control, Self::Record, Self::Compute, Self::View];
 
-    /// As a launch file calls it.
+    /// Returns the word for the class in a launch file.
     pub fn name(self) -> &'static str {
         match self {
             Self::Control => "control",
@@ -103,11 +106,11 @@ impl Class {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Host {
-    /// What nodes call it.
+    /// The name that a node's key `host` refers to.
     pub name: String,
-    /// How it is reached.
+    /// How the launcher reaches the host.
     pub reach: Reach,
-    /// After this long without a message it counts as dead.
+    /// The host counts as dead after this long without a message.
     pub timeout: Duration,
     /// Where the file names it.
     pub origin: Span,
@@ -118,11 +121,11 @@ pub struct Host {
 pub enum Reach {
     /// `ssh` starts an agent there for this run.
     Ssh {
-        /// As `ssh` takes it: `user@host`, `ssh://user@host:2222`, or a name of its configuration.
+        /// `user@host`, `ssh://user@host:2222`, or a name from the configuration of `ssh`.
         destination: String,
         /// More arguments of `ssh`.
         options: Vec<String>,
-        /// Path of `tidewire` there.
+        /// The path of `tidewire` on the host.
         program: String,
         /// The folder that nodes run in; the home folder if absent.
         dir: Option<String>,

@@ -1,10 +1,13 @@
 //! One YAML or JSON value from a command line, with the source location of each part.
+//!
+//! The caller works with the value as JSON. If it finds a mistake, it asks for the location by a
+//! *path* of keys and indices, such as `pose.position[2]`. The empty path is the whole value.
 
 use std::rc::Rc;
 use std::sync::Arc;
 
 use serde_json::Value as Json;
-use tidewire_yaml::{Content, Node, Problem, Source, Span, Value, read, typed};
+use tidewire_yaml::{Content, Key, Node, Problem, Source, Span, Value, read, typed};
 
 use crate::error::GraphError;
 
@@ -34,72 +37,92 @@ impl Document {
         match read(&source, Content::Value) {
             Ok(root) => Ok(Self { root }),
             Err(problems) => Err(GraphError::Invalid {
-                problems: problems.into_iter().map(|problem| inside(&source, problem)).collect(),
+                problems: problems
+                    .into_iter()
+                    .map(|problem| clamp_to_last_line(&source, problem))
+                    .collect(),
             }),
         }
     }
 
     /// The value as JSON. Non-finite numbers become `"NaN"`, `"Infinity"` and `"-Infinity"`.
     pub fn to_json(&self) -> Json {
-        json(&self.root)
+        to_json(&self.root)
     }
 
-    /// The location of the value at a path (`pose.position[2]`; empty: the root), else of the nearest enclosing value.
+    /// Returns the location of the value at `path`, or else of the nearest value that encloses it.
     pub fn place(&self, path: &str) -> Span {
-        self.find(path).0.span.clone()
+        let (nearest, _) = self.descend(path);
+        nearest.span.clone()
     }
 
-    /// The text of the single value at a path, as it is written.
+    /// Returns the text of the scalar at `path`, as it is written.
     pub fn text(&self, path: &str) -> Option<&str> {
-        let (Node { value: Value::Scalar(scalar), .. }, "") = self.find(path) else { return None };
+        let Value::Scalar(scalar) = self.value_at(path)? else { return None };
         Some(&scalar.text)
     }
 
-    /// The location of the key `name` in the map at `path`.
+    /// Returns the location of the key `name` in the map at `path`.
     pub fn key(&self, path: &str, name: &str) -> Option<Span> {
-        let (Node { value: Value::Map(entries), .. }, "") = self.find(path) else { return None };
-        entries.iter().find(|(key, _)| key.text == name).map(|(key, _)| key.span.clone())
+        let (key, _) = map_entry(self.value_at(path)?, name)?;
+        Some(key.span.clone())
     }
 
-    /// The deepest value on the way, and what is left of the path.
-    fn find<'p>(&self, path: &'p str) -> (&Node, &'p str) {
-        let (mut node, mut rest) = (&*self.root, path);
-        while !rest.is_empty() {
-            let (next, after) = match rest.strip_prefix('[') {
-                Some(index) => {
-                    let Some((index, after)) = index.split_once(']') else { break };
-                    let Value::List(items) = &node.value else { break };
-                    (index.parse().ok().and_then(|i: usize| items.get(i)), after)
-                }
-                None => {
-                    let name = rest.strip_prefix('.').unwrap_or(rest);
-                    let (name, after) = name.split_at(name.find(['.', '[']).unwrap_or(name.len()));
-                    let Value::Map(entries) = &node.value else { break };
-                    (
-                        entries.iter().find(|(key, _)| key.text == name).map(|(_, value)| value),
-                        after,
-                    )
-                }
-            };
-            let Some(next) = next else { break };
-            (node, rest) = (next, after);
+    fn value_at(&self, path: &str) -> Option<&Value> {
+        let (node, rest) = self.descend(path);
+        rest.is_empty().then_some(&node.value)
+    }
+
+    /// Follows `path` as far as it exists. Returns the node reached and the rest of the path.
+    fn descend<'p>(&self, path: &'p str) -> (&Node, &'p str) {
+        let mut node = &*self.root;
+        let mut rest = path;
+        while !rest.is_empty()
+            && let Some((child, after_child)) = follow_segment(node, rest)
+        {
+            node = child;
+            rest = after_child;
         }
         (node, rest)
     }
 }
 
-/// A problem behind the last line, where something is missing, points at the end of that line.
-fn inside(source: &Arc<Source>, problem: Problem) -> Problem {
-    let lines = source.text.trim_end().lines().count().max(1);
-    if problem.span.line <= lines {
-        return problem;
+/// Follows the first `[index]` or `.name` of `path`. Returns the child and the rest of the path.
+fn follow_segment<'n, 'p>(parent: &'n Node, path: &'p str) -> Option<(&'n Node, &'p str)> {
+    if let Some(after_bracket) = path.strip_prefix('[') {
+        let (index, rest) = after_bracket.split_once(']')?;
+        let Value::List(items) = &parent.value else { return None };
+        let index: usize = index.parse().ok()?;
+        return Some((items.get(index)?, rest));
     }
-    let end = source.text.lines().nth(lines - 1).map_or(0, |line| line.trim_end().chars().count());
-    Problem { span: Span::new(source, lines, end + 1, 1), ..problem }
+
+    let path = path.strip_prefix('.').unwrap_or(path);
+    let name_end = path.find(['.', '[']).unwrap_or(path.len());
+    let (name, rest) = path.split_at(name_end);
+    let (_, child) = map_entry(&parent.value, name)?;
+    Some((child, rest))
 }
 
-fn json(node: &Node) -> Json {
+fn map_entry<'n>(map: &'n Value, name: &str) -> Option<&'n (Key, Rc<Node>)> {
+    let Value::Map(entries) = map else { return None };
+    entries.iter().find(|(key, _)| key.text == name)
+}
+
+/// Moves a problem past the last line, such as a missing `}`, to the end of that line.
+fn clamp_to_last_line(source: &Arc<Source>, problem: Problem) -> Problem {
+    let line_count = source.text.trim_end().lines().count().max(1);
+    if problem.span.line <= line_count {
+        return problem;
+    }
+
+    let last_line = source.text.lines().nth(line_count - 1).unwrap_or_default();
+    let end_column = last_line.trim_end().chars().count() + 1;
+    Problem { span: Span::new(source, line_count, end_column, 1), ..problem }
+}
+
+fn to_json(node: &Node) -> Json {
     match &node.value {
+        // Only a scalar without quotes can be something other than a string.
         Value::Scalar(scalar) if scalar.plain => match scalar.text.as_str() {
             ".nan" | ".NaN" | ".NAN" => "NaN".into(),
             ".inf" | "+.inf" | ".Inf" | ".INF" => "Infinity".into(),
@@ -107,9 +130,9 @@ fn json(node: &Node) -> Json {
             text => typed(text),
         },
         Value::Scalar(scalar) => scalar.text.clone().into(),
-        Value::List(items) => items.iter().map(|item| json(item)).collect(),
+        Value::List(items) => items.iter().map(|item| to_json(item)).collect(),
         Value::Map(entries) => Json::Object(
-            entries.iter().map(|(key, value)| (key.text.clone(), json(value))).collect(),
+            entries.iter().map(|(key, value)| (key.text.clone(), to_json(value))).collect(),
         ),
     }
 }

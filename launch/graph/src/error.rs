@@ -4,20 +4,20 @@ use std::path::PathBuf;
 
 use tidewire_yaml::Problem;
 
-/// What [`crate::load`] and [`crate::parse`] refuse.
+/// Why [`crate::load`] or [`crate::parse`] refused a launch file.
 #[derive(Debug, thiserror::Error)]
 pub enum GraphError {
-    /// The launch file itself cannot be read (one that is included is a problem of the other kind).
+    /// The top file cannot be read. An unreadable include is a problem in [`Self::Invalid`].
     #[error("cannot read the launch file {}: {source}; give the path of an existing YAML file", path.display())]
     Read { path: PathBuf, source: std::io::Error },
 
     /// Every problem found in the file, the files it includes and the arguments given.
-    #[error("{}", lines(problems))]
+    #[error("{}", paragraphs(problems))]
     Invalid { problems: Vec<Problem> },
 }
 
 impl GraphError {
-    /// The problems with a place.
+    /// Returns the problems that have a location in a file or an argument.
     pub fn problems(&self) -> &[Problem] {
         match self {
             Self::Read { .. } => &[],
@@ -26,6 +26,6 @@ impl GraphError {
     }
 }
 
-fn lines(problems: &[Problem]) -> String {
+fn paragraphs(problems: &[Problem]) -> String {
     problems.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n\n")
 }

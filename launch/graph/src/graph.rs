@@ -1,4 +1,8 @@
-//! The resolved graph of a launch file: nodes in start order.
+//! The result of reading a launch file: its nodes in start order.
+//!
+//! Everything here is resolved. Includes are flattened, `${…}` is substituted, nodes whose
+//! condition is false are left out, and each node carries the settings of its site. The *top file*
+//! is the one that the user named, as opposed to those that it includes.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -8,11 +12,12 @@ use serde_json::{Map, Value};
 use tidewire_text::duration::Backoff;
 use tidewire_yaml::Span;
 
-/// What to run: nodes after those they need.
+/// The nodes of a launch file and of the files that it includes.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Graph {
+    /// Each node comes after the nodes that it needs.
     pub nodes: Vec<Node>,
-    /// In the order of the file.
+    /// The declared sites, in the order of the file.
     pub sites: Vec<Site>,
     /// The top file's arguments and their values, in the order of the file.
     pub args: Vec<Arg>,
@@ -59,14 +64,14 @@ pub struct Node {
     pub site: Option<String>,
     /// DDS domain id, 0 to 232.
     pub domain: u16,
-    /// Prefix of its topics, empty for none. See [`Node::topic`].
+    /// The prefix of the node's topics, empty for none. See [`Node::topic`].
     pub namespace: String,
-    /// Those of its site.
+    /// The [`Site::interfaces`] of the node's site.
     pub interfaces: Vec<String>,
-    /// Those of its site.
+    /// The [`Site::peers`] of the node's site.
     pub peers: Vec<String>,
     pub command: Command,
-    /// From the name the node knows to the name on the bus, before the namespace.
+    /// Pairs of the node's name for a topic and its replacement. The namespace is added afterwards.
     pub remaps: Vec<(String, String)>,
     /// `FILE[::PROFILE]` or a shipped profile; a file's path resolves from the working directory.
     pub qos: Option<String>,
@@ -75,11 +80,11 @@ pub struct Node {
     pub readiness: Readiness,
     pub respawn: Respawn,
     pub env: Vec<(String, String)>,
-    /// CPUs it may run on, empty for all.
+    /// The CPUs that the node is pinned to, empty for all.
     pub cpu: Vec<usize>,
-    /// -20 (first served) to 19.
+    /// The nice value, from -20 (served first) to 19.
     pub nice: i8,
-    /// From asking it to end to killing it.
+    /// How long the node has to end after it is asked to, before it is killed.
     pub stop_timeout: Duration,
     /// Names and patterns of topics on the bus it is known to read.
     pub reads: Vec<String>,
@@ -151,6 +156,7 @@ pub struct Readiness {
     pub timeout: Duration,
 }
 
+/// The event that makes a node ready.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ReadyWhen {
@@ -193,6 +199,7 @@ impl Respawn {
     }
 }
 
+/// Which exits of a node lead to a restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RespawnPolicy {

@@ -2,8 +2,9 @@
 //!
 //! Internal to Tidewire: see `docs/reference/rust-api.md` for the supported crates.
 //!
-//! This crate knows the file format and nothing of processes, buses or kinds: the caller supplies the kinds' schemas and runs the result.
-//! Start at [`load`], which returns a [`Graph`] or every problem with file, line, column and remedy; [`to_mermaid`] and [`to_dot`] draw it.
+//! This crate knows the file format and nothing of processes, buses or kinds: the caller supplies
+//! the kinds' schemas and runs the result. Start at [`load`], which returns a [`Graph`] or every
+//! problem with file, line, column and remedy. [`to_mermaid`] and [`to_dot`] draw the graph.
 //! [`Document`] reads a single value the same way.
 //!
 //! ```
@@ -48,9 +49,9 @@
 //!
 //! `launch/launch.schema.json` lists every key, and docs/reference/launch-files.md explains them.
 //!
-//! In every value, `${name}` is an argument, `${env:NAME}` or `${env:NAME:-default}` the environment,
-//! `${launch_dir}` the file's folder, and `$${` a plain `${`. Inside `{…}` and `[…]` YAML wants quotes
-//! around `${…}`; a number stays a number all the same. JSON is YAML, too.
+//! In every value, `${name}` is an argument, `${env:NAME}` or `${env:NAME:-default}` the
+//! environment, `${launch_dir}` the file's folder, and `$${` a plain `${`. Inside `{…}` and `[…]`
+//! YAML wants quotes around `${…}`; a number stays a number all the same. JSON is YAML, too.
 
 pub mod deployment;
 mod deprecated;

@@ -1,4 +1,8 @@
-//! What the caller knows about built-in kinds of nodes: their parameters and topics.
+//! Describes the built-in kinds of nodes: their parameters and their topics.
+//!
+//! A node either runs a program or names a *kind*, a task that is built into Tidewire. This crate
+//! knows no kinds itself. The caller passes a [`KindSchema`] for each, and the `params` of a node
+//! are checked against it.
 //!
 //! ```
 //! use tidewire_graph::{KindSchema, ParamSpec, ParamType, TopicHint};
@@ -81,7 +85,7 @@ pub enum ParamType {
 }
 
 impl ParamType {
-    /// For "expected …".
+    /// Describes the type for an error message, such as "an integer".
     pub fn expected(&self) -> String {
         match self {
             Self::Bool => "true or false".to_owned(),
@@ -101,10 +105,10 @@ impl ParamType {
 /// A topic a kind reads or writes, before remaps and namespace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TopicHint {
-    /// Always this one.
+    /// A topic with a fixed name.
     Named(&'static str),
-    /// What a parameter says: a name, a pattern with `*` and `?`, or a list of them.
+    /// The value of this parameter: a name, a pattern with `*` and `?`, or a list of them.
     Param(&'static str),
-    /// The same, with a name or pattern where the parameter is absent.
+    /// The value of a parameter (first field), or a default name or pattern (second field).
     ParamOr(&'static str, &'static str),
 }

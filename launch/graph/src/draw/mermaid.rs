@@ -1,40 +1,45 @@
-//! Mermaid: <https://mermaid.js.org>, drawn by many Markdown viewers.
+//! Writes the diagram of a graph for <https://mermaid.js.org>, which many Markdown viewers draw.
+//!
+//! Nodes have the identifiers `n0`, `n1`, … and topics `t0`, `t1`, …, after their indices.
 
-use super::{Diagram, put};
+use super::diagram::{Dependency, Diagram};
 use crate::graph::Graph;
 
 /// The graph as a Mermaid flowchart: a box per node, a round one per topic, a frame per site.
 pub fn to_mermaid(graph: &Graph) -> String {
     let diagram = Diagram::new(graph);
     let mut out = String::from("flowchart LR\n");
+
     for (index, group) in diagram.groups.iter().enumerate() {
-        put(&mut out, format_args!("  subgraph g{index}[\"{}\"]\n", escape(&group.title)));
+        out += &format!("  subgraph g{index}[\"{}\"]\n", escape(&group.title));
         for &node in &group.nodes {
-            let n = &graph.nodes[node];
-            let label = format!("{}<br/><i>{}</i>", escape(&n.name), escape(n.command.label()));
-            put(&mut out, format_args!("    n{node}[\"{label}\"]\n"));
+            let name = escape(&graph.nodes[node].name);
+            let command = escape(graph.nodes[node].command.label());
+            out += &format!("    n{node}[\"{name}<br/><i>{command}</i>\"]\n");
         }
         for &topic in &group.topics {
-            let name = escape(&diagram.topics[topic].name);
-            put(&mut out, format_args!("    t{topic}([\"{name}\"])\n"));
+            let name = escape(diagram.topics[topic].name);
+            out += &format!("    t{topic}([\"{name}\"])\n");
         }
-        out.push_str("  end\n");
+        out += "  end\n";
     }
+
     for (index, topic) in diagram.topics.iter().enumerate() {
         for writer in &topic.writers {
-            put(&mut out, format_args!("  n{writer} --> t{index}\n"));
+            out += &format!("  n{writer} --> t{index}\n");
         }
         for reader in &topic.readers {
-            put(&mut out, format_args!("  t{index} --> n{reader}\n"));
+            out += &format!("  t{index} --> n{reader}\n");
         }
     }
-    for (needed, needing) in diagram.needs() {
-        put(&mut out, format_args!("  n{needed} -.-> n{needing}\n"));
+
+    for Dependency { needed, dependent } in diagram.dependencies {
+        out += &format!("  n{needed} -.-> n{dependent}\n");
     }
     out
 }
 
-/// Mermaid's entities for what would end a quoted label or start markup.
+/// Replaces the characters that would end a quoted label or start markup.
 fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('"', "&quot;").replace('<', "&lt;").replace('>', "&gt;")
 }

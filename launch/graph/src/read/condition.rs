@@ -1,11 +1,26 @@
-//! `if` and `unless`: `==`, `!=`, `and`, `or`, `not` and brackets over arguments and words.
+//! Evaluates the keys `if` and `unless` of a node or an include.
+//!
+//! ```text
+//! or         = and {("or" | "||") and}
+//! and        = not {("and" | "&&") not}
+//! not        = {"not" | "!"} comparison
+//! comparison = "(" or ")" | operand [("==" | "!=") operand]
+//! operand    = word | quoted text | "${" name "}"
+//! ```
+//!
+//! `${name}` is always one operand, whatever blanks or operators its value holds. A method that
+//! returns `None` has reported a problem.
 
-use tidewire_yaml::{Node, Span, typed};
+use tidewire_yaml::{Fields, Node, Scalar, Span, typed};
 
-use super::context::{Context, Scope};
+use super::reader::{FileScope, LaunchReader, Spanned};
+use super::substitute::span_within;
+
+/// The parser recurses once per bracket, so unlimited nesting could overflow the stack.
+const MAX_BRACKET_DEPTH: usize = 64;
 
 #[derive(Clone, Debug, PartialEq)]
-enum Token {
+enum ConditionToken {
     Open,
     Close,
     Equal,
@@ -13,108 +28,144 @@ enum Token {
     And,
     Or,
     Not,
-    /// A word, a quoted text, or the value of `${…}`.
-    Value {
-        text: String,
-        bare: bool,
-    },
+    Operand(Operand),
 }
 
-impl Context<'_> {
-    /// Whether the condition holds; `None` if it cannot be read.
-    pub(super) fn condition(&mut self, node: &Node, scope: &Scope) -> Option<bool> {
-        let scalar = self.problems.scalar(node, "a condition")?.clone();
-        let base = scalar.verbatim.clone();
-        let span = node.span.clone();
-        let place = move |offset: usize, width: usize| match &base {
-            Some(base) => base.part(offset, width),
-            None => span.clone(),
-        };
-        let mut tokens = Vec::new();
-        let chars: Vec<char> = scalar.text.chars().collect();
-        let mut i = 0;
-        while i < chars.len() {
-            let start = i;
-            let two: String = chars[i..].iter().take(2).collect();
-            let token = match (chars[i], two.as_str()) {
-                (c, _) if c.is_whitespace() => {
-                    i += 1;
-                    continue;
-                }
-                (_, "==") => (Token::Equal, 2),
-                (_, "!=") => (Token::Unequal, 2),
-                (_, "&&") => (Token::And, 2),
-                (_, "||") => (Token::Or, 2),
-                ('!', _) => (Token::Not, 1),
-                ('(', _) => (Token::Open, 1),
-                (')', _) => (Token::Close, 1),
-                (quote @ ('\'' | '"'), _) => {
-                    let Some(end) = chars[i + 1..].iter().position(|c| *c == quote) else {
-                        self.problem(&place(i, 1), "a quote that is not closed", "close it");
-                        return None;
-                    };
-                    let text = chars[i + 1..i + 1 + end].iter().collect();
-                    (Token::Value { text, bare: false }, end + 2)
-                }
-                (_, "${") => {
-                    let Some(end) = chars[i..].iter().position(|c| *c == '}') else {
-                        self.problem(&place(i, 2), "`${` without its `}`", "close it");
-                        return None;
-                    };
-                    let name: String = chars[i + 2..i + end].iter().collect();
-                    let (text, _) = self.lookup(name.trim(), &place(i, end + 1), scope)?;
-                    (Token::Value { text, bare: false }, end + 1)
-                }
-                _ => {
-                    let ends = |c: &char| c.is_whitespace() || "()=!&|'\"".contains(*c);
-                    let length = chars[i..].iter().position(ends).unwrap_or(chars.len() - i).max(1);
-                    let word: String = chars[i..i + length].iter().collect();
-                    let token = match word.as_str() {
-                        "and" => Token::And,
-                        "or" => Token::Or,
-                        "not" => Token::Not,
-                        _ => Token::Value { text: word, bare: true },
-                    };
-                    (token, length)
-                }
-            };
-            i += token.1;
-            tokens.push((token.0, place(start, token.1)));
+#[derive(Clone, Debug, PartialEq)]
+struct Operand {
+    text: String,
+    /// The operand has neither quotes nor `${…}` around it.
+    is_bare_word: bool,
+}
+
+impl LaunchReader<'_> {
+    /// Whether `if` holds and `unless` does not. Either key may be missing.
+    pub(super) fn is_enabled(&mut self, fields: &Fields, scope: &FileScope) -> Option<bool> {
+        let mut enabled = true;
+        if let Some(node) = fields.get("if") {
+            enabled &= self.evaluate(node, scope)?;
         }
-        let end = place(chars.len(), 1);
-        let mut parser = Parser { context: self, scope, tokens, at: 0, end };
-        let value = parser.or(0)?;
-        match parser.tokens.get(parser.at).cloned() {
-            None => Some(value),
-            Some((_, span)) => {
-                let remedy = "join the two sides with `and`, `or`, `==` or `!=`";
-                parser.context.problem(&span, "the condition should have ended here", remedy);
-                None
-            }
+        if let Some(node) = fields.get("unless") {
+            enabled &= !self.evaluate(node, scope)?;
         }
+        Some(enabled)
+    }
+
+    fn evaluate(&mut self, node: &Node, scope: &FileScope) -> Option<bool> {
+        let scalar = self.problems.scalar(node, "a condition")?;
+        let mut lexer = ConditionLexer { reader: self, scope, scalar, span: &node.span, offset: 0 };
+        let tokens = lexer.tokenize()?;
+        let end = lexer.span_ahead(1);
+        ConditionParser { reader: self, scope, tokens, position: 0, end }.whole_condition()
     }
 }
 
-struct Parser<'p, 'c> {
-    context: &'p mut Context<'c>,
-    scope: &'p Scope,
-    tokens: Vec<(Token, Span)>,
-    at: usize,
+/// Splits a condition into tokens. Offsets and widths count characters, as spans do.
+struct ConditionLexer<'a, 'r> {
+    reader: &'a mut LaunchReader<'r>,
+    scope: &'a FileScope,
+    scalar: &'a Scalar,
+    span: &'a Span,
+    offset: usize,
+}
+
+impl ConditionLexer<'_, '_> {
+    fn tokenize(&mut self) -> Option<Vec<Spanned<ConditionToken>>> {
+        let chars: Vec<char> = self.scalar.text.chars().collect();
+        let mut tokens = Vec::new();
+        while self.offset < chars.len() {
+            if chars[self.offset].is_whitespace() {
+                self.offset += 1;
+                continue;
+            }
+            let (token, width) = self.first_token(&chars[self.offset..])?;
+            tokens.push(Spanned { value: token, span: self.span_ahead(width) });
+            self.offset += width;
+        }
+        Some(tokens)
+    }
+
+    /// Returns the token at the start of `rest`, and its width.
+    fn first_token(&mut self, rest: &[char]) -> Option<(ConditionToken, usize)> {
+        match rest {
+            ['=', '=', ..] => Some((ConditionToken::Equal, 2)),
+            ['!', '=', ..] => Some((ConditionToken::Unequal, 2)),
+            ['&', '&', ..] => Some((ConditionToken::And, 2)),
+            ['|', '|', ..] => Some((ConditionToken::Or, 2)),
+            ['!', ..] => Some((ConditionToken::Not, 1)),
+            ['(', ..] => Some((ConditionToken::Open, 1)),
+            [')', ..] => Some((ConditionToken::Close, 1)),
+            [quote @ ('\'' | '"'), after_quote @ ..] => self.quoted(*quote, after_quote),
+            ['$', '{', after_brace @ ..] => self.reference(after_brace),
+            _ => Some(first_word(rest)),
+        }
+    }
+
+    fn quoted(&mut self, quote: char, after_quote: &[char]) -> Option<(ConditionToken, usize)> {
+        let Some(length) = after_quote.iter().position(|c| *c == quote) else {
+            self.reader.report(&self.span_ahead(1), "a quote that is not closed", "close it");
+            return None;
+        };
+        let text = after_quote[..length].iter().collect();
+        Some((ConditionToken::Operand(Operand { text, is_bare_word: false }), length + "''".len()))
+    }
+
+    fn reference(&mut self, after_brace: &[char]) -> Option<(ConditionToken, usize)> {
+        let Some(length) = after_brace.iter().position(|c| *c == '}') else {
+            self.reader.report(&self.span_ahead(2), "`${` without its `}`", "close it");
+            return None;
+        };
+        let name: String = after_brace[..length].iter().collect();
+        let width = length + "${}".len();
+        let value = self.reader.lookup(name.trim(), &self.span_ahead(width), self.scope)?;
+        Some((ConditionToken::Operand(Operand { text: value.text, is_bare_word: false }), width))
+    }
+
+    fn span_ahead(&self, width: usize) -> Span {
+        span_within(self.scalar, self.span, self.offset, width)
+    }
+}
+
+/// Returns the keyword or bare operand at the start of `rest`, and its width.
+fn first_word(rest: &[char]) -> (ConditionToken, usize) {
+    let end = rest.iter().position(|c| c.is_whitespace() || "()=!&|'\"".contains(*c));
+    // A lone `=`, `&` or `|` becomes a word, so that the lexer always advances.
+    let width = end.unwrap_or(rest.len()).max(1);
+    let word: String = rest[..width].iter().collect();
+    let token = match word.as_str() {
+        "and" => ConditionToken::And,
+        "or" => ConditionToken::Or,
+        "not" => ConditionToken::Not,
+        _ => ConditionToken::Operand(Operand { text: word, is_bare_word: true }),
+    };
+    (token, width)
+}
+
+/// Evaluates while it parses, with a method per rule. `depth` counts the open brackets.
+struct ConditionParser<'a, 'r> {
+    reader: &'a mut LaunchReader<'r>,
+    scope: &'a FileScope,
+    tokens: Vec<Spanned<ConditionToken>>,
+    /// The index of the next token.
+    position: usize,
+    /// The location just past the condition.
     end: Span,
 }
 
-const MAX_DEPTH: usize = 64;
-
-impl Parser<'_, '_> {
-    fn take(&mut self, token: &Token) -> bool {
-        let found = self.tokens.get(self.at).is_some_and(|(next, _)| next == token);
-        self.at += usize::from(found);
-        found
+impl ConditionParser<'_, '_> {
+    fn whole_condition(&mut self) -> Option<bool> {
+        let value = self.or(0)?;
+        if self.position < self.tokens.len() {
+            let remedy = "join the two sides with `and`, `or`, `==` or `!=`";
+            self.report_here("the condition should have ended here", remedy);
+            return None;
+        }
+        Some(value)
     }
 
     fn or(&mut self, depth: usize) -> Option<bool> {
         let mut value = self.and(depth)?;
-        while self.take(&Token::Or) {
+        while self.accept(&ConditionToken::Or) {
             // Both sides are evaluated, so that an error in either is reported.
             value |= self.and(depth)?;
         }
@@ -123,7 +174,7 @@ impl Parser<'_, '_> {
 
     fn and(&mut self, depth: usize) -> Option<bool> {
         let mut value = self.not(depth)?;
-        while self.take(&Token::And) {
+        while self.accept(&ConditionToken::And) {
             value &= self.not(depth)?;
         }
         Some(value)
@@ -131,75 +182,94 @@ impl Parser<'_, '_> {
 
     fn not(&mut self, depth: usize) -> Option<bool> {
         let mut negated = false;
-        while self.take(&Token::Not) {
+        while self.accept(&ConditionToken::Not) {
             negated = !negated;
         }
-        Some(self.comparison(depth)? != negated)
+        let value = self.comparison(depth)?;
+        Some(if negated { !value } else { value })
     }
 
     fn comparison(&mut self, depth: usize) -> Option<bool> {
-        if self.take(&Token::Open) {
-            if depth == MAX_DEPTH {
-                let span = self.end.clone();
-                self.context.problem(&span, "brackets nest too deep", "simplify the condition");
-                return None;
-            }
-            let value = self.or(depth + 1)?;
-            if !self.take(&Token::Close) {
-                let span = self.next_span();
-                self.context.problem(&span, "a `)` is missing here", "close the bracket");
-                return None;
-            }
-            return Some(value);
+        if self.accept(&ConditionToken::Open) {
+            return self.rest_of_bracket(depth);
         }
-        let (left, bare, span) = self.value()?;
-        for (token, equal) in [(Token::Equal, true), (Token::Unequal, false)] {
-            if self.take(&token) {
-                let (right, _, _) = self.value()?;
-                return Some(same(&left, &right) == equal);
-            }
+
+        let left = self.operand()?;
+        if self.accept(&ConditionToken::Equal) {
+            Some(are_equal(&left.value, &self.operand()?.value))
+        } else if self.accept(&ConditionToken::Unequal) {
+            Some(!are_equal(&left.value, &self.operand()?.value))
+        } else {
+            self.truth_value(&left)
         }
-        match left.to_ascii_lowercase().as_str() {
+    }
+
+    fn rest_of_bracket(&mut self, depth: usize) -> Option<bool> {
+        if depth == MAX_BRACKET_DEPTH {
+            self.reader.report(&self.end, "brackets nest too deep", "simplify the condition");
+            return None;
+        }
+        let value = self.or(depth + 1)?;
+        if !self.accept(&ConditionToken::Close) {
+            self.report_here("a `)` is missing here", "close the bracket");
+            return None;
+        }
+        Some(value)
+    }
+
+    fn operand(&mut self) -> Option<Spanned<Operand>> {
+        let next = self.tokens.get(self.position).cloned();
+        let Some(Spanned { value: ConditionToken::Operand(value), span }) = next else {
+            let remedy = "put `${name}`, a word or a quoted text here";
+            self.report_here("a value is missing here", remedy);
+            return None;
+        };
+        self.position += 1;
+        Some(Spanned { value, span })
+    }
+
+    /// Interprets an operand that is not compared with anything.
+    fn truth_value(&mut self, operand: &Spanned<Operand>) -> Option<bool> {
+        let Operand { text, is_bare_word } = &operand.value;
+        match text.to_ascii_lowercase().as_str() {
             "true" | "yes" | "on" | "1" => Some(true),
             "false" | "no" | "off" | "0" | "" => Some(false),
             _ => {
-                let remedy = if bare && self.scope.args.contains_key(&left) {
-                    format!("write `${{{left}}}` for the argument")
+                let remedy = if *is_bare_word && self.scope.args.contains_key(text) {
+                    format!("write `${{{text}}}` for the argument")
                 } else {
                     "compare it: `${name} == value`; alone it must be true or false".to_owned()
                 };
-                let what = format!("`{left}` is neither true nor false");
-                self.context.problem(&span, what, remedy);
+                let what = format!("`{text}` is neither true nor false");
+                self.reader.report(&operand.span, what, remedy);
                 None
             }
         }
     }
 
-    fn value(&mut self) -> Option<(String, bool, Span)> {
-        match self.tokens.get(self.at).cloned() {
-            Some((Token::Value { text, bare }, span)) => {
-                self.at += 1;
-                Some((text, bare, span))
-            }
-            _ => {
-                let span = self.next_span();
-                let remedy = "put `${name}`, a word or a quoted text here";
-                self.context.problem(&span, "a value is missing here", remedy);
-                None
-            }
+    /// Consumes the next token if it is `token`.
+    fn accept(&mut self, token: &ConditionToken) -> bool {
+        let is_next = self.tokens.get(self.position).is_some_and(|next| next.value == *token);
+        if is_next {
+            self.position += 1;
         }
+        is_next
     }
 
-    fn next_span(&self) -> Span {
-        self.tokens.get(self.at).map_or_else(|| self.end.clone(), |(_, span)| span.clone())
+    /// Reports a problem at the next token, or at the end if there is none.
+    fn report_here(&mut self, what: &str, remedy: &str) {
+        let span = self.tokens.get(self.position).map_or(&self.end, |next| &next.span);
+        self.reader.report(span, what, remedy);
     }
 }
 
-/// Equal as text, or as numbers: `1.0` is `1`.
-fn same(left: &str, right: &str) -> bool {
-    left == right
-        || matches!(
-            (typed(left).as_f64(), typed(right).as_f64()),
-            (Some(left), Some(right)) if left == right
-        )
+/// Whether the operands are equal as text or as numbers: `1.0` equals `1`.
+fn are_equal(left: &Operand, right: &Operand) -> bool {
+    if left.text == right.text {
+        return true;
+    }
+    match (typed(&left.text).as_f64(), typed(&right.text).as_f64()) {
+        (Some(left), Some(right)) => left == right,
+        _ => false,
+    }
 }

@@ -1,20 +1,30 @@
-//! From YAML trees to the graph, collecting every problem on the way.
+//! Turns the YAML of a launch file into a [`Deployment`], collecting every problem on the way.
+//!
+//! There are two passes. `file` reads the top file and, through `include`, all others. `finish`
+//! then resolves the names of sites, hosts and nodes, which any file may have declared. The other
+//! modules each read one part of the format, as methods of [`LaunchReader`].
 
 mod args;
+mod command;
 mod condition;
-mod context;
 mod fields;
 mod file;
 mod finish;
 mod hosts;
+mod include;
+mod lifecycle;
+mod needs;
 mod node;
 mod params;
+mod reader;
 mod resources;
 mod shell;
+mod sites;
 mod substitute;
+mod topics;
 mod words;
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use tidewire_yaml::{Source, Unreadable};
@@ -22,7 +32,7 @@ use tidewire_yaml::{Source, Unreadable};
 use crate::schema::KindSchema;
 use crate::{Deployment, Graph, GraphError};
 
-use context::{Context, Scope};
+use reader::{FileScope, LaunchReader};
 
 /// Checks a `qos:` value: `Err` says what is wrong with it.
 pub type QosCheck<'a> = &'a dyn Fn(&str) -> Result<(), String>;
@@ -43,7 +53,7 @@ pub struct Options<'a> {
 /// # Errors
 /// [`GraphError::Read`], or [`GraphError::Invalid`] with every problem found.
 pub fn load(path: impl AsRef<Path>, options: &Options) -> Result<Graph, GraphError> {
-    Deployment::load(path, options).map(|all| all.graph)
+    Deployment::load(path, options).map(|deployment| deployment.graph)
 }
 
 /// Reads launch file text; `name` stands for the file in errors, and relative paths start at its
@@ -52,22 +62,22 @@ pub fn load(path: impl AsRef<Path>, options: &Options) -> Result<Graph, GraphErr
 /// # Errors
 /// [`GraphError::Invalid`] with every problem found.
 pub fn parse(name: &str, text: &str, options: &Options) -> Result<Graph, GraphError> {
-    Deployment::parse(name, text, options).map(|all| all.graph)
+    Deployment::parse(name, text, options).map(|deployment| deployment.graph)
 }
 
 impl Deployment {
-    /// As [`load`], with hosts and resources.
+    /// Reads a launch file like [`load`], and keeps its hosts and resources.
     ///
     /// # Errors
-    /// As [`load`].
+    /// The errors are those of [`load`].
     pub fn load(path: impl AsRef<Path>, options: &Options) -> Result<Self, GraphError> {
         Self::load_in_domain(path, options, 0)
     }
 
-    /// As [`load`](Self::load), with `domain` for the nodes for which the file names none.
+    /// Works like [`load`](Self::load), but nodes without a site or a domain are put in `domain`.
     ///
     /// # Errors
-    /// As [`load`].
+    /// The errors are those of [`load`].
     pub fn load_in_domain(
         path: impl AsRef<Path>,
         options: &Options,
@@ -81,10 +91,10 @@ impl Deployment {
         read(path, &source, options, domain)
     }
 
-    /// As [`parse`], with hosts and resources.
+    /// Reads launch file text like [`parse`], and keeps its hosts and resources.
     ///
     /// # Errors
-    /// As [`parse`].
+    /// The errors are those of [`parse`].
     pub fn parse(name: &str, text: &str, options: &Options) -> Result<Self, GraphError> {
         read(Path::new(name), &Source::new(name, text), options, 0)
     }
@@ -96,17 +106,8 @@ fn read(
     options: &Options,
     default_domain: u16,
 ) -> Result<Deployment, GraphError> {
-    let mut context = Context::new(*options, default_domain);
-    let given = context.command_line();
-    context.file(path, source, given, Scope::default(), None);
-    context.finish()
-}
-
-/// The folder relative paths of a file start at.
-fn folder(path: &Path) -> PathBuf {
-    // A file from standard input has no folder, so its paths start in the current one.
-    if path == Path::new("/dev/stdin") {
-        return PathBuf::new();
-    }
-    path.parent().map_or_else(PathBuf::new, Path::to_owned)
+    let mut reader = LaunchReader::new(*options, default_domain);
+    let given_args = reader.read_command_line();
+    reader.read_file(path, source, given_args, FileScope::default(), None);
+    reader.finish()
 }

@@ -1,6 +1,10 @@
-//! Finds shell syntax in `run`. No shell runs the command, so the program would get it as an argument.
+//! Finds shell syntax in a node's `run`, so that the user can be warned of it.
+//!
+//! No shell runs the command, so the program would get a pipe or a `$NAME` as a plain argument.
+//! `run` is written either as one *line* of text, or as a list with one *item* per argument.
 
-/// In a list, only a whole item counts as an operator, since SQL or a script may contain the same characters.
+/// In a list, only a whole item counts as an operator, since SQL or a script may contain the same
+/// characters.
 const OPERATORS: [&str; 10] = ["|", "||", "&", "&&", "<", ">", ">>", "2>", "&>", "2>&1"];
 
 /// These programs hand an argument to a shell, which expands its variables.
@@ -17,23 +21,28 @@ pub(super) enum ShellSyntax {
 }
 
 impl ShellSyntax {
-    /// Finds the first one in a command that is written as text, which splits into `words`.
+    /// Finds the first shell syntax in a command that is written as text and splits into `words`.
     pub fn in_line(line: &str, words: &[String]) -> Option<Self> {
         let line = line.trim();
         let expands_variables = calls_shell(words);
-        let mut quote = None;
+
+        let mut open_quote = None;
         let mut starts_word = true;
         let mut chars = line.char_indices();
-        while let Some((at, c)) = chars.next() {
-            let rest = &line[at..];
+        while let Some((offset, c)) = chars.next() {
+            let rest = &line[offset..];
             let mut found = None;
-            match (quote, c) {
-                (Some(open), _) if c == open => quote = None,
+            match (open_quote, c) {
+                (Some(open), _) if c == open => open_quote = None,
+                // A shell interprets nothing between single quotes, and no escaped character.
                 (Some('\''), _) => {}
-                (_, '\\') => _ = chars.next(),
+                (_, '\\') => {
+                    chars.next();
+                }
+                // Text between double quotes may be meant for the shell that the command calls.
                 (Some(_), _) if expands_variables => {}
                 (Some(_), _) => found = Self::substitution(rest),
-                (None, '\'' | '"') => quote = Some(c),
+                (None, '\'' | '"') => open_quote = Some(c),
                 (None, _) => found = Self::unquoted(rest, starts_word),
             }
             if found.is_some() {
@@ -57,6 +66,7 @@ impl ShellSyntax {
         }
     }
 
+    /// Recognises shell syntax at the start of `text`, which is outside of any quotes.
     fn unquoted(text: &str, starts_word: bool) -> Option<Self> {
         let operator: String = text.chars().take_while(|c| "|&;<>*".contains(*c)).collect();
         if !operator.is_empty() {

@@ -1,101 +1,137 @@
-//! `${…}` in values: arguments, the environment, the file's folder.
+//! Substitutes the references in the values of a launch file.
+//!
+//! | reference | value |
+//! |---|---|
+//! | `${name}`, `${args.name}` | an argument of the file |
+//! | `${env:NAME}`, `${env:NAME:-default}` | an environment variable |
+//! | `${launch_dir}` | the folder of the file |
+//!
+//! `$${` stands for a literal `${`. A method that returns `None` has reported a problem.
 
 use tidewire_yaml::{Scalar, Span, suggest};
 
-use super::context::{Context, Scope};
-use super::fields::Text;
+use super::fields::ScalarText;
+use super::reader::{ArgValue, FileScope, LaunchReader};
 
-impl Context<'_> {
-    /// Puts values in for `${name}`, `${args.name}`, `${env:NAME}`, `${env:NAME:-default}` and
-    /// `${launch_dir}`; `$${` stands for `${`.
-    ///
-    /// A scalar that is one `${name}` and nothing else has the argument's type, so that a number stays
-    /// one even where YAML wants quotes around `${…}`.
+impl LaunchReader<'_> {
+    /// Replaces each reference in a scalar, which is at `span`, by its value.
     pub(super) fn substitute(
         &mut self,
         scalar: &Scalar,
         span: &Span,
-        scope: &Scope,
-    ) -> Option<Text> {
-        let source = scalar.text.as_str();
-        let mut out = String::new();
-        let mut plain = scalar.plain;
-        let mut rest = source;
-        while let Some(at) = rest.find('$') {
-            out.push_str(&rest[..at]);
-            let offset = source.len() - rest.len() + at;
-            rest = &rest[at..];
-            if let Some(after) = rest.strip_prefix("$${") {
-                out.push_str("${");
-                rest = after;
-                continue;
-            }
-            let Some(after) = rest.strip_prefix("${") else {
-                out.push('$');
+        scope: &FileScope,
+    ) -> Option<ScalarText> {
+        let mut result =
+            ScalarText { text: String::new(), plain: scalar.plain, span: span.clone() };
+        let mut rest = scalar.text.as_str();
+        while let Some(dollar) = rest.find('$') {
+            result.text.push_str(&rest[..dollar]);
+            rest = &rest[dollar..];
+
+            if let Some(after_escape) = rest.strip_prefix("$${") {
+                result.text.push_str("${");
+                rest = after_escape;
+            } else if rest.starts_with("${") {
+                let start = scalar.text.len() - rest.len();
+                let (value, length) = self.read_reference(scalar, span, start, scope)?;
+                // A scalar that is one reference and nothing else has the type of the value, so
+                // that a number stays one even where YAML wants quotes around `${…}`.
+                if length == scalar.text.len() {
+                    result.plain = value.plain;
+                }
+                result.text.push_str(&value.text);
+                rest = &rest[length..];
+            } else {
+                result.text.push('$');
                 rest = &rest[1..];
-                continue;
-            };
-            let here = |width: usize| match &scalar.verbatim {
-                Some(start) => start.part(source[..offset].chars().count(), width),
-                None => span.clone(),
-            };
-            let Some(end) = after.find('}') else {
-                let remedy = "close it, or write `$${` for a literal `${`";
-                self.problem(&here(2), "`${` without its `}`", remedy);
-                return None;
-            };
-            let name = after[..end].trim();
-            let place = here(end + 3);
-            let (value, value_plain) = self.lookup(name, &place, scope)?;
-            if offset == 0 && end + 3 == source.len() {
-                plain = value_plain;
             }
-            out.push_str(&value);
-            rest = &after[end + 1..];
         }
-        out.push_str(rest);
-        Some(Text { text: out, plain, span: span.clone() })
+        result.text.push_str(rest);
+        Some(result)
     }
 
-    /// The value of what stands between `${` and `}`, and whether it may be a number.
+    /// Reads the reference at byte `start` of a scalar. Returns its value and its length in bytes.
+    fn read_reference(
+        &mut self,
+        scalar: &Scalar,
+        span: &Span,
+        start: usize,
+        scope: &FileScope,
+    ) -> Option<(ArgValue, usize)> {
+        let offset = scalar.text[..start].chars().count();
+        let after_brace = &scalar.text[start + "${".len()..];
+        let Some((name, _)) = after_brace.split_once('}') else {
+            let opening = span_within(scalar, span, offset, "${".len());
+            let remedy = "close it, or write `$${` for a literal `${`";
+            self.report(&opening, "`${` without its `}`", remedy);
+            return None;
+        };
+
+        let length = name.len() + "${}".len();
+        let value = self.lookup(name.trim(), &span_within(scalar, span, offset, length), scope)?;
+        Some((value, length))
+    }
+
+    /// Returns the value of what stands between `${` and `}`.
     pub(super) fn lookup(
         &mut self,
         name: &str,
         span: &Span,
-        scope: &Scope,
-    ) -> Option<(String, bool)> {
+        scope: &FileScope,
+    ) -> Option<ArgValue> {
         if let Some(variable) = name.strip_prefix("env:") {
-            let (variable, default) = match variable.split_once(":-") {
-                Some((variable, default)) => (variable, Some(default)),
-                None => (variable, None),
-            };
-            return match (std::env::var(variable), default) {
-                (Ok(value), _) => Some((value, true)),
-                (Err(_), Some(default)) => Some((default.to_owned(), true)),
-                (Err(_), None) => {
-                    let what = format!("the environment has no variable `{variable}`");
-                    let remedy = format!("set it, or give a default: `${{env:{variable}:-…}}`");
-                    self.problem(span, what, remedy);
-                    None
-                }
-            };
+            return self.lookup_env(variable, span);
         }
         if name == "launch_dir" {
-            let folder = scope.folder.as_os_str();
-            let folder = if folder.is_empty() { "." } else { folder.to_str().unwrap_or(".") };
-            return Some((folder.to_owned(), false));
+            let folder = match scope.folder.to_str() {
+                None | Some("") => ".",
+                Some(folder) => folder,
+            };
+            return Some(ArgValue { text: folder.to_owned(), plain: false });
         }
-        let argument = name.strip_prefix("args.").unwrap_or(name);
-        if let Some(value) = scope.args.get(argument) {
-            return Some((value.text.clone(), value.plain));
+        self.lookup_arg(name.strip_prefix("args.").unwrap_or(name), span, scope)
+    }
+
+    /// Looks up `NAME` or `NAME:-default` in the environment.
+    fn lookup_env(&mut self, reference: &str, span: &Span) -> Option<ArgValue> {
+        let (variable, default) = match reference.split_once(":-") {
+            Some((variable, default)) => (variable, Some(default)),
+            None => (reference, None),
+        };
+        let text = match (std::env::var(variable), default) {
+            (Ok(value), _) => value,
+            (Err(_), Some(default)) => default.to_owned(),
+            (Err(_), None) => {
+                let what = format!("the environment has no variable `{variable}`");
+                let remedy = format!("set it, or give a default: `${{env:{variable}:-…}}`");
+                self.report(span, what, remedy);
+                return None;
+            }
+        };
+        Some(ArgValue { text, plain: true })
+    }
+
+    fn lookup_arg(&mut self, name: &str, span: &Span, scope: &FileScope) -> Option<ArgValue> {
+        if let Some(value) = scope.args.get(name) {
+            return Some(value.clone());
         }
+
         let known: Vec<&str> = scope.args.keys().map(String::as_str).collect();
         let remedy = if known.is_empty() {
             "declare it under `args:` at the top of the file".to_owned()
         } else {
-            format!("{}; or declare it under `args:`", suggest::remedy(argument, &known))
+            format!("{}; or declare it under `args:`", suggest::remedy(name, &known))
         };
-        self.problem(span, format!("no argument `{argument}`"), remedy);
+        self.report(span, format!("no argument `{name}`"), remedy);
         None
+    }
+}
+
+/// Returns the location of `width` characters from `offset` on in a scalar's text. If escapes or
+/// folding make that text differ from the file's, this is the location of the `whole` scalar.
+pub(super) fn span_within(scalar: &Scalar, whole: &Span, offset: usize, width: usize) -> Span {
+    match &scalar.verbatim {
+        Some(start) => start.part(offset, width),
+        None => whole.clone(),
     }
 }
