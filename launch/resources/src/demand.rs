@@ -1,4 +1,5 @@
-//! A node's resource requests.
+//! What the launcher tells the [`Manager`](crate::Manager) about a node: the resources that its
+//! launch file requests, and the ways in which its kind can be tuned while it runs.
 
 use serde::{Deserialize, Serialize};
 use tidewire_graph::Resources;
@@ -9,26 +10,37 @@ use tidewire_graph::Resources;
 pub struct Demand {
     /// A node without a class keeps the priority that it has.
     pub resources: Resources,
-    /// The minimum memory of its kind, in bytes.
+    /// The least memory that a node of this kind needs, in bytes.
     pub least_memory: u64,
-    /// CPU affinity; empty: all CPUs.
+    /// The CPUs that the node may run on. An empty list allows all.
     pub pin: Vec<usize>,
-    /// Niceness from -20 to 19 that overrides its class; 0: that of its class.
+    /// A niceness from -20 to 19 that overrides that of the class, unless it is 0.
     pub nice: i8,
-    /// Which of its threads are on the samples' critical path.
+    /// Which of the node's threads are on the samples' critical path.
     pub urgent: Urgent,
-    /// Which tunings it supports.
     pub knobs: Knobs,
+}
+
+impl Demand {
+    /// Whether the node is part of Tidewire. Those are the nodes that release memory on request.
+    pub(crate) fn is_builtin(&self) -> bool {
+        self.knobs.tidies
+    }
+
+    /// Whether the launch file sets a niceness, which replaces the priority of the class.
+    pub(crate) fn has_explicit_nice(&self) -> bool {
+        self.nice != 0
+    }
 }
 
 /// The latency-critical threads of a node. They alone get real-time priority.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Urgent {
-    /// An unknown program: all threads in the class control, else none.
+    /// The node is an external program. In the class control all its threads count, else none.
     #[default]
     Unknown,
-    /// Its main thread.
+    /// The main thread of the node.
     Main,
     /// The threads whose names have this prefix.
     Named(String),
@@ -38,12 +50,12 @@ pub enum Urgent {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Knobs {
-    /// It can show fewer samples.
+    /// The node displays samples, and can thin them out.
     pub shows: bool,
-    /// It waits for samples.
+    /// The node waits for samples, and can do so by spinning, by sleeping or in batches.
     pub waits: bool,
-    /// Its default commit interval in ms, if that may change.
+    /// The node's default commit interval in ms, if that may change.
     pub commit_ms: Option<u32>,
-    /// It can release memory that it no longer needs.
+    /// The node can release memory that it no longer needs.
     pub tidies: bool,
 }

@@ -37,20 +37,28 @@ pub use manager::{Act, Manager};
 pub use reading::{Load, NodeReading, Reading};
 pub use setting::{Move, Step, Tuning};
 
-/// Formats nanoseconds for people: `85 µs`, `12.3 ms`.
+const MIB: u64 = 1 << 20;
+
+/// Formats nanoseconds for people, with up to three significant digits: `85 µs`, `12.3 ms`.
 pub fn time(ns: i64) -> String {
-    let steps = [(1e9, "s"), (1e6, "ms")];
-    let (size, unit) =
-        steps.into_iter().find(|(size, _)| ns as f64 >= size * 0.9995).unwrap_or((1e3, "µs"));
-    let number = ns as f64 / size;
-    let digits = usize::from(number < 99.95) + usize::from(number < 9.995 && size > 1e3);
-    let text = format!("{number:.digits$}");
-    let text = if digits > 0 { text.trim_end_matches('0').trim_end_matches('.') } else { &text };
-    format!("{text} {unit}")
+    // Each threshold lies where rounding would produce a fourth digit, so 999.7 µs is `1 ms`.
+    let (unit_ns, unit) = [(1e9, "s"), (1e6, "ms")]
+        .into_iter()
+        .find(|(unit_ns, _)| ns as f64 >= unit_ns * 0.9995)
+        .unwrap_or((1e3, "µs"));
+    let number = ns as f64 / unit_ns;
+    if number >= 99.95 {
+        return format!("{number:.0} {unit}");
+    }
+
+    let decimals = if number < 9.995 && unit != "µs" { 2 } else { 1 };
+    let digits = format!("{number:.decimals$}");
+    format!("{} {unit}", digits.trim_end_matches('0').trim_end_matches('.'))
 }
 
+/// Formats bytes, rounded to the nearest MiB.
 fn mib(bytes: u64) -> String {
-    format!("{} MiB", (bytes + (1 << 19)) >> 20)
+    format!("{} MiB", (bytes + MIB / 2) / MIB)
 }
 
 #[cfg(test)]

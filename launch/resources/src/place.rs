@@ -1,4 +1,4 @@
-//! Placement: chooses a host for a node.
+//! Chooses a host for a node that may run on several, by their free CPUs and memory.
 //!
 //! ```
 //! use tidewire_graph::Resources;
@@ -34,31 +34,37 @@ impl Capacity {
         Self { processors: reading.load.free, memory: reading.load.available }
     }
 
-    /// Reserves what a node may use beyond its usage at that reading.
-    pub fn take(&mut self, node: &Resources, had: Option<&NodeReading>) {
-        let (cpu, memory) = had.map_or((0.0, 0), |it| (it.cpu, it.memory));
-        self.processors -= (node.cpu.unwrap_or(DEFAULT_CPUS) - cpu).max(0.0);
-        self.memory = self
-            .memory
-            .saturating_sub(node.memory.unwrap_or(DEFAULT_MEMORY_BYTES).saturating_sub(memory));
+    /// Reserves what a node may use, less the `usage` that the host's reading already includes.
+    pub fn take(&mut self, node: &Resources, usage: Option<&NodeReading>) {
+        let used_cpus = usage.map_or(0.0, |usage| usage.cpu);
+        self.processors -= (node.cpu.unwrap_or(DEFAULT_CPUS) - used_cpus).max(0.0);
+
+        let used_bytes = usage.map_or(0, |usage| usage.memory);
+        let further_bytes = node.memory.unwrap_or(DEFAULT_MEMORY_BYTES).saturating_sub(used_bytes);
+        self.memory = self.memory.saturating_sub(further_bytes);
     }
+
+    fn fit(&self, node: &Resources) -> HostFit {
+        if self.memory >= node.memory.unwrap_or(DEFAULT_MEMORY_BYTES) {
+            HostFit::EnoughMemory { free_cpu_percent: (self.processors * 100.0).round() as i64 }
+        } else {
+            HostFit::ShortOfMemory { free_bytes: self.memory as i64 }
+        }
+    }
+}
+
+/// How well a host suits a node. Greater is better, so the order of the variants matters.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum HostFit {
+    ShortOfMemory { free_bytes: i64 },
+    EnoughMemory { free_cpu_percent: i64 },
 }
 
 /// Chooses the host with the most free CPUs among those with enough memory, else the one with the
 /// most memory. Ties go to the first.
 pub fn choose(hosts: &[Capacity], node: &Resources) -> Option<usize> {
-    let worth = |memory_headroom: &Capacity| match memory_headroom.memory
-        >= node.memory.unwrap_or(DEFAULT_MEMORY_BYTES)
-    {
-        true => (true, (memory_headroom.processors * 100.0).round() as i64),
-        false => (false, memory_headroom.memory as i64),
-    };
-    hosts
-        .iter()
-        .enumerate()
-        .rev()
-        .max_by_key(|(_, memory_headroom)| worth(memory_headroom))
-        .map(|(at, _)| at)
+    // `max_by_key` returns the last of equal items, so the hosts are visited in reverse.
+    (0..hosts.len()).rev().max_by_key(|&index| hosts[index].fit(node))
 }
 
 #[doc(hidden)]

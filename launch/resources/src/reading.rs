@@ -1,9 +1,12 @@
-//! Measurements of a host and its nodes.
+//! What the [`Manager`](crate::Manager) measures on a host once a second.
+//!
+//! Usage and pressure are averages over the time since the previous reading.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{Demand, Move};
 
+/// The load of the whole host, including programs that are no nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Load {
@@ -11,12 +14,13 @@ pub struct Load {
     pub processors: f64,
     /// How many of them were idle.
     pub free: f64,
+    /// The threads that ran or waited for a CPU at the moment of the reading.
     pub runnable: u32,
     /// Share of the time, 0 to 1, in which a task waited for a CPU (PSI), if the kernel reports it.
     pub cpu_pressure: Option<f64>,
-    /// The same for I/O.
+    /// The share of the time in which a task waited for I/O.
     pub io_pressure: Option<f64>,
-    /// The same for memory.
+    /// The share of the time in which a task waited for memory.
     pub memory_pressure: Option<f64>,
     /// Bytes of memory: the host's, or its container's.
     pub memory: u64,
@@ -24,22 +28,23 @@ pub struct Load {
     pub available: u64,
 }
 
+/// The usage and the latency of one node, with all its processes.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeReading {
-    /// Its full name.
+    /// The node's full name.
     pub name: String,
-    /// Its resource requests.
+    /// The node's resource requests.
     pub demand: Demand,
-    /// CPUs that it used.
+    /// The mean number of CPUs that the node used.
     pub cpu: f64,
     /// The mean number of its threads that waited for a CPU.
     pub waited: f64,
-    /// Its memory usage in bytes.
+    /// The node's memory usage in bytes.
     pub memory: u64,
-    /// A description of its priority.
+    /// The node's priority in words, such as "real-time 20, nice -10".
     pub priority: String,
-    /// Its reported lag, ms.
+    /// How far the node is behind its samples, by its own report.
     pub lag_ms: f64,
     /// The 99th percentile of how late it ran or took samples, ns.
     pub late_ns: Option<i64>,
@@ -50,7 +55,7 @@ pub struct NodeReading {
 #[serde(default)]
 pub struct Reading {
     pub load: Load,
-    /// Its running nodes.
+    /// The nodes that have finished starting and have not been asked to stop.
     pub nodes: Vec<NodeReading>,
     /// The active moves, oldest first.
     pub moves: Vec<Move>,

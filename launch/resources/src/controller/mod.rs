@@ -1,17 +1,21 @@
-//! The overload controller: decides which nodes are throttled. It makes one move at a time, and
-//! reverts the last one first.
+//! The overload controller: decides which nodes are throttled or favoured, and applies nothing.
+//!
+//! Once a second it gets a [`Reading`] of the host, so all times here are counted in readings. The
+//! host is *overloaded* if it is short of CPU, or if a node is *struggling*: it misses its deadline
+//! or lags. Under overload the controller adds one [`Move`] per reading. When the host has been
+//! *calm* for a while, with no overload and some CPU to spare, it reverts them, the last one first.
 
+mod symptoms;
 #[cfg(test)]
 mod tests;
 
 use serde::{Deserialize, Serialize};
-use tidewire_graph::Class;
 
-use crate::setting::Setting;
-use crate::{Load, Move, NodeReading, Reading, time};
-
-/// A node of the class record that lags more than this is overloaded.
-const MAX_LAG_MS: f64 = 100.0;
+use self::symptoms::{
+    cpu_shortage, describe_struggle, is_behind, misses_deadline, most_urgent_struggling,
+};
+use crate::setting::NodeSettings;
+use crate::{Load, Move, NodeReading, Reading};
 
 /// Consecutive overloaded readings before a move is made, so that a node's start-up causes none.
 const OVERLOAD_READINGS: u32 = 2;
@@ -20,13 +24,31 @@ const OVERLOAD_READINGS: u32 = 2;
 const MIN_CALM_READINGS: u32 = 5;
 const MAX_CALM_READINGS: u32 = 160;
 
+/// A revert came too soon if another move is needed within this many readings.
+const RELAPSE_READINGS: u32 = 2 * MIN_CALM_READINGS;
+
+/// This many readings after a revert that held, the controller forgets its earlier failures.
+const FORGET_READINGS: u32 = 4 * MAX_CALM_READINGS;
+
+/// With fewer free CPUs the host is not calm, and no node may go on spinning.
+const SPARE_CPUS: f64 = 0.25;
+
+/// A higher weight helps only a node of which, on average, more threads than this wait for a CPU.
+const MIN_WAITING_TO_FAVOUR: f64 = 0.02;
+
+/// The disk is busy if tasks wait for it for more than this share of the time.
+const BUSY_IO_PRESSURE: f64 = 0.2;
+
+/// Spinning needs one CPU, and half of one to spare.
+const FREE_CPUS_TO_SPIN: f64 = 1.5;
+
 /// Readings within which spinning must help.
 const SPIN_TRIAL_READINGS: u32 = 4;
 
 /// The moves that apply from now on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Decision {
-    /// Oldest first.
+    /// All active moves, the oldest first.
     pub moves: Vec<Move>,
     pub reason: String,
 }
@@ -47,164 +69,163 @@ pub struct Decision {
 /// ```
 #[derive(Debug)]
 pub struct Controller {
-    overloaded: u32,
-    calm: u32,
+    overloaded_streak: u32,
+    calm_streak: u32,
     /// Calm readings required before a revert. Doubles after a revert that came too soon.
     calm_needed: u32,
+    /// Readings since the last revert, unless a move was made after it.
     since_revert: Option<u32>,
     since_move: u32,
-    /// Nodes that spinning has not helped.
-    spun: Vec<String>,
+    not_helped_by_spinning: Vec<String>,
 }
 
 impl Default for Controller {
     fn default() -> Self {
         Self {
-            overloaded: 0,
-            calm: 0,
+            overloaded_streak: 0,
+            calm_streak: 0,
             calm_needed: MIN_CALM_READINGS,
             since_revert: None,
             since_move: 0,
-            spun: Vec::new(),
+            not_helped_by_spinning: Vec::new(),
         }
     }
 }
 
 impl Controller {
-    /// What to change, if anything.
+    /// Returns the new list of moves, if this reading changes it.
     pub fn decide(&mut self, reading: &Reading) -> Option<Decision> {
-        self.since_move = self.since_move.saturating_add(1);
-        self.since_revert = self.since_revert.map(|count| count.saturating_add(1));
-        if self.since_revert == Some(4 * MAX_CALM_READINGS) {
-            (self.calm_needed, self.spun) = (MIN_CALM_READINGS, Vec::new());
-        }
-        let (short, suffering) = (shortage(&reading.load), overloaded_node(reading));
+        self.count_reading();
         if let Some(decision) = self.stop_spinning(reading) {
             return Some(decision);
         }
-        if short.is_none() && suffering.is_none() {
-            self.overloaded = 0;
-            return self.revert(reading);
+
+        let shortage = cpu_shortage(&reading.load);
+        let struggling = most_urgent_struggling(reading);
+        if shortage.is_none() && struggling.is_none() {
+            self.overloaded_streak = 0;
+            return self.revert_if_calm(reading);
         }
-        (self.overloaded, self.calm) = (self.overloaded.saturating_add(1), 0);
-        if self.overloaded < OVERLOAD_READINGS {
+
+        self.overloaded_streak = self.overloaded_streak.saturating_add(1);
+        self.calm_streak = 0;
+        if self.overloaded_streak < OVERLOAD_READINGS {
             return None;
         }
-        let mut open = self.remedies(reading, short.is_some(), suffering.as_ref().map(|it| it.0));
-        open.retain(|it| has_effect(it, reading));
-        let moves = [&reading.moves[..], &[open.into_iter().next()?]].concat();
-        if self.since_revert.take().is_some_and(|count| count <= 2 * MIN_CALM_READINGS) {
-            self.calm_needed = (2 * self.calm_needed).min(MAX_CALM_READINGS);
-        }
-        self.since_move = 0;
-        let reasons: Vec<String> = suffering.map(|it| it.1).into_iter().chain(short).collect();
-        Some(Decision { moves, reason: reasons.join("; ") })
+
+        let candidates = self.candidate_moves(reading, shortage.is_some(), struggling);
+        let next = candidates.iter().find(|candidate| has_effect(candidate, reading))?;
+        self.note_move();
+
+        let reasons: Vec<String> =
+            [struggling.map(describe_struggle), shortage].into_iter().flatten().collect();
+        Some(Decision { moves: with_move(&reading.moves, next), reason: reasons.join("; ") })
     }
 
-    /// The candidate moves, in the order in which they are tried.
-    fn remedies(
+    fn count_reading(&mut self) {
+        self.since_move = self.since_move.saturating_add(1);
+        self.since_revert = self.since_revert.map(|count| count.saturating_add(1));
+        if self.since_revert == Some(FORGET_READINGS) {
+            self.calm_needed = MIN_CALM_READINGS;
+            self.not_helped_by_spinning.clear();
+        }
+    }
+
+    fn note_move(&mut self) {
+        if self.since_revert.is_some_and(|count| count <= RELAPSE_READINGS) {
+            self.calm_needed = (2 * self.calm_needed).min(MAX_CALM_READINGS);
+        }
+        self.since_revert = None;
+        self.since_move = 0;
+    }
+
+    /// Returns the moves that may help, in the order in which they are tried.
+    fn candidate_moves(
         &self,
         reading: &Reading,
-        is_short: bool,
-        overloaded_node: Option<&NodeReading>,
+        is_short_of_cpu: bool,
+        struggling: Option<&NodeReading>,
     ) -> Vec<Move> {
-        let mut moves =
-            if is_short { vec![Move::Sleep, Move::Seen, Move::Computed] } else { Vec::new() };
-        let Some(node) = overloaded_node else { return moves };
-        if node.waited > 0.02 {
+        let mut moves = Vec::new();
+        if is_short_of_cpu {
+            // Readers stop spinning first. Then viewers are throttled, and then the class compute.
+            moves.extend([Move::Sleep, Move::Seen, Move::Computed]);
+        }
+
+        let Some(node) = struggling else { return moves };
+        if node.waited > MIN_WAITING_TO_FAVOUR {
             moves.push(Move::Favour(node.name.clone()));
         }
-        let is_disk_busy = reading.load.io_pressure.is_some_and(|share| share > 0.2);
-        if is_short || is_behind(node) && (is_disk_busy || node.demand.knobs.commit_ms.is_some()) {
+
+        // Recorders save both CPU and I/O if they commit less often.
+        let is_disk_busy = reading.load.io_pressure.is_some_and(|share| share > BUSY_IO_PRESSURE);
+        let may_wait_for_commits = is_disk_busy || node.demand.knobs.commit_ms.is_some();
+        if is_short_of_cpu || (is_behind(node) && may_wait_for_commits) {
             moves.push(Move::Kept);
         }
-        // Spinning needs one CPU, and half of one to spare.
-        if misses(node) && reading.load.free >= 1.5 && !self.spun.contains(&node.name) {
+
+        if misses_deadline(node)
+            && reading.load.free >= FREE_CPUS_TO_SPIN
+            && !self.not_helped_by_spinning.contains(&node.name)
+        {
             moves.push(Move::Spin(node.name.clone()));
         }
         moves
     }
 
-    /// Spinning ends when its CPU is needed, or when it has not helped.
+    /// Ends the spinning of one node, if its CPU is needed or if spinning has not helped it.
     fn stop_spinning(&mut self, reading: &Reading) -> Option<Decision> {
-        reading.moves.iter().enumerate().find_map(|(at, it)| {
-            let Move::Spin(name) = it else { return None };
+        for (index, active) in reading.moves.iter().enumerate() {
+            let Move::Spin(name) = active else { continue };
             let node = reading.nodes.iter().find(|node| node.name == *name);
-            let reason = if reading.load.free < 0.25 {
+            let reason = if reading.load.free < SPARE_CPUS {
                 "no CPU is left for spinning".to_owned()
-            } else if self.since_move == SPIN_TRIAL_READINGS && node.is_none_or(misses) {
-                self.spun.push(name.clone());
+            } else if self.since_move == SPIN_TRIAL_READINGS && node.is_none_or(misses_deadline) {
+                self.not_helped_by_spinning.push(name.clone());
                 format!("spinning has not helped {name}")
             } else {
-                return None;
+                continue;
             };
+
             let mut moves = reading.moves.clone();
-            moves.remove(at);
-            Some(Decision { moves, reason })
-        })
-    }
-
-    fn revert(&mut self, reading: &Reading) -> Option<Decision> {
-        // Hysteresis: between overloaded and idle nothing changes.
-        self.calm = if reading.load.free >= 0.25 { self.calm.saturating_add(1) } else { 0 };
-        let (_, rest) = reading.moves.split_last().filter(|_| self.calm >= self.calm_needed)?;
-        // The next revert follows soon.
-        (self.calm, self.since_revert) = (self.calm_needed - OVERLOAD_READINGS, Some(0));
-        let Load { free, processors, .. } = reading.load;
-        let reason = format!("no node is behind, and {free:.1} of {processors} CPUs are free");
-        Some(Decision { moves: rest.to_vec(), reason })
-    }
-}
-
-fn has_effect(one: &Move, reading: &Reading) -> bool {
-    let more = [&reading.moves[..], std::slice::from_ref(one)].concat();
-    let of =
-        |node: &NodeReading, moves| Setting::of(&node.name, &node.demand, moves, reading.weighs);
-    one.times(&reading.moves) < one.max_times()
-        && reading.nodes.iter().any(|node| of(node, &more) != of(node, &reading.moves))
-}
-
-/// Describes the CPU shortage, if there is one.
-fn shortage(load: &Load) -> Option<String> {
-    if load.free >= 0.1 {
-        return None;
-    }
-    match load.cpu_pressure {
-        Some(share) => (share > 0.2).then(|| {
-            format!("no CPU is free, and threads wait {:.0} % of the time", share * 100.0)
-        }),
-        None => (f64::from(load.runnable) > load.processors)
-            .then(|| format!("{} threads compete for {} CPUs", load.runnable, load.processors)),
-    }
-}
-
-/// The most urgent node that does not keep up, and its symptom.
-fn overloaded_node(reading: &Reading) -> Option<(&NodeReading, String)> {
-    let all = reading.nodes.iter().filter(|node| misses(node) || is_behind(node));
-    let node = all.min_by_key(|node| node.demand.resources.class.unwrap_or(Class::View))?;
-    let how = match (node.late_ns, node.demand.resources.deadline) {
-        (Some(late), Some(deadline)) if misses(node) => {
-            let deadline = time(deadline.as_nanos() as i64);
-            format!("{} misses its deadline of {deadline} (p99 {})", node.name, time(late))
+            moves.remove(index);
+            return Some(Decision { moves, reason });
         }
-        _ => format!("{} is {:.0} ms behind", node.name, behind_ms(node)),
-    };
-    Some((node, how))
+        None
+    }
+
+    fn revert_if_calm(&mut self, reading: &Reading) -> Option<Decision> {
+        let Load { free, processors, .. } = reading.load;
+        // This is the hysteresis: between overloaded and calm, nothing changes.
+        self.calm_streak = if free >= SPARE_CPUS { self.calm_streak.saturating_add(1) } else { 0 };
+        if self.calm_streak < self.calm_needed {
+            return None;
+        }
+        let (_, earlier_moves) = reading.moves.split_last()?;
+
+        // The next revert waits only as long as it takes to notice a new overload.
+        self.calm_streak = self.calm_needed - OVERLOAD_READINGS;
+        self.since_revert = Some(0);
+        let reason = format!("no node is behind, and {free:.1} of {processors} CPUs are free");
+        Some(Decision { moves: earlier_moves.to_vec(), reason })
+    }
 }
 
-fn misses(node: &NodeReading) -> bool {
-    let both = node.late_ns.zip(node.demand.resources.deadline);
-    both.is_some_and(|(late, deadline)| late > deadline.as_nanos() as i64)
+/// Whether making the move (once more) would change the settings of any node.
+fn has_effect(candidate: &Move, reading: &Reading) -> bool {
+    if candidate.times_applied(&reading.moves) >= candidate.max_times() {
+        return false;
+    }
+    let new_moves = with_move(&reading.moves, candidate);
+    reading.nodes.iter().any(|node| {
+        let before = NodeSettings::new(&node.name, &node.demand, &reading.moves, reading.weighs);
+        let after = NodeSettings::new(&node.name, &node.demand, &new_moves, reading.weighs);
+        before != after
+    })
 }
 
-fn is_behind(node: &NodeReading) -> bool {
-    node.demand.resources.class.is_some_and(|class| class <= Class::Record)
-        && behind_ms(node) > MAX_LAG_MS
-}
-
-/// Samples with a source time before their write look late: they count only if the node has also
-/// waited for a CPU.
-fn behind_ms(node: &NodeReading) -> f64 {
-    let late = node.late_ns.filter(|_| node.waited > 0.1).unwrap_or(0);
-    node.lag_ms.max(late as f64 / 1e6)
+fn with_move(moves: &[Move], next: &Move) -> Vec<Move> {
+    let mut moves = moves.to_vec();
+    moves.push(next.clone());
+    moves
 }

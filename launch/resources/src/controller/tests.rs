@@ -1,10 +1,13 @@
+//! Feeds the controller the readings of a simulated host with a recorder, a detector and a viewer.
+
 use std::time::Duration;
 
-use tidewire_graph::Resources;
+use tidewire_graph::{Class, Resources};
 
 use super::*;
 use crate::{Demand, Knobs};
 
+// A load is the number of free CPUs, out of two, and the CPU pressure.
 const BUSY: (f64, f64) = (0.0, 0.8);
 const IDLE: (f64, f64) = (1.7, 0.01);
 
@@ -32,17 +35,21 @@ impl Plant {
         }
     }
 
-    /// The reasons for the decisions of this many readings.
+    /// Runs for a number of readings, applies the decisions, and returns their reasons.
     fn run(&mut self, (free, pressure): (f64, f64), readings: usize) -> Vec<String> {
         self.reading.load =
             Load { processors: 2.0, free, cpu_pressure: Some(pressure), ..self.reading.load };
-        let turn = |_| {
-            let Decision { moves, reason } = self.controller.decide(&self.reading)?;
+
+        let mut reasons = Vec::new();
+        for _ in 0..readings {
+            let Some(Decision { moves, reason }) = self.controller.decide(&self.reading) else {
+                continue;
+            };
             assert_eq!(moves.len().abs_diff(self.reading.moves.len()), 1, "one move at a time");
             self.reading.moves = moves;
-            Some(reason)
-        };
-        (0..readings).filter_map(turn).collect()
+            reasons.push(reason);
+        }
+        reasons
     }
 
     fn moves(&self) -> String {
@@ -56,10 +63,13 @@ fn view_is_throttled_before_compute_and_compute_before_record() {
     assert_eq!(plant.run(BUSY, 50)[0], "no CPU is free, and threads wait 80 % of the time");
     let shed = "[Sleep, Seen, Seen, Seen, Computed, Computed, Computed";
     assert_eq!(plant.moves(), format!("{shed}]"), "a recorder that keeps up is left alone");
-    (plant.reading.nodes[0].lag_ms, plant.reading.nodes[0].waited) = (400.0, 0.5);
+
+    plant.reading.nodes[0].lag_ms = 400.0;
+    plant.reading.nodes[0].waited = 0.5;
     assert!(plant.run(BUSY, 50)[0].starts_with("recorder is 400 ms behind; no CPU"));
     let favour = "Favour(\"recorder\")";
     assert_eq!(plant.moves(), format!("{shed}, {favour}, {favour}, Kept, Kept, Kept]"));
+
     plant.reading.nodes[0].lag_ms = 0.0;
     plant.run(IDLE, 13);
     assert_eq!(plant.moves(), format!("{shed}]"), "the last goes first");

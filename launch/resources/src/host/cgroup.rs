@@ -1,90 +1,113 @@
-//! Control groups, v2 or v1. Cgroups are created inside the one that this process was started in,
-//! so its limits apply to them.
+//! Creates a control group (cgroup) for each node, with version 1 or 2 of the kernel's interface.
+//!
+//! A *controller* is the kernel's part that manages one resource, here `cpu` or `memory`. In v1
+//! each has a hierarchy of its own, and in v2 they share one. All cgroups are created inside the
+//! one that this process was started in, so its limits apply to them.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use super::{counter, read};
+use super::{HostMemory, counter, dir_entries, read};
 
-/// In v2 a cgroup has either processes or children with limits, so ours move into this leaf.
-const LEAF: &str = "tidewire-launcher";
+/// In v2 a cgroup has either processes or children with limits, so the launcher moves to this leaf.
+const LAUNCHER_LEAF: &str = "tidewire-launcher";
 
-/// Precedes the pid of the process that created a cgroup.
-const PREFIX: &str = "tidewire-";
+/// The cgroup of a node is named `tidewire-LAUNCHER_PID-NODE_NAME-NODE_PID`.
+const NODE_GROUP_PREFIX: &str = "tidewire-";
+const MAX_NODE_NAME_CHARS: usize = 100;
+
+/// Version 1 reports "no memory limit" as a number at least this large.
+const UNLIMITED_BYTES: u64 = 1 << 60;
+
+/// The scheduler gives a thread this much more weight for each step down in niceness.
+const WEIGHT_PER_NICE_STEP: f64 = 1.25;
+
+/// The names under which one version of cgroups reports on memory.
+struct MemoryNames {
+    limit_files: &'static [&'static str],
+    usage_file: &'static str,
+    /// The counters in `memory.stat` that make up the page cache.
+    cache_counters: [&'static str; 2],
+}
+
+const V1_MEMORY: MemoryNames = MemoryNames {
+    limit_files: &["memory.limit_in_bytes"],
+    usage_file: "memory.usage_in_bytes",
+    cache_counters: ["total_inactive_file", "total_active_file"],
+};
+const V2_MEMORY: MemoryNames = MemoryNames {
+    limit_files: &["memory.max", "memory.high"],
+    usage_file: "memory.current",
+    cache_counters: ["inactive_file", "active_file"],
+};
 
 /// The period of a CPU quota.
 const QUOTA_PERIOD_US: u64 = 100_000;
 
 /// This process's cgroup in the hierarchy of one controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Hierarchy {
+pub(crate) struct CgroupHierarchy {
     dir: PathBuf,
-    /// Where the hierarchy is mounted.
-    top: PathBuf,
+    mount_point: PathBuf,
     controller: &'static str,
     pub is_v2: bool,
 }
 
-/// Never creates a file: a missing one is an unsupported limit.
-fn write(file: PathBuf, value: impl ToString) -> io::Result<()> {
-    let written = OpenOptions::new()
-        .write(true)
-        .open(&file)
-        .and_then(|mut it| it.write_all(value.to_string().as_bytes()));
-    written.map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", file.display())))
-}
-
-impl Hierarchy {
+impl CgroupHierarchy {
     /// Finds the hierarchy of the controller `cpu` or `memory`.
     pub fn of(controller: &'static str) -> Option<Self> {
         Self::find(controller, &read("/proc/self/cgroup"), &read("/proc/self/mountinfo"))
     }
 
-    /// See cgroups(7) and proc_pid_mountinfo(5) for the two texts.
-    fn find(controller: &'static str, groups: &str, mounts: &str) -> Option<Self> {
-        let has = |list: &str| list.split(',').any(|it| it == controller);
-        let mut lines = groups.lines().filter_map(|line| line.split_once(':')?.1.split_once(':'));
-        let v1 = lines.clone().find(|(list, _)| has(list));
-        let (list, path) = v1.or_else(|| lines.find(|(list, _)| list.is_empty()))?;
-        let is_v2 = list.is_empty();
-        mounts.lines().find_map(|line| {
-            let (mount, system) = line.split_once(" - ")?;
-            let (mount, system): (Vec<_>, Vec<_>) =
-                (mount.split(' ').collect(), system.split(' ').collect());
-            let fits = if is_v2 {
-                system[0] == "cgroup2"
-            } else {
-                system[0] == "cgroup" && has(system.get(2)?)
-            };
-            let inside = Path::new(path).strip_prefix(mount.get(3)?).ok().filter(|_| fits)?;
-            let top = PathBuf::from(mount.get(4)?);
-            let inside = inside.parent().filter(|_| inside.ends_with(LEAF)).unwrap_or(inside);
-            (!inside.starts_with("..")).then(|| Self {
-                dir: top.join(inside),
-                top,
-                controller,
-                is_v2,
-            })
-        })
+    /// Takes the texts of `/proc/self/cgroup` and `/proc/self/mountinfo`.
+    fn find(controller: &'static str, memberships: &str, mounts: &str) -> Option<Self> {
+        let membership = Membership::find(controller, memberships)?;
+        mounts.lines().find_map(|line| Self::in_mount(controller, &membership, line))
     }
 
-    fn lists(&self, file: &str) -> bool {
-        read(self.dir.join(file)).split_whitespace().any(|it| it == self.controller)
+    /// Locates our cgroup in one mount, if that is of the right hierarchy and contains it.
+    fn in_mount(controller: &'static str, membership: &Membership, line: &str) -> Option<Self> {
+        // proc_pid_mountinfo(5): `ID PARENT DEVICE ROOT MOUNT_POINT … - TYPE SOURCE OPTIONS`.
+        let (mount, filesystem) = line.split_once(" - ")?;
+        let mount: Vec<&str> = mount.split(' ').collect();
+        let filesystem: Vec<&str> = filesystem.split(' ').collect();
+        let [_, _, _, root, mount_point, ..] = mount[..] else { return None };
+
+        let is_v2 = membership.is_v2;
+        let has_controller = match filesystem[..] {
+            ["cgroup2", ..] => is_v2,
+            ["cgroup", _, options, ..] => !is_v2 && comma_list_has(options, controller),
+            _ => false,
+        };
+        if !has_controller {
+            return None;
+        }
+
+        let mut relative = Path::new(membership.path).strip_prefix(root).ok()?;
+        // This process, or its parent, may have moved into the leaf already.
+        if relative.ends_with(LAUNCHER_LEAF) {
+            relative = relative.parent().unwrap_or(relative);
+        }
+        // A cgroup outside of our cgroup namespace cannot be reached through the mount.
+        if relative.starts_with("..") {
+            return None;
+        }
+        let mount_point = PathBuf::from(mount_point);
+        Some(Self { dir: mount_point.join(relative), mount_point, controller, is_v2 })
+    }
+
+    fn lists_controller(&self, file: &str) -> bool {
+        read(self.dir.join(file)).split_whitespace().any(|name| name == self.controller)
     }
 
     /// Why no cgroups can be created here, if so.
-    pub fn unavailable_reason(&self) -> Option<&'static str> {
-        let is_alone = || {
-            read(self.dir.join("cgroup.procs"))
-                .lines()
-                .all(|pid| pid.parse() == Ok(std::process::id()))
-        };
-        if self.is_v2 && !self.lists("cgroup.controllers") {
+    pub fn obstacle(&self) -> Option<&'static str> {
+        if self.is_v2 && !self.lists_controller("cgroup.controllers") {
             Some("its control group lacks the controller")
         } else if rustix::fs::access(&self.dir, rustix::fs::Access::WRITE_OK).is_err() {
             Some("it may not write to its control group")
-        } else if self.is_v2 && !self.is_root() && !is_alone() {
+        } else if self.is_v2 && !self.is_root() && !self.holds_only_this_process() {
             Some("it shares its control group with other programs")
         } else if self.is_withheld_by_systemd() {
             Some("its systemd unit lacks `Delegate=yes`")
@@ -93,42 +116,38 @@ impl Hierarchy {
         }
     }
 
-    /// Root may write to every cgroup, but systemd undoes changes to undelegated ones.
-    fn is_withheld_by_systemd(&self) -> bool {
-        let unit = self.dir.file_name().and_then(|name| name.to_str());
-        let Some(unit) = unit.filter(|it| it.ends_with(".service") || it.ends_with(".scope"))
-        else {
-            return false;
-        };
-        // A unit of a user's own manager is unknown to the system's.
-        let args = ["show", "--property=Delegate,LoadState", "--", unit];
-        let is_withheld = |output: &str| {
-            ["LoadState=loaded", "Delegate=no"]
-                .iter()
-                .all(|it| output.lines().any(|line| line == *it))
-        };
-        rustix::process::geteuid().is_root()
-            && std::path::Path::new("/run/systemd/system").exists()
-            && (std::process::Command::new("systemctl").args(args).output())
-                .is_ok_and(|output| is_withheld(&String::from_utf8_lossy(&output.stdout)))
+    fn holds_only_this_process(&self) -> bool {
+        let pids = read(self.dir.join("cgroup.procs"));
+        pids.lines().all(|pid| pid.parse() == Ok(std::process::id()))
     }
 
-    /// The top of a container's hierarchy is not the root cgroup.
+    /// Root may write to every cgroup, but systemd undoes changes to undelegated ones.
+    fn is_withheld_by_systemd(&self) -> bool {
+        let Some(name) = self.dir.file_name().and_then(|name| name.to_str()) else { return false };
+        let is_unit = name.ends_with(".service") || name.ends_with(".scope");
+        is_unit
+            && rustix::process::geteuid().is_root()
+            && Path::new("/run/systemd/system").exists()
+            && is_undelegated_unit(name)
+    }
+
+    /// Only the root cgroup lacks `cgroup.type`. The top of a container's hierarchy has it.
     fn is_root(&self) -> bool {
         !self.dir.join("cgroup.type").exists()
     }
 
     /// Enables the controller for child cgroups.
     pub fn open(&self) -> io::Result<()> {
-        if let Some(why) = self.unavailable_reason() {
+        if let Some(why) = self.obstacle() {
             return Err(io::Error::other(why));
         }
+
         self.sweep();
         if self.is_v2 && !self.is_root() {
-            fs::create_dir_all(self.dir.join(LEAF))?;
-            write(self.dir.join(LEAF).join("cgroup.procs"), std::process::id())?;
+            fs::create_dir_all(self.dir.join(LAUNCHER_LEAF))?;
+            write(self.dir.join(LAUNCHER_LEAF).join("cgroup.procs"), std::process::id())?;
         }
-        if self.is_v2 && !self.lists("cgroup.subtree_control") {
+        if self.is_v2 && !self.lists_controller("cgroup.subtree_control") {
             write(self.dir.join("cgroup.subtree_control"), format!("+{}", self.controller))?;
         }
         Ok(())
@@ -137,15 +156,11 @@ impl Hierarchy {
     /// Removes empty cgroups: those left by killed launchers, and ours. No node of ours may run
     /// meanwhile, since all its threads may be [outside](Cgroup::move_thread_out) its cgroup.
     pub fn sweep(&self) {
-        for entry in fs::read_dir(&self.dir).into_iter().flatten().flatten() {
+        for entry in dir_entries(&self.dir) {
             let name = entry.file_name().to_string_lossy().into_owned();
-            let maker = name
-                .strip_prefix(PREFIX)
-                .and_then(|rest| rest.split_once('-')?.0.parse::<u32>().ok());
-            if maker.is_some_and(|pid| {
-                pid == std::process::id() || !Path::new(&format!("/proc/{pid}")).exists()
-            }) {
-                // One that still has processes stays.
+            let Some(pid) = launcher_pid(&name) else { continue };
+            if pid == std::process::id() || !Path::new(&format!("/proc/{pid}")).exists() {
+                // The kernel refuses to remove a cgroup that still has processes.
                 let _ = fs::remove_dir(entry.path());
             }
         }
@@ -154,13 +169,12 @@ impl Hierarchy {
     /// Undoes [`Self::open`], unless others depend on it. Otherwise no process could be started in
     /// the cgroup again.
     pub fn close(&self) {
-        let leaf = self.dir.join(LEAF);
-        let groups =
-            fs::read_dir(&self.dir).into_iter().flatten().flatten().filter(|it| it.path().is_dir());
-        if read(leaf.join("cgroup.procs")).trim().parse() == Ok(std::process::id())
-            && groups.count() == 1
-        {
-            // The last two fail until the other controller is closed, too.
+        let leaf = self.dir.join(LAUNCHER_LEAF);
+        let children = dir_entries(&self.dir).filter(|entry| entry.path().is_dir());
+        let is_alone_in_leaf =
+            read(leaf.join("cgroup.procs")).trim().parse() == Ok(std::process::id());
+        if is_alone_in_leaf && children.count() == 1 {
+            // The last two steps fail until the other controller is closed, too.
             let _ = write(self.dir.join("cgroup.subtree_control"), format!("-{}", self.controller));
             let _ = write(self.dir.join("cgroup.procs"), std::process::id());
             let _ = fs::remove_dir(leaf);
@@ -168,42 +182,62 @@ impl Hierarchy {
     }
 
     /// Moves a process into its own cgroup. In v2 both controllers share it.
-    pub fn group(&self, node: &str, pid: u32) -> io::Result<Cgroup> {
+    pub fn create_group(&self, node: &str, pid: u32) -> io::Result<Cgroup> {
         let node: String = node
             .chars()
-            .take(100)
+            .take(MAX_NODE_NAME_CHARS)
             .map(|c| if c.is_ascii_alphanumeric() { c } else { '-' })
             .collect();
-        let dir = self.dir.join(format!("{PREFIX}{}-{node}-{pid}", std::process::id()));
+        let dir = self.dir.join(format!("{NODE_GROUP_PREFIX}{}-{node}-{pid}", std::process::id()));
         fs::create_dir_all(&dir)?;
+
+        // If the process cannot be moved, dropping `group` removes the folder again.
         let group = Cgroup { dir, is_v2: self.is_v2 };
         write(group.dir.join("cgroup.procs"), pid)?;
         Ok(group)
     }
 
-    /// The lowest memory limit and the lowest headroom of our cgroup and its ancestors, in bytes.
-    pub fn memory_headroom(&self) -> Option<(u64, u64)> {
-        let (limits, used, idle): (&[&str], _, _) = match self.is_v2 {
-            true => {
-                (&["memory.max", "memory.high"], "memory.current", ["inactive_file", "active_file"])
-            }
-            false => (
-                &["memory.limit_in_bytes"],
-                "memory.usage_in_bytes",
-                ["total_inactive_file", "total_active_file"],
-            ),
-        };
-        let of = |dir: &Path| {
-            let number = |file: &str| read(dir.join(file)).trim().parse::<u64>().ok();
-            // v1 reports "no limit" as a huge number.
-            let limit =
-                limits.iter().filter_map(|file| number(file)).min().filter(|it| *it < 1 << 60)?;
-            let stat = read(dir.join("memory.stat"));
-            let cache: u64 = idle.iter().filter_map(|name| counter(&stat, name)).sum();
-            Some((limit, limit.saturating_sub(number(used)?.saturating_sub(cache))))
-        };
-        let all = self.dir.ancestors().take_while(|dir| dir.starts_with(&self.top)).filter_map(of);
-        all.reduce(|one, other| (one.0.min(other.0), one.1.min(other.1)))
+    /// Returns the lowest memory limit and the lowest headroom of our cgroup and its ancestors.
+    pub fn memory_headroom(&self) -> Option<HostMemory> {
+        let cgroups = self.dir.ancestors().take_while(|dir| dir.starts_with(&self.mount_point));
+        cgroups.filter_map(|dir| self.memory_headroom_in(dir)).reduce(HostMemory::tighter)
+    }
+
+    /// Returns `None` for a cgroup without a limit.
+    fn memory_headroom_in(&self, dir: &Path) -> Option<HostMemory> {
+        let names = if self.is_v2 { V2_MEMORY } else { V1_MEMORY };
+        let limit =
+            names.limit_files.iter().filter_map(|file| read_number(dir.join(file))).min()?;
+        if limit >= UNLIMITED_BYTES {
+            return None;
+        }
+
+        // The kernel can reclaim the page cache, so it counts as available.
+        let cache = sum_memory_counters(dir, names.cache_counters);
+        let used = read_number(dir.join(names.usage_file))?.saturating_sub(cache);
+        Some(HostMemory { total: limit, available: limit.saturating_sub(used) })
+    }
+}
+
+/// A line of `/proc/self/cgroup`, which has the form `ID:CONTROLLERS:PATH`: see cgroups(7).
+struct Membership<'a> {
+    controllers: &'a str,
+    path: &'a str,
+    is_v2: bool,
+}
+
+impl<'a> Membership<'a> {
+    /// A host may have both versions. A controller that a v1 hierarchy has is then missing in v2.
+    fn find(controller: &str, text: &'a str) -> Option<Self> {
+        let mut lines = text.lines().filter_map(Self::parse);
+        let v1 = lines.clone().find(|line| comma_list_has(line.controllers, controller));
+        v1.or_else(|| lines.find(|line| line.is_v2))
+    }
+
+    fn parse(line: &'a str) -> Option<Self> {
+        let (_id, rest) = line.split_once(':')?;
+        let (controllers, path) = rest.split_once(':')?;
+        Some(Self { controllers, path, is_v2: controllers.is_empty() })
     }
 }
 
@@ -216,13 +250,13 @@ pub(crate) struct Cgroup {
 
 impl Cgroup {
     /// Sets the CPU weight of the whole cgroup to that of one thread of this niceness.
-    pub fn weigh(&self, nice: i32) -> io::Result<()> {
-        let share = 1.25f64.powi(-nice);
-        match self.is_v2 {
-            true => {
-                write(self.dir.join("cpu.weight"), (100.0 * share).round().clamp(1.0, 10_000.0))
-            }
-            false => write(self.dir.join("cpu.shares"), (1024.0 * share).round()),
+    pub fn set_weight(&self, nice: i32) -> io::Result<()> {
+        let factor = WEIGHT_PER_NICE_STEP.powi(-nice);
+        // Niceness 0 is a weight of 100 in v2, which allows 1 to 10,000, and 1,024 shares in v1.
+        if self.is_v2 {
+            write(self.dir.join("cpu.weight"), (100.0 * factor).round().clamp(1.0, 10_000.0))
+        } else {
+            write(self.dir.join("cpu.shares"), (1024.0 * factor).round())
         }
     }
 
@@ -236,17 +270,26 @@ impl Cgroup {
         write(self.dir.join("cpu.cfs_quota_us"), quota)
     }
 
-    /// v1 may give a cgroup no real-time budget at all. Real-time threads therefore stay outside,
-    /// in the launcher's cgroup.
-    pub fn move_thread_out(&self, thread: u32, is_out: bool) -> io::Result<()> {
-        match self.dir.parent().filter(|_| self.dir.join("cpu.rt_runtime_us").exists()) {
-            Some(outside) => write(if is_out { outside } else { &self.dir }.join("tasks"), thread),
-            None => Ok(()),
+    /// Moves a thread that is to become real-time to the launcher's cgroup, where necessary:
+    /// v1 may give a new cgroup no real-time budget at all.
+    pub fn move_thread_out(&self, thread: u32) -> io::Result<()> {
+        match self.dir.parent() {
+            Some(outside) if self.budgets_realtime() => write(outside.join("tasks"), thread),
+            _ => Ok(()),
         }
     }
 
+    /// Undoes [`Self::move_thread_out`].
+    pub fn move_thread_back(&self, thread: u32) -> io::Result<()> {
+        if self.budgets_realtime() { write(self.dir.join("tasks"), thread) } else { Ok(()) }
+    }
+
+    fn budgets_realtime(&self) -> bool {
+        self.dir.join("cpu.rt_runtime_us").exists()
+    }
+
     /// Sets memory limits: above `high` bytes it is throttled, above `max` the OOM killer ends it.
-    pub fn limit(&self, high: u64, max: u64) -> io::Result<()> {
+    pub fn limit_memory(&self, high: u64, max: u64) -> io::Result<()> {
         if !self.is_v2 {
             return write(self.dir.join("memory.limit_in_bytes"), max);
         }
@@ -255,16 +298,14 @@ impl Cgroup {
     }
 
     pub fn forbid_swap(&self) -> io::Result<()> {
-        write(self.dir.join(if self.is_v2 { "memory.swap.max" } else { "memory.swappiness" }), 0)
+        let file = if self.is_v2 { "memory.swap.max" } else { "memory.swappiness" };
+        write(self.dir.join(file), 0)
     }
 
     /// Bytes that the kernel cannot reclaim, including shared memory charged to this cgroup.
     pub fn unreclaimable(&self) -> u64 {
-        let stat = read(self.dir.join("memory.stat"));
-        [if self.is_v2 { "anon" } else { "rss" }, "shmem"]
-            .iter()
-            .filter_map(|name| counter(&stat, name))
-            .sum()
+        let anonymous = if self.is_v2 { "anon" } else { "rss" };
+        sum_memory_counters(&self.dir, [anonymous, "shmem"])
     }
 
     /// Whether the OOM killer has ended one of its processes.
@@ -281,6 +322,43 @@ impl Drop for Cgroup {
     }
 }
 
+/// Returns the pid of the launcher that created the cgroup of a node.
+fn launcher_pid(cgroup_name: &str) -> Option<u32> {
+    let (pid, _) = cgroup_name.strip_prefix(NODE_GROUP_PREFIX)?.split_once('-')?;
+    pid.parse().ok()
+}
+
+fn is_undelegated_unit(unit: &str) -> bool {
+    let args = ["show", "--property=Delegate,LoadState", "--", unit];
+    let Ok(output) = std::process::Command::new("systemctl").args(args).output() else {
+        return false;
+    };
+    let text = String::from_utf8_lossy(&output.stdout);
+    let properties: Vec<&str> = text.lines().collect();
+    // A unit of a user's own manager is unknown to the system's, and so is not loaded.
+    properties.contains(&"LoadState=loaded") && properties.contains(&"Delegate=no")
+}
+
+fn comma_list_has(list: &str, word: &str) -> bool {
+    list.split(',').any(|item| item == word)
+}
+
+fn sum_memory_counters(dir: &Path, names: [&str; 2]) -> u64 {
+    let stat = read(dir.join("memory.stat"));
+    names.iter().filter_map(|name| counter(&stat, name)).sum()
+}
+
+fn read_number(path: PathBuf) -> Option<u64> {
+    read(path).trim().parse().ok()
+}
+
+/// Writes a setting. It never creates a file, since a missing one is an unsupported limit.
+fn write(path: PathBuf, value: impl ToString) -> io::Result<()> {
+    let file = OpenOptions::new().write(true).open(&path);
+    let written = file.and_then(|mut file| file.write_all(value.to_string().as_bytes()));
+    written.map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -293,8 +371,9 @@ mod tests {
 
     #[test]
     fn our_own_group_is_found_wherever_it_is_mounted() {
-        let dir =
-            |groups, mounts| Hierarchy::find("cpu", groups, mounts).map(|it| (it.dir, it.is_v2));
+        let dir = |groups, mounts| {
+            CgroupHierarchy::find("cpu", groups, mounts).map(|found| (found.dir, found.is_v2))
+        };
         let service = Some(("/sys/fs/cgroup/system.slice/a.service".into(), true));
         assert_eq!(dir("0::/system.slice/a.service\n", V2), service);
         assert_eq!(dir("0::/system.slice/a.service/tidewire-launcher\n", V2), service);
@@ -311,8 +390,13 @@ mod tests {
         let top = tempfile::tempdir().unwrap();
         let dir = top.path().join("a/b");
         fs::create_dir_all(&dir).unwrap();
-        let tree = Hierarchy { dir, top: top.path().into(), controller: "memory", is_v2: true };
-        assert_eq!(tree.memory_headroom(), None);
+        let hierarchy = CgroupHierarchy {
+            dir,
+            mount_point: top.path().into(),
+            controller: "memory",
+            is_v2: true,
+        };
+        assert_eq!(hierarchy.memory_headroom(), None);
         let stat = "anon 500\ninactive_file 200\nactive_file 100\n";
         for (file, text) in [
             ("b/memory.max", "max\n"),
@@ -322,6 +406,6 @@ mod tests {
         ] {
             fs::write(top.path().join("a").join(file), text).unwrap();
         }
-        assert_eq!(tree.memory_headroom(), Some((1000, 400)));
+        assert_eq!(hierarchy.memory_headroom(), Some(HostMemory { total: 1000, available: 400 }));
     }
 }

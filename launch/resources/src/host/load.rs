@@ -1,70 +1,115 @@
-//! The load of the host: see proc_stat(5), proc_meminfo(5) and the kernel's accounting/psi.rst.
+//! Measures the load of the host, from the differences between snapshots of the kernel's counters.
+//!
+//! *Pressure* is the share of time in which some task was stalled, waiting for a resource. See
+//! proc_stat(5), proc_meminfo(5) and the kernel's accounting/psi.rst for the files.
 
 use std::time::Instant;
 
-use super::cgroup::Hierarchy;
-use super::{counter, read, sched};
+use super::cgroup::CgroupHierarchy;
+use super::{HostMemory, counter, read, sched};
 use crate::Load;
 
-/// A snapshot of the kernel's counters.
-struct Counters {
-    at: Instant,
-    /// Idle and total ticks of our CPUs.
-    ticks: [u64; 2],
-    /// Microseconds stalled on CPU, I/O and memory.
-    stalled: [Option<u64>; 3],
-    runnable: u32,
-}
+/// If the kernel does not report its memory, this much is assumed, so that there is no shortage.
+const UNKNOWN_MEMORY_BYTES: u64 = 1 << 50;
 
-/// Measures the load between two samples.
 pub(crate) struct LoadGauge {
-    cpus: Vec<usize>,
-    /// Fewer than `cpus` under a quota.
+    allowed_cpus: Vec<usize>,
+    /// How many CPUs nodes may use. Under a quota, that is fewer than they may run on.
     processors: f64,
-    memory: Option<Hierarchy>,
-    last: Counters,
+    memory_hierarchy: Option<CgroupHierarchy>,
+    last: KernelCounters,
 }
 
 impl LoadGauge {
     pub fn new() -> Self {
-        let cpus = sched::cpus();
+        let allowed_cpus = sched::allowed_cpus();
         let processors = std::thread::available_parallelism().map_or(1, usize::from) as f64;
-        Self { last: count(&cpus), cpus, processors, memory: Hierarchy::of("memory") }
+        let last = KernelCounters::read(&allowed_cpus);
+        Self { allowed_cpus, processors, memory_hierarchy: CgroupHierarchy::of("memory"), last }
     }
 
-    /// The load since the last call, during which nodes consumed `used` CPUs.
-    pub fn sample(&mut self, used: f64) -> Load {
-        let then = std::mem::replace(&mut self.last, count(&self.cpus));
+    /// Returns the load since the last call, during which the nodes consumed `used_cpus`.
+    pub fn sample(&mut self, used_cpus: f64) -> Load {
+        let before = std::mem::replace(&mut self.last, KernelCounters::read(&self.allowed_cpus));
         let now = &self.last;
-        let [idle, all] = [0, 1].map(|at| now.ticks[at].saturating_sub(then.ticks[at]) as f64);
-        let idle = if all > 0.0 { idle / all } else { 1.0 } * self.cpus.len() as f64;
-        let micros = now.at.duration_since(then.at).as_micros().max(1) as f64;
-        let [cpu_pressure, io_pressure, memory_pressure] = [0, 1, 2].map(|at| {
-            Some((now.stalled[at]?.saturating_sub(then.stalled[at]?) as f64 / micros).min(1.0))
-        });
-        let (processors, (memory, available)) = (self.processors, self.memory());
-        let free = idle.min(processors - used).max(0.0);
+        let elapsed_us = now.time.duration_since(before.time).as_micros().max(1) as f64;
+
+        // Under a quota, CPUs may be idle and yet not be free for the nodes.
+        let idle_cpus = now.idle_share_since(&before) * self.allowed_cpus.len() as f64;
+        let free = idle_cpus.min(self.processors - used_cpus).max(0.0);
+
+        let memory = self.memory();
         Load {
-            processors,
+            processors: self.processors,
             free,
             runnable: now.runnable,
-            cpu_pressure,
-            io_pressure,
-            memory_pressure,
-            memory,
-            available,
+            cpu_pressure: pressure(before.cpu_stall_us, now.cpu_stall_us, elapsed_us),
+            io_pressure: pressure(before.io_stall_us, now.io_stall_us, elapsed_us),
+            memory_pressure: pressure(before.memory_stall_us, now.memory_stall_us, elapsed_us),
+            memory: memory.total,
+            available: memory.available,
         }
     }
 
-    /// Total memory, and what is available without swapping, in bytes.
-    pub fn memory(&self) -> (u64, u64) {
-        let text = read("/proc/meminfo");
-        // If nothing is known, assume that there is no shortage.
-        let [total, available] = ["MemTotal:", "MemAvailable:"]
-            .map(|name| counter(&text, name).map_or(1 << 50, |kib| kib << 10));
-        let (limit, left) =
-            self.memory.as_ref().and_then(Hierarchy::memory_headroom).unwrap_or((total, available));
-        (total.min(limit), available.min(left))
+    /// Returns the memory of the machine, or of our cgroup where that has less.
+    pub fn memory(&self) -> HostMemory {
+        let meminfo = read("/proc/meminfo");
+        let machine = HostMemory {
+            total: meminfo_bytes(&meminfo, "MemTotal:"),
+            available: meminfo_bytes(&meminfo, "MemAvailable:"),
+        };
+        match self.memory_hierarchy.as_ref().and_then(CgroupHierarchy::memory_headroom) {
+            Some(cgroup) => machine.tighter(cgroup),
+            None => machine,
+        }
+    }
+}
+
+struct KernelCounters {
+    time: Instant,
+    /// The ticks are summed over the CPUs that we may run on.
+    idle_ticks: u64,
+    total_ticks: u64,
+    cpu_stall_us: Option<u64>,
+    io_stall_us: Option<u64>,
+    memory_stall_us: Option<u64>,
+    runnable: u32,
+}
+
+impl KernelCounters {
+    fn read(cpus: &[usize]) -> Self {
+        let stat = read("/proc/stat");
+        let mut idle_ticks = 0;
+        let mut total_ticks = 0;
+        for (cpu, columns) in
+            stat.lines().filter_map(|line| line.strip_prefix("cpu")?.split_once(' '))
+        {
+            if cpu.parse().is_ok_and(|cpu| cpus.contains(&cpu)) {
+                // The first eight columns are user, nice, system, idle, iowait, irq, softirq and
+                // steal. A CPU is free during both idle and iowait.
+                let ticks: Vec<u64> =
+                    columns.split(' ').take(8).filter_map(|column| column.parse().ok()).collect();
+                idle_ticks += ticks.iter().skip(3).take(2).sum::<u64>();
+                total_ticks += ticks.iter().sum::<u64>();
+            }
+        }
+
+        Self {
+            time: Instant::now(),
+            idle_ticks,
+            total_ticks,
+            cpu_stall_us: stalled_us("cpu"),
+            io_stall_us: stalled_us("io"),
+            memory_stall_us: stalled_us("memory"),
+            // The calling thread is running too, and does not count.
+            runnable: counter(&stat, "procs_running").unwrap_or(0).saturating_sub(1) as u32,
+        }
+    }
+
+    fn idle_share_since(&self, before: &Self) -> f64 {
+        let idle = self.idle_ticks.saturating_sub(before.idle_ticks) as f64;
+        let total = self.total_ticks.saturating_sub(before.total_ticks) as f64;
+        if total > 0.0 { idle / total } else { 1.0 }
     }
 }
 
@@ -72,23 +117,22 @@ pub(crate) fn has_swap() -> bool {
     counter(&read("/proc/meminfo"), "SwapTotal:").is_some_and(|kib| kib > 0)
 }
 
-pub(crate) fn stalled(what: &str) -> Option<u64> {
-    read(format!("/proc/pressure/{what}")).lines().next()?.split_once("total=")?.1.parse().ok()
+fn meminfo_bytes(meminfo: &str, name: &str) -> u64 {
+    counter(meminfo, name).map_or(UNKNOWN_MEMORY_BYTES, |kib| kib << 10)
 }
 
-fn count(cpus: &[usize]) -> Counters {
-    let stat = read("/proc/stat");
-    let mut ticks = [0; 2];
-    for (cpu, times) in stat.lines().filter_map(|line| line.strip_prefix("cpu")?.split_once(' ')) {
-        if cpu.parse().is_ok_and(|cpu| cpus.contains(&cpu)) {
-            // user, nice, system, idle, iowait, irq, softirq, steal.
-            let times: Vec<u64> =
-                times.split(' ').take(8).filter_map(|it| it.parse().ok()).collect();
-            ticks[0] += times.iter().skip(3).take(2).sum::<u64>();
-            ticks[1] += times.iter().sum::<u64>();
-        }
-    }
-    // Without the calling thread.
-    let runnable = counter(&stat, "procs_running").unwrap_or(0).saturating_sub(1) as u32;
-    Counters { at: Instant::now(), ticks, stalled: ["cpu", "io", "memory"].map(stalled), runnable }
+/// Returns for how long some task has been stalled on a resource, if the kernel reports it.
+pub(crate) fn stalled_us(resource: &str) -> Option<u64> {
+    let text = read(format!("/proc/pressure/{resource}"));
+    let (_, total) = text.lines().next()?.split_once("total=")?;
+    total.parse().ok()
+}
+
+fn pressure(
+    stall_before_us: Option<u64>,
+    stall_now_us: Option<u64>,
+    elapsed_us: f64,
+) -> Option<f64> {
+    let stall_us = stall_now_us?.saturating_sub(stall_before_us?);
+    Some((stall_us as f64 / elapsed_us).min(1.0))
 }

@@ -3,19 +3,36 @@
 mod abilities;
 pub(crate) mod cgroup;
 pub(crate) mod cpu_latency;
+mod findings;
 pub(crate) mod load;
 pub(crate) mod process;
 pub(crate) mod sched;
 
 use std::path::Path;
 
-pub use abilities::{Abilities, Finding, Groups, Means};
+pub use abilities::{Abilities, Groups};
+pub use findings::{Finding, Means};
+
+/// The memory of the host, or of the container that this process runs in, in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct HostMemory {
+    pub total: u64,
+    /// What can still be used without swapping.
+    pub available: u64,
+}
+
+impl HostMemory {
+    /// Combines two limits that both apply.
+    fn tighter(self, other: Self) -> Self {
+        Self { total: self.total.min(other.total), available: self.available.min(other.available) }
+    }
+}
 
 /// Lets child processes create cgroups. Under cgroup v2 this moves the process into a leaf.
 pub fn delegate_cgroups() {
-    for tree in ["cpu", "memory"].into_iter().filter_map(cgroup::Hierarchy::of) {
+    for hierarchy in ["cpu", "memory"].into_iter().filter_map(cgroup::CgroupHierarchy::of) {
         // The children detect for themselves what is unavailable.
-        let _ = tree.open();
+        let _ = hierarchy.open();
     }
 }
 
@@ -28,14 +45,16 @@ fn read(path: impl AsRef<Path>) -> String {
 fn counter(text: &str, name: &str) -> Option<u64> {
     text.lines().find_map(|line| {
         let mut words = line.split_whitespace();
-        (words.next()? == name).then(|| words.next()?.parse().ok())?
+        if words.next()? != name {
+            return None;
+        }
+        words.next()?.parse().ok()
     })
 }
 
-/// The entries of a folder whose names are numbers.
-fn numbers(dir: impl AsRef<Path>) -> Vec<u32> {
-    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
-    entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect()
+/// Lists a folder, and skips whatever cannot be read.
+fn dir_entries(dir: impl AsRef<Path>) -> impl Iterator<Item = std::fs::DirEntry> {
+    std::fs::read_dir(dir).into_iter().flatten().flatten()
 }
 
 #[doc(hidden)]

@@ -1,9 +1,14 @@
-//! The memory guard: which node holds too much, and which can release some. Time counts in checks,
-//! of which there are ten a second.
+//! The rules of the memory guard: which node holds too much, and which can release some.
+//!
+//! A node is stopped if it exceeds its own limit, or if it is the *culprit* whose growth is about
+//! to exhaust the host. A built-in node may also be asked to *trim*, which is to return unused
+//! memory to the kernel. Time is counted in *checks*, of which there are ten a second. This file
+//! only decides; the manager measures and acts.
 
 use tidewire_graph::Class;
 
-use crate::{Demand, mib};
+use crate::host::HostMemory;
+use crate::{Demand, MIB, mib};
 
 /// A node that has not grown for this long is not blamed for a full host. A slow leak is blamed
 /// when it grows again.
@@ -13,50 +18,80 @@ const STEADY_CHECKS: u32 = 20;
 const GRACE_CHECKS: u32 = 10;
 const RECORDER_GRACE_CHECKS: u32 = 50;
 
-/// Checks that a node must be idle before it trims its memory, and between two trims.
+/// Nodes go on growing until a stopped or killed one has ended. This many checks are allowed for
+/// it.
+const STOP_LOOKAHEAD_CHECKS: u64 = 3;
+const KILL_LOOKAHEAD_CHECKS: u64 = 2;
+
+/// A node trims after it has been idle for this long.
 const IDLE_CHECKS: u32 = 50;
+const MIN_CHECKS_BETWEEN_TRIMS: u32 = 50;
 
-/// Less is not worth releasing.
-const MIN_TRIM_BYTES: u64 = 4 << 20;
+/// The effect of a trim is measured this long after the request.
+const TRIM_DURATION_CHECKS: u32 = 10;
 
-/// The cgroup limits for a node with this memory limit. They are wider, since they also count files
-/// and shared memory, and since a node that is stopped in time can finish its work.
-pub(super) fn bounds(limit: u64) -> [u64; 2] {
-    [limit + limit / 8 + (32 << 20), limit + limit / 4 + (64 << 20)]
+/// What a node frees internally is not visible from outside, so after this long another trim is
+/// worth trying even if the node has not grown.
+const RETRIM_CHECKS: u32 = 200;
+
+/// Less than this is not worth releasing.
+const MIN_TRIM_BYTES: u64 = 4 * MIB;
+
+/// The limits of a node's cgroup, in bytes.
+pub(super) struct KernelLimits {
+    pub throttle: u64,
+    pub kill: u64,
 }
 
-/// The memory to keep free on a host with `total` bytes.
-fn reserve(total: u64) -> u64 {
-    (total / 16).clamp(48 << 20, 1 << 30)
+impl KernelLimits {
+    /// The kernel's limits are wider than the node's own, since they also count files and shared
+    /// memory, and since a node that is stopped in time can finish its work.
+    pub fn above(limit: u64) -> Self {
+        Self { throttle: limit + limit / 8 + 32 * MIB, kill: limit + limit / 4 + 64 * MIB }
+    }
+}
+
+/// Returns how many bytes are to stay available on a host.
+fn reserve(host: HostMemory) -> u64 {
+    (host.total / 16).clamp(48 * MIB, 1024 * MIB)
 }
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum MemoryAction {
-    Tidy,
-    /// A trim has finished: the bytes held before it, and its reason.
-    Freed(u64, &'static str),
+    Trim,
+    /// This trim has finished, and has released enough to tell the user.
+    ReportTrim(TrimRequest),
+    /// The node is to be asked to stop, for this reason.
     Stop(String),
     Kill,
 }
 
-/// The memory usage of a node.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct TrimRequest {
+    pub bytes_before: u64,
+    pub reason: &'static str,
+}
+
+#[derive(Debug)]
+struct StopRequest {
+    reason: String,
+    checks_since: u32,
+}
+
+/// The history of one node's memory. Each check calls [`Self::record`] and then [`Self::check`].
 #[derive(Debug, Default)]
 pub(super) struct MemoryUsage {
     bytes: u64,
-    /// At the previous check.
-    before: u64,
-    /// Its peak, rounded to a MiB, and the checks since then.
-    peak: u64,
-    steady: u32,
-    /// Checks for which it has been idle, and since its last trim.
+    previous_bytes: u64,
+    /// The highest usage so far. It rises only in steps of at least 1 MiB.
+    peak_bytes: u64,
+    checks_since_peak: u32,
     idle_checks: u32,
-    since_trim: u32,
-    /// Its usage after the last trim, or its minimum since.
-    need: u64,
-    /// Its usage when it was asked to trim, and the reason.
-    trimming: Option<(u64, &'static str)>,
-    /// Why it was asked to stop, and the checks since then.
-    stopped: Option<(String, u32)>,
+    checks_since_trim: u32,
+    /// The lowest usage since the last trim finished, which the node evidently needs.
+    baseline_bytes: u64,
+    trim_request: Option<TrimRequest>,
+    stop_request: Option<StopRequest>,
 }
 
 impl MemoryUsage {
@@ -64,104 +99,149 @@ impl MemoryUsage {
         self.bytes
     }
 
-    fn grown(&self) -> u64 {
-        self.bytes.saturating_sub(self.before)
+    fn growth_per_check(&self) -> u64 {
+        self.bytes.saturating_sub(self.previous_bytes)
     }
 
-    pub fn stopped(&self) -> Option<&str> {
-        self.stopped.as_ref().map(|(reason, _)| reason.as_str())
+    /// Returns why the node was asked to stop, if it was.
+    pub fn stop_reason(&self) -> Option<&str> {
+        self.stop_request.as_ref().map(|request| request.reason.as_str())
     }
 
     pub fn record(&mut self, bytes: u64) {
-        (self.before, self.bytes, self.need) = (self.bytes, bytes, self.need.min(bytes));
-        self.steady = self.steady.saturating_add(1);
-        if bytes >= self.peak + (1 << 20) {
-            (self.peak, self.steady) = (bytes, 0);
+        self.previous_bytes = self.bytes;
+        self.bytes = bytes;
+        self.baseline_bytes = self.baseline_bytes.min(bytes);
+
+        self.checks_since_peak = self.checks_since_peak.saturating_add(1);
+        if bytes >= self.peak_bytes + MIB {
+            self.peak_bytes = bytes;
+            self.checks_since_peak = 0;
         }
     }
 
-    /// Decides what to do on a host with `total` and `available` bytes.
+    /// Decides what to do about the usage that was recorded last.
     pub fn check(
         &mut self,
         demand: &Demand,
-        (total, available): (u64, u64),
+        host: HostMemory,
         is_culprit: bool,
-        rests: bool,
+        is_idle: bool,
     ) -> Option<MemoryAction> {
-        let (limit, grown) = (demand.resources.memory, self.grown());
-        if let Some((_, checks)) = &mut self.stopped {
-            *checks += 1;
-            let grace = if demand.resources.class == Some(Class::Record) {
-                RECORDER_GRACE_CHECKS
-            } else {
-                GRACE_CHECKS
-            };
-            let is_urgent = limit.is_some_and(|it| self.bytes > bounds(it)[0])
-                || available < reserve(total) / 2 + 2 * grown;
-            return (*checks >= grace || is_urgent).then_some(MemoryAction::Kill);
+        if let Some(request) = &mut self.stop_request {
+            request.checks_since += 1;
+            let is_overdue = request.checks_since >= grace_checks(demand);
+            return (is_overdue || self.must_end_now(demand, host)).then_some(MemoryAction::Kill);
         }
-        self.idle_checks = if rests { self.idle_checks.saturating_add(1) } else { 0 };
-        self.since_trim = self.since_trim.saturating_add(1);
-        // Twice in a row: a child that has just been forked has all the pages of its parent.
-        let reason = match limit.filter(|limit| self.bytes.min(self.before) > *limit) {
-            Some(limit) => format!("it exceeds its memory limit of {}", mib(limit)),
-            None if is_culprit => format!(
-                "it has grown to {}, and the host has only {} left",
-                mib(self.bytes),
-                mib(available)
-            ),
-            None => return self.trim(demand, available < 2 * reserve(total)),
-        };
-        self.stopped = Some((reason.clone(), 0));
-        Some(MemoryAction::Stop(reason))
+
+        self.idle_checks = if is_idle { self.idle_checks.saturating_add(1) } else { 0 };
+        self.checks_since_trim = self.checks_since_trim.saturating_add(1);
+
+        if let Some(reason) = self.reason_to_stop(demand, host, is_culprit) {
+            self.stop_request = Some(StopRequest { reason: reason.clone(), checks_since: 0 });
+            return Some(MemoryAction::Stop(reason));
+        }
+
+        if self.checks_since_trim >= TRIM_DURATION_CHECKS
+            && let Some(finished) = self.trim_request.take()
+        {
+            self.baseline_bytes = self.bytes;
+            let has_helped = finished.bytes_before >= self.bytes + MIN_TRIM_BYTES;
+            return has_helped.then_some(MemoryAction::ReportTrim(finished));
+        }
+
+        let reason = self.reason_to_trim(demand, host)?;
+        self.trim_request = Some(TrimRequest { bytes_before: self.bytes, reason });
+        self.checks_since_trim = 0;
+        Some(MemoryAction::Trim)
     }
 
-    fn trim(&mut self, demand: &Demand, is_short: bool) -> Option<MemoryAction> {
-        if self.since_trim >= GRACE_CHECKS
-            && let Some((before, reason)) = self.trimming.take()
+    /// Whether a node that was asked to stop cannot have the rest of its grace period.
+    fn must_end_now(&self, demand: &Demand, host: HostMemory) -> bool {
+        let limit = demand.resources.memory;
+        let is_far_over_limit =
+            limit.is_some_and(|limit| self.bytes > KernelLimits::above(limit).throttle);
+        let expected_growth = KILL_LOOKAHEAD_CHECKS * self.growth_per_check();
+        is_far_over_limit || host.available < reserve(host) / 2 + expected_growth
+    }
+
+    fn reason_to_stop(
+        &self,
+        demand: &Demand,
+        host: HostMemory,
+        is_culprit: bool,
+    ) -> Option<String> {
+        // The limit must be exceeded twice in a row, because a child that has just been forked has
+        // all the pages of its parent.
+        if let Some(limit) = demand.resources.memory
+            && self.bytes.min(self.previous_bytes) > limit
         {
-            self.need = self.bytes;
-            return (before >= self.bytes + MIN_TRIM_BYTES)
-                .then_some(MemoryAction::Freed(before, reason));
+            return Some(format!("it exceeds its memory limit of {}", mib(limit)));
         }
+        is_culprit.then(|| {
+            let available = mib(host.available);
+            format!("it has grown to {}, and the host has only {available} left", mib(self.bytes))
+        })
+    }
+
+    fn reason_to_trim(&self, demand: &Demand, host: HostMemory) -> Option<&'static str> {
         // Released pages must be faulted in again, for which a deadline leaves no time.
-        let may = demand.knobs.tidies && demand.resources.deadline.is_none();
-        // Memory freed since the last trim is not visible from outside.
-        let is_worth =
-            self.bytes >= self.need + MIN_TRIM_BYTES || self.since_trim >= 4 * IDLE_CHECKS;
-        let reason = match demand.resources.memory {
-            _ if !may || self.since_trim < IDLE_CHECKS || !is_worth => return None,
-            Some(limit) if self.bytes > limit / 4 * 3 => "it is near its limit",
-            _ if is_short => "the host is short of memory",
-            _ if self.idle_checks >= IDLE_CHECKS => "it is idle",
-            _ => return None,
+        let may_trim = demand.knobs.tidies && demand.resources.deadline.is_none();
+        let has_grown = self.bytes >= self.baseline_bytes + MIN_TRIM_BYTES;
+        let pause_checks = if has_grown { MIN_CHECKS_BETWEEN_TRIMS } else { RETRIM_CHECKS };
+        if !may_trim || self.checks_since_trim < pause_checks {
+            return None;
+        }
+
+        if demand.resources.memory.is_some_and(|limit| self.bytes > limit / 4 * 3) {
+            Some("it is near its limit")
+        } else if host.available < 2 * reserve(host) {
+            Some("the host is short of memory")
+        } else if self.idle_checks >= IDLE_CHECKS {
+            Some("it is idle")
+        } else {
+            None
+        }
+    }
+
+    /// Whether the node still grows, and is large enough to be blamed for a full host.
+    fn is_suspect(&self, demand: &Demand, host: HostMemory) -> bool {
+        // A node with a moderate limit of its own is judged by that alone.
+        if demand.resources.memory.is_some_and(|limit| limit < host.total / 2) {
+            return false;
+        }
+        let large_bytes = match demand.resources.class {
+            Some(Class::Control | Class::Record) => host.total / 3,
+            _ => reserve(host).max(host.total / 8),
         };
-        (self.trimming, self.since_trim) = (Some((self.bytes, reason)), 0);
-        Some(MemoryAction::Tidy)
+        self.checks_since_peak < STEADY_CHECKS && self.bytes >= large_bytes
     }
 }
 
-/// The node that is about to exhaust the host's memory: the largest of those that are large and
-/// still grow. `None` if other programs take the memory.
+fn grace_checks(demand: &Demand) -> u32 {
+    if demand.resources.class == Some(Class::Record) { RECORDER_GRACE_CHECKS } else { GRACE_CHECKS }
+}
+
+/// Returns the node that is about to exhaust the host's memory: the largest of those that are large
+/// and still grow. There is none if other programs take the memory.
 pub(super) fn culprit<'a, Name>(
     nodes: impl Iterator<Item = (Name, &'a MemoryUsage, &'a Demand)> + Clone,
-    (total, available): (u64, u64),
+    host: HostMemory,
 ) -> Option<Name> {
-    // Their expected growth until a stopped node has ended.
-    let soon: u64 = nodes.clone().map(|(_, it, _)| 3 * it.grown()).sum();
-    if available >= reserve(total) + soon.min(total / 4)
-        || nodes.clone().any(|(_, it, _)| it.stopped.is_some())
-    {
+    let mut usages = nodes.clone().map(|(_, usage, _)| usage);
+    let growth_per_check: u64 = usages.clone().map(MemoryUsage::growth_per_check).sum();
+    let expected_growth = (STOP_LOOKAHEAD_CHECKS * growth_per_check).min(host.total / 4);
+    if host.available >= reserve(host) + expected_growth {
         return None;
     }
-    let is_large = |it: &MemoryUsage, demand: &Demand| match demand.resources.class {
-        // It stays within its declared limit.
-        _ if demand.resources.memory.is_some_and(|limit| limit < total / 2) => false,
-        Some(Class::Control | Class::Record) => it.bytes >= total / 3,
-        _ => it.bytes >= reserve(total).max(total / 8),
-    };
-    let growing = nodes.filter(|(_, it, demand)| it.steady < STEADY_CHECKS && is_large(it, demand));
-    growing.max_by_key(|(_, it, _)| it.bytes).map(|(name, ..)| name)
+    // A node that is stopping is about to release its memory, which may be enough.
+    if usages.any(|usage| usage.stop_request.is_some()) {
+        return None;
+    }
+
+    let suspects = nodes.filter(|(_, usage, demand)| usage.is_suspect(demand, host));
+    let (name, ..) = suspects.max_by_key(|(_, usage, _)| usage.bytes)?;
+    Some(name)
 }
 
 #[cfg(test)]
@@ -171,8 +251,7 @@ mod tests {
     use super::*;
     use crate::Knobs;
 
-    const MIB: u64 = 1 << 20;
-    const AMPLE: (u64, u64) = (4096 * MIB, 3000 * MIB);
+    const AMPLE: HostMemory = HostMemory { total: 4096 * MIB, available: 3000 * MIB };
 
     fn demand(class: Class, memory: Option<u64>) -> Demand {
         let resources = Resources { class: Some(class), memory, ..Resources::default() };
@@ -188,16 +267,16 @@ mod tests {
     #[test]
     fn a_node_past_its_limit_is_asked_to_stop_and_killed_if_it_goes_on() {
         let demand = demand(Class::Compute, Some(100 * MIB));
-        let mut it = memory_usage(100, 2);
-        assert_eq!(it.check(&demand, AMPLE, false, false), None);
-        it.record(101 * MIB);
-        assert_eq!(it.check(&demand, AMPLE, false, false), None);
-        it.record(101 * MIB);
+        let mut usage = memory_usage(100, 2);
+        assert_eq!(usage.check(&demand, AMPLE, false, false), None);
+        usage.record(101 * MIB);
+        assert_eq!(usage.check(&demand, AMPLE, false, false), None);
+        usage.record(101 * MIB);
         let stop = MemoryAction::Stop("it exceeds its memory limit of 100 MiB".into());
-        assert_eq!(it.check(&demand, AMPLE, false, false), Some(stop));
-        assert_eq!(it.check(&demand, AMPLE, false, false), None);
-        it.record(150 * MIB);
-        assert_eq!(it.check(&demand, AMPLE, false, false), Some(MemoryAction::Kill));
+        assert_eq!(usage.check(&demand, AMPLE, false, false), Some(stop));
+        assert_eq!(usage.check(&demand, AMPLE, false, false), None);
+        usage.record(150 * MIB);
+        assert_eq!(usage.check(&demand, AMPLE, false, false), Some(MemoryAction::Kill));
     }
 
     #[test]
@@ -215,7 +294,7 @@ mod tests {
             ("recorder", &recorder, &record),
             ("leaks", &leaks, &compute),
         ];
-        let full = (4096 * MIB, 200 * MIB);
+        let full = HostMemory { total: 4096 * MIB, available: 200 * MIB };
         assert_eq!(culprit(nodes.into_iter(), full), Some("leaks"));
         assert_eq!(culprit(nodes.into_iter(), AMPLE), None);
         let declared = demand(Class::Compute, Some(1000 * MIB));
@@ -225,11 +304,13 @@ mod tests {
 
     #[test]
     fn a_node_trims_when_idle_and_never_with_a_deadline() {
-        let run = |demand: &Demand, rests| {
-            let (mut it, mut bytes, mut actions) = (MemoryUsage::default(), 90 * MIB, Vec::new());
+        let run = |demand: &Demand, is_idle| {
+            let mut usage = MemoryUsage::default();
+            let mut bytes = 90 * MIB;
+            let mut actions = Vec::new();
             for _ in 0..200 {
-                it.record(bytes);
-                actions.extend(it.check(demand, AMPLE, false, rests));
+                usage.record(bytes);
+                actions.extend(usage.check(demand, AMPLE, false, is_idle));
                 bytes = if actions.is_empty() { bytes } else { 20 * MIB };
             }
             actions
@@ -237,7 +318,13 @@ mod tests {
         let mut demand = demand(Class::Record, None);
         assert_eq!(
             run(&demand, true),
-            [MemoryAction::Tidy, MemoryAction::Freed(90 * MIB, "it is idle")]
+            [
+                MemoryAction::Trim,
+                MemoryAction::ReportTrim(TrimRequest {
+                    bytes_before: 90 * MIB,
+                    reason: "it is idle"
+                })
+            ]
         );
         assert_eq!(run(&demand, false), []);
         demand.resources.deadline = Some(std::time::Duration::from_millis(5));

@@ -1,72 +1,66 @@
 //! Measures the nodes of a host, and applies the settings of their classes and the active moves.
+//!
+//! The *supervisor*, which starts and stops the nodes, drives the [`Manager`]. For each node it
+//! calls `admit`, `ready`, `release` and `dismiss`, in this order. The manager sets priorities and
+//! cgroup limits itself. What only the supervisor can do is queued as an [`Act`], and each change
+//! is queued as a [`Step`] for the user to see. A [`Move`] is an adjustment against overload, which
+//! a controller decides on from the manager's [`Reading`]s.
 
 mod memory;
+mod node;
 mod share;
 
 use std::collections::BTreeMap;
+use std::io;
 use std::time::Instant;
 
-use tidewire_transport::latency::{Histogram, Measured, Stage};
+use tidewire_transport::latency::{Measured, Stage};
 
-use self::memory::{MemoryAction, MemoryUsage};
-use self::share::Share;
-use crate::host::cgroup::{Cgroup, Hierarchy};
-use crate::host::cpu_latency::Awake;
+use self::memory::{KernelLimits, MemoryAction};
+use self::node::ManagedNode;
+use self::share::CpuShare;
+use crate::host::cgroup::{Cgroup, CgroupHierarchy};
+use crate::host::cpu_latency::WakeLatencyRequest;
 use crate::host::load::{self, LoadGauge};
-use crate::host::process::{self, ProcessTrees};
-use crate::host::{Abilities, Groups};
-use crate::setting::Setting;
-use crate::{Decision, Demand, Move, NodeReading, Reading, Step, Tuning, mib};
+use crate::host::process::ProcessTrees;
+use crate::host::{Abilities, Groups, HostMemory};
+use crate::setting::NodeSettings;
+use crate::{Decision, Demand, MIB, Move, Reading, Step, Tuning, mib};
 
 /// Readings that a controller must answer after a move before the move counts as good.
 const PROVEN_READINGS: u32 = 3;
 
 /// The memory that a node needs to start at all.
-const MIN_START_BYTES: u64 = 32 << 20;
+const MIN_START_BYTES: u64 = 32 * MIB;
 
 /// An action for the supervisor of the nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Act {
     /// Send this tuning to the node.
     Tune(Tuning),
-    /// Ask it to release memory that it does not need.
+    /// Ask the node to release memory that it does not need.
     Tidy,
-    /// Stop it, and start it again.
+    /// Stop the node, and start it again.
     Restart,
-    /// Kill these processes of it.
+    /// Kill these processes of the node.
     Kill(Vec<u32>),
-}
-
-struct Node {
-    pid: u32,
-    demand: Demand,
-    is_ready: bool,
-    share: Share,
-    memory_usage: MemoryUsage,
-    memory: Option<Cgroup>,
-    awake: Option<Awake>,
-    tuning: Tuning,
-    lag_ms: f64,
-    late: Histogram,
-    /// Its recent CPU usage, in CPUs.
-    cpu: f64,
 }
 
 /// The resource manager of one host. Call [`guard`](Self::guard) ten times a second and
 /// [`read`](Self::read) once, and then [take](Self::take_acts) the resulting actions.
 pub struct Manager {
     abilities: Abilities,
-    cpu: Option<Hierarchy>,
-    memory: Option<Hierarchy>,
+    cpu_hierarchy: Option<CgroupHierarchy>,
+    memory_hierarchy: Option<CgroupHierarchy>,
     gauge: LoadGauge,
     process_trees: ProcessTrees,
-    nodes: BTreeMap<String, Node>,
+    nodes: BTreeMap<String, ManagedNode>,
     moves: Vec<Move>,
-    /// The last known good moves.
-    good: Vec<Move>,
+    /// The moves to fall back to if the controller ends.
+    proven_moves: Vec<Move>,
     /// Readings that the controller has answered since the last move.
     responses: u32,
-    read: Instant,
+    last_reading: Instant,
     acts: Vec<(String, Act)>,
     steps: Vec<Step>,
 }
@@ -82,30 +76,27 @@ impl Manager {
     /// moves into a leaf cgroup.
     pub fn new() -> Self {
         let mut abilities = Abilities::probe();
-        let open = |controller, groups: &mut Groups| {
-            let tree = Hierarchy::of(controller).filter(|_| groups.work())?;
-            tree.open()
-                .inspect_err(|error| *groups = Groups::Hindered(error.to_string()))
-                .ok()
-                .map(|()| tree)
-        };
-        let cpu = open("cpu", &mut abilities.cpu_groups);
-        let memory = open("memory", &mut abilities.memory_groups);
-        Self::with(abilities, cpu, memory)
+        let cpu_hierarchy = open_hierarchy("cpu", &mut abilities.cpu_groups);
+        let memory_hierarchy = open_hierarchy("memory", &mut abilities.memory_groups);
+        Self::with_hierarchies(abilities, cpu_hierarchy, memory_hierarchy)
     }
 
-    fn with(abilities: Abilities, cpu: Option<Hierarchy>, memory: Option<Hierarchy>) -> Self {
+    fn with_hierarchies(
+        abilities: Abilities,
+        cpu_hierarchy: Option<CgroupHierarchy>,
+        memory_hierarchy: Option<CgroupHierarchy>,
+    ) -> Self {
         Self {
-            cpu,
-            memory,
+            cpu_hierarchy,
+            memory_hierarchy,
             abilities,
             gauge: LoadGauge::new(),
             process_trees: ProcessTrees::default(),
             nodes: BTreeMap::new(),
             moves: Vec::new(),
-            good: Vec::new(),
+            proven_moves: Vec::new(),
             responses: 0,
-            read: Instant::now(),
+            last_reading: Instant::now(),
             acts: Vec::new(),
             steps: Vec::new(),
         }
@@ -117,7 +108,7 @@ impl Manager {
 
     /// Why no node can start now without making the host swap, if so.
     pub fn refusal(&self) -> Option<String> {
-        let (total, available) = self.gauge.memory();
+        let HostMemory { total, available } = self.gauge.memory();
         (available < MIN_START_BYTES)
             .then(|| format!("only {} of {} of memory are available", mib(available), mib(total)))
     }
@@ -125,61 +116,58 @@ impl Manager {
     /// Takes charge of a process that has one thread and has not begun its work, so that its later
     /// threads and children inherit the settings.
     pub fn admit(&mut self, name: &str, pid: u32, demand: Demand) {
-        let share = Share::new(name, pid, &demand, self.cpu.as_ref(), &self.abilities);
-        let limit = demand.resources.memory;
-        let tree = self.memory.as_ref().filter(|_| limit.is_some() || load::has_swap());
-        let memory = tree.and_then(|tree| {
-            let made = tree.group(name, pid).and_then(|group| {
-                // A kernel without swap accounting has no such limit.
-                let _ = group.forbid_swap();
-                limit.map(memory::bounds).map_or(Ok(()), |[high, max]| group.limit(high, max))?;
-                Ok(group)
-            });
-            made.inspect_err(
-                |error| tracing::warn!(node = name, %error, "the kernel does not limit its memory"),
-            )
-            .ok()
-        });
-        let tuning = Setting::of(name, &demand, &[], false).tuning;
-        let (memory_usage, late) = (MemoryUsage::default(), Histogram::default());
-        let node = Node {
-            pid,
-            demand,
-            is_ready: false,
-            share,
-            memory_usage,
-            memory,
-            awake: None,
-            tuning,
-            lag_ms: 0.0,
-            late,
-            cpu: 0.0,
+        let share = CpuShare::new(name, pid, &demand, self.cpu_hierarchy.as_ref(), &self.abilities);
+        let memory_group = match self.create_memory_group(name, pid, demand.resources.memory) {
+            Ok(group) => group,
+            Err(error) => {
+                tracing::warn!(node = name, %error, "the kernel does not limit its memory");
+                None
+            }
         };
+        let node = ManagedNode::new(name, pid, demand, share, memory_group);
         self.nodes.insert(name.to_owned(), node);
+    }
+
+    /// Moves a node into a memory cgroup, if there is a limit to enforce or swapping to forbid.
+    fn create_memory_group(
+        &self,
+        name: &str,
+        pid: u32,
+        limit: Option<u64>,
+    ) -> io::Result<Option<Cgroup>> {
+        let Some(hierarchy) = &self.memory_hierarchy else { return Ok(None) };
+        if limit.is_none() && !load::has_swap() {
+            return Ok(None);
+        }
+
+        let group = hierarchy.create_group(name, pid)?;
+        // A kernel without swap accounting has no such limit.
+        let _ = group.forbid_swap();
+        if let Some(limits) = limit.map(KernelLimits::above) {
+            group.limit_memory(limits.throttle, limits.kill)?;
+        }
+        Ok(Some(group))
     }
 
     /// Records that the node has started. Until then it is not throttled and has no quota, so that
     /// it starts quickly.
     pub fn ready(&mut self, name: &str) {
-        let Some(node) = self.nodes.get_mut(name).filter(|node| !node.is_ready) else { return };
-        node.is_ready = true;
-        node.awake = node.demand.resources.deadline.and_then(Awake::within);
-        if let Some(Awake { micros, .. }) = node.awake {
-            let after = if micros == 0 {
-                "kept awake".to_owned()
-            } else {
-                format!("wake within {micros} µs")
-            };
-            self.steps.push(Step::now(
-                name,
-                "processors",
-                [String::new(), after],
-                "it has a deadline",
-            ));
+        let Some(node) = self.nodes.get_mut(name) else { return };
+        if node.is_ready {
+            return;
         }
-        node.share.begin(&node.demand, &self.process_trees.of(node.pid));
+        node.is_ready = true;
+
+        node.wake_latency =
+            node.demand.resources.deadline.and_then(WakeLatencyRequest::for_deadline);
+        if let Some(request) = &node.wake_latency {
+            let after = request.description();
+            self.steps.push(Step::now(name, "processors", "", &after, "it has a deadline"));
+        }
+        node.share.finish_startup(&node.demand, &self.process_trees.processes(node.pid));
+
         let reason = match node.demand.resources.class {
-            _ if node.demand.nice != 0 => "set in its launch file".to_owned(),
+            _ if node.demand.has_explicit_nice() => "set in its launch file".to_owned(),
             Some(class) if self.moves.is_empty() => format!("its class is {}", class.name()),
             Some(class) => {
                 format!("its class is {}, and the controller's adjustments apply", class.name())
@@ -193,131 +181,124 @@ impl Manager {
     pub fn release(&mut self, name: &str) {
         if let Some(node) = self.nodes.get_mut(name) {
             node.is_ready = false;
-            node.share.end(&node.demand);
+            node.share.begin_shutdown(&node.demand);
         }
     }
 
     /// Records that the node's process has ended. Returns the reason, if that was its memory usage.
     pub fn dismiss(&mut self, name: &str) -> Option<String> {
         let node = self.nodes.remove(name)?;
-        if node.memory_usage.stopped().is_some() {
-            self.acts
-                .push((name.to_owned(), Act::Kill(self.process_trees.of(node.pid).split_off(1))));
-            return node.memory_usage.stopped().map(str::to_owned);
+        if let Some(reason) = node.memory_usage.stop_reason() {
+            // Processes that the node has left behind would still hold their memory.
+            let survivors = self.process_trees.descendants(node.pid).collect();
+            self.acts.push((name.to_owned(), Act::Kill(survivors)));
+            return Some(reason.to_owned());
         }
-        let limit = node
-            .demand
-            .resources
-            .memory
-            .filter(|_| node.memory.as_ref().is_some_and(Cgroup::was_oom_killed))?;
+
+        let limit = node.demand.resources.memory?;
+        if !node.memory_group.as_ref()?.was_oom_killed() {
+            return None;
+        }
         let reason =
             format!("it exceeded its memory limit of {}, and the kernel killed it", mib(limit));
-        self.steps.push(Step::now(
-            name,
-            "memory",
-            [mib(memory::bounds(limit)[1]), "stopped".to_owned()],
-            &reason,
-        ));
+        let before = mib(KernelLimits::above(limit).kill);
+        self.steps.push(Step::now(name, "memory", &before, "stopped", &reason));
         Some(reason)
     }
 
     /// Records a node's reported lag, in ms.
     pub fn lags(&mut self, name: &str, ms: f64) {
-        self.nodes.entry(name.to_owned()).and_modify(|node| node.lag_ms = ms);
+        if let Some(node) = self.nodes.get_mut(name) {
+            node.lag_ms = ms;
+        }
     }
 
     /// Records a node's reported latencies.
     pub fn timed(&mut self, name: &str, measured: &[Measured]) {
         let Some(node) = self.nodes.get_mut(name) else { return };
-        for it in measured.iter().filter(|it| matches!(it.stage, Stage::Wake | Stage::Bus)) {
-            node.late.merge(&it.times);
+        for Measured { stage, times, .. } in measured {
+            // A deadline covers waking and taking a sample, but not the work that follows.
+            if matches!(stage, Stage::Wake | Stage::Bus) {
+                node.lateness.merge(times);
+            }
         }
     }
 
     /// Checks the memory usage of all nodes.
     pub fn guard(&mut self) {
-        // Built-in nodes start no processes.
-        let programs: Vec<u32> =
-            self.nodes.values().filter(|it| !it.demand.knobs.tidies).map(|it| it.pid).collect();
-        if !programs.is_empty() {
-            self.process_trees.scan(&programs);
-        }
-        let memory_headroom = self.gauge.memory();
+        self.scan_processes();
+        let host = self.gauge.memory();
         for node in self.nodes.values_mut() {
-            let processes = self.process_trees.of(node.pid);
-            let mut own = processes.iter().copied().map(process::memory).sum();
-            let matters = node.demand.resources.memory.is_some_and(|limit| own > limit)
-                || memory_headroom.1 < memory_headroom.0 / 4;
-            if matters && processes.len() > 1 {
-                own = processes.into_iter().map(process::own_memory).sum();
-            }
-            // Shared memory counts only if the kernel would throttle the node for it for ever.
-            let stalls =
-                node.demand.resources.memory.map(|limit| memory::bounds(limit)[0] - (8 << 20));
-            let all = stalls.and_then(|max| {
-                node.memory.as_ref().map(Cgroup::unreclaimable).filter(|all| *all > max)
-            });
-            node.memory_usage.record(all.unwrap_or(0).max(own));
+            node.measure_memory(&self.process_trees.processes(node.pid), host);
         }
-        let culprit = memory::culprit(
-            self.nodes.iter().map(|(name, it)| (name, &it.memory_usage, &it.demand)),
-            memory_headroom,
-        )
-        .cloned();
+        self.act_on_memory(host);
+    }
+
+    fn scan_processes(&mut self) {
+        // Built-in nodes start no processes.
+        let programs = self.nodes.values().filter(|node| !node.demand.is_builtin());
+        let roots: Vec<u32> = programs.map(|node| node.pid).collect();
+        if !roots.is_empty() {
+            self.process_trees.scan(&roots);
+        }
+    }
+
+    fn act_on_memory(&mut self, host: HostMemory) {
+        let usages = self.nodes.iter().map(|(name, node)| (name, &node.memory_usage, &node.demand));
+        let culprit = memory::culprit(usages, host).cloned();
+
         for (name, node) in &mut self.nodes {
-            let rests = node.is_ready && node.cpu < 0.05;
             let is_culprit = culprit.as_ref() == Some(name);
-            let mut step =
-                |sizes, reason: &str| self.steps.push(Step::now(name, "memory", sizes, reason));
-            let act =
-                match node.memory_usage.check(&node.demand, memory_headroom, is_culprit, rests) {
-                    None => continue,
-                    Some(MemoryAction::Tidy) => Act::Tidy,
-                    Some(MemoryAction::Kill) => Act::Kill(self.process_trees.of(node.pid)),
-                    Some(MemoryAction::Stop(reason)) => {
-                        step([mib(node.memory_usage.bytes()), "stopped".to_owned()], &reason);
-                        Act::Restart
-                    }
-                    Some(MemoryAction::Freed(before, reason)) => {
-                        step([mib(before), mib(node.memory_usage.bytes())], reason);
-                        continue;
-                    }
-                };
-            self.acts.push((name.clone(), act));
+            let is_idle = node.is_idle();
+            let bytes = node.memory_usage.bytes();
+            match node.memory_usage.check(&node.demand, host, is_culprit, is_idle) {
+                None => {}
+                Some(MemoryAction::Trim) => self.acts.push((name.clone(), Act::Tidy)),
+                Some(MemoryAction::ReportTrim(trim)) => {
+                    let before = mib(trim.bytes_before);
+                    self.steps.push(Step::now(name, "memory", &before, &mib(bytes), trim.reason));
+                }
+                Some(MemoryAction::Stop(reason)) => {
+                    self.steps.push(Step::now(name, "memory", &mib(bytes), "stopped", &reason));
+                    self.acts.push((name.clone(), Act::Restart));
+                }
+                Some(MemoryAction::Kill) => {
+                    let processes = self.process_trees.processes(node.pid);
+                    self.acts.push((name.clone(), Act::Kill(processes)));
+                }
+            }
         }
     }
 
     /// Measures the host and its nodes since the last call, and sets the priority of new threads.
     pub fn read(&mut self) -> Reading {
-        let seconds =
-            std::mem::replace(&mut self.read, Instant::now()).elapsed().as_secs_f64().max(1e-3);
-        let (mut nodes, mut used, mut changed) = (Vec::new(), 0.0, Vec::new());
+        let previous = std::mem::replace(&mut self.last_reading, Instant::now());
+        // Usage is divided by this, so it must not be zero.
+        let seconds = previous.elapsed().as_secs_f64().max(1e-3);
+
+        let mut nodes = Vec::new();
+        let mut used_cpus = 0.0;
+        let mut to_reapply = Vec::new();
         for (name, node) in &mut self.nodes {
-            let usage = node.share.measure(&node.demand, &self.process_trees.of(node.pid), seconds);
-            let late_ns = std::mem::take(&mut node.late).quantile(0.99);
-            (used, node.cpu) = (used + usage.cpu, usage.cpu);
-            if !node.is_ready {
-                continue;
+            let processes = self.process_trees.processes(node.pid);
+            let usage = node.share.measure(&node.demand, &processes, seconds);
+            let late_ns = std::mem::take(&mut node.lateness).quantile(0.99);
+            node.used_cpus = usage.total;
+            used_cpus += usage.total;
+
+            if node.is_ready {
+                let reason =
+                    node.share.enforce_budget(&node.demand, usage.urgent, node.tuning.spins());
+                to_reapply.push((name.clone(), reason));
+                nodes.push(node.reading(name, &usage, late_ns));
             }
-            let spins = node.tuning.waiting == tidewire_transport::Waiting::Spin;
-            changed
-                .push((name.clone(), node.share.enforce_budget(&node.demand, usage.urgent, spins)));
-            nodes.push(NodeReading {
-                name: name.clone(),
-                demand: node.demand.clone(),
-                cpu: usage.cpu,
-                waited: usage.waited,
-                memory: node.memory_usage.bytes(),
-                priority: node.share.description().to_owned(),
-                lag_ms: node.lag_ms,
-                late_ns,
-            });
         }
-        for (name, reason) in changed {
+
+        for (name, reason) in to_reapply {
             self.apply_setting(&name, reason.as_deref().unwrap_or("its threads have changed"));
         }
         Reading {
-            load: self.gauge.sample(used),
+            load: self.gauge.sample(used_cpus),
             nodes,
             moves: self.moves.clone(),
             weighs: self.abilities.weighs(),
@@ -329,24 +310,21 @@ impl Manager {
         self.responses = self.responses.saturating_add(1);
         if self.responses >= PROVEN_READINGS || decision.is_some() {
             // A controller that builds on some moves has seen their effect.
-            self.good.clone_from(&self.moves);
+            self.proven_moves.clone_from(&self.moves);
         }
         if let Some(Decision { moves, reason }) = decision {
             self.responses = 0;
-            self.hold(moves, &reason);
+            self.set_moves(moves, &reason);
         }
     }
 
     /// Records that the controller has ended. An unconfirmed move is reverted; all others stay.
     pub fn fall_back(&mut self) {
-        let both = ["runs".to_owned(), "ended".to_owned()];
-        self.steps.push(Step::now(
-            "controller",
-            "process",
-            both,
-            "nodes keep the last good setting until another one runs",
-        ));
-        self.hold(self.good.clone(), "the controller exited: reverting to the last good setting");
+        let outlook = "nodes keep the last good setting until another one runs";
+        self.steps.push(Step::now("controller", "process", "runs", "ended", outlook));
+
+        let reason = "the controller exited: reverting to the last good setting";
+        self.set_moves(self.proven_moves.clone(), reason);
     }
 
     /// The pending actions, each with the name of its node.
@@ -359,35 +337,38 @@ impl Manager {
         std::mem::take(&mut self.steps)
     }
 
-    fn hold(&mut self, moves: Vec<Move>, reason: &str) {
+    fn set_moves(&mut self, moves: Vec<Move>, reason: &str) {
         self.moves = moves;
         for name in self.nodes.keys().cloned().collect::<Vec<_>>() {
             self.apply_setting(&name, reason);
         }
     }
 
-    /// Applies a node's current setting.
+    /// Brings a node up to date with the active moves, and records a step for each change.
     fn apply_setting(&mut self, name: &str, reason: &str) {
-        let has_share =
-            |node: &&mut Node| node.demand.resources.class.is_some() || node.demand.nice != 0;
-        let Some(node) = self.nodes.get_mut(name).filter(|node| node.is_ready).filter(has_share)
-        else {
+        let Some(node) = self.nodes.get_mut(name) else { return };
+        let has_priority = node.demand.resources.class.is_some() || node.demand.has_explicit_nice();
+        if !node.is_ready || !has_priority {
             return;
-        };
-        let Setting { nice, tuning } =
-            Setting::of(name, &node.demand, &self.moves, self.abilities.weighs());
-        let before = node.share.description().to_owned();
-        node.share.apply(&node.demand, nice, tuning.waiting == tidewire_transport::Waiting::Spin);
-        let parts = node.tuning.description().into_iter().zip(tuning.description());
-        let parts = parts.map(|((setting, before), (_, after))| (setting, [before, after]));
-        for (setting, both) in
-            [("priority", [before, node.share.description().to_owned()])].into_iter().chain(parts)
-        {
-            if both[0] != both[1] {
-                self.steps.push(Step::now(name, setting, both, reason));
-            }
         }
-        if std::mem::replace(&mut node.tuning, tuning) != tuning {
+        let NodeSettings { nice_offset, tuning } =
+            NodeSettings::new(name, &node.demand, &self.moves, self.abilities.weighs());
+
+        let old_priority = node.share.description().to_owned();
+        node.share.apply(&node.demand, nice_offset, tuning.spins());
+        let new_priority = node.share.description();
+        if old_priority != new_priority {
+            self.steps.push(Step::now(name, "priority", &old_priority, new_priority, reason));
+        }
+
+        if node.tuning != tuning {
+            let parts = node.tuning.description().into_iter().zip(tuning.description());
+            for ((setting, before), (_, after)) in parts {
+                if before != after {
+                    self.steps.push(Step::now(name, setting, &before, &after, reason));
+                }
+            }
+            node.tuning = tuning;
             self.acts.push((name.to_owned(), Act::Tune(tuning)));
         }
     }
@@ -395,10 +376,25 @@ impl Manager {
 
 impl Drop for Manager {
     fn drop(&mut self) {
+        // A hierarchy can be closed only when the cgroups of all nodes are gone.
         self.nodes.clear();
-        self.cpu.iter().chain(&self.memory).for_each(Hierarchy::sweep);
-        self.cpu.iter().chain(&self.memory).for_each(Hierarchy::close);
+        let hierarchies = self.cpu_hierarchy.iter().chain(&self.memory_hierarchy);
+        hierarchies.clone().for_each(CgroupHierarchy::sweep);
+        hierarchies.for_each(CgroupHierarchy::close);
     }
+}
+
+/// Prepares the cgroups for `cpu` or `memory`. A failure is recorded in `availability`.
+fn open_hierarchy(resource: &'static str, availability: &mut Groups) -> Option<CgroupHierarchy> {
+    let hierarchy = CgroupHierarchy::of(resource)?;
+    if !availability.work() {
+        return None;
+    }
+    if let Err(error) = hierarchy.open() {
+        *availability = Groups::Hindered(error.to_string());
+        return None;
+    }
+    Some(hierarchy)
 }
 
 #[cfg(test)]
@@ -407,7 +403,7 @@ mod tests {
 
     #[test]
     fn the_last_move_of_a_dead_controller_is_reverted_unless_proven() {
-        let mut manager = Manager::with(Abilities::probe(), None, None);
+        let mut manager = Manager::with_hierarchies(Abilities::probe(), None, None);
         let decide = |moves: &[Move]| Some(Decision { moves: moves.into(), reason: String::new() });
         for (responses, left) in [(PROVEN_READINGS - 1, 1), (PROVEN_READINGS, 2)] {
             let moves = [Move::Sleep, Move::Seen];

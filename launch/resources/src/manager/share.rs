@@ -1,266 +1,393 @@
-//! A node's CPU share: its threads, their priorities and its cgroup.
+//! Gives one node its share of the CPUs, and measures what it uses.
+//!
+//! Three mechanisms work together: the weight and the quota of the node's cgroup, the niceness of
+//! its threads, and each thread's scheduling policy. *Urgent* threads are those on the samples'
+//! critical path, and they alone can be real-time. Real-time threads bypass quotas, so they have a
+//! *budget* instead. A node that exceeds it runs without real-time priority during a *probation*,
+//! which is counted in the manager's readings, one a second.
 
 use std::collections::HashMap;
+use std::io;
 
 use tidewire_graph::Class;
 
 use crate::host::Abilities;
-use crate::host::cgroup::{Cgroup, Hierarchy};
-use crate::host::process;
-use crate::host::sched::{self, Policy};
-use crate::setting::Setting;
+use crate::host::cgroup::{Cgroup, CgroupHierarchy};
+use crate::host::process::{self, ThreadTimes};
+use crate::host::sched::{self, MAX_NICE, MIN_NICE, SchedPolicy};
+use crate::setting::NodeSettings;
 use crate::{Demand, Urgent};
 
-/// The CPU budget of a node's real-time threads, unless it has a `cpu`. They bypass quotas.
+/// The budget in CPUs of a node that has no `cpu` limit.
 const DEFAULT_REALTIME_BUDGET: f64 = 0.5;
 
-/// The highest such budget, which one runaway thread exceeds.
+/// The highest budget is less than one CPU, so that a single runaway thread exceeds it.
 const MAX_REALTIME_BUDGET: f64 = 0.9;
 
-/// Readings within budget before a demoted node regains real-time priority; doubles each time.
-const PROBATION_READINGS: u32 = 5;
+/// On probation a node's quota keeps it from exceeding its budget, however much it needs. A reading
+/// therefore counts in its favour only if it uses at most this share of the budget.
+const PROBATION_BUDGET_SHARE: f64 = 0.8;
 
-struct Thread {
+/// Each probation of a node is twice as long as its last one.
+const FIRST_PROBATION_READINGS: u32 = 5;
+const MAX_PROBATION_READINGS: u32 = 600;
+
+#[derive(Default)]
+struct NodeThread {
     is_urgent: bool,
-    /// As [`process::times`].
-    times: [u64; 2],
-    /// The policy that we have set.
-    policy: Option<Policy>,
+    times: ThreadTimes,
+    /// The policy that was last attempted. A failed attempt is not repeated.
+    requested_policy: Option<SchedPolicy>,
 }
 
-/// CPUs that a node has used or waited for.
+/// How many CPUs a node has used or waited for, on average.
 #[derive(Default)]
-pub(super) struct Usage {
-    pub cpu: f64,
+pub(super) struct CpuUsage {
+    pub total: f64,
+    /// The part of `total` that counts against the real-time budget.
     pub urgent: f64,
     pub waited: f64,
 }
 
-pub(super) struct Share {
-    name: String,
+pub(super) struct CpuShare {
+    node_name: String,
     pid: u32,
     group: Option<Cgroup>,
-    threads: HashMap<u32, Thread>,
-    /// The CPU time of its processes' ended children, in ns.
-    children: u64,
-    /// The launcher's niceness, and the lowest that it may set.
-    base: i32,
+    threads: HashMap<u32, NodeThread>,
+    /// The CPU time of the ended children of the node's processes, at the last measurement.
+    ended_children_ns: u64,
+    launcher_nice: i32,
+    /// The lowest niceness that the launcher may set.
     min_nice: i32,
-    /// The niceness of its threads, and the weight of its cgroup as a niceness.
-    nice: i32,
-    weight: Option<i32>,
-    /// The real-time priority that it may have.
-    realtime: Option<u8>,
-    /// Readings within budget still needed before it gets that priority.
-    wait: u32,
-    probation: u32,
+    thread_nice: i32,
+    /// The weight of the cgroup, expressed as a niceness, if it has been set.
+    group_nice: Option<i32>,
+    /// The real-time priority that the node may have.
+    realtime_priority: Option<u8>,
+    /// Readings within the budget that are still needed before the node gets that priority.
+    probation_left: u32,
+    next_probation: u32,
     description: String,
 }
 
-impl Share {
+impl CpuShare {
+    /// Sets up a process that has just been started. It has no quota or real-time priority yet.
     pub fn new(
         name: &str,
         pid: u32,
         demand: &Demand,
-        tree: Option<&Hierarchy>,
+        hierarchy: Option<&CgroupHierarchy>,
         host: &Abilities,
     ) -> Self {
-        let class = demand.resources.class;
-        let warn =
-            |what: &str, error: &std::io::Error| tracing::warn!(node = name, %error, "{what}");
-        let tree = tree.filter(|_| class.is_some() || demand.resources.cpu.is_some());
-        let group = tree.and_then(|tree| {
-            tree.group(name, pid).inspect_err(|it| warn("it has no control group", it)).ok()
-        });
-        if !demand.pin.is_empty() {
-            sched::pin(pid, &demand.pin)
-                .unwrap_or_else(|error| tracing::info!(node = name, %error, "it cannot be pinned"));
+        let group = create_cpu_group(name, pid, demand, hierarchy);
+        if !demand.pin.is_empty()
+            && let Err(error) = sched::pin(pid, &demand.pin)
+        {
+            tracing::info!(node = name, %error, "it cannot be pinned");
         }
-        if let Some(class) = class {
-            // Many I/O schedulers ignore it.
-            let _ = sched::set_io_level(pid, [0, 0, 5, 7][class as usize]);
+        if let Some(class) = demand.resources.class {
+            // A failure matters little, since many I/O schedulers ignore the level anyway.
+            let _ = sched::set_io_level(pid, io_level(class));
         }
-        let realtime = host.realtime.filter(|_| demand.nice == 0).and_then(|budget| match class? {
-            Class::Control => Some(budget),
-            Class::Record if demand.urgent != Urgent::Unknown => Some(budget.div_ceil(2)),
-            _ => None,
-        });
+
         let mut share = Self {
-            name: name.to_owned(),
+            node_name: name.to_owned(),
             pid,
             group,
             threads: HashMap::new(),
-            children: 0,
-            base: host.nice,
+            ended_children_ns: 0,
+            launcher_nice: host.nice,
             min_nice: host.least_nice,
-            nice: host.nice,
-            weight: None,
-            realtime,
-            // The end of a foreign program's start-up is unknown.
-            wait: u32::from(demand.urgent == Urgent::Unknown),
-            probation: PROBATION_READINGS,
+            thread_nice: host.nice,
+            group_nice: None,
+            realtime_priority: realtime_priority(demand, host),
+            // The end of an external program's start-up is unknown, so it needs one quiet reading.
+            probation_left: if demand.urgent == Urgent::Unknown { 1 } else { 0 },
+            next_probation: FIRST_PROBATION_READINGS,
             description: String::new(),
         };
-        share.measure(demand, &[pid], 1.0);
+        share.find_threads(demand, &[pid]);
+
         // A built-in node is busy while it starts, and nothing waits for it yet. A program's
         // children must inherit its share.
-        let nice = if demand.knobs.tidies { 0 } else { Setting::of(name, demand, &[], false).nice };
-        share.apply_weight(demand, nice);
-        share.schedule(demand, None);
+        let nice_offset = if demand.is_builtin() {
+            0
+        } else {
+            NodeSettings::without_moves(name, demand).nice_offset
+        };
+        share.apply_weight(demand, nice_offset);
+        share.apply_policies(demand, None);
         share
     }
 
-    /// A description of its priority.
+    /// Describes the priority that [`Self::apply`] gave, such as "real-time 20, nice -10".
     pub fn description(&self) -> &str {
         &self.description
     }
 
-    pub fn begin(&mut self, demand: &Demand, processes: &[u32]) {
-        self.measure(demand, processes, 1.0);
-        if let Some((group, cpu)) = self.group.as_ref().zip(demand.resources.cpu) {
-            group.set_quota(cpu).unwrap_or_else(
-                |error| tracing::warn!(node = self.name, %error, "it has no quota"),
-            );
-        }
-    }
-
-    /// For shutdown, when it is busy: the priority of its class or higher, but never real-time.
-    pub fn end(&mut self, demand: &Demand) {
-        self.apply_weight(demand, Setting::of(&self.name, demand, &[], false).nice.min(0));
-        self.schedule(demand, None);
-    }
-
-    /// Finds its threads, and returns their usage over the last `seconds`.
-    pub fn measure(&mut self, demand: &Demand, processes: &[u32], seconds: f64) -> Usage {
-        let (mut usage, mut known) = (Usage::default(), std::mem::take(&mut self.threads));
-        for (pid, id) in
-            processes.iter().flat_map(|pid| process::threads(*pid).into_iter().map(|id| (*pid, id)))
+    /// Sets the node's quota, which would have slowed down its start.
+    pub fn finish_startup(&mut self, demand: &Demand, processes: &[u32]) {
+        self.find_threads(demand, processes);
+        if let Some(group) = &self.group
+            && let Some(cpus) = demand.resources.cpu
+            && let Err(error) = group.set_quota(cpus)
         {
-            let mut thread = known.remove(&id).unwrap_or(Thread {
-                is_urgent: false,
-                times: [0; 2],
-                policy: None,
-            });
-            // A thread gets its name after its start.
-            thread.is_urgent = match &demand.urgent {
-                Urgent::Unknown => demand.resources.class == Some(Class::Control),
-                Urgent::Main => id == self.pid,
-                Urgent::Named(name) => thread.is_urgent || process::name(pid, id).starts_with(name),
-            };
-            let times = process::times(pid, id).unwrap_or(thread.times);
-            let [ran, waited] =
-                [0, 1].map(|at| times[at].saturating_sub(thread.times[at]) as f64 / 1e9 / seconds);
-            usage.cpu += ran;
-            usage.waited += waited;
-            usage.urgent += if thread.is_urgent { ran } else { 0.0 };
-            self.threads.insert(id, Thread { times, ..thread });
+            tracing::warn!(node = self.node_name, %error, "it has no quota");
         }
+    }
+
+    /// A node is busy while it stops, so it gets the priority of its class or the launcher's,
+    /// whichever is higher, but never real-time.
+    pub fn begin_shutdown(&mut self, demand: &Demand) {
+        let nice_offset = NodeSettings::without_moves(&self.node_name, demand).nice_offset;
+        self.apply_weight(demand, nice_offset.min(0));
+        self.apply_policies(demand, None);
+    }
+
+    /// Updates the list of threads, and discards their usage so far.
+    fn find_threads(&mut self, demand: &Demand, processes: &[u32]) {
+        self.measure(demand, processes, 1.0);
+    }
+
+    /// Updates the list of threads, and returns their usage in the `seconds` since the last update.
+    pub fn measure(&mut self, demand: &Demand, processes: &[u32], seconds: f64) -> CpuUsage {
+        let mut usage = CpuUsage::default();
+        let mut known_threads = std::mem::take(&mut self.threads);
+        for &pid in processes {
+            for id in process::threads(pid) {
+                let mut thread = known_threads.remove(&id).unwrap_or_default();
+                // This is decided each time, because a thread gets its name only after its start.
+                thread.is_urgent = match &demand.urgent {
+                    Urgent::Unknown => demand.resources.class == Some(Class::Control),
+                    Urgent::Main => id == self.pid,
+                    Urgent::Named(prefix) => {
+                        thread.is_urgent || process::thread_name(pid, id).starts_with(prefix)
+                    }
+                };
+
+                let times = process::thread_times(pid, id).unwrap_or(thread.times);
+                let ran = mean_cpus(thread.times.ran_ns, times.ran_ns, seconds);
+                usage.total += ran;
+                usage.waited += mean_cpus(thread.times.waited_ns, times.waited_ns, seconds);
+                if thread.is_urgent {
+                    usage.urgent += ran;
+                }
+                self.threads.insert(id, NodeThread { times, ..thread });
+            }
+        }
+
         if demand.urgent == Urgent::Unknown {
-            // Commands of a script come and go between two readings.
-            let children = processes.iter().copied().map(process::children_time).sum::<u64>();
-            let ran = children.saturating_sub(std::mem::replace(&mut self.children, children))
-                as f64
-                / 1e9
-                / seconds;
-            (usage.cpu, usage.urgent) = (usage.cpu + ran, usage.urgent + ran);
+            // The commands of a script come and go between two readings.
+            let children_ns = processes.iter().copied().map(process::ended_children_ns).sum();
+            let ran = mean_cpus(self.ended_children_ns, children_ns, seconds);
+            self.ended_children_ns = children_ns;
+            usage.total += ran;
+            usage.urgent += ran;
         }
         usage
     }
 
-    /// Revokes real-time priority from a node that would starve others, or restores it. Returns
-    /// why.
+    /// Starts or advances the probation of a node whose urgent threads have `used` so many CPUs.
+    /// Returns the reason to give if the next [`Self::apply`] changes the priority.
     pub fn enforce_budget(&mut self, demand: &Demand, used: f64, spins: bool) -> Option<String> {
-        self.realtime.filter(|_| !spins)?;
-        let budget =
-            demand.resources.cpu.unwrap_or(DEFAULT_REALTIME_BUDGET).min(MAX_REALTIME_BUDGET);
-        if self.wait == 0 && used > budget {
-            (self.wait, self.probation) = (self.probation, (2 * self.probation).min(600));
-            return Some(format!("it used {used:.2} CPUs, and real-time threads may use {budget}"));
-        }
-        // Under its quota it cannot show that it needs more.
-        if self.wait == 0 || used > 0.8 * budget {
+        if self.realtime_priority.is_none() || spins {
             return None;
         }
-        self.wait -= 1;
-        Some(format!("it uses {used:.2} CPUs, which is within the real-time budget"))
-    }
+        let budget =
+            demand.resources.cpu.unwrap_or(DEFAULT_REALTIME_BUDGET).min(MAX_REALTIME_BUDGET);
+        let is_on_probation = self.probation_left > 0;
 
-    /// Applies the priority. `nice` is added to the launcher's. A thread that `spins` is never
-    /// real-time: it would starve kernel threads.
-    pub fn apply(&mut self, demand: &Demand, nice: i32, spins: bool) {
-        self.apply_weight(demand, nice);
-        let realtime = self.schedule(demand, self.realtime.filter(|_| self.wait == 0 && !spins));
-        let realtime =
-            realtime.map(|priority| format!("real-time {priority}, ")).unwrap_or_default();
-        let weight = self
-            .weight
-            .filter(|it| *it != self.nice)
-            .map(|it| format!(", weighted as nice {it}"))
-            .unwrap_or_default();
-        self.description = format!("{realtime}nice {}{weight}", self.nice);
-    }
-
-    fn apply_weight(&mut self, demand: &Demand, nice: i32) {
-        let wanted =
-            if demand.nice != 0 { demand.nice.into() } else { (self.base + nice).clamp(-20, 19) };
-        if let Some(group) = self.group.as_ref().filter(|_| self.weight != Some(wanted)) {
-            self.weight = group.weigh(wanted).ok().map(|()| wanted);
+        if !is_on_probation && used > budget {
+            self.probation_left = self.next_probation;
+            self.next_probation = (2 * self.next_probation).min(MAX_PROBATION_READINGS);
+            Some(format!("it used {used:.2} CPUs, and real-time threads may use {budget}"))
+        } else if is_on_probation && used <= PROBATION_BUDGET_SHARE * budget {
+            self.probation_left -= 1;
+            Some(format!("it uses {used:.2} CPUs, which is within the real-time budget"))
+        } else {
+            None
         }
+    }
+
+    /// Applies the node's priority. `nice_offset` is added to the launcher's niceness.
+    pub fn apply(&mut self, demand: &Demand, nice_offset: i32, spins: bool) {
+        self.apply_weight(demand, nice_offset);
+
+        // A real-time thread that spins would starve the kernel's threads.
+        let may_be_realtime = self.probation_left == 0 && !spins;
+        let allowed = if may_be_realtime { self.realtime_priority } else { None };
+        let granted = self.apply_policies(demand, allowed);
+        self.description = self.describe(granted);
+    }
+
+    fn describe(&self, realtime_priority: Option<u8>) -> String {
+        let mut parts = Vec::new();
+        if let Some(priority) = realtime_priority {
+            parts.push(format!("real-time {priority}"));
+        }
+        parts.push(format!("nice {}", self.thread_nice));
+        if let Some(group_nice) = self.group_nice
+            && group_nice != self.thread_nice
+        {
+            parts.push(format!("weighted as nice {group_nice}"));
+        }
+        parts.join(", ")
+    }
+
+    /// Sets the weight of the cgroup and the niceness of the threads.
+    fn apply_weight(&mut self, demand: &Demand, nice_offset: i32) {
+        let wanted = if demand.has_explicit_nice() {
+            demand.nice.into()
+        } else {
+            (self.launcher_nice + nice_offset).clamp(MIN_NICE, MAX_NICE)
+        };
+        if let Some(group) = &self.group
+            && self.group_nice != Some(wanted)
+        {
+            let is_set = group.set_weight(wanted).is_ok();
+            self.group_nice = is_set.then_some(wanted);
+        }
+
         // If niceness could not be lowered again, only the cgroup's weight changes.
-        let is_final = self.min_nice >= self.base && self.weight.is_some() && demand.nice == 0;
-        let change = if is_final { 0 } else { wanted.max(self.min_nice) - self.nice };
-        if change == 0 || change < 0 && self.min_nice >= self.base {
+        let may_lower_nice = self.min_nice < self.launcher_nice;
+        if !may_lower_nice && self.group_nice.is_some() && !demand.has_explicit_nice() {
             return;
         }
-        self.nice += change;
-        for id in self.threads.keys() {
-            // Threads keep their offset from their siblings. One may have ended.
-            let _ = sched::nice(*id)
-                .and_then(|nice| sched::set_nice(*id, (nice + change).clamp(self.min_nice, 19)));
+        let change = wanted.max(self.min_nice) - self.thread_nice;
+        if change > 0 || (change < 0 && may_lower_nice) {
+            self.shift_thread_nice(change);
         }
     }
 
-    /// Returns the real-time priority that some thread has now.
-    fn schedule(&mut self, demand: &Demand, realtime: Option<u8>) -> Option<u8> {
-        let class = demand.resources.class.filter(|_| demand.nice == 0)?;
-        let is_prompt = class <= Class::Record || demand.resources.deadline.is_some();
+    /// Changes all threads by the same amount, so that they keep their offsets from each other.
+    fn shift_thread_nice(&mut self, change: i32) {
+        self.thread_nice += change;
+        for &id in self.threads.keys() {
+            // Either call fails if the thread has ended.
+            if let Ok(nice) = sched::nice(id) {
+                let _ = sched::set_nice(id, (nice + change).clamp(self.min_nice, MAX_NICE));
+            }
+        }
+    }
+
+    /// Sets the policy of each thread. Returns `realtime` if some thread has that priority now.
+    fn apply_policies(&mut self, demand: &Demand, realtime: Option<u8>) -> Option<u8> {
+        if demand.resources.class.is_none() || demand.has_explicit_nice() {
+            return None;
+        }
+
         let mut granted = None;
-        for (id, thread) in &mut self.threads {
-            let wanted = match realtime {
-                Some(priority) if thread.is_urgent => Policy::Realtime(priority),
-                _ if is_prompt && thread.is_urgent => Policy::ShortSlice,
-                _ if is_prompt || class == Class::Compute => Policy::Normal,
-                _ => Policy::Batch,
-            };
-            if thread.policy != Some(wanted) {
-                thread.policy = Some(wanted);
-                let Ok(Some(has)) = sched::policy(*id) else { continue };
-                let is_realtime = |policy| matches!(policy, Policy::Realtime(_));
-                // Leave the real-time threads of a foreign program outside the class control alone.
-                if is_realtime(has) && demand.urgent == Urgent::Unknown && !thread.is_urgent {
+        for (&id, thread) in &mut self.threads {
+            let wanted = choose_policy(demand, thread.is_urgent, realtime);
+            if thread.requested_policy != Some(wanted) {
+                thread.requested_policy = Some(wanted);
+                // The thread may have ended, or have chosen a policy that we never set.
+                let Ok(Some(current)) = sched::policy(id) else { continue };
+                // An external program outside the class control keeps its own real-time threads.
+                if current.is_realtime() && demand.urgent == Urgent::Unknown && !thread.is_urgent {
                     continue;
                 }
-                let move_thread_out = |is_out| {
-                    self.group.as_ref().map_or(Ok(()), |group| group.move_thread_out(*id, is_out))
-                };
-                if !is_realtime(wanted) {
-                    let _ = sched::set_policy(*id, wanted).and_then(|()| {
-                        if is_realtime(has) { move_thread_out(false) } else { Ok(()) }
-                    });
-                } else if let Err(error) =
-                    move_thread_out(true).and_then(|()| sched::set_policy(*id, wanted))
-                {
-                    if error.kind() == std::io::ErrorKind::PermissionDenied
-                        && self.realtime.take().is_some()
-                    {
-                        tracing::warn!(node = self.name, %error, "it has no real-time priority");
+
+                if !wanted.is_realtime() {
+                    let _ = make_ordinary(id, current, wanted, self.group.as_ref());
+                } else if let Err(error) = make_realtime(id, wanted, self.group.as_ref()) {
+                    let is_forbidden = error.kind() == io::ErrorKind::PermissionDenied;
+                    if is_forbidden && self.realtime_priority.is_some() {
+                        self.realtime_priority = None;
+                        tracing::warn!(node = self.node_name, %error, "it has no real-time priority");
                     }
-                    let _ = move_thread_out(false);
+                    if let Some(group) = &self.group {
+                        let _ = group.move_thread_back(id);
+                    }
                     continue;
                 }
             }
-            granted = granted.or(realtime.filter(|_| thread.is_urgent));
+            if thread.is_urgent {
+                granted = realtime;
+            }
         }
         granted
     }
+}
+
+/// Moves a node into a CPU cgroup, if it needs one for a weight or a quota.
+fn create_cpu_group(
+    name: &str,
+    pid: u32,
+    demand: &Demand,
+    hierarchy: Option<&CgroupHierarchy>,
+) -> Option<Cgroup> {
+    if demand.resources.class.is_none() && demand.resources.cpu.is_none() {
+        return None;
+    }
+    match hierarchy?.create_group(name, pid) {
+        Ok(group) => Some(group),
+        Err(error) => {
+            tracing::warn!(node = name, %error, "it has no control group");
+            None
+        }
+    }
+}
+
+/// Returns the I/O priority of a class, from 0 (served first) to 7.
+fn io_level(class: Class) -> u8 {
+    match class {
+        Class::Control | Class::Record => 0,
+        Class::Compute => 5,
+        Class::View => 7,
+    }
+}
+
+fn realtime_priority(demand: &Demand, host: &Abilities) -> Option<u8> {
+    if demand.has_explicit_nice() {
+        return None;
+    }
+    let highest = host.realtime?;
+    match demand.resources.class? {
+        Class::Control => Some(highest),
+        Class::Record if demand.urgent != Urgent::Unknown => Some(highest.div_ceil(2)),
+        _ => None,
+    }
+}
+
+fn choose_policy(demand: &Demand, is_urgent: bool, realtime: Option<u8>) -> SchedPolicy {
+    let class = demand.resources.class;
+    let must_be_prompt = matches!(class, Some(Class::Control | Class::Record))
+        || demand.resources.deadline.is_some();
+    if is_urgent && let Some(priority) = realtime {
+        SchedPolicy::Realtime(priority)
+    } else if is_urgent && must_be_prompt {
+        SchedPolicy::ShortSlice
+    } else if must_be_prompt || class == Some(Class::Compute) {
+        SchedPolicy::Normal
+    } else {
+        SchedPolicy::Batch
+    }
+}
+
+/// The node's cgroup may admit no real-time threads, so the thread leaves it first.
+fn make_realtime(thread: u32, policy: SchedPolicy, group: Option<&Cgroup>) -> io::Result<()> {
+    if let Some(group) = group {
+        group.move_thread_out(thread)?;
+    }
+    sched::set_policy(thread, policy)
+}
+
+/// Sets a policy that is not real-time. A thread that was real-time then returns to the cgroup.
+fn make_ordinary(
+    thread: u32,
+    current: SchedPolicy,
+    wanted: SchedPolicy,
+    group: Option<&Cgroup>,
+) -> io::Result<()> {
+    sched::set_policy(thread, wanted)?;
+    match group {
+        Some(group) if current.is_realtime() => group.move_thread_back(thread),
+        _ => Ok(()),
+    }
+}
+
+/// Converts the growth of a CPU time over `seconds` to a number of CPUs.
+fn mean_cpus(before_ns: u64, now_ns: u64, seconds: f64) -> f64 {
+    now_ns.saturating_sub(before_ns) as f64 / 1e9 / seconds
 }

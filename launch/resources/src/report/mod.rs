@@ -1,4 +1,7 @@
-//! The latency report: from the sources to each reader, stage by stage.
+//! The latency report of a run, which sums up the histograms that its nodes have measured.
+//!
+//! The way of a sample from its source to the disk is divided into *stages*: see [`meaning`]. A
+//! *path* is one stage of one topic at one node, and becomes one [`Line`] of the report.
 //!
 //! ```
 //! use tidewire_resources::report::Report;
@@ -27,9 +30,9 @@ pub const PERCENTILES: [&str; 5] = ["p50", "p90", "p99", "p99.9", "p99.99"];
 /// All that was measured in a run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Report {
-    /// Sorted by stage, topic and node.
+    /// The paths are sorted by stage, topic and node.
     paths: Vec<Path>,
-    /// By node, ns.
+    /// The deadline of each node that has one, in ns.
     #[serde(default)]
     deadlines: BTreeMap<String, i64>,
 }
@@ -41,16 +44,15 @@ struct Path {
     measured: Measured,
 }
 
-/// One stage of one topic at one node. A percentile is `None` where there are too few samples for it.
+/// The figures of one path. A percentile is `None` where there are too few samples for it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Line {
     /// The source for the stage wake, else the reader.
     pub node: String,
-    /// Empty for all topics of the node.
+    /// The topic is empty if the line covers all topics of the node.
     pub topic: String,
-    /// Which part of the path.
     pub stage: Stage,
-    /// How many were timed.
+    /// How many samples were timed.
     pub samples: u64,
     pub p50_ns: Option<i64>,
     pub p90_ns: Option<i64>,
@@ -67,8 +69,9 @@ pub struct Line {
 impl Line {
     /// The [`PERCENTILES`] and the maximum, formatted.
     pub fn cells(&self) -> [String; 6] {
-        let all = [self.p50_ns, self.p90_ns, self.p99_ns, self.p999_ns, self.p9999_ns, self.max_ns];
-        all.map(|ns| ns.map_or("-".to_owned(), crate::time))
+        let times =
+            [self.p50_ns, self.p90_ns, self.p99_ns, self.p999_ns, self.p9999_ns, self.max_ns];
+        times.map(|ns| ns.map_or("-".to_owned(), crate::time))
     }
 }
 
@@ -81,13 +84,11 @@ impl Path {
 impl Report {
     /// Adds what a node has measured.
     pub fn add(&mut self, node: &str, measured: &Measured) {
-        match self
-            .paths
-            .binary_search_by(|it| it.key().cmp(&(measured.stage, &measured.topic, node)))
-        {
-            Ok(at) => self.paths[at].measured.times.merge(&measured.times),
-            Err(at) => {
-                self.paths.insert(at, Path { node: node.to_owned(), measured: measured.clone() })
+        let key = (measured.stage, measured.topic.as_str(), node);
+        match self.paths.binary_search_by(|path| path.key().cmp(&key)) {
+            Ok(index) => self.paths[index].measured.times.merge(&measured.times),
+            Err(index) => {
+                self.paths.insert(index, Path { node: node.to_owned(), measured: measured.clone() })
             }
         }
     }
@@ -97,47 +98,57 @@ impl Report {
         self.deadlines.insert(node.to_owned(), deadline.as_nanos() as i64);
     }
 
-    /// All times of a stage together, of the nodes and topics that are `wanted`.
+    /// Merges the times of a stage, over the paths for which `wanted(node, topic)` holds.
     pub fn merged(&self, stage: Stage, wanted: impl Fn(&str, &str) -> bool) -> Histogram {
-        let mut all = Histogram::default();
-        let paths = self
-            .paths
-            .iter()
-            .filter(|it| it.measured.stage == stage && wanted(&it.node, &it.measured.topic));
-        paths.for_each(|it| all.merge(&it.measured.times));
-        all
+        let mut merged = Histogram::default();
+        for Path { node, measured } in &self.paths {
+            if measured.stage == stage && wanted(node, &measured.topic) {
+                merged.merge(&measured.times);
+            }
+        }
+        merged
     }
 
-    /// In the order of the stages.
+    /// Returns a line for each path, in the order of the stages.
     pub fn lines(&self) -> Vec<Line> {
-        let line = |Path { node, measured }: &Path| {
-            let Measured { stage, topic, times } = measured;
-            let one_in = |count: u64| {
-                times.quantile(1.0 - 1.0 / count as f64).filter(|_| times.count() >= count)
-            };
-            let deadline = self.deadlines.get(node).filter(|_| *stage <= Stage::Bus);
-            Line {
-                node: node.clone(),
-                topic: topic.clone(),
-                stage: *stage,
-                samples: times.count(),
-                p50_ns: times.quantile(0.5),
-                p90_ns: one_in(10),
-                p99_ns: one_in(100),
-                p999_ns: one_in(1_000),
-                p9999_ns: one_in(10_000),
-                max_ns: times.max(),
-                missed: deadline.map(|ns| times.above(*ns)),
-                early: times.negative(),
-            }
-        };
-        self.paths.iter().map(line).collect()
+        self.paths.iter().map(|path| self.line(path)).collect()
+    }
+
+    fn line(&self, path: &Path) -> Line {
+        let Measured { stage, topic, times } = &path.measured;
+        Line {
+            node: path.node.clone(),
+            topic: topic.clone(),
+            stage: *stage,
+            samples: times.count(),
+            p50_ns: times.quantile(0.5),
+            p90_ns: exceeded_by_one_in(10, times),
+            p99_ns: exceeded_by_one_in(100, times),
+            p999_ns: exceeded_by_one_in(1_000, times),
+            p9999_ns: exceeded_by_one_in(10_000, times),
+            max_ns: times.max(),
+            missed: self.deadline_ns(&path.node, *stage).map(|ns| times.above(ns)),
+            early: times.negative(),
+        }
+    }
+
+    /// A deadline covers waking and taking a sample, but not the stages that follow.
+    fn deadline_ns(&self, node: &str, stage: Stage) -> Option<i64> {
+        if stage <= Stage::Bus { self.deadlines.get(node).copied() } else { None }
     }
 
     /// A page with a picture and a table for each stage. It loads nothing.
     pub fn html(&self, title: &str) -> String {
         html::page(self, title)
     }
+}
+
+/// Returns the time that one in `count` samples exceeds. Fewer samples than that cannot tell.
+fn exceeded_by_one_in(count: u64, times: &Histogram) -> Option<i64> {
+    if times.count() < count {
+        return None;
+    }
+    times.quantile(1.0 - 1.0 / count as f64)
 }
 
 /// A description of a stage.
