@@ -1,4 +1,6 @@
-//! The exceptions of `tidewire._errors`.
+//! Raises Rust errors as the package's exceptions, which `tidewire/_errors.py` defines.
+//!
+//! The caller chooses the class: `result.raise::<BusError>()?`.
 
 use pyo3::prelude::*;
 use pyo3::{PyTypeInfo, import_exception};
@@ -21,8 +23,8 @@ pub trait Raise<T> {
     fn raise<E: PyTypeInfo>(self) -> PyResult<T>;
 }
 
-impl<T, Why: Into<anyhow::Error>> Raise<T> for Result<T, Why> {
+impl<T, Cause: Into<anyhow::Error>> Raise<T> for Result<T, Cause> {
     fn raise<E: PyTypeInfo>(self) -> PyResult<T> {
-        self.map_err(|why| PyErr::new::<E, _>(tidewire::embed::explain(&why.into())))
+        self.map_err(|cause| PyErr::new::<E, _>(tidewire::embed::explain(&cause.into())))
     }
 }

@@ -6,7 +6,7 @@
 use std::mem::ManuallyDrop;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use pyo3::prelude::*;
@@ -14,31 +14,40 @@ use pyo3::prelude::*;
 use crate::error::Closed;
 use crate::wait::SIGNAL_CHECK_INTERVAL;
 
-static FORKS: AtomicU32 = AtomicU32::new(0);
+/// A blocked thread returns after one signal check interval, so a few of them are enough.
+const MAX_CLOSE_WAIT: Duration = SIGNAL_CHECK_INTERVAL.saturating_mul(4);
+const CLOSE_POLL_INTERVAL: Duration = Duration::from_millis(1);
+
+/// How many forks lie between the process that loaded this module and the current one.
+static FORK_GENERATION: AtomicU32 = AtomicU32::new(0);
 
 /// Records that this process is a newly forked child.
 #[pyfunction]
 pub fn forked() {
-    FORKS.fetch_add(1, Ordering::Relaxed);
+    FORK_GENERATION.fetch_add(1, Ordering::Relaxed);
 }
 
 /// A value that can be closed while threads use it. A forked child neither uses nor drops it.
 pub struct ForkSafe<T> {
+    /// What error messages call the value, such as "reader".
     what: &'static str,
-    forks: u32,
-    it: ManuallyDrop<Mutex<Option<Arc<T>>>>,
+    /// The [`FORK_GENERATION`] of the process that owns the value.
+    generation: u32,
+    /// This is `None` once closed. `ManuallyDrop` keeps a forked child from dropping the value.
+    value: ManuallyDrop<Mutex<Option<Arc<T>>>>,
 }
 
 impl<T> ForkSafe<T> {
-    pub fn new(what: &'static str, it: T) -> Self {
-        let it = ManuallyDrop::new(Mutex::new(Some(Arc::new(it))));
-        Self { what, forks: FORKS.load(Ordering::Relaxed), it }
+    pub fn new(what: &'static str, value: T) -> Self {
+        let value = ManuallyDrop::new(Mutex::new(Some(Arc::new(value))));
+        Self { what, generation: FORK_GENERATION.load(Ordering::Relaxed), value }
     }
 
     fn is_ours(&self) -> bool {
-        self.forks == FORKS.load(Ordering::Relaxed)
+        self.generation == FORK_GENERATION.load(Ordering::Relaxed)
     }
 
+    /// Returns the value, or raises an exception if it is closed or belongs to another process.
     pub fn get(&self) -> PyResult<Arc<T>> {
         let what = self.what;
         if !self.is_ours() {
@@ -46,26 +55,25 @@ impl<T> ForkSafe<T> {
                 "this {what} belongs to the process that this one was forked from: create one in each process"
             )));
         }
-        let open = self.it.lock().clone();
+        let open = self.value.lock().clone();
         open.ok_or_else(|| Closed::new_err(format!("this {what} is closed: create a new one")))
     }
 
     /// Closes the handle. The value lives until the result is dropped and its users are done.
     pub fn close(&self) -> Option<Arc<T>> {
-        self.is_ours().then(|| self.it.lock().take()).flatten()
+        if self.is_ours() { self.value.lock().take() } else { None }
     }
 }
 
 impl<T: Send + Sync> ForkSafe<T> {
-    /// Closes it, and gives threads that are blocked in it time to return. Otherwise a program that
-    /// exits now would leave its files behind.
-    pub fn end(&self, py: Python<'_>) {
+    /// Closes the handle, and gives threads that are blocked in the value time to return. Otherwise
+    /// a program that exits now would leave its files behind.
+    pub fn close_and_wait(&self, py: Python<'_>) {
         py.detach(|| {
-            let (last, begun) = (self.close(), Instant::now());
-            while last.iter().any(|it| Arc::strong_count(it) > 1)
-                && begun.elapsed() < 4 * SIGNAL_CHECK_INTERVAL
-            {
-                std::thread::sleep(SIGNAL_CHECK_INTERVAL / 50);
+            let Some(value) = self.close() else { return };
+            let start = Instant::now();
+            while Arc::strong_count(&value) > 1 && start.elapsed() < MAX_CLOSE_WAIT {
+                std::thread::sleep(CLOSE_POLL_INTERVAL);
             }
         });
     }

@@ -1,4 +1,8 @@
-//! Queries on recordings. Their rows reach Python without a copy, by the Arrow PyCapsule interface.
+//! Runs SQL queries on a local recording, for `tidewire/_recording.py`.
+//!
+//! An [`Import`] first turns a file of another format into a recording. An [`Engine`] opens a
+//! recording and starts queries. Python then calls `next` on the [`Answer`] until it has all
+//! [`Rows`], which reach it without a copy by the Arrow PyCapsule interface.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -26,7 +30,7 @@ const MAX_BATCH_ROWS: usize = 1 << 20;
 #[pyclass(frozen, module = "tidewire._native")]
 pub struct Import {
     progress: Arc<Mutex<String>>,
-    work: Task<anyhow::Result<(PathBuf, Vec<String>)>>,
+    task: Task<anyhow::Result<(PathBuf, Vec<String>)>>,
 }
 
 #[pymethods]
@@ -35,9 +39,10 @@ impl Import {
     fn new(path: PathBuf) -> PyResult<Self> {
         embed::prepare();
         let progress = Arc::<Mutex<String>>::default();
-        let shared = progress.clone();
-        let on_progress = move |line: &str| line.clone_into(&mut shared.lock());
-        Ok(Self { progress, work: Task::start(move || embed::recording_of(&path, on_progress))? })
+        let latest_line = progress.clone();
+        let on_progress = move |line: &str| line.clone_into(&mut latest_line.lock());
+        let task = Task::start(move || embed::recording_of(&path, on_progress))?;
+        Ok(Self { progress, task })
     }
 
     /// Its latest progress message.
@@ -47,7 +52,7 @@ impl Import {
 
     /// The folder and the import's warnings, if it finishes within `timeout` seconds.
     fn result(&self, py: Python<'_>, timeout: f64) -> PyResult<Option<(PathBuf, Vec<String>)>> {
-        self.work.result(py, Some(timeout))?.transpose().raise::<RecordingError>()
+        self.task.result(py, Some(timeout))?.transpose().raise::<RecordingError>()
     }
 }
 
@@ -64,12 +69,14 @@ impl Engine {
     }
 
     fn start(&self, py: Python<'_>, sql: &str) -> PyResult<Answer> {
-        let (engine, sight) = (self.0.get()?, ReadScope::all());
-        let mut starting = Box::pin(engine.start(sql, &sight));
+        let engine = self.0.get()?;
+        let scope = ReadScope::all();
+        let mut starting = Box::pin(engine.start(sql, &scope));
+
+        // The future is only lent to each wait, so it goes on after each check for Ctrl-C.
         loop {
-            if let Some(running) =
-                py.detach(|| wait::within(wait::SIGNAL_CHECK_INTERVAL, &mut starting))
-            {
+            let started = py.detach(|| wait::within(wait::SIGNAL_CHECK_INTERVAL, &mut starting));
+            if let Some(running) = started {
                 let running = running.raise::<QueryError>()?;
                 return Ok(Answer(ForkSafe::new("query", running.into())));
             }
@@ -100,23 +107,7 @@ impl Answer {
     /// The rows that arrive within a short time, possibly none, and whether they are the last.
     fn next(&self, py: Python<'_>) -> PyResult<(Rows, bool)> {
         let running = self.0.get()?;
-        py.detach(|| {
-            let (mut running, begun) = (running.lock(), Instant::now());
-            let (mut rows, mut count) = (Rows(running.schema().clone(), Vec::new()), 0);
-            while let Some(left) =
-                MAX_BATCH_DELAY.checked_sub(begun.elapsed()).filter(|_| count < MAX_BATCH_ROWS)
-            {
-                match wait::within(left, running.next()).transpose().raise::<QueryError>()? {
-                    Some(Some(batch)) => {
-                        count += batch.num_rows();
-                        rows.1.push(batch);
-                    }
-                    Some(None) => return Ok((rows, true)),
-                    None => break,
-                }
-            }
-            Ok((rows, false))
-        })
+        py.detach(|| gather_rows(&mut running.lock()))
     }
 
     /// After the last rows: the query's warnings, and the damaged parts that the result lacks.
@@ -131,8 +122,33 @@ impl Answer {
     }
 }
 
+/// Collects batches up to the limits of time and rows. Also returns whether the query has ended.
+fn gather_rows(running: &mut Running) -> PyResult<(Rows, bool)> {
+    let start = Instant::now();
+    let mut rows = Rows::empty(running.schema().clone());
+    let mut row_count = 0;
+    while row_count < MAX_BATCH_ROWS
+        && let Some(time_left) = MAX_BATCH_DELAY.checked_sub(start.elapsed())
+    {
+        let Some(next) = wait::within(time_left, running.next()) else { break };
+        let Some(batch) = next.raise::<QueryError>()? else { return Ok((rows, true)) };
+        row_count += batch.num_rows();
+        rows.batches.push(batch);
+    }
+    Ok((rows, false))
+}
+
 #[pyclass(frozen, module = "tidewire._native")]
-pub struct Rows(pub SchemaRef, pub Vec<RecordBatch>);
+pub struct Rows {
+    schema: SchemaRef,
+    pub batches: Vec<RecordBatch>,
+}
+
+impl Rows {
+    pub fn empty(schema: SchemaRef) -> Self {
+        Self { schema, batches: Vec::new() }
+    }
+}
 
 #[pymethods]
 impl Rows {
@@ -144,8 +160,10 @@ impl Rows {
     ) -> PyResult<Bound<'py, PyCapsule>> {
         // The request is only a hint: the consumer checks the schema.
         drop(requested_schema);
-        let batches = RecordBatchIterator::new(self.1.clone().into_iter().map(Ok), self.0.clone());
-        let stream = FFI_ArrowArrayStream::new(Box::new(batches));
+
+        let batches = self.batches.clone().into_iter().map(Ok);
+        let reader = RecordBatchIterator::new(batches, self.schema.clone());
+        let stream = FFI_ArrowArrayStream::new(Box::new(reader));
         PyCapsule::new_with_value(py, stream, c"arrow_array_stream")
     }
 }

@@ -1,9 +1,13 @@
-//! Queries on a server, over HTTP. They have the interface of those on a recording.
+//! Runs SQL queries on a server, over HTTP, with the same methods as those on a local recording.
+//!
+//! The result is an Arrow IPC stream, which a thread reads ahead of Python. The server sends its
+//! warnings and its reasons as text, in which the marker [`DAMAGE`] introduces the parts of the
+//! recording that could not be read.
 
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::time::Duration;
 
 use arrow::array::RecordBatch;
@@ -21,7 +25,8 @@ use crate::fork_safe::ForkSafe;
 use crate::recording::{MAX_BATCH_DELAY, Rows};
 use crate::wait::Task;
 
-/// The server ends a query at its own time limit. This one is for a connection that is lost without notice.
+/// The server ends a query at its own time limit. This one is for a connection that is lost without
+/// notice.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// Batches that are read ahead of Python.
@@ -58,26 +63,25 @@ impl Server {
     fn start(&self, py: Python<'_>, sql: String) -> PyResult<ServerAnswer> {
         let client = Arc::clone(&*self.client.get()?);
         let query = if self.is_partial { Client::partial_sql } else { Client::sql };
+
+        // The request blocks, so it runs on a thread while this one watches for Ctrl-C.
         let request = Task::start(move || {
-            query(&client, &sql, "arrow")
-                .map(|mut result| (result.notes.take(), StreamReader::try_new(result, None)))
+            let mut response = query(&client, &sql, "arrow")?;
+            let notes = response.notes.take();
+            Ok((notes, StreamReader::try_new(response, None)))
         })?;
         let (notes, stream) = loop {
             match request.result(py, None)? {
-                Some(Err(ClientError::Refused(reason))) => return Err(refused(&reason)),
+                Some(Err(ClientError::Refused(reason))) => return Err(refusal_error(&reason)),
                 Some(other) => break other.raise::<RecordingError>()?,
                 None => {}
             }
         };
-        let mut stream = stream.map_err(|error| broken(&error))?;
-        let (schema, (sender, batches)) = (stream.schema(), sync_channel(PREFETCH_BATCHES));
-        // When the answer is closed, this ends and closes the connection.
-        Task::start(move || {
-            stream.try_for_each(|batch| sender.send(batch)).ok()?;
-            // The server reports damage by aborting the response after the last batch.
-            let error = io::copy(stream.get_mut(), &mut io::sink()).err()?;
-            sender.send(Err(error.into())).ok()
-        })?;
+        let mut stream = stream.map_err(|error| incomplete_result_error(&error))?;
+
+        let schema = stream.schema();
+        let (sender, batches) = sync_channel(PREFETCH_BATCHES);
+        Task::start(move || forward_batches(&mut stream, &sender))?;
         let batches = ForkSafe::new("query", batches.into());
         Ok(ServerAnswer { schema, notes: notes.unwrap_or_default(), batches })
     }
@@ -87,7 +91,23 @@ impl Server {
     }
 }
 
-fn refused(reason: &str) -> PyErr {
+/// Ends early when the answer is closed. Dropping the stream then closes the connection.
+fn forward_batches(
+    stream: &mut StreamReader<impl io::Read>,
+    sender: &SyncSender<Result<RecordBatch, ArrowError>>,
+) {
+    for batch in stream.by_ref() {
+        if sender.send(batch).is_err() {
+            return;
+        }
+    }
+    // The server reports damage by aborting the response after the last batch.
+    if let Err(error) = io::copy(stream.get_mut(), &mut io::sink()) {
+        let _ = sender.send(Err(error.into()));
+    }
+}
+
+fn refusal_error(reason: &str) -> PyErr {
     match reason.split_once(DAMAGE) {
         Some((_, damaged)) => RecordingError::new_err(format!(
             "a part of the recording is damaged: {damaged}. `tidewire.open(…, partial=True)` reads the rest"
@@ -96,7 +116,7 @@ fn refused(reason: &str) -> PyErr {
     }
 }
 
-fn broken(error: &ArrowError) -> PyErr {
+fn incomplete_result_error(error: &ArrowError) -> PyErr {
     QueryError::new_err(format!("the server's result is incomplete, and its log says why: {error}"))
 }
 
@@ -112,21 +132,30 @@ impl ServerAnswer {
     /// The rows that arrive within a short time, possibly none, and whether they are the last.
     fn next(&self, py: Python<'_>) -> PyResult<(Rows, bool)> {
         let batches = self.batches.get()?;
-        let rows = |batches| Rows(self.schema.clone(), batches);
+        let mut rows = Rows::empty(self.schema.clone());
         match py.detach(|| batches.lock().recv_timeout(MAX_BATCH_DELAY)) {
-            Ok(batch) => Ok((rows(vec![batch.map_err(|error| broken(&error))?]), false)),
-            Err(end) => Ok((rows(Vec::new()), end == RecvTimeoutError::Disconnected)),
+            Ok(Ok(batch)) => {
+                rows.batches.push(batch);
+                Ok((rows, false))
+            }
+            Ok(Err(error)) => Err(incomplete_result_error(&error)),
+            Err(RecvTimeoutError::Timeout) => Ok((rows, false)),
+            Err(RecvTimeoutError::Disconnected) => Ok((rows, true)),
         }
     }
 
     /// The query's warnings, and the damaged parts that the result lacks.
     fn remarks(&self) -> (Vec<&str>, Vec<&str>) {
         let (notes, damaged) = self.notes.split_once(DAMAGE).unwrap_or((&self.notes, ""));
-        let some = |text| Vec::from_iter(Some(text).filter(|text: &&str| !text.is_empty()));
-        (some(notes.trim_end_matches([';', ' '])), some(damaged))
+        let warnings = notes.trim_end_matches([';', ' ']);
+        (list_unless_empty(warnings), list_unless_empty(damaged))
     }
 
     fn close(&self) {
         self.batches.close();
     }
+}
+
+fn list_unless_empty(text: &str) -> Vec<&str> {
+    if text.is_empty() { Vec::new() } else { vec![text] }
 }

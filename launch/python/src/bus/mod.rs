@@ -1,8 +1,14 @@
-//! Participants, and their readers and writers.
+//! The native half of `tidewire.Participant`: membership of a DDS domain, which creates readers and
+//! writers.
+//!
+//! `tidewire/_bus.py` wraps it, and the two exchange structured values as JSON. Calls that may
+//! block run inside `py.detach`, which releases the GIL.
 
 mod policies;
 mod reader;
 mod writer;
+
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use pyo3::prelude::*;
@@ -25,11 +31,13 @@ pub fn selects(pattern: &str, topic: &str) -> bool {
 }
 
 #[pyclass(frozen, module = "tidewire._native")]
-pub struct Participant(ForkSafe<Member>);
+pub struct Participant(ForkSafe<ParticipantState>);
 
-struct Member {
+struct ParticipantState {
+    /// A follower has its effect for as long as it is kept.
     followers: Mutex<Vec<TopicFollower>>,
     bus: tidewire_bus::Participant,
+    /// The QoS profile of those readers and writers that name none themselves.
     profile: Option<Profile>,
 }
 
@@ -52,24 +60,26 @@ impl Participant {
             let network = tidewire::embed::Network { interfaces, peers };
             let bus = tidewire::embed::join(builder, domain, name, &network, qos)?;
             let profile = qos.map(tidewire_qos::load).transpose()?;
-            Ok(Member { followers: Mutex::default(), bus, profile })
+            Ok(ParticipantState { followers: Mutex::default(), bus, profile })
         };
-        Ok(Self(ForkSafe::new("participant", py.detach(join).raise::<BusError>()?)))
+        let state = py.detach(join).raise::<BusError>()?;
+        Ok(Self(ForkSafe::new("participant", state)))
     }
 
     /// Each topic's name, type and numbers of writers and readers, as JSON.
     fn topics(&self) -> PyResult<String> {
         let topics = self.0.get()?.bus.topics().into_iter();
-        let topics_json =
-            topics.map(|it| json!([it.name, it.type_name, it.writers.len(), it.readers.len()]));
+        let topics_json = topics.map(|topic| {
+            json!([topic.name, topic.type_name, topic.writers.len(), topic.readers.len()])
+        });
         Ok(topics_json.collect::<serde_json::Value>().to_string())
     }
 
     /// The descriptor that another participant has announced for a topic, as JSON. It waits only
     /// briefly, so the caller retries.
     fn announced(&self, py: Python<'_>, topic: &str) -> PyResult<String> {
-        let member = self.0.get()?;
-        let ty = py.detach(|| member.bus.discovered_type(topic, wait::SIGNAL_CHECK_INTERVAL / 2));
+        let state = self.0.get()?;
+        let ty = py.detach(|| state.bus.discovered_type(topic, wait::SIGNAL_CHECK_INTERVAL / 2));
         serde_json::to_string(&*ty.raise::<TypesError>()?).raise::<TypesError>()
     }
 
@@ -79,28 +89,34 @@ impl Participant {
 
     /// The mismatches between our endpoints on a topic and others', each with its remedy.
     fn mismatches(&self, topic: &str) -> PyResult<Vec<String>> {
-        let member = self.0.get()?;
-        let topics = member.bus.topics();
-        let named = topics.iter().filter(|it| it.name == topic);
-        let pairs =
-            named.flat_map(|it| why::pairs_with_types(&member.bus, it, std::time::Duration::ZERO));
-        let reasons = pairs.filter(|it| it.reader.own || it.writer.own).flat_map(|it| it.reasons);
-        Ok(reasons.map(|reason| format!("{reason}; {}", reason.remedy())).collect())
+        let state = self.0.get()?;
+        let mut mismatches = Vec::new();
+        for info in state.bus.topics().iter().filter(|info| info.name == topic) {
+            for pair in why::pairs_with_types(&state.bus, info, Duration::ZERO) {
+                if pair.reader.own || pair.writer.own {
+                    let reasons = pair.reasons.iter();
+                    mismatches
+                        .extend(reasons.map(|reason| format!("{reason}; {}", reason.remedy())));
+                }
+            }
+        }
+        Ok(mismatches)
     }
 
     /// Makes new writers of these topics wait until we read them.
     fn follow(&self, take: Vec<String>, leave: Vec<String>) -> PyResult<()> {
-        let member = self.0.get()?;
-        let follower = member.bus.follow_topics(&take, &leave).raise::<BusError>()?;
-        member.followers.lock().push(follower);
+        let state = self.0.get()?;
+        let follower = state.bus.follow_topics(&take, &leave).raise::<BusError>()?;
+        state.followers.lock().push(follower);
         Ok(())
     }
 
+    // Returns whether one of the participant's readers may have a sample within `timeout` seconds.
     fn wait(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<bool> {
-        let attempt = |moment| Ok(self.0.get()?.bus.wait(moment).then_some(()));
-        Ok(wait::until(py, timeout, attempt)?.is_some())
+        wait::until_true(py, timeout, |limit| Ok(self.0.get()?.bus.wait(limit)))
     }
 
+    // `wishes` are the `QosOverrides` as JSON, and `only` is a content filter.
     fn reader(
         &self,
         py: Python<'_>,
@@ -109,26 +125,30 @@ impl Participant {
         wishes: &str,
         only: Option<&str>,
     ) -> PyResult<Reader> {
-        let (member, own) = (self.0.get()?, ty.get());
-        let qos = QosOverrides::parse(wishes)?.of_reader(member.profile.as_ref(), topic)?;
-        let raw = RawTopic::new(topic, &own.handle.name, own.keys.is_some());
-        let made = py.detach(|| match only {
-            Some(only) => member.bus.raw_reader_filtered(&raw, &own.handle, &qos, only, &[]),
-            None => member.bus.raw_reader_of(&raw, &own.handle, &qos),
+        let state = self.0.get()?;
+        let Type { handle, keys, .. } = ty.get();
+        let qos = QosOverrides::parse(wishes)?.reader_qos(state.profile.as_ref(), topic)?;
+        let raw_topic = RawTopic::new(topic, &handle.name, keys.is_some());
+
+        let created = py.detach(|| match only {
+            Some(only) => state.bus.raw_reader_filtered(&raw_topic, handle, &qos, only, &[]),
+            None => state.bus.raw_reader_of(&raw_topic, handle, &qos),
         });
-        Reader::new(py, made.raise::<BusError>()?, ty)
+        Reader::new(py, created.raise::<BusError>()?, ty)
     }
 
+    // `wishes` are the `QosOverrides` as JSON.
     fn writer(&self, py: Python<'_>, topic: &str, ty: Py<Type>, wishes: &str) -> PyResult<Writer> {
-        let (member, own) = (self.0.get()?, ty.get());
-        let qos =
-            QosOverrides::parse(wishes)?.of_writer(member.profile.as_ref(), topic, &own.handle)?;
-        let raw = RawTopic::new(topic, &own.handle.name, own.keys.is_some());
-        let made = py.detach(|| member.bus.raw_writer_of(&raw, &own.handle, &qos));
-        Ok(Writer::new(made.raise::<BusError>()?, ty))
+        let state = self.0.get()?;
+        let Type { handle, keys, .. } = ty.get();
+        let qos = QosOverrides::parse(wishes)?.writer_qos(state.profile.as_ref(), topic, handle)?;
+        let raw_topic = RawTopic::new(topic, &handle.name, keys.is_some());
+
+        let created = py.detach(|| state.bus.raw_writer_of(&raw_topic, handle, &qos));
+        Ok(Writer::new(created.raise::<BusError>()?, ty))
     }
 
     fn close(&self, py: Python<'_>) {
-        self.0.end(py);
+        self.0.close_and_wait(py);
     }
 }

@@ -1,14 +1,19 @@
-//! The QoS of an endpoint: a profile or the defaults, overridden by keyword arguments.
+//! Works out the QoS of a Python reader or writer.
+//!
+//! The base is the endpoint's own profile, or else its participant's, or else a default. The
+//! keyword arguments of `reader()` or `writer()` then override single policies.
 
 use pyo3::prelude::*;
 use tidewire_idl::{Definition, Extensibility, TypeDescriptor};
-use tidewire_qos::DataRepresentation::{Xcdr1, Xcdr2};
+use tidewire_qos::DataRepresentation::{self, Xcdr1, Xcdr2};
 use tidewire_qos::{Durability, History, Profile, Qos, Reliability};
 
 use crate::error::{BusError, Raise};
 
+/// The keyword arguments, which Python passes as JSON. `None` leaves the base as it is.
 #[derive(serde::Deserialize)]
 pub struct QosOverrides {
+    /// The endpoint's own profile: `FILE[::PROFILE]`, or the name of a shipped one.
     qos: Option<String>,
     reliable: Option<bool>,
     durable: Option<bool>,
@@ -23,35 +28,37 @@ impl QosOverrides {
 
     /// A reader is BEST_EFFORT by default: one that is forgotten in a notebook must not block a
     /// plant. It is KEEP_ALL, so that samples beyond its capacity count as lost.
-    pub fn of_reader(self, profile: Option<&Profile>, topic: &str) -> PyResult<Qos> {
-        let usual = match self.reliable.or(self.durable) {
+    pub fn reader_qos(self, profile: Option<&Profile>, topic: &str) -> PyResult<Qos> {
+        let default = match self.reliable.or(self.durable) {
             Some(true) => Qos::reliable(),
             _ => Qos { history: History::KeepAll, ..Qos::sensor_data() },
         };
-        self.apply(profile, usual, |profile| profile.reader_qos(topic), &[Xcdr1, Xcdr2])
+        let own_profile = self.load_profile()?;
+        let base =
+            own_profile.as_ref().or(profile).map_or(default, |profile| profile.reader_qos(topic));
+        Ok(self.apply(base, &[Xcdr1, Xcdr2]))
     }
 
-    pub fn of_writer(
+    pub fn writer_qos(
         self,
         profile: Option<&Profile>,
         topic: &str,
         ty: &TypeDescriptor,
     ) -> PyResult<Qos> {
-        let usual = if self.durable == Some(true) { Qos::event() } else { Qos::reliable() };
-        // Other vendors' readers need XCDR2 for extensible types and optional members.
-        let representation = if ty.types.values().any(varies) { Xcdr2 } else { Xcdr1 };
-        self.apply(profile, usual, |profile| profile.writer_qos(topic), &[representation])
+        let default = if self.durable == Some(true) { Qos::event() } else { Qos::reliable() };
+        let own_profile = self.load_profile()?;
+        let base =
+            own_profile.as_ref().or(profile).map_or(default, |profile| profile.writer_qos(topic));
+        let representation = if ty.types.values().any(needs_xcdr2) { Xcdr2 } else { Xcdr1 };
+        Ok(self.apply(base, &[representation]))
     }
 
-    fn apply(
-        self,
-        profile: Option<&Profile>,
-        usual: Qos,
-        of_profile: impl Fn(&Profile) -> Qos,
-        representations: &[tidewire_qos::DataRepresentation],
-    ) -> PyResult<Qos> {
-        let own = self.qos.as_deref().map(tidewire_qos::load).transpose().raise::<BusError>()?;
-        let mut qos = own.as_ref().or(profile).map_or(usual, of_profile);
+    fn load_profile(&self) -> PyResult<Option<Profile>> {
+        self.qos.as_deref().map(tidewire_qos::load).transpose().raise::<BusError>()
+    }
+
+    /// Overrides the policies of `qos`. It gets the `representations` only if it names none.
+    fn apply(self, mut qos: Qos, representations: &[DataRepresentation]) -> Qos {
         match (self.reliable, qos.reliability) {
             (Some(true), Reliability::BestEffort) => qos.reliability = Qos::reliable().reliability,
             (Some(false), _) => qos.reliability = Reliability::BestEffort,
@@ -63,20 +70,25 @@ impl QosOverrides {
             None => {}
         }
         if let Some(depth) = self.depth {
-            (qos.history, qos.resource_limits) = (History::KeepLast(depth), Default::default());
+            qos.history = History::KeepLast(depth);
+            // The limits of the base could contradict the new depth.
+            qos.resource_limits = Default::default();
         }
-        qos.partition = self.partition.unwrap_or(qos.partition);
+        if let Some(partition) = self.partition {
+            qos.partition = partition;
+        }
         if qos.data_representation.is_empty() {
             qos.data_representation = representations.into();
         }
-        Ok(qos)
+        qos
     }
 }
 
-fn varies(definition: &Definition) -> bool {
+/// Other vendors' readers need XCDR2 for extensible types and optional members.
+fn needs_xcdr2(definition: &Definition) -> bool {
     match definition {
         Definition::Struct { extensibility, members, .. } => {
-            *extensibility != Extensibility::Final || members.iter().any(|it| it.optional)
+            *extensibility != Extensibility::Final || members.iter().any(|member| member.optional)
         }
         Definition::Union { extensibility, .. } => *extensibility != Extensibility::Final,
         Definition::Enum { .. } | Definition::Bitmask { .. } => false,

@@ -1,4 +1,6 @@
-//! Writing objects.
+//! The native half of `tidewire.Writer`: encodes Python objects and writes them to the bus.
+//!
+//! Encoding needs the GIL. Writing releases it, since a full reliable reader blocks the writer.
 
 use pyo3::prelude::*;
 use tidewire_bus::{RawWriter, WriteError, now_ns};
@@ -23,7 +25,7 @@ impl Writer {
     }
 }
 
-fn written(outcome: Result<(), WriteError>) -> PyResult<()> {
+fn raise_write_error(outcome: Result<(), WriteError>) -> PyResult<()> {
     match outcome {
         Err(WriteError::Timeout { .. }) => outcome.raise::<Timeout>(),
         _ => outcome.raise::<BusError>(),
@@ -33,22 +35,29 @@ fn written(outcome: Result<(), WriteError>) -> PyResult<()> {
 #[pymethods]
 impl Writer {
     fn write(&self, data: &Bound<'_, PyAny>, time_ns: Option<i64>) -> PyResult<()> {
-        let (raw, ty) = (self.raw.get()?, self.ty.get());
-        let payload = ty.payload(data, self.encoding)?;
-        let key = ty.keys.as_ref().map(|keys| keys.key_hash(&payload)).transpose();
-        let (key, time) = (key.raise::<SampleError>()?, time_ns.unwrap_or_else(now_ns));
-        written(data.py().detach(|| raw.write(&payload, time, key)))
+        let raw = self.raw.get()?;
+        let ty = self.ty.get();
+        let payload = ty.encode_payload(data, self.encoding)?;
+        let key_hash = match &ty.keys {
+            Some(keys) => Some(keys.key_hash(&payload).raise::<SampleError>()?),
+            None => None,
+        };
+
+        let time_ns = time_ns.unwrap_or_else(now_ns);
+        raise_write_error(data.py().detach(|| raw.write(&payload, time_ns, key_hash)))
     }
 
     fn dispose(&self, data: &Bound<'_, PyAny>) -> PyResult<()> {
-        let (raw, ty) = (self.raw.get()?, self.ty.get());
-        let payload = ty.payload(data, self.encoding)?;
+        let raw = self.raw.get()?;
+        let ty = self.ty.get();
+        let payload = ty.encode_payload(data, self.encoding)?;
         let Some(keys) = &ty.keys else {
-            return written(Err(WriteError::NoKey(raw.topic().to_owned())));
+            return raise_write_error(Err(WriteError::NoKey(raw.topic().to_owned())));
         };
+
         let hash = keys.key_hash(&payload).raise::<SampleError>()?;
         let key = keys.key_payload(&payload).raise::<SampleError>()?;
-        written(data.py().detach(|| raw.dispose(&key, Some(hash), now_ns())))
+        raise_write_error(data.py().detach(|| raw.dispose(&key, Some(hash), now_ns())))
     }
 
     fn matched(&self, py: Python<'_>) -> PyResult<usize> {
@@ -61,23 +70,26 @@ impl Writer {
         self.raw.get().map(|raw| (raw.written(), raw.unread()))
     }
 
+    // A follower, such as a recorder, has asked new writers to wait until it reads their topic.
     fn await_followers(&self, py: Python<'_>) -> PyResult<()> {
-        let attempt = |moment| Ok(self.raw.get()?.wait_for_followers(moment).then_some(()));
-        wait::until(py, None, attempt).map(drop)
+        wait::until_true(py, None, |limit| Ok(self.raw.get()?.wait_for_followers(limit)))?;
+        Ok(())
     }
 
     fn await_readers(&self, py: Python<'_>, count: usize, timeout: Option<f64>) -> PyResult<bool> {
-        let attempt = |moment| Ok(self.raw.get()?.wait_for_readers(count, moment).ok());
-        Ok(wait::until(py, timeout, attempt)?.is_some())
+        wait::until_true(py, timeout, |limit| {
+            Ok(self.raw.get()?.wait_for_readers(count, limit).is_ok())
+        })
     }
 
     /// Whether readers on other hosts have acknowledged everything within `timeout` seconds.
     fn await_acknowledgments(&self, py: Python<'_>, timeout: f64) -> PyResult<bool> {
-        let attempt = |moment| Ok(self.raw.get()?.wait_for_acknowledgments(moment).then_some(()));
-        Ok(wait::until(py, Some(timeout), attempt)?.is_some())
+        wait::until_true(py, Some(timeout), |limit| {
+            Ok(self.raw.get()?.wait_for_acknowledgments(limit))
+        })
     }
 
     fn close(&self, py: Python<'_>) {
-        self.raw.end(py);
+        self.raw.close_and_wait(py);
     }
 }

@@ -1,72 +1,93 @@
-//! Converts a value to a Python object.
+//! Converts a decoded [`Value`] to a Python object, guided by the [`Shape`] of its type.
+//!
+//! For an array of numbers the codec yields only its byte range in the payload, so that numpy can
+//! read the numbers from there.
 
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyList, PyTuple};
 use tidewire_idl::{Codec, Value};
 
-use super::loan::Payload;
-use super::shape::Shape;
+use super::loan::LentPayload;
+use super::shape::{ClassShape, Shape};
 
-pub fn object<'py>(
+pub fn to_object<'py>(
     py: Python<'py>,
     shape: &Shape,
     value: Value,
-    payload: &mut Payload<'_>,
+    payload: &mut LentPayload<'_>,
 ) -> PyResult<Bound<'py, PyAny>> {
     match (shape, value) {
         (_, Value::Null) => Ok(py.None().into_bound(py)),
         (Shape::Numbers(numbers), value) => match Codec::place(&value) {
-            Some(place) => payload.array(py, numbers, place),
-            // The default of a member that the writer's type does not have.
+            Some(range) => payload.array(py, numbers, range),
+            // The writer's type does not have this member, so the value is its default.
             None => {
-                let made = (plain(py, value)?, &numbers.dtypes[0], &numbers.dims);
-                py.import("tidewire._arrays")?.call_method1("filled", made)
+                let args = (to_builtin(py, value)?, &numbers.little_endian_dtype, &numbers.dims);
+                py.import("tidewire._arrays")?.call_method1("filled", args)
             }
         },
         (Shape::List(element), Value::Sequence(items)) => {
-            let items = items.into_iter().map(|item| object(py, element, item, payload));
+            let items = items.into_iter().map(|item| to_object(py, element, item, payload));
             Ok(PyList::new(py, items.collect::<PyResult<Vec<_>>>()?)?.into_any())
         }
         (Shape::Decimal(class), value) => {
-            class.bind(py).call1((value.as_decimal().unwrap_or_default().to_string(),))
+            let digits = value.as_decimal().unwrap_or_default().to_string();
+            class.bind(py).call1((digits,))
         }
-        (Shape::Named(named), Value::Enum { value, .. }) => {
-            // A newer writer may know more literals.
-            let literal = named.literals.as_ref().and_then(|all| all.get(&value));
-            literal.map_or_else(|| value.into_bound_py_any(py), |it| Ok(it.bind(py).clone()))
+        (Shape::Enum(shape), Value::Enum { value, .. }) => match shape.literals.get(&value) {
+            Some(literal) => Ok(literal.bind(py).clone()),
+            // A newer writer may know more literals. Those stay integers.
+            None => value.into_bound_py_any(py),
+        },
+        (Shape::Enum(shape), Value::Bitmask { value, .. }) => shape.class.bind(py).call1((value,)),
+        (Shape::Struct(shape), Value::Struct(members)) => {
+            let args = shape
+                .fields
+                .iter()
+                .zip(members)
+                .map(|(field, (_, member))| to_object(py, &field.shape, member, payload))
+                .collect::<PyResult<Vec<_>>>()?;
+            shape.class.bind(py).call1(PyTuple::new(py, args)?)
         }
-        (Shape::Named(named), Value::Bitmask { value, .. }) => named.class.bind(py).call1((value,)),
-        (Shape::Struct(it), Value::Struct(members)) => {
-            let members = it.fields.iter().zip(members);
-            let members = members.map(|(field, (_, it))| object(py, &field.shape, it, payload));
-            it.class.bind(py).call1(PyTuple::new(py, members.collect::<PyResult<Vec<_>>>()?)?)
+        (Shape::Union(shape), Value::Union { discriminator, member }) => {
+            union_object(py, shape, *discriminator, member, payload)
         }
-        (Shape::Union(it), Value::Union { discriminator, member }) => {
-            let (first, chosen) = (&it.fields[0], PyDict::new(py));
-            if let Some((name, value)) = member
-                && let Some(case) = it.fields[1..].iter().find(|case| case.name == name)
-            {
-                chosen.set_item(&case.attribute, object(py, &case.shape, *value, payload)?)?;
-            }
-            let discriminator = object(py, &first.shape, *discriminator, payload)?;
-            it.class.bind(py).call((discriminator,), Some(&chosen))
-        }
-        (_, value) => plain(py, value),
+        (_, value) => to_builtin(py, value),
     }
 }
 
-fn plain(py: Python<'_>, value: Value) -> PyResult<Bound<'_, PyAny>> {
+/// Calls `Class(discriminator, case=value)`, which leaves all other cases at `None`.
+fn union_object<'py>(
+    py: Python<'py>,
+    shape: &ClassShape,
+    discriminator: Value,
+    member: Option<(String, Box<Value>)>,
+    payload: &mut LentPayload<'_>,
+) -> PyResult<Bound<'py, PyAny>> {
+    let keywords = PyDict::new(py);
+    if let Some((name, value)) = member
+        && let Some(case) = shape.union_cases().iter().find(|case| case.idl_name == name)
+    {
+        keywords.set_item(&case.attribute, to_object(py, &case.shape, *value, payload)?)?;
+    }
+    let discriminator = to_object(py, &shape.union_discriminator().shape, discriminator, payload)?;
+    shape.class.bind(py).call((discriminator,), Some(&keywords))
+}
+
+/// Converts a value to one of Python's built-in types, which needs no shape.
+fn to_builtin(py: Python<'_>, value: Value) -> PyResult<Bound<'_, PyAny>> {
     match value {
-        Value::Bool(it) => it.into_bound_py_any(py),
-        Value::F32(it) => it.into_bound_py_any(py),
-        Value::F64(it) => it.into_bound_py_any(py),
-        Value::U64(it) => it.into_bound_py_any(py),
-        Value::Char(it) => it.into_bound_py_any(py),
-        Value::String(it) => it.into_bound_py_any(py),
-        Value::Bytes(all) => Ok(PyList::new(py, all)?.into_any()),
-        Value::Sequence(all) => {
-            all.into_iter().map(|it| plain(py, it)).collect::<PyResult<Vec<_>>>()?.into_pyobject(py)
+        Value::Bool(scalar) => scalar.into_bound_py_any(py),
+        Value::F32(scalar) => scalar.into_bound_py_any(py),
+        Value::F64(scalar) => scalar.into_bound_py_any(py),
+        Value::U64(scalar) => scalar.into_bound_py_any(py),
+        Value::Char(scalar) => scalar.into_bound_py_any(py),
+        Value::String(scalar) => scalar.into_bound_py_any(py),
+        Value::Bytes(items) => Ok(PyList::new(py, items)?.into_any()),
+        Value::Sequence(items) => {
+            let objects = items.into_iter().map(|item| to_builtin(py, item));
+            objects.collect::<PyResult<Vec<_>>>()?.into_pyobject(py)
         }
         other => other.as_i64().into_bound_py_any(py),
     }

@@ -1,4 +1,8 @@
-//! Samples as Python objects. `tidewire._classes` makes the dataclasses; `shape` maps members.
+//! Converts between the CDR payloads of samples and Python objects.
+//!
+//! Both directions pass through the dynamic `Value` of `tidewire_idl`. `tidewire/_classes.py` makes
+//! a dataclass for each IDL type, `shape` records how each member appears in Python, and `decode`
+//! and `encode` follow that. `loan` lets large numpy arrays point into the payload.
 
 mod decode;
 mod encode;
@@ -27,10 +31,13 @@ pub fn describe(
 ) -> PyResult<(Vec<String>, BTreeMap<String, String>)> {
     let load = || -> anyhow::Result<_> {
         let mut types = tidewire::embed::types_of(&paths)?;
-        texts.iter().try_for_each(|(name, text)| types.add_str(name, text))?;
-        let all = types.names().into_iter().filter_map(|name| types.get(&name));
+        for (file_name, text) in &texts {
+            types.add_str(file_name, text)?;
+        }
+
+        let descriptors = types.names().into_iter().filter_map(|name| types.get(&name));
         let aliases = types.aliases().map(|(alias, name)| (alias.to_owned(), name.to_owned()));
-        Ok((all.map(|ty| ty.to_json()).collect(), aliases.collect()))
+        Ok((descriptors.map(|ty| ty.to_json()).collect(), aliases.collect()))
     };
     py.detach(load).raise::<TypesError>()
 }
@@ -46,20 +53,24 @@ pub struct Type {
 
 impl Type {
     /// Decodes a payload. Large arrays of the object point into `payload`.
-    pub fn object<'py>(
+    pub fn decode_payload<'py>(
         &self,
         py: Python<'py>,
         payload: bytes::Bytes,
         lender: &Lender,
     ) -> PyResult<Bound<'py, PyAny>> {
         let value = self.codec.decode(&payload).raise::<SampleError>()?;
-        decode::object(py, &self.shape, value, &mut lender.lend(payload))
+        decode::to_object(py, &self.shape, value, &mut lender.lend(payload))
     }
 
-    pub fn payload(&self, object: &Bound<'_, PyAny>, encoding: Encoding) -> PyResult<Vec<u8>> {
+    pub fn encode_payload(
+        &self,
+        object: &Bound<'_, PyAny>,
+        encoding: Encoding,
+    ) -> PyResult<Vec<u8>> {
         let name = &self.handle.name;
-        let value =
-            encode::value(&self.shape, object).map_err(|it| it.raised(object.py(), name))?;
+        let value = encode::to_value(&self.shape, object)
+            .map_err(|error| error.into_exception(object.py(), name))?;
         let payload = self.codec.encode(&value, encoding);
         payload.map_err(|error| SampleError::new_err(format!("{name}: {error}")))
     }
@@ -71,7 +82,8 @@ impl Type {
     #[new]
     fn new(descriptor: &str, classes: &Bound<'_, PyDict>) -> PyResult<Self> {
         let handle: TypeHandle = Arc::new(serde_json::from_str(descriptor).raise::<TypesError>()?);
-        // IMPORTANT: first. It refuses types that contain themselves or nest without end.
+        // IMPORTANT: the codec comes first. It refuses types that contain themselves or nest
+        // without end, on which the shape would recurse for ever.
         let codec = Codec::in_place(&handle).raise::<TypesError>()?;
         let shape = Shape::of(&handle, classes)?;
         Ok(Self { keys: KeyReader::new(&handle), codec, shape, handle })
@@ -83,11 +95,11 @@ impl Type {
     }
 
     fn encode<'py>(&self, object: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyBytes>> {
-        Ok(PyBytes::new(object.py(), &self.payload(object, Encoding::default())?))
+        Ok(PyBytes::new(object.py(), &self.encode_payload(object, Encoding::default())?))
     }
 
     fn decode<'py>(&self, py: Python<'py>, payload: &[u8]) -> PyResult<Bound<'py, PyAny>> {
-        self.object(py, bytes::Bytes::copy_from_slice(payload), &Lender::default())
+        self.decode_payload(py, bytes::Bytes::copy_from_slice(payload), &Lender::default())
     }
 }
 
@@ -120,8 +132,8 @@ impl Sample {
     /// The collection point: the member `point`, or else the name of the writer's participant.
     #[getter]
     fn point(&self, py: Python<'_>) -> String {
-        match self.data.bind(py).getattr("point").and_then(|own| own.extract::<String>()) {
-            Ok(own) => point_of_key(&self.info.point, &own).into_owned(),
+        match self.data.bind(py).getattr("point").and_then(|member| member.extract::<String>()) {
+            Ok(member) => point_of_key(&self.info.point, &member).into_owned(),
             Err(_) => self.info.point.to_string(),
         }
     }
@@ -139,7 +151,8 @@ impl Sample {
     }
 
     fn __repr__(&self, py: Python<'_>) -> PyResult<String> {
-        let (topic, data) = (self.topic.bind(py).repr()?, self.data.bind(py).repr()?);
+        let topic = self.topic.bind(py).repr()?;
+        let data = self.data.bind(py).repr()?;
         Ok(format!("Sample(topic={topic}, time_ns={}, data={data})", self.info.source_time))
     }
 }
